@@ -16,53 +16,29 @@ TaskMembers::TaskMembers(dom::object task) {
 Found* TaskMembers::place_of(std::string_view key) noexcept {
   switch (key.size()) {
     case 2:
-      return key == "id" ? &id : nullptr;
+      return is_key(key, "id") ? &id : nullptr;
     case 4:
-      return key == "name" ? &name : nullptr;
+      return is_key(key, "name") ? &name : nullptr;
     case 5:
-      return key == "state" ? &state : nullptr;
+      return is_key(key, "state") ? &state : nullptr;
     case 6:
-      return key == "labels" ? &labels : nullptr;
+      return is_key(key, "labels") ? &labels : nullptr;
     case 7:
-      return key == "task_id" ? &task_id : nullptr;
+      return is_key(key, "task_id") ? &task_id : nullptr;
     case 8:
-      if (key == "agent_id") return &agent_id;
-      if (key == "slave_id") return &slave_id;
-      return key == "statuses" ? &statuses : nullptr;
+      if (is_key(key, "agent_id")) return &agent_id;
+      if (is_key(key, "slave_id")) return &slave_id;
+      return is_key(key, "statuses") ? &statuses : nullptr;
     case 9:
-      if (key == "resources") return &resources;
-      if (key == "container") return &container;
-      return key == "discovery" ? &discovery : nullptr;
+      if (is_key(key, "resources")) return &resources;
+      if (is_key(key, "container")) return &container;
+      return is_key(key, "discovery") ? &discovery : nullptr;
     case 12:
-      if (key == "framework_id") return &framework_id;
-      return key == "health_check" ? &health_check : nullptr;
+      if (is_key(key, "framework_id")) return &framework_id;
+      return is_key(key, "health_check") ? &health_check : nullptr;
     default:
       return nullptr;
   }
-}
-
-bool member(dom::object object, std::string_view key, dom::object& out) {
-  return object[key].get(out) == simdjson::SUCCESS;
-}
-
-bool list(dom::element found, std::string_view key, dom::array& out) {
-  dom::object nested;
-  if (found.get(nested) == simdjson::SUCCESS) return nested[key].get(out) == simdjson::SUCCESS;
-  return found.get(out) == simdjson::SUCCESS;
-}
-bool list(dom::object object, std::string_view key, dom::array& out) {
-  dom::element found;
-  return object[key].get(found) == simdjson::SUCCESS && list(found, key, out);
-}
-
-std::string_view as_text(const Found& found) {
-  std::string_view text;
-  return found && found->get(text) == simdjson::SUCCESS ? text : std::string_view{};
-}
-
-std::string_view text_member(dom::object object, std::string_view key) {
-  std::string_view text;
-  return object[key].get(text) == simdjson::SUCCESS ? text : std::string_view{};
 }
 
 std::string_view id_text(dom::element element) {

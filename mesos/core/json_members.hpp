@@ -1,9 +1,9 @@
 #pragma once
 
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <optional>
 #include <simdjson.h>
 #include <string_view>
@@ -25,15 +25,23 @@ class TaskMembers {
   Found* place_of(std::string_view key) noexcept;
 };
 
+[[gnu::always_inline]] inline bool is_key(std::string_view key, std::string_view wanted) noexcept {
+  return key.size() == wanted.size() && std::memcmp(key.data(), wanted.data(), wanted.size()) == 0;
+}
+
 /// The same of a smaller object: the values of `keys`, in their order.
+///
+/// Whatever takes a key here is inlined: with a literal the comparison then takes two or three
+/// instructions, and no call.
 template <class... Keys>
-std::array<Found, sizeof...(Keys)> members_of(simdjson::dom::object object, Keys... keys) {
-  const std::array<std::string_view, sizeof...(Keys)> wanted{keys...};
+[[gnu::always_inline]] inline std::array<Found, sizeof...(Keys)> members_of(
+    simdjson::dom::object object, Keys... keys) {
   std::array<Found, sizeof...(Keys)> out;
-  std::size_t missing = wanted.size();
+  std::size_t missing = out.size();
   for (const auto [key, value] : object) {
-    const auto at = static_cast<std::size_t>(std::ranges::find(wanted, key) - wanted.begin());
-    if (at == wanted.size() || out[at]) continue;
+    std::size_t at = 0;
+    const bool wanted = ((is_key(key, keys) || (++at, false)) || ...);
+    if (!wanted || out[at]) continue;
     out[at] = value;
     if (--missing == 0) break;
   }
@@ -41,15 +49,33 @@ std::array<Found, sizeof...(Keys)> members_of(simdjson::dom::object object, Keys
 }
 
 /// Whether it is there, and an object.
-bool member(simdjson::dom::object object, std::string_view key, simdjson::dom::object& out);
+[[gnu::always_inline]] inline bool member(simdjson::dom::object object, std::string_view key,
+                                          simdjson::dom::object& out) {
+  const Found found = members_of(object, key).front();
+  return found && found->get(out) == simdjson::SUCCESS;
+}
 
 /// `"key":[…]`, or one level down as protobuf has it: `"key":{"key":[…]}`. `found` is the first.
-bool list(simdjson::dom::element found, std::string_view key, simdjson::dom::array& out);
-bool list(simdjson::dom::object object, std::string_view key, simdjson::dom::array& out);
+[[gnu::always_inline]] inline bool list(Found found, std::string_view key,
+                                        simdjson::dom::array& out) {
+  simdjson::dom::object nested;
+  if (found && found->get(nested) == simdjson::SUCCESS) found = members_of(nested, key).front();
+  return found && found->get(out) == simdjson::SUCCESS;
+}
+[[gnu::always_inline]] inline bool list(simdjson::dom::object object, std::string_view key,
+                                        simdjson::dom::array& out) {
+  return list(members_of(object, key).front(), key, out);
+}
 
 /// Empty if it is absent or something else.
-std::string_view as_text(const Found& found);
-std::string_view text_member(simdjson::dom::object object, std::string_view key);
+inline std::string_view as_text(const Found& found) {
+  std::string_view text;
+  return found && found->get(text) == simdjson::SUCCESS ? text : std::string_view{};
+}
+[[gnu::always_inline]] inline std::string_view text_member(simdjson::dom::object object,
+                                                           std::string_view key) {
+  return as_text(members_of(object, key).front());
+}
 
 /// `"x"` or `{"value":"x"}`; empty if it is no id.
 std::string_view id_text(simdjson::dom::element element);

@@ -40,8 +40,8 @@ void SnapshotBuilder::add_task(std::string_view json) {
 void SnapshotBuilder::read_tasks() {
   const std::vector<std::string_view> texts = std::exchange(texts_, {});
   const std::size_t half = texts.size() < kMany ? texts.size() : texts.size() / 2;
-  std::vector<ReadTask> one;
-  std::vector<ReadTask> other;
+  ReadTasks one;
+  ReadTasks other;
   Problems problems;
   const std::span all{texts};
   if (half == texts.size()) {
@@ -51,48 +51,54 @@ void SnapshotBuilder::read_tasks() {
             [&] { other = read(all.subspan(half), problems); });
   }
   snapshot_.problems.append(problems);
-  // Both are in order, and so is what is taken.
-  for (auto a = one.begin(), b = other.begin(); a != one.end() || b != other.end();) {
-    const bool first = b == other.end() || (a != one.end() && !(b->key < a->key));
-    take(std::move(first ? *a++ : *b++));
-  }
+  for (const auto& [framework, tasks] : one) other.try_emplace(framework);
+  for (auto& [framework, tasks] : other) take(framework, one[framework], tasks);
 }
 
-std::vector<SnapshotBuilder::ReadTask> SnapshotBuilder::read(
-    std::span<const std::string_view> texts, Problems& problems) {
-  std::vector<ReadTask> tasks;
-  tasks.reserve(texts.size());
+SnapshotBuilder::ReadTasks SnapshotBuilder::read(std::span<const std::string_view> texts,
+                                                 Problems& problems) {
+  ReadTasks all;
   ElementParser parser{problems};
   for (const std::string_view text : texts) {
     auto task = parser.task(text);
     if (!task) continue;
     auto& [key, info] = *task;
-    const bool ended = is_terminal(info.state);
-    tasks.push_back({std::move(key), info.state, ended ? PackedTask{} : PackedTask{info}});
+    const std::string_view id = key.task.str();
+    all[key.framework].push_back({std::move(key.task), id, info.state,
+                                  is_terminal(info.state) ? PackedTask{} : PackedTask{info}});
   }
-  if (!std::ranges::is_sorted(tasks, {}, &ReadTask::key)) {
-    std::ranges::stable_sort(tasks, {}, &ReadTask::key);
+  for (auto& [framework, tasks] : all) {
+    if (!std::ranges::is_sorted(tasks, {}, &ReadTask::id_text)) {
+      std::ranges::stable_sort(tasks, {}, &ReadTask::id_text);
+    }
   }
-  return tasks;
+  return all;
 }
 
-/// A task that is named twice counts where it is not terminal.
-void SnapshotBuilder::take(ReadTask task) {
-  if (is_terminal(task.state)) {
-    // Of two ends the one counts that is no mere loss from sight.
-    const GoneReason reason = gone_reason(task.state);
-    GoneReason& known = gone_.try_emplace(std::move(task.key), reason).first->second;
-    if (known == GoneReason::lost) known = reason;
-    return;
-  }
-  // They come in order.
-  if (taken_last_ == nullptr || taken_last_->first != task.key.framework) {
-    taken_last_ = &*snapshot_.tables.tasks.try_emplace(std::move(task.key.framework)).first;
-  }
-  auto& tasks = taken_last_->second;
+/// Both are in order, so that the table takes each without a search. A task that is named twice
+/// counts where it is not terminal.
+void SnapshotBuilder::take(const FrameworkId& framework, std::span<ReadTask> one,
+                           std::span<ReadTask> other) {
+  auto& tasks = snapshot_.tables.tasks[framework];
   const std::size_t before = tasks.size();
-  tasks.insert_or_assign(tasks.end(), std::move(task.key.task), std::move(task.packed));
+  for (auto a = one.begin(), b = other.begin(); a != one.end() || b != other.end();) {
+    const bool first = b == other.end() || (a != one.end() && a->id_text <= b->id_text);
+    ReadTask& task = first ? *a++ : *b++;
+    if (is_terminal(task.state)) {
+      take_ended({framework, std::move(task.id)}, task.state);
+    } else {
+      tasks.insert_or_assign(tasks.end(), std::move(task.id), std::move(task.packed));
+    }
+  }
   task_count_ += tasks.size() - before;
+  if (tasks.empty()) snapshot_.tables.tasks.erase(framework);
+}
+
+/// Of two ends the one counts that is no mere loss from sight.
+void SnapshotBuilder::take_ended(TaskKey key, TaskState state) {
+  const GoneReason reason = gone_reason(state);
+  GoneReason& known = gone_.try_emplace(std::move(key), reason).first->second;
+  if (known == GoneReason::lost) known = reason;
 }
 
 void SnapshotBuilder::add_ended_task(std::string_view json) {
@@ -244,6 +250,7 @@ void SnapshotBuilder::join_tasks() {
   const std::size_t half = all.size() < kMany ? all.size() : all.size() / 2;
   Joined one;
   Joined other;
+  one.tasks.reserve(all.size());  // the other half follows it there
   if (half == all.size()) {
     join(tasks, one);
   } else {
@@ -251,7 +258,6 @@ void SnapshotBuilder::join_tasks() {
   }
   std::vector<Task>& joined = snapshot_.observation.tasks;
   joined = std::move(one.tasks);
-  joined.reserve(joined.size() + other.tasks.size());
   std::ranges::move(other.tasks, std::back_inserter(joined));
   for (Joined* part : {&one, &other}) {
     snapshot_.problems.append(part->problems);

@@ -58,10 +58,12 @@ class SnapshotBuilder {
 
  private:
   struct ReadTask {
-    TaskKey key;
+    TaskId id;
+    std::string_view id_text;  // of `id`: sorting goes by it, and needs a pointer less
     TaskState state;
     PackedTask packed;
   };
+  using ReadTasks = std::map<FrameworkId, std::vector<ReadTask>>;  // each in order of their ids
   using Entry = std::map<TaskId, PackedTask>::value_type;
   struct Joined {
     std::vector<Task> tasks;
@@ -70,8 +72,9 @@ class SnapshotBuilder {
   };
 
   bool fits(std::size_t size, std::size_t max, std::string_view what);
-  static std::vector<ReadTask> read(std::span<const std::string_view> texts, Problems& problems);
-  void take(ReadTask task);
+  static ReadTasks read(std::span<const std::string_view> texts, Problems& problems);
+  void take(const FrameworkId& framework, std::span<ReadTask> one, std::span<ReadTask> other);
+  void take_ended(TaskKey key, TaskState state);
   void join(std::span<const std::pair<const FrameworkId*, Entry*>> tasks, Joined& out) const;
   void join_tasks();
 
@@ -82,7 +85,6 @@ class SnapshotBuilder {
   std::map<TaskKey, GoneReason> gone_;
   std::set<FrameworkId> frameworks_gone_;
   std::size_t task_count_ = 0;
-  std::map<FrameworkId, std::map<TaskId, PackedTask>>::value_type* taken_last_ = nullptr;
   bool sees_work_ = false;
   bool in_use_ = false;
   std::string leader_;

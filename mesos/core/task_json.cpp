@@ -105,7 +105,7 @@ void TaskReader::read_port(dom::object port, std::size_t index, TaskInfo& info) 
                         .vips = {},
                         .policies = {}};
   dom::array labels;
-  if (members[3] && list(*members[3], "labels", labels)) {
+  if (list(members[3], "labels", labels)) {
     each(labels, "port labels", kMaxLabels, [&](dom::object label, std::size_t) {
       const auto [key, value] = members_of(label, "key", "value");
       read_port_label(declared, as_text(key), as_text(value), index);
@@ -146,9 +146,7 @@ void TaskReader::read_port_label(DeclaredPort& port, std::string_view key, std::
 void TaskReader::read_resources(dom::element resources, TaskInfo& info) {
   dom::object by_name;
   if (resources.get(by_name) == simdjson::SUCCESS) {
-    std::string_view ports;
-    if (by_name["ports"].get(ports) == simdjson::SUCCESS) read_range_text(ports, info);
-    return;
+    return read_range_text(text_member(by_name, "ports"), info);
   }
   dom::array typed;
   if (resources.get(typed) != simdjson::SUCCESS) return;
@@ -161,8 +159,8 @@ void TaskReader::read_resources(dom::element resources, TaskInfo& info) {
     dom::array ranges;
     if (member(resource, "ranges", inner) && list(inner, "range", ranges)) {
       each(ranges, "port ranges", kMaxHostPorts, [&](dom::object range, std::size_t) {
-        add_range(whole_number(range, "begin").value_or(0), whole_number(range, "end").value_or(0),
-                  info);
+        const auto [begin, end] = members_of(range, "begin", "end");
+        add_range(whole_number(begin).value_or(0), whole_number(end).value_or(0), info);
       });
     } else if (member(resource, "scalar", inner)) {
       const std::uint64_t number = whole_number(inner, "value").value_or(0);
@@ -308,7 +306,7 @@ void TaskReader::read_address(std::string_view text, std::string_view network, S
 
 void TaskReader::read_labels(dom::element found, TaskInfo& info) {
   dom::array labels;
-  if (!list(found, "labels", labels)) return;
+  if (!list(Found{found}, "labels", labels)) return;
   Labels edge_labels;
   each(labels, "task labels", kMaxLabels, [&](dom::object label, std::size_t) {
     const auto [key, value] = members_of(label, "key", "value");
