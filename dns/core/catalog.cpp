@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <span>
 #include <string_view>
 
 #include "dns/core/name_hash.hpp"
@@ -23,6 +24,32 @@ bool is_loopback(const Record& record) {
   constexpr std::string_view kLoopback6{"\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\1", 16};
   return (record.type == type::kA && record.data[0] == '\x7F') ||
          (record.type == type::kAaaa && record.data == kLoopback6);
+}
+
+// Another thread has made the tasks of a large state, long ago and in another order: each pointer
+// of theirs leads out of the processor's cache. So those that come next are fetched ahead, in
+// steps.
+void fetch_ahead(std::span<const Change<Task>> coming) {
+  constexpr std::size_t kCacheLine = 64;
+  const auto at = [coming](std::size_t index) {
+    return index < coming.size() ? coming[index].after.get() : nullptr;
+  };
+  if (const Task* task = at(3)) {
+    for (std::size_t line = 0; line < sizeof(Task); line += kCacheLine) {
+      __builtin_prefetch(reinterpret_cast<const char*>(task) + line);
+    }
+  }
+  if (const Task* task = at(2)) {
+    __builtin_prefetch(&task->id.str());
+    __builtin_prefetch(task->agent_addresses.data());
+    __builtin_prefetch(task->addresses.data());
+    __builtin_prefetch(task->host_ports.data());
+    __builtin_prefetch(task->ports.data());
+  }
+  if (const Task* task = at(1)) {
+    __builtin_prefetch(task->id.str().data());
+    for (const TaskPort& port : task->ports) __builtin_prefetch(port.endpoints.data());
+  }
 }
 
 template <class T>
@@ -77,6 +104,7 @@ void Catalog::stage(const ClusterDelta& delta, std::size_t from, std::size_t cou
     return [this, by](const Record& record) { tell(record, {}, by); };
   };
   const auto task = [&](const Change<Task>& change) {
+    fetch_ahead({&change, delta.tasks.data() + delta.tasks.size()});
     exchange(change, [&](const Task& value, int by, Log log) { tell_task(value, by, log); });
   };
   const auto agent = [&](const Change<Agent>& change) {

@@ -15,27 +15,34 @@ bool put_label(WireName& name, std::string_view label, std::string_view suffix) 
   return true;
 }
 
+void end_with(WireName& name, std::string_view suffix, bool good) noexcept {
+  if (good) {
+    name.put(suffix);
+  } else {
+    name.clear();
+  }
+}
+
 }  // namespace
 
+// Each has one return statement, so that the name is made where the caller has it, and not copied.
 WireName join(std::initializer_list<std::string_view> labels, std::string_view suffix) noexcept {
   WireName out;
-  if (suffix.empty()) return out;
-  for (const std::string_view label : labels) {
-    if (!put_label(out, label, suffix)) return {};
-  }
-  out.put(suffix);
+  bool good = !suffix.empty();
+  for (const std::string_view label : labels) good = good && put_label(out, label, suffix);
+  end_with(out, suffix, good);
   return out;
 }
 
 WireName join_dotted(std::string_view dotted, std::string_view suffix) noexcept {
   WireName out;
-  if (suffix.empty()) return out;
-  for (std::size_t at = 0; at <= dotted.size();) {
+  bool good = !suffix.empty();
+  for (std::size_t at = 0; good && at <= dotted.size();) {
     const std::size_t dot = std::min(dotted.find('.', at), dotted.size());
-    if (!put_label(out, dotted.substr(at, dot - at), suffix)) return {};
+    good = put_label(out, dotted.substr(at, dot - at), suffix);
     at = dot + 1;
   }
-  out.put(suffix);
+  end_with(out, suffix, good);
   return out;
 }
 

@@ -25,6 +25,7 @@ class WireName {
     size_ = static_cast<std::uint8_t>(size_ + octets.size());
   }
   void put(char octet) noexcept { octets_[size_++] = octet; }
+  void clear() noexcept { size_ = 0; }
 
  private:
   std::uint8_t size_;

@@ -1,6 +1,8 @@
 #include "dns/core/zone_changes.hpp"
 
+#include <algorithm>
 #include <array>
+#include <span>
 
 #include "base/assert.hpp"
 #include "dns/core/name.hpp"
@@ -57,8 +59,11 @@ class Payload {
   }
   void put(std::size_t octet) noexcept { octets_[size_++] = static_cast<char>(octet); }
 
+  static constexpr std::size_t kMost = 2 * Name::kMaxWireSize + kMostAddresses * 20;
+  static_assert(kMost <= ZoneChange::kMaxPayload);
+
   std::size_t size_ = 0;
-  std::array<char, 2 * Name::kMaxWireSize + kMostAddresses * 20> octets_;  // the most there can be
+  std::array<char, kMost> octets_;
 };
 
 }  // namespace
@@ -70,18 +75,30 @@ void ZoneChanges::add(const Record& record, ZoneChange change, std::string_view 
   add(record.owner, change);
   Part& part = part_of(change.key);
   const Payload payload{record, v4, v6};
+  ZoneChange& added = part.all_.back();
+  added.payload_at = static_cast<std::uint32_t>(part.text_.size());
+  added.payload_size = payload.octets().size() & ZoneChange::kMaxPayload;
   part.text_ += payload.octets();
-  part.all_.back().payload_size = static_cast<std::uint16_t>(payload.octets().size());
 }
 
 void ZoneChanges::add(std::string_view name, ZoneChange change) {
   Part& part = part_of(change.key);
-  MUSTER_ASSERT(part.text_.size() < UINT32_MAX && name.size() <= Name::kMaxWireSize);
-  change.text = static_cast<std::uint32_t>(part.text_.size());
+  MUSTER_ASSERT(part.text_.size() < INT32_MAX && name.size() <= Name::kMaxWireSize);
+  change.name_at = part.put_name(name, change.key);
   change.order = static_cast<std::uint32_t>(size_++);
   change.name_size = static_cast<std::uint8_t>(name.size());
   part.all_.push_back(change);
-  part.text_ += name;
+}
+
+// The tasks of an app follow each other, and most of their records have the app's names. One text
+// for these saves half of the memory, and the comparisons of their owners.
+std::uint32_t ZoneChanges::Part::put_name(std::string_view name, std::uint64_t key) {
+  constexpr std::size_t kLookBack = 4;  // a task's dozen records are spread over all parts
+  for (const ZoneChange& before : std::span{all_}.last(std::min(kLookBack, all_.size()))) {
+    if (before.key == key && owner(before) == name) return before.name_at;
+  }
+  text_ += name;
+  return static_cast<std::uint32_t>(text_.size() - name.size());
 }
 
 void ZoneChanges::trim() {

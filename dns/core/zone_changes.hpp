@@ -13,18 +13,22 @@ namespace muster::dns {
 
 /// So many more or fewer give a record. Of type 0: so many more or fewer names are right below.
 struct ZoneChange {
-  std::uint64_t key = 0;    // name_hash() of the owner
-  std::uint32_t text = 0;   // where owner and payload stand
+  static constexpr std::uint16_t kMaxPayload = (1U << 13U) - 1;
+
+  std::uint64_t key = 0;      // name_hash() of the owner
+  std::uint32_t name_at = 0;  // in the text of its part; changes of one owner may share it
+  std::uint32_t payload_at = 0;
   std::uint32_t order = 0;  // in which it came
   std::int32_t count = 0;
   std::uint32_t agents = 0;
-  std::uint16_t payload_size = 0;
   std::uint8_t name_size = 0;
   std::uint8_t type = 0;
-  bool fit = true;     // those who give it
-  bool local = false;  // the record leads each client to itself
-  bool anew = false;   // which records are served is to be decided anew
+  std::uint16_t payload_size : 13 = 0;
+  bool fit : 1 = true;     // those who give it
+  bool local : 1 = false;  // the record leads each client to itself
+  bool anew : 1 = false;   // which records are served is to be decided anew
 };
+static_assert(sizeof(ZoneChange) == 32, "a large state sorts millions of them");
 
 /// What is to be worked into the zones. In parts by key, each small enough to stay in a processor's
 /// cache while it is put in order.
@@ -33,17 +37,22 @@ class ZoneChanges {
   class Part {
    public:
     std::string_view owner(const ZoneChange& change) const noexcept {
-      return std::string_view{text_}.substr(change.text, change.name_size);
+      return std::string_view{text_}.substr(change.name_at, change.name_size);
+    }
+    bool same_owner(const ZoneChange& a, const ZoneChange& b) const noexcept {
+      return a.key == b.key && (a.name_at == b.name_at || owner(a) == owner(b));
     }
     /// As a row has it: see zone_node.hpp.
     std::string_view payload(const ZoneChange& change) const noexcept {
-      return std::string_view{text_}.substr(change.text + change.name_size, change.payload_size);
+      return std::string_view{text_}.substr(change.payload_at, change.payload_size);
     }
     std::vector<ZoneChange>& all() noexcept { return all_; }
     const std::vector<ZoneChange>& all() const noexcept { return all_; }
 
    private:
     friend class ZoneChanges;
+    std::uint32_t put_name(std::string_view name, std::uint64_t key);
+
     std::vector<ZoneChange> all_;
     std::string text_;
   };

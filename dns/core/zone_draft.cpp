@@ -22,6 +22,11 @@ auto end_of_run(auto first, auto last, auto what) {
                       [&, like = what(*first)](const auto& other) { return what(other) != like; });
 }
 
+auto end_of_name(auto first, auto last, const ZoneChanges::Part& of) {
+  return std::find_if_not(first + 1, last,
+                          [&](const ZoneChange& other) { return of.same_owner(*first, other); });
+}
+
 // Calls `visit` with the changes of each name.
 void each_name(auto& changes, auto visit) {
   for (auto at = changes.begin(); at != changes.end();) {
@@ -43,7 +48,9 @@ ZoneDraft::ZoneDraft(const ZoneSnapshot& empty, std::size_t max_names)
       own_(next_.pages_.size()),
       max_names_{max_names},
       parents_{0, HashName{empty.hash_seed()}} {
-  for (const Apex& apex : next_.table().apexes) apex_sizes_.set(apex.wire.size());
+  for (const Apex& apex : next_.table().apexes) {
+    if (!apex.alias) apexes_.at(apex.wire.size()).push_back(&apex);
+  }
 }
 
 bool ZoneDraft::may_grow(std::size_t changes) const noexcept {
@@ -91,7 +98,7 @@ void ZoneDraft::sort(ZoneChanges::Part& part) {
   each_name(part.all(), [&](auto first, auto end) {
     if (end - first == 1) return;
     // Two names with one key are hardly ever met.
-    const bool one_name = end_of_run(first, end, owner) == end;
+    const bool one_name = end_of_name(first, end, part) == end;
     std::sort(first, end, [&](const ZoneChange& a, const ZoneChange& b) {
       if (!one_name && owner(a) != owner(b)) return owner(a) < owner(b);
       return place(a) < place(b);
@@ -132,13 +139,16 @@ void ZoneDraft::leave_out(ZoneChanges& changes) {
 
 void ZoneDraft::merge_shard(std::size_t index, Changes changes, const ZoneChanges::Part& of) {
   const ShardView old = next_.shard(index);
+  // Their texts lie in the order in which they came: each would be waited for by itself.
+  for (const ZoneChange& change : changes) {
+    __builtin_prefetch(of.owner(change).data());
+    __builtin_prefetch(of.payload(change).data());
+  }
   bool begun = false;
   std::size_t copied = 0;  // of the old names
   std::size_t at = 0;
   for (auto first = changes.begin(); first != changes.end();) {
-    const auto end = end_of_run(first, changes.end(), [&](const ZoneChange& change) {
-      return std::pair{change.key, of.owner(change)};
-    });
+    const auto end = end_of_name(first, changes.end(), of);
     const std::uint64_t key = first->key;
     const std::string_view name = of.owner(*first);
     const auto name_at = [&] { return NodeView{old.node(at)}.name(); };
@@ -177,9 +187,8 @@ void ZoneDraft::note(std::string_view name, std::uint8_t zone, int by) {
 
 std::optional<std::uint8_t> ZoneDraft::zone_of(std::string_view wire) const noexcept {
   for (std::string_view suffix = wire; suffix.size() > 1; suffix = parent_of(suffix)) {
-    if (!apex_sizes_[suffix.size()]) continue;  // of most, nothing more needs to be compared
-    for (const Apex& apex : next_.table().apexes) {
-      if (!apex.alias && apex.wire == suffix) return apex.zone;
+    for (const Apex* apex : apexes_[suffix.size()]) {
+      if (apex->wire == suffix) return apex->zone;
     }
   }
   return std::nullopt;

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <bitset>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -71,7 +71,7 @@ class ZoneDraft {
   ZoneSnapshot next_;
   std::vector<Page*> own_;  // of next_'s pages those that no snapshot shares; else null
   std::size_t max_names_;
-  std::bitset<Name::kMaxWireSize + 1> apex_sizes_;  // how long the table's apexes are
+  std::array<std::vector<const Apex*>, Name::kMaxWireSize + 1> apexes_;  // by size; no aliases
   NodeEditor editor_;
   ShardWriter writer_;
   Parents parents_;  // of names that came or went in this merge
