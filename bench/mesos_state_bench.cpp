@@ -11,6 +11,7 @@
 #include <string_view>
 #include <sys/resource.h>
 
+#include "base/io/beside.hpp"
 #include "base/io/large_pages.hpp"
 #include "mesos/core/master_state.hpp"
 
@@ -186,9 +187,10 @@ Events run_events(MasterState& state, const Observation& observation) {
   return out;
 }
 
+/// On two threads, as the observer does it.
 Result<Snapshot, ParseError> taken_in(std::string body, bool v1) {
-  if (!v1) return consume_state(std::move(body));
-  auto event = consume_event(std::move(body));
+  if (!v1) return consume_state(std::move(body), {}, on_two_threads);
+  auto event = consume_event(std::move(body), {}, on_two_threads);
   if (!event) return event.error();
   if (auto* snapshot = std::get_if<Snapshot>(&event->content)) return std::move(*snapshot);
   return ParseError::unexpected_shape;
