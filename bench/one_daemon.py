@@ -1,5 +1,6 @@
 """One daemon in a network namespace of its own, for benches that measure what it costs."""
 import contextlib
+import ctypes
 import os
 import pathlib
 import signal
@@ -17,7 +18,7 @@ class Namespace:
 
     def __enter__(self) -> "Namespace":
         self.home = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-        self.libc = __import__("ctypes").CDLL(None, use_errno=True)
+        self.libc = ctypes.CDLL(None, use_errno=True)
         if self.libc.unshare(CLONE_NEWNET) != 0:
             raise OSError("unshare: is this root?")
         for command in (["link", "set", "lo", "up"], ["link", "add", "v0", "type", "veth", "peer", "name", "v1"],
@@ -47,12 +48,12 @@ class Daemon:
         with urllib.request.urlopen(HTTP + path, timeout=limit) as reply:
             return bytes(reply.read())
 
-    def until(self, path: str, seconds: float = 60) -> None:
+    def until(self, path: str, seconds: float = 60, every: float = 0.05) -> None:
         while time.monotonic() - self.begun < seconds:
             with contextlib.suppress(OSError):
                 self.get(path)
                 return
-            time.sleep(0.05)
+            time.sleep(every)
         raise RuntimeError((self.folder / "log").read_text()[-2000:])
 
     def memory_megabytes(self) -> float:
@@ -62,8 +63,11 @@ class Daemon:
         raise RuntimeError("no Pss")
 
     def cpu_seconds(self) -> float:
-        fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        """By the process's own clock: the ticks of /proc are a twentieth of a small start."""
+        clock = ctypes.c_int()
+        if error := ctypes.CDLL(None).clock_getcpuclockid(self.process.pid, ctypes.byref(clock)):
+            raise OSError(error, "the daemon's CPU clock")
+        return time.clock_gettime(clock.value)
 
     def end(self, how: signal.Signals = signal.SIGTERM) -> None:
         self.process.send_signal(how)

@@ -1,8 +1,11 @@
 """What many tasks cost a node, beside an earlier release: bench/run scale --previous PROGRAM
 
-Both programs take turns in the same namespace, with 10 backends a VIP and a master that is polled.
-Without --previous only the growth from 10,000 to 100,000 tasks is measured.
+Both programs take turns, with 10 backends a VIP and a master that is polled. Each first start has a new network namespace:
+what another left in the kernel would have to be read and removed, and would spare a large start its writes.
+Without --previous only the growth from 10,000 to 100,000 tasks is measured. `--only million` measures that from 100,000 to
+1,000,000, which takes a minute a round and 6 GB of memory.
 """
+import collections
 import contextlib
 import dataclasses
 import pathlib
@@ -20,7 +23,7 @@ import scale_limits
 from one_daemon import READY, Daemon, Namespace
 
 Row: Any = None  # bench/run puts its own here
-SMALL, LARGE = 10_000, 100_000
+SMALL, LARGE, MILLION = 10_000, 100_000, 1_000_000
 BACKENDS = 10
 SETTLED = 3  # seconds without CPU time, after which all is programmed, saved and given back
 # Highest ratio to the previous release, for figures at SMALL and at LARGE tasks.
@@ -28,7 +31,8 @@ BARS = {"cpu": (None, 0.48), "time": (None, 0.41), "memory": (0.68, 0.5), "disk"
 WORDS = {"cpu": "CPU of a start until ready", "time": "start until ready", "memory": "memory, all settled",
          "disk": "start from disk until a name is answered"}
 GROWTH = 11  # what ten times the tasks may cost at most
-ROWS = [f"scale.{figure}.{growth}" for figure in BARS for growth in (SMALL, LARGE, "growth")] + scale_limits.ROWS
+MILLION_ROWS = [f"scale.{figure}.million" for figure in BARS]
+ROWS = [f"scale.{figure}.{growth}" for figure in BARS for growth in (SMALL, LARGE, "growth")] + MILLION_ROWS + scale_limits.ROWS
 
 
 @dataclasses.dataclass
@@ -66,14 +70,15 @@ def settle(daemon: Daemon) -> None:
 
 
 def cost(program: str, tasks: int) -> Cost:
-    with tempfile.TemporaryDirectory(prefix="muster-scale.") as folder:
+    time.sleep(1)  # the kernel clears the namespace before this one away
+    with Namespace(), tempfile.TemporaryDirectory(prefix="muster-scale.") as folder:
         master = subprocess.Popen([sys.executable, str(pathlib.Path(__file__).with_name("polled_master.py")), "5050", str(tasks),
                                    str(tasks // BACKENDS)], stdout=subprocess.PIPE)
         try:
             assert master.stdout is not None
             master.stdout.readline()
             daemon = Daemon(program, folder, mesos='mode = "poll"\npoll_interval = "1h"')
-            daemon.until(READY, 600)
+            daemon.until(READY, 600, every=0.01)
             ready, cpu = time.monotonic() - daemon.begun, daemon.cpu_seconds()
             settle(daemon)
             memory = daemon.memory_megabytes()
@@ -91,18 +96,27 @@ def median(costs: list[Cost], figure: str) -> float:
     return statistics.median(getattr(cost, figure) for cost in costs)
 
 
+def shown(costs: list[Cost], figure: str) -> str:
+    return f"{median(costs, figure):.3f} s" if figure != "memory" else f"{median(costs, figure):.1f} MB"
+
+
+def ratio(costs: list[Cost], peers: list[Cost], figure: str) -> float:
+    return float(statistics.median(getattr(own, figure) / getattr(peer, figure) for own, peer in zip(costs, peers)))
+
+
+def growth_row(figure: str, name: str, small: list[Cost], large: list[Cost]) -> Any:
+    return Row(f"scale.{figure}.{name}", f"{WORDS[figure]}, ten times the tasks", shown(large, figure), shown(small, figure),
+               ratio(large, small, figure), GROWTH)
+
+
 def rows_of(figure: str, own: dict[int, list[Cost]], previous: dict[int, list[Cost]]) -> list[Any]:
-    unit = "MB" if figure == "memory" else "s"
-    rows = []
-    for tasks, bar in zip((SMALL, LARGE), BARS[figure]):
-        if previous[tasks]:
-            ratio = statistics.median(getattr(a, figure) / getattr(b, figure) for a, b in zip(own[tasks], previous[tasks]))
-            rows.append(Row(f"scale.{figure}.{tasks}", f"{WORDS[figure]}, {tasks:,} tasks", f"{median(own[tasks], figure):.2f} {unit}",
-                            f"{median(previous[tasks], figure):.2f} {unit} previous release", ratio, bar))
+    rows = [Row(f"scale.{figure}.{tasks}", f"{WORDS[figure]}, {tasks:,} tasks", shown(own[tasks], figure),
+                f"{shown(previous[tasks], figure)} previous release", ratio(own[tasks], previous[tasks], figure), bar)
+            for tasks, bar in zip((SMALL, LARGE), BARS[figure]) if previous[tasks]]
     if own[SMALL] and own[LARGE]:
-        growth = statistics.median(getattr(large, figure) / getattr(small, figure) for small, large in zip(own[SMALL], own[LARGE]))
-        rows.append(Row(f"scale.{figure}.growth", f"{WORDS[figure]}, ten times the tasks", f"{median(own[LARGE], figure):.2f} {unit}",
-                        f"{median(own[SMALL], figure):.2f} {unit}", growth, GROWTH))
+        rows.append(growth_row(figure, "growth", own[SMALL], own[LARGE]))
+    if own[MILLION]:
+        rows.append(growth_row(figure, "million", own[LARGE], own[MILLION]))
     return rows
 
 
@@ -112,17 +126,21 @@ def run(bench: Any) -> list[Any]:
     if bench.only.startswith("scale.limit"):
         return scale_limits.run(bench, Row)
     bench.skip(scale_limits.ROWS, "they take long: --only scale.limit")
-    own: dict[int, list[Cost]] = {SMALL: [], LARGE: []}
-    previous: dict[int, list[Cost]] = {SMALL: [], LARGE: []}
-    sizes = [size for size in (SMALL, LARGE) if not bench.only.endswith(("0",)) or bench.only.endswith(f".{size}")]
-    with Namespace():
-        for round_ in range(bench.rounds):
-            for tasks in sizes:  # in turns: some machines slow down for minutes
-                own[tasks].append(cost(str(bench.build_dir / "muster"), tasks))
-                if bench.previous:
-                    previous[tasks].append(cost(bench.previous, tasks))
-                bench.note(f"{tasks:,} tasks, round {round_ + 1}: {own[tasks][-1]}, before {previous[tasks][-1:]}")
+    million = bench.only.endswith("million")
+    if million:
+        sizes = [LARGE, MILLION]
+    else:
+        bench.skip(MILLION_ROWS, "they take long: --only million")
+        sizes = [size for size in (SMALL, LARGE) if not bench.only.endswith("0") or bench.only.endswith(f".{size}")]
+    own: dict[int, list[Cost]] = collections.defaultdict(list)
+    previous: dict[int, list[Cost]] = collections.defaultdict(list)
+    for round_ in range(bench.rounds):
+        for tasks in sizes:  # in turns: some machines slow down for minutes
+            own[tasks].append(cost(str(bench.build_dir / "muster"), tasks))
+            if bench.previous and not million:
+                previous[tasks].append(cost(bench.previous, tasks))
+            bench.note(f"{tasks:,} tasks, round {round_ + 1}: {own[tasks][-1]}, before {previous[tasks][-1:]}")
     rows = [row for figure in BARS for row in rows_of(figure, own, previous)]
-    if not bench.previous:
+    if not bench.previous and not million:
         bench.skip([f"scale.{figure}.{size}" for figure in BARS for size in sizes], "no --previous program")
     return [row for row in rows if bench.only in row.id]
