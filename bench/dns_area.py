@@ -1,4 +1,4 @@
-"""DNS: one worker each, pinned, rounds interleaved, medians. CPU per query comes first, because it
+"""DNS: one worker each, pinned, in short turns, medians. CPU per query comes first, because it
 holds on a busy machine; every server serves the same zone, taken from muster by AXFR."""
 import contextlib
 import os
@@ -17,6 +17,7 @@ APPS_60K = 3_160         # 60,000 names
 APPS_100K = 5_265        # 100,000 names
 CHANGES = 200
 STORM = 5_000
+TURNS = 10               # of a round, each a fifth of --seconds
 ROWS = ["dns.a", "dns.srv", "dns.nxdomain", "dns.mix", "dns.a-echo", "dns.tcp", "dns.forward",
         "dns.forward-cached", "dns.memory", "dns.update", "dns.storm"]
 Row = None  # bench/run's
@@ -190,19 +191,22 @@ class Area:
         return figures
 
     def compare(self, servers, mode, queries, warm=0.2):
-        """Medians of CPU per query of each server, rounds interleaved."""
+        """CPU per query of each server, in many short turns."""
         for server in servers:
             self.load(server, mode, queries, warm)
-        results = {server.name: [] for server in servers}
-        for _ in range(self.bench.rounds):
+        turns = {server.name: [] for server in servers}
+        for _ in range(self.bench.rounds * TURNS):
             for server in servers:
-                results[server.name].append(self.load(server, mode, queries)["cpu"])
-        return {name: statistics.median(values) for name, values in results.items()}
+                turns[server.name].append(self.load(server, mode, queries, self.bench.seconds / 5)["cpu"])
+        return turns
 
-    def put(self, row_id, figure, medians, peer, bar):
-        self.rows.append(Row(row_id, figure, f"{medians['muster']:.2f} us",
-                             f"{medians[peer]:.2f} us {peer}", medians["muster"] / medians[peer],
-                             bar))
+    def put(self, row_id, figure, turns, peer, bar):
+        """Each turn counts against the peer's next to it: a machine's speed changes within seconds."""
+        ratios = [own / other for own, other in zip(turns["muster"], turns[peer])]
+        low, ratio, high = statistics.quantiles(ratios, n=4)
+        self.bench.note(f"{row_id}: the middle half of the turns lies between {low:.2f} and {high:.2f}")
+        self.rows.append(Row(row_id, figure, f"{statistics.median(turns['muster']):.2f} us",
+                             f"{statistics.median(turns[peer]):.2f} us {peer}", ratio, bar))
 
     def queries(self, name, lines):
         file = self.folder / name
@@ -243,16 +247,16 @@ def answers(area):
             if not area.wants(f"dns.{what}", "dns.a-echo"):
                 continue
             servers = [muster, knot, nsd] + ([echo] if what == "a" else [])
-            medians = area.compare(servers, "udp", files[what])
+            turns = area.compare(servers, "udp", files[what])
             figure = {"a": "A, 4 addresses", "srv": "SRV, 4 targets", "nxdomain": "NXDOMAIN",
                       "mix": "mix of the three"}[what] + ", CPU a query"
-            area.put(f"dns.{what}", figure, medians, "Knot", bar)
-            area.put(f"dns.{what}-nsd", figure, medians, "NSD", None)
+            area.put(f"dns.{what}", figure, turns, "Knot", bar)
+            area.put(f"dns.{what}-nsd", figure, turns, "NSD", None)
             if what == "a":
-                area.put("dns.a-echo", "A against a bare echo", medians, "echo", 1.25)
+                area.put("dns.a-echo", "A against a bare echo", turns, "echo", 1.25)
         if area.wants("dns.tcp"):
-            medians = area.compare([muster, knot], "tcp", files["a"])
-            area.put("dns.tcp", "A, pipelined TCP, CPU a query", medians, "Knot", 0.75)
+            turns = area.compare([muster, knot], "tcp", files["a"])
+            area.put("dns.tcp", "A, pipelined TCP, CPU a query", turns, "Knot", 0.75)
 
 
 def forwarding(area):
@@ -270,9 +274,9 @@ def forwarding(area):
             with area.muster(1, "--upstream", at, *more) as muster, \
                     area.dnsdist(upstream, cached) as dnsdist:
                 # Everything is asked for once before the cache is measured.
-                medians = area.compare([muster, dnsdist], "udp", queries, warm=2.0)
+                turns = area.compare([muster, dnsdist], "udp", queries, warm=2.0)
                 figure = "forwarding, cache " + ("hit" if cached else "off") + ", CPU a query"
-                area.put(row, figure, medians, "dnsdist", 0.9)
+                area.put(row, figure, turns, "dnsdist", 0.9)
 
 
 def updates(area):
