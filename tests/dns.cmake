@@ -7,7 +7,7 @@ muster_test(dns_core_test LABEL unit
 target_include_directories(dns_core_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit/dns)
 muster_test(dns_io_test LABEL unit THREADS
   SOURCES unit/dns/client_test.cpp unit/dns/flood_test.cpp unit/dns/relay_tcp_test.cpp unit/dns/relay_test.cpp unit/dns/server_test.cpp unit/dns/service_test.cpp
-    unit/dns/tls_upstream_test.cpp
+    unit/dns/server_memory_test.cpp unit/dns/tls_upstream_test.cpp
   DEPENDS muster::dns::io muster_test_netns)
 target_include_directories(dns_io_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit/dns)
 

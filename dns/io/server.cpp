@@ -95,7 +95,12 @@ class Server::Impl {
       : control_{std::move(control)},
         builder_{std::move(builder)},
         options_{std::move(options)},
-        zones_{control_, builder_, catalog_options(options_), registry, [this] { notify(); }},
+        zones_{control_,
+               builder_,
+               catalog_options(options_),
+               registry,
+               [this] { notify(); },
+               [this] { let_go(); }},
         counters_{std::make_shared<Counters>(std::max(1U, options_.workers), zone_labels())} {
     options_.workers = std::max(1U, options_.workers);
   }
@@ -264,10 +269,9 @@ class Server::Impl {
     for (const auto& worker : workers_) worker->run();
   }
 
-  // It is much memory, and a worker that nobody asks would keep it.
-  void let_go_of_kept() {
-    if (!kept_ || !snapshot()->complete()) return;
-    kept_ = false;
+  // What was shown before may be much memory, and a worker that nobody asks would keep it.
+  void let_go() {
+    zones_.reap();
     for (const auto& worker : workers_) {
       worker->let_go([this, closed = closed_, control = control_] {
         boost::asio::post(control, [this, closed] {
@@ -279,7 +283,7 @@ class Server::Impl {
 
   // Another snapshot is shown: the secondaries are told.
   void notify() {
-    let_go_of_kept();
+    if (snapshot()->complete() && std::exchange(kept_, false)) let_go();
     if (!options_.notify.empty() && !workers_.empty()) workers_.front()->notify();
   }
 

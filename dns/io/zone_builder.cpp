@@ -59,11 +59,12 @@ void append(ClusterDelta& to, ClusterDelta more) {
 
 ZoneBuilder::ZoneBuilder(boost::asio::any_io_executor control, boost::asio::any_io_executor builder,
                          CatalogOptions options, prometheus::Registry& registry,
-                         std::function<void()> changed)
+                         std::function<void()> changed, std::function<void()> built)
     : control_{std::move(control)},
       builder_{std::move(builder)},
       catalog_{std::move(options)},
       changed_{std::move(changed)},
+      built_{std::move(built)},
       problems_{prometheus::BuildCounter()
                     .Name("muster_dns_problems_total")
                     .Help("Things of the cluster that DNS does not have, or not whole, by kind")
@@ -112,7 +113,10 @@ void ZoneBuilder::show_kept(std::shared_ptr<const ZoneSnapshot> names) {
 }
 
 void ZoneBuilder::reap() {
-  if (!building_) cell_.reap();  // else what is built does it, once it is shown
+  if (building_) return;  // the cell is the builder's, and its end comes here again
+  auto unread = cell_.take_unread();
+  if (unread.empty()) return;
+  boost::asio::post(builder_, [unread = std::move(unread)]() mutable { unread.clear(); });
 }
 
 void ZoneBuilder::begin(std::shared_ptr<ClusterParts> parts) {
@@ -252,6 +256,7 @@ void ZoneBuilder::step_done(std::size_t left) {
     post_step();
   } else {
     building_ = false;
+    built_();
     // What came meanwhile is not waited for: that may go on for long.
     if (when_whole_) when_whole(std::exchange(when_whole_, nullptr));
     build_next();

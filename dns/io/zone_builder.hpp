@@ -40,9 +40,12 @@ class ZoneBuilder {
   static constexpr std::size_t kInlineVips = 512;  // and so many of those, which have few names
   static constexpr Duration kBatch{10};
 
-  /// `changed`: another snapshot is shown now. On the control thread.
+  /// `changed`: another snapshot is shown now. `built`: a large change is worked off, and the
+  /// snapshot before it may be as large as the one now: time for reap(). Both on the control
+  /// thread.
   ZoneBuilder(boost::asio::any_io_executor control, boost::asio::any_io_executor builder,
-              CatalogOptions, prometheus::Registry&, std::function<void()> changed);
+              CatalogOptions, prometheus::Registry&, std::function<void()> changed,
+              std::function<void()> built);
   ~ZoneBuilder();
   ZoneBuilder(const ZoneBuilder&) = delete;
   ZoneBuilder& operator=(const ZoneBuilder&) = delete;
@@ -53,7 +56,7 @@ class ZoneBuilder {
   /// Shows what an earlier run has left, until the first complete state has been built. Before
   /// anything is applied.
   void show_kept(std::shared_ptr<const ZoneSnapshot> names);
-  /// The workers have let go of what is not shown any more.
+  /// The workers have let go of what is not shown any more. The builder frees it.
   void reap();
   /// Calls `done` once what was applied before is whole, perhaps at once. From then on somebody
   /// asks: steps are short.
@@ -99,6 +102,7 @@ class ZoneBuilder {
   Catalog catalog_;  // the control thread's, but while `building_` the builder's
   SnapshotCell<ZoneSnapshot> cell_{catalog_.snapshot()};
   std::function<void()> changed_;
+  std::function<void()> built_;
   std::shared_ptr<const ZoneSnapshot> snapshot_ = catalog_.snapshot();  // shown last
   std::size_t shown_names_ = 0;
   std::size_t shown_records_ = 0;
