@@ -81,7 +81,7 @@ Daemon::Impl::Impl(Config config, std::function<Config()> reload)
   if (!config_.state.directory.empty()) {
     saver_ = std::make_unique<Saver>(
         control, disk_.get_executor(), kSaveDelay, std::random_device{}(), registry_,
-        [this] { return begin_save(); },
+        [this] { return begin_save(); }, [this] { return has_names(); },
         [this](const ErrorCode& error) {
           log_once_.warn("state: cannot write " + (config_.state.directory / "state").string() +
                          ": " + error.message() + "; a restart will wait for Mesos");

@@ -212,6 +212,12 @@ asio::awaitable<void> Daemon::Impl::end_start() {
   large_pages_.reset();
 }
 
+/// DNS has a large state seconds after the cluster. A save before that would lack the names, and in
+/// a quiet cluster no other follows.
+bool Daemon::Impl::has_names() const {
+  return dns_ == nullptr || !complete_ || dns_->snapshot()->complete();
+}
+
 Saver::Save Daemon::Impl::begin_save() {
   struct Job {
     cluster::SaveJob state{};

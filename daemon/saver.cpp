@@ -17,6 +17,7 @@ namespace {
 namespace asio = boost::asio;
 
 constexpr Duration kIdle{3'600'000};  // how long the timer sleeps with nothing due
+constexpr Duration kAskAgain{100};    // whether all is there, at the earliest
 
 double unix_time() {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
@@ -26,7 +27,8 @@ double unix_time() {
 }  // namespace
 
 Saver::Saver(asio::any_io_executor control, asio::any_io_executor disk, Duration delay,
-             std::uint64_t seed, prometheus::Registry& registry, Begin begin, OnError on_error)
+             std::uint64_t seed, prometheus::Registry& registry, Begin begin, Ready ready,
+             OnError on_error)
     : control_{std::move(control)},
       disk_{std::move(disk)},
       delay_{delay},
@@ -38,6 +40,7 @@ Saver::Saver(asio::any_io_executor control, asio::any_io_executor disk, Duration
                          .Register(registry)
                          .Add({})},
       begin_{std::move(begin)},
+      ready_{std::move(ready)},
       on_error_{std::move(on_error)},
       timer_{control_} {}
 
@@ -58,6 +61,10 @@ asio::awaitable<void> Saver::run() {
       if (error && !stopping()) continue;
     }
     if (!changed_ || (writing_ && !stopping())) continue;
+    if (!stopping() && !ready_()) {
+      rested_at_ = Clock::now() + kAskAgain;
+      continue;
+    }
     changed_ = false;
     begun_ = unix_time();
     Save save = begin_();

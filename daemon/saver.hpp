@@ -33,6 +33,8 @@ class Saver {
     std::function<Result<std::size_t>()> write;
   };
   using Begin = std::function<Save()>;
+  /// Whether all is there that a save would take. The last one does not ask.
+  using Ready = std::function<bool()>;
   using OnError = std::function<void(const ErrorCode&)>;
 
   /// What could not be saved is tried again so much later, whether or not more has changed.
@@ -48,7 +50,7 @@ class Saver {
   /// `disk` runs one thing at a time, in order. `delay`: a burst of changes costs one save. `seed`:
   /// nodes that learn of a change together do not all write in the same moment.
   Saver(boost::asio::any_io_executor control, boost::asio::any_io_executor disk, Duration delay,
-        std::uint64_t seed, prometheus::Registry&, Begin, OnError);
+        std::uint64_t seed, prometheus::Registry&, Begin, Ready, OnError);
 
   void changed();
   /// Why the last try failed; empty: it did not.
@@ -69,6 +71,7 @@ class Saver {
   Rng rng_;
   prometheus::Gauge& waiting_since_;
   Begin begin_;
+  Ready ready_;
   OnError on_error_;
   boost::asio::steady_timer timer_;
   TimePoint rested_at_{};  // the disk has had its rest

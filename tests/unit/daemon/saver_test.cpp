@@ -30,6 +30,7 @@ class Desk {
     disk_.join();
   }
   void change() { saver_.changed(); }
+  void set_ready(bool ready) { ready_ = ready; }
   /// All that is due, again and again; with no delay a save would be.
   void go_on() {
     for (int i = 0; i < 100; ++i) context_.poll();
@@ -64,12 +65,14 @@ class Desk {
   std::vector<std::shared_ptr<std::promise<Result<std::size_t>>>> disk_answers_;
   std::size_t answered_ = 0;
   std::vector<ErrorCode> errors_;
+  bool ready_ = true;
   Saver saver_{context_.get_executor(),
                disk_.get_executor(),
                Duration{0},
                1,
                registry_,
                [this] { return begin(); },
+               [this] { return ready_; },
                [this](const ErrorCode& e) { errors_.push_back(e); }};
   TaskGroup tasks_{context_.get_executor()};
 };
@@ -101,6 +104,22 @@ TEST_CASE("saver: what has changed at the end is saved, behind what the disk sti
   desk.run_until_begun(2);
   desk.go_on();
   CHECK(desk.begun() == 2);
+}
+
+TEST_CASE("saver: a save waits until all is there, but for the last one") {
+  Desk desk;
+  desk.set_ready(false);
+  desk.change();
+  desk.go_on();
+  CHECK(desk.begun() == 0);
+  SUBCASE("then it begins, though nothing more has changed") {
+    desk.set_ready(true);
+  }
+  SUBCASE("the end does not wait") {
+    desk.stop();
+  }
+  desk.run_until_begun(1);
+  CHECK(desk.begun() == 1);
 }
 
 TEST_CASE("saver: a large state that changes all the time is not written all the time") {
