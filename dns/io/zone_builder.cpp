@@ -20,7 +20,10 @@ constexpr std::chrono::milliseconds kStagePerStep{50};
 constexpr std::chrono::milliseconds kStageUnasked{500};  // before anybody can ask: after a restart
 // Showing costs what there is as much as what came, so many slices of a state are shown at once.
 constexpr Duration kUnfinished{2000};  // the least between two looks at a first state that comes in
-constexpr int kRests = 3;              // the rest takes so many times as long as showing did
+// What is shown is copied by the next changes. At a fixed interval these copies would grow with the
+// square of the state, so the interval grows with it.
+constexpr std::size_t kNamesPerMillisecond = 200;
+constexpr int kRests = 3;                    // the rest takes so many times as long as showing did
 constexpr std::size_t kManyNames = 10'000;   // putting them anew takes milliseconds
 constexpr std::size_t kChangesPerLook = 16;  // between two looks at the clock
 // Deltas that wait for a large one; what comes above joins the last of them.
@@ -180,7 +183,9 @@ TimePoint ZoneBuilder::rested_at() const {
 
 // Whoever has the catalog.
 TimePoint ZoneBuilder::rested_after_show() const {
-  const Duration least = catalog_.snapshot()->complete() ? Duration{} : kUnfinished;
+  const Duration by_size{catalog_.names() / kNamesPerMillisecond};
+  const Duration least =
+      catalog_.snapshot()->complete() ? Duration{} : std::max(kUnfinished, by_size);
   return last_shown_ + std::max<Duration>(least, kRests * show_took_);
 }
 
