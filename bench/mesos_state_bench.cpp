@@ -6,10 +6,10 @@
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
+#include <fstream>
 #include <simdjson.h>
 #include <string>
 #include <string_view>
-#include <sys/resource.h>
 
 #include "base/io/beside.hpp"
 #include "base/io/large_pages.hpp"
@@ -137,10 +137,15 @@ std::string v1_subscribed(std::size_t tasks) {
   return out;
 }
 
+/// Not getrusage(): its figure begins at that of the process which started this one.
 double peak_rss() {
-  rusage usage{};
-  getrusage(RUSAGE_SELF, &usage);
-  return static_cast<double>(usage.ru_maxrss) * 1024 / 1e6;
+  std::ifstream status{"/proc/self/status"};
+  std::string word;
+  while (status >> word && word != "VmHWM:") {
+  }
+  double kibibytes = 0;
+  if (!(status >> kibibytes)) std::abort();
+  return kibibytes * 1024 / 1e6;
 }
 
 double cpu_seconds() {
