@@ -107,6 +107,7 @@ class Daemon::Impl {
   void report_problems();
   asio::awaitable<void> watch_cluster_timer();
   asio::awaitable<void> end_start();
+  asio::awaitable<void> with_large_pages();
   bool has_names() const;
   Saver::Save begin_save();
   void finish_saving(int status);

@@ -24,6 +24,9 @@ constexpr Duration kAgentSilence{30'000};   // longer than an agent takes to sta
 constexpr Duration kStart{1000};            // by then names are made of the state that was on disk
 constexpr Duration kFirstState{60'000};     // by then it is complete, or will not be for long
 constexpr Duration kLookWhetherServed{10};  // while names wait for the kernel
+constexpr Duration kLookWhetherBuilt{100};
+// Tasks: large pages leave some 25 MB behind, which is little beside what so many take.
+constexpr std::size_t kVeryMany = 250'000;
 constexpr std::size_t kMaxStateFile = std::size_t{1} << 30;
 // The control thread must not stall: some 3 ms of work, and some 2 ms of taking references.
 constexpr std::size_t kSliceRecords = 125;
@@ -90,6 +93,7 @@ void Daemon::Impl::observe(Observation observation) {
   const TimePoint now = Clock::now();
   const auto wall = std::chrono::system_clock::now();
   if (observation.snapshot) {
+    if (!complete_ && observation.tasks.size() >= kVeryMany) tasks_.spawn(with_large_pages());
     external_.add_to(observation, cluster_.view(), now);
     auto snapshot = std::make_shared<Observation>(std::move(observation));
     deliver(cluster_.begin(snapshot, now, wall));
@@ -210,6 +214,17 @@ asio::awaitable<void> Daemon::Impl::end_start() {
   asio::steady_timer timer{context_, kStart};
   co_await timer.async_wait(kToken);
   large_pages_.reset();
+}
+
+// Until the first state that is in work has become records and names: docs/adr/001.
+asio::awaitable<void> Daemon::Impl::with_large_pages() {
+  const LargePages pages;
+  asio::steady_timer timer{context_};
+  do {
+    timer.expires_after(kLookWhetherBuilt);
+    const auto [error] = co_await timer.async_wait(kToken);
+    if (error) co_return;
+  } while (working_ || !has_names());
 }
 
 /// DNS has a large state seconds after the cluster. A save before that would lack the names, and in
