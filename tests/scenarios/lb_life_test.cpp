@@ -120,6 +120,7 @@ TEST_CASE(
   Load forwarded{net.client, at("11.0.0.1:80")};
   Load local{net.node, at("11.0.0.1:80")};
   for (const Netns* from : {&net.client, &net.node}) {
+    if (on_bpf() && from == &net.node) continue;  // its own processes need no slots of nft
     CHECK(eventually([&] {
       return from->shell("ss -Htn state syn-sent").find("11.0.0.1:80") != std::string::npos;
     }));
