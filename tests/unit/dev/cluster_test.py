@@ -452,6 +452,17 @@ def case_nothing_left():
             equal(snapshot()[what], was, f"{way}: {what}")
 
 
+def make_empty(folder, but):
+    """The project itself may lie there, as in a clone under /tmp."""
+    kept = {path: os.open(path, os.O_PATH) for path in but if path.is_relative_to(folder)}
+    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", folder], check=True)
+    for path, fd in kept.items():
+        path.mkdir(parents=True)
+        subprocess.run(["mount", "--no-canonicalize", "--bind", f"/proc/self/fd/{fd}", path],
+                       pass_fds=[fd], check=True)
+        os.close(fd)
+
+
 def main():
     if os.geteuid() != 0:
         skip("needs root, to make namespaces")
@@ -464,7 +475,7 @@ def main():
         os.execvp("unshare", ["unshare", "-mnpf", "--mount-proc", "--kill-child", sys.executable,
                               *sys.argv])
     for folder in ("/tmp", "/run"):
-        subprocess.run(["mount", "-t", "tmpfs", "tmpfs", folder], check=True)
+        make_empty(folder, but=[pathlib.Path(MUSTER_DEV).resolve().parent, FIXTURES])
     globals()["case_" + sys.argv[2]]()
     print("good")
 
