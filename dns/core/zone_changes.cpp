@@ -91,7 +91,7 @@ void ZoneChanges::add(std::string_view name, ZoneChange change) {
 }
 
 // The tasks of an app follow each other, and most of their records have the app's names. One text
-// for these saves half of the memory, and the comparisons of their owners.
+// for these saves memory, and the comparisons of their owners.
 std::uint32_t ZoneChanges::Part::put_name(std::string_view name, std::uint64_t key) {
   constexpr std::size_t kLookBack = 4;  // a task's dozen records are spread over all parts
   for (const ZoneChange& before : std::span{all_}.last(std::min(kLookBack, all_.size()))) {

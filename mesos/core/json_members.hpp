@@ -31,8 +31,8 @@ class TaskMembers {
 
 /// The same of a smaller object: the values of `keys`, in their order.
 ///
-/// Whatever takes a key here is inlined: with a literal the comparison then takes two or three
-/// instructions, and no call.
+/// Whatever takes a key here is inlined: with a literal the compiler then knows the size that
+/// it compares, and needs no call.
 template <class... Keys>
 [[gnu::always_inline]] inline std::array<Found, sizeof...(Keys)> members_of(
     simdjson::dom::object object, Keys... keys) {
