@@ -3,7 +3,7 @@ set(tests_together ${CMAKE_UNITY_BUILD})
 set(CMAKE_UNITY_BUILD OFF)
 include(TestsTogether)
 
-add_library(muster_test_main STATIC support/doctest_main.cpp support/source_dir.cpp)
+add_library(muster_test_main STATIC support/doctest_main.cpp support/golden.cpp support/source_dir.cpp)
 set_source_files_properties(support/source_dir.cpp PROPERTIES COMPILE_DEFINITIONS "MUSTER_SOURCE_DIR=\"${PROJECT_SOURCE_DIR}\"")
 target_link_libraries(muster_test_main PUBLIC doctest::doctest muster_options)
 target_include_directories(muster_test_main PUBLIC ${PROJECT_SOURCE_DIR})
@@ -31,7 +31,7 @@ function(muster_test name)
     add_dependencies(threaded_tests ${name})
   endif()
   doctest_discover_tests(${name}
-    PROPERTIES LABELS ${label} TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+    PROPERTIES LABELS ${label} TIMEOUT 300 SKIP_RETURN_CODE 77)
 endfunction()
 
 # muster_fuzzer(<name> <target>...) builds tests/fuzz/<name>.cpp. With MUSTER_FUZZ (Clang) it is a

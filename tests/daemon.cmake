@@ -25,8 +25,8 @@ muster_test(limits_page_test LABEL unit
 add_test(NAME "daemon: what it does not know, what a reload does, what check-config passes"
   COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/daemon_test.py $<TARGET_FILE:muster>)
 set_tests_properties("daemon: what it does not know, what a reload does, what check-config passes" PROPERTIES
-  LABELS e2e TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+  LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
 add_test(NAME "migration: the manual's steps on a node that DC/OS leaves"
   COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/migration_test.py $<TARGET_FILE:muster>)
 set_tests_properties("migration: the manual's steps on a node that DC/OS leaves" PROPERTIES
-  LABELS e2e TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+  LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)

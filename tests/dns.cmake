@@ -37,4 +37,4 @@ add_test(NAME "dns: dnsdist is asked over TLS"
   COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/unit/dns/real_upstream.py
     $<TARGET_FILE:dns_bench_server>)
 set_tests_properties("dns: dnsdist is asked over TLS" PROPERTIES
-  LABELS e2e TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+  LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)

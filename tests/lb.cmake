@@ -59,14 +59,14 @@ if(TARGET muster-ipset)
   add_dependencies(lb_scenarios muster-ipset)
 endif()
 doctest_discover_tests(lb_scenarios
-  PROPERTIES LABELS scenario TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+  PROPERTIES LABELS scenario TIMEOUT 300 SKIP_RETURN_CODE 77)
 
 # The same list once more with the bpf driver; each in a cgroup and a BPF file system of its own.
 if(MUSTER_BPF)
   target_compile_definitions(lb_scenarios PRIVATE MUSTER_HAS_BPF)
   doctest_discover_tests(lb_scenarios TEST_PREFIX "bpf:" TEST_LIST lb_scenarios_bpf
     EXTRA_ARGS --no-version  # any: doctest's script names its file by the arguments
-    PROPERTIES LABELS scenario TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: " ENVIRONMENT MUSTER_LB_DRIVER=bpf)
+    PROPERTIES LABELS scenario TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT MUSTER_LB_DRIVER=bpf)
 endif()
 
 # The same list under a kernel that has IPVS, once for each driver. In a sanitized build, which a
@@ -86,7 +86,7 @@ foreach(driver ipvs nft)
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm/run -t ${vm_seconds}
       "MUSTER_LB_DRIVER=${driver} exec '$<TARGET_FILE:lb_scenarios>' -nc '${vm_list}'")
   set_tests_properties("vm: scenarios of the load balancer on ${driver}" PROPERTIES
-    LABELS vm PROCESSORS 2 TIMEOUT 1600 SKIP_REGULAR_EXPRESSION "^SKIPPED: ")
+    LABELS vm PROCESSORS 2 TIMEOUT 1600 SKIP_RETURN_CODE 77)
   if(MUSTER_SANITIZE)
     break()
   endif()
@@ -98,7 +98,7 @@ add_test(NAME "vm: scenarios of the load balancer on ipvs with iptables"
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm/run -x nf_tables -t ${vm_seconds}
     "MUSTER_LB_DRIVER=ipvs MUSTER_LB_GUARD=iptables MUSTER_CONNECTS=${vm_connects} exec '$<TARGET_FILE:lb_scenarios>' -nc '${vm_list_iptables}'")
 set_tests_properties("vm: scenarios of the load balancer on ipvs with iptables" PROPERTIES
-  LABELS vm PROCESSORS 2 TIMEOUT 1600 SKIP_REGULAR_EXPRESSION "^SKIPPED: ")
+  LABELS vm PROCESSORS 2 TIMEOUT 1600 SKIP_RETURN_CODE 77)
 
 # For bench/run lb.
 add_executable(lb_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/lb_bench.cpp)

@@ -11,23 +11,23 @@ foreach(case "traffic" "ports" "boot" "several" "refusals" "versions" "podman" "
   add_test(NAME "network: muster-cni on one node: ${name}"
     COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/cni_test.py $<TARGET_FILE:muster-cni> ${arguments})
   set_tests_properties("network: muster-cni on one node: ${name}" PROPERTIES
-    LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+    LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
 endforeach()
 
 add_test(NAME "network: nodes of an earlier release take no part, and are named"
   COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/network_older_test.py $<TARGET_FILE:muster>)
 set_tests_properties("network: nodes of an earlier release take no part, and are named" PROPERTIES
-  LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+  LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
 
 add_test(NAME "network: containers reach each other on every host, whatever happens to daemons and entries"
   COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/network_test.py $<TARGET_FILE:muster>)
 set_tests_properties("network: containers reach each other on every host, whatever happens to daemons and entries" PROPERTIES
-  LABELS "e2e;timing" PROCESSORS 2 TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+  LABELS "e2e;timing" PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
 
 add_test(NAME "network: nodes leave DC/OS's overlay one at a time"
   COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/network_adopt_test.py $<TARGET_FILE:muster>)
 set_tests_properties("network: nodes leave DC/OS's overlay one at a time" PROPERTIES
-  LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+  LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
 
 # For bench/run network.
 add_executable(network_load EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/network_load.cpp)

@@ -7,7 +7,7 @@ function(muster_ops_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "LABEL;TIMEOUT" "COMMAND")
   add_test(NAME "${name}" COMMAND ${arg_COMMAND})
   set_tests_properties("${name}" PROPERTIES LABELS ${arg_LABEL} TIMEOUT ${arg_TIMEOUT}
-    SKIP_REGULAR_EXPRESSION "SKIPPED: ")
+    SKIP_RETURN_CODE 77)
   if(NOT arg_LABEL STREQUAL unit)  # a cluster's own processes fill two processors
     set_tests_properties("${name}" PROPERTIES PROCESSORS 2)
   endif()

@@ -7,6 +7,8 @@
 #include <type_traits>
 #include <utility>
 
+#include "tests/support/skip.hpp"
+
 namespace muster::testing {
 
 /// Why this process cannot make network namespaces; empty if it can. Tests that need them begin
@@ -74,7 +76,7 @@ void connect(const VethEnd& a, const VethEnd& b);
 #define MUSTER_NEEDS_NETNS()                                       \
   do {                                                             \
     if (const auto missing = ::muster::testing::netns_missing()) { \
-      MESSAGE("SKIPPED: " << *missing);                            \
+      ::muster::testing::skip(*missing);                           \
       return;                                                      \
     }                                                              \
   } while (false)
