@@ -3,24 +3,15 @@
 import contextlib
 import json
 import os
-import shutil
 import signal
 import subprocess
-import sys
 
 from web_cluster import DEV, NAME, on, until
 
 ADDRESS, NODE = "10.66.0.3", 3
 SERVER = f"https://{ADDRESS}:14000/dir"
-PROGRAMS = ("pebble", "pebble-challtestsrv", "certbot", "lego")
+PROGRAMS = ("pebble", "pebble-challtestsrv", "certbot", "lego", "openssl")
 DAYS = 10  # of a certificate: clients renew one that has less than 30 left
-
-
-def skip_without_programs():
-    missing = [program for program in PROGRAMS if not shutil.which(program)]
-    if missing:
-        print(f"SKIPPED: {', '.join(missing)}: not installed (deploy/install-deps clients)")
-        sys.exit(0)
 
 
 def trusted_certificate(folder):

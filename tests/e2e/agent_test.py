@@ -6,6 +6,7 @@ agent_test.py MUSTER-DEV MUSTER: one cluster of three; prints what failed.
 
 import time
 
+from harness import mentions
 from web_cluster import MUSTER, NODES, URL, backends, check, dev, fault, get, on, publisher, run, until
 
 
@@ -54,7 +55,7 @@ def walk():
     for node in NODES:
         check(f"node {node}: says where it has its tasks from",
               agent(node).get("source") == "agent" and agent(node).get("agent") == f"10.66.0.{node}:5051" and agent(node).get("tasks") == 1, agent(node))
-        check(f"node {node}: prints it", f"10.66.0.{node}:5051 tells what runs here" in agent_line(node), on(node, MUSTER, "status"))
+        check(f"node {node}: muster status shows the Mesos agent", mentions(agent_line(node), f"10.66.0.{node}:5051"), on(node, MUSTER, "status"))
         until(f"node {node}: the VIP answers", lambda: answers(node))
     handed_over = time.monotonic() + 12  # Publisher::kHandOver
     never_less("who publishes leaves these tasks to their nodes", 3, lambda: time.monotonic() > handed_over)
@@ -76,7 +77,7 @@ def walk():
 
     agent_fault(2, {"fault": "status", "on": "/state", "status": 503, "times": 1000, "body": "Agent has not finished recovery"})
     never_less("an agent that recovers is seen to", 6, lambda: "503" in agent(2).get("last_error", ""))
-    check("and printed", all(word in agent_line(2) for word in ("does not answer", "2 tasks", "503")), on(2, MUSTER, "status"))
+    check("muster status shows the error and the two retained tasks", agent(2)["state"] != "polling" and mentions(agent_line(2), 2, 503), on(2, MUSTER, "status"))
     agent_fault(2, {"fault": "clear"}, {"fault": "agent", "act": "forget"})
     never_less("an agent that suddenly knows of nothing is not believed", 6, lambda: agent(2).get("held_tasks") == 2)
     agent_fault(2, {"fault": "agent", "act": "remember"})

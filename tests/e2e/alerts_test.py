@@ -20,6 +20,8 @@ import tempfile
 import time
 import urllib.parse
 
+from harness import require_namespaces, require_programs
+
 parser = argparse.ArgumentParser()
 parser.add_argument("dev")
 parser.add_argument("muster")
@@ -34,6 +36,8 @@ FASTER = 1 if asked.real_time else 30
 SCRAPE = 15 if asked.real_time else 1
 POLL = 5 if asked.real_time else 1
 LAST = asked.nodes
+# IDs of the dashboard panels that may be empty in a healthy cluster: they show failures or features that this test does not enable.
+OPTIONAL_PANELS = {10, 12, 16, 20, 27, 31, 32, 33, 34, 38, 41, 42, 43, 48, 52, 54, 58, 60, 61, 62, 64, 65, 66}
 failures = []
 
 
@@ -51,10 +55,13 @@ def on(node, command):
     return dev("exec", node, "--", "sh", "-c", command)
 
 
-def query(expression):
+def query(expression, starting=False):
+    """Raises if Prometheus does not respond, unless it is still starting: silence must not count as "no alerts"."""
     url = f"http://127.0.0.1:9090/api/v1/query?{urllib.parse.urlencode({'query': expression})}"
     text = dev("exec", 1, "--", "curl", "-s", "-m", "20", url)
-    return json.loads(text) if text.startswith("{") else {"status": "silent", "data": {"result": []}}  # it starts
+    if starting and not text.startswith("{"):
+        return {"data": {"result": []}}
+    return json.loads(text)
 
 
 def whom(row):
@@ -240,18 +247,18 @@ def answers(panel):
 
 
 def panels():
-    """Every panel has something to show while all is well, or is one of those that say `none` then."""
+    """Every panel has data in a healthy cluster, except for OPTIONAL_PANELS."""
     board = json.loads((asked.source / "deploy/grafana-dashboard.json").read_text())
     all_panels = [panel for panel in board["panels"] if panel["type"] != "row"]
     wrong = [panel["title"] for panel in all_panels if any(answer["status"] != "success" for answer in answers(panel))]
     check(f"{len(all_panels)} panels: Prometheus takes each query", not wrong, wrong)
-    silent = [panel for panel in all_panels if "only where" not in panel["description"].lower()]
+    silent = [panel for panel in all_panels if panel["id"] not in OPTIONAL_PANELS]
 
     def all_speak():  # the kernel's counters are read each half minute
         silent[:] = [panel for panel in silent if not any(answer["data"]["result"] for answer in answers(panel))]
         return not silent
 
-    check(f"{len(silent)} of them have data in a healthy cluster", until(all_speak, 90) is not None, [panel["title"] for panel in silent])
+    check(f"{len(silent)} panels have data in a healthy cluster", bool(silent) and until(all_speak, 90) is not None, [panel["title"] for panel in silent])
 
 
 def runbook():
@@ -266,16 +273,16 @@ def app(name, command, **more):
             "portDefinitions": [{"name": "http", "protocol": "tcp", "labels": {"VIP_0": f"/{name}:80"}}]}
 
 
-def run(cluster, prometheus):
+def run(prometheus):
     """`prometheus` ends with the cluster."""
-    check("the cluster is ready", "" == dev("wait", "--seconds", 150) or cluster.poll() is None)
+    subprocess.run([asked.dev, "wait", "--name", NAME, "--seconds", "150"], check=True, timeout=200)
     on(1, "sysctl -qw net.netfilter.nf_conntrack_acct=1")
     (FOLDER / "upstream.py").write_text(UPSTREAM)
     STARTED.extend(beside(1, f"exec {sys.executable} {FOLDER}/upstream.py {at.split(':')[1]} {HEARD}") for at in UPSTREAMS)
     web = "web.marathon.l4lb.thisdcos.directory"
     STARTED.append(beside(1, f"exec 3<>/dev/tcp/{web}/80; while sleep 1; do curl -s -m 3 http://{web}/; dig +tries=1 +time=1 @127.0.0.1 $RANDOM.example.com; done"))
     STARTED.append(prometheus())
-    check("every node is scraped", until(lambda: len(query("up == 1")["data"]["result"]) == LAST, 60))
+    check("every node is scraped", until(lambda: len(query("up == 1", starting=True)["data"]["result"]) == LAST, 60))
     with concurrent.futures.ThreadPoolExecutor(1) as meanwhile:
         shown = meanwhile.submit(panels)
         healthy()
@@ -289,10 +296,8 @@ def run(cluster, prometheus):
 
 
 def main():
-    for program in ("prometheus", "curl", "dig"):
-        if shutil.which(program) is None:
-            print(f"SKIPPED: {program} is not installed (deploy/install-deps clients)")
-            return
+    require_namespaces()
+    require_programs("prometheus", "curl", "dig", "nft")
     WELL.touch()
     HEARD.touch()
     apps = [app("web", "exec muster-dev serve --http $PORT0", maxConsecutiveFailures=3),
@@ -303,9 +308,11 @@ def main():
         cluster = subprocess.Popen([asked.dev, "--name", NAME, "--nodes", str(asked.nodes), "--muster", asked.muster, "--extra-config", FOLDER / "more.toml",
                                     FOLDER / "apps.json"], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         try:
-            time.sleep(0.5)
-            run(cluster, lambda: start_prometheus(FOLDER))
+            run(lambda: start_prometheus(FOLDER))
         finally:
+            if failures or sys.exc_info()[0]:
+                for node in range(1, LAST + 1):
+                    print(f"--- node {node}\n" + dev("logs", node)[-3000:])
             cluster.terminate()
             cluster.wait(60)
             shutil.rmtree(FOLDER)

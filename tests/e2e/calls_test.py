@@ -8,7 +8,8 @@ import json
 import tempfile
 
 import web_cluster
-from web_cluster import MUSTER, check, dev, get, on, run, until
+from harness import mentions
+from web_cluster import MUSTER, check, dev, get, muster_json, on, run, until
 
 HOST = "web.marathon.l4lb.thisdcos.directory"
 # Keeps each connection for a moment, as clients with a pool do.
@@ -50,15 +51,19 @@ def walk():
 
     for name in NAMES:
         said = on(1, MUSTER, "calls", name)
-        check(f"muster calls {name}", "CALLS web" in said and "\nshop " in said, said)
+        check(f"muster calls {name}", "\nshop " in said and mentions(said, "web.marathon:80/tcp"), said)
     said = on(1, MUSTER, "calls", "/team/cart")
-    check("muster calls, of who calls", "IS CALLED BY cart.team" in said and "\nweb " in said, said)
+    check("muster calls of a caller lists the app that it calls", "\nweb " in said and "\nshop " not in said and mentions(said, "cart.team"), said)
     said = dev("exec", 1, "--", MUSTER, "calls", "wbe")
-    check("a name that nobody has", said.returncode == 1 and 'no app, VIP or caller is called "wbe"; did you mean web' in said.stderr, said.stderr)
+    check("an unknown name fails with a suggestion", said.returncode == 1 and mentions(said.stderr, "wbe", "web"), said.stderr)
 
     other = next(node for node in web_cluster.NODES if node not in (1, shop))
     dev("kill-agent", other)
-    until("a node that is down is named", lambda: f"without 10.66.0.{other}, which" in on(1, MUSTER, "calls"))
+
+    def reports_missing_node():
+        missing = muster_json(1, "calls")[1].get("unheard", [])
+        return [one["node"] for one in missing] == [f"10.66.0.{other}"] and missing[0]["why"] in on(1, MUSTER, "calls")
+    until("muster calls reports the node that is down", reports_missing_node)
 
 
 web_cluster.APP["instances"] = 1

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """muster-edge-certs, and a HAProxy that reads what it has tried.
 
-certificates_test.py MUSTER-EDGE-CERTS: in a folder and on loopback ports of its own; prints what failed.
+certificates_test.py MUSTER-EDGE-CERTS: uses a temporary directory and Unix sockets; prints what failed.
 """
 
 import json
 import os
 import pathlib
+import re
 import shutil
 import socket
 import ssl
@@ -14,6 +15,8 @@ import subprocess
 import sys
 import tempfile
 import time
+
+from harness import LIMIT, find_program, line_mentions, mentions, require_programs
 
 PROGRAM = os.path.abspath(sys.argv[1])
 failures = []
@@ -117,21 +120,22 @@ def faults(room):
     weak = room.make("weak.example", key=("-newkey", "rsa:1024"))
     locked = openssl("pkey", "-aes128", "-passout", "pass:x", input=key.encode()).decode()
     der = openssl("x509", "-outform", "der", input=cert.encode())
-    files = {"nokey.pem": (other[0], "no key"), "wrongkey.pem": (other[0] + ended[1], "another certificate"), "ended.pem": (ended[0] + ended[1], "ended on "),
-             "empty.pem": ("", "empty"), "blank.pem": ("\r\n \n", "empty"), "der.crt": (der, "DER"), "short.pem": ((cert + key)[:400], "breaks off"),
-             "damaged.pem": (cert.replace("M", "#", 3) + key, "damaged"), "weak.pem": (weak[0] + weak[1], "too small"),
-             "locked.pem": (other[0] + locked, "passphrase"), "text.pem": ("see the wiki", "no certificate")}
-    for name, (content, _) in files.items():
-        room.put(f"faults/{name}" if name in ("nokey.pem", "locked.pem") else name, content)
+    files = {"faults/nokey.pem": other[0], "wrongkey.pem": other[0] + ended[1], "ended.pem": ended[0] + ended[1], "empty.pem": "",
+             "blank.pem": "\r\n \n", "der.crt": der, "short.pem": (cert + key)[:400], "damaged.pem": cert.replace("M", "#", 3) + key,
+             "weak.pem": weak[0] + weak[1], "faults/locked.pem": other[0] + locked, "text.pem": "see the wiki"}
+    for name, content in files.items():
+        room.put(name, content)
     (room.certs / "gone.pem").symlink_to(room.scratch / "nothing")
     room.put("good.pem", cert + key)
     served, refused = room.run()
-    for name, (_, why) in files.items():
-        said = refused.get(name) or refused.get(f"faults/{name}", "")
-        check(f"{name} is refused: {why}", why in said, refused)
-    check("a link to nothing is named", "cannot be read" in refused.get("gone.pem", ""), refused)
-    check("the good ones are served", "good.pem" in served and "together.pem" in served, served)
-    check("the journal has them, too", "ended.pem: ended on " in room.said, room.said)
+    for name in [*files, "gone.pem"]:
+        check(f"{name} is rejected, and the log gives the reason",
+              refused.get(name) and name not in served and line_mentions(room.said, name, refused[name]), f"{refused}\n{room.said}")
+    check("a blank file counts as empty", refused.get("blank.pem") == refused.get("empty.pem"), refused)
+    check("every other defect has a distinct reason", len(set(refused.values())) == len(refused) - 1, refused)
+    check("the reasons name the format, the expiry date and the passphrase", mentions(refused.get("der.crt", ""), "DER")
+          and re.search(r"\d{4}-\d\d-\d\d", refused.get("ended.pem", "")) and mentions(refused.get("faults/locked.pem", ""), "passphrase"), refused)
+    check("the valid certificates are served", "good.pem" in served and "together.pem" in served, served)
     for path in [*(room.certs / file for file in refused)]:
         path.unlink()
 
@@ -148,26 +152,39 @@ def two_of_one_host(room):
 
 
 class Proxy:
-    """HAProxy with the list, on a port of its own."""
+    """HAProxy with the certificate list. It listens on a Unix socket, so no other test can take its port."""
 
     def __init__(self, room, program):
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            self.port = probe.getsockname()[1]
+        self.path, self.master = str(room.scratch / "https.sock"), str(room.master)
         config = room.scratch / "haproxy.cfg"
-        config.write_text(f"defaults\n mode http\n timeout connect 3s\n timeout client 3s\n timeout server 3s\nfrontend f\n"
-                          f" bind 127.0.0.1:{self.port} ssl crt-list {room.state}/crt-list\n http-request return status 200\n")
+        config.write_text(f"defaults\n mode http\n timeout connect 30s\n timeout client 30s\n timeout server 30s\nfrontend f\n"
+                          f" bind {self.path} ssl crt-list {room.state}/crt-list\n http-request return status 200\n")
         self.process = subprocess.Popen([program, "-W", "-S", f"{room.master},mode,660", "-f", str(config)], stderr=subprocess.DEVNULL)
 
     def serial(self, host):
         """Of the certificate that a client of the host gets."""
         context = ssl.create_default_context()
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        with socket.create_connection(("127.0.0.1", self.port), timeout=10) as plain, context.wrap_socket(plain, server_hostname=host) as server:
-            return openssl("x509", "-inform", "der", "-noout", "-serial", input=server.getpeercert(binary_form=True)).decode()
+        with socket.socket(socket.AF_UNIX) as plain:
+            plain.settimeout(30)
+            plain.connect(self.path)
+            with context.wrap_socket(plain, server_hostname=host) as server:
+                return openssl("x509", "-inform", "der", "-noout", "-serial", input=server.getpeercert(binary_form=True)).decode()
+
+    def reloads(self):
+        """Returns the reload count of HAProxy's master process. Raises OSError during a reload."""
+        with socket.socket(socket.AF_UNIX) as master:
+            master.settimeout(30)
+            master.connect(self.master)
+            master.sendall(b"show proc\n")
+            master.shutdown(socket.SHUT_WR)
+            found = re.search(r"master +(\d+)", master.makefile().read())
+        if not found:
+            raise OSError("HAProxy's master process did not respond")
+        return int(found[1])
 
     def until(self, what, condition):
-        end = time.monotonic() + 30
+        end = time.monotonic() + LIMIT
         while time.monotonic() < end:
             try:
                 if condition():
@@ -175,7 +192,8 @@ class Proxy:
             except OSError:
                 pass
             time.sleep(0.1)
-        return check(what, False)
+        check(what, False)
+        sys.exit(1)
 
 
 def serial_of(cert):
@@ -183,24 +201,21 @@ def serial_of(cert):
 
 
 def with_haproxy(room):
-    program = shutil.which("haproxy", path=os.environ["PATH"] + ":/usr/sbin:/sbin")
-    if not program:
-        print("        (haproxy is not installed: it is not tried)")
-        return
     cert, key = room.make("late.example")
-    proxy = Proxy(room, program)
+    proxy = Proxy(room, find_program("haproxy"))
     try:
         together = (room.certs / "together.pem").read_text()
         proxy.until("HAProxy starts with the list, and chooses by name", lambda: proxy.serial("together.example") == serial_of(together))
+        proxy.until("HAProxy's master process responds", lambda: proxy.reloads() == 0)
         room.put("late.pem", cert + key)
         room.run()
-        check("it was asked to read a new one", "HAProxy reads them" in room.said, room.said)
+        proxy.until("a new certificate reloads HAProxy", lambda: proxy.reloads() == 1)
         proxy.until("clients get the new one", lambda: proxy.serial("late.example") == serial_of(cert))
         room.put("late.pem", "-----BEGIN CERT")
-        _, refused = room.run()
-        check("a file that breaks is named, and serves as before", "serves on" in refused.get("late.pem", ""), refused)
-        check("HAProxy is left alone when nothing is new", "HAProxy reads them" not in room.said, room.said)
-        check("clients still get it", proxy.serial("late.example") == serial_of(cert))
+        served, refused = room.run()
+        check("a file that becomes invalid is reported, and its last valid content is served", "late.pem" in refused and "late.pem" in served, refused)
+        check("clients still get the certificate", proxy.serial("late.example") == serial_of(cert))
+        check("HAProxy is not reloaded when nothing changed", proxy.reloads() == 1)
         (room.certs / "late.pem").unlink()
         room.run()
         proxy.until("a file that is gone is not served", lambda: proxy.serial("late.example") != serial_of(cert))
@@ -240,6 +255,7 @@ def thumbprints(room):
     check("what is not there has none", print_of() == "")
 
 
+require_programs("openssl", "haproxy")
 with tempfile.TemporaryDirectory(prefix="muster-certs") as name:
     here = Room(pathlib.Path(name))
     for step in (without_any, forms, faults, two_of_one_host, with_haproxy, thumbprints):

@@ -14,6 +14,8 @@ import sys
 import threading
 import time
 
+from harness import LIMIT, mentions, require_ipv6, require_namespaces, require_programs
+
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "support"))
 from cni_node import Node, NETWORK, enter_node  # noqa: E402
 
@@ -42,8 +44,8 @@ CLIENT = """
 import socket, sys
 address, port, kind = sys.argv[1], int(sys.argv[2]), sys.argv[3]
 s = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM if kind == "tcp" else socket.SOCK_DGRAM)
-s.settimeout(3)
-if len(sys.argv) > 4: s.bind((sys.argv[4], 0))
+s.settimeout(float(sys.argv[4]))
+if len(sys.argv) > 5: s.bind((sys.argv[5], 0))
 s.connect((address, port))
 if kind == "udp": s.send(b"?")
 print(s.recv(100).decode())
@@ -56,7 +58,7 @@ import socket, sys, time
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 s.settimeout(0.1)
 s.connect((sys.argv[1], int(sys.argv[2])))
-for i in range(200):
+for i in range(1200):
     try:
         s.send(b"?")
         print(s.recv(100).decode(), flush=True)
@@ -81,9 +83,9 @@ link.send(bytes.fromhex("026d75737472026d090005020800") + header + struct.pack("
 """
 
 
-def ask(place, address, port=80, kind="tcp", source=None):
+def ask(place, address, port=80, kind="tcp", source=None, timeout=30):
     """What the server at `address` said: who it thinks has called, and for tcp its segment size; None: no answer."""
-    command = [sys.executable, "-c", CLIENT, address, str(port), kind, *([source] if source else [])]
+    command = [sys.executable, "-c", CLIENT, address, str(port), kind, str(timeout), *([source] if source else [])]
     if place is not None:
         command = ["nsenter", f"--net={place.path}", *command]
     done = subprocess.run(command, capture_output=True, text=True)
@@ -106,16 +108,17 @@ def shell(command):
     return subprocess.run(command, shell=True, check=True, capture_output=True, text=True).stdout
 
 
-def refused(node, container, *words, code=None, ports=(), **options):
+def refused(node, container, *identifiers, code=None, ports=(), **options):
+    """Asserts that ADD fails with this code and that the message contains the identifiers. Returns the message."""
     status, said, _ = node.plugin.call("ADD", container, ports, **options)
     assert status != 0, said
-    for word in words:
-        assert word in said["msg"], (word, said)
+    assert said["msg"] and mentions(said["msg"], *identifiers), (identifiers, said)
     assert code is None or said["code"] == code, said
+    return said["msg"]
 
 
 def eventually(holds, otherwise):
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + LIMIT
     while not holds():
         assert time.monotonic() < deadline, otherwise
         time.sleep(0.02)
@@ -158,7 +161,7 @@ def case_traffic():
             shell("ip route change 9.0.5.2 dev mu09000502 src 9.0.5.1 mtu 1000")
             assert int(ask(two, "9.0.5.2")[1]) <= 960
             assert two.run("ip addr add 9.0.5.77/32 dev eth0").returncode == 0
-            assert ask(two, "9.0.5.2", source="9.0.5.77") is None, "a container may send from any address"
+            assert ask(two, "9.0.5.2", source="9.0.5.77", timeout=3) is None, "a packet with a forged source address was delivered"
         for container in (one, two):
             assert node.plugin.call("DEL", container)[0] == 0
         nothing_left(node)
@@ -184,10 +187,10 @@ def case_ports():
             assert ask(one, "10.0.0.1", 8080)[0] == "9.0.5.1", "a container does not reach itself"
             assert ask(None, "127.0.0.1", 8080)[0] == "9.0.5.1"
             assert ask(None, "10.0.0.1", 8080)[0] == "10.0.0.1"
-            refused(node, three, "host port 8080/tcp", "9.0.5.2", ports=[(8080, 80, "tcp")])
+            refused(node, three, "8080/tcp", "9.0.5.2", ports=[(8080, 80, "tcp")])
             # Somebody flushes all rules: the next container brings back those of the others, too.
             shell("nft flush ruleset")
-            assert ask(outside, "10.0.0.1", 8080) is None
+            assert ask(outside, "10.0.0.1", 8080, timeout=3) is None
             node.plugin.add(three, [(8081, 80, "tcp")])
             assert ask(outside, "10.0.0.1", 8080)[0] == "10.0.0.2"
             # Loopback is open for answers only, and that by a rule.
@@ -203,7 +206,7 @@ def case_ports():
                     except socket.timeout:
                         assert not open_to_all, "this test sees nothing"
         listening = socket.create_server(("", 8082))
-        refused(node, node.container(), "host port 8082/tcp is taken", ports=[(8082, 80, "tcp")])
+        refused(node, node.container(), "8082/tcp", ports=[(8082, 80, "tcp")])
         client = socket.create_connection(("127.0.0.1", 8082))
         accepted = listening.accept()[0]
         listening.close()
@@ -302,34 +305,34 @@ def case_refusals():
     with Node(PROGRAM, subnets=["9.0.5.0/29", "9.0.6.0/29"]) as node:
         one = node.container()
         refused(node, one, "No such file", code=3, sandbox=one.path + "-gone")
-        refused(node, one, "no namespace", code=3, sandbox=str(node.folder / "node.json"))
-        refused(node, one, "the node's own", code=3, sandbox="/proc/self/ns/net")
+        reasons = {refused(node, one, code=3, sandbox=path).replace(path, "") for path in (str(node.folder / "node.json"), "/proc/self/ns/net")}
+        assert len(reasons) == 2, f"a regular file and the node's own namespace need distinct messages: {reasons}"
         refused(node, one, "CNI_IFNAME", code=4, interface="eth0/1")
         config = node.plugin.config
         node.plugin.config = {**config, "cniVersion": "2.0.0"}
         refused(node, one, "2.0.0", "0.1.0, 0.2.0, 0.3.0, 0.3.1, 0.4.0, 1.0.0", code=1)
         node.plugin.config = {**config, "name": "blue"}
-        refused(node, one, "no network 'blue'", "it has: dcos", code=7)
+        refused(node, one, "blue", "dcos", code=7)
         node.plugin.config = config
         refused(node, one, "port_mappings[0].host_port", code=7, ports=[(0, 80, "tcp")])
-        refused(node, one, "port_mappings[0].protocol: expected tcp or udp", code=7, ports=[(1, 80, "sctp")])
+        refused(node, one, "port_mappings[0].protocol", "tcp", "udp", code=7, ports=[(1, 80, "sctp")])
 
         addresses = [node.plugin.add(one)]
-        refused(node, one, "has an interface eth0 already")
+        refused(node, one, "eth0")
         others = [node.container() for _ in range(9)]
         addresses += [node.plugin.add(other) for other in others]
         assert sorted(addresses) == [f"9.0.{net}.{last}" for net in (5, 6) for last in range(2, 7)], addresses
         late = node.container()
-        refused(node, late, "all 10 addresses", "'dcos'", code=11)
+        refused(node, late, 10, "dcos", code=11)
         assert node.plugin.call("DEL", others[3])[0] == 0
         assert node.plugin.add(late) == addresses[4]
 
         # The daemon's file: none, broken, of a network without a subnet.
         told = (node.folder / "node.json").read_text()
         (node.folder / "node.json").write_text(told[:40])
-        refused(node, others[3], "node.json", "not JSON", code=11)
+        refused(node, others[3], "node.json", "JSON", code=11)
         node.tell({**NETWORK, "subnets": []})
-        refused(node, others[3], "not been given a subnet", code=11)
+        refused(node, others[3], "subnet", "dcos", code=11)
         (node.folder / "node.json").unlink()
         refused(node, others[3], "node.json", "No such file", "[network.dcos]", code=11)
 
@@ -381,7 +384,7 @@ def case_versions():
         assert node.plugin.call("ADD", container)[0] == 0
         with server(container):
             assert ask(None, "9.0.5.1", 8080) and ask(None, "127.0.0.1", 8081)
-            assert ask(None, "9.0.5.1", 8081) is None
+            assert ask(None, "9.0.5.1", 8081, timeout=3) is None
 
 
 def case_storm(size):
@@ -466,6 +469,7 @@ def case_kills(size):
                 container = None
 
     with Node(PROGRAM) as node:
+        threading.excepthook = lambda crash: failures.append(repr(crash.exc_value))
         threads = [threading.Thread(target=live, args=(node, worker)) for worker in range(workers)]
         for thread in threads:
             thread.start()
@@ -486,10 +490,7 @@ def case_kills(size):
 
 def case_podman():
     """Podman of Debian 12 starts a container through CNI: it speaks another version, and gives host ports its own way."""
-    missing = [name for name in ("podman", "crun", "busybox") if not shutil.which(name)]
-    if missing:
-        print(f"SKIPPED: not installed: {', '.join(missing)}")
-        return
+    require_programs("podman", "crun", "busybox")
     shell("[ ! -e /sys/fs/cgroup/unified ] || mount --bind /sys/fs/cgroup/unified /sys/fs/cgroup")  # crun knows no others
     with Node(PROGRAM) as node:
         root = node.folder / "root"
@@ -528,15 +529,11 @@ def case_podman():
 
 
 def main():
-    if os.geteuid() != 0:
-        print("SKIPPED: namespaces need root")
-        return
+    require_namespaces()
+    require_ipv6()
+    require_programs("ip", "nft", "nsenter", "sysctl")
     name, size = sys.argv[2], [int(text) for text in sys.argv[3:]]
-    try:
-        enter_node()
-    except (OSError, subprocess.CalledProcessError) as error:
-        print(f"SKIPPED: no namespaces here: {error}")
-        return
+    enter_node()
     globals()[f"case_{name}"](*size)
     print(f"{name}: good")
 

@@ -20,6 +20,8 @@ import time
 import urllib.error
 import urllib.request
 
+from harness import LIMIT, line_mentions, mentions, require_namespaces, require_programs
+
 MUSTER = os.path.abspath(sys.argv[1])
 HTTP = "http://127.0.0.1:61421"
 CLUSTER = "5c1b4e7e-0000-4000-8000-000000000001"
@@ -49,13 +51,14 @@ def get(path, host=None):
         return 0, str(error)
 
 
-def until(what, condition, seconds=60):
+def until(what, condition, seconds=LIMIT):
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         if condition():
             return check(what, True)
         time.sleep(0.05)
-    return check(what, False)
+    check(what, False)
+    sys.exit(1)
 
 
 class Daemon:
@@ -69,7 +72,9 @@ class Daemon:
     def __enter__(self):
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, exception, *_):
+        if exception:
+            print(self.said()[-3000:])
         if self.process.poll() is None:
             self.process.terminate()
         self.process.wait(30)
@@ -81,23 +86,30 @@ class Daemon:
         return self.log.read_text()
 
     def serves(self):
-        """Whether it does, once that is decided."""
+        """Returns true once the daemon responds, or false once it has exited."""
+        end = time.monotonic() + LIMIT
         while self.process.poll() is None:
             if get("/healthz")[0] == 200:
                 return True
+            assert time.monotonic() < end, "the daemon neither responds nor exits"
             time.sleep(0.05)
         return False
 
     def reload(self, text):
-        """What the log says of a reload."""
+        """Reloads the configuration. Returns the resulting log lines as (level, line)."""
         before = len(self.said())
+
+        def lines():
+            return [(re.search(r"\b(info|warn|error)", line)[1], line) for line in self.said()[before:].splitlines() if re.search("(?i)SIGHUP|reload", line)]
+
         self.write(text)
         self.process.send_signal(signal.SIGHUP)
-        end = time.monotonic() + 30
-        while time.monotonic() < end and not re.search(r"SIGHUP: (nothing|applied|the configuration)", self.said()[before:]):
+        end = time.monotonic() + LIMIT
+        while not lines():
+            assert time.monotonic() < end, "the daemon does not log the reload"
             time.sleep(0.05)
-        time.sleep(0.1)
-        return self.said()[before:]
+        get("/v1/status")  # the thread that reloads also handles this request, so the reload is complete afterwards
+        return lines()
 
 
 def master():
@@ -130,53 +142,62 @@ def config(*lines, masters="http://127.0.0.1:5050"):
 
 def unknown(folder):
     with Daemon(folder, config("lb.enabled = false", masters="http://127.0.0.1:1")) as daemon:
-        daemon.serves()
+        assert daemon.serves()
         for path in ["/v1/vips", "/v1/tasks", "/v1/records", "/v1/hosts/web.marathon.mesos", "/v1/services/_web._tcp.marathon.mesos",
                      "/v1/enumerate", "/v1/axfr"]:
             status, body = get(path)
-            check(f"nothing is known: {path} says so", status == 503 and "no complete state from a master yet" in body, f"  {status} {body}")
+            check(f"without state, {path} fails with a reason", status == 503 and body.strip(), f"  {status} {body}")
+        until("without state, the API names the unreachable master", lambda: mentions(get("/v1/vips")[1], "127.0.0.1:1"))
         for command in [["vips"], ["tasks"], ["records"], ["vip", "web"], ["trace", "web:80"]]:
             status, said = run(*command)
-            check(f"nothing is known: muster {command[0]} says so", status == 3 and "no complete state" in said, f"  {status} {said}")
+            check(f"without state, muster {command[0]} fails and names the unreachable master", status == 3 and mentions(said, "127.0.0.1:1"), f"  {status} {said}")
         age = json.loads(get("/v1/status")[1])["cluster"]["age_seconds"]
         check("nothing is known, and that has no age", age is None, age)
 
 
+def nft_tables():
+    return subprocess.run(["nft", "list", "tables"], capture_output=True, text=True, timeout=60, check=True).stdout
+
+
 def known(folder):
-    with Daemon(folder, config()) as daemon:
-        daemon.serves()
+    with Daemon(folder, config('lb.driver = "nft"')) as daemon:
+        assert daemon.serves()
         until("a master answers", lambda: get("/readyz")[0] == 200)
         check("no tasks is an answer then", get("/v1/tasks")[0] == 200 and get("/v1/records")[0] == 200)
-        until("the state has an age", lambda: (json.loads(get("/v1/status")[1])["cluster"]["age_seconds"] or 0) in range(5))
+        until("the state has an age", lambda: json.loads(get("/v1/status")[1])["cluster"]["age_seconds"] in range(5))
         check("thisnode.thisdcos.directory is this node", get("/healthz", "thisnode.thisdcos.directory:61421")[0] == 200)
         check("another name is not", get("/healthz", "late.example")[0] == 421)
         socket.sethostname("late.example")
         check("the machine's own name may come late", get("/healthz", "late.example")[0] == 200)
         status, said = run("cleanup", "--config", str(daemon.config))
-        check("muster cleanup does not work against a daemon that runs", status == 1 and "stop it first" in said, said)
+        check("muster cleanup refuses while the daemon runs", status == 1 and mentions(said, "systemctl stop muster"), said)
+        until("the daemon's rules are in the kernel", lambda: "muster" in nft_tables())
         status, said = run("agent", "--config", str(daemon.config), "--set", "dns.listen=127.0.0.1:5300", "--set", "metrics.listen=127.0.0.1:6000")
-        check("a second daemon does not start", status == 1 and "another muster balances" in said, said)
+        check("a second daemon does not start", status == 1 and mentions(said, "lb.enabled"), said)
         status, said = run("check", "--config", str(daemon.config))
-        check("muster check knows its own daemon", status == 0 and "127.0.0.1:53: muster has it" in said, said)
+        check("muster check recognizes the running daemon", status == 0 and line_mentions(said, "127.0.0.1:53", "muster"), said)
     status, said = run("cleanup", "--config", str(folder / "muster.toml"))
-    check("muster cleanup works once it has stopped", status == 0 and "removed" in said, said)
+    check("muster cleanup removes the rules after the daemon has stopped", status == 0 and "muster" not in nft_tables(), said)
 
 
 def reloads(folder):
     with Daemon(folder, config("lb.enabled = false")) as daemon:
-        daemon.serves()
-        for what, lines, expected in [
-                ("a section that means something by being there", ["[gossip]"], "at the next start, .*: gossip.enabled"),
-                ("the same file", [], "nothing to apply"),
-                ("a level that hides the answer", ['log.level = "warn"'], "applied log.level"),
-                ("and back", [], "applied log.level"),
-                ("a key that is missing", ['gossip.listen = "10.0.0.1"'], "stays as it is: gossip.key_file: expected the cluster's key"),
-                ("a port that is taken twice", ['gossip.listen = "127.0.0.1:61421"'], "stays as it is: .*expected a port that nothing else"),
-                ("keys within keys", ["a" + ".a" * 100_000 + " = 1"], "stays as it is: .*at most 8 dots"),
-                ("nobody to answer for", ["dns.enabled = false", 'dns.http_listen = "127.0.0.1"'], "nobody answers there")]:
-            said = daemon.reload(config("lb.enabled = false", *lines))
-            check(f"a reload says what it does: {what}", re.search(expected, said), said)
-            check(f"and claims no keys: {what}", "keys were read" not in said, said)
+        assert daemon.serves()
+        for what, lines, level, identifiers in [
+                ("an empty section that needs a restart", ["[gossip]"], "warn", ["gossip.enabled"]),
+                ("an unchanged file", [], "info", []),
+                ("a log level that would hide the result", ['log.level = "warn"'], "info", ["log.level"]),
+                ("the default log level again", [], "info", ["log.level"]),
+                ("a missing gossip key", ['gossip.listen = "10.0.0.1"'], "error", ["gossip.key_file"]),
+                ("a port that is used twice", ['gossip.listen = "127.0.0.1:61421"'], "error", ["gossip.listen", "metrics.listen"]),
+                ("keys that are nested too deeply", ["a" + ".a" * 100_000 + " = 1"], "error", [8]),
+                ("a setting without effect", ["dns.enabled = false", 'dns.http_listen = "127.0.0.1"'], "warn", ["dns.http_listen", "dns.enabled"])]:
+            logged = daemon.reload(config("lb.enabled = false", *lines))
+            check(f"a reload logs its result: {what}", any(found == level and mentions(line, *identifiers) for found, line in logged), logged)
+            # A second info line would claim that gossip keys were reloaded, although there are none.
+            check(f"a reload logs one info line, or none if it is rejected: {what}", [found for found, _ in logged].count("info") == (level != "error"), logged)
+            if not identifiers:
+                check("an unchanged file applies no setting", len(logged) == 1 and not mentions(logged[0][1], "log.level"), logged)
         check("it still serves", get("/healthz")[0] == 200)
 
 
@@ -203,9 +224,8 @@ def checked(folder):
 
 
 def main():
-    if os.geteuid() != 0:
-        print("SKIPPED: needs root, for a network of its own")
-        return 0
+    require_namespaces()
+    require_programs("ip", "nft")
     if len(sys.argv) == 2:
         os.execvp("unshare", ["unshare", "--net", "--uts", sys.executable, "-B", *sys.argv, "inside"])
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

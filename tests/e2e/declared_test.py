@@ -4,7 +4,7 @@
 import json
 import subprocess
 
-from web_cluster import MUSTER, NODES, check, dev, get, on, run, until
+from web_cluster import MUSTER, NODES, check, dev, get, has_problem, on, run, until
 
 FILE = "/run/muster-dev/muster.toml"
 
@@ -37,11 +37,8 @@ def walk():
     until("all serve what one node declares", lambda: all(served(node, "db") == ["10.66.0.1:5432"] for node in NODES))
     declare(2, "db:5432")
     restart(2)
-
-    def complains(node):
-        line = next((line for line in on(node, MUSTER, "status").splitlines() if "db.external:5432 is declared differently on " in line), "")
-        return "10.66.0.1" in line and "10.66.0.2" in line
-    until("muster status names both nodes that do not agree, on every node", lambda: all(complains(node) for node in NODES))
+    until("muster status names both conflicting nodes, on every node",
+          lambda: all(has_problem(node, "vips_declared", "db.external:5432", "10.66.0.1", "10.66.0.2") for node in NODES))
     check("the older declaration holds", all(served(node, "db") == ["10.66.0.1:5432"] for node in NODES))
 
     secrets = {node: keys("new") for node in (1, 2)}
@@ -51,8 +48,7 @@ def walk():
         lines = f"publishers = {listed}" + ('\\nsigning_key_file = "/run/muster-dev/signing.key"' if node in secrets else "")
         on(node, "sh", "-c", f"umask 077; echo {secrets.get(node, '')} >/run/muster-dev/signing.key; sed -i '/^.gossip]/a {lines}' {FILE}")
     restart(*NODES)
-    until("a node that is no publisher says that what it declares counts nowhere",
-          lambda: "[[vip]] of this node counts nowhere: gossip.publishers is set" in on(3, MUSTER, "status"))
+    until("a node that may not publish reports that its static VIP is ignored", lambda: has_problem(3, "vips_declared", "gossip.publishers"))
     until("what listed ones declare is served", lambda: all(served(node, "db") == ["10.66.0.1:5432"] for node in NODES))
     check("and nothing else", not any(served(node, "cache") for node in NODES))
 

@@ -12,9 +12,10 @@ import sys
 import tempfile
 
 import web_cluster
-from acme_authority import SERVER, authority, skip_without_programs
-from edge_haproxy import FILES, SOCKETS, haproxy, skip_without_haproxy
-from web_cluster import check, dev, on, run, until
+from acme_authority import PROGRAMS, SERVER, authority
+from edge_haproxy import FILES, SOCKETS, haproxy
+from harness import require_programs
+from web_cluster import check, dev, get, on, run, until
 
 CERTS = os.path.abspath(sys.argv[3])
 PAGE = (pathlib.Path(__file__).parents[2] / "docs/edge.md").read_text().replace("\\\n", " ")
@@ -129,14 +130,13 @@ def walk():
                 check("it is renewed", code == 0, said)
                 until("clients get the new one, by the hook alone", lambda: served() not in ("", before))
                 check("and trust it", "task " in ask("https", "/", "--cacert", root))
-                shown = on(1, web_cluster.MUSTER, "edge")
-                check("none of the client's files is called wrong", HOST in shown and "left out" not in shown, shown)
+                found = get("/v1/edge", 1)["certificates"]
+                check("none of the client's files is rejected", any(HOST in one["hosts"] for one in found["served"]) and found["refused"] == [], found)
                 for link in client.certs.iterdir():
                     link.unlink()
 
 
-skip_without_haproxy()
-skip_without_programs()
+require_programs("haproxy", *PROGRAMS)
 with tempfile.NamedTemporaryFile("w", suffix=".toml") as config:
     config.write(CONFIG)
     config.flush()

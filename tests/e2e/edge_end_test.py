@@ -5,6 +5,7 @@ edge_end_test.py MUSTER SOURCE: in namespaces of its own, beside a master of a f
 """
 
 import contextlib
+import json
 import os
 import pathlib
 import subprocess
@@ -13,6 +14,8 @@ import tempfile
 import time
 import urllib.error
 import urllib.request
+
+from harness import LIMIT, line_mentions, require_namespaces, require_programs
 
 MUSTER, SOURCE = os.path.abspath(sys.argv[1]), pathlib.Path(sys.argv[2])
 FILE = pathlib.Path("/var/lib/muster/edge/haproxy.cfg")
@@ -31,14 +34,16 @@ groups = ["*"]
 failed = []
 
 
-def until(what, holds, seconds=40):
+def until(what, holds, seconds=LIMIT):
     end = time.monotonic() + seconds
     good = False
     while not good and time.monotonic() < end:
         time.sleep(0.2)
         good = holds()
     print(("ok      " if good else "FAILED  ") + what, flush=True)
-    failed.extend([] if good else [what])
+    if not good:
+        failed.append(what)
+        sys.exit(1)
 
 
 def said(*command):
@@ -46,15 +51,21 @@ def said(*command):
     return done.stdout + done.stderr
 
 
-def answers():
-    """What the health port says, of muster or of another program."""
+def status():
+    """Returns the daemon's status, or {} if the daemon is unreachable."""
+    done = subprocess.run([MUSTER, "status", "--json"], capture_output=True, text=True, timeout=60, check=False)
+    return json.loads(done.stdout or "{}")
+
+
+def health_status():
+    """Returns the HTTP status from the health port, or None if the port is closed."""
     try:
         with urllib.request.urlopen("http://127.0.0.1:9090/_haproxy_health_check", timeout=5) as answer:
-            return answer.read().decode()
+            return answer.status
     except urllib.error.HTTPError as error:
-        return error.read().decode()
-    except OSError as error:
-        return str(error)
+        return error.code
+    except OSError:
+        return None
 
 
 @contextlib.contextmanager
@@ -74,20 +85,19 @@ def muster(folder, config):
 def walk(folder):
     other = subprocess.Popen([sys.executable, "-m", "http.server", "9090"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=folder)
     try:
-        until("another program has the health port", lambda: "<html" in answers().lower())
+        until("another program has the health port", lambda: health_status() == 404)
         with muster(folder, BASE + EDGE):
-            until("muster edge names the program that has it", lambda: f"edge.health_port is not open: cannot listen on 0.0.0.0:9090: Address already in use: python3 (pid {other.pid})"
-                  in said("edge"))
+            until("muster edge names the process that has the port", lambda: line_mentions(said("edge"), "edge.health_port", "0.0.0.0:9090", other.pid))
             other.terminate()
             other.wait(30)
-            until("it is opened once it is free", lambda: answers() == "not ready\n")
-            until("and no problem any more", lambda: "health_port" not in said("edge"))
+            until("the daemon opens the port once it is free, and reports that HAProxy is down", lambda: health_status() == 503)
+            until("the problem is cleared", lambda: status().get("edge") and "edge.health_port" not in said("edge"))
             until("HAProxy could start", FILE.exists)
     finally:
         other.kill()
         other.wait(30)
     with muster(folder, BASE + '[state]\ndirectory = "/var/lib/other"\n'):
-        until("a muster with its state elsewhere serves", lambda: "no edge" in said("edge"))
+        until("a daemon without [edge] and with another state directory is ready", lambda: status().get("ready") and not status().get("edge"))
         until("and leaves that alone", FILE.exists)
     with muster(folder, BASE):
         until("without [edge] HAProxy is not started again", lambda: not FILE.exists())
@@ -95,9 +105,8 @@ def walk(folder):
 
 def main():
     if len(sys.argv) == 3:
-        if os.geteuid() != 0 or subprocess.run(["unshare", "-nm", "true"], check=False).returncode != 0:
-            print("SKIPPED: no namespaces can be made here")
-            return 0
+        require_namespaces()
+        require_programs("ip")
         return subprocess.run(["unshare", "-nm", sys.executable, "-B", __file__, *sys.argv[1:], "inside"], check=False).returncode
     subprocess.run(["mount", "-t", "tmpfs", "none", "/var/lib"], check=True)
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

@@ -2,22 +2,15 @@
 
 import contextlib
 import os
-import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 
+from harness import find_program
 from web_cluster import DEV, NAME, on, until
 
 FILES, SOCKETS = "/run/muster-dev/edge", "/run/muster-dev/haproxy"
-PROGRAM = shutil.which("haproxy", path=os.environ["PATH"] + ":/usr/sbin:/sbin")
-
-
-def skip_without_haproxy():
-    if not PROGRAM:
-        print("SKIPPED: haproxy: not installed (deploy/install-deps clients)")
-        sys.exit(0)
+PROGRAM = find_program("haproxy")
 
 
 @contextlib.contextmanager

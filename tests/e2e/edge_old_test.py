@@ -11,25 +11,27 @@ import sys
 import tempfile
 import time
 
+from harness import LIMIT, line_mentions, require_namespaces, require_programs
+
 MUSTER, SOURCE = os.path.abspath(sys.argv[1]), pathlib.Path(sys.argv[2])
 
 
-def says(text, seconds=40):
-    end = time.monotonic() + seconds
-    shown = ""
-    while text not in shown and time.monotonic() < end:
+def reports_versions(found, required):
+    end = time.monotonic() + LIMIT
+    good, shown = False, ""
+    while not good and time.monotonic() < end:
         time.sleep(0.2)
-        done = subprocess.run([MUSTER, "edge"], capture_output=True, text=True, check=False)
+        done = subprocess.run([MUSTER, "edge"], capture_output=True, text=True, timeout=60, check=False)
         shown = done.stdout + done.stderr
-    print(("ok      " if text in shown else "FAILED  ") + text + ("" if text in shown else f"\n  {shown}"), flush=True)
-    return text in shown
+        good = done.returncode == 3 and line_mentions(shown, found, required)
+    print(("ok      " if good else "FAILED  ") + "muster edge names the installed and the required HAProxy version" + ("" if good else f"\n  {shown}"), flush=True)
+    return good
 
 
 def main():
     if len(sys.argv) == 3:
-        if os.geteuid() != 0 or subprocess.run(["unshare", "-n", "true"], check=False).returncode != 0:
-            print("SKIPPED: no network namespace can be made here")
-            return 0
+        require_namespaces()
+        require_programs("ip")
         return subprocess.run(["unshare", "-n", sys.executable, "-B", __file__, *sys.argv[1:], "inside"], check=False).returncode
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     master = subprocess.Popen([sys.executable, "-B", SOURCE / "tests/package/fake_master.py"])
@@ -59,7 +61,7 @@ additions = "{folder}/edge.d"
             daemon = subprocess.Popen([MUSTER, "agent", "--config", config], stdout=log, stderr=log,
                                       env={**os.environ, "PATH": f"{folder}:{os.environ['PATH']}"})
             try:
-                good = says("HAProxy 2.4.22-f8e3218 is too old: 2.6 is needed")
+                good = reports_versions("2.4.22-f8e3218", "2.6")
             finally:
                 daemon.terminate()
                 daemon.wait(30)

@@ -17,16 +17,16 @@ import threading
 import time
 
 import web_cluster
-from edge_haproxy import FILES, SOCKETS, haproxy, skip_without_haproxy
-from web_cluster import DEV, MUSTER, NAME, check, dev, get, on, run, until
+from edge_haproxy import FILES, SOCKETS, haproxy
+from harness import has_step, line_mentions, mentions, metric_value, require_ipv6, require_programs
+from web_cluster import DEV, MUSTER, NAME, check, dev, get, has_problem, metric, muster_json, on, problems, run, scrape, task_states, until
 
 HOST = "www.example.org"
 EDGE = "10.66.0.1"
-IPV6 = pathlib.Path("/proc/net/if_inet6").exists()
 CONFIG = f"""
 [edge]
 groups = ["external"]
-address = {'["0.0.0.0", "::"]' if IPV6 else '"0.0.0.0"'}
+address = ["0.0.0.0", "::"]
 directory = "{FILES}"
 sockets = "{SOCKETS}"
 additions = "/run/muster-dev/edge.d"
@@ -98,8 +98,10 @@ print(sum(asked), len(failed), *failed[:5])
 def load():
     client = subprocess.Popen([DEV, "exec", "--name", NAME, "3", "--", sys.executable, "-c", CLIENT, EDGE, HOST],
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    yield
-    text = client.communicate(timeout=60)[0]
+    try:
+        yield
+    finally:
+        text = client.communicate(timeout=60)[0]
     asked, failed = (int(word) for word in text.split()[:2])
     check(f"{asked} requests meanwhile, none failed", asked > 100 and failed == 0, text)
 
@@ -119,9 +121,26 @@ def answering(url="/", host=HOST):
     return len({line for line in text.splitlines() if line.startswith("task ")})
 
 
-def metric(name):
-    lines = on(1, "curl", "-s", "http://localhost:61421/metrics").splitlines()
-    return sum(float(line.split()[-1]) for line in lines if line.startswith(name))
+def reloads():
+    """Returns the number of reloads, or None without ingress metrics. The counter has no series before the first reload."""
+    text = scrape(1)
+    if metric_value(text, "muster_edge_up") is None:
+        return None
+    return sum(float(line.split()[-1]) for line in text.splitlines() if line.startswith("muster_edge_reloads_total{"))
+
+
+def haproxy_state():
+    return get("/v1/edge", 1).get("haproxy", {})
+
+
+def edge_app(name):
+    return next((one for one in get("/v1/edge", 1).get("apps", []) if one["app"] == name), {})
+
+
+def health(node):
+    """Returns the HTTP status and the body that the edge node's health port sends to a node."""
+    text = on(node, "curl", "-s", "-m", "10", "-w", "%{http_code}", f"http://{EDGE}:9090/_haproxy_health_check")
+    return text[-3:], text[:-3]
 
 
 def starts_and_routes():
@@ -129,37 +148,36 @@ def starts_and_routes():
     check("another host name does not lead there", code("/", "other.example.org") == "503")
     check("the service port does, as with marathon-lb", "task" in ask(":10001/"), ask(":10001/"))
     check("so does the app's id, at the port that marathon-lb has for it", "task" in ask(":9091/", "-H", "X-Marathon-App-Id: /web"))
-    check("and none that is unknown", "task" not in ask(":9091/", "-H", "X-Marathon-App-Id: /we"))
-    for port in ("", ":10001", ":9091") if IPV6 else ():
+    check("an unknown app ID is rejected", code(":9091/", "other.example.org", "-H", "X-Marathon-App-Id: /we") == "503")
+    for port in ("", ":10001", ":9091"):
         answer = on(1, "curl", "-sg", "-m", "20", "-H", f"Host: {HOST}", "-H", "X-Marathon-App-Id: /web", f"http://[::1]{port}/")
         check(f"by IPv6, too, at [::1]{port}", "task" in answer, answer)
-    until("a load balancer in front is told that all is well",
-          lambda: on(2, "curl", "-s", "-m", "5", f"http://{EDGE}:9090/_haproxy_health_check") == "ok\n")
+    until("the health port reports success to an external load balancer", lambda: health(2)[0] == "200")
     rows = on(2, "curl", "-s", "-m", "5", f"http://{EDGE}:9090/haproxy?stats;csv")
     check("scripts find marathon-lb's names", "\nweb_10001,BACKEND," in rows and "\nweb_10001,10_66_0_" in rows, rows[:2000])
     table = on(1, MUSTER, "edge")
-    check("muster edge shows the app", HOST in table and "3 of 3" in table, table)
+    check("muster edge shows the app", line_mentions(table, HOST, "/web", 3) and [one["state"] for one in edge_app("/web")["instances"]] == ["in"] * 3, table)
     check("the status page has a part for it", get("/v1/status", 1)["edge"] and "showEdge" in on(1, "curl", "-s", "localhost:61421/page/edge.js"))
 
 
 def traces():
-    def trace(url, node=1):
-        done = dev("exec", node, "--", MUSTER, "trace", url)
-        return done.returncode, done.stdout + done.stderr
-    status, said = trace(f"http://{HOST.upper()}/x?y")
-    check("muster trace follows a URL to each instance", status == 0 and f"{HOST} (HAPROXY_0_VHOST) leads to /web" in said and said.count(" answers 200, ") == 4, said)
-    check("by way of HAProxy itself", "✓ answer    HAProxy answers 200, " in said, said)
-    status, said = trace(f"http://{HOST}:10001/")
-    check("and a service port", status == 0 and "its service port) leads to /web" in said, said)
-    status, said = trace(f"https://{HOST}/")
-    check("it says that no certificate fits", status == 3 and f"✗ tls       no certificate is for {HOST}" in said, said)
-    status, said = trace("http://ww.example.org/")
-    check("and which host was meant", status == 1 and f"did you mean {HOST}?" in said, said)
-    status, said = trace(f"http://{HOST}/", node=2)
-    check("a node whose HAProxy does not run says so", status == 3 and "✗ haproxy   does not answer" in said, said)
-    check("a node that is no edge names one", trace_elsewhere([{"endpoints": ["10.0.0.7:61420"], "edge": True}, {"endpoints": ["10.0.0.8:61420"], "edge": False}])
-          == "muster: this node is no edge: ask on 10.0.0.7\n")
-    check("if there is any", "no other node is known to be one" in trace_elsewhere([]))
+    status, trace = muster_json(1, "trace", f"http://{HOST.upper()}/x?y")
+    instances = [one["endpoint"] for one in edge_app("/web")["instances"]]
+    check("muster trace follows a URL to each instance", status == 0 and has_step(trace, "rule", True, HOST, "HAPROXY_0_VHOST", "/web")
+          and len(instances) == 3 and all(has_step(trace, "instance", True, one, 200) for one in instances), trace)
+    check("the trace sends a request through HAProxy", has_step(trace, "answer", True, 200), trace)
+    status, trace = muster_json(1, "trace", f"http://{HOST}:10001/")
+    check("the trace follows a service port", status == 0 and has_step(trace, "rule", True, 10001, "/web"), trace)
+    status, trace = muster_json(1, "trace", f"https://{HOST}/")
+    check("the trace reports a missing certificate", status == 3 and has_step(trace, "tls", False, HOST), trace)
+    done = dev("exec", 1, "--", MUSTER, "trace", "http://ww.example.org/")
+    check("the trace suggests a similar host name", done.returncode == 1 and mentions(done.stderr, HOST), done)
+    status, trace = muster_json(2, "trace", f"http://{HOST}/")
+    check("the trace reports that HAProxy is not running", status == 3 and has_step(trace, "haproxy", False), trace)
+    done = trace_elsewhere([{"endpoints": ["10.0.0.7:61420"], "edge": True}, {"endpoints": ["10.0.0.8:61420"], "edge": False}])
+    check("on other nodes, the trace lists the edge nodes", done.returncode == 1 and "10.0.0.7" in done.stderr and "10.0.0.8" not in done.stderr, done)
+    done = trace_elsewhere([])
+    check("without edge nodes, the trace points to the configuration", done.returncode == 1 and "[edge]" in done.stderr, done)
 
 
 def trace_elsewhere(nodes):
@@ -176,36 +194,36 @@ def trace_elsewhere(nodes):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         done = subprocess.run([MUSTER, "trace", f"http://{HOST}/", "--address", f"127.0.0.1:{server.server_port}"], capture_output=True, text=True, timeout=60)
         server.shutdown()
-    return done.stderr
+    return done
 
 
 def deploys():
-    reloads = metric("muster_edge_reloads_total")
+    worker = haproxy_state()["pid"]
+    check("HAProxy has not been reloaded yet", worker > 0 and reloads() == 0)
     with load():
         dev("scale", "/web", 6)
         until("new instances answer", lambda: answering() == 6)
         dev("scale", "/web", 4)
         until("others have gone", lambda: answering() == 4)
         dev("kill-agent", 1)
-        time.sleep(2)
+        check("HAProxy keeps serving while the daemon is down", answering() == 4)
         dev("start-agent", 1)
-        until("muster is back", lambda: get("/v1/edge", 1).get("haproxy", {}).get("answers"))
-        time.sleep(3)
-        check("and has told HAProxy nothing, as nothing was wrong", metric("muster_edge_commands_total") == 0)
+        until("the daemon is back", lambda: haproxy_state().get("answers") and len(edge_app("/web").get("instances", [])) == 4)
+        time.sleep(3)  # the observation period for the next check
+        check("the restarted daemon sends HAProxy no command, because nothing changed", metric(1, "muster_edge_commands_total") == 0)
         dev("kill-agent", 1)
-        dev("scale", "/web", 2)
-        time.sleep(2)
-        dev("scale", "/web", 5)
-        time.sleep(2)
+        for count in (2, 5):
+            dev("scale", "/web", count)
+            until(f"{count} instances run while the daemon is down", lambda: task_states("/web") == ["RUNNING"] * count)
         dev("start-agent", 1)
-        until("what changed while it was away is there once it is back", lambda: answering() == 5)
-    check("without a reload", metric("muster_edge_reloads_total") == 0 and reloads == 0)
+        until("the restarted daemon applies the changes that it missed", lambda: answering() == 5)
+    check("the changes needed commands, but no reload", metric(1, "muster_edge_commands_total") > 0 and reloads() == 0 and haproxy_state()["pid"] == worker)
 
 
 def asks_once(folder):
     """Of an app that is new, too: a spare backend of the HAProxy that runs is its own."""
     dev("scale", "/mute", 2)
-    until("a new app gets requests without a reload", lambda: code("/", "mute.example.org") == "502" and metric("muster_edge_reloads_total") == 0)
+    until("a new app gets requests without a reload", lambda: code("/", "mute.example.org") == "502" and reloads() == 0)
     heard = folder / "heard"
     heard.unlink()
     check("a GET that nobody answers is tried again", code("/", "mute.example.org") == "502" and heard.read_text().count("GET") > 1, heard.read_text())
@@ -220,20 +238,20 @@ def names_and_additions():
        "printf 'use_backend old if { path /mine }\\r\\n' >http.cfg; "
        "printf 'backend old\\n  http-request return status 200 content-type text/plain string mine\\n' >old.cfg")
     until("a line of the operator's counts, after one reload", lambda: ask("/mine", "-H", f"Host: {HOST}") == "mine")
-    until("which is counted", lambda: metric("muster_edge_reloads_total") == 1)
+    until("the reload is counted", lambda: reloads() == 1)
     shown = on(1, MUSTER, "edge")
-    check("a file that HAProxy refuses is named and left out", "bad.cfg is left out" in shown, shown)
-    traced = on(1, MUSTER, "trace", f"http://{HOST}/")
-    check("muster trace says that there are such lines", "your own lines in http.cfg come before this rule" in traced, traced)
+    check("muster edge names the file that HAProxy rejects", "bad.cfg" in shown and "bad.cfg" in json.dumps(get("/v1/edge", 1)["problems"]), shown)
+    _, trace = muster_json(1, "trace", f"http://{HOST}/")
+    check("muster trace points out the custom configuration", has_step(trace, "edge.d", None, "http.cfg"), trace)
 
 
 def guarded():
     for one in GUARDED:
         dev("scale", one["id"], 1)
-    until("an app whose labels HAProxy refuses is named", lambda: "/long: port 0 is left out, as HAProxy refuses" in on(1, MUSTER, "edge"))
-    row = next((line for line in on(1, MUSTER, "edge").splitlines() if line.startswith("long.example.org")), "")
-    check("its row says so, too", row.endswith("left out"), row)
-    until("by muster status, too", lambda: "/long: HAProxy refuses" in on(1, MUSTER, "status"))
+    until("an app whose labels HAProxy rejects is excluded", lambda: edge_app("/long").get("left_out"))
+    shown = on(1, MUSTER, "edge")
+    check("muster edge shows HAProxy's reason", line_mentions(shown, "/long", edge_app("/long")["left_out"]), shown)
+    until("muster status names the app", lambda: has_problem(1, "edge", "/long"))
     until("all others are served: nobody gets in without the password", lambda: code("/", "auth.example.org") == "401")
     check("or with a wrong one", code("/", "auth.example.org", "-u", "joe:Secret") == "401")
     until("but with it", lambda: code("/", "auth.example.org", "-u", "joe:secret") == "200")
@@ -245,26 +263,30 @@ def guarded():
 def hangs(process):
     worker = get("/v1/edge", 1)["haproxy"]["pid"]
     on(1, "kill", "-STOP", str(worker))
-    until("a HAProxy that hangs is named", lambda: "hangs" in on(1, MUSTER, "status"))
-    on(1, "kill", "-CONT", str(worker))
-    until("until it answers again", lambda: "hangs" not in on(1, MUSTER, "status"))
+    try:
+        until("muster status reports an unresponsive HAProxy, with its socket", lambda: has_problem(1, "edge", SOCKETS))
+    finally:
+        on(1, "kill", "-CONT", str(worker))
+    until("the problem clears when HAProxy responds again", lambda: haproxy_state().get("answers") and SOCKETS not in problems(1).get("edge", ""))
     check("it is the same", process.poll() is None)
 
 
 def taken():
     """HAProxy has ended, and another program takes a port of its own."""
-    def health():
-        return on(1, "curl", "-s", "-m", "5", f"http://{EDGE}:9090/_haproxy_health_check")
+    def binds_port_80():
+        return "bind 0.0.0.0:80\n" in on(1, "cat", f"{FILES}/haproxy.cfg")
+    check("HAProxy's configuration binds port 80", binds_port_80())
     other = subprocess.Popen([DEV, "exec", "--name", NAME, "1", "--", sys.executable, "-m", "http.server", "80"],
                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
     try:
-        until("HAProxy would start without that port", lambda: "bind 0.0.0.0:80\n" not in on(1, "cat", f"{FILES}/haproxy.cfg"))
+        until("HAProxy would start without that port", lambda: not binds_port_80())
         with haproxy():
             until("and serves the others", lambda: "task " in ask(":10001/"))
-            until("muster status says so", lambda: "through port 80 of this node: another program" in on(1, MUSTER, "status"))
-            check("and who balances before it is told", health() == "another program has port 80\n", health())
+            until("muster status names the port", lambda: has_problem(1, "edge", 80))
+            status, body = health(1)
+            check("the health port reports the failure", status == "503" and mentions(body, 80), f"{status} {body}")
             os.killpg(other.pid, signal.SIGTERM)
-            until("once it is free it is opened", lambda: code("/") == "200" and health() == "ok\n")
+            until("once it is free it is opened", lambda: code("/") == "200" and health(1)[0] == "200")
     finally:
         if other.poll() is None:
             os.killpg(other.pid, signal.SIGTERM)
@@ -283,7 +305,8 @@ def walk(folder):
     taken()
 
 
-skip_without_haproxy()
+require_programs("haproxy")
+require_ipv6()
 with tempfile.TemporaryDirectory() as folder:
     config = pathlib.Path(folder, "edge.toml")
     config.write_text(CONFIG)

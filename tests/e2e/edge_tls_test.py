@@ -13,8 +13,9 @@ import sys
 import tempfile
 
 import web_cluster
-from edge_haproxy import FILES, SOCKETS, haproxy, skip_without_haproxy
-from web_cluster import DEV, MUSTER, NAME, check, dev, on, run, until
+from edge_haproxy import FILES, SOCKETS, haproxy
+from harness import has_step, line_mentions, mentions, require_programs
+from web_cluster import DEV, MUSTER, NAME, check, dev, get, has_problem, metric, muster_json, on, run, until
 
 CERTS = os.path.abspath(sys.argv[3])
 HOST, EDGE, OLD = "www.example.org", "10.66.0.1", "10.66.0.2:9191"
@@ -69,29 +70,27 @@ def serves_tls(folder):
     try_certificates(folder)
     until("an app is reached by TLS, with its own certificate", lambda: "task " in ask(f"https://{HOST}/", "--cacert", trusted))
     check("plain http is sent there", ask(f"http://{HOST}/x", "-o", "/dev/null", "-w", "%{redirect_url}") == f"https://{HOST}/x")
+    until("the daemon lists the certificate", lambda: get("/v1/edge", 1)["certificates"]["served"])
+    certificates = get("/v1/edge", 1)["certificates"]
+    expiry = certificates["served"][0]["ends"]
     shown = on(1, MUSTER, "edge")
-    check("muster edge shows the certificate and its end", f"{HOST}.pem" in shown and "ENDS ON" in shown, shown)
-    traced = on(1, MUSTER, "trace", f"http://{HOST}/x")
-    check("so does muster trace, and that plain http is sent there",
-          f"✓ redirect  clients are sent to https://{HOST}/x" in traced and f"✓ tls       clients get {HOST}.pem, which ends on 20" in traced, traced)
-    check("as HAProxy gives it", "✓ answer    HAProxy answers 301 and sends clients to https://" in traced, traced)
-    check("and the file that has no key", "broken.pem is left out: there is no key for it" in shown, shown)
-    until("so does muster status", lambda: "broken.pem: there is no key for it" in on(1, MUSTER, "status"))
-    metrics = on(1, "curl", "-s", "http://localhost:61421/metrics")
-    check("Prometheus gets the day", "muster_edge_certificate_ends_timestamp_seconds{file=" in metrics)
+    check("muster edge shows the certificate and its expiry date", expiry.startswith("20") and line_mentions(shown, f"{HOST}.pem", expiry), shown)
+    _, trace = muster_json(1, "trace", f"http://{HOST}/x")
+    check("muster trace shows the redirect and the certificate",
+          has_step(trace, "redirect", True, f"https://{HOST}/x") and has_step(trace, "tls", True, f"{HOST}.pem", expiry), trace)
+    check("muster trace shows HAProxy's response", has_step(trace, "answer", True, 301, f"https://{HOST}/x"), trace)
+    rejected = {one["file"]: one["why"] for one in certificates["refused"]}
+    check("muster edge shows the file without a key", line_mentions(shown, "broken.pem", rejected["broken.pem"]), shown)
+    until("muster status shows the file without a key", lambda: has_problem(1, "certificates", "broken.pem", rejected["broken.pem"]))
+    until("the expiry date is a metric", lambda: metric(1, f'muster_edge_certificate_ends_timestamp_seconds{{file="{HOST}.pem"}}'))
     renewed = make_certificate(folder, HOST)
     try_certificates(folder)
     until("a renewed certificate is served", lambda: "task " in ask(f"https://{HOST}/", "--cacert", renewed))
     (folder / f"certs/{HOST}.pem").rename(folder / "kept")
     make_certificate(folder, "other.example")
     try_certificates(folder)
-    traced = ""
-
-    def refused():
-        nonlocal traced
-        traced = on(1, MUSTER, "trace", f"https://{HOST}/")
-        return f"✗ tls       no certificate is for {HOST}: clients get other.example.pem, and refuse it" in traced
-    until("muster trace shakes hands, and sees a certificate that is another host's", refused)
+    until("muster trace detects a certificate for another host",
+          lambda: has_step(muster_json(1, "trace", f"https://{HOST}/")[1], "tls", False, HOST, "other.example.pem"))
     (folder / "certs/other.example.pem").unlink()
     (folder / "kept").rename(folder / f"certs/{HOST}.pem")
     try_certificates(folder)
@@ -109,16 +108,16 @@ def compares(folder):
     with subprocess.Popen([DEV, "exec", "--name", NAME, "2", "--", sys.executable, "-m", "http.server", "--bind", OLD.split(":")[0], "-d", str(folder), OLD.split(":")[1]],
                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True) as server:
         try:
-            until("a marathon-lb answers", lambda: "no configuration" not in dev("exec", 1, "--", MUSTER, "edge", "compare", f"http://{OLD}").stderr)
+            until("a marathon-lb answers", lambda: on(1, "curl", "-sf", "-m", "10", f"http://{OLD}/_haproxy_getconfig"))
             done = dev("exec", 1, "--", MUSTER, "edge", "compare", f"http://{OLD}")
-            check("one with the same rules differs in nothing", done.returncode == 0 and "every request goes to the same app" in done.stdout, done.stdout + done.stderr + on(1, "curl", "-s", "localhost:61421/v1/edge")[:1500])
+            check("a marathon-lb with the same rules shows no difference", done.returncode == 0 and "web_10001" not in done.stdout, done.stdout + done.stderr + on(1, "curl", "-s", "localhost:61421/v1/edge")[:1500])
             page.write_text(OLD_CONFIG.replace("use_backend web_10001 if", "use_backend shop_10002 if"))
             done = dev("exec", 1, "--", MUSTER, "edge", "compare", f"http://{OLD}/")
             check("one that leads a host elsewhere is named so", done.returncode == 3 and HOST in done.stdout and "shop_10002" in done.stdout and "web_10001" in done.stdout, done.stdout + done.stderr)
         finally:
             os.killpg(server.pid, signal.SIGTERM)
     done = dev("exec", 1, "--", MUSTER, "edge", "compare", f"http://{OLD}")
-    check("and where none is, that is said", done.returncode == 1 and "no configuration from marathon-lb" in done.stderr, done.stderr)
+    check("an unreachable marathon-lb is an error", done.returncode == 1 and mentions(done.stderr, OLD), done.stderr)
 
 
 def walk():
@@ -131,7 +130,7 @@ def walk():
         compares(folder)
 
 
-skip_without_haproxy()
+require_programs("haproxy", "openssl")
 with tempfile.NamedTemporaryFile("w", suffix=".toml") as config:
     config.write(CONFIG)
     config.flush()

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 
-from web_cluster import DEV, NAME, NODES, check, dev, get, on, publisher, run, until
+from web_cluster import DEV, NAME, NODES, check, dev, lacks_problem, on, problems, publisher, run, until
 
 URL = "http://db.external.l4lb.thisdcos.directory:5432/"
 SERVER = "import http.server as h; h.test(h.SimpleHTTPRequestHandler, port=5432, bind='0.0.0.0')"
@@ -48,8 +48,7 @@ def walk():
         check("it serves on", all(answers(node) for node in others for _ in range(10)))
         dev("start-agent", first)
         until("it does so on a node that is back", lambda: answers(first))
-        problems = [problem for node in NODES for problem in get("/v1/status", node).get("problems", [])]
-        check("no node complains of it", not any(problem["kind"] == "vips_declared" for problem in problems), str(problems))
+        check("no node reports a conflicting declaration", all(lacks_problem(node, "vips_declared") for node in NODES), [problems(node) for node in NODES])
     finally:
         for server in servers:
             server.terminate()

@@ -13,10 +13,11 @@ import sys
 import tempfile
 import time
 
+from harness import LIMIT, WaitFailed, line_mentions, mentions, metric_value, require_namespaces, require_programs
+
 DEV, MUSTER, SOURCE = sys.argv[1], sys.argv[2], pathlib.Path(sys.argv[3])
 NAME = f"gossip{os.getpid()}"
 NODES = 4
-WAIT = 40  # seconds; nothing here takes longer than a few
 failures = []
 
 
@@ -52,8 +53,18 @@ def backends(node):
     return {b["ip"].rsplit(".", 1)[1] for v in vips for b in v["backend"]}
 
 
+def node_changes(node, since):
+    """Returns the node's recent changes that are about cluster members. Only those contain the gossip port."""
+    return [c["text"] for c in get(node, "/v1/changes")["changes"] if c["at"] > since and ":61420" in c["text"]]
+
+
+def metric(node, series):
+    """Returns None if the series is absent or the daemon is unreachable."""
+    return metric_value(dev("exec", node, "--", "curl", "-s", "-m", "5", "http://localhost:61421/metrics"), series)
+
+
 def eventually(what, holds):
-    end = time.monotonic() + WAIT
+    end = time.monotonic() + LIMIT
     while time.monotonic() < end:
         if holds():
             print("ok      " + what)
@@ -61,6 +72,7 @@ def eventually(what, holds):
         time.sleep(0.1)
     print("FAILED  " + what)
     failures.append(what)
+    raise WaitFailed(what)
 
 
 def check(what, holds, shown):
@@ -81,9 +93,10 @@ def walk():
 
     first = publisher(1)
     watcher, other = others(first)[:2]
+    killed_at = time.time()
     dev("kill-agent", first)
     eventually("a daemon that is killed is known to be down, and its host to be there", lambda: all(statuses(n).get(first) == "daemon_down" for n in others(first)))
-    eventually("which is among the recent changes", lambda: any(f"10.66.0.{first}:" in c["text"] and "daemon is down" in c["text"] for c in get(watcher, "/v1/changes")["changes"]))
+    eventually("the recent changes list the killed daemon", lambda: any(mentions(text, f"10.66.0.{first}:61420") for text in node_changes(watcher, killed_at)))
     eventually("no backend leaves with it", lambda: len(backends(watcher)) == NODES)
     eventually("another publishes", lambda: publisher(watcher) not in (None, first))
     dev("scale", "/web", NODES - 1)
@@ -108,18 +121,20 @@ def walk():
 def by_the_master():
     """Every daemon starts anew, knowing no address and nothing from before."""
     everybody = {n: "alive" for n in range(1, NODES + 1)}
+
+    def with_join():
+        return [n for n in everybody if "\njoin" in dev("exec", n, "--", "cat", "/run/muster-dev/muster.toml")]
+
+    check("the nodes start with gossip.join", with_join(), "no configuration has it")
     for n in everybody:
         dev("kill-agent", n)
     for n in everybody:
         dev("exec", n, "--", "sh", "-c", "sed -i '/^join/d; s/^.node.$/&\\nagent = \"127.0.0.1:5051\"/' /run/muster-dev/muster.toml; "
             "rm -rf /run/muster-dev/state/*")
-    begun = time.monotonic()
+    check("gossip.join is removed everywhere", not with_join(), with_join())
     for n in everybody:
         dev("start-agent", n)
     eventually("nodes that know nobody find each other by the master's list of agents", lambda: all(statuses(n) == everybody for n in everybody))
-    took = time.monotonic() - begun
-    asked = sum("addresses of the master's agents" in dev("logs", n) for n in everybody)
-    check(f"({took:.1f} s, {asked} of {NODES} asked)", asked > 0, asked)
     eventually("one of them publishes, and all serve it", lambda: publisher(1) is not None and all(len(backends(n)) == NODES for n in everybody))
     gone = others(publisher(1))[-1]
     dev("cut", gone)
@@ -158,7 +173,7 @@ def rotation():
     change_keys(1, "add", text=new)
     fresh, = set(key_table(1)) - {old}
     status, out = change_keys(1, "use", fresh)
-    eventually("a key that others lack is not used", lambda: status == 3 and "do not have it" in out)
+    check("a key that others lack is not used", status == 3 and mentions(out, NODES - 1, "--force") and not key_table(1)[fresh]["seals"], out)
     changed()
     for n in everybody:
         change_keys(n, "add", text=new)
@@ -171,7 +186,7 @@ def rotation():
         change_keys(n, "drop", old)
     changed()
     eventually("the old one is nobody's", lambda: all(list(key_table(n)) == [fresh] for n in everybody))
-    told = {n: [c["text"] for c in get(n, "/v1/changes")["changes"] if c["at"] > begun and ("daemon is down" in c["text"] or "does not answer" in c["text"])] for n in everybody}
+    told = {n: node_changes(n, begun) for n in everybody}
     check("and no node was taken for dead meanwhile", not any(told.values()), told)
     if count[0] != NODES:
         changed()
@@ -194,15 +209,17 @@ def publishers():
                lambda: publisher(3) in (1, 2) and statuses(3) == everybody and all(len(backends(n)) == NODES for n in everybody))
     table = muster(3, "keys")[1]
     check("and every node knows who signs", all(key in table for key in listed) and "10.66.0.1:" in table and "10.66.0.2:" in table, table)
-    status = muster(3, "status")[1]
-    check("who lacks a key says that it never publishes", "never publishes" in status, status)
+    status, reason = muster(3, "status")[1], get(3, "/v1/status")["gossip"]["never_publishes"]
+    check("a node without a signing key reports why it cannot publish", reason and reason in status, status)
 
+    log_start = len(dev("logs", 3))
     for n in (1, 2):
         dev("kill-agent", n)
     eventually("without them another one tells the news", lambda: publisher(4) == 4)
     dev("scale", "/web", NODES - 1)
     eventually("who believes all takes them", lambda: len(backends(4)) == NODES - 1)
-    eventually("who has the list refuses them, and names that node", lambda: "refused what 10.66.0.4:" in dev("logs", 3))
+    eventually("a node with gossip.publishers rejects unsigned updates and logs their sender", lambda: metric(3, 'muster_gossip_events_total{kind="unsigned"}')
+               and line_mentions(dev("logs", 3)[log_start:], "10.66.0.4:61420", "gossip.publishers"))
     check("and serves what was signed", len(backends(3)) == NODES and publisher(3) is None, (backends(3), publisher(3)))
     for n in (1, 2):
         dev("start-agent", n)
@@ -213,11 +230,14 @@ def publishers():
 
 def stranger(node, witness):
     """The daemon of `node` stops; one with another key takes its place."""
+    wrong_key = 'muster_gossip_datagrams_dropped_total{kind="wrong_key"}'
+    dropped, log_start = metric(witness, wrong_key), len(dev("logs", witness))
+    check("the witness is running", dropped is not None, wrong_key)
     dev("kill-agent", node)
     script = ("umask 077; sed s,/run/muster-dev/gossip.key,/run/other.key, /run/muster-dev/muster.toml >/run/other.toml; "
               "head -c 32 /dev/urandom | od -An -tx1 | tr -d ' \\n' >/run/other.key; "
               # Its sockets are free only once the killed one is gone.
-              f"exec timeout 60 sh -c 'until {MUSTER} agent --config /run/other.toml; do sleep 0.2; done'")
+              f"exec timeout 250 sh -c 'until {MUSTER} agent --config /run/other.toml; do sleep 0.2; done'")
     with tempfile.TemporaryFile("w+") as log:
         process = subprocess.Popen([DEV, "exec", "--name", NAME, str(node), "--", "sh", "-c", script], stdout=log, stderr=log)
 
@@ -226,14 +246,16 @@ def stranger(node, witness):
             return log.read()
 
         try:
-            eventually("a node with another key is refused, and says so", lambda: "wrong key" in said().replace("_", " "))
-            eventually("and so does who refuses it", lambda: "wrong key" in dev("logs", witness).replace("_", " "))
+            eventually("a node with another gossip key logs that it is rejected", lambda: any(line_mentions(said(), f"10.66.0.{n}", "key") for n in others(node)))
+            eventually("the witness counts and logs the rejected datagrams", lambda: (metric(witness, wrong_key) or 0) > dropped
+                       and line_mentions(dev("logs", witness)[log_start:], f"10.66.0.{node}", "key"))
+            eventually("the witness sees the other members, and considers that node down",
+                       lambda: statuses(witness) == {**{n: "alive" for n in others(node)}, node: "daemon_down"})
+        finally:
             if failures:
                 print(said()[-2000:])
-            eventually("it is nobody to the others", lambda: statuses(witness).get(node) != "alive")
-        finally:
             process.terminate()
-            process.wait()
+            process.wait(LIMIT)
 
 
 def main():
@@ -245,17 +267,20 @@ def main():
         cluster = subprocess.Popen([DEV, "--name", NAME, "--nodes", str(NODES), "--muster", MUSTER, str(path)],
                                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         try:
-            time.sleep(0.5)
-            print(dev("wait", "--seconds", 100), end="")
+            subprocess.run([DEV, "wait", "--name", NAME, "--seconds", str(LIMIT)], check=True, timeout=LIMIT + 30)
             walk()
+        except WaitFailed:
+            pass  # already counted as a failure
         finally:
+            if failures or sys.exc_info()[0]:
+                for n in range(1, NODES + 1):
+                    print(f"--- node {n}\n" + dev("logs", n)[-3000:])
             cluster.terminate()
-            cluster.wait()
+            cluster.wait(LIMIT)
     print(f"{len(failures)} failed" if failures else "all good")
     sys.exit(1 if failures else 0)
 
 
-if os.geteuid() != 0:
-    print("SKIPPED: needs root, for network namespaces")
-    sys.exit(0)
+require_namespaces()
+require_programs("curl", "ip", "nft")
 main()

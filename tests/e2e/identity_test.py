@@ -6,9 +6,9 @@ identity_test.py MUSTER-DEV MUSTER: one cluster of three; prints what failed.
 """
 
 import json
-import time
 
-from web_cluster import MUSTER, NODES, backends, check, dev, get, on, publisher, run, until
+from harness import line_mentions, mentions
+from web_cluster import MUSTER, NODES, backends, check, dev, get, metric, muster_json, on, publisher, run, until
 
 CONFIG = "/run/muster-dev/muster.toml"
 ID = "/run/muster-dev/state/node"
@@ -25,10 +25,10 @@ def stop_all():
 
 def start(node):
     """Its sockets are free only once the killed one is gone."""
-    end = time.monotonic() + 30
-    while not get("/v1/status", node) and time.monotonic() < end:
-        dev("start-agent", node)
-        time.sleep(0.3)
+    def responds():
+        dev("start-agent", node)  # has no effect if the daemon is running
+        return get("/v1/status", node)
+    until(f"the daemon of node {node} starts", responds)
 
 
 def start_all():
@@ -58,7 +58,9 @@ def clones():
         shell(node, f"printf '%s\\n' '{identity.strip()}' >{ID}")
     start_all()
     until("nodes of one image, alone with each other, become nodes of their own and one cluster", one_cluster)
-    check("and say so", any("is a new node from now on" in dev("logs", node).stdout for node in NODES))
+    ids = {node: get("/v1/status", node)["gossip"]["id"] for node in NODES}
+    check("a clone logs its new ID and the node that had the same one", any(
+        line_mentions(dev("logs", node).stdout, ids[node], f"10.66.0.{other}:61420") for node in NODES for other in NODES if other != node))
 
     dev("kill-agent", 3)
     identity = on(1, "cat", ID)
@@ -87,7 +89,7 @@ def addresses():
         name = muster(node, "resolve", "thisnode.thisdcos.directory")
         check(f"node {node}: so has thisnode", f"A\t{own}\n" in name and "A\t127.0.0.1" not in name, name)
         shown = muster(node, "check", "--config", CONFIG)
-        check(f"node {node}: muster check shows it, and why", f"{own}: this node reaches 10.66.0.1 (gossip.join) from it" in shown, shown)
+        check(f"node {node}: muster check shows the address and its origin", line_mentions(shown, own, "10.66.0.1", "gossip.join"), shown)
 
 
 def join_is_gone():
@@ -96,11 +98,12 @@ def join_is_gone():
         shell(node, f"sed -i 's/^join.*/join = [\"10.66.0.99\"]/' {CONFIG}; rm -rf /run/muster-dev/state/*")
     # The steps below kill node 3. Were it the publisher, its successor would write all anew, and changes travel by UDP.
     shell(3, f"sed -i 's/^masters/observer = \"no\"\\nmasters/' {CONFIG}")
+    log_start = {node: len(dev("logs", node).stdout) for node in NODES}
     start_all()
     until("where no address of join answers, the master's agents are asked", one_cluster)
-    check("and that is said", any("no address of gossip.join answers" in dev("logs", node).stdout for node in NODES))
+    check("the log points to gossip.join", any(line_mentions(dev("logs", node).stdout[log_start[node]:], "gossip.join", "master") for node in NODES))
     dev("cut", 3)
-    until("a node that is cut off from two others says that it is", lambda: "muster_gossip_isolated 1" in on(3, "curl", "-s", "http://localhost:61421/metrics"))
+    until("a partitioned node reports that it is isolated", lambda: metric(3, "muster_gossip_isolated") == 1)
     dev("heal", 3)
     until("and is one of them again", one_cluster)
 
@@ -114,28 +117,33 @@ def keys():
     for node in (1, 2):
         muster(node, "keys", "add", *ring, text=new)
     fresh = next(key["id"] for key in json.loads(muster(1, "keys", "--json"))["keys"] if key["id"] != old)
-    until("both know that both have the new key", lambda: muster(1, "keys").count("2 of 2") == 2)
+    until("both running nodes have the new key", lambda: [key["have"] for key in muster_json(1, "keys")[1]["keys"]] == [2, 2])
     said = muster(1, "keys", "use", fresh, *ring)
     check("a key that a stopped node lacks is not used", "10.66.0.3:61420" in said and "--force" in said, said)
     check("and `muster keys` names that node", "10.66.0.3:61420" in muster(1, "keys"), muster(1, "keys"))
     start(3)
     until("it comes back to the others", one_cluster)
     muster(3, "keys", "add", *ring, text=new)
-    until("with the new key it is no hindrance", lambda: "seals" in muster(1, "keys", "use", fresh, *ring))
+
+    def switches_key():
+        muster(1, "keys", "use", fresh, *ring)
+        return [key["id"] for key in muster_json(1, "keys")[1]["keys"] if key["seals"]] == [fresh]
+    until("the key can be used once every node has it", switches_key)
 
 
 def closed_port():
     dev("kill-agent", 3)
     shell(3, "rm -rf /run/muster-dev/state/*; nft 'add table inet closed; add chain inet closed out { type filter hook output priority 0; }; "
              "add rule inet closed out tcp dport 61420 drop'")
+    log_start = len(dev("logs", 3).stdout)
     start(3)
 
     def named():
-        status = muster(3, "status")
-        return "no state from 10.66.0." in status and "TCP port 61420 does not answer" in status and "ready" in status
+        error = get("/v1/status", 3)["gossip"]["last_error"]
+        return mentions(error, "TCP", 61420) and "10.66.0." in error and error in muster(3, "status")
 
-    until("a node that only UDP reaches says what it lacks", named)
-    check("also in its log", "TCP port 61420 does not answer" in dev("logs", 3).stdout)
+    until("a node that is reachable only by UDP reports the closed TCP port", named)
+    check("the log reports the closed TCP port", line_mentions(dev("logs", 3).stdout[log_start:], "TCP", 61420))
     shell(3, "nft delete table inet closed")
     until("and has the state once the port is open", one_cluster)
 

@@ -5,13 +5,14 @@ It is asked over a socket as by somebody who has taken the daemon over. Runs in 
 """
 
 import contextlib
-import os
 import pathlib
 import signal
 import socket
 import subprocess
 import sys
 import tempfile
+
+from harness import require_namespaces, require_programs, skip
 
 PROGRAM = sys.argv[1]
 failures = 0
@@ -47,12 +48,9 @@ def helper():
             process.wait(20)
 
 
-def edits(ask):
+def edits(ask, malformed):
     """Changes of one set go to the kernel together. IPVS is not needed for that, nor are all types of sets."""
-    done = subprocess.run("ipset create muster-vips hash:ip,port && ipset create muster-refused hash:ip,port maxelem 3", shell=True, check=False)
-    if done.returncode != 0:
-        print("SKIPPED: the kernel has no ipsets, or ipset is not installed")
-        return
+    subprocess.run("ipset create muster-vips hash:ip,port && ipset create muster-refused hash:ip,port maxelem 3", shell=True, check=True)
 
     # As on a small system, which does not have the file.
     if pathlib.Path("/etc/protocols").exists():
@@ -76,19 +74,20 @@ def edits(ask):
     answer = ask(b"edit\nadd muster-refused 11.0.0.9,tcp:80")
     check("one alone is named, too", answer.startswith("no add muster-refused 11.0.0.9,tcp:80: "), answer)
     check("it goes on after a fault", ask(b"edit\ndel muster-vips 11.0.2.2,tcp:80") == "ok" and held("muster-vips") == 598, held("muster-vips"))
-    check("nothing half done is carried out", ask(b"edit\ndel muster-vips 11.0.2.3,tcp:80\nflush muster-vips") == "no not understood" and held("muster-vips") == 598, held("muster-vips"))
+    check("a request with a malformed line changes nothing", ask(b"edit\ndel muster-vips 11.0.2.3,tcp:80\nflush muster-vips") == malformed and held("muster-vips") == 598, held("muster-vips"))
     answer = ask(b"remove")
     check("removing tells which sets there were", answer == "ok\nipset muster-vips\nipset muster-refused", answer)
 
 
 def main():
     if len(sys.argv) == 2:
-        if os.geteuid() != 0 or subprocess.run(["unshare", "-nm", "true"], check=False).returncode != 0:
-            print("SKIPPED: no network namespace can be made here")
-            return 0
+        require_namespaces()
+        require_programs("ipset")
+        if subprocess.run(["unshare", "-n", "ipset", "create", "probe", "hash:ip,port"], check=False).returncode != 0:
+            skip("the kernel does not support ipsets of type hash:ip,port")
         return subprocess.run(["unshare", "-nm", sys.executable, "-B", __file__, PROGRAM, "inside"], check=False).returncode
     done = subprocess.run([PROGRAM], capture_output=True, text=True, check=False)
-    check("it does not start by hand", done.returncode == 2 and "expected a socket from systemd" in done.stderr, done)
+    check("the helper refuses to start without socket activation", done.returncode == 2 and "systemd" in done.stderr, done)
     good = [b"add muster-vips 11.0.0.1,tcp:80", b"del muster6-addresses fd01:c::1", b"add muster-bridges 172.17.0.0/16,docker0",
             b"add muster-hairpin 10.0.0.1,10.0.0.1"]
     bad = [b"add other 1.2.3.4", b"add muster 1.2.3.4", b"add muster-vips 1.2.3.4", b"add muster-vips host.example,tcp:80",
@@ -99,17 +98,21 @@ def main():
     rules = [b"rules", b"rules\n4", b"rules\n5 1.2.3.4", b"rules\n4 fd01::1", b"rules\n4 1.2.3.4\naccept any", b"rules\n4 1.2.3.4\naccept 1.2.3.4 sctp 5",
              b"rules\n4 1.2.3.4 -j ACCEPT\naccept 1.2.3.4/8;x", b"rules\n4 1.2.3.4\naccept 1.2.3.4 tcp 99999", b"try\n4 `id`", b"", b"edits", b"remove all"]
     with helper() as ask:
-        for line in good:
-            check(f"understood: {line!r}", "does not exist" in ask(b"edit\n" + line), ask(b"edit\n" + line))
+        malformed = ask(b"nonsense")
+        check("a malformed request is rejected", malformed.startswith("no "), malformed)
+        for line in good:  # the sets do not exist yet, so the kernel rejects these
+            answer = ask(b"edit\n" + line)
+            check(f"passed to the kernel: {line!r}", answer.startswith(f"no {line.decode()}: "), answer)
         for line in bad:
             answer = ask(b"edit\n" + line)
-            check(f"refused: {line!r}", answer.startswith("no not understood"), answer)
+            check(f"refused: {line!r}", answer == malformed, answer)
         for request in rules:
             if request:  # an empty message is the end
                 answer = ask(request)
-                check(f"refused: {request!r}", answer.startswith("no not understood"), answer)
-        edits(ask)
-        check("refused: more than a message holds", ask(b"edit" + b"\nadd muster-vips 11.0.0.1,tcp:80" * 2100) == "no too long")
+                check(f"refused: {request!r}", answer == malformed, answer)
+        edits(ask, malformed)
+        answer = ask(b"edit" + b"\nadd muster-vips 11.0.0.1,tcp:80" * 2100)
+        check("refused: more than a message holds", answer.startswith("no ") and answer != malformed and "muster-vips" not in answer, answer)
         check("it answers all the same after that", ask(b"remove") == "ok")
     return 1 if failures else 0
 

@@ -11,7 +11,7 @@ import sys
 import tempfile
 
 import web_cluster
-from web_cluster import DEV, MUSTER, NAME, NODES, URL, backends, check, dev, get, on, publisher, run, until
+from web_cluster import DEV, MUSTER, NAME, NODES, URL, backends, check, dev, get, has_problem, lacks_problem, on, publisher, run, until
 
 FILES = tempfile.TemporaryDirectory(prefix="muster-health")  # a task is well while its file is there
 web_cluster.APP.update(
@@ -65,12 +65,11 @@ class Load:
 def silence():
     """Marathon refuses already: a node that asks it names the cause, and the others know, too."""
     def all_say():
-        said = [on(node, MUSTER, "status") for node in NODES]
-        return all("No Marathon answers" in text for text in said) and any("503" in text for text in said)
+        return all(has_problem(node, "marathon") for node in NODES) and any(has_problem(node, "marathon", 503) for node in NODES)
 
     until("every node says that no Marathon answers, and one that asks says why", all_say)
     dev("marathon", "start")
-    until("and that it is over", lambda: not any("No Marathon answers" in on(node, MUSTER, "status") for node in NODES))
+    until("the problem clears on every node", lambda: all(lacks_problem(node, "marathon") for node in NODES))
 
 
 def alone():
@@ -88,7 +87,8 @@ def walk():
         tasks[0].unlink()
         until("an instance that fails Marathon's check is left out everywhere", everywhere(2))
         shown = on(2, MUSTER, "vip", "web:80")
-        check("muster vip says why", "Marathon's check failed" in shown, shown)
+        reasons = [task["health_reason"] for task in get("/v1/tasks?app=web", 2) if task["health"] == "unhealthy"]
+        check("muster vip shows that Marathon's check failed", len(reasons) == 1 and "Marathon" in reasons[0] and reasons[0] in shown, f"{reasons}\n{shown}")
         dev("marathon", "failover")
         until("the new leader is followed", lambda: asked_by() != [])
         check("which has forgotten its results: what was ill stays out, the others serve on", everywhere(2)())

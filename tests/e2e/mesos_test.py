@@ -42,6 +42,7 @@ class Watch:
 
     def __exit__(self, *_):
         self.look()
+        check(f"{self.what}: the load generator ran throughout", self.load.poll() is None)
         self.load.kill()
         self.load.wait()
         check(f"{self.what}: no backend was lost", self.fewest >= self.least, f"  {self.fewest} were left")

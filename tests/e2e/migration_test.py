@@ -15,6 +15,8 @@ import tempfile
 import threading
 import time
 
+from harness import LIMIT, has_step, mentions, require_ipv6, require_namespaces, require_programs
+
 MUSTER = os.path.abspath(sys.argv[1])
 PAGE = pathlib.Path(__file__).parents[2] / "docs/migration.md"
 NODE, REST = f"mig{os.getpid()}n", f"mig{os.getpid()}r"
@@ -39,7 +41,7 @@ def on_node(*command):
     return done.returncode, done.stdout + done.stderr
 
 
-def until(what, condition, seconds=60):
+def until(what, condition, seconds=LIMIT):
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         if condition():
@@ -131,15 +133,17 @@ def rehearse(folder):
     config = folder / "rehearsal.toml"
     config.write_text(text)
     before = kernel()
-    options = re.search(r"muster agent --config \S+ (.*)", PAGE.read_text())[1].split()
+    options = re.search(r"muster agent --config \S+ (--[^`#\n]*)", PAGE.read_text().replace("\\\n", " "))[1].split()
     with open(folder / "rehearsal.log", "w") as log:
         daemon = start(NODE, MUSTER, "agent", "--config", config, *options, "--set", f'state.directory="{folder}"', "--set", 'control.socket=""', log=log)
         try:
             until("what would be balanced is shown", lambda: "10.0.0.12:31000" in on_node(MUSTER, "vips")[1])
+            until("the stand-in for dcos-net responds", lambda: on_node("curl", "-sf", "--noproxy", "*", "-m", "10", "http://127.0.0.1:62080/v1/vips")[0] == 0)
             status, text = on_node(MUSTER, "compare", "http://127.0.0.1:62080")
-            check("it is what dcos-net balances", status == 0 and "1 VIP with all backends" in text, text)
-            status, text = on_node(MUSTER, "trace", "web:80")
-            check("a trace finds nothing wrong", status == 0 and "would take connections" in text, text)
+            check("muster compare finds the one VIP identical to dcos-net's", status == 0 and mentions(text, 1), text)
+            status, text = on_node(MUSTER, "trace", "web:80", "--json")
+            check("a trace passes and leaves the kernel step undecided",
+                  status == 0 and has_step(json.loads(text), "vip", True, f"{VIP}:80") and has_step(json.loads(text), "kernel", None), text)
             check("the kernel is as it was", kernel() == before, f"{before}\n{kernel()}")
         finally:
             daemon.terminate()
@@ -156,10 +160,10 @@ def switch(folder):
     try:
         for line in next(text for text in blocks("sh") if "minuteman" in text).splitlines():
             command = line.split("#")[0].split()
-            if command[0] == "ip":
+            if command[:1] == ["ip"]:
                 status, text = on_node(*command)
                 check("step: " + " ".join(command), status == 0, text)
-            elif command[-1] == "muster":
+            elif command[-1:] == ["muster"]:
                 daemon = start(NODE, MUSTER, "agent", "--config", config, "--set", f'state.directory="{folder}"', "--set", 'control.socket=""',
                                log=open(folder / "log", "w"))
         url = "http://web.marathon.l4lb.thisdcos.directory/"
@@ -179,9 +183,9 @@ def switch(folder):
 def main():
     if len(sys.argv) > 2:
         return stand_in(*sys.argv[2:])
-    if os.geteuid() != 0:
-        print("SKIPPED: needs root, for network namespaces")
-        return 0
+    require_namespaces()
+    require_ipv6()
+    require_programs("curl", "ip", "nft")
     others = []
     try:
         make_room()

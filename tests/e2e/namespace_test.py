@@ -20,6 +20,8 @@ import tempfile
 import threading
 import time
 
+from harness import LIMIT, check_duration, mentions, metric_value, require_namespaces, require_programs, skip
+
 ID = f"mns{os.getpid()}"
 NODE, BACKENDS, CONTAINER = f"{ID}n", f"{ID}b", f"{ID}c"
 CLUSTER = "5c1b4e7e-0000-4000-8000-000000000001"
@@ -38,7 +40,7 @@ def check(what, holds, detail=""):
         print(detail, flush=True)
 
 
-def until(what, condition, seconds=60):
+def until(what, condition, seconds=LIMIT):
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         if condition():
@@ -149,8 +151,7 @@ class Room:
             sh(f"ip -n {BACKENDS} addr add 10.2.0.{i}/24 dev eth0")
         made = subprocess.run(f"ip -n {NODE} link add mv0 link b0 type macvlan mode bridge", shell=True, capture_output=True, text=True)
         if made.returncode:
-            print(f"SKIPPED: no macvlan on this kernel: {made.stderr}")
-            return False
+            skip(f"the kernel does not support macvlan: {made.stderr.strip()}")
         sh(f"ip -n {NODE} link set mv0 netns {CONTAINER} name eth0 && ip -n {CONTAINER} addr add 10.2.0.9/24 dev eth0 && ip -n {CONTAINER} link set eth0 up")
         sh(f"ip -n {NODE} link add peer0 type veth peer name eth9 netns {CONTAINER}")
         self.place("10.2.0.1")
@@ -168,7 +169,6 @@ class Room:
         os.chmod(self.socket, 0o660)
         os.chown(self.socket, 0, NOBODY)
         self.listener.listen()
-        return True
 
     def place(self, *hosts):
         draft = self.tasks.with_suffix(".new")
@@ -216,6 +216,17 @@ def line():
     return next((one for one in status().splitlines() if one.startswith("namespaces ")), "")
 
 
+def namespaces():
+    """Returns `lb.namespaces` of the daemon's status, or {} if the daemon is unreachable."""
+    text = sh(f"nsenter --net=/run/netns/{NODE} curl -sf -m 10 http://127.0.0.1:61421/v1/status", good=False)
+    return json.loads(text or "{}").get("lb", {}).get("namespaces") or {}
+
+
+def rejected(file):
+    """Returns the reason why the daemon rejects a namespace file, or None."""
+    return next((one["why"] for one in namespaces().get("not_served", []) if one["where"].endswith(file)), None)
+
+
 def metrics():
     return sh(f"nsenter --net=/run/netns/{NODE} curl -s http://127.0.0.1:61421/metrics", good=False)
 
@@ -259,11 +270,11 @@ def walk():
     room.name("c1", f"/run/netns/{CONTAINER}\n")
     until("the container reaches the VIP once a file names its namespace", lambda: reaches() == "10.2.0.1")
     print(f"        {time.monotonic() - began:.2f} s after the file, in a folder that was not there before")
-    check("muster status says so", "1 served" in line(), status())
-    check("and so do the metrics", 'muster_lb_namespaces{state="served"} 1' in metrics(), metrics()[-2000:])
+    until("the status counts the namespace", lambda: namespaces().get("served") == 1 and mentions(line(), 1))
+    until("the metrics count the namespace", lambda: metric_value(metrics(), 'muster_lb_namespaces{state="served"}') == 1)
     room.name("junk", "/dev/null\n")
-    until("what is refused is said", lambda: "junk: what the file names is no network namespace" in line())
-    check("and counted", 'muster_lb_namespace_refusals_total{reason="not_a_namespace"} 1' in metrics())
+    until("muster status shows a rejected file and the reason", lambda: rejected("junk") and mentions(line(), "junk", rejected("junk")))
+    until("the metrics count the rejection", lambda: metric_value(metrics(), 'muster_lb_namespace_refusals_total{reason="not_a_namespace"}') == 1)
 
     counted = room.folder / "good"
     driver = inside(CONTAINER, sys.executable, __file__, "load", str(counted), stdout=subprocess.PIPE, text=True)
@@ -282,15 +293,15 @@ def walk():
     room.daemon_process.wait()
     until("the daemon is killed, and connections go on", more())
     room.start_daemon()
-    until("it starts again and serves the namespace", lambda: "1 served" in line())
+    until("the restarted daemon serves the namespace", lambda: namespaces().get("served") == 1)
     until("and connections go on", more())
     room.helper_process.kill()
     room.helper_process.wait()
     room.listener.listen(0)  # nobody answers
-    until("muster-netns is killed: what is served stays", lambda: "1 served" in line())
+    until("the namespace is still served after muster-netns is killed", lambda: namespaces().get("served") == 1)
     until("and connections go on still", more())
     room.start_helper()
-    until("it is back", lambda: "does not answer" not in line())
+    until("muster-netns responds again", lambda: namespaces().get("error") == "")
     driver.send_signal(signal.SIGTERM)
     result = json.loads(driver.communicate(timeout=60)[0])
     check("no connection failed", not result["bad"] and result["good"] > 200, result)
@@ -307,15 +318,15 @@ def walk():
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as silent:
         silent.connect(str(room.socket))
         room.name("junk2", "/dev/null\n")
-        until("who says nothing does not hold it up", lambda: "junk2" in line() and "does not answer" not in line())
+        until("an idle client does not block muster-netns", lambda: rejected("junk2") and namespaces().get("error") == "")
 
+    check("the namespace's veth peer exists", "peer0" in sh(f"ip -n {NODE} link"))
     (room.names / "c1").unlink()
     sh(f"ip netns del {CONTAINER}")
     began = time.monotonic()
     until("a namespace whose file goes is freed", lambda: "peer0" not in sh(f"ip -n {NODE} link"))
-    took = time.monotonic() - began
-    check(f"within a second ({took:.2f} s)", took < 1)
-    until("muster status says so, too", lambda: "1 served" not in line())
+    check_duration(check, "the namespace is released promptly", time.monotonic() - began, 1)
+    until("the status no longer counts the namespace", lambda: namespaces().get("served") == 0)
 
 
 ROLES = {"master": lambda: master(sys.argv[2]), "backends": backends, "load": load}
@@ -325,13 +336,12 @@ elif sys.argv[1] == "dial":
     with contextlib.suppress(OSError):
         print(dial(5))
 else:
-    if os.getuid() != 0 or not shutil.which("setpriv") or not shutil.which("nsenter"):
-        print("SKIPPED: needs root, setpriv and nsenter")
-        sys.exit(0)
+    require_namespaces()
+    require_programs("curl", "ip", "nft", "nsenter", "setpriv")
     room = Room(sys.argv[1], sys.argv[2])
     try:
-        if room.build():
-            walk()
+        room.build()
+        walk()
     except Stop:
         pass
     finally:

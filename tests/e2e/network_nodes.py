@@ -12,9 +12,10 @@ import sys
 import tempfile
 import time
 
+from harness import LIMIT, WaitFailed, require_namespaces, require_programs
+
 MUSTER = sys.argv[1]
-TAG = f"mn{os.getpid() % 100000}"
-LIMIT = 60  # seconds for anything to happen, on a machine that is busy with other tests
+TAG = f"mn{os.getpid()}"
 failures = []
 
 
@@ -32,15 +33,16 @@ def check(what, holds, detail=""):
         print(detail, flush=True)
 
 
-def until(what, condition, detail=lambda: "", limit=LIMIT):
+def until(what, condition, detail=lambda: ""):
+    """Waits for the condition and returns the seconds that it took. A timeout ends the test."""
     begun = time.monotonic()
-    while time.monotonic() - begun < limit:
+    while time.monotonic() - begun < LIMIT:
         if condition():
             check(what, True)
             return time.monotonic() - begun
         time.sleep(0.05)
     check(what, False, detail())
-    return None
+    raise WaitFailed(what)
 
 
 # A closed port answers whatever arrives there. 3: IP_PMTUDISC_PROBE, whole and whatever the route says.
@@ -49,9 +51,9 @@ import socket, sys
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 s.setsockopt(socket.IPPROTO_IP, 10, 3)
 s.settimeout(0.3)
-s.connect((sys.argv[1], 9))
 for _ in range(3):
     try:
+        s.connect((sys.argv[1], 9))
         s.send(bytes(int(sys.argv[2]) - 28))
         s.recv(1)
     except ConnectionRefusedError:
@@ -63,9 +65,11 @@ for _ in range(3):
 
 def reaches(netns, address, size=100):
     """Whether an IP packet of this size arrives there, in one piece."""
-    done = subprocess.run(["ip", "netns", "exec", netns, "python3", "-c", REACH, address, str(size)], capture_output=True, text=True,
+    done = subprocess.run(["ip", "netns", "exec", netns, sys.executable, "-c", REACH, address, str(size)], capture_output=True, text=True,
                           timeout=30)
-    return "arrived" in done.stderr
+    if done.returncode != 0 and done.stderr != "arrived\n":
+        raise RuntimeError(f"the probe did not run in {netns}: {done.stderr}")
+    return done.returncode != 0
 
 
 class Container:
@@ -198,14 +202,15 @@ class Cluster:
 
 def run(walk, count, **options):
     """Starts the cluster, walks through it and exits: 1 if a check failed."""
-    if os.geteuid() != 0:
-        print("SKIPPED: needs root, for network namespaces")
-        sys.exit(0)
+    require_namespaces()
+    require_programs("curl", "ip", "nft", "sysctl")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # and nothing is left, then neither
     cluster = Cluster(count, **options)
     try:
         try:
             walk(cluster)
+        except WaitFailed:
+            pass  # already counted as a failure
         except RuntimeError as error:
             check("all commands work", False, str(error))
         if failures:

@@ -1,21 +1,20 @@
 #!/usr/bin/env python3
 """Containers' networks while only some nodes are new: network_older_test.py MUSTER
 
-The folder MUSTER_RELEASED has a released program that knows of no networks: COMMIT/muster.
+Needs $MUSTER_RELEASED/3a66c00/muster, the release without overlay networks.
 """
 
 import json
 import os
-import pathlib
-import sys
 
+from harness import mentions, skip
 from network_nodes import MUSTER, check, run, sh, until
 
-released = sorted(pathlib.Path(os.environ.get("MUSTER_RELEASED") or "/nonexistent").glob("*/muster"))
-if not released:
-    print("SKIPPED: no released programs (MUSTER_RELEASED names no folder)")
-    sys.exit(0)
-OLDER = str(released[0])
+if not os.environ.get("MUSTER_RELEASED"):
+    skip("MUSTER_RELEASED is not set to the directory of released binaries")
+OLDER = os.path.join(os.environ["MUSTER_RELEASED"], "3a66c00", "muster")
+if not os.path.exists(OLDER):
+    skip(f"{OLDER} does not exist")
 NETWORK = '[network.dcos]\nsubnet = "9.0.0.0/8"\n'
 
 
@@ -30,7 +29,9 @@ def walk(cluster):
     until("a node of an earlier release is named as such, and one without a network as that",
           lambda: absent(one) == absent(two) == ([older.address], [plain.address]), lambda: json.dumps(one.get()))
     said = sh(f"ip netns exec {one.netns} {MUSTER} networks", False)
-    check("by muster networks, too", f"their muster is too old for networks: {older.address}" in said, said)
+    check("muster networks lists the two nodes separately", sorted(
+        (mentions(line, older.address), mentions(line, plain.address)) for line in said.splitlines() if older.address in line or plain.address in line)
+        == [(False, True), (True, False)], said)
     until("the others have their subnets", lambda: list(one.subnets()) == [one.address, two.address] and two.subnets() == one.subnets()
           and one.get()["works"] and two.get()["works"], lambda: json.dumps(one.get()))
     a, b = cluster.container(one, 5), cluster.container(two, 5)

@@ -1,11 +1,15 @@
 #!/usr/bin/env python3
 """Containers reach each other on every host, whatever happens to daemons and to the kernel's entries: network_test.py MUSTER"""
 
+import atexit
 import json
+import select
 import signal
 import subprocess
+import sys
 import time
 
+from harness import LIMIT, check_duration, mentions
 from network_nodes import MUSTER, Container, check, reaches, run, sh, until
 
 # Asks for the address of leader.mesos.
@@ -13,49 +17,65 @@ ASK = """
 import socket, sys
 question = bytes.fromhex("000701000001000000000000066c6561646572056d65736f730000010001")
 with socket.socket(socket.AF_INET, socket.SOCK_DGRAM if sys.argv[2] == "udp" else socket.SOCK_STREAM) as s:
-    s.settimeout(5)
+    s.settimeout(20)
     s.connect((sys.argv[1], 53))
     s.send(question if sys.argv[2] == "udp" else len(question).to_bytes(2, "big") + question)
     if question[:2] in s.recv(512)[:4]:
         print("answered")
 """
+# The client reads until its standard input closes, then prints the longest pause in seconds.
 STREAM = """
-import socket, sys, time
+import select, socket, sys, time
 if sys.argv[1] == "serve":
     server = socket.create_server(("0.0.0.0", 7000))
+    print("ready", flush=True)
     peer, _ = server.accept()
     while True:
         peer.sendall(b"x" * 100)
         time.sleep(0.005)
-peer = socket.create_connection((sys.argv[1], 7000), 10)
-longest, last, end = 0, time.monotonic(), time.monotonic() + float(sys.argv[2])
-while last < end:
+peer = socket.create_connection((sys.argv[1], 7000), 60)
+peer.recv(65536)
+print("ready", flush=True)
+longest, last = 0, time.monotonic()
+while not select.select([sys.stdin], [], [], 0)[0]:
     if not peer.recv(65536):
         sys.exit("closed")
     now = time.monotonic()
     longest, last = max(longest, now - last), now
-print(round(longest * 1000))
+print(longest)
 """
 
 
 TRANSFER = """
 import socket, sys, time
 if sys.argv[1] == "serve":
-    peer, _ = socket.create_server(("0.0.0.0", 7001)).accept()
+    server = socket.create_server(("0.0.0.0", 7001))
+    print("ready", flush=True)
+    peer, _ = server.accept()
     print(sum(iter(lambda: len(peer.recv(1 << 20)), 0)))
 else:
-    with socket.create_connection((sys.argv[1], 7001), 10) as peer:
+    with socket.create_connection((sys.argv[1], 7001), 60) as peer:
         peer.settimeout(None)
         for _ in range(100):
             peer.sendall(bytes(100_000))
 """
 
 
+def start_script(container, script, *arguments):
+    """Starts a Python script in a container and waits until it prints "ready". The script is killed when the test exits."""
+    process = subprocess.Popen(["ip", "netns", "exec", container.netns, sys.executable, "-c", script, *arguments],
+                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    atexit.register(process.kill)
+    if not select.select([process.stdout], [], [], LIMIT)[0] or process.stdout.readline() != "ready\n":
+        raise RuntimeError(f"a script did not start in {container.netns}:{script}")
+    return process
+
+
 def transfer(client, server):
     """10 MB on their way from one container to another; both ends."""
-    ends = [subprocess.Popen(["ip", "netns", "exec", server.netns, "python3", "-c", TRANSFER, "serve"], stdout=subprocess.PIPE, text=True)]
-    time.sleep(0.5)
-    ends.append(subprocess.Popen(["ip", "netns", "exec", client.netns, "python3", "-c", TRANSFER, server.address]))
+    ends = [start_script(server, TRANSFER, "serve")]
+    ends.append(subprocess.Popen(["ip", "netns", "exec", client.netns, sys.executable, "-c", TRANSFER, server.address]))
+    atexit.register(ends[-1].kill)
     return ends
 
 
@@ -72,12 +92,16 @@ def narrow_path(cluster, a, b):
     took = until("a smaller MTU on the way is found", lambda: any(
         node["address"] == two.address and 1280 < node["mtu"] <= 1300 for node in one.get()["networks"][0]["nodes"]),
         lambda: json.dumps(one.get()))
-    check("within 30 s", took is not None and took <= 30, f"{took} s")
+    check_duration(check, "the smaller MTU is found in time", took, 30)
     said = sh(f"ip netns exec {one.netns} {MUSTER} networks", False)
-    check("muster networks names it", f"do not arrive at {two.address}" in said and "larger packets do not arrive" in said, said)
-    until("the route is as small", lambda: "mtu 12" in one.ip("route show 9.0.2.0/24"), lambda: one.ip("route show 9.0.2.0/24"), 5)
+    state = one.get()
+    check("muster networks reports the path with the smaller MTU",
+          any(node["address"] == two.address and node["full_sized"] is False for node in state["networks"][0]["nodes"])
+          and any(mentions(problem, two.address) and problem in said for problem in state["problems"]), f"{said}{state}")
+    check_duration(check, "the route is updated in time", until(
+        "the route has the smaller MTU", lambda: "mtu 12" in one.ip("route show 9.0.2.0/24"), lambda: one.ip("route show 9.0.2.0/24")), 5)
     try:
-        octets = serving.communicate(timeout=60)[0].strip()
+        octets = serving.communicate(timeout=LIMIT)[0].strip()
         check("a transfer that had stopped goes on to its end", octets == "10000000", octets)
     except subprocess.TimeoutExpired:
         check("a transfer that had stopped goes on to its end", False, f"not after {time.monotonic() - began} s")
@@ -93,14 +117,15 @@ HEAR = """
 import socket
 with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
     s.bind(("0.0.0.0", 7002))
-    s.settimeout(2)
+    s.settimeout(60)
+    print("ready", flush=True)
     print(s.recv(100).decode())
 """
 # A packet for a container as one node sends it to another, by whoever runs this.
 SEND = """
 import socket, struct, sys
-node, container, sender = sys.argv[1:]
-inner = struct.pack("!HHHH", 7002, 7002, 13, 0) + b"hello"
+node, container, sender, payload = sys.argv[1:]
+inner = struct.pack("!HHHH", 7002, 7002, 8 + len(payload), 0) + payload.encode()
 head = struct.pack("!BBHHHBBH4s4s", 0x45, 0, 20 + len(inner), 0, 0, 64, 17, 0, socket.inet_aton(sender), socket.inet_aton(container))
 total = sum(struct.unpack("!10H", head))
 head = head[:10] + struct.pack("!H", 0xffff - (total % 0xffff)) + head[12:]
@@ -110,38 +135,39 @@ with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
 """
 
 
-def heard(cluster, a, netns):
-    """What the container hears when a packet for it is sent from there into its node's tunnel."""
-    hearing = subprocess.Popen(["ip", "netns", "exec", a.netns, "python3", "-c", HEAR], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-    time.sleep(0.5)
-    sh(f"ip netns exec {netns} python3 -c '{SEND}' {cluster.nodes[0].address} {a.address} 9.0.2.9")
-    return hearing.communicate(timeout=30)[0].strip()
+def first_received(cluster, a, *senders):
+    """Sends a packet into the node's tunnel from each namespace in turn. Returns the namespace of the first that arrives."""
+    receiver = start_script(a, HEAR)
+    for netns in senders:
+        sh(f"ip netns exec {netns} {sys.executable} -c '{SEND}' {cluster.nodes[0].address} {a.address} 9.0.2.9 {netns}")
+    return receiver.communicate(timeout=LIMIT)[0].strip()
 
 
 def strangers(cluster, a):
     """Only nodes of the cluster put packets into the tunnel."""
     sh(f"ip -n {cluster.bridge} addr add 10.71.0.99/24 dev br0")
-    check("a node's packet gets out of the tunnel", heard(cluster, a, cluster.nodes[1].netns) == "hello")
-    check("a stranger's does not", heard(cluster, a, cluster.bridge) == "")
+    member = cluster.nodes[1].netns
+    check("a node's packet gets out of the tunnel", first_received(cluster, a, member) == member)
+    check("a stranger's does not", first_received(cluster, a, cluster.bridge, member) == member)
 
 
 def names(a):
     for transport in ("udp", "tcp"):
-        done = subprocess.run(["ip", "netns", "exec", a.netns, "python3", "-c", ASK, "9.0.1.1", transport], capture_output=True, text=True,
+        done = subprocess.run(["ip", "netns", "exec", a.netns, sys.executable, "-c", ASK, "9.0.1.1", transport], capture_output=True, text=True,
                               timeout=30)
         check(f"a container is answered names by its node, over {transport}", "answered" in done.stdout, done.stderr)
 
 
-def stream(server, client, seconds, during):
-    """The longest pause of a stream between two containers, in ms, while `during` runs."""
-    serving = subprocess.Popen(["ip", "netns", "exec", server.netns, "python3", "-c", STREAM, "serve"])
+def longest_pause(server, client, during):
+    """Returns the longest pause, in seconds, of a TCP stream between two containers while `during` runs. Raises if the stream breaks."""
+    serving = start_script(server, STREAM, "serve")
     try:
-        time.sleep(0.5)
-        reading = subprocess.Popen(["ip", "netns", "exec", client.netns, "python3", "-c", STREAM, server.address, str(seconds)],
-                                   stdout=subprocess.PIPE, text=True)
-        time.sleep(0.5)
+        reading = start_script(client, STREAM, server.address)
         during()
-        return int(reading.communicate(timeout=seconds + 30)[0] or 99999)
+        output = reading.communicate(timeout=LIMIT)[0]
+        if reading.returncode != 0:
+            raise RuntimeError("the stream between the containers broke")
+        return float(output)
     finally:
         serving.kill()
         serving.wait()
@@ -165,8 +191,8 @@ def guarded(node):
 def starts_beside_a_foreign_route(node):
     node.ip("route add 9.0.210.0/24 dev eth0")
     node.start()
-    until("a foreign route is named, and nothing is made beside it", lambda: any(
-        "9.0.210.0/24 of eth0" in problem and "nothing is made" in problem for problem in node.get().get("problems", [])),
+    until("a conflicting route is reported at startup", lambda: any(
+        mentions(problem, "9.0.210.0/24", "eth0") for problem in node.get().get("problems", [])),
         lambda: json.dumps(node.get()))
     check("neither device nor rules", "muster0" not in node.ip("link") and not guarded(node))
     node.ip("route del 9.0.210.0/24 dev eth0")
@@ -184,8 +210,7 @@ def dead_containers(node):
                    "delete element ip muster_net tcp_ports { 8098 }"):  # which has muster look
         sh(f"{inside} '{change}'")
     until("the file of a dead container goes", lambda: not (files / "mu0900014d").exists())
-    said = sh(f"{inside} list map ip muster_net tcp_ports")
-    check("and its host ports are closed", "8099" not in said, said)
+    until("the dead container's host ports are closed", lambda: "8099" not in sh(f"{inside} list map ip muster_net tcp_ports"))
 
 
 def removed(node, container):
@@ -232,13 +257,12 @@ def walk(cluster):
     def daemons_die():
         for node in cluster.nodes:
             node.kill()
-        time.sleep(1)
+        check("containers are reachable while no daemon runs", a.reaches(b.address))
         for node in cluster.nodes:
             node.start()
+        until("the restarted daemons have the same subnets", cluster.agree)
 
-    pause = stream(a, b, 8, daemons_die)
-    check("no stream pauses while all daemons are killed and start again", pause < 200, f"{pause} ms")
-    until("they know what they knew", cluster.agree)
+    check_duration(check, "no stream pauses while all daemons are killed and start again", longest_pause(a, b, daemons_die), 0.2)
 
     names(a)
     strangers(cluster, a)
@@ -265,8 +289,8 @@ def walk(cluster):
             one.ip(command)
         else:
             sh(f"ip netns exec {one.netns} nft flush ruleset")
-        took = until(f"all is back when {what}", whole, lambda: one.ip("route") + one.ip("-d link show muster0", False), 30)
-        check("within a second or two", took is None or took < 3 + 3 * looking, f"{took} s, of which a look takes {looking}")
+        took = until(f"all is back when {what}", whole, lambda: one.ip("route") + one.ip("-d link show muster0", False))
+        check_duration(check, f"recovery is prompt when {what}", took, 3 + 3 * looking)
 
     for node in cluster.nodes:
         node.configure(cluster.extra + '[network.blue]\nsubnet = "10.200.0.0/16"\n')
@@ -276,8 +300,8 @@ def walk(cluster):
     check("and nobody is cut off by that", a.reaches(b.address))
     two.configure(cluster.extra + '[network.blue]\nsubnet = "10.201.0.0/16"\n')
     two.daemon.send_signal(signal.SIGHUP)
-    until("a node that has the network otherwise is named", lambda: any(
-        f"blue is configured differently on {two.address}" in problem for problem in one.get().get("problems", [])), lambda: json.dumps(one.get()))
+    until("a node with a different network configuration is reported", lambda: any(
+        mentions(problem, "blue", two.address) for problem in one.get().get("problems", [])), lambda: json.dumps(one.get()))
 
     dead_containers(one)
     three.kill(15)
@@ -286,8 +310,8 @@ def walk(cluster):
     former = Container(one, "9.0.77.5")
     cluster.containers.append(former)
     one.ip("route add 9.0.200.0/24 dev eth0")
-    until("a foreign route is named", lambda: any("9.0.200.0/24 of eth0" in problem for problem in one.get().get("problems", [])),
-          lambda: json.dumps(one.get()), 40)
+    until("a foreign route is named", lambda: any(mentions(problem, "9.0.200.0/24", "eth0") for problem in one.get().get("problems", [])),
+          lambda: json.dumps(one.get()))
     check("and not that of a container", former.link not in json.dumps(one.get()), json.dumps(one.get()))
     check("and no container is cut off by that", a.reaches(b.address))
     removed(three, c)

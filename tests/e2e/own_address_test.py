@@ -8,7 +8,8 @@ import json
 import re
 import tempfile
 
-from web_cluster import MUSTER, NODES, check, dev, get, on, run, until
+from harness import has_step, line_mentions, require_ipv6
+from web_cluster import MUSTER, NODES, check, dev, get, has_problem, metric, muster_json, on, run, until
 
 CONFIG = "/run/muster-dev/muster.toml"
 OWN = {"id": "/own", "cmd": "exec muster-dev serve --http 80 --http 81", "instances": 2, "networks": [{"mode": "container", "name": "dcos"}],
@@ -46,6 +47,7 @@ def reached():
         for options in ((), ("--container",)):
             check(f"and by the VIP{', from a container' * bool(options)}", all(
                 answers(node, f"http://{VIP}/", *options, family=family) for family in ("-4", "-6") for _ in range(4)))
+    check("each container has an interface on its node", all(links(node) for node in there))
     host_ports = [task["address"].split(",")[0] for task in json.loads(dev("ps", "--json").stdout)["tasks"] if task["app"] == "/own"]
     check("a host port leads into its container", all(answers(node, f"http://{port}/") for port in host_ports for node in NODES), host_ports)
     return there
@@ -53,37 +55,39 @@ def reached():
 
 def shown(there):
     """What an operator is told."""
-    until("every node has tried the ways to the others", lambda: all(said(node, "networks")[1].count("  full-sized packets arrive") == 2 for node in NODES))
+    def verified_paths(node):
+        return sum(peer["full_sized"] is True for network in muster_json(node, "networks")[1].get("networks", []) for peer in network["nodes"])
+    until("every node has verified the paths to the other two", lambda: all(verified_paths(node) == 2 for node in NODES))
     check("and nothing is wrong", said(1, "networks")[0] == 0, said(1, "networks")[1])
     own = next(iter(there))
     other = next(node for node in NODES if node != own)
-    status, text = said(other, "trace", f"{there[own]}:80")
-    check("a trace goes through the tunnel to the container", status == 0 and f"of 10.66.0.{own}" in text and "octets" in text and "accepts" in text, text)
-    status, text = said(other, "trace", "own:80")
-    check("and so does one to its VIP", status == 0 and f"to 10.66.0.{own}, for packets of up to" in text, text)
-    status, text = said(own, "trace", f"9.0.{own}.200:80")
-    check("of an address that no container has that is said", status == 3 and "no container here has this address" in text, text)
-    status, text = said(own, "trace", "9.0.77.2:80")
-    check("and of a part that no node has", status == 3 and "in a part that no node has" in text, text)
-    metrics = on(own, "curl", "-s", "http://localhost:61421/metrics")
-    until("used addresses are counted", lambda: 'muster_network_addresses_used{network="dcos"} 1' in on(own, "curl", "-s", "http://localhost:61421/metrics"))
-    check("and how many there are", 'muster_network_addresses{network="dcos"} 25' in metrics, re.findall("muster_network.*", metrics))
+    status, trace = muster_json(other, "trace", f"{there[own]}:80")
+    check("a trace follows the tunnel to the container", status == 0 and has_step(trace, "network", True, f"10.66.0.{own}")
+          and has_step(trace, "tunnel", True, f"10.66.0.{own}", 1450) and has_step(trace, "connect", True), trace)
+    status, trace = muster_json(other, "trace", "own:80")
+    check("a trace of the VIP follows the tunnel", status == 0 and has_step(trace, "tunnel", True, f"10.66.0.{own}"), trace)
+    status, trace = muster_json(own, "trace", f"9.0.{own}.200:80")
+    check("a trace reports an address that no container has", status == 3 and has_step(trace, "link", False), trace)
+    status, trace = muster_json(own, "trace", "9.0.77.2:80")
+    check("a trace reports a subnet that no node has", status == 3 and has_step(trace, "network", False, "9.0.77.2"), trace)
+    until("used addresses are counted", lambda: metric(own, 'muster_network_addresses_used{network="dcos"}') == 1)
+    check("available addresses are counted", metric(own, 'muster_network_addresses{network="dcos"}') == 253)
 
 
 def checked():
     """`muster check` names what keeps containers from working."""
     _, text = said(3, "check", "--config", CONFIG)
-    check("muster check: there is no folder for the agent", "there is no folder /etc/muster/cni" in text, text)
+    check("muster check reports the missing CNI directory", "/etc/muster/cni" in text, text)
+    before = text
     on(3, "sysctl", "-qw", "net.ipv4.ip_forward=0")
     on(3, "ip", "route", "add", "9.0.200.0/24", "dev", "eth0")
     _, text = said(3, "check", "--config", CONFIG)
-    check("that the kernel does not forward", "does not forward packets" in text, text)
-    check("that a route lies in the network", "9.0.200.0/24 of eth0" in text, text)
-    until("the node's status has the route, too", lambda: any(
-        one["kind"] == "networks" and "9.0.200.0/24" in one["text"] for one in get("/v1/status", 3).get("problems", [])))
+    check("muster check reports that IP forwarding is off", text.count("forward") > before.count("forward"), text)
+    check("muster check reports a route that overlaps the network", line_mentions(text, "9.0.200.0/24", "eth0"), text)
+    until("muster status reports the route", lambda: has_problem(3, "networks", "9.0.200.0/24"))
     on(3, "sysctl", "-qw", "net.ipv4.ip_forward=1")
     on(3, "ip", "route", "del", "9.0.200.0/24", "dev", "eth0")
-    until("until it is gone", lambda: not get("/v1/networks", 3).get("problems"))
+    until("the problem clears when the route is removed", lambda: get("/v1/networks", 3).get("problems") == [])
 
 
 def walk():
@@ -103,6 +107,7 @@ def walk():
     until("muster takes over what is there", lambda: all(get("/v1/networks", node).get("works") for node in NODES))
 
 
+require_ipv6()
 with tempfile.NamedTemporaryFile("w", suffix=".json") as file, tempfile.NamedTemporaryFile("w", suffix=".toml") as extra:
     json.dump(OWN, file)
     file.flush()

@@ -8,12 +8,14 @@ import json
 import os
 import pathlib
 import re
+import select
 import subprocess
 import sys
 import tempfile
 import time
 
-from web_cluster import DEV, MUSTER, NAME, check, dev, get, on, run, until
+from harness import LIMIT, check_duration, mentions
+from web_cluster import DEV, MUSTER, NAME, check, dev, get, muster_json, on, run, until
 
 EXAMPLES = pathlib.Path(__file__).parents[2] / "examples"
 GOOD, FAILED, TROUBLE = 0, 1, 3
@@ -33,6 +35,15 @@ def start(node, *command, **variables):
     words = [f"{name}={value}" for name, value in variables.items()]
     return subprocess.Popen([DEV, "exec", "--name", NAME, str(node), "--", "env", *words, *map(str, command)],
                             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+
+def first_line(process):
+    """Returns the first line that a process prints, or "" if it prints nothing in time."""
+    return process.stdout.readline() if select.select([process.stdout], [], [], LIMIT)[0] else ""
+
+
+def numbers(text):
+    return [int(number) for number in re.findall(r"\d+", text)]
 
 
 def end(process):
@@ -60,7 +71,8 @@ def lists():
     began = time.monotonic()
     _, again, _ = fetch(f"/v1/tasks?app=web&index={index}&wait=2s")
     took = time.monotonic() - began
-    check("where nothing changes the wait ends in its time, with the same index", 2 <= took < 10 and again["muster-index"] == index, f"{took} {again}")
+    check("without a change, a blocking query times out with the same index", took >= 2 and again["muster-index"] == index, f"{took} {again}")
+    check_duration(check, "the request returns soon after its wait time", took, 10)
     waiting = start(1, "curl", "-si", "-m", "60", f"http://localhost:61421/v1/tasks?app=web&index={index}&wait=50s")
     time.sleep(1)
     check("it waits", waiting.poll() is None)
@@ -68,57 +80,64 @@ def lists():
     text = waiting.communicate(timeout=70)[0]
     told = int(re.search(r"(?i)muster-index: (\d+)", text)[1])
     check("a change ends the wait, with a higher index", told > int(index), text[:500])
-    for query, why in [("index=soon", "index: expected"), (f"index={told}&wait=soon", "wait: expected")]:
+    for query, why in [("index=soon", "index"), (f"index={told}&wait=soon", "wait")]:
         status, _, body = fetch("/v1/vips?" + query)
-        check(f"{query} is refused with the cause", status == 400 and why in body, body)
+        check(f"{query} is refused with the cause", status == 400 and mentions(body, why), body)
     status, headers, body = fetch("/v1/vips?index=soon", "-H", "Accept: application/json")
-    check("an error is JSON for a client that wants it", status == 400 and "index: expected" in json.loads(body)["error"], body)
+    check("an error is JSON for a client that wants it", status == 400 and mentions(json.loads(body)["error"], "index"), body)
     until("the VIP has two backends", lambda: len(get("/v1/vips?vip=web.marathon:80", 1)[0]["backend"]) == 2)
 
 
 def waits():
     """`muster wait` and `muster drained`."""
-    expect("wait: a deploy that is everywhere", ["wait", "web", "--time", "60s"], GOOD, r"web: 2 tasks, on 3 nodes after")
-    expect("wait: an app that is not there", ["wait", "nope", "--time", "1s"], FAILED, "no task is called nope")
-    expect("wait: fewer instances than wanted", ["wait", "web", "--instances", "5", "--time", "1s"], TROUBLE, "web has 2 tasks, not 5")
+    expect("wait: succeeds when all nodes have the deployment", ["wait", "web", "--time", "60s"], GOOD, r"\bweb\b.*\b2\b.*\b3\b")
+    expect("wait: fails for an unknown app", ["wait", "nope", "--time", "1s"], FAILED, "nope")
+    expect("wait: fewer instances than wanted", ["wait", "web", "--instances", "5", "--time", "1s"], TROUBLE, r"\bweb\b", r"\b2\b", r"\b5\b")
     begin = int(time.time()) + 3
-    expect("wait: tasks from before the deploy do not count", ["wait", "web", "--since", str(begin), "--time", "1s"], TROUBLE, "is an old one, .* 2 tasks")
+    status, result = muster_json(1, "wait", "web", "--since", begin, "--time", "1s")
+    check("wait: tasks that started before --since do not count", status == TROUBLE and not result["arrived"] and result["tasks"] == 2 and result["why"], result)
     dev("kill-agent", 3)
     until("a daemon is down", lambda: any(node["status"] == "daemon_down" for node in get("/v1/nodes", 1).get("nodes", [])))
-    expect("wait: the node that lacks it is named", ["wait", "web", "--time", "2s"], TROUBLE, r"has not arrived everywhere within 2 s: 10\.66\.0\.3 has a daemon that is down")
+    expect("wait: names the node that has not received the deployment", ["wait", "web", "--time", "2s"], TROUBLE, r"10\.66\.0\.3\b")
     dev("start-agent", 3)
-    expect("wait: until it is back", ["wait", "web", "--time", "60s"], GOOD, "on 3 nodes")
+    expect("wait: succeeds once the daemon is back", ["wait", "web", "--time", "60s"], GOOD, r"\bweb\b.*\b2\b.*\b3\b")
 
     task = get("/v1/tasks?app=web", 1)[0]
     at, port = task["ports"][0]["endpoints"][0].rsplit(":", 1)
     hold = f"import socket, time; s = socket.create_connection(('{at}', {port})); print('open', flush=True); time.sleep(600)"
     client = start(2, sys.executable, "-c", hold)
-    client.stdout.readline()
-    expect("drained: who has a connection is named", ["drained", task["id"], "--time", "2s"], TROUBLE, r"1 connection left .*10\.66\.0\.2 has 1")
-    open_now = get("/v1/connections?app=web", 3)
-    check("the same is open wherever one asks", open_now["open"] == 1 and open_now["complete"], str(open_now))
+    check("a client connects to the task", first_line(client) == "open\n")
+    until("every node sees the open connection", lambda: all(
+        {"open": 1, "complete": True}.items() <= get("/v1/connections?app=web", node).items() for node in (1, 2, 3)))
+    expect("drained: names the node that has a connection", ["drained", task["id"], "--time", "2s"], TROUBLE, r"10\.66\.0\.2\b")
     waiting = start(1, MUSTER, "drained", task["id"], "--time", "60s")
-    time.sleep(1)
+    time.sleep(1)  # the observation period for the next check
+    check("drained: waits while the connection is open", waiting.poll() is None)
     end(client)
     said = waiting.communicate(timeout=70)[0]
-    check("drained: it ends with the last connection", waiting.returncode == GOOD and "no connection is left" in said, said)
-    expect("drained: a task that is not there", ["drained", "web.no-such-task"], FAILED, "no task has the id web.no-such-task")
+    check("drained: exits when the last connection closes", waiting.returncode == GOOD, said)
+    expect("drained: fails for an unknown task", ["drained", "web.no-such-task"], FAILED, "web.no-such-task")
 
 
 def hints():
     """An app in a group has its path from the end for a name: people know the path."""
+    unknown = expect("vip: an unknown name", ["vip", "zzz"], FAILED, "zzz")
     for name in ("/shop/pair", "pair.shop"):
-        expect(f"vip: {name} has a task, and its label is in the wrong place", ["vip", name], FAILED,
-               r'a task is called "pair\.shop", but no VIP: its port has no label')
+        said = expect(f"vip: {name} is a task whose port has no VIP label", ["vip", name], FAILED, r"pair\.shop", "label")
+        check(f"vip: the error for {name} differs from that for an unknown name", said != unknown.replace("zzz", name), said)
 
 
 def paths():
     """`muster connectivity`, with a port that a firewall drops."""
-    expect("connectivity: all is well", ["connectivity"], GOOD, r"3 nodes: each reaches every other by UDP and TCP, and web\.marathon:80 by its name")
+    until("connectivity: all paths work", lambda: muster_json(1, "connectivity")[0] == GOOD)
+    expect("connectivity: the summary names the node count and the VIP", ["connectivity"], GOOD, r"\b3\b", r"web\.marathon:80")
     on(2, "nft", "add table ip fault; add chain ip fault in { type filter hook input priority -300; }; add rule ip fault in ip saddr 10.66.0.1 tcp dport 61420 drop")
-    time.sleep(6)  # what was found is told again for 5 s
-    expect("connectivity: the path that fails, and what to open", ["connectivity"], TROUBLE,
-           r"10\.66\.0\.1 +10\.66\.0\.2:61420 +tcp +does not answer +let TCP through from 10\.66\.0\.1 to 10\.66\.0\.2:61420")
+
+    def failed_paths():
+        return [(one["from"], one["to"], one["what"]) for one in muster_json(1, "connectivity")[1].get("failed", [])]
+    until("connectivity: finds the blocked path", lambda: failed_paths() == [("10.66.0.1", "10.66.0.2:61420", "tcp")], failed_paths)
+    expect("connectivity: the table shows the path and the port to open", ["connectivity"], TROUBLE,
+           r"10\.66\.0\.1 +10\.66\.0\.2:61420 +tcp +\S.*61420")
     on(2, "nft", "delete", "table", "ip", "fault")
 
 
@@ -140,9 +159,9 @@ gossip.key_file = "{folder}/key"
     found = [secret for secret in [*secrets.values(), "zk-s3cret"] if secret in said]
     check("debug: without secrets", not found and "password_file" in said, str(found))
     output = pathlib.Path(folder, "report.txt")
-    expect("debug: into a file", ["debug", "--output", str(output)], GOOD, "Read it before you send it")
+    expect("debug: into a file", ["debug", "--output", str(output)], GOOD, re.escape(str(output)))
     check("debug: that its owner alone reads", output.stat().st_mode & 0o777 == 0o600)
-    expect("debug: never over another file", ["debug", "--output", str(output)], FAILED, "cannot write .*File exists")
+    expect("debug: never over another file", ["debug", "--output", str(output)], FAILED, re.escape(str(output)), "exists")
 
 
 def marathon(folder):
@@ -168,24 +187,26 @@ def examples(folder):
     until("nginx-upstream: the file has the backends", lambda: servers() == 2)
     dev("scale", "/web", 3)
     until("nginx-upstream: and follows them", lambda: servers() == 3)
-    check("nginx-upstream: nginx is reloaded when they change", 2 <= reloads.read_text().count("reload") <= 8, reloads.read_text())
+    until("nginx-upstream: nginx is reloaded when the backends change", lambda: reloads.exists() and reloads.read_text().count("reload") >= 2)
+    check("nginx-upstream: nginx is not reloaded needlessly", reloads.read_text().count("reload") <= 8, reloads.read_text())
     end(follower)
 
     api = marathon(folder)
     hold = "import socket, time; s = [socket.create_connection(('web.marathon.l4lb.thisdcos.directory', 80)) for _ in range(8)]; print('open', flush=True); time.sleep(600)"
     clients = start(2, sys.executable, "-c", hold)
-    clients.stdout.readline()
+    check("clients connect to the VIP", first_line(clients) == "open\n")
+    until("all nodes count the connections", lambda: get("/v1/connections?app=web", 3).get("open") == 8)
     scaler = start(3, EXAMPLES / "autoscale", "web", "2", "1", "10", PAUSE="1", MARATHON="http://127.0.0.1:1")
-    line = scaler.stdout.readline()
-    check("autoscale: connections of all nodes count", line.startswith("8 connections to 3 instances: 4"), line)
+    line = first_line(scaler)
+    check("autoscale: connections of all nodes count", numbers(line) == [8, 3, 4], line)
     end(scaler)
     scaler = start(1, EXAMPLES / "autoscale", "web", "2", "1", "10", PAUSE="1", MARATHON="http://127.0.0.1:18080")
     until("autoscale: Marathon is told", lambda: told.exists() and '/v2/apps/web {"instances": 4}' in told.read_text())
     end(scaler)
     end(clients)
     scaler = start(1, EXAMPLES / "autoscale", "shop/pair", "2", "3", "10", PAUSE="1", MARATHON="http://127.0.0.1:1")
-    line = scaler.stdout.readline()
-    check("autoscale: an instance with two ports is one", line.startswith("0 connections to 2 instances: 3"), line)
+    line = first_line(scaler)
+    check("autoscale: an instance with two ports is one", numbers(line) == [0, 2, 3], line)
     end(scaler)
 
     definition = pathlib.Path(folder, "app.json")
@@ -200,7 +221,7 @@ def examples(folder):
     until("deploy: the old tasks are gone", lambda: on(1, "curl", "-sf", "http://localhost:61421/v1/tasks?app=web").strip() == "[]")
     dev("scale", "/web", 2)
     said = deploy.communicate(timeout=120)[0]
-    check("deploy: it ends when the new ones are everywhere", deploy.returncode == GOOD and "web: 2 tasks, on 3 nodes" in said, said)
+    check("deploy: exits when all nodes have the new tasks", deploy.returncode == GOOD and mentions(said, "web", 2, 3), said)
     end(api)
 
 

@@ -7,15 +7,14 @@ proxy_test.py MUSTER-DEV MUSTER haproxy|nginx: runs the page's own lines on a no
 import os
 import pathlib
 import re
-import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-import time
 
 import web_cluster
-from web_cluster import DEV, NAME, NODES, backends, check, dev, on, run, until
+from harness import find_program, require_programs
+from web_cluster import DEV, NAME, NODES, backends, check, dev, on, run, task_states, until
 
 PROXY = sys.argv[3]
 PAGE = pathlib.Path(__file__).parents[2] / "docs/edge.md"
@@ -49,7 +48,8 @@ print(asked, len(failed), *failed[:3])
 
 
 def block(language):
-    return re.search(rf"```{language}\n(.*?)```", PAGE.read_text(), re.S)[1]
+    """Returns the page's code block in this language that proxies to a VIP."""
+    return next(text for text in re.findall(rf"```{language}\n(.*?)```", PAGE.read_text(), re.S) if "l4lb.thisdcos.directory" in text)
 
 
 def make_certificate(folder):
@@ -94,10 +94,10 @@ def change_instances(pem):
     dev("scale", "/web", 2)
     until("four are gone", lambda: all(backends(node) == 2 for node in NODES))
     dev("kill-agent", 1)
-    time.sleep(1)
+    check("the proxy keeps serving while the daemon is down", instances_that_answer(pem) == 2)
     dev("start-agent", 1)
     until("the daemon beside the proxy is back", lambda: backends(1) == 2)
-    time.sleep(3)  # by now the four have ended
+    until("the four removed instances have exited", lambda: len(task_states("/web")) == 2)
     text = client.communicate(timeout=60)[0]
     asked, failed = (int(word) for word in text.split()[:2])
     check(f"{asked} requests meanwhile, none failed", asked > 30 and failed == 0, text)
@@ -119,12 +119,10 @@ def walk():
             finally:
                 os.killpg(proxy.pid, signal.SIGTERM)
                 proxy.wait(30)
-            log.seek(0)
-            print(log.read()[-3000:])
+                log.seek(0)
+                print(log.read()[-3000:])
 
 
-PROGRAM = shutil.which(PROXY, path=os.environ["PATH"] + ":/usr/sbin:/sbin")
-if not PROGRAM:
-    print(f"SKIPPED: {PROXY}: not installed (deploy/install-deps clients)")
-    sys.exit(0)
+require_programs(PROXY, "openssl")
+PROGRAM = find_program(PROXY)
 run(walk)

@@ -10,45 +10,53 @@ import re
 import tempfile
 import time
 
-from web_cluster import MUSTER, NODES, backends, check, dev, fault, get, on, run, until
+from harness import require_programs
+from web_cluster import MUSTER, NODES, backends, check, dev, fault, get, has_problem, metric, on, problems, run, scrape, until
 
 PAGE = (pathlib.Path(__file__).parents[2] / "docs/runbook.md").read_text()
 CONFIG = "/run/muster-dev/muster.toml"
 
 
-def first_command(section):
-    """Of the section with this heading: `muster trace NAME:PORT` is ["trace", "web:80"]."""
-    text = PAGE.split(f"\n## {section}\n")[1].split("\n## ")[0]
-    words = re.search(r"`muster ([^`]+)`", text)[1].replace("NAME:PORT", "web:80").replace("NAME", "web")
-    return words.split()
+def section(anchor):
+    """Returns the section with this anchor, which is either an <a id> tag or derived from the heading."""
+    for text in re.split(r"^(?=## )", re.sub(r'((?:<a id="[^"]+"></a>\s*)+)(## .*\n)', r"\2\1", PAGE), flags=re.M):
+        slug = re.sub(r"[^\w -]", "", text.partition("\n")[0].lower()).strip().replace(" ", "-")
+        if anchor == slug or f'<a id="{anchor}"' in text:
+            return text
+    raise LookupError(f"docs/runbook.md has no anchor {anchor}")
 
 
-def problems(node):
-    return {one["kind"]: one["text"] for one in get("/v1/status", node).get("problems", [])}
+def first_command(anchor):
+    """Returns the arguments of the section's first command: `muster trace NAME:PORT` gives ["trace", "web:80"]."""
+    found = re.search(r"`muster ([^`]+)`|^ *(?:sudo )?muster ([a-z-]+(?: [A-Z:]+)?) *(?:#.*)?$", section(anchor), re.M)
+    return (found[1] or found[2]).replace("NAME:PORT", "web:80").replace("NAME", "web").split()
 
 
-def says(section, node, cause, kind=None):
-    """Waits until the section's first command says the cause. With a kind the page and the metric have it, too."""
-    command = first_command(section)
-
-    until(f"{section}: muster {' '.join(command)}", lambda: re.search(cause, on(node, MUSTER, *command)) or time.sleep(1))
-    if kind:
-        check(f"{section}: the status page has it, too", re.search(cause, problems(node).get(kind, "")), problems(node))
-        metric = f'muster_problem{{kind="{kind}"}} 1'
-        check(f"{section}: and so has the metric", metric in on(node, "curl", "-s", "http://localhost:61421/metrics"))
+def logged_problems(node):
+    """Returns the problem kinds that the node's log reports."""
+    kinds = set(re.findall(r'^muster_problem\{kind="(\w+)"', scrape(node), re.M))
+    assert kinds, f"node {node} exports no muster_problem series"
+    return kinds & set(re.findall(r"(?i)problem[^:\n]*?[(\[=](\w+)", dev("logs", node).stdout))
 
 
-def logs():
-    return {node: dev("logs", node).stdout for node in NODES}
+def reports_problem(anchor, node, kind, *identifiers):
+    """Waits until the section's first command prints the problem. The metrics and the log must report it too."""
+    command = first_command(anchor)
+    until(f"{anchor}: muster {' '.join(command)} reports {kind}", lambda: has_problem(node, kind, *identifiers, command=command) or time.sleep(1))
+    until(f"{anchor}: the metric reports {kind}", lambda: metric(node, f'muster_problem{{kind="{kind}"}}') == 1)
+    check(f"{anchor}: the log reports {kind}", kind in logged_problems(node), logged_problems(node))
+
+
+def prints(anchor, node, what, pattern):
+    """Waits until the output of the section's first command matches the pattern."""
+    command = first_command(anchor)
+    until(f"{anchor}: muster {' '.join(command)} shows {what}", lambda: re.search(pattern, on(node, MUSTER, *command)) or time.sleep(1))
 
 
 def healthy(what):
-    until(f"{what}: no node has a problem", lambda: all(get("/v1/status", node).get("ready") and not problems(node) for node in NODES))
-
-
-def no_news(what):
-    told = {node: re.findall(r"problem \(.*", log) for node, log in logs().items()}
-    check(f"{what}: and none had one meanwhile", not any(told.values()), told)
+    until(f"{what}: no node has a problem", lambda: all(get("/v1/status", node).get("ready") and problems(node) == {} for node in NODES))
+    logged = {node: logged_problems(node) for node in NODES}
+    check(f"{what}: no node has logged a problem", not any(logged.values()), logged)
 
 
 def shell(node, script):
@@ -62,7 +70,6 @@ def walk():
     dev("kill-agent", 1)
     until("and a daemon killed and started again", lambda: dev("start-agent", 1).returncode == 0)
     healthy("after a start, a deploy and a restart")
-    no_news("after a start, a deploy and a restart")
 
     # Node 1: its disk, its agent. Node 2: its name servers, its source ports, its rules. Node 3: its way to the others.
     shell(1, "rm -rf /run/muster-dev/state")
@@ -77,20 +84,25 @@ def walk():
     dev("scale", "/web", 5)  # news for the disk
     for _ in range(3):
         shell(2, "nft flush ruleset")
+        until("node 2 restores its rules", lambda: "muster" in shell(2, "nft list tables"))
         time.sleep(12)  # longer than ForeignChanges::kTogether
-    says("The state is not saved", 1, "The state is not saved, .*No such file or directory", "not_saved")
-    says("The agent does not answer", 1, "The Mesos agent beside this node does not answer: .*503", "agent_silent")
-    says("Names outside the cluster fail", 2, "Names outside the cluster fail: upstream 10.66.0.1:9", "upstreams")
-    says("Rules come back, or vanish", 2, "Another program changes muster's rules", "rules_changed")
-    says("Nodes do not see each other", 3, "This node is cut off: .* port 61420", "cut_off")
-    says("Nodes do not see each other", 1, "[0-9] node.* 10.66.0.3", "nodes_down")
-    says("A node runs out of ports or connections", 2, "[Uu]sed up: this node's source ports", "ports")
+    reports_problem("the-state-is-not-saved", 1, "not_saved", "/run/muster-dev/state", "No such file or directory")
+    reports_problem("the-agent-does-not-answer", 1, "agent_silent", 503)
+    reports_problem("names-outside-the-cluster-fail", 2, "upstreams", "10.66.0.1:9")
+    reports_problem("rules-come-back-or-vanish", 2, "rules_changed")
+    reports_problem("nodes-do-not-see-each-other", 3, "cut_off", 61420)
+    reports_problem("nodes-do-not-see-each-other", 1, "nodes_down", "10.66.0.3")
+    reports_problem("a-node-runs-out-of-ports-or-connections", 2, "ports")
+    last_change = get("/v1/changes", 1)["changes"][0]["id"]
     dev("cut", 3)
-    says("A VIP refuses connections", 1, "out +[0-9]+ +its host does not answer")
-    says("Many backends are gone", 1, "10.66.0.3:[0-9]+, its host does not answer")
-    check("muster check names them beside its own", "This node is cut off" in on(3, MUSTER, "check", "--config", CONFIG))
+    prints("a-vip-refuses-connections", 1, "the backend on the unreachable host", r"10\.66\.0\.3:[0-9]+ +out +[0-9]+ +\S")
+    removed = [one["text"] for one in get("/v1/changes", 1)["changes"] if one["id"] > last_change and one["what"] == "left" and "10.66.0.3:" in one["text"]]
+    check("the removal of that backend is a recorded change", removed)
+    prints("many-backends-are-gone", 1, "the removal", re.escape(removed[0]))
+    until("muster check includes the daemon's problems", lambda: has_problem(3, "cut_off", command=("check", "--config", CONFIG)))
 
 
+require_programs("dig", "sysctl")
 with tempfile.TemporaryDirectory() as folder:
     nobody = pathlib.Path(folder, "upstreams.toml")
     nobody.write_text('[dns]\nupstreams = ["10.66.0.1:9"]\n')

@@ -76,6 +76,10 @@ def answer(listener):
 
 def main():
     kernel, command = KERNELS[sys.argv[1]], sys.argv[2:]
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.syscall(SECCOMP, 2, 0, struct.pack("=I", ASK)) != 0:  # SECCOMP_GET_ACTION_AVAIL
+        print(f"SKIPPED: the kernel does not support seccomp notifications: {os.strerror(ctypes.get_errno())}")
+        sys.exit(77)
     code = b"".join(struct.pack("=HBBI", *line) for line in program(kernel))
     buffer = ctypes.create_string_buffer(code)
     filter_ = struct.pack("=HxxxxxxQ", len(code) // 8, ctypes.addressof(buffer))
@@ -90,11 +94,10 @@ def main():
             answer(listeners[0])
         os._exit(0)
     ours.close()
-    libc = ctypes.CDLL(None, use_errno=True)
     libc.prctl(38, 1, 0, 0, 0)  # PR_SET_NO_NEW_PRIVS
     listener = libc.syscall(SECCOMP, 1, 8 if not kernel["omit"] else 0, filter_)  # SET_MODE_FILTER, FLAG_NEW_LISTENER
     if listener < 0:
-        sys.exit(f"SKIPPED: no seccomp filter here: {os.strerror(ctypes.get_errno())}")
+        sys.exit(f"cannot install the seccomp filter: {os.strerror(ctypes.get_errno())}")
     if not kernel["omit"]:
         socket.send_fds(theirs, [b"x"], [listener])
     theirs.close()

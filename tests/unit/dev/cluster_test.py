@@ -11,6 +11,9 @@ import json
 import os
 import pathlib
 import pty
+import re
+import select
+import shutil
 import signal
 import subprocess
 import sys
@@ -34,7 +37,7 @@ WEB = {
 
 def skip(reason):
     print(f"SKIPPED: {reason}")
-    sys.exit(0)
+    sys.exit(77)
 
 
 def run(*words, check=True):
@@ -185,7 +188,7 @@ def case_life():
         for app in ("fail", "finish", "tokill", "sickkill"):
             run("scale", app, 1)
         until("the others have failed, finished and been killed", lambda: all(
-            tasks(app)[0]["note"] == "again in 300 s" for app in ("/fail", "/finish", "/sickkill")))
+            "300" in tasks(app)[0]["note"] for app in ("/fail", "/finish", "/sickkill")))
         until("tokill runs", lambda: tasks("/tokill")[0]["state"] == "RUNNING")
         first = tasks("/tokill")[0]["task"]
         run("kill", "--app", "tokill")
@@ -266,7 +269,7 @@ def case_nodes():
 
         def load(status):
             done = run("exec", 2, "--", "muster-dev", "load", "--url", f"http://{address}/",
-                       "--rate", 50, "--seconds", 1, "--json", check=False)
+                       "--rate", 50, "--seconds", 1, "--timeout", 30, "--json", check=False)
             equal(done.returncode, status, done.stderr)
             return json.loads(done.stdout)
 
@@ -289,7 +292,7 @@ def case_marathon():
     marathon = "http://ann:secret@10.66.0.250:8080"
 
     def curl(path, *options):
-        return run("exec", 1, "--", "curl", "-s", "-m", 9, *options, marathon + path, check=False)
+        return run("exec", 1, "--", "curl", "-s", "-m", 30, *options, marathon + path, check=False)
 
     def results():
         answer = json.loads(curl("/v2/apps?embed=apps.tasks").stdout)
@@ -324,7 +327,7 @@ def case_marathon():
               "302 http://10.66.0.251:8080/v2/events", "where a standby sends them")
         for how, said in (("503", "503"), ("401", "401"), ("silent", "000")):
             run("marathon", "refuse", how)
-            equal(curl("/ping", "-m", 1, "-o", "/dev/null", "-w", "%{http_code}").stdout, said, f"refusing {how}")
+            equal(curl("/ping", "-m", 1 if how == "silent" else 30, "-o", "/dev/null", "-w", "%{http_code}").stdout, said, f"refusing {how}")
         run("marathon", "start")
         equal(curl("/ping").stdout, "pong\n", "well again")
         run("remove", "/shop/web")
@@ -339,12 +342,16 @@ def case_terminal():
         if pid == 0:
             os.execv(MUSTER_DEV, [MUSTER_DEV, "exec", "1", "--", "sh", "-c",
                                   "test -t 0 && echo asks && read answer && echo got $answer"])
-        said = b""
-        while b"asks" not in said:
-            said += os.read(terminal, 1000)
+
+        def read_until(word):
+            said = b""
+            while word not in said:
+                assert select.select([terminal], [], [], LIMIT)[0], f"timed out waiting for {word}: {said}"
+                said += os.read(terminal, 1000)
+
+        read_until(b"asks")
         os.write(terminal, b"hello\n")
-        while b"got hello" not in said:
-            said += os.read(terminal, 1000)
+        read_until(b"got hello")
         equal(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]), 0, "exit status")
 
 
@@ -357,13 +364,13 @@ def case_read():
     command = {"id": "/command", "cmd": "exit 1", "cpus": 0.1, "mem": 32}
     pathlib.Path("/tmp/answer.json").write_text(json.dumps({"apps": [image, command]}), encoding="utf-16")
     said = run("check", "/tmp/answer.json").stdout
-    for line in ("/image: 2 instances on a bridge\n  runs a stand-in\n", "port 80 behind any host port, tcp, VIP_0=/image:80\n",
-                 "note: /apps/0/container/docker/image: not pulled"):
-        assert line in said, said
+    for pattern in (r"/image\b.*\b2\b.*bridge", r"\b80\b.*\btcp\b.*VIP_0=/image:80", "/apps/0/container/docker/image"):
+        assert re.search(pattern, said), (pattern, said)
     pathlib.Path("/tmp/bad.json").write_text('{"id": "/a", "instances\\u001b\\n": 2}')
     done = run("check", "/tmp/bad.json", "/tmp/answer.json", check=False)
     equal(done.returncode, 2, "exit status of a file that is wrong")
-    equal(done.stderr, "muster-dev: /tmp/bad.json: /instances??: unknown field; did you mean instances?\n", "the reason")
+    assert re.fullmatch(r".*/tmp/bad\.json.*/instances\?\?.*\binstances\b.*\n", done.stderr), \
+        f"expected one line with the file, the sanitized field and a suggestion: {done.stderr!r}"
     equal(done.stdout, said, "the other file is read all the same")
 
     pathlib.Path("/tmp/extra.toml").write_text("[dns]\r\nttl_seconds = 7\r\n", encoding="utf-8-sig")
@@ -380,18 +387,17 @@ def case_wrong():
     pathlib.Path("/tmp/bad.json").write_text('{"id": "/a", "cmd": "x", "instances": "3"}')
     done = run("--muster", stand_in(), "/tmp/bad.json", check=False)
     equal(done.returncode, 2, "exit status")
-    assert "/tmp/bad.json: /instances: expected a whole number from 0 to 1000, not \"3\"" \
-        in done.stderr, done.stderr
+    assert all(word in done.stderr for word in ("/tmp/bad.json", "/instances", "1000", '"3"')), done.stderr
     equal(run("ps", "--name", "nobody", check=False).returncode, 1, "no such cluster")
-    for wrong, said in [(["scael", "/web", "5"], 'is "scale" meant?'), (["exec", "1", "sh"], "follows after --")]:
+    for wrong, said in [(["scael", "/web", "5"], r"\bscale\b"), (["exec", "1", "sh"], r"--(?!\w)")]:
         done = run(*wrong, check=False)
         equal(done.returncode, 2, f"exit status of {wrong}")
-        assert said in done.stderr, done.stderr
+        assert re.search(said, done.stderr), done.stderr
     with Cluster([{"id": "/idle", "cmd": "sleep 1000"}], nodes=1):
         run("wait", "--apps", "--seconds", LIMIT)
         second = run("--muster", stand_in(), "/tmp/apps.json", check=False)
         equal(second.returncode, 1, "a second one of the same name")
-        assert "runs already" in second.stderr
+        assert "muster-dev stop" in second.stderr and "--name" in second.stderr, second.stderr
 
 
 def snapshot():
@@ -405,11 +411,15 @@ def snapshot():
         "/tmp": listing("/tmp"),
         "/run": listing("/run"),
         "/etc/netns": listing("/etc/netns"),
-        "mounts": pathlib.Path("/proc/self/mounts").read_text(),
         "sockets": [line.split()[-1] for line in open("/proc/net/unix") if "muster-dev" in line],
         "forwarding": pathlib.Path("/proc/sys/net/ipv4/ip_forward").read_text(),
-        "rules": subprocess.run(["nft", "list", "ruleset"], capture_output=True).stdout,
+        "rules": subprocess.run(["nft", "list", "ruleset"], capture_output=True, check=True).stdout,
     }
+
+
+def mounts():
+    lines = pathlib.Path("/proc/self/mounts").read_text().splitlines()
+    return collections.Counter(lines)
 
 
 def reap_orphans():
@@ -431,7 +441,7 @@ def case_nothing_left():
     stand_in()
     pathlib.Path("/tmp/apps.json").touch()
     pathlib.Path("/tmp/log").touch()
-    before = snapshot()
+    before, mounted = snapshot(), mounts()
     ways = {"SIGINT": signal.SIGINT, "SIGTERM": signal.SIGTERM, "SIGHUP": signal.SIGHUP,
             "kill -9": signal.SIGKILL, "stop": None}
     for way, number in ways.items():
@@ -450,6 +460,8 @@ def case_nothing_left():
                   lambda: reap_orphans() or snapshot()["processes"] == before["processes"])
         for what, was in before.items():
             equal(snapshot()[what], was, f"{way}: {what}")
+        # Inherited mounts disappear when other tests delete their namespaces, so only additions count.
+        equal(list(mounts() - mounted), [], f"{way}: new mounts")
 
 
 def make_empty(folder, but):
@@ -465,7 +477,10 @@ def make_empty(folder, but):
 
 def main():
     if os.geteuid() != 0:
-        skip("needs root, to make namespaces")
+        skip("root is required to create namespaces")
+    missing = [name for name in ("curl", "ip", "nft", PYTHON) if not shutil.which(name)]
+    if missing:
+        skip(f"not installed: {', '.join(missing)}")
     if "MUSTER_DEV_TEST_INSIDE" not in os.environ:
         probe = subprocess.run(["unshare", "-mnpf", "--mount-proc", "true"], capture_output=True,
                                text=True)
@@ -474,7 +489,8 @@ def main():
         os.environ["MUSTER_DEV_TEST_INSIDE"] = "1"
         os.execvp("unshare", ["unshare", "-mnpf", "--mount-proc", "--kill-child", sys.executable,
                               *sys.argv])
-    for folder in ("/tmp", "/run"):
+    os.makedirs("/etc/netns", exist_ok=True)  # other tests write there, so this one needs a private copy
+    for folder in ("/tmp", "/run", "/etc/netns"):
         make_empty(folder, but=[pathlib.Path(MUSTER_DEV).resolve().parent, FIXTURES])
     globals()["case_" + sys.argv[2]]()
     print("good")

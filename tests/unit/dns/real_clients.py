@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """What real clients make of the server: dig, kdig and dnspython against dns_bench_server.
 
-real_clients.py SERVER_PROGRAM; a client that is not installed is named on a line SKIPPED.
+real_clients.py SERVER_PROGRAM; skipped unless all three clients are installed.
 """
 import shutil
 import socket
@@ -49,8 +49,6 @@ class Clients(unittest.TestCase):
         cls.server.wait(20)
 
     def run_client(self, program, *arguments):
-        if shutil.which(program) is None:
-            self.skipTest(f"{program} is not installed")
         done = subprocess.run([program, "@127.0.0.1", "-p", str(self.port), "+norecurse",
                                *arguments],
                               capture_output=True, text=True, timeout=60, check=False)
@@ -60,11 +58,7 @@ class Clients(unittest.TestCase):
         return done.stdout
 
     def both(self, *arguments):
-        for program in ("dig", "kdig"):
-            if shutil.which(program):
-                yield self.run_client(program, *arguments)
-            else:
-                print(f"{program} is not installed: left out")
+        return [self.run_client(program, *arguments) for program in ("dig", "kdig")]
 
     def test_addresses(self):
         for out in self.both("app3.marathon.mesos", "A", "+short"):
@@ -98,10 +92,9 @@ class Clients(unittest.TestCase):
     def test_zone_transfer(self):
         out = self.run_client("dig", "mesos", "AXFR")
         self.assertIn("XFR size", out)
-        for _ in self.both("mesos", "IXFR=1"):
-            pass
+        for out in self.both("mesos", "IXFR=1"):
+            self.assertIn("SOA", out)
 
-    @unittest.skipIf(dns is None, "python3-dnspython is not installed")
     def test_dnspython_reads_the_zone(self):
         zone = dns.zone.from_xfr(dns.query.xfr("127.0.0.1", "mesos", port=self.port))
         self.assertGreater(len(zone.nodes), APPS)
@@ -117,4 +110,8 @@ class Clients(unittest.TestCase):
 
 
 if __name__ == "__main__":
+    missing = [program for program in ("dig", "kdig") if not shutil.which(program)] + ([] if dns else ["dnspython"])
+    if missing:
+        print(f"SKIPPED: not installed: {', '.join(missing)}")
+        sys.exit(77)
     unittest.main(verbosity=2)

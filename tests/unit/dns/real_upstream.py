@@ -3,6 +3,7 @@
 
 real_upstream.py SERVER_PROGRAM; without dnsdist (with dns-over-tls), openssl or dig it is skipped.
 """
+import os
 import pathlib
 import shutil
 import socket
@@ -15,6 +16,8 @@ import unittest
 PROGRAM = sys.argv.pop(1)
 PATIENCE = 60  # seconds
 NAME = "dns.muster.example"
+# A loopback address of this process alone, so that no other test takes dnsdist's port while dnsdist restarts.
+UPSTREAM = socket.inet_ntoa((0x7F400000 + os.getpid()).to_bytes(4, "big"))
 
 
 def missing():
@@ -26,9 +29,8 @@ def missing():
 
 
 def free_port():
-    with socket.socket() as tcp, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+    with socket.socket() as tcp:
         tcp.bind(("127.0.0.1", 0))
-        udp.bind(("127.0.0.1", tcp.getsockname()[1]))
         return tcp.getsockname()[1]
 
 
@@ -39,8 +41,8 @@ class Dnsdist:
         self.folder, self.port = folder, port
         config = folder / "dnsdist.conf"
         config.write_text(f"""
-setLocal("127.0.0.1:{free_port()}")
-addTLSLocal("127.0.0.1:{port}", "{folder}/server.pem", "{folder}/server.key", {{ provider="openssl" }})
+setLocal("{UPSTREAM}:{free_port()}")
+addTLSLocal("{UPSTREAM}:{port}", "{folder}/server.pem", "{folder}/server.key", {{ provider="openssl" }})
 setSecurityPollSuffix("")
 addAction(AllRule(), SpoofAction("192.0.2.7"))
 """)
@@ -49,10 +51,11 @@ addAction(AllRule(), SpoofAction("192.0.2.7"))
         end = time.monotonic() + PATIENCE
         while True:
             try:
-                socket.create_connection(("127.0.0.1", port), 1).close()
+                socket.create_connection((UPSTREAM, port), 1).close()
                 return
             except OSError:
                 if self.process.poll() is not None or time.monotonic() > end:
+                    self.process.kill()
                     raise RuntimeError("dnsdist does not start: " + self.process.stderr.read()) from None
                 time.sleep(0.05)
 
@@ -108,7 +111,7 @@ class RealUpstream(unittest.TestCase):
         cls.made.cleanup()
 
     def server(self, name):
-        out = Server("--no-cache", "--upstream", f"tls://127.0.0.1:{self.port}#{name}", "--upstream-ca",
+        out = Server("--no-cache", "--upstream", f"tls://{UPSTREAM}:{self.port}#{name}", "--upstream-ca",
                      str(self.folder / "ca.pem"))
         self.addCleanup(out.stop)
         return out
@@ -132,5 +135,5 @@ if __name__ == "__main__":
     reason = missing()
     if reason:
         print(f"SKIPPED: {reason}")
-        sys.exit(0)
+        sys.exit(77)
     unittest.main(verbosity=2)
