@@ -1,16 +1,17 @@
-# Alert rules for muster; tested by tests/package/alerts. Whatever the job is called, they find muster by its
-# metrics. Give each cluster a job of its own:
+# Prometheus alert rules for muster, tested by tests/package/alerts. The rules identify muster by its metrics,
+# so the job can have any name. Use a separate job for each cluster:
 #
 #   scrape_configs:
 #     - job_name: muster
 #       static_configs: [{targets: ["node1:61421", "node2:61421"]}]
 #
-# (metrics.listen and metrics.allowed_hosts must let Prometheus in: docs/metrics.md.) What concerns the whole
-# cluster comes once; what concerns nodes comes for each, and `group_by: [alertname, job]` in Alertmanager's
-# route makes one message of them. Most of it a daemon judges itself, as its page and `muster status` show it.
+# metrics.listen and metrics.allowed_hosts must allow access from Prometheus (see docs/metrics.md).
+# Cluster-wide alerts fire once, and node alerts fire once per node. To combine node alerts into one notification,
+# set `group_by: [alertname, job]` in the Alertmanager route. Most rules use muster_problem, which reports the same
+# problems as `muster status` and the status page.
 #
-# Each alert says what to do first. `runbook` and `runbook_url` lead on: a daemon that answers serves the
-# runbook. `__panelId__` is the alert's panel in the dashboard (grafana-dashboard.json).
+# Each description gives the first step. `runbook` is the section of the runbook, and `runbook_url` opens that
+# section on a reachable daemon. `__panelId__` is the alert's panel in grafana-dashboard.json.
 groups:
   - name: muster
     rules:
@@ -21,8 +22,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "muster does not answer on {{ $labels.instance }}"
-          description: "Programs there do not find the cluster's names until it runs. Other names the next resolver answers, and connections through VIPs go on: the kernel balances what it was told. On the node: `systemctl status muster`, `journalctl -u muster -n 50`."
+          summary: "The muster daemon on {{ $labels.instance }} is unreachable"
+          description: "While the daemon is down, clients on this node cannot resolve cluster names. Other DNS queries go to the next resolver, and the kernel continues to balance VIP connections with its last rules. On the node, run `systemctl status muster` and `journalctl -u muster -n 50`."
           runbook: "runbook.md#the-daemon-does-not-run"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-daemon-does-not-run'
           __dashboardUid__: muster
@@ -35,8 +36,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the muster daemons do not answer"
-          description: "Connections go on, but nobody tells the kernels what changes. What have these nodes in common: an upgrade, a configuration (`muster check-config`), a network that Prometheus does not reach?"
+          summary: "{{ $value | humanizePercentage }} of the muster daemons are unreachable"
+          description: "VIP connections continue, but nodes without a running daemon do not receive backend updates. Look for a common cause: an upgrade, a configuration change (`muster check-config`), or a network that Prometheus cannot reach."
           runbook: "runbook.md#the-daemon-does-not-run"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-daemon-does-not-run'
           __dashboardUid__: muster
@@ -49,8 +50,8 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Prometheus scrapes no muster at all"
-          description: "No other alert of muster can fire. Has this Prometheus a job with muster's nodes, and do they let it in? `metrics.listen` and `metrics.allowed_hosts` on the nodes; Status, Targets in Prometheus has the error."
+          summary: "Prometheus is not scraping any muster daemon"
+          description: "No other muster alert can fire. Check that Prometheus has a scrape job for the muster nodes, and that `metrics.listen` and `metrics.allowed_hosts` on the nodes allow access. The Targets page in Prometheus shows the scrape error."
           runbook: "runbook.md#prometheus-gets-nothing"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#prometheus-gets-nothing'
           __dashboardUid__: muster
@@ -60,8 +61,8 @@ groups:
         expr: changes(process_start_time_seconds[30m]) > 3 and on (job, instance) muster_build_info
         labels: {severity: warning}
         annotations:
-          summary: "muster restarts again and again on {{ $labels.instance }}"
-          description: "`journalctl -u muster` on the node has the last words before each end."
+          summary: "The muster daemon on {{ $labels.instance }} is restarting repeatedly"
+          description: "The daemon restarted more than three times in 30 minutes. Run `journalctl -u muster` on the node and read the messages before each exit."
           runbook: "runbook.md#the-daemon-does-not-run"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-daemon-does-not-run'
           __dashboardUid__: muster
@@ -72,8 +73,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "no muster daemon hears from Mesos"
-          description: "The last good state is served. New tasks are not. `muster members` on any node names the publisher; `muster status` there has the master that is asked, and the error."
+          summary: "The cluster is not receiving updates from Mesos"
+          description: "All nodes use the last known state, so new tasks receive no traffic. Run `muster members` on any node to find the publisher, then `muster status` on the publisher to see the Mesos master and the error."
           runbook: "runbook.md#the-state-is-old"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-state-is-old'
           __dashboardUid__: muster
@@ -84,8 +85,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not hear from Mesos"
-          description: "Without gossip each node asks for itself. This one serves the last good state, and new tasks are not in it. `muster status` there has the master that is asked, and the error."
+          summary: "{{ $labels.instance }} is not receiving updates from Mesos"
+          description: "Gossip is disabled, so this node connects to the Mesos master directly. It uses the last known state, which does not include new tasks. Run `muster status` on the node to see the Mesos master and the error."
           runbook: "runbook.md#the-state-is-old"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-state-is-old'
           __dashboardUid__: muster
@@ -96,8 +97,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not know yet what there is in the cluster"
-          description: "It has started without a saved state, and has got none since: names of the cluster fail there. `muster status` there says who does not answer it."
+          summary: "{{ $labels.instance }} has not received the cluster state"
+          description: "The daemon started without saved state and has not received any since, so DNS queries for cluster names fail on this node. Run `muster status` on the node to see which source is unreachable."
           runbook: "runbook.md#the-state-is-old"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-state-is-old'
           __dashboardUid__: muster
@@ -109,8 +110,8 @@ groups:
             unless on (job, instance) muster_problem{kind=~"state_old|no_state"} == 1
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} loses its subscription to the Mesos master again and again"
-          description: "State comes with gaps. `muster status` there has the last error; look for a proxy or firewall that cuts idle connections, and at the load of the master."
+          summary: "{{ $labels.instance }} is repeatedly losing its subscription to the Mesos master"
+          description: "State updates are delayed. Run `muster status` on the node to see the last error. Check for a proxy or firewall that closes idle connections, and check the load on the master."
           runbook: "runbook.md#the-state-is-old"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-state-is-old'
           __dashboardUid__: muster
@@ -121,8 +122,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "the Mesos agent beside {{ $labels.instance }} does not answer muster"
-          description: "What it told last is served. Tasks that start or end there are not seen. `muster status` there has the error."
+          summary: "The Mesos agent on {{ $labels.instance }} is not responding to muster"
+          description: "muster uses the last task list from this Mesos agent and does not detect tasks that start or stop there. Run `muster status` on the node to see the error."
           runbook: "runbook.md#the-agent-does-not-answer"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-agent-does-not-answer'
           __dashboardUid__: muster
@@ -133,8 +134,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not save its state"
-          description: "It serves on, but a restart would begin with what was saved last. The disk of its state directory is full, read-only or does not answer; the log says which, unless it hangs."
+          summary: "{{ $labels.instance }} cannot save its state"
+          description: "Traffic is not affected, but after a restart the daemon would load stale state. The disk that contains the state directory is full, read-only or unresponsive. Run `muster status` on the node to see the path and the error."
           runbook: "runbook.md#the-state-is-not-saved"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-state-is-not-saved'
           __dashboardUid__: muster
@@ -145,8 +146,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "the kernel of {{ $labels.instance }} does not balance what it should"
-          description: "`muster status` there says why, in the line `lb`."
+          summary: "The load balancer rules on {{ $labels.instance }} are out of sync"
+          description: "The daemon cannot apply the current VIPs to the kernel. Run `muster status` on the node; the `lb` line shows the cause."
           runbook: "runbook.md#the-kernel-does-not-hold-what-it-should"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-kernel-does-not-hold-what-it-should'
           __dashboardUid__: muster
@@ -157,8 +158,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the kernel of {{ $labels.instance }} refuses {{ $value }} VIPs"
-          description: "Only these do not work there. `journalctl -u muster` has the kernel's words."
+          summary: "The kernel on {{ $labels.instance }} rejected {{ $value }} VIPs"
+          description: "The rejected VIPs do not work on this node. Other VIPs are not affected. Run `journalctl -u muster` on the node to see the kernel error."
           runbook: "runbook.md#the-kernel-does-not-hold-what-it-should"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-kernel-does-not-hold-what-it-should'
           __dashboardUid__: muster
@@ -169,8 +170,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its {{ $labels.limit }}"
-          description: "Beyond it connections fail without a reason being named. The log of muster there says what mends it."
+          summary: "{{ $labels.instance }} has reached {{ $value | humanizePercentage }} of the kernel limit for {{ $labels.limit }}"
+          description: "At the limit, new connections fail without a specific error. Run `muster status` on the node to see the recommended fix."
           runbook: "runbook.md#a-node-runs-out-of-ports-or-connections"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#a-node-runs-out-of-ports-or-connections'
           __dashboardUid__: muster
@@ -180,8 +181,8 @@ groups:
         expr: muster_problem{kind="rules_changed"} == 1
         labels: {severity: warning}
         annotations:
-          summary: "something else changes muster's rules on {{ $labels.instance }} again and again"
-          description: "muster repairs them, and connections of that moment are lost. Another program flushes or edits nftables: find it (`nft monitor`) and let it own its tables only."
+          summary: "Another process is repeatedly changing muster's kernel rules on {{ $labels.instance }}"
+          description: "muster restores the rules, but connections fail until it does. Use `nft monitor` to find the process that flushes or edits nftables, and restrict that process to its own tables."
           runbook: "runbook.md#rules-come-back-or-vanish"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#rules-come-back-or-vanish'
           __dashboardUid__: muster
@@ -192,8 +193,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.name }} has no instance that can serve it"
-          description: "Connections to this VIP are refused, or meet instances whose health checks fail. `muster vip {{ $labels.name }}` on any node says why they are out. Of many such VIPs three are named."
+          summary: "VIP {{ $labels.name }} has no healthy backends"
+          description: "Connections to this VIP are refused or routed to failing backends. Run `muster vip {{ $labels.name }}` to see the state of each backend. Each node reports at most three such VIPs."
           runbook: "runbook.md#a-vip-refuses-connections"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#a-vip-refuses-connections'
           __dashboardUid__: muster
@@ -206,8 +207,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the connections to {{ $labels.name }} ({{ $labels.vip }}) meet an instance that does not take them"
-          description: "It refuses them or leaves them unanswered; clients are passed on to another one, after a second. `muster vip NAME` on a node names the instance."
+          summary: "{{ $value | humanizePercentage }} of the connections to {{ $labels.name }} ({{ $labels.vip }}) reach a failing backend"
+          description: "A backend refuses connections or does not respond. Affected connections move to another backend after about one second. Run `muster vip NAME` on a node to identify the backend."
           runbook: "runbook.md#a-vip-refuses-connections"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#a-vip-refuses-connections'
           __dashboardUid__: muster
@@ -220,8 +221,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "more than half of the cluster's backends are gone within an hour: {{ $value }} are left"
-          description: "On purpose (apps scaled down)? `muster changes` on any node says what left, and why."
+          summary: "The cluster lost more than half of its backends within an hour; {{ $value }} remain"
+          description: "This is expected if apps were scaled down. Otherwise, run `muster changes` on any node to see which backends were removed and why."
           runbook: "runbook.md#many-backends-are-gone"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#many-backends-are-gone'
           __dashboardUid__: muster
@@ -232,8 +233,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer the cluster's names"
-          description: "Programs there ask the next name server, which may not know them. `muster status` there, line `dns`, says why."
+          summary: "The DNS server on {{ $labels.instance }} is not ready"
+          description: "Clients on this node fall back to the next name server, which may not resolve cluster names. Run `muster status` on the node; the `dns` line shows the cause."
           runbook: "runbook.md#a-name-is-not-found"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#a-name-is-not-found'
           __dashboardUid__: muster
@@ -247,8 +248,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the queries for the cluster's names fail on {{ $labels.instance }}"
-          description: "It cannot balance, or it lacks a part of the state: `muster status` there, lines `lb` and `cluster`."
+          summary: "{{ $value | humanizePercentage }} of the DNS queries for cluster names fail on {{ $labels.instance }}"
+          description: "The node returns SERVFAIL because load balancing is not working or its cluster state is incomplete. Run `muster status` on the node and check the `lb` and `cluster` lines."
           runbook: "runbook.md#a-name-is-not-found"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#a-name-is-not-found'
           __dashboardUid__: muster
@@ -259,8 +260,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the questions for names outside the cluster get no answer on {{ $labels.instance }}"
-          description: "Names of the cluster are answered all the same. `muster status` there names the servers that do not answer. Ask the servers of `dns.upstreams` (or of /etc/resolv.conf) yourself: `dig @SERVER example.com`."
+          summary: "{{ $value | humanizePercentage }} of the upstream DNS queries time out on {{ $labels.instance }}"
+          description: "Cluster names are not affected. Run `muster status` on the node to see which upstream servers fail. Test each server in `dns.upstreams` (or /etc/resolv.conf) with `dig @SERVER example.com`."
           runbook: "runbook.md#names-outside-the-cluster-fail"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#names-outside-the-cluster-fail'
           __dashboardUid__: muster
@@ -271,8 +272,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "no TLS with an upstream name server from {{ $labels.instance }}: {{ $labels.cause }}"
-          description: "The server is not asked in the clear instead. `muster status` there, line `dns`, says what was expected of its certificate."
+          summary: "DNS over TLS from {{ $labels.instance }} to an upstream server is failing: {{ $labels.cause }}"
+          description: "muster does not fall back to unencrypted DNS for this server. Run `muster status` on the node; the `dns` line shows the error, including any certificate mismatch."
           runbook: "runbook.md#names-outside-the-cluster-fail"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#names-outside-the-cluster-fail'
           __dashboardUid__: muster
@@ -283,8 +284,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "muster on {{ $labels.instance }} runs out of file descriptors"
-          description: "DNS over TCP and HTTP are refused beyond it; connections to VIPs are not touched. Who holds so many: `ss -tnp | grep muster`. A restart interrupts no connection."
+          summary: "The muster daemon on {{ $labels.instance }} is running out of file descriptors"
+          description: "At the limit, the daemon refuses HTTP and DNS-over-TCP connections. VIP connections are not affected. Run `ss -tnp | grep muster` to find the clients. Restarting the daemon does not interrupt VIP connections."
           runbook: "runbook.md#the-daemon-does-not-run"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-daemon-does-not-run'
           __dashboardUid__: muster
@@ -295,14 +296,14 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is cut off from the other nodes"
-          description: "It serves what it knew last. Is UDP and TCP port 61420 open between the nodes, and its network up?"
+          summary: "{{ $labels.instance }} is partitioned from the other nodes"
+          description: "The node uses its last known state. Check its network, and check that UDP and TCP port 61420 is open between the nodes."
           runbook: "runbook.md#nodes-do-not-see-each-other"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#nodes-do-not-see-each-other'
           __dashboardUid__: muster
           __panelId__: "44"
 
-      # The halves of a cluster may be equal: then each sees fewer than Prometheus does.
+      # The second clause detects a split into equal halves: each node then sees fewer members than Prometheus does.
       - alert: MusterNodesDisagree
         expr: |
           (max by (job) (muster_gossip_members_alive unless on (job, instance) muster_problem{kind="cut_off"} == 1)
@@ -313,8 +314,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the nodes disagree about who is alive: the cluster may be split"
-          description: "Both parts serve what they know. `muster members` on a node of each shows where the line is."
+          summary: "The nodes disagree about cluster membership; the network may be partitioned"
+          description: "Each side of a partition continues with its own state. Compare the output of `muster members` on several nodes to locate the partition."
           runbook: "runbook.md#nodes-do-not-see-each-other"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#nodes-do-not-see-each-other'
           __dashboardUid__: muster
@@ -325,8 +326,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not get the other nodes' state"
-          description: "It may balance over backends that have gone. Is TCP port 61420 open to it? A restart of its daemon fetches the state anew and interrupts no connection."
+          summary: "{{ $labels.instance }} is not receiving state from the other nodes"
+          description: "The node may route connections to backends that no longer exist. Check that TCP port 61420 is open on the node. Restarting its daemon fetches the state again and does not interrupt VIP connections."
           runbook: "runbook.md#nodes-do-not-see-each-other"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#nodes-do-not-see-each-other'
           __dashboardUid__: muster
@@ -337,8 +338,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} dead hosts are held: too many died at once to take their backends out"
-          description: "That looks like a network that failed, not like hosts: their backends stay. `muster members` names them. If they are dead indeed, Mesos will say so, and then they go."
+          summary: "{{ $value }} hosts became unreachable at the same time; their backends are held"
+          description: "A simultaneous failure of many hosts suggests a network problem, so muster keeps their backends. Run `muster members` to list the hosts. If they are really down, their backends are removed when Mesos reports the loss."
           runbook: "runbook.md#many-backends-are-gone"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#many-backends-are-gone'
           __dashboardUid__: muster
@@ -349,8 +350,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "a certificate that {{ $labels.instance }} uses ends soon, has ended, or is left out"
-          description: "Then Mesos is not heard any more, or clients from outside refuse the edge. `muster status` there names it, and the day or the fault."
+          summary: "A certificate on {{ $labels.instance }} expires soon, has expired or is invalid"
+          description: "Without a valid certificate, the daemon cannot connect to Mesos, or ingress clients reject the edge node. Run `muster status` on the node to see the certificate and its expiry date or error."
           runbook: "runbook.md#a-certificate-ends"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#a-certificate-ends'
           __dashboardUid__: muster
@@ -361,8 +362,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "nobody gets in from outside through {{ $labels.instance }}: its HAProxy does not answer"
-          description: "Other edges, if there are any, serve on. `muster status` there has the cause, and `journalctl -u muster-edge` HAProxy's own words."
+          summary: "Ingress on {{ $labels.instance }} is down: HAProxy is not responding"
+          description: "Other edge nodes are not affected. On the node, run `muster status` for the cause and `journalctl -u muster-edge` for the HAProxy log."
           runbook: "runbook.md#nobody-gets-in-from-outside"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#nobody-gets-in-from-outside'
           __dashboardUid__: muster
@@ -373,8 +374,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "containers with addresses of their own are not reached everywhere from {{ $labels.instance }}"
-          description: "`muster networks` there says why first. Containers that run go on, and so does what is reached."
+          summary: "The overlay network is degraded on {{ $labels.instance }}"
+          description: "Some containers may be unreachable from this node. Running containers are not stopped, and working routes remain. Run `muster networks` on the node to see the cause."
           runbook: "runbook.md#a-container-is-not-reached"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#a-container-is-not-reached'
           __dashboardUid__: muster
@@ -385,8 +386,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has given {{ $value | humanizePercentage }} of its addresses in the network {{ $labels.network }} to containers"
-          description: "At 100 % no container of this network starts there any more. A node gets another part of the network at 80 %, unless it has eight already or all are given: `muster networks`."
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its addresses in overlay network {{ $labels.network }}"
+          description: "At 100%, containers on this network cannot start on the node. A node allocates another subnet at 80%, unless it already has eight or the network has no free subnets. Run `muster networks` to see the allocation."
           runbook: "runbook.md#a-container-is-not-reached"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#a-container-is-not-reached'
           __dashboardUid__: muster
@@ -399,8 +400,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} muster daemons report a problem: {{ $labels.kind }}"
-          description: "`muster status` on such a node, and its page, say it in a sentence. The dashboard shows which nodes, and since when."
+          summary: "{{ $value }} muster daemons report the problem {{ $labels.kind }}"
+          description: "Run `muster status` on an affected node, or open its status page, for details. The dashboard shows which nodes are affected and since when."
           runbook: "runbook.md#what-muster-status-says-first"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#what-muster-status-says-first'
           __dashboardUid__: muster

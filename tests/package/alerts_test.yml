@@ -211,6 +211,7 @@ tests:
       - expr: 'count(count by (alertname) (ALERTS{alertstate="firing"}))'
         eval_time: 85m
         exp_samples: [{labels: '{}', value: 28}]
+    # promtool compares annotations in full. These two alerts are the only ones whose wording is tested.
     alert_rule_test:
       - {eval_time: 29m, alertname: MusterNodeLimit, exp_alerts: []}
       - eval_time: 35m
@@ -218,8 +219,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: nodes, instance: n1, limit: ports}
             exp_annotations:
-              summary: "n1 has used 85% of its ports"
-              description: "Beyond it connections fail without a reason being named. The log of muster there says what mends it."
+              summary: "n1 has reached 85% of the kernel limit for ports"
+              description: "At the limit, new connections fail without a specific error. Run `muster status` on the node to see the recommended fix."
               runbook: "runbook.md#a-node-runs-out-of-ports-or-connections"
               runbook_url: "http://n1/runbook#a-node-runs-out-of-ports-or-connections"
               __dashboardUid__: muster
@@ -230,8 +231,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: nodes}
             exp_annotations:
-              summary: "no muster daemon hears from Mesos"
-              description: "The last good state is served. New tasks are not. `muster members` on any node names the publisher; `muster status` there has the master that is asked, and the error."
+              summary: "The cluster is not receiving updates from Mesos"
+              description: "All nodes use the last known state, so new tasks receive no traffic. Run `muster members` on any node to find the publisher, then `muster status` on the publisher to see the Mesos master and the error."
               runbook: "runbook.md#the-state-is-old"
               runbook_url: "http://n1/runbook#the-state-is-old"
               __dashboardUid__: muster

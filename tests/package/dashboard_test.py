@@ -21,12 +21,16 @@ def metrics_of(text):
 
 
 def anchors(text):
-    """As GitHub and the daemon make them."""
-    return {re.sub(r"[^a-z0-9 -]", "", title.lower()).replace(" ", "-") for title in re.findall(r"^#+ (.*)$", text, re.M)}
+    """Returns the heading ids that GitHub and the daemon generate, and the explicit anchors."""
+    text = re.sub(r"^```.*?^```", "", text, flags=re.M | re.S)
+    headings = {re.sub(r"[^a-z0-9 _-]", "", title.lower()).replace(" ", "-") for title in re.findall(r"^#+ (.*)$", text, re.M)}
+    return headings | set(re.findall(r'^<a id="([^"]+)"></a>$', text, re.M))
 
 
 def alerts(panels):
     sections = anchors((SOURCE / "docs/runbook.md").read_text())
+    released = re.findall(r"^[a-z].*", (SOURCE / "tests/page/runbook_anchors.txt").read_text(), re.M)
+    check(f"the runbook keeps its {len(released)} released anchors", sorted(set(released) - sections))
     rules = re.split(r"^ +- alert: ", (SOURCE / "deploy/alerts.yml").read_text(), flags=re.M)[1:]
     lost, strangers, jobs = [], [], []
     for rule in rules:
@@ -42,9 +46,9 @@ def alerts(panels):
             strangers.append(name)
         if re.search(r"job(=|=~|!=)\"", expression):
             jobs.append(name)
-    check(f"{len(rules)} alerts: each leads to a section of the runbook", lost)
-    check("each leads to a panel that shows what it is about", strangers)
-    check("none depends on how the job is called", jobs)
+    check(f"{len(rules)} alerts: each links to a runbook section", lost)
+    check("each alert links to a panel that shows its metrics", strangers)
+    check("no alert depends on the job name", jobs)
 
 
 def cells(panel):
@@ -58,9 +62,9 @@ def layout(panels):
         at = panel["gridPos"]
         if at["x"] + at["w"] > 24:
             wrong.append(f"{panel['title']} is wider than the page")
-        wrong += sorted({f"{panel['title']} lies on {taken[cell]}" for cell in cells(panel) if cell in taken})
+        wrong += sorted({f"{panel['title']} overlaps {taken[cell]}" for cell in cells(panel) if cell in taken})
         taken.update(dict.fromkeys(cells(panel), panel["title"]))
-    check(f"dashboard: {len(panels)} panels, none on another", wrong)
+    check(f"dashboard: {len(panels)} panels do not overlap", wrong)
 
 
 def shape(panels):
@@ -70,18 +74,18 @@ def shape(panels):
         defaults = panel.get("fieldConfig", {}).get("defaults", {})
         steps = defaults.get("thresholds", {}).get("steps", [])
         if not steps or steps[0]["value"] is not None or not defaults.get("unit") or not defaults.get("noValue"):
-            wrong.append(f"{panel['title']}: no thresholds, no unit or no word for nothing")
+            wrong.append(f"{panel['title']}: thresholds, unit or noValue is missing")
         for target in panel["targets"]:
             if 'job="$job"' not in target["expr"] and 'job=~"$job|"' not in target["expr"]:
-                wrong.append(f"{panel['title']}: of all clusters: {target['expr']}")
+                wrong.append(f"{panel['title']}: no job filter: {target['expr']}")
             if re.search(r"\[\d+[smh]\]", target["expr"]):
-                wrong.append(f"{panel['title']}: a fixed time may be shorter than two scrapes: {target['expr']}")
-    check("dashboard: each panel has thresholds, a unit, a word for nothing, and this cluster only", wrong)
+                wrong.append(f"{panel['title']}: a fixed range may be shorter than two scrapes: {target['expr']}")
+    check("dashboard: each panel has thresholds, a unit, noValue and a job filter", wrong)
 
 
 board = json.loads((SOURCE / "deploy/grafana-dashboard.json").read_text())
 by_id = {panel["id"]: panel for panel in board["panels"]}
-check("dashboard: each panel has a number of its own", [] if len(by_id) == len(board["panels"]) else ["some are there twice"])
+check("dashboard: panel ids are unique", [] if len(by_id) == len(board["panels"]) else ["duplicate id"])
 alerts(by_id)
 layout(board["panels"])
 shape([panel for panel in board["panels"] if panel["type"] != "row"])
