@@ -22,18 +22,18 @@ Result<json::value, AskError> ask_daemon(const Target& target, const std::string
   const std::string where = to_string(target.daemon);
   const auto reply = http_get(target.daemon, path, limit);
   if (!reply) {
-    return AskError{"no answer from " + where + " (" + reply.error().message() +
-                    "); is the daemon running? (systemctl status muster; --address, if it listens "
-                    "elsewhere)"};
+    return AskError{"cannot reach the daemon at " + where + " (" + reply.error().message() +
+                    "); check that it is running (systemctl status muster), or use --address if it "
+                    "listens elsewhere"};
   }
   if (reply->status != 200) {
     const std::string said = reply->body.substr(0, reply->body.find('\n')).substr(0, kShownOfError);
-    return AskError{where + path + " answered " + std::to_string(reply->status) + ": " + said,
+    return AskError{where + path + " returned HTTP " + std::to_string(reply->status) + ": " + said,
                     reply->status, said};
   }
   boost::system::error_code error;
   json::value value = json::parse(reply->body, error);
-  if (error) return AskError{where + path + " did not answer with JSON", reply->status};
+  if (error) return AskError{where + path + " returned invalid JSON", reply->status};
   return value;
 }
 
@@ -43,7 +43,7 @@ std::string not_known_yet(const Target& target) {
   if (cluster == nullptr || at(*cluster, "complete") == nullptr || is_true(*cluster, "complete")) {
     return {};
   }
-  return "this node does not know yet what there is: " + text(*status, "not_ready");
+  return "the cluster state is not available on this node yet: " + text(*status, "not_ready");
 }
 
 int complain(const Target& target, const AskError& error) {

@@ -19,14 +19,14 @@ namespace json = boost::json;
 std::string why_of(const json::value& task) {
   const std::string state = text(task, "state");
   const std::string health = text(task, "health");
-  if (is_true(task, "agent_unseen")) return "Mesos has lost sight of its agent";
-  if (is_true(task, "host_down")) return "its host does not answer";
+  if (is_true(task, "agent_unseen")) return "Mesos reports its agent as unreachable";
+  if (is_true(task, "host_down")) return "host unreachable";
   if (state != "TASK_RUNNING") return state == "TASK_KILLING" ? "being killed" : state;
   if (const std::string reason = text(task, "health_reason"); !reason.empty()) {
     return "running, " + reason;
   }
-  if (health == "pending") return "running, waits for its first health check";
-  if (health == "unchecked") return "running, without a health check";
+  if (health == "pending") return "running, first health check pending";
+  if (health == "unchecked") return "running, no health check";
   return "running, " + health;
 }
 
@@ -79,17 +79,18 @@ Candidate* owner_of(const json::value& backend, Candidates& candidates,
 
 BackendState served(const json::value& backend, Candidate* owner) {
   BackendState row{
-      text(backend, "endpoint"),     state_of(backend), "no task declares it any more", "", "",
+      text(backend, "endpoint"),     state_of(backend), "no longer declared by any task", "", "",
       number(backend, "connections")};
   if (owner == nullptr) return row;
   owner->served = true;
   row.why = why_of(*owner->task);
   if (row.state == "ejected") {
-    row.why += ", but did not answer this node: tried again soon";
+    row.why += ", but connections from this node failed; will be retried";
   } else if (row.state == "standby") {
-    row.why += ", but others are nearer";
+    row.why += ", but the locality policy prefers closer backends";
   } else if (is_true(backend, "pending")) {
-    row.why += row.takes_connections() ? ", about to leave the kernel" : ", not in the kernel yet";
+    row.why += row.takes_connections() ? ", removal from the kernel pending"
+                                       : ", not programmed into the kernel yet";
   }
   row.task = text(*owner->task, "id");
   row.agent = text(*owner->task, "agent_addresses");
@@ -113,7 +114,7 @@ bool is_fit(const json::value& task) {
 
 std::string planned(const json::value& vip) {
   if (!is_true(vip, "planned")) return {};
-  return "planned only: this node does not balance (lb.enabled = false)\n";
+  return "planned only: load balancing is disabled on this node (lb.enabled = false)\n";
 }
 
 std::vector<BackendState> backend_states(const json::value& vip, const json::value& tasks) {
@@ -124,7 +125,7 @@ std::vector<BackendState> backend_states(const json::value& vip, const json::val
   for (const json::value& task : items(tasks)) {
     const auto endpoints = endpoints_behind(task, label, address);
     if (!endpoints) {
-      out.push_back({"", "out", why_of(task) + ", has no address yet", text(task, "id"),
+      out.push_back({"", "out", why_of(task) + ", no address yet", text(task, "id"),
                      text(task, "agent_addresses")});
       continue;
     }
@@ -141,13 +142,14 @@ std::vector<BackendState> backend_states(const json::value& vip, const json::val
   for (const auto& [endpoint, candidate] : candidates) {
     if (candidate.served) continue;
     if (outside && !is_outside(*candidate.task)) {
-      out.push_back({endpoint, "out", "a [[vip]] declares this name, and shares it with no task",
+      out.push_back({endpoint, "out",
+                     "a static VIP ([[vip]]) has this name, so tasks cannot use it",
                      text(*candidate.task, "id"), text(*candidate.task, "agent_addresses")});
       continue;
     }
     const bool fit = is_fit(*candidate.task);
     out.push_back({endpoint, fit ? "missing" : "out",
-                   why_of(*candidate.task) + (fit ? ", yet not in the load balancer" : ""),
+                   why_of(*candidate.task) + (fit ? ", but missing from the load balancer" : ""),
                    text(*candidate.task, "id"), text(*candidate.task, "agent_addresses")});
   }
   std::ranges::stable_sort(out, {}, &BackendState::endpoint);

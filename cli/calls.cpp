@@ -23,8 +23,8 @@ constexpr unsigned kNobody = 404;
 std::string caller_text(const json::value& call) {
   const std::string kind = text(call, "kind");
   const std::string from = text(call, "from");
-  if (kind == "edge") return "outside, by the edge";
-  if (kind == "process") return from.empty() ? "a process" : from + " (process)";
+  if (kind == "edge") return "external client (ingress)";
+  if (kind == "process") return from.empty() ? "unknown process" : from + " (process)";
   return kind == "address" ? from + " (address)" : from;
 }
 
@@ -67,20 +67,20 @@ bool holds_any(const json::array& all, const json::array& some) {
 }
 
 std::string show_all(const json::value& answer) {
-  Lines lines{{"CALLER", "CALLS", "VIA", "OPEN", "PER SECOND", "NODES"}};
+  Lines lines{{"CALLER", "TARGET", "VIP", "OPEN", "PER SECOND", "NODES"}};
   for (const json::value& call : list(answer, "calls")) {
     std::vector<std::string> one = line(caller_text(call), call);
     one.insert(one.begin() + 1, text(call, "apps"));
     lines.push_back(std::move(one));
   }
-  return lines.size() == 1 ? "nobody calls a VIP now\n" : table(lines);
+  return lines.size() == 1 ? "no active connections to any VIP\n" : table(lines);
 }
 
 std::string show_one(const json::value& answer) {
   const json::array& apps = list(answer, "apps");
   const std::string name = text(answer, "apps");
-  Lines callers{{"CALLS " + name, "VIA", "OPEN", "PER SECOND", "NODES"}};
-  Lines called{{"IS CALLED BY " + name, "VIA", "OPEN", "PER SECOND", "NODES"}};
+  Lines callers{{"CALLERS OF " + name, "VIP", "OPEN", "PER SECOND", "NODES"}};
+  Lines called{{"DEPENDENCIES OF " + name, "VIP", "OPEN", "PER SECOND", "NODES"}};
   for (const json::value& call : list(answer, "calls")) {
     // An app that calls itself is on both sides.
     const bool is_theirs = holds(apps, text(call, "from"));
@@ -92,25 +92,27 @@ std::string show_one(const json::value& answer) {
   std::string page;
   for (const json::value& vip : list(answer, "vips")) {
     if (is_true(vip, "serves")) continue;
-    page += printable(text(vip, "vip")) +
-            " has no backend that is fit: it refuses connections, and refused ones are not seen "
-            "here\n\n";
+    page +=
+        printable(text(vip, "vip")) +
+        " has no healthy backend and refuses connections; refused connections are not shown\n\n";
   }
-  page += callers.size() == 1 ? "nobody calls " + printable(name) + " through a VIP now\n"
+  page += callers.size() == 1 ? "no active VIP connections to " + printable(name) + '\n'
                               : table(callers);
   page += '\n';
-  return page + (called.size() == 1 ? printable(name) + " calls no VIP now\n" : table(called));
+  return page + (called.size() == 1 ? "no active VIP connections from " + printable(name) + '\n'
+                                    : table(called));
 }
 
 /// Why there may be more than is shown; empty: there is not.
 std::string missing(const json::value& answer) {
   std::string lines;
   for (const json::value& node : list(answer, "unheard")) {
-    lines += "without " + printable(text(node, "node")) + ", which " +
-             printable(text(node, "why")) + '\n';
+    lines +=
+        "incomplete: " + printable(text(node, "node")) + ' ' + printable(text(node, "why")) + '\n';
   }
   if (number(answer, "more") > 0) {
-    lines += "without " + text(answer, "more") + " connections of the least busy callers\n";
+    lines += "incomplete: " + text(answer, "more") +
+             " connections from the least busy callers are omitted\n";
   }
   return lines.empty() ? lines : '\n' + lines;
 }

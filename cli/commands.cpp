@@ -123,7 +123,9 @@ std::string show_records(const json::value& answer) {
     rows.push_back({text(record, "name"), text(record, "type"), text(record, "data")});
   }
   if (rows.size() == 1) return "no records\n";
-  return table(rows) + (is_true(answer, "more") ? "and more: give a part of the name\n" : "");
+  return table(rows) + (is_true(answer, "more")
+                            ? "output truncated: pass part of a name to filter the records\n"
+                            : "");
 }
 
 // As the daemon's log has it.
@@ -137,12 +139,12 @@ std::string clock_time(double unix_time) {
 
 std::string show_changes(const json::value& answer) {
   const std::chrono::duration<double> now = std::chrono::system_clock::now().time_since_epoch();
-  Rows rows{{"AGO", "TIME (UTC)", "WHAT"}};
+  Rows rows{{"AGE", "TIME (UTC)", "EVENT"}};
   for (const json::value& change : list(answer, "changes")) {
     const double when = number(change, "at");
     rows.push_back({span(now.count() - when), clock_time(when), text(change, "text")});
   }
-  return rows.size() == 1 ? "nothing has changed since the daemon started\n" : table(rows);
+  return rows.size() == 1 ? "no changes since the daemon started\n" : table(rows);
 }
 
 /// Who says what runs on this node. Daemons of earlier versions do not tell: nothing.
@@ -153,10 +155,10 @@ std::string told_by(const json::value& agent) {
   const std::string age = span(agent, "last_answer_seconds");
   const bool answers = text(agent, "state") == "polling";
   return with_error(text(agent, "agent") +
-                        (answers ? " tells what runs here" : " does not answer") +
-                        ", last answer " + (age.empty() ? "never" : age + " ago") + ", " +
+                        (answers ? " reports the local tasks" : " is unreachable") +
+                        ", last response " + (age.empty() ? "never" : age + " ago") + ", " +
                         plural(text(agent, "tasks"), "task") +
-                        (held.empty() || held == "0" ? "" : ", " + held + " of them held"),
+                        (held.empty() || held == "0" ? "" : ", " + held + " held"),
                     text(agent, "last_error"));
 }
 
@@ -164,10 +166,11 @@ std::string told_by(const json::value& agent) {
 std::string lost_agents(const json::value& cluster) {
   std::string line;
   if (const std::string unseen = text(cluster, "unseen_agents"); !unseen.empty() && unseen != "0") {
-    line += "; Mesos has lost sight of " + plural(unseen, "agent") + " on living hosts";
+    line += "; " + plural(unseen, "agent") + " unreachable from Mesos, but the host is up";
   }
   if (const std::string silent = text(cluster, "silent_agents"); !silent.empty()) {
-    line += "; the agent does not answer muster on " + silent + ": the master tells its tasks";
+    line += "; the daemon cannot reach the Mesos agent on " + silent +
+            " and uses task data from the master";
   }
   return line;
 }
@@ -185,15 +188,15 @@ std::string namespaces_line(const json::value& lb) {
     return {};
   }
   std::string line = text(*part, "served") + " served";
-  if (number(*part, "opening") > 0) line += ", " + text(*part, "opening") + " on their way";
+  if (number(*part, "opening") > 0) line += ", " + text(*part, "opening") + " being set up";
   std::size_t named = 0;
   for (const json::value& one : troubled) {
     if (++named > kMost) break;
-    line += "; not " + text(one, "where") + ": " + text(one, "why");
+    line += "; cannot serve " + text(one, "where") + ": " + text(one, "why");
   }
   const auto rest = static_cast<std::size_t>(more) + troubled.size() - std::min(named, kMost);
   if (rest > 0 && troubled.size() + static_cast<std::size_t>(more) > kMost) {
-    line += "; and " + std::to_string(rest) + " more are not";
+    line += "; " + std::to_string(rest) + " more not served";
   }
   return with_error(line, error);
 }
@@ -207,7 +210,7 @@ std::string news(const json::value& source) {
     return text(source, "state") + (master.empty() ? "" : ' ' + master) +
            (why.empty() ? "" : " (" + why + ")") + ", last event " + age + " ago";
   }
-  return text(source, "source").starts_with("node ") ? "" : "no master has answered yet";
+  return text(source, "source").starts_with("node ") ? "" : "no response from any master yet";
 }
 
 std::string show_status(const json::value& status) {
@@ -225,9 +228,8 @@ std::string show_status(const json::value& status) {
   Rows rows{{"muster", text(status, "version") + ", up " + span(status, "uptime_seconds")}};
   rows.push_back({"ready", is_true(status, "ready") ? "yes" : "no: " + text(status, "not_ready")});
   const std::string addresses = text(part("node"), "addresses");
-  rows.push_back({"node", addresses.empty()
-                              ? "no way to other nodes; node.address can name this one's"
-                              : addresses});
+  rows.push_back(
+      {"node", addresses.empty() ? "no route to other nodes; set node.address" : addresses});
   rows.push_back({"source", text(source, "source") + ": " + text(source, "reason")});
   if (std::string line = news(source); !line.empty()) {
     rows.push_back({"mesos", with_error(line, text(source, "last_error"))});
@@ -242,7 +244,7 @@ std::string show_status(const json::value& status) {
     const std::string never = text(gossip, "never_publishes");
     const std::string line = text(gossip, "role") + ", " + text(gossip, "members_alive") + " of " +
                              text(gossip, "members_known") + " members alive" +
-                             (never.empty() ? "" : "; never publishes: " + never);
+                             (never.empty() ? "" : "; cannot become publisher: " + never);
     rows.push_back({"gossip", with_error(line, text(gossip, "last_error"))});
   }
   rows.push_back({"cluster", plural(text(cluster, "tasks"), "task") + ", " +
@@ -250,7 +252,7 @@ std::string show_status(const json::value& status) {
                                  plural(text(cluster, "frameworks"), "framework") +
                                  (is_true(cluster, "recovering") ? ", master recovering" : "") +
                                  (held.empty() || held == "0" ? "" : ", " + held + " tasks held") +
-                                 (age < kOld ? "" : ", as it was " + span(age) + " ago") +
+                                 (age < kOld ? "" : ", stale: last updated " + span(age) + " ago") +
                                  lost_agents(cluster)});
   rows.push_back({"lb", balancer_line(lb)});
   if (std::string line = namespaces_line(lb); !line.empty()) {
@@ -264,6 +266,17 @@ std::string show_status(const json::value& status) {
                                  : "off"});
   const std::string problems = show_problems(status);
   return problems + (problems.empty() ? "" : "\n") + table(rows);
+}
+
+/// Converts a Marathon app ID to the name of its tasks: `/shop/web` becomes `web.shop`.
+std::string task_name_of_app(std::string_view app) {
+  std::string name;
+  while (!app.empty()) {
+    const std::string_view segment = app.substr(0, app.find('/'));
+    if (!segment.empty()) name.insert(0, std::string{segment} + (name.empty() ? "" : "."));
+    app.remove_prefix(std::min(app.size(), segment.size() + 1));
+  }
+  return name;
 }
 
 bool is_ready(const json::value& status) {
@@ -285,8 +298,19 @@ int ready(const Target& target) {
 int vips(const Target& target) {
   return ask_cluster(target, "/v1/vips", show_vips);
 }
-int tasks(const Target& target) {
-  return ask_cluster(target, "/v1/tasks", show_tasks);
+int tasks(const Target& target, const std::string& app) {
+  const std::string name = task_name_of_app(app);
+  if (name.empty()) return ask_cluster(target, "/v1/tasks", show_tasks);
+  const auto found = ask_daemon(target, "/v1/tasks?app=" + escaped(name));
+  if (!found) return complain(target, found.error());
+  if (target.json) print_json(*found);
+  if (items(*found).empty()) {
+    const std::string unknown = not_known_yet(target);
+    if (!unknown.empty()) return complain(unknown, kTrouble);
+    return complain("no task named \"" + name + "\"; run `muster tasks` to list all tasks");
+  }
+  if (!target.json) print(show_tasks(*found));
+  return kGood;
 }
 int changes(const Target& target) {
   return ask(target, "/v1/changes", show_changes);
@@ -296,7 +320,9 @@ int members(const Target& target) {
   const auto answer = ask_daemon(target, "/v1/nodes");
   if (!answer && answer.error().status != 404) return complain(answer.error().line);
   if (!answer || list(*answer, "nodes").empty()) {
-    return complain("this daemon works alone: it keeps no list of other nodes");
+    return complain(
+        "cannot list members: gossip is not enabled on this node; add a [gossip] section to its "
+        "configuration");
   }
   if (target.json) {
     print_json(*answer);

@@ -31,7 +31,9 @@ int status(const Target&);
 /// Prints what status() does; kTrouble only while the node is not ready.
 int ready(const Target&);
 int vips(const Target&);
-int tasks(const Target&);
+/// Lists the tasks of `app` (a task name or a Marathon app ID), or all tasks if `app` is empty.
+/// Returns kFailed if the app has no tasks.
+int tasks(const Target&, const std::string& app);
 int members(const Target&);
 int changes(const Target&);
 /// Networks of containers, and this node's part in them; kTrouble while that is not as it should

@@ -36,7 +36,8 @@ Result<Other, std::string> find_other(const std::string& url) {
       "http://10.0.0.1:8123 (Mesos-DNS)";
   std::string rest = url;
   if (lower_case(rest).starts_with("https://")) {
-    return url + ": https is not asked; on the node itself dcos-net is http://127.0.0.1:62080";
+    return url +
+           ": HTTPS is not supported; run this on a dcos-net node with http://127.0.0.1:62080";
   }
   if (lower_case(rest).starts_with(kScheme)) rest.erase(0, kScheme.size());
   const std::size_t slash = std::min(rest.find('/'), rest.size());
@@ -60,7 +61,7 @@ Result<Other, std::string> find_other(const std::string& url) {
   const std::string host = place.substr(0, colon);
   if (!port || host.empty() || host.find(':') != std::string::npos) return url + expected;
   const auto found = system_resolve(host);
-  if (found.empty()) return url + ": this machine's resolver does not know " + host;
+  if (found.empty()) return url + ": cannot resolve " + host;
   other.at = {found.front(), *port};
   return other;
 }
@@ -74,11 +75,11 @@ struct Answer {
 Result<Answer, std::string> ask_other(const Endpoint& at, const std::string& path) {
   const std::string where = to_string(at) + path;
   const auto reply = http_get(at, path, kPatience);
-  if (!reply) return "no answer from " + where + ": " + reply.error().message();
+  if (!reply) return "cannot reach " + where + ": " + reply.error().message();
   if (reply->status != 200) return Answer{reply->status, {}};
   boost::system::error_code error;
   json::value body = json::parse(reply->body, error);
-  if (error) return where + " did not answer with JSON";
+  if (error) return where + " returned invalid JSON";
   return Answer{reply->status, std::move(body)};
 }
 
@@ -89,7 +90,7 @@ void show_lines(const char* title, const std::vector<std::string>& lines) {
     print("  " + printable(lines[i]) + '\n');
   }
   if (lines.size() > kMostShown) {
-    print("  and " + std::to_string(lines.size() - kMostShown) + " more (--json has all)\n");
+    print("  and " + std::to_string(lines.size() - kMostShown) + " more (use --json to see all)\n");
   }
 }
 
@@ -105,10 +106,10 @@ int show_comparison(const Target& target, const Comparison& found) {
                             {"better", array_of(found.better)},
                             {"look", array_of(found.look)}});
   } else {
-    show_lines("alike", found.alike);
-    show_lines("other on purpose", found.better);
-    show_lines("look at before the switch", found.look);
-    if (found.look.empty()) print("nothing to look at before the switch\n");
+    show_lines("identical", found.alike);
+    show_lines("intended differences", found.better);
+    show_lines("differences to review before migrating", found.look);
+    if (found.look.empty()) print("no differences to review before migrating\n");
   }
   return found.look.empty() ? kGood : kTrouble;
 }
@@ -142,8 +143,8 @@ int compare(const Target& target, const std::string& url) {
     }
   }
   return complain(url +
-                  " has neither /v1/vips (dcos-net) nor /v1/axfr (Mesos-DNS, unless EnumerationOn "
-                  "is false)");
+                  " serves neither /v1/vips (dcos-net) nor /v1/axfr (Mesos-DNS); check the URL, "
+                  "and for Mesos-DNS that EnumerationOn is true");
 }
 
 }  // namespace muster::cli

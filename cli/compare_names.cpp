@@ -95,34 +95,39 @@ class NameComparer {
   Comparison run() {
     const std::string here = '.' + without_last_dot(lower_case(text(ours_, "Domain")));
     if (here != domain_) {
-      out_.look.push_back("names end in " + domain_ + " there and in " + here +
-                          " here: set dns.domain");
+      out_.look.push_back("the domain is " + domain_ + " in Mesos-DNS and " + here +
+                          " in muster: set dns.domain");
       return std::move(out_);
     }
     for (const char* const type : {"As", "AAAAs", "SRVs"}) compare_type(type);
     out_.alike.push_back(plural(std::to_string(alike_), "name"));
     if (alike_ == 0 && out_.look.size() > 1) {
-      out_.look.insert(out_.look.begin(), "no name is alike: are these two clusters?");
+      out_.look.insert(
+          out_.look.begin(),
+          "no identical names: check that Mesos-DNS and muster belong to the same cluster");
     }
     say(agent_there_,
-        "the agent's address there and the container's here: to keep it, set "
-        "dns.ip_sources = [\"host\", \"netinfo\"]",
+        "the Mesos agent's address in Mesos-DNS and the container's address in muster: to match "
+        "Mesos-DNS, set dns.ip_sources = [\"host\", \"netinfo\"]",
         out_.look);
     say(agent_here_,
-        "the container's address there and the agent's here: to keep it, set "
-        "dns.ip_sources = [\"netinfo\", \"host\"]",
+        "the container's address in Mesos-DNS and the Mesos agent's address in muster: to match "
+        "Mesos-DNS, set dns.ip_sources = [\"netinfo\", \"host\"]",
         out_.look);
-    say(port_zero_, "an SRV record with port 0 there, to which nobody can connect", out_.better);
-    say(reached_, "an SRV record that leads to where its port is open", out_.better);
-    say(renamed_, "SRV records that lead to the same addresses by other names", out_.better);
-    say(long_, "a label of more than 63 bytes there, which DNS cannot carry: it is cut",
+    say(port_zero_, "an unusable SRV record with port 0 in Mesos-DNS, which muster omits",
         out_.better);
-    say(numbers_, "another master's address: here masters are numbered by address", out_.better);
+    say(reached_, "a different SRV target in muster: the address on which the port is open",
+        out_.better);
+    say(renamed_, "SRV targets with different names but the same addresses", out_.better);
+    say(long_, "a label longer than the DNS limit of 63 bytes, which muster truncates",
+        out_.better);
+    say(numbers_, "a different master's address: muster numbers the masters in address order",
+        out_.better);
     say(schedulers_,
-        "a record there that needs the scheduler's pid: only mesos.mode = \"poll\" "
-        "brings that",
+        "a record in Mesos-DNS that requires the scheduler's PID: set mesos.mode = \"poll\" to get "
+        "it in muster",
         out_.look);
-    say(more_, "no record there", out_.better);
+    say(more_, "a record only in muster", out_.better);
     return std::move(out_);
   }
 
@@ -160,7 +165,8 @@ class NameComparer {
     if (no_port) return port_zero_.add(name);
     if (has_long_label(name)) return long_.add(name);
     if (name.starts_with("_framework._tcp.")) return schedulers_.add(name);
-    out_.look.push_back(name + " (" + type + ") is there, " + some_of(values) + ", and not here");
+    out_.look.push_back(name + " (" + type + ") is " + some_of(values) +
+                        " in Mesos-DNS and missing in muster");
   }
 
   void differ(const std::string& type, const std::string& name, const Values& there,
@@ -183,8 +189,8 @@ class NameComparer {
       if (found != addresses_.end() && found->second == there) return agent_there_.add(name);
       if (found != addresses_.end() && found->second == here) return agent_here_.add(name);
     }
-    out_.look.push_back(name + " (" + type + ") is " + some_of(there) + " there and " +
-                        some_of(here) + " here");
+    out_.look.push_back(name + " (" + type + ") is " + some_of(there) + " in Mesos-DNS and " +
+                        some_of(here) + " in muster");
   }
 
   bool is_numbered_master(std::string_view name) const {

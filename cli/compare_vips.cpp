@@ -80,9 +80,11 @@ class VipComparer {
     }
     const std::size_t both = alike_ + differing_;
     if (both == 0 && out_.look.size() > 1) {
-      out_.look.insert(out_.look.begin(), "no VIP is on both sides: are these two clusters?");
+      out_.look.insert(
+          out_.look.begin(),
+          "no VIPs in common: check that dcos-net and muster belong to the same cluster");
     }
-    out_.alike.push_back(plural(std::to_string(alike_), "VIP") + " with all backends");
+    out_.alike.push_back(plural(std::to_string(alike_), "VIP") + " with the same backends");
     compare_addresses(resolve);
     return std::move(out_);
   }
@@ -110,25 +112,25 @@ class VipComparer {
     for (const Endpoint& backend : sides.backends) {
       if (sides.endpoints.contains(backend)) continue;
       out_.look.push_back(label + ": " + to_string(backend) +
-                          " is a backend there, and no task declares it here");
+                          " is a backend in dcos-net, but muster has no task that declares it");
     }
     for (const auto& [endpoint, task] : sides.endpoints) {
       if (sides.backends.contains(endpoint) || !is_fit(*task)) continue;
       out_.look.push_back(label + ": " + to_string(endpoint) + " (" + text(*task, "id") +
-                          ") is a backend here and not there");
+                          ") is a backend in muster but not in dcos-net");
     }
     ++(out_.look.size() == before ? alike_ : differing_);
   }
 
   void only_there(const std::string& label, const Sides& sides) {
     if (sides.endpoints.empty()) {
-      out_.look.push_back(label + " is balanced there, and no task declares it here");
+      out_.look.push_back(label + " is a VIP in dcos-net, but muster has no task that declares it");
     } else if (address_in(label)) {
       out_.better.push_back(label +
-                            " is no VIP here: its address is that of a machine or of a named VIP, "
-                            "and would take all of its connections");
+                            " is rejected by muster: the address belongs to a host or a named VIP, "
+                            "whose connections it would capture");
     } else {
-      out_.look.push_back(label + " has no address here yet");
+      out_.look.push_back(label + " has no address in muster yet");
     }
   }
 
@@ -136,11 +138,11 @@ class VipComparer {
     const bool usable = std::ranges::any_of(
         sides.endpoints, [](const auto& endpoint) { return is_fit(*endpoint.second); });
     if (usable) {
-      out_.look.push_back(label + " is a VIP here and not there");
+      out_.look.push_back(label + " is a VIP in muster but not in dcos-net");
     } else {
       out_.better.push_back(label +
-                            " has no backend that can serve: connections are refused at "
-                            "once, where there they hang");
+                            " has no healthy backend: muster refuses connections immediately, "
+                            "while with dcos-net they hang");
     }
   }
 
@@ -162,11 +164,13 @@ class VipComparer {
         ++same;
         continue;
       }
-      out_.look.push_back(name + " is " + found.front().to_string() + " there and " +
-                          sides.addresses.begin()->to_string() +
-                          " here: is lb.vip_range_v4 the range that DC/OS was installed with?");
+      out_.look.push_back(
+          name + " resolves to " + found.front().to_string() + " in dcos-net and to " +
+          sides.addresses.begin()->to_string() +
+          " in muster: set lb.vip_range_v4 to the range that DC/OS was installed with");
     }
-    if (asked > 0) out_.alike.push_back(std::to_string(same) + " of their addresses");
+    if (asked > 0)
+      out_.alike.push_back(plural(std::to_string(same), "named VIP") + " with the same address");
   }
 
   std::map<std::string, Sides> sides_;

@@ -54,35 +54,40 @@ void ContainerWays::trace(const IpAddress& address, Steps& steps) {
     if (!traced_.insert(at).second) return;
     const bool here = at == text(networks_, "address");
     steps.say(Verdict::good, "network",
-              who + " is of " + name + ", in " + part + " of " + (here ? "this node" : at));
+              who + " belongs to network " + name + ", subnet " + part + " on " +
+                  (here ? "this node" : at));
     if (!here) return trace_tunnel(node, at, steps);
     const std::string link = network::interface_of(network::v4_behind(address));
     const bool there = ::if_nametoindex(link.c_str()) != 0;
     return steps.check(there, "link",
-                       there ? link + " leads to it" : "no container here has this address now");
+                       there ? "interface " + link + " connects to the container"
+                             : "no container on this node has this address");
   }
   steps.say(Verdict::bad, "network",
-            who + " is of " + name + ", in a part that no node has (muster networks)");
+            who + " belongs to network " + name +
+                ", but its subnet is not assigned to any node (see `muster networks`)");
 }
 
 void ContainerWays::trace_tunnel(const json::value& node, const std::string& at, Steps& steps) {
   if (!is_true(networks_, "works")) {
-    return steps.say(Verdict::bad, "tunnel", "this node has none: " + text(networks_, "problems"));
+    return steps.say(Verdict::bad, "tunnel",
+                     "not working on this node: " + text(networks_, "problems"));
   }
   if (!is_true(node, "takes_part")) {
-    return steps.say(
-        Verdict::unknown, "tunnel",
-        "muster does not run on " + at + " now; its containers are reached if it does");
+    return steps.say(Verdict::unknown, "tunnel",
+                     "the daemon on " + at +
+                         " is not taking part in the network; its containers may be unreachable");
   }
   const json::value* const whole = cli::at(node, "full_sized");
   if (whole == nullptr || !whole->is_bool()) {
     return steps.say(Verdict::unknown, "tunnel",
-                     at + " has not answered through it yet: is UDP port " +
-                         text(networks_, "port") + " open between the nodes?");
+                     at + " has not responded through the tunnel yet; check that UDP port " +
+                         text(networks_, "port") + " is open between the nodes");
   }
-  steps.say(Verdict::good, "tunnel",
-            "to " + at + ", for packets of up to " + text(node, "mtu") + " octets" +
-                (whole->get_bool() ? "" : ": a smaller MTU lies on the way than its ends have"));
+  steps.say(
+      Verdict::good, "tunnel",
+      "to " + at + ", MTU " + text(node, "mtu") + " bytes" +
+          (whole->get_bool() ? "" : ": the path MTU is smaller than the MTU of the interfaces"));
 }
 
 int trace_container(ContainerWays& ways, const std::string& what, Steps& steps) {
@@ -94,15 +99,16 @@ int trace_container(ContainerWays& ways, const std::string& what, Steps& steps) 
   const Probe route = route_to(to);
   steps.check(route.accepted, "route",
               route.accepted ? "to " + to.address.to_string() + " from " + route.source
-                             : "none to " + to.address.to_string() + ": " + route.error);
+                             : "no route to " + to.address.to_string() + ": " + route.error);
   if (!whole) {
-    steps.say(Verdict::unknown, "connect", "to no port: " + what + ":PORT tries one");
+    steps.say(Verdict::unknown, "connect",
+              "skipped: no port given; use " + what + ":PORT to test a connection");
     return steps.finish();
   }
   const Probe probe = connect_to({to}, kConnectLimit).front();
   steps.check(probe.accepted, "connect",
-              to_string(to) +
-                  (probe.accepted ? " accepts, " + took(probe.milliseconds) : ": " + probe.error));
+              to_string(to) + (probe.accepted ? " connected in " + took(probe.milliseconds)
+                                              : ": " + probe.error));
   return steps.finish();
 }
 

@@ -52,7 +52,7 @@ constexpr std::array<Part, 8> kCommands{
 std::string said_by(const std::string& command) {
   const std::string line = "timeout 10 " + command + " 2>&1 </dev/null";
   const std::unique_ptr<std::FILE, int (*)(std::FILE*)> pipe{::popen(line.c_str(), "re"), ::pclose};
-  if (pipe == nullptr) return "not run\n";
+  if (pipe == nullptr) return "cannot run the command\n";
   std::string out;
   std::array<char, 65536> piece{};
   for (std::size_t got = 0; (got = std::fread(piece.data(), 1, piece.size(), pipe.get())) > 0;) {
@@ -63,7 +63,7 @@ std::string said_by(const std::string& command) {
 
 std::string answer_at(const Target& target, const std::string& path) {
   const auto reply = http_get(target.daemon, path, kAnswer);
-  if (!reply) return "no answer: " + reply.error().message() + '\n';
+  if (!reply) return "request failed: " + reply.error().message() + '\n';
   return reply->status == 200 ? reply->body : std::to_string(reply->status) + ": " + reply->body;
 }
 
@@ -126,20 +126,20 @@ int debug(const Target& target, const DebugOptions& options) {
   const std::vector<std::string> secrets = secrets_of(options.config);
   utsname machine{};
   ::uname(&machine);
-  std::string all =
-      "muster " + options.version + " on " + machine.nodename + ", " + machine.sysname + ' ' +
-      machine.release + ' ' + machine.machine + ", " + time_now("%Y-%m-%d %H:%M:%S UTC") +
-      "\nWithout passwords, tokens and keys. Names and addresses of apps and machines "
-      "are in it: read it before you send it.\n";
+  std::string all = "muster " + options.version + " on " + machine.nodename + ", " +
+                    machine.sysname + ' ' + machine.release + ' ' + machine.machine + ", " +
+                    time_now("%Y-%m-%d %H:%M:%S UTC") +
+                    "\nPasswords, tokens and keys are redacted. Names and addresses of apps and "
+                    "hosts are not: review this file before you share it.\n";
   const auto add = [&](const std::string& title, std::string text) {
     if (text.size() > kMaxPart) {
       text.resize(kMaxPart);
-      text += "\n… and more\n";
+      text += "\n[truncated]\n";
     }
     all += "\n==== " + title + " ====\n" + without_secrets(text, secrets);
     if (!all.ends_with('\n')) all += '\n';
   };
-  add("configuration in force", options.configuration);
+  add("effective configuration", options.configuration);
   for (const Part& part : kAnswers) add(part.title, answer_at(target, part.what));
   for (const Part& part : kCommands) add(part.title, said_by(part.what));
   if (options.output == "-") {
@@ -155,8 +155,8 @@ int debug(const Target& target, const DebugOptions& options) {
                     std::generic_category().message(errno));
   }
   print(path.string() +
-        " has what a bug report needs, without passwords, tokens and keys. Read it "
-        "before you send it: names and addresses of apps and machines are in it.\n");
+        " contains the diagnostics for a bug report. Passwords, tokens and keys are redacted. "
+        "Names and addresses of apps and hosts are not: review the file before you share it.\n");
   return kGood;
 }
 

@@ -11,9 +11,9 @@ namespace {
 namespace json = boost::json;
 
 std::string show_apps(const json::value& edge) {
-  if (list(edge, "apps").empty()) return "no app of these groups runs\n";
+  if (list(edge, "apps").empty()) return "no running app matches edge.groups\n";
   std::vector<std::vector<std::string>> rows{
-      {"FROM OUTSIDE", "APP", "INSTANCES", "REQUESTS", "5XX", "STATE"}};
+      {"ROUTES", "APP", "INSTANCES", "REQUESTS", "5XX", "STATE"}};
   for (const json::value& app : list(edge, "apps")) {
     const json::value* responses = at(app, "responses");
     const std::string failed = responses == nullptr ? "" : text(*responses, "5xx");
@@ -28,7 +28,7 @@ std::string show_apps(const json::value& edge) {
 std::string show_certificates(const json::value& edge) {
   const json::value* const certificates = at(edge, "certificates");
   if (certificates == nullptr || list(*certificates, "served").empty()) return {};
-  std::vector<std::vector<std::string>> rows{{"CERTIFICATE", "FOR", "ENDS ON"}};
+  std::vector<std::vector<std::string>> rows{{"CERTIFICATE", "HOSTS", "EXPIRES"}};
   for (const json::value& one : list(*certificates, "served")) {
     rows.push_back({text(one, "file"), text(one, "hosts"), text(one, "ends")});
   }
@@ -39,12 +39,12 @@ std::string show_doubts(const json::value& edge) {
   std::string out;
   if (const json::value* const certificates = at(edge, "certificates")) {
     for (const json::value& one : list(*certificates, "refused")) {
-      out += text(one, "file") + " is left out: " + text(one, "why") + '\n';
+      out += text(one, "file") + " is ignored: " + text(one, "why") + '\n';
     }
   }
   for (const json::value& one : list(edge, "shadowed")) {
-    out += text(one, "app") + " gets no requests for " + text(one, "what") + ": " +
-           text(one, "goes_to") + " comes first\n";
+    out += text(one, "app") + " receives no requests for " + text(one, "what") + ": " +
+           text(one, "goes_to") + " takes precedence\n";
   }
   for (const json::value& one : list(edge, "problems")) {
     const std::string app = text(one, "app");
@@ -68,7 +68,7 @@ std::string lines(const std::string& text) {
 
 int edge(const Target& target) {
   const auto edge = ask_daemon(target, "/v1/edge");
-  if (!edge) return complain(target, edge.error());
+  if (!edge) return report_edge_error(target, edge.error());
   const json::value* haproxy = at(*edge, "haproxy");
   const bool good = haproxy != nullptr && is_true(*haproxy, "answers");
   const std::string error = haproxy == nullptr ? "" : text(*haproxy, "last_error");

@@ -63,15 +63,15 @@ std::size_t count_serving(const boost::json::value& app) {
 std::string state_of_app(const boost::json::value& app) {
   if (!text(app, "left_out").empty()) return "left out";
   std::vector<std::string> parts;
-  if (is_true(app, "waits_for_reload")) parts.emplace_back("waits for a reload");
+  if (is_true(app, "waits_for_reload")) parts.emplace_back("reload pending");
   if (number(app, "without_slot") > 0) {
-    parts.push_back(text(app, "without_slot") + " wait for a reload");
+    parts.push_back(text(app, "without_slot") + " waiting for a reload");
   }
-  if (count_serving(app) == 0) parts.emplace_back("no instance can serve");
+  if (count_serving(app) == 0) parts.emplace_back("no healthy instance");
   for (const char* state : {"rests", "unfit", "host down"}) {
     const auto count = std::ranges::count_if(
         list(app, "instances"), [state](const auto& one) { return text(one, "state") == state; });
-    if (count > 0) parts.push_back(std::to_string(count) + ' ' + state);
+    if (count > 0) parts.push_back(std::to_string(count) + ' ' + describe_instance_state(state));
   }
   return parts.empty() ? "good" : with_commas(parts);
 }
@@ -107,6 +107,27 @@ std::string certificate_file(const boost::json::value& edge, const std::vector<s
     if (texts_at(one, "hosts") == hosts && text(one, "ends") == ends) return text(one, "file");
   }
   return {};
+}
+
+int report_edge_error(const Target& target, const AskError& error) {
+  constexpr unsigned kNoEdgeSection = 404;
+  if (error.status != kNoEdgeSection) return complain(target, error);
+  const auto nodes = ask_daemon(target, "/v1/nodes");
+  std::vector<std::string> edges;
+  for (const boost::json::value& node : nodes ? list(*nodes, "nodes") : boost::json::array{}) {
+    const auto endpoints = texts_at(node, "endpoints");
+    if (!is_true(node, "edge") || endpoints.empty()) continue;
+    const auto endpoint = Endpoint::parse(endpoints.front());
+    if (endpoint) edges.push_back(endpoint->address.to_string());
+  }
+  return complain("this node is not an edge node: its configuration has no [edge] section; " +
+                  (edges.empty() ? "no other edge node is known"
+                                 : "run this command on " + with_commas(edges)));
+}
+
+std::string describe_instance_state(const std::string& state) {
+  if (state == "rests") return "ejected";
+  return state == "unfit" ? "not healthy" : state;
 }
 
 }  // namespace muster::cli

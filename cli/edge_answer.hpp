@@ -9,6 +9,7 @@
 
 #include <boost/json/value.hpp>
 
+#include "cli/ask.hpp"
 #include "edge/core/routes.hpp"
 
 namespace muster::cli {
@@ -33,5 +34,12 @@ std::string wildcard_for(const std::string& host);
 /// The file in /etc/muster/certs that holds such a certificate; empty: none does.
 std::string certificate_file(const boost::json::value& edge, const std::vector<std::string>& hosts,
                              const std::string& ends);
+
+/// Reports a failed request for /v1/edge and returns the exit status. If the node is not an edge
+/// node, the message lists the nodes that are.
+int report_edge_error(const Target& target, const AskError& error);
+
+/// Returns the display text for an instance state of /v1/edge.
+std::string describe_instance_state(const std::string& state);
 
 }  // namespace muster::cli

@@ -36,20 +36,20 @@ std::optional<Endpoint> balancer_at(std::string url) {
 }
 
 std::string shown_way(const std::string& backend, bool https) {
-  if (backend.empty()) return "nobody";
-  return printable(backend) + (https ? ", by https only" : "");
+  if (backend.empty()) return "no app";
+  return printable(backend) + (https ? ", HTTPS only" : "");
 }
 
 int show_differences(const std::vector<edge::Difference>& found, const edge::OldConfig& there) {
   for (const std::string& backend : there.unread) {
-    print(printable(backend) + ": rules that a template wrote were not compared\n");
+    print(printable(backend) + ": rules from a custom template were not compared\n");
   }
   if (found.empty()) {
-    print("every request goes to the same app: " + std::to_string(there.routes.paths().size()) +
-          " routes by host, " + std::to_string(there.routes.ports().size()) + " ports\n");
+    print("routing is identical: " + std::to_string(there.routes.paths().size()) +
+          " host routes, " + std::to_string(there.routes.ports().size()) + " ports\n");
     return there.unread.empty() ? kGood : kTrouble;
   }
-  std::vector<std::vector<std::string>> rows{{"REQUESTS FOR", "GO THERE TO", "AND HERE TO"}};
+  std::vector<std::vector<std::string>> rows{{"ROUTE", "MARATHON-LB", "MUSTER"}};
   for (const edge::Difference& one : found) {
     rows.push_back({printable(one.place), shown_way(one.there, one.https_there),
                     shown_way(one.here, one.https_here)});
@@ -64,12 +64,13 @@ int compare_edge(const Target& target, const std::string& url) {
   const auto at = balancer_at(url);
   if (!at) return complain("expected marathon-lb's URL, like http://10.0.0.9:9090", kUsage);
   const auto here = ask_daemon(target, "/v1/edge");
-  if (!here) return complain(target, here.error());
+  if (!here) return report_edge_error(target, here.error());
   const auto config = http_get(*at, "/_haproxy_getconfig", kBalancerPatience);
   if (!config || config->status != 200) {
     const std::string why =
-        config ? "status " + std::to_string(config->status) : config.error().message();
-    return complain("no configuration from marathon-lb at " + to_string(*at) + ": " + why);
+        config ? "HTTP " + std::to_string(config->status) : config.error().message();
+    return complain("cannot fetch the configuration from marathon-lb at " + to_string(*at) + ": " +
+                    why);
   }
   const auto hosts = http_get(*at, "/_haproxy_getvhostmap", kBalancerPatience);
   const edge::OldConfig there = edge::read_old_config(

@@ -148,8 +148,8 @@ std::string no_such_vip(const json::value& vips, std::string_view name) {
     for (const auto& [called, label] : labels) names.push_back(called);
     if (const auto meant = nearest(wanted.host, names)) hints = labels[*meant];
   }
-  return "no VIP is called \"" + std::string{name} + "\"" +
-         (hints.empty() ? "; `muster vips` lists them" : "; did you mean " + hints + "?");
+  return "no VIP named \"" + std::string{name} + "\"" +
+         (hints.empty() ? "; run `muster vips` to list all VIPs" : "; did you mean " + hints + "?");
 }
 
 std::optional<MeantTask> find_task(const json::value& tasks, const json::value& vips,
@@ -174,21 +174,23 @@ std::string why_no_vip(const Target& target, const json::value& vips, std::strin
   if (!task) return no_such_vip(vips, name);
   if (!task->vips.empty()) {
     const std::string& label = *task->vips.begin();
-    const std::string start = "a task is called \"" + task->name + "\", and its VIP ";
+    const std::string start = "\"" + task->name + "\" is a task; its VIP ";
     if (std::ranges::any_of(items(vips), [&](auto& vip) { return label_of(vip) == label; })) {
       return start + "is " + label;
     }
     const auto status = ask_daemon(target, "/v1/status");
     const json::value* lb = status ? at(*status, "lb") : nullptr;
     const bool off = lb != nullptr && text(*lb, "driver") == "off";
-    return start + label + " is not served here: " +
-           (off ? "this node does not balance (muster status, line lb)"
-                : "its address may be refused (journalctl -u muster | grep -i vip)");
+    return start + label + " is not active on this node: " +
+           (off ? "load balancing is off (see the lb line of `muster status`)"
+                : "its address may have been rejected (check `journalctl -u muster` for the "
+                  "reason)");
   }
-  return "a task is called \"" + task->name +
-         "\", but no VIP: its port has no label VIP_0 with a value like /" + task->name +
-         ":80 (one of a whole Marathon app does not count), or one that cannot be read "
-         "(journalctl -u muster | grep -i label, on the publisher: muster members)";
+  return "task \"" + task->name +
+         "\" has no VIP: the label is missing or invalid. Add a label VIP_0 with a value like /" +
+         task->name +
+         ":80 to the port, not to the Marathon app. The publisher (see `muster members`) logs "
+         "invalid labels";
 }
 
 }  // namespace muster::cli

@@ -23,12 +23,12 @@ class DcosDnsImporter {
   DcosDnsImporter(JsonSettings& in, const ImportHints& hints) : in_{in}, hints_{hints} {}
 
   ImportedConfig run() {
-    out_.line("# Made from the configuration of DC/OS's DNS.");
+    out_.line("# Generated from the DC/OS DNS configuration.");
     out_.line("[mesos]");
     masters();
     out_.line("\n[dns]");
     listen();
-    out_.line("# As DC/OS sets up its Mesos-DNS: the agent's address before the container's.");
+    out_.line("# Prefer the Mesos agent's address to the container's, as Mesos-DNS does on DC/OS.");
     out_.set("ip_sources", list_of({"host", "netinfo"}));
     if (in_.has("upstream_resolvers")) {
       out_.set("upstreams",
@@ -36,11 +36,12 @@ class DcosDnsImporter {
     } else {
       out_.set("upstreams", list_of({"8.8.8.8", "4.2.2.1"}));  // dcos_dns_router.erl
     }
-    out_.line("# Clients that have other names forwarded: overlay containers, private networks.");
+    out_.line("# Forward external queries for clients in the overlay and private networks.");
     out_.set("recursion_from", list_of({"9.0.0.0/8", "198.51.100.0/24", "10.0.0.0/8",
                                         "172.16.0.0/12", "192.168.0.0/16"}));
     zones();
-    for (const std::string& key : in_.not_asked_for()) out_.note(key, "has no counterpart");
+    for (const std::string& key : in_.not_asked_for())
+      out_.note(key, "ignored: muster has no equivalent");
     return out_.finish();
   }
 
@@ -49,14 +50,14 @@ class DcosDnsImporter {
     std::vector<std::string> urls;
     for (const std::string& master : hints_.masters) urls.push_back("http://" + master);
     if (!urls.empty()) return out_.set("masters", list_of(urls));
-    out_.line("# masters = [\"http://10.0.0.1:5050\"]   # this cluster's, by their addresses");
-    out_.note("masters", "DC/OS's file does not name them: write their addresses into [mesos]");
+    out_.line("# masters = [\"http://10.0.0.1:5050\"]   # the IP addresses of your Mesos masters");
+    out_.note("masters", "missing from the DC/OS file; set mesos.masters to their addresses");
   }
 
   void listen() {
     const std::int64_t port = in_.integer("udp_port", 1, 65535, kPlainPort);
     if (in_.integer("tcp_port", 1, 65535, port) != port) {
-      out_.note("tcp_port", "left out: muster has one port for UDP and TCP");
+      out_.note("tcp_port", "ignored: muster uses the same port for UDP and TCP");
     }
     std::vector<std::string> addresses = in_.texts("bind_ips");
     const std::string interface = without_blanks(in_.text("bind_interface"));
@@ -65,7 +66,8 @@ class DcosDnsImporter {
     } else if (addresses.empty() && !interface.empty()) {
       addresses = {"127.0.0.1"};
       out_.note("bind_interface",
-                "muster listens on addresses: write those of " + interface + " into dns.listen");
+                "muster binds to addresses, not interfaces; add the addresses of " + interface +
+                    " to dns.listen");
     } else if (addresses.empty()) {
       addresses = {"0.0.0.0"};
     }
@@ -73,7 +75,7 @@ class DcosDnsImporter {
     const bool all = addresses.front() == "0.0.0.0";
     if (all && !left_out.empty()) {
       out_.note("bind_ip_blacklist",
-                "muster listens on all addresses, or on those that dns.listen names: name them");
+                "muster cannot exclude addresses; list the addresses to use in dns.listen");
     }
     std::vector<std::string> places;
     for (const std::string& text : addresses) {

@@ -22,10 +22,10 @@ struct Option {
   Takes takes;
   std::string_view needless;  // why it has no counterpart; empty: it has one
 };
-constexpr std::string_view kNoReloads = "not needed: a change reloads nothing";
-constexpr std::string_view kNoFile = "not needed: muster has files of its own";
+constexpr std::string_view kNoReloads = "not needed: muster manages HAProxy updates and reloads";
+constexpr std::string_view kNoFile = "not needed: muster manages the HAProxy configuration files";
 constexpr std::string_view kLog =
-    "not needed: [log] is muster's, and HAProxy writes to the journal";
+    "not needed: configure muster's logging in [log]; HAProxy logs to the journal";
 constexpr Option kOptions[] = {
     {"marathon", 'm', Takes::values, {}},
     {"group", 0, Takes::value, {}},
@@ -39,21 +39,22 @@ constexpr Option kOptions[] = {
     {"auth-credentials", 0, Takes::value, {}},
     {"dcos-auth-credentials", 0, Takes::value, {}},
     {"marathon-ca-cert", 0, Takes::value, {}},
-    {"sse", 's', Takes::nothing, "not needed: events are always followed"},
+    {"sse", 's', Takes::nothing, "not needed: muster always uses the event stream"},
     {"haproxy-config", 0, Takes::value, kNoFile},
     {"command", 'c', Takes::value, kNoReloads},
     {"max-reload-retries", 0, Takes::value, kNoReloads},
     {"reload-interval", 0, Takes::value, kNoReloads},
     {"archive-versions", 0, Takes::value, kNoFile},
-    {"lru-cache-capacity", 0, Takes::value, "not needed: agents' addresses come from Mesos"},
-    {"haproxy-map", 0, Takes::nothing, "not needed: routes are always in a map"},
+    {"lru-cache-capacity", 0, Takes::value, "not needed: Mesos provides the agent addresses"},
+    {"haproxy-map", 0, Takes::nothing, "not needed: muster always uses an HAProxy map for routes"},
     {"group-https-by-vhost", 0, Takes::nothing,
-     "not needed: certificates are chosen by host name, and requests by their Host header"},
+     "not needed: certificates are selected by SNI, and requests are routed by the Host header"},
     {"skip-validation", 0, Takes::nothing, kNoReloads},
-    {"skip-config-cleanup", 0, Takes::nothing, "not needed: a label costs its own app only"},
+    {"skip-config-cleanup", 0, Takes::nothing,
+     "not needed: an invalid label affects only the app that has it"},
     {"max-backoff", 0, Takes::value, "not needed"},
-    {"dry", 'd', Takes::nothing, "no counterpart: `muster edge` shows what is served"},
-    {"longhelp", 0, Takes::nothing, "no counterpart: see edge.md"},
+    {"dry", 'd', Takes::nothing, "no equivalent: `muster edge` shows the active routes"},
+    {"longhelp", 0, Takes::nothing, "no equivalent: see docs/edge.md"},
     {"syslog-socket", 0, Takes::value, kLog},
     {"log-format", 0, Takes::value, kLog},
     {"log-level", 0, Takes::value, kLog},
@@ -121,7 +122,7 @@ class LineReader {
       } else if (word.starts_with('-') && word.size() > 1) {
         read_short(word.substr(1), out);
       } else if (const std::size_t equals = word.find('='); equals != std::string::npos) {
-        out.note(word.substr(0, equals), "variables of its container are not read");
+        out.note(word.substr(0, equals), "ignored: environment variables are not imported");
       }  // else its program, `sse` or `poll`
       if (!problem_.empty()) return problem_;
     }
@@ -139,7 +140,7 @@ class LineReader {
     else if (is_value(at_))
       values.push_back(words_[at_++]);
     else
-      problem_ = "--" + std::string{option.name} + ": expected a value behind it";
+      problem_ = "--" + std::string{option.name} + ": missing value";
     while (option.takes == Takes::values && is_value(at_)) values.push_back(words_[at_++]);
   }
 
@@ -147,7 +148,7 @@ class LineReader {
     const std::size_t equals = std::min(text.find('='), text.size());
     const std::string name = text.substr(0, equals);
     const Option* const option = find_option(name);
-    if (option == nullptr) return out.note("--" + name, "not an option of marathon-lb");
+    if (option == nullptr) return out.note("--" + name, "ignored: not a marathon-lb option");
     take(*option, equals < text.size() ? std::optional{text.substr(equals + 1)} : std::nullopt);
   }
 
@@ -156,7 +157,7 @@ class LineReader {
     for (std::size_t i = 0; i < letters.size(); ++i) {
       const auto* const option = std::ranges::find(kOptions, letters[i], &Option::letter);
       if (option == std::end(kOptions)) {
-        return out.note(std::string{'-'} + letters[i], "not an option of marathon-lb");
+        return out.note(std::string{'-'} + letters[i], "ignored: not a marathon-lb option");
       }
       const bool rest = option->takes != Takes::nothing && i + 1 < letters.size();
       take(*option, rest ? std::optional{letters.substr(i + 1)} : std::nullopt);
@@ -182,14 +183,14 @@ void write_credentials(const Given& given, ImportDraft& out) {
     out.set("username", in_toml(both.substr(0, both.find(':'))));
     out.set("password_file", in_toml(kPasswordFile));
     out.note("--auth-credentials",
-             "put the password, which is not repeated here, into " + std::string{kPasswordFile});
+             "the password is not copied; write it to " + std::string{kPasswordFile});
   } else if (!file.empty()) {
     out.note("--marathon-auth-credential-file",
-             "set marathon.username to what stands before the colon in " + file +
-                 ", and put the rest into a file for marathon.password_file");
+             "set marathon.username to the part before the colon in " + file +
+                 ", and write the rest to the file in marathon.password_file");
   }
   if (given.contains("dcos-auth-credentials")) {
-    out.note("--dcos-auth-credentials", "no counterpart: give a token in marathon.token_file");
+    out.note("--dcos-auth-credentials", "no equivalent: provide a token in marathon.token_file");
   }
 }
 
@@ -204,8 +205,8 @@ void write_marathon(const Given& given, ImportDraft& out) {
     out.set("ca_file", in_toml(authority));
   } else if (std::ranges::any_of(urls, [](const auto& url) { return url.starts_with("https:"); })) {
     out.note("--marathon",
-             "Marathon's certificate is verified, against the system's authorities; marathon-lb "
-             "did not without --marathon-ca-cert");
+             "muster verifies Marathon's certificate against the system CA bundle; marathon-lb "
+             "skipped verification without --marathon-ca-cert");
   }
 }
 
@@ -228,8 +229,9 @@ void write_edge(const Given& given, ImportDraft& out) {
     out.note("--ssl-certs", "copy these files to /etc/muster/certs: " + certificates);
   }
   if (!given.contains("health-check")) {
-    out.note("--health-check",
-             "was not there; muster sends no requests to instances that fail their checks");
+    out.note(
+        "--health-check",
+        "was not set, but muster never sends requests to instances that fail their health checks");
   }
 }
 
@@ -237,15 +239,15 @@ void write_edge(const Given& given, ImportDraft& out) {
 
 Result<ImportedConfig, std::string> import_marathon_lb(std::string_view line) {
   const auto words = split_line(line);
-  if (!words) return {boost::system::in_place_error, "a quote is not closed"};
+  if (!words) return {boost::system::in_place_error, "the command line has an unclosed quote"};
   ImportDraft out;
   const auto given = LineReader{*words}.read(out);
   if (!given) return {boost::system::in_place_error, given.error()};
   if (!given->contains("group")) {
     return {boost::system::in_place_error,
-            "expected marathon-lb's command line, with --group and a name"};
+            "expected a marathon-lb command line that includes --group NAME"};
   }
-  out.line("# Made from marathon-lb's command line: for /etc/muster/muster.toml.");
+  out.line("# Generated from the marathon-lb command line. Add to /etc/muster/muster.toml.");
   write_marathon(*given, out);
   write_edge(*given, out);
   for (const auto& [name, values] : *given) {

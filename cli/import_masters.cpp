@@ -50,11 +50,12 @@ class MastersImporter {
       // Of a template that had nothing to fill in.
       if (!without_blanks(text).empty()) masters.push_back(master(text));
     }
-    if (zk.empty() && masters.empty()) in_.fail("Masters", "masters or zk, neither is there");
+    if (zk.empty() && masters.empty()) in_.fail("Masters", "masters or zk, but neither is set");
     if (zk.empty()) return set_masters("Masters", masters);
     const auto servers = zookeeper_servers(zk);
     if (!std::ranges::any_of(servers, [&](const Server& at) { return is_own(at.host); })) {
-      if (!masters.empty()) out_.note("Masters", "not needed: ZooKeeper says which there are");
+      if (!masters.empty())
+        out_.note("Masters", "not needed: muster discovers the masters through ZooKeeper");
       set_zookeeper(zk);
       warn_of_loopback("zk", servers);
       return;
@@ -66,7 +67,9 @@ class MastersImporter {
     if (masters.empty()) {
       set_zookeeper(zk);
     } else {
-      out_.note("zk", "left out: it is found by muster's own names; the masters are asked");
+      out_.note("zk",
+                "ignored: its host names resolve only through muster, so muster contacts the "
+                "masters directly");
       set_masters("Masters", masters);
     }
   }
@@ -88,8 +91,8 @@ class MastersImporter {
         std::ranges::find_if(servers, [](const Server& at) { return is_this_machine(at.host); });
     if (here == servers.end()) return;
     out_.note(key, here->host +
-                       " is whatever machine muster runs on, and it runs on all of them: write an "
-                       "address that every node reaches");
+                       " is a loopback address, and muster runs on every node; use an address that "
+                       "all nodes can reach");
   }
 
   // host:port is all that Mesos-DNS takes; people write URLs, too.
@@ -131,8 +134,7 @@ class MastersImporter {
     if (!has_secret) return;
     constexpr const char* kFile = "/etc/muster/zk-auth";
     out_.set("zk_auth_file", in_toml(kFile));
-    out_.note("zk",
-              std::string{"put its user:password, which is not repeated here, into "} + kFile);
+    out_.note("zk", std::string{"the credentials are not copied; write user:password to "} + kFile);
   }
 
   JsonSettings& in_;

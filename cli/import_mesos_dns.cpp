@@ -28,7 +28,7 @@ class MesosDnsImporter {
     names();
     for (const char* const own : {"File", "SOASerial"}) in_.find(own);  // of GET /v1/config
     for (const std::string& key : in_.not_asked_for()) {
-      out_.note(key, "not a key Mesos-DNS reads");
+      out_.note(key, "ignored: not a Mesos-DNS setting");
     }
     return out_.finish();
   }
@@ -49,12 +49,12 @@ class MesosDnsImporter {
   std::int64_t at_most(const char* key, std::int64_t low, std::int64_t most,
                        std::int64_t fallback) {
     const std::int64_t value = in_.integer(key, low, kMaxUnsigned, fallback);
-    if (value > most) out_.note(key, std::to_string(most) + " is the most there is here");
+    if (value > most) out_.note(key, "reduced to the maximum, " + std::to_string(most));
     return std::min(value, most);
   }
 
   void mesos() {
-    out_.line("# Made from a Mesos-DNS configuration.");
+    out_.line("# Generated from a Mesos-DNS configuration.");
     out_.line("[mesos]");
     const bool https = in_.boolean("MesosHTTPSOn", false);
     import_masters(in_, hints_, {domain_, https}, out_);
@@ -62,22 +62,23 @@ class MesosDnsImporter {
     if (!ca.empty()) out_.set("ca_file", in_toml(ca));
     if (https && ca.empty()) {
       out_.note("mesosHTTPSOn",
-                "masters' certificates are verified, against the system's authorities; "
-                "Mesos-DNS did not without CACertFile");
+                "muster verifies the masters' certificates against the system CA bundle; Mesos-DNS "
+                "skipped verification without CACertFile");
     }
     const std::string cert = in_.text("CertFile");
     const std::string key = in_.text("KeyFile");
     if (!cert.empty() && !key.empty()) {
       out_.set("cert_file", in_toml(cert));
       out_.set("key_file", in_toml(key));
-      out_.note("KeyFile", "must be out of others' reach: chmod 640");
+      out_.note("KeyFile", "the file must not be accessible to other users (chmod 640)");
     } else if (!cert.empty() || !key.empty()) {
-      out_.note(cert.empty() ? "KeyFile" : "CertFile", "left out: it takes both, and one is there");
+      out_.note(cert.empty() ? "KeyFile" : "CertFile",
+                "ignored: CertFile and KeyFile must both be set");
     }
     credentials();
     needless("RefreshSeconds", "not needed: changes are streamed as they happen");
     needless("StateTimeoutSeconds", "not needed");
-    needless("ZkDetectionTimeout", "not needed: muster never exits for want of a master");
+    needless("ZkDetectionTimeout", "not needed: muster keeps running when no master is reachable");
   }
 
   void credentials() {
@@ -87,14 +88,13 @@ class MesosDnsImporter {
     const std::string iam = in_.text("IAMConfigFile");
     if (kind == "iam" || !iam.empty()) {
       out_.note("mesosAuthentication",
-                "\"iam\" has no counterpart: give a bearer token in mesos.token_file");
+                "\"iam\" is not supported; provide a bearer token in mesos.token_file");
     }
     if (kind == "basic" || (kind.empty() && !principal.empty())) {
       constexpr const char* kFile = "/etc/muster/mesos-password";
       out_.set("username", in_toml(principal));
       out_.set("password_file", in_toml(kFile));
-      out_.note("mesosCredentials",
-                std::string{"put the secret, which is not repeated here, into "} + kFile);
+      out_.note("mesosCredentials", std::string{"the secret is not copied; write it to "} + kFile);
     } else if (!kind.empty() && kind != "iam") {
       in_.fail("mesosAuthentication", "\"\", \"basic\" or \"iam\", got " + in_toml(kind));
     }
@@ -125,24 +125,26 @@ class MesosDnsImporter {
       const auto upstreams = resolvers("Resolvers", in_.texts("Resolvers", {"8.8.8.8"}));
       if (!upstreams.empty()) out_.set("upstreams", list_of(upstreams));
       out_.line(
-          "# Other names are forwarded for clients in private networks; Mesos-DNS did for all:");
+          "# muster forwards external queries only for private networks. To allow all clients, as "
+          "Mesos-DNS does:");
       out_.line("# recursion_from = [\"0.0.0.0/0\", \"::/0\"]");
     } else {
       in_.find("Resolvers");
       out_.set("upstreams", "[]");
     }
-    needless("Timeout", "not needed: upstreams share 2.5 s");
+    needless("Timeout", "not needed: the timeout is 2.5 s for all upstreams together");
     if (!in_.boolean("RecurseOn", true)) {
-      out_.note("recurseon", "no counterpart: RA says whether names of others are forwarded");
+      out_.note("recurseon",
+                "no equivalent: the RA flag always shows whether external queries are forwarded");
     }
     if (!in_.boolean("SetTruncateBit", true)) {
-      out_.note("SetTruncateBit", "no counterpart: what is cut says so");
+      out_.note("SetTruncateBit", "no equivalent: truncated responses always have the TC flag");
     }
     // Of Mesos-DNS's fork.
     if (in_.boolean("ResolvSubnetFirst", false)) {
-      out_.note("ResolvSubnetFirst", "no counterpart: addresses are in no order");
+      out_.note("ResolvSubnetFirst", "no equivalent: muster does not sort addresses by subnet");
     }
-    needless("ReverseDnsOn", "not needed: addresses of the cluster have their names");
+    needless("ReverseDnsOn", "not needed: muster always serves PTR records for cluster addresses");
   }
 
   std::vector<std::string> resolvers(const char* key, const std::vector<std::string>& texts) {
@@ -154,7 +156,7 @@ class MesosDnsImporter {
         in_.fail(key, "addresses like \"8.8.8.8\" or \"8.8.8.8:53\", got " + in_toml(given));
       }
       if (dns::reaches(upstream->endpoint, *listen_)) {
-        out_.note(key, text + " is muster itself, and left out");
+        out_.note(key, text + " ignored: muster itself listens on this address");
       } else {
         out.push_back(text);
       }
@@ -172,7 +174,7 @@ class MesosDnsImporter {
     const auto zones = in_.table("ZoneResolvers");
     if (zones.empty()) return;
     if (!forwards_) {
-      return out_.note("ZoneResolvers", "left out, as Mesos-DNS did: externalon is false");
+      return out_.note("ZoneResolvers", "ignored, as in Mesos-DNS, because externalon is false");
     }
     out_.line("\n[dns.zones]");
     for (const auto& [zone, servers] : zones) {
@@ -183,8 +185,8 @@ class MesosDnsImporter {
   void ip_sources() {
     if (!in_.has("IPSources")) {
       out_.line(
-          "# Addresses in tasks' status labels (IPSources \"mesos\"), which Mesos has not written "
-          "since 0.26, are not read.");
+          "# IPSources \"mesos\" (task status labels) is not supported: Mesos stopped setting them "
+          "in 0.26.");
     }
     std::vector<std::string> sources;
     for (const std::string& given : in_.texts("IPSources")) {
@@ -193,7 +195,7 @@ class MesosDnsImporter {
         sources.push_back(source);
       } else {
         out_.note("IPSources",
-                  in_toml(source) + " left out: Mesos has not said such addresses since 0.26");
+                  in_toml(source) + " ignored: Mesos stopped reporting these addresses in 0.26");
       }
     }
     if (!sources.empty()) out_.set("ip_sources", list_of(sources));
@@ -218,14 +220,11 @@ class MesosDnsImporter {
                              Time{"SOAExpire", "expire", 86400}}) {
       put(time.name, std::to_string(at_most(time.key, 1, kMaxSeconds, time.fallback)));
     }
-    out_.line(
-        "# A name that is not there may be remembered so for 1 s (minimum); Mesos-DNS said the "
-        "TTL.");
+    out_.line("# Negative responses are cached for 1 s (soa.minimum); Mesos-DNS uses the TTL.");
     out_.line("soa = { " + out + " }");
-    needless(
-        "SOAMinttl",
-        "left out, as Mesos-DNS did: it said the TTL instead; muster says 1, so that new names "
-        "are seen at once (dns.soa.minimum)");
+    needless("SOAMinttl",
+             "ignored, as in Mesos-DNS, which uses the TTL instead; muster uses 1 s so that new "
+             "names resolve quickly (dns.soa.minimum)");
   }
 
   void http() {

@@ -37,11 +37,10 @@ std::size_t line_at(std::string_view text, std::size_t at) {
 
 // What people forget, going by what stands where JSON has an end.
 std::string advice(std::string_view rest) {
-  constexpr std::string_view kText =
-      "text stands between straight double quotation marks: \"text\"";
-  if (rest.empty()) return "it ends too early: a }, a ] or a quotation mark is missing";
+  constexpr std::string_view kText = "strings must be in straight double quotes: \"text\"";
+  if (rest.empty()) return "unexpected end of file: a }, a ] or a closing quote is missing";
   for (const std::string_view start : {"{{", "{%", "<%", "${", "$"}) {
-    if (rest.starts_with(start)) return "is this a template? Fill it in first";
+    if (rest.starts_with(start)) return "found a template placeholder; render the template first";
   }
   for (const std::string_view quote : {"'", "“", "”", "„", "‘", "’", "«", "»"}) {
     if (rest.starts_with(quote)) return std::string{kText};
@@ -50,31 +49,31 @@ std::string advice(std::string_view rest) {
     case '"':
     case '{':
     case '[':
-      return "a comma or a colon is missing before it";
+      return "a comma or a colon is missing";
     case '\n':
-      return "the quotation mark at the end of the line is missing";
+      return "a closing quote is missing at the end of the line";
     case '#':
-      return "a comment begins with //";
+      return "comments must start with //, not #";
     case '`':
-      return "nothing but the JSON may be in the file";
+      return "found a backtick; the file must contain only JSON";
     case '}':
     case ']':
     case ',':
-      return "something is missing before it";
+      return "a key or a value is missing";
     default:
       return std::isalpha(static_cast<unsigned char>(rest.front())) != 0
-                 ? std::string{kText} + "; without them there are numbers, true, false and null"
-                 : "nothing of the kind may stand here";
+                 ? std::string{kText} + "; only numbers, true, false and null are unquoted"
+                 : "unexpected character";
   }
 }
 
 std::string mistake(std::string_view text, std::size_t at, const json::error_code& error) {
   if (text.find_first_not_of(kBlanks) == std::string_view::npos) return "the file is empty";
-  if (error == json::error::too_deep) return "objects within objects beyond any sense";
+  if (error == json::error::too_deep) return "nested too deeply";
   // Where a template begins, JSON may see its second brace only.
   if (at > 0 && at < text.size() && text[at - 1] == '{' && text[at] == '{') --at;
   const std::string_view rest = text.substr(std::min(at, text.size()));
-  return error == json::error::extra_data ? "nothing may follow the last }" : advice(rest);
+  return error == json::error::extra_data ? "unexpected text after the final }" : advice(rest);
 }
 
 json::value parse_json(std::string_view text, const std::string& name) {
@@ -90,7 +89,7 @@ json::value parse_json(std::string_view text, const std::string& name) {
   if (!error) return parser.release();
   const std::size_t at = std::min(text.find_first_not_of(" \t", read), text.size());
   throw SettingsError{name + ':' + std::to_string(line_at(text, at)) +
-                      ": not JSON: " + mistake(text, at, error)};
+                      ": invalid JSON: " + mistake(text, at, error)};
 }
 
 // Where the comment that begins at `at` ends; `at`: there is none.
@@ -177,7 +176,7 @@ bool JsonSettings::boolean(std::string_view key, bool fallback) {
   if (value == nullptr) return fallback;
   if (value->is_bool()) return value->get_bool();
   fail(key, "true or false, got " + as_written(*value) +
-                (value->is_string() ? "; without quotation marks" : ""));
+                (value->is_string() ? "; remove the quotes" : ""));
 }
 
 std::int64_t JsonSettings::integer(std::string_view key, std::int64_t low, std::int64_t high,
@@ -187,9 +186,8 @@ std::int64_t JsonSettings::integer(std::string_view key, std::int64_t low, std::
   json::error_code inexact;
   const auto number = value->is_number() ? value->to_number<std::int64_t>(inexact) : low - 1;
   if (!inexact && number >= low && number <= high) return number;
-  fail(key, "a whole number from " + std::to_string(low) + " to " + std::to_string(high) +
-                ", got " + as_written(*value) +
-                (value->is_string() ? "; without quotation marks" : ""));
+  fail(key, "an integer from " + std::to_string(low) + " to " + std::to_string(high) + ", got " +
+                as_written(*value) + (value->is_string() ? "; remove the quotes" : ""));
 }
 
 std::vector<std::string> JsonSettings::texts(std::string_view key,
@@ -215,7 +213,7 @@ std::string JsonSettings::member(std::string_view key, std::string_view name) {
   if (!value->is_object()) fail(key, "an object");
   for (const auto& [at, item] : value->get_object()) {
     if (lower_case({at.data(), at.size()}) != name || item.is_null()) continue;
-    if (!item.is_string()) fail(key, "strings in it");
+    if (!item.is_string()) fail(key, "an object with string values");
     return std::string{item.get_string()};
   }
   return {};
@@ -253,7 +251,7 @@ std::vector<std::string> JsonSettings::texts_of(std::string_view key,
 
 std::string JsonSettings::filled_in(std::string_view key, std::string_view text) const {
   if (is_template(text)) {
-    fail(key, "a value, got the template of one: " + in_toml(text.substr(text.rfind('@') + 1)));
+    fail(key, "a value, got a template placeholder: " + in_toml(text.substr(text.rfind('@') + 1)));
   }
   return std::string{text};
 }

@@ -41,7 +41,7 @@ Result<json::value, AskError> ask_control(const std::filesystem::path& path,
   at.sun_family = AF_UNIX;
   const std::string name = path.string();
   if (name.size() >= sizeof at.sun_path)
-    return AskError{name + ": the name is too long for a socket"};
+    return AskError{name + ": the path is too long for a Unix socket"};
   std::memcpy(at.sun_path, name.c_str(), name.size());
   const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   const timeval patience{kPatienceSeconds, 0};
@@ -61,13 +61,14 @@ Result<json::value, AskError> ask_control(const std::filesystem::path& path,
   const int error = errno;
   ::close(fd);
   if (!good) {
-    return AskError{
-        name + ": " + std::strerror(error) +
-        (error == EACCES ? "; try as root" : "; is the daemon running? (systemctl status muster)")};
+    return AskError{name + ": " + std::strerror(error) +
+                    (error == EACCES
+                         ? "; run this command as root"
+                         : "; check that the daemon is running (systemctl status muster)")};
   }
   ErrorCode wrong;
   json::value value = json::parse(answer, wrong);
-  if (wrong) return AskError{name + " did not answer with JSON"};
+  if (wrong) return AskError{name + " returned invalid JSON"};
   if (!is_true(value, "ok")) return AskError{name + ": " + text(value, "error")};
   return value;
 }
@@ -106,7 +107,7 @@ int list_keys(const KeysOptions& options) {
     print_json(*answer);
     return kGood;
   }
-  std::vector<std::vector<std::string>> rows{{"KEY", "HERE", "NODES THAT HAVE IT", "SEAL WITH IT"}};
+  std::vector<std::vector<std::string>> rows{{"KEY", "LOCAL", "INSTALLED ON", "PRIMARY ON"}};
   const std::string alive = text(*answer, "alive");
   for (const json::value& key : list(*answer, "keys")) {
     rows.push_back({text(key, "id"),
@@ -116,12 +117,12 @@ int list_keys(const KeysOptions& options) {
                     text(key, "have") + " of " + alive, text(key, "seal")});
   }
   print(table(rows));
-  std::vector<std::vector<std::string>> away{{"NODES THAT ARE AWAY", "WITH THE KEYS"}};
+  std::vector<std::vector<std::string>> away{{"OFFLINE NODE", "KEYS"}};
   for (const json::value& node : list(*answer, "absent")) {
     away.push_back({text(node, "node") + ", " + text(node, "status"), text(node, "keys")});
   }
   if (away.size() > 1) print('\n' + table(away));
-  std::vector<std::vector<std::string>> seats{{"MAY PUBLISH", "NODES THAT SIGN WITH IT"}};
+  std::vector<std::vector<std::string>> seats{{"PUBLISHER KEY", "SIGNING NODES"}};
   for (const json::value& publisher : list(*answer, "publishers")) {
     seats.push_back({text(publisher, "key"), text(publisher, "nodes")});
   }
@@ -137,8 +138,9 @@ int public_of() {
     print(gossip::to_string(gossip::public_key(*secret)) + '\n');
     return kGood;
   }
-  return complain("expected 64 hexadecimal digits on stdin, as `muster keys new` prints them",
-                  kUsage);
+  return complain(
+      "invalid key: expected 64 hexadecimal digits on stdin, as printed by `muster keys new`",
+      kUsage);
 }
 
 int new_key() {
@@ -180,27 +182,30 @@ std::string danger(const KeysOptions& options, const json::value& known) {
   // This node reads the file again, and has it then.
   const int lacking = count(known, "alive") - count(key, "have") - (is_true(key, "here") ? 0 : 1);
   if (options.action == "use" && lacking > 0) {
-    return std::to_string(lacking) + " nodes do not have it and would not understand this one";
+    return "the key is missing on " + plural(std::to_string(lacking), "node") +
+           ", which could not decrypt this node's gossip; run `muster keys add` there first";
   }
   if (options.action == "drop" && count(key, "seal") > 0) {
-    return std::to_string(count(key, "seal")) +
-           " nodes seal with it (this one perhaps among them) and would not be understood";
+    return "the key is still the primary key on " +
+           plural(std::to_string(count(key, "seal")), "node") +
+           " (possibly including this one); run `muster keys use` there with another key first";
   }
   if (const std::string away = left_alone(options, known); !away.empty()) {
-    return std::string{"not alive now, "} +
-           (options.action == "use" ? "without it: " : "sealing with it: ") + away +
-           ". Back again, they would be alone";
+    return std::string{"offline nodes "} +
+           (options.action == "use" ? "do not have the key" : "still encrypt with the key") +
+           " and could not rejoin the cluster: " + away;
   }
   return {};
 }
 
 /// Why `file` is not the one to change; empty: it is.
 std::string wrong_file(const std::filesystem::path& file, const std::string& daemons) {
-  if (daemons.empty()) return "the daemon has no gossip.key_file: there is no ring to change";
+  if (daemons.empty()) return "cannot change keys: the daemon runs without gossip.key_file";
   if (file == daemons) return {};
-  const std::string ours = file.empty() ? "none" : file.string();
-  return "the daemon's gossip.key_file is " + daemons + ", and that of the configuration here is " +
-         ours + ": name the daemon's with --config, or restart it";
+  const std::string ours = file.empty() ? "not set" : file.string();
+  return "cannot change keys: gossip.key_file is " + daemons + " in the running daemon but " +
+         ours +
+         " in the configuration file; pass the daemon's file with --config, or restart the daemon";
 }
 
 int change_keys(const KeysOptions& options) {
@@ -219,15 +224,26 @@ int change_keys(const KeysOptions& options) {
   const std::string before{reinterpret_cast<const char*>(octets->data()), octets->size()};
   std::string after;
   if (options.action == "add") {
-    if (!gossip::parse_key(key)) return complain("expected 64 hexadecimal digits on stdin", kUsage);
+    if (!gossip::parse_key(key))
+      return complain("invalid key: expected 64 hexadecimal digits on stdin", kUsage);
     after = with_key(before, key);
-    if (after.empty()) return complain("that key is there already, or there are 8", kUsage);
+    if (after.empty())
+      return complain(
+          "cannot add the key: it is already installed, or the limit of 8 keys is reached", kUsage);
   } else {
     after = options.action == "use" ? with_key_first(before, options.id)
                                     : without_key(before, options.id);
-    if (after.empty()) return complain("no such key, or it is the only one: " + options.id, kUsage);
+    if (after.empty())
+      return complain(
+          "cannot " + options.action + " key " + options.id +
+              (options.action == "use" ? ": not installed" : ": not installed, or the only key") +
+              "; see `muster keys list`",
+          kUsage);
     const std::string why = options.force ? std::string{} : danger(options, *known);
-    if (!why.empty()) return complain(why + "; --force does it all the same", kTrouble);
+    if (!why.empty())
+      return complain("cannot " + options.action + " key " + options.id + ": " + why +
+                          " (--force overrides this check)",
+                      kTrouble);
   }
   const auto written = replace_file(path, std::as_bytes(std::span{after}));
   if (!written) return complain(path.string() + ": " + written.error().message());
@@ -281,7 +297,7 @@ int keys(const KeysOptions& options) {
   if (options.action == "public") return public_of();
   const bool named = options.action == "use" || options.action == "drop";
   if (named && options.id.empty())
-    return complain(options.action + ": expected a key's id", kUsage);
+    return complain(options.action + ": missing key ID; see `muster keys list`", kUsage);
   return change_keys(options);
 }
 

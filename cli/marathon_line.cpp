@@ -16,9 +16,9 @@ std::string marathon_line(const boost::json::value& part) {
     const std::string ill = text(marathon, "unhealthy_tasks");
     line += (line.empty() ? "" : "; ") + (name.empty() ? text(marathon, "framework_id") : name) +
             ": " + plural(text(marathon, "checked_tasks"), "task") + " checked" +
-            (ill == "0" ? "" : ", " + ill + " unhealthy") + ", asked by " + asks;
+            (ill == "0" ? "" : ", " + ill + " unhealthy") + ", monitored by " + asks;
   }
-  if (line.empty()) line = "none has answered yet";
+  if (line.empty()) line = "no response from any Marathon yet";
   for (const auto& server : list(part, "servers")) {
     const std::string error = text(server, "last_error");
     if (!error.empty()) line += "; " + error;

@@ -72,26 +72,30 @@ int network_docker(const NetworkOptions& options, const std::string& name) {
   const auto node =
       folder ? folder->node() : Result<network::NodeFile, std::string>{folder.error().message()};
   if (!node) {
-    return complain(path + ", where muster tells of this node's networks: " + node.error());
+    return complain("cannot read this node's network state from " + path + ": " + node.error() +
+                    "; check that the daemon is running with a [network.NAME] section");
   }
   const network::NodeNetwork* const network = node->find(name);
   if (network == nullptr) {
     std::string names;
     for (const network::NodeNetwork& one : node->networks) names += ' ' + one.name;
-    return complain("which network? This node has:" + (names.empty() ? " none" : names), kUsage);
+    return complain("missing or unknown network name; networks on this node:" +
+                        (names.empty() ? " none" : names),
+                    kUsage);
   }
   if (!network->docker) {
-    return complain("network " + name + " has no half for Docker: `docker = true` in [network." +
-                    name + "] gives it one, on all nodes");
+    return complain("network " + name +
+                    " has no address range for Docker; set `docker = true` in [network." + name +
+                    "] on all nodes");
   }
   if (network->subnets.empty()) {
-    return complain("this node has not been given a subnet of " + name + " yet: try again");
+    return complain("this node has no subnet in network " + name + " yet; try again shortly");
   }
   const std::string taken =
       in_the_way(*folder, options.root, network::docker_half(network->subnets.front()));
   if (!taken.empty()) {
-    return complain("containers that Docker has not started have addresses of its half: " + taken +
-                    "; start them anew first");
+    return complain("Docker's half of the subnet is in use by other containers: " + taken +
+                    "; restart those containers first");
   }
   print(docker_command(*network, engine_here()) + '\n');
   return kGood;

@@ -98,11 +98,11 @@ int switch_on(const NetworkOptions& options) {
     text += "net.ipv6.conf.all.forwarding = 1\n";
     done = set(options.root, kForward6, "1") && done;
   }
-  if (!done) return complain("cannot have the kernel forward packets (is this root?)");
+  if (!done) return complain("cannot enable IP forwarding; run this command as root");
   const files::path path = options.root / kSettings;
   if (read_text_file(path) == text) return kGood;
   if (!place_text_file(path, text)) return not_written(path);
-  print("wrote " + path.string() + ": this node forwards packets, now and after each boot\n");
+  print("wrote " + path.string() + ": IP forwarding is enabled and persists across reboots\n");
   return kGood;
 }
 
@@ -120,7 +120,8 @@ std::size_t count_containers(const files::path& root) {
 int network_install(const NetworkOptions& options) {
   if (options.names.empty()) {
     return complain(
-        "no network is configured: muster.toml needs a section like [network.dcos] with a subnet",
+        "no overlay network is configured; add a section like [network.dcos] with a subnet to "
+        "muster.toml",
         kUsage);
   }
   if (const int done = remove_files(options, options.names); done != kGood) return done;
@@ -134,8 +135,8 @@ int network_install(const NetworkOptions& options) {
   if (const int done = switch_on(options); done != kGood) return done;
   const files::path plugins = options.plugins.empty() ? find_plugins() : options.plugins;
   print(
-      "The Mesos agent finds the networks with these options, after one restart:\n"
-      "  --network_cni_config_dir=" +
+      "Restart the Mesos agent with these options to use the networks:\n  "
+      "--network_cni_config_dir=" +
       options.folder.string() + "\n  --network_cni_plugins_dir=" + plugins.string() + '\n');
   return kGood;
 }
@@ -146,19 +147,20 @@ std::vector<std::string> network_gaps(const NetworkOptions& options) {
     return read_text_file(options.root / "proc/sys" / name).value_or("1").starts_with('0');
   };
   if (is_off(kForward4) || (options.v6 && is_off(kForward6))) {
-    gaps.emplace_back("the kernel does not forward packets: no container here is reached");
+    gaps.emplace_back("IP forwarding is disabled, so containers on this node are unreachable");
   }
   const files::path folder = below(options.root, options.folder);
   std::error_code ignored;
   if (!files::is_directory(folder, ignored)) {
-    gaps.push_back("there is no folder " + options.folder.string() +
-                   ", from which the Mesos agent knows networks, unless another one is its");
+    gaps.push_back("the CNI configuration directory " + options.folder.string() +
+                   " does not exist (ignore this if the Mesos agent uses another directory)");
     return gaps;
   }
   for (const std::string& name : options.names) {
     if (read_text_file(folder / (name + ".json")) == cni_file(options, name)) continue;
-    gaps.push_back("the Mesos agent finds no network " + name + " in " + options.folder.string() +
-                   ", unless another folder is its");
+    gaps.push_back("no current CNI configuration for network " + name + " in " +
+                   options.folder.string() +
+                   " (ignore this if the Mesos agent uses another directory)");
   }
   return gaps;
 }
@@ -169,17 +171,18 @@ int network_remove(const NetworkOptions& options) {
   const files::path path = options.root / kSettings;
   if (files::remove(path, error)) {
     print("removed " + path.string() +
-          ": this node forwards packets until it is started anew, as others may need it\n");
+          ": IP forwarding stays enabled until the next reboot, because other software may need "
+          "it\n");
   } else if (error) {
     return complain("cannot remove " + path.string() + ": " + error.message());
   }
   if (const std::size_t count = count_containers(options.root); count > 0) {
-    print("muster's networks still have containers here, " + std::to_string(count) +
-          ", which keep them\n");
+    print("containers still attached to overlay networks on this node: " + std::to_string(count) +
+          "; they stay connected\n");
   }
   print(
-      "muster itself removes its tunnel and rules: take [network] out of its configuration, and "
-      "restart it once no container uses them\n");
+      "To remove the tunnel and its rules, delete the [network] sections from muster.toml and "
+      "restart the daemon after the last container has exited.\n");
   return kGood;
 }
 

@@ -12,18 +12,18 @@ namespace json = boost::json;
 std::string state_of_node(const json::value& node, const std::string& own) {
   if (is_true(node, "differs")) return "configured differently";
   if (text(node, "address") == own) return "this node";
-  if (!is_true(node, "takes_part")) return "its muster does not answer; its containers are reached";
+  if (!is_true(node, "takes_part")) return "daemon unreachable; routes to its containers are kept";
   const json::value* const full_sized = at(node, "full_sized");
-  if (full_sized == nullptr || !full_sized->is_bool()) return "no answer yet to full-sized packets";
-  return full_sized->as_bool() ? "full-sized packets arrive" : "larger packets do not arrive";
+  if (full_sized == nullptr || !full_sized->is_bool()) return "MTU probe pending";
+  return full_sized->as_bool() ? "MTU verified" : "path MTU reduced";
 }
 
 std::string show_network(const json::value& network, const std::string& own) {
   const std::string subnet6 = text(network, "subnet6");
   std::string out = printable(text(network, "name") + "  " + text(network, "subnet") +
                               (subnet6.empty() ? "" : " and " + subnet6)) +
-                    (is_true(network, "full") ? ", all of it is given" : "") + "\n\n";
-  std::vector<std::vector<std::string>> rows{{"NODE", "SUBNETS", "USED", "MTU", ""}};
+                    (is_true(network, "full") ? ", no free subnets" : "") + "\n\n";
+  std::vector<std::vector<std::string>> rows{{"NODE", "SUBNETS", "USED", "MTU", "STATUS"}};
   for (const json::value& node : list(network, "nodes")) {
     const std::string mtu = number(node, "mtu") > 0 ? text(node, "mtu") : "";
     rows.push_back({text(node, "address"), text(node, "subnets"), text(node, "used"), mtu,
@@ -41,7 +41,9 @@ int networks(const Target& target) {
   if (target.json) {
     print_json(*answer);
   } else if (none) {
-    print("no network is configured on this node: [network.NAME] names one\n");
+    print(
+        "no overlay network is configured on this node; add a [network.NAME] section to create "
+        "one\n");
   } else {
     std::string out;
     for (const json::value& problem : list(*answer, "problems")) {
@@ -54,8 +56,8 @@ int networks(const Target& target) {
       const std::string nodes = text(*answer, key);
       if (!nodes.empty()) out += '\n' + why + ": " + printable(nodes) + '\n';
     };
-    absent("too_old", "take no part, as their muster is too old for networks");
-    absent("without", "take no part, as no network is configured there");
+    absent("too_old", "nodes whose muster version does not support overlay networks");
+    absent("without", "nodes with no overlay network configured");
     print(out);
   }
   return none || (is_true(*answer, "works") && list(*answer, "problems").empty()) ? kGood

@@ -136,4 +136,17 @@ std::vector<IpAddress> system_resolve(const std::string& host) {
   return out;
 }
 
+Result<Endpoint, std::string> resolve_endpoint(const std::string& text) {
+  if (const auto literal = Endpoint::parse(text)) return *literal;
+  const std::size_t colon = text.find(':');
+  const std::string host = text.substr(0, colon);
+  const auto port = colon == std::string::npos ? std::nullopt : Port::parse(text.substr(colon + 1));
+  // Digits and dots alone are a mistyped address, not a name to look up.
+  const bool is_name = host.find_first_not_of("0123456789.") != std::string::npos;
+  if (!port || !is_name) return "expected HOST:PORT, got \"" + text + '"';
+  const std::vector<IpAddress> addresses = ask_servers(host);
+  if (addresses.empty()) return "cannot resolve host \"" + host + '"';
+  return Endpoint{addresses.front(), *port};
+}
+
 }  // namespace muster::cli

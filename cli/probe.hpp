@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/endpoint.hpp"
+#include "base/result.hpp"
 #include "base/time.hpp"
 
 namespace muster::cli {
@@ -26,5 +27,9 @@ Probe route_to(const Endpoint& target);
 /// What the machine's own resolver (resolv.conf, nsswitch) makes of a host name; blocks as long as
 /// that is configured to take. Empty: nothing.
 std::vector<IpAddress> system_resolve(const std::string& host);
+
+/// Parses `ADDRESS:PORT` or `HOST:PORT`. A host name is looked up in /etc/hosts and then in DNS,
+/// and IPv4 is preferred. The error is a message for the user.
+Result<Endpoint, std::string> resolve_endpoint(const std::string& text);
 
 }  // namespace muster::cli

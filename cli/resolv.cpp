@@ -83,12 +83,13 @@ int keep_first(const fs::path& root, const std::string& server) {
   const fs::path hook = root / kLeaseHook;
   if (fs::is_directory(hook.parent_path(), ignored) && read_text_file(hook) != lease_hook(server)) {
     if (!write_text_file(hook, lease_hook(server))) return not_written(hook);
-    print("wrote " + hook.string() + ": muster stays first with a new DHCP lease\n");
+    print("wrote " + hook.string() +
+          ": muster remains the first name server after DHCP renewals\n");
   }
   if (fs::exists(root / "run/NetworkManager", ignored)) {
     print(
-        "NetworkManager writes resolv.conf anew with every connection, unless a file in "
-        "/etc/NetworkManager/conf.d has the lines [main] and dns=none\n");
+        "warning: NetworkManager overwrites resolv.conf on every connection; to prevent that, add "
+        "a file with the lines [main] and dns=none to /etc/NetworkManager/conf.d\n");
   }
   return kGood;
 }
@@ -129,9 +130,9 @@ std::string resolv_conf_with(const std::string& former, const IpAddress& server)
 int resolv_install(const ResolvOptions& options) {
   const auto address = server_of(options);
   if (!address) {
-    return complain(options.listen.empty() ? "there is no DNS here to ask: dns.enabled is false"
-                                           : "resolvers ask port 53 only, and muster does not "
-                                             "listen on it: name an address with it in dns.listen",
+    return complain(options.listen.empty() ? "cannot configure the resolver: dns.enabled is false"
+                                           : "cannot configure the resolver: it can only use port "
+                                             "53; add an address with port 53 to dns.listen",
                     kUsage);
   }
   const std::string server = address->to_string();
@@ -142,7 +143,7 @@ int resolv_install(const ResolvOptions& options) {
   std::string former = read_text_file(path).value_or("");
   const bool installed = former.starts_with(kMark) || !hooked.empty();
   if (installed && names(former, server)) {
-    print(path.string() + " asks muster already\n");
+    print(path.string() + " already uses muster\n");
     return keep_first(options.root, server);
   }
   std::error_code error;
@@ -160,8 +161,8 @@ int resolv_install(const ResolvOptions& options) {
     if (error) return complain("cannot write " + backup.string() + ": " + error.message());
   }
   if (!write_text_file(path, resolv_conf_with(former, *address))) return not_written(path);
-  print("wrote " + path.string() + ": muster (" + server + ") is asked first; the former one is " +
-        backup.string() + '\n');
+  print("wrote " + path.string() + ": muster (" + server +
+        ") is now the first name server; the previous file is saved as " + backup.string() + '\n');
   return keep_first(options.root, server);
 }
 
@@ -181,21 +182,21 @@ int resolv_remove(const ResolvOptions& options) {
   const fs::path path = options.root / kResolvConf;
   const fs::path backup = options.root / kFormer;
   if (!fs::exists(fs::symlink_status(backup, error))) {
-    if (!found) print("nothing of muster's was there\n");
+    if (!found) print("nothing to remove\n");
     return kGood;
   }
   const std::string text = read_text_file(path).value_or("");
   if (text.starts_with(kMark)) {
     fs::rename(backup, path, error);
-    if (error) return complain("cannot put " + path.string() + " back: " + error.message());
-    print("put the former " + path.string() + " back\n");
+    if (error) return complain("cannot restore " + path.string() + ": " + error.message());
+    print("restored the previous " + path.string() + '\n');
     return kGood;
   }
   if (!hooked.empty() && names(text, hooked)) {  // of a lease since, which is newer than the former
     if (!write_text_file(path, without(text, hooked))) return not_written(path);
-    print("took muster out of " + path.string() + '\n');
+    print("removed muster from " + path.string() + '\n');
   } else {
-    print("somebody has changed " + path.string() + " since: left as it is\n");
+    print(path.string() + " was modified after `muster resolv install`; leaving it unchanged\n");
   }
   fs::remove(backup, error);
   return kGood;
@@ -210,16 +211,15 @@ std::string resolv_undone(const ResolvOptions& options) {
   if (in_drop_in && resolved_manages(options.root)) return {};
   const fs::path path = options.root / kResolvConf;
   if (names(read_text_file(path).value_or(""), server->to_string())) return {};
-  return path.string() + " was written anew since `muster resolv install`, without muster (" +
-         server->to_string() + "): the cluster's names are unknown to this machine until that is " +
-         "done again";
+  return path.string() + " was overwritten and no longer lists muster (" + server->to_string() +
+         "), so cluster names do not resolve on this host; run `muster resolv install` again";
 }
 
 int resolv_check(const ResolvOptions& options) {
   const auto text = read_text_file(options.root / kResolvConf).value_or("");
   const bool resolved = resolved_manages(options.root);
   const std::string servers = joined(values_of(text, "nameserver "));
-  print("resolv.conf names " + (servers.empty() ? "no server" : servers) +
+  print("name servers in resolv.conf: " + (servers.empty() ? "none" : servers) +
         (resolved ? " (systemd-resolved)" : "") + '\n');
   const std::string probe = kProbeName;
   const auto resolve = options.resolve ? options.resolve : system_resolve;
@@ -229,28 +229,29 @@ int resolv_check(const ResolvOptions& options) {
   if (!found.empty() && resolve(kNoName).empty()) {
     const auto plain = resolve(probe);
     if (std::ranges::find_first_of(found, plain) != found.end()) {
-      print(probe + " is found: this machine's programs ask muster\n");
+      print(probe + " resolves: this host uses muster for DNS\n");
       return kGood;
     }
     print(probe +
-          " is found with a dot at its end only: the domains after `search` in resolv.conf " +
-          "are tried first (options ndots:1 changes that)\n");
+          " resolves correctly only with a trailing dot, because the search domains are tried "
+          "first; set `options ndots:1` in resolv.conf\n");
     return kTrouble;
   }
   const auto address = server_of(options);
   const std::string server = address ? address->to_string() : "";
   const auto told = told_resolved(options.root);
   if (!address) {
-    print(probe + " is not found: muster listens on no port 53 (dns.listen)\n");
+    print(probe + " does not resolve: muster does not listen on port 53; check dns.listen\n");
   } else if (resolved && !told.empty() && !is_in_resolved(options, server)) {
-    print(probe + " is not found: what `muster resolv install` wrote is of another version or " +
-          "configuration; do it again\n");
+    print(probe +
+          " does not resolve: the systemd-resolved settings are outdated; run `muster resolv "
+          "install` again\n");
   } else if (resolved ? std::ranges::find(told, server) != told.end() : names(text, server)) {
-    print(probe + " is not found, although muster (" + server +
-          ") is to be asked: `muster status` says whether it serves\n");
+    print(probe + " does not resolve, although the resolver uses muster (" + server +
+          "); check `muster status`\n");
   } else {
-    print(probe + " is not found: muster (" + server +
-          ") is not asked; `muster resolv install` changes that\n");
+    print(probe + " does not resolve: the resolver does not use muster (" + server +
+          "); run `muster resolv install`\n");
   }
   return kTrouble;
 }

@@ -28,15 +28,18 @@ std::string explained(unsigned rcode, const ResolveOptions& options) {
   constexpr unsigned kRefused = 5;
   switch (rcode) {
     case 0:
-      return "the name is there, but has no " + options.type + " record";
+      return "the name exists but has no " + options.type + " record";
     case kServfail:
-      return "not known yet, or no upstream server answered: `muster status`, lines ready and dns";
+      return "SERVFAIL: the cluster state is not available yet, or no upstream responded; check "
+             "the ready and dns lines of `muster status`";
     case kNxdomain:
-      return "there is no such name; `muster records PART` lists those like it";
+      return "NXDOMAIN: the name does not exist; run `muster records FILTER` to search for similar "
+             "names";
     case kRefused:
-      return "not a name of the cluster, and dns.upstreams is empty or not for you";
+      return "REFUSED: the name is outside the cluster, and dns.upstreams is empty or "
+             "dns.recursion_from excludes this client";
     default:
-      return "no answer";
+      return "the response contains no answer";
   }
 }
 
@@ -80,15 +83,14 @@ int resolve(const Target& target, const ResolveOptions& options) {
   }
   const auto server = options.server ? options.server : dns_server_of(target.daemon);
   if (!server) {
-    return complain("no answer from " + to_string(target.daemon) +
-                    ", so where DNS listens is not known; is the daemon running? (--server "
-                    "names a DNS server)");
+    return complain("cannot get the DNS address from the daemon at " + to_string(target.daemon) +
+                    "; check that it is running with DNS enabled, or use --server");
   }
   dns::QueryOptions query;
   query.id = static_cast<std::uint16_t>(std::random_device{}());
   const auto reply = ask_dns(*server, dns::make_query(*name, *type, query));
   if (!reply) {
-    return complain("no reply from " + to_string(*server) + ": " + reply.error().message());
+    return complain("no response from " + to_string(*server) + ": " + reply.error().message());
   }
   std::fputs(dns::reply_text(*reply).c_str(), stdout);
   std::printf(";; from %s\n", to_string(*server).c_str());

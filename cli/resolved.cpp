@@ -105,7 +105,7 @@ std::string drop_in_for(const ResolvOptions& options, const std::string& server)
 void reload_resolved(const fs::path& root) {
   if (root != "/") return;
   if (std::system("systemctl try-reload-or-restart systemd-resolved >/dev/null 2>&1") != 0) {
-    print("systemd-resolved could not be restarted: do it by hand\n");
+    print("cannot reload systemd-resolved; run `systemctl restart systemd-resolved`\n");
   }
 }
 
@@ -114,8 +114,9 @@ void name_others(const fs::path& root) {
   const fs::path path = root / kResolvedConf;
   const auto others = values_of(read_text_file(path).value_or(""), "DNS=");
   if (others.empty()) return;
-  print("but DNS= of " + path.string() + " (" + joined(others) +
-        ") is asked first, for the cluster's names too: move it to dns.upstreams of muster.toml\n");
+  print("warning: DNS= in " + path.string() + " (" + joined(others) +
+        ") takes precedence over muster, even for cluster names; move these servers to "
+        "dns.upstreams in muster.toml\n");
 }
 
 }  // namespace
@@ -138,13 +139,13 @@ int install_in_resolved(const ResolvOptions& options, const std::string& server)
   const fs::path drop_in = options.root / kDropIn;
   const fs::path anchors = options.root / kAnchors;
   if (is_in_resolved(options, server)) {
-    print(drop_in.string() + " is there already\n");
+    print(drop_in.string() + " is already up to date\n");
   } else {
     if (!place_text_file(anchors, anchors_for(options))) return not_written(anchors);
     if (!place_text_file(drop_in, drop_in_for(options, server))) return not_written(drop_in);
     print("wrote " + drop_in.string() + ": muster (" + server +
-          ") is asked for the cluster's names\nwrote " + anchors.string() +
-          ": they are not signed\n");
+          ") now resolves the cluster domains\nwrote " + anchors.string() +
+          ": DNSSEC validation is disabled for the cluster domains\n");
     reload_resolved(options.root);
   }
   name_others(options.root);

@@ -45,7 +45,7 @@ bool place_text_file(const std::filesystem::path& path, const std::string& conte
 
 int not_written(const std::filesystem::path& path) {
   return complain("cannot write " + path.string() + ": " + std::strerror(errno) +
-                  " (is this root?)");
+                  "; this command requires root");
 }
 
 std::vector<std::string> values_of(const std::string& text, std::string_view key) {

@@ -131,7 +131,7 @@ std::string head(const json::value& status, const std::vector<Row>& rows) {
   return printable(
              "muster on " + text(part(node), "addresses") +
              (is_true(status, "ready") ? ", ready" : ", NOT READY: " + text(status, "not_ready")) +
-             (age.empty() ? "" : ", last news from Mesos " + age + " ago")) +
+             (age.empty() ? "" : ", last Mesos update " + age + " ago")) +
          '\n' +
          printable(std::to_string(rows.size()) + " VIPs, " + std::to_string(backends) +
                    " backends, " + text(part(cluster), "tasks") + " tasks" +
@@ -148,8 +148,9 @@ std::string shown(const std::vector<Row>& rows, std::size_t most) {
       backends = "none";
     else if (row.taking < row.backends)
       backends = std::to_string(row.taking) + " of " + backends;
-    cells.push_back({row.rate ? short_number(*row.rate) : "-", short_number(row.total), backends,
-                     row.label, row.address});
+    cells.push_back({row.rate ? short_number(*row.rate) : "-",
+                     std::to_string(static_cast<std::uint64_t>(row.total)), backends, row.label,
+                     row.address});
   }
   return table(cells);
 }

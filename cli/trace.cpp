@@ -32,10 +32,11 @@ void check_firewall(const json::value& lb, Steps& steps) {
   for (const json::value& chain : chains->get_array()) {
     if (chain.is_string()) all += (all.empty() ? "" : ", ") + std::string{chain.get_string()};
   }
-  steps.say(Verdict::unknown, "firewall",
-            all +
-                " drops forwarded packets it does not know: containers with addresses of their "
-                "own may not reach VIPs (lb.forward_accept = true, or a rule: muster check)");
+  steps.say(
+      Verdict::unknown, "firewall",
+      all +
+          " drops forwarded packets by default, so containers with their own IP address may not "
+          "reach VIPs; set lb.forward_accept = true, or add the rule that `muster check` suggests");
 }
 
 // Returns the driver that the daemon balances with; "off": none.
@@ -47,7 +48,7 @@ std::string check_daemon(const Target& target, Steps& steps) {
   }
   const json::value* observation = at(*status, "observation");
   const std::string age = observation == nullptr ? "" : span(*observation, "last_event_seconds");
-  const std::string state = age.empty() ? "" : ", last news from Mesos " + age + " ago";
+  const std::string state = age.empty() ? "" : ", last Mesos update " + age + " ago";
   if (is_true(*status, "ready")) {
     steps.say(Verdict::good, "daemon", "ready" + state);
   } else {
@@ -62,7 +63,8 @@ std::string check_daemon(const Target& target, Steps& steps) {
 void check_name(const Target& target, const std::string& name, const Endpoint& vip, Verdict failed,
                 Steps& steps) {
   const auto server = dns_server_of(target.daemon);
-  if (!server) return steps.say(Verdict::unknown, "name", "DNS is switched off in the daemon");
+  if (!server)
+    return steps.say(Verdict::unknown, "name", "skipped: the daemon's DNS server is disabled");
   const std::string expected = vip.address.to_string();
   const auto wire = dns::Name::parse(name);
   if (!wire) return steps.say(Verdict::bad, "name", name + " is not a domain name");
@@ -70,42 +72,44 @@ void check_name(const Target& target, const std::string& name, const Endpoint& v
   query.id = static_cast<std::uint16_t>(std::random_device{}());
   const auto type = vip.address.is_v4() ? dns::type::kA : dns::type::kAaaa;
   const auto reply = ask_dns(*server, dns::make_query(*wire, type, query));
-  const std::string from = ", says " + to_string(*server);
+  const std::string from = " (server " + to_string(*server) + ')';
   if (!reply) {
     return steps.say(Verdict::bad, "name",
-                     "no reply from " + to_string(*server) + ": " + reply.error().message());
+                     "no response from " + to_string(*server) + ": " + reply.error().message());
   }
   const bool right = dns::reply_text(*reply).find(expected + '\n') != std::string::npos;
-  steps.check(right, "name", name + (right ? " is " : " is not ") + expected + from);
+  steps.check(right, "name",
+              name + (right ? " resolves to " : " does not resolve to ") + expected + from);
   const auto system = system_resolve(name);
   if (std::ranges::find(system, vip.address) != system.end()) {
-    return steps.say(Verdict::good, "resolver", "this machine's resolver says the same");
+    return steps.say(Verdict::good, "resolver", "the system resolver returns the same address");
   }
   steps.say(failed, "resolver",
-            "this machine's resolver " +
-                (system.empty() ? std::string{"does not know the name"}
-                                : "says " + system.front().to_string()) +
-                ": does /etc/resolv.conf lead to muster? (muster resolv check)");
+            "the system resolver " +
+                (system.empty() ? std::string{"cannot resolve the name"}
+                                : "returns " + system.front().to_string()) +
+                "; run `muster resolv check` to see whether it uses muster");
 }
 
 void check_route(const Endpoint& vip, Verdict failed, Steps& steps) {
   const Probe route = route_to(vip);
   if (!route.accepted) {
     return steps.say(failed, "route",
-                     "none to " + vip.address.to_string() + ": " + route.error +
-                         "; is the balancer on and healthy? (muster status)");
+                     "no route to " + vip.address.to_string() + ": " + route.error +
+                         "; check the lb line of `muster status`");
   }
   const auto source = IpAddress::parse(route.source);
   if (source && source->is_loopback()) {
-    return steps.say(failed, "route",
-                     "to " + vip.address.to_string() + " from " + route.source +
-                         ": no backend could answer that; is node.address right?");
+    return steps.say(
+        failed, "route",
+        "to " + vip.address.to_string() + " from " + route.source +
+            ": backends cannot reply to a loopback source address; check node.address");
   }
   if (source == vip.address) {
     return steps.say(failed, "route",
                      "to " + vip.address.to_string() +
-                         " from itself: another program's address or route is in the way, and no "
-                         "backend elsewhere could answer (ip route show table local " +
+                         " uses the VIP as its source address, so remote backends cannot reply; "
+                         "look for a conflicting address or route (ip route show table local " +
                          vip.address.to_string() + ")");
   }
   steps.say(Verdict::good, "route", "to " + vip.address.to_string() + " from " + route.source);
@@ -121,27 +125,27 @@ void check_kernel(const KernelView& view, const std::vector<BackendState>& state
   }
   if (there == wanted && view.balanced == !wanted.empty()) {
     return steps.say(Verdict::good, "kernel",
-                     wanted.empty() ? "refuses the VIP, as it should"
-                                    : "balances over " + std::to_string(wanted.size()) +
+                     wanted.empty() ? "refuses connections, as expected for a VIP without backends"
+                                    : "balances across " + std::to_string(wanted.size()) +
                                           (wanted.size() == 1 ? " backend" : " backends"));
   }
-  std::string differs = view.balanced ? "" : "does not balance this VIP";
+  std::string differs = view.balanced ? "" : "no load balancing rule for this VIP";
   for (const std::string& backend : wanted) {
     if (!there.contains(backend))
       differs += (differs.empty() ? "" : "; ") + backend + " is missing";
   }
   for (const std::string& backend : there) {
     if (!wanted.contains(backend))
-      differs += (differs.empty() ? "" : "; ") + backend + " is too much";
+      differs += (differs.empty() ? "" : "; ") + backend + " should not be present";
   }
-  steps.say(Verdict::bad, "kernel", differs + ": the daemon mends that within 30 s");
+  steps.say(Verdict::bad, "kernel", differs + "; the daemon repairs this within 30 s");
 }
 
 void check_connections(const Vip& vip, const std::vector<BackendState>& states, Verdict failed,
                        Steps& steps) {
   if (vip.protocol == Protocol::udp) {
     return steps.say(Verdict::unknown, "connect",
-                     "UDP: nothing is sent, only the app knows what would be answered");
+                     "skipped: UDP services cannot be tested with a generic probe");
   }
   std::vector<Endpoint> targets{vip.endpoint};
   for (const BackendState& row : states) {
@@ -154,17 +158,17 @@ void check_connections(const Vip& vip, const std::vector<BackendState>& states, 
   for (std::size_t i = 1; i < probes.size(); ++i) {
     const std::string where = to_string(targets[i]);
     steps.check(probes[i].accepted, "backend",
-                where + (probes[i].accepted ? " accepts, " + took(probes[i].milliseconds)
+                where + (probes[i].accepted ? " connected in " + took(probes[i].milliseconds)
                                             : ": " + probes[i].error));
   }
   const std::string where = to_string(vip.endpoint);
   for (const std::string& rule :
        probes[0].accepted ? std::vector<std::string>{} : unheard_rules()) {
     steps.say(failed, "packets",
-              "a rule hands them to a program that is not there, and they are lost: " + rule);
+              "dropped by an NFQUEUE rule that has no listening process: " + rule);
   }
   steps.say(probes[0].accepted ? Verdict::good : failed, "connect",
-            where + (probes[0].accepted ? " accepts, " + took(probes[0].milliseconds)
+            where + (probes[0].accepted ? " connected in " + took(probes[0].milliseconds)
                                         : ": " + probes[0].error));
 }
 
@@ -194,17 +198,17 @@ int trace_one(const Target& target, const TraceOptions& options, const json::val
       std::to_string(declared) + (declared == 1 ? " task declares " : " tasks declare ") + label);
   const auto states = backend_states(vip, *tasks);
   const auto in = std::ranges::count_if(states, &BackendState::takes_connections);
-  const std::string take =
-      is_true(vip, "planned") ? " backends would take connections" : " backends take connections";
+  const std::string take = is_true(vip, "planned") ? " backends would receive connections"
+                                                   : " backends receive connections";
   steps.check(in > 0 && !is_true(vip, "quarantined"), "vip",
               text(vip, "address") + ", " + std::to_string(in) + " of " +
                   std::to_string(states.size()) + take +
                   (in == static_cast<std::ptrdiff_t>(states.size())
                        ? ""
-                       : "; why not all: muster vip " + label) +
-                  (is_true(vip, "quarantined") ? "; the kernel refuses it" : ""));
+                       : "; for details run: muster vip " + label) +
+                  (is_true(vip, "quarantined") ? "; the kernel rejected this VIP" : ""));
   const auto endpoint = Endpoint::parse(text(vip, "address"));
-  if (!endpoint) return complain("the daemon gave no address for " + label);
+  if (!endpoint) return complain("the daemon returned no address for " + label);
   const Vip key{text(vip, "protocol") == "udp" ? Protocol::udp : Protocol::tcp, *endpoint};
   // Where nobody balances yet the way to the VIP may be another program's, or none.
   const Verdict failed = is_true(vip, "planned") ? Verdict::unknown : Verdict::bad;
@@ -212,12 +216,13 @@ int trace_one(const Target& target, const TraceOptions& options, const json::val
   if (whole != text(vip, "address"))
     check_name(target, whole.substr(0, whole.rfind(':')), *endpoint, failed, steps);
   check_route(*endpoint, failed, steps);
-  check_kernel(driver == "off"
-                   ? KernelView{.balanced = false,
-                                .backends = {},
-                                .problem = "the daemon leaves the kernel alone (lb.enabled)"}
-                   : options.kernel(key, driver),
-               states, steps);
+  check_kernel(
+      driver == "off"
+          ? KernelView{.balanced = false,
+                       .backends = {},
+                       .problem = "skipped: load balancing is off on this node (lb.enabled)"}
+          : options.kernel(key, driver),
+      states, steps);
   check_ways(ways, states, steps);
   check_connections(key, states, failed, steps);
   return kGood;
@@ -243,7 +248,9 @@ int trace(const Target& target, const TraceOptions& options) {
   if (labels.size() > 1) {
     std::string which;
     for (const std::string& label : labels) which += (which.empty() ? "" : ", ") + label;
-    return complain("\"" + options.what + "\" may be " + which + ": say which", kUsage);
+    return complain(
+        "\"" + options.what + "\" is ambiguous: it matches " + which + "; specify one of them",
+        kUsage);
   }
   Steps steps{target.json};
   const std::string driver = check_daemon(target, steps);

@@ -22,7 +22,7 @@ using boost::json::value;
 
 constexpr Duration kAnswerLimit{5'000};
 constexpr std::size_t kMostAsked = 16;  // instances
-constexpr unsigned kNotFound = 404;
+
 constexpr unsigned kServerErrors = 500;
 
 /// Which app gets a request.
@@ -59,20 +59,6 @@ Way find_way(const value& edge, const WebRequest& request) {
   return way;
 }
 
-std::string no_edge_here(const Target& target) {
-  const auto nodes = ask_daemon(target, "/v1/nodes");
-  std::vector<std::string> edges;
-  for (const value& node : nodes ? list(*nodes, "nodes") : boost::json::array{}) {
-    const boost::json::array& endpoints = list(node, "endpoints");
-    if (!is_true(node, "edge") || endpoints.empty()) continue;
-    const auto endpoint = Endpoint::parse(std::string{endpoints.front().get_string()});
-    if (endpoint) edges.push_back(endpoint->address.to_string());
-  }
-  return "this node is no edge: " + (edges.empty() ? "it has no [edge] section, and no other node "
-                                                     "is known to be one"
-                                                   : "ask on " + with_commas(edges));
-}
-
 /// The host that was probably meant; empty: none is like it.
 std::string host_like(const std::string& host, const std::vector<std::string>& hosts) {
   if (const auto meant = nearest(host, hosts)) return *meant;
@@ -84,8 +70,8 @@ std::string host_like(const std::string& host, const std::vector<std::string>& h
 
 std::string why_no_app(const value& edge, const WebRequest& request, bool by_host) {
   if (!by_host) {
-    return "no app has port " + std::to_string(request.port.number()) +
-           " of this edge; `muster edge` lists what there is";
+    return "no app uses port " + std::to_string(request.port.number()) +
+           " on this edge node; run `muster edge` to list the routes";
   }
   std::vector<std::string> hosts;
   std::vector<std::string> places;
@@ -99,11 +85,13 @@ std::string why_no_app(const value& edge, const WebRequest& request, bool by_hos
     }
   }
   if (!places.empty()) {
-    return "no app has " + request.host + request.path + "; there is " + with_commas(places);
+    return "no route matches " + request.host + request.path +
+           "; routes for this host: " + with_commas(places);
   }
   const std::string meant = host_like(request.host, hosts);
-  return "no app has the host " + request.host +
-         (meant.empty() ? "; `muster edge` lists what there is" : "; did you mean " + meant + "?");
+  return "no route matches host " + request.host +
+         (meant.empty() ? "; run `muster edge` to list the routes"
+                        : "; did you mean " + meant + "?");
 }
 
 void check_haproxy(const value& edge, Steps& steps) {
@@ -113,12 +101,12 @@ void check_haproxy(const value& edge, Steps& steps) {
   const bool answers = is_true(*haproxy, "answers");
   steps.check(
       answers && error.empty(), "haproxy",
-      with_error(answers ? text(*haproxy, "version") + " answers" : "does not answer", error));
+      with_error(answers ? text(*haproxy, "version") + " is running" : "not responding", error));
 }
 
 /// The label that leads here, and what it says: "www.example.org/api (HAPROXY_0_VHOST)".
 std::string rule_text(const value& app, const WebRequest& request, bool by_host) {
-  if (!by_host) return "port " + std::to_string(request.port.number()) + " (its service port)";
+  if (!by_host) return "port " + std::to_string(request.port.number()) + " (service port)";
   const boost::json::array& hosts = list(app, "hosts");
   const bool exact = std::ranges::find(hosts, value(request.host)) != hosts.end();
   std::string path;
@@ -138,10 +126,10 @@ std::string rule_text(const value& app, const WebRequest& request, bool by_host)
 void check_rule(const value& edge, const value& app, const WebRequest& request, const Way& way,
                 Steps& steps) {
   steps.say(Verdict::good, "rule",
-            rule_text(app, request, way.by_host) + " leads to " + text(app, "app"));
+            rule_text(app, request, way.by_host) + " routes to " + text(app, "app"));
   if (way.now && way.wanted && way.wanted->to != way.now->to) {
     steps.say(Verdict::unknown, "rule",
-              way.wanted->to.app + " would come first, and has no instance that can serve");
+              way.wanted->to.app + " would take precedence but has no healthy instance");
   }
   for (const value& problem : list(edge, "problems")) {
     if (text(problem, "app") != text(app, "app")) continue;
@@ -169,33 +157,33 @@ void check_certificate(const value& edge, const WebRequest& request, const Recep
                        Steps& steps) {
   if (got.ends.empty()) {
     return steps.say(Verdict::bad, "tls",
-                     "no certificate is for " + request.host +
-                         ": clients cannot trust this edge (" + got.error +
-                         "; put one into /etc/muster/certs)");
+                     "no valid certificate for " + request.host + ": the TLS handshake failed (" +
+                         got.error + "); add a certificate to /etc/muster/certs");
   }
   const std::string file = certificate_file(edge, got.hosts, got.ends);
-  const std::string shown =
-      file.empty() ? "a certificate for " + with_commas(got.hosts) + " that is in no file" : file;
+  const std::string shown = file.empty() ? "a certificate for " + with_commas(got.hosts) +
+                                               " that matches no certificate file"
+                                         : file;
   if (got.fits) {
-    return steps.say(Verdict::good, "tls", "clients get " + shown + ", which ends on " + got.ends);
+    return steps.say(Verdict::good, "tls", "serves " + shown + ", which expires on " + got.ends);
   }
   steps.say(Verdict::bad, "tls",
-            "no certificate is for " + request.host + ": clients get " + shown +
-                ", and refuse it (put one into /etc/muster/certs)");
+            "no valid certificate for " + request.host + ": clients receive " + shown +
+                " and will reject it; add a certificate to /etc/muster/certs");
 }
 
 /// What HAProxy makes of the request, with all that it knows and muster does not.
 void check_answer(const value& edge, const Reception& got, Steps& steps) {
-  const std::string sent = got.location.empty() ? "" : " and sends clients to " + got.location;
+  const std::string sent = got.location.empty() ? "" : " with a redirect to " + got.location;
   steps.check(got.error.empty() && got.status < kServerErrors, "answer",
-              got.error.empty() ? "HAProxy answers " + std::to_string(got.status) + sent + ", " +
-                                      took(got.milliseconds)
-                                : "HAProxy does not answer: " + got.error);
+              got.error.empty() ? "HAProxy returned HTTP " + std::to_string(got.status) + sent +
+                                      ", " + took(got.milliseconds)
+                                : "no response from HAProxy: " + got.error);
   const std::string own = text(*at(edge, "haproxy"), "own_lines");
   if (own.empty()) return;
   steps.say(Verdict::unknown, "edge.d",
-            "your own lines in " + own +
-                " come before this rule: HAProxy's answer heeds them, the other steps do not");
+            "custom HAProxy configuration in " + own +
+                " precedes this rule; only the answer step reflects it");
 }
 
 /// What the port speaks, where else the client is sent, and what it gets there.
@@ -209,15 +197,15 @@ void check_scheme(const value& edge, const Target& target, const value& app,
   if (request.https != tls) {
     return steps.say(Verdict::bad, "tls",
                      "port " + std::to_string(request.port.number()) +
-                         (tls ? " speaks https alone" : " speaks plain http, and no https"));
+                         (tls ? " accepts only HTTPS" : " accepts only plain HTTP"));
   }
   const bool sent_on = route.to_https && !tls;
   if (sent_on) {
     steps.say(Verdict::good, "redirect",
-              "clients are sent to https://" + request.host + request.target);
+              "clients are redirected to https://" + request.host + request.target);
   }
   if (request.path == "/" && !route.root_redirect.empty()) {
-    steps.say(Verdict::good, "redirect", "/ leads to " + route.root_redirect);
+    steps.say(Verdict::good, "redirect", "/ redirects to " + route.root_redirect);
   }
   if (!runs || text(app, "mode") != "http") return;
   const Endpoint door = way.by_host ? door_of(edge, target, request.port)
@@ -268,7 +256,7 @@ void check_instances(const value& app, const WebRequest& request, Steps& steps) 
   const std::string state = state_of_app(app);
   steps.check(count_serving(app) > 0 && !is_true(app, "waits_for_reload"), "app",
               std::to_string(count_serving(app)) + " of " + std::to_string(all.size()) +
-                  " instances get requests" + (state == "good" ? "" : ": " + state));
+                  " instances receive requests" + (state == "good" ? "" : ": " + state));
   std::vector<Endpoint> asked;
   std::vector<std::string> states;
   for (const value& one : all) {
@@ -282,18 +270,19 @@ void check_instances(const value& app, const WebRequest& request, Steps& steps) 
     const HttpTrial& trial = trials[i];
     const bool in = states[i] == "in";
     const bool good = trial.error.empty() && trial.status < kServerErrors;
-    const std::string answer =
-        trial.status == 0 ? " accepts, " : " answers " + std::to_string(trial.status) + ", ";
+    const std::string answer = trial.status == 0
+                                   ? " connected in "
+                                   : " returned HTTP " + std::to_string(trial.status) + ", ";
     steps.say(!in    ? Verdict::unknown
               : good ? Verdict::good
                      : Verdict::bad,
               "instance",
-              to_string(asked[i]) + (in ? "" : " (" + states[i] + ")") +
+              to_string(asked[i]) + (in ? "" : " (" + describe_instance_state(states[i]) + ")") +
                   (trial.error.empty() ? answer + took(trial.milliseconds) : ": " + trial.error));
   }
   if (all.size() > asked.size()) {
     steps.say(Verdict::unknown, "instance",
-              std::to_string(all.size() - asked.size()) + " more were not asked");
+              std::to_string(all.size() - asked.size()) + " more not tested");
   }
 }
 
@@ -303,8 +292,7 @@ int trace_url(const Target& target, const std::string& url) {
   const auto request = read_url(url);
   if (!request) return complain("expected a URL like https://www.example.org/api", kUsage);
   const auto edge = ask_daemon(target, "/v1/edge");
-  if (!edge && edge.error().status == kNotFound) return complain(no_edge_here(target));
-  if (!edge) return complain(target, edge.error());
+  if (!edge) return report_edge_error(target, edge.error());
   const Way way = find_way(*edge, *request);
   const auto& route = way.now ? way.now : way.wanted;
   const value* const app = route ? find_app(*edge, route->to) : nullptr;

@@ -13,22 +13,31 @@ namespace {
 namespace json = boost::json;
 
 std::string in_short(const std::vector<BackendState>& states, bool quarantined) {
-  if (quarantined) return "the kernel refuses this VIP; the daemon's log says why";
+  if (quarantined) return "the kernel rejected this VIP; see the daemon's log for the reason";
   const auto count = [&](std::string_view state) {
     return std::ranges::count(states, state, &BackendState::state);
   };
   const auto in = count("in");
-  std::string line = in == 0   ? "refuses connections at once: no backend takes any"
-                     : in == 1 ? "1 backend takes connections"
-                               : std::to_string(in) + " backends take connections";
+  std::string line = in == 0   ? "refuses connections: no backend is available"
+                     : in == 1 ? "1 backend receives connections"
+                               : std::to_string(in) + " backends receive connections";
   for (const char* state : {"pending", "ejected", "standby", "draining", "out", "missing"}) {
     if (const auto n = count(state); n > 0) line += ", " + std::to_string(n) + ' ' + state;
   }
   return line;
 }
 
+/// Returns the VIP's balancing policy in label syntax, or an empty string if the daemon does not
+/// report one.
+std::string describe_policy(const json::value& vip) {
+  const std::string policy = text(vip, "policy");
+  if (policy.empty() || number(vip, "affinity_seconds") == 0) return policy;
+  return policy + ", affinity=" + text(vip, "affinity_seconds") + 's';
+}
+
 std::string shown(const json::value& vip, const std::vector<BackendState>& states) {
-  std::vector<std::vector<std::string>> rows{{"  BACKEND", "STATE", "CONNECTIONS", "WHY", "TASK"}};
+  std::vector<std::vector<std::string>> rows{
+      {"  BACKEND", "STATE", "CONNECTIONS", "REASON", "TASK"}};
   for (const BackendState& row : states) {
     const bool known = !row.endpoint.empty();
     rows.push_back({"  " + (known ? row.endpoint : "-"), row.state,
@@ -36,7 +45,9 @@ std::string shown(const json::value& vip, const std::vector<BackendState>& state
                     row.why, row.task});
   }
   const std::string plan = planned(vip);
-  return printable(label_of(vip)) + "  " + text(vip, "address") + "\n  " +
+  const std::string policy = describe_policy(vip);
+  return printable(label_of(vip)) + "  " + text(vip, "address") +
+         (policy.empty() ? "" : "\n  policy: " + printable(policy)) + "\n  " +
          (plan.empty() ? "" : plan + "  ") + in_short(states, is_true(vip, "quarantined")) +
          "\n\n" + table(rows);
 }
@@ -56,6 +67,7 @@ json::value as_json(const json::value& vip, const std::vector<BackendState>& sta
                       {"address", text(vip, "address")},
                       {"quarantined", is_true(vip, "quarantined")},
                       {"planned", is_true(vip, "planned")},
+                      {"policy", describe_policy(vip)},
                       {"backends", std::move(backends)}};
 }
 

@@ -69,7 +69,7 @@ std::string nodes_with_reasons(const json::value& answer) {
 }
 
 std::string within(const WaitOptions& options) {
-  return " within " + span(static_cast<double>(options.seconds));
+  return " (timed out after " + span(static_cast<double>(options.seconds)) + ')';
 }
 
 bool has_arrived(const json::value& answer) {
@@ -92,7 +92,7 @@ int wait(const Target& target, const WaitOptions& options) {
   const std::string app = text(found.last, "app");
   if (found.good) {
     if (!target.json) {
-      print(printable(app) + ": " + plural(text(found.last, "tasks"), "task") + ", on " +
+      print(printable(app) + ": " + plural(text(found.last, "tasks"), "task") + ", ready on " +
             plural(std::to_string(list(found.last, "nodes").size()), "node") + " after " +
             span(found.seconds) + '\n');
     }
@@ -100,7 +100,7 @@ int wait(const Target& target, const WaitOptions& options) {
   }
   const std::string nodes = nodes_with_reasons(found.last);
   if (!nodes.empty())
-    return complain(app + " has not arrived everywhere" + within(options) + ": " + nodes, kTrouble);
+    return complain(app + " is not ready on all nodes" + within(options) + ": " + nodes, kTrouble);
   const bool unknown = text(found.last, "tasks") == "0" && options.instances != 0U;
   return complain(text(found.last, "why") + within(options), unknown ? kFailed : kTrouble);
 }
@@ -117,7 +117,7 @@ int drained(const Target& target, const WaitOptions& options) {
   if (!found.trouble.empty()) return complain(found.trouble);
   if (target.json) print_json(found.last);
   if (found.good) {
-    if (!target.json) print("no connection is left after " + span(found.seconds) + '\n');
+    if (!target.json) print("drained after " + span(found.seconds) + '\n');
     return kGood;
   }
   std::string left;
@@ -127,9 +127,10 @@ int drained(const Target& target, const WaitOptions& options) {
             (why.empty() ? "has " + text(node, "open") : why);
   }
   const std::string open = text(found.last, "open");
-  return complain((open == "0" ? "some may be left" : plural(open, "connection") + " left") +
-                      " after " + span(found.seconds) + (left.empty() ? "" : ": " + left),
-                  kTrouble);
+  return complain(
+      (open == "0" ? "connections may still be open" : plural(open, "connection") + " still open") +
+          " after " + span(found.seconds) + (left.empty() ? "" : ": " + left),
+      kTrouble);
 }
 
 int connectivity(const Target& target) {
@@ -140,7 +141,7 @@ int connectivity(const Target& target) {
   if (target.json) {
     print_json(*answer);
   } else if (!failed.empty()) {
-    std::vector<std::vector<std::string>> rows{{"FROM", "TO", "BY", "WHAT IS WRONG", "REMEDY"}};
+    std::vector<std::vector<std::string>> rows{{"FROM", "TO", "CHECK", "ERROR", "FIX"}};
     for (const json::value& one : failed) {
       rows.push_back({text(one, "from"), text(one, "to"), text(one, "what"), text(one, "why"),
                       text(one, "remedy")});
@@ -152,8 +153,8 @@ int connectivity(const Target& target) {
     const bool all =
         number(*answer, "tries") == 0 || number(*answer, "nodes") <= number(*answer, "tries") + 1;
     print(plural(text(*answer, "nodes"), "node") + ": each reaches " +
-          (all ? "every other" : text(*answer, "tries") + " others") + " by UDP and TCP" +
-          (vip.empty() ? "; no VIP is there to try" : ", and " + printable(vip) + " by its name") +
+          (all ? "every other node" : text(*answer, "tries") + " others") + " over UDP and TCP" +
+          (vip.empty() ? "; no VIP available to test" : ", and " + printable(vip) + " by name") +
           '\n');
   }
   return failed.empty() ? kGood : kTrouble;

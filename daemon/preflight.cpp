@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
+#include <iterator>
 #include <string_view>
 #include <unistd.h>
 #include <utility>
@@ -27,16 +28,18 @@ namespace {
 // The packaged daemon runs as the user `muster`, whoever checks its configuration.
 void require_readable(const std::filesystem::path& path, const std::string& start) {
   std::error_code unseen;
-  if (!std::filesystem::exists(path, unseen)) throw ConfigError{start + "there is no such file"};
+  if (!std::filesystem::exists(path, unseen)) throw ConfigError{start + "file not found"};
   if (::geteuid() != 0) return;
   switch (access_of("muster", path)) {
     case Access::granted:
       return;
     case Access::no_file:
-      throw ConfigError{start + "the daemon's user cannot read it: chown root:muster, chmod 640"};
+      throw ConfigError{
+          start + "user muster cannot read the file; run chown root:muster and chmod 640 on it"};
     case Access::no_folder:
-      throw ConfigError{start + "the daemon's user cannot enter its folder: chown root:muster, " +
-                        "chmod 750"};
+      throw ConfigError{start +
+                        "user muster cannot access the file's directory; run chown root:muster and "
+                        "chmod 750 on the directory"};
   }
 }
 
@@ -72,16 +75,18 @@ void check_surroundings(const Config& config) {
     require_readable(path, start);
     if (!std::string_view{key}.ends_with("ca_file")) continue;
     if (dns::ca_file_problem(path.string()).empty()) continue;
-    throw ConfigError{start + "expected certificates in PEM"};
+    throw ConfigError{start + "expected PEM certificates"};
   }
 }
 
-void show(const lb::Finding& finding) {
-  const char* mark = finding.level == lb::Finding::Level::missing  ? "missing"
-                     : finding.level == lb::Finding::Level::advice ? "advice "
-                                                                   : "good   ";
+// `needed` is false for a feature that the configuration does not use.
+void show(const lb::Finding& finding, bool needed = true) {
+  const char* mark = finding.level == lb::Finding::Level::good      ? "good   "
+                     : !needed                                      ? "unused "
+                     : finding.level == lb::Finding::Level::missing ? "missing"
+                                                                    : "advice ";
   std::printf("  %s  %s\n", mark, finding.what.c_str());
-  if (!finding.remedy.empty()) std::printf("           mend: %s\n", finding.remedy.c_str());
+  if (!finding.remedy.empty()) std::printf("           fix: %s\n", finding.remedy.c_str());
 }
 
 // By which address other nodes reach this one, and why by that.
@@ -94,8 +99,8 @@ void check_address(Config& config) {
   if (config.node.own()) return;
   const auto found = find_own_address(named_peers(config), kFindAddress);
   if (!found) {
-    return show({Level::advice, "this machine has no way to other nodes: muster would be alone",
-                 "node.address names the address by which they reach it"});
+    return show({Level::advice, "no route to other nodes: this node would run standalone",
+                 "set node.address to the address that other nodes use to reach this host"});
   }
   config.node.found = found->address;
   show({Level::good, found->address.to_string() + ": " + found->why, ""});
@@ -107,23 +112,35 @@ void check_queues() {
     std::string mend = rule;
     if (const std::size_t add = mend.find(" -A "); add != std::string::npos) mend[add + 2] = 'D';
     show({lb::Finding::Level::advice,
-          "connections may hang: a rule hands packets to a program that is not there: " + rule,
-          mend});
+          "connections may hang: an NFQUEUE rule has no listening process: " + rule, mend});
   }
 }
 
+// Returns the /v1/status response of the daemon on this host, or null if none is running.
+boost::json::value local_daemon_status(const Config& config) {
+  auto status = cli::ask_daemon({.daemon = http_address(config)}, "/v1/status");
+  if (!status || cli::at(*status, "ready") == nullptr) return nullptr;
+  return std::move(*status);
+}
+
 // Whether the daemon can have the addresses that it is to listen on, or has them.
-bool check_ports(const Config& config) {
+bool check_ports(const Config& config, const boost::json::value& status) {
   using Level = lb::Finding::Level;
   std::printf("ports\n");
   bool good = true;
+  // Only root can see which process holds another user's socket. Without root, a port counts as the
+  // daemon's if it has the same owner as the HTTP port on which the daemon just responded.
+  const std::string daemon_owner =
+      status.is_null() ? "" : port_owner({http_address(config)}, Transport::tcp);
   const auto look = [&](const Endpoint& at, const char* option, Transport transport) {
     const std::string owner = port_owner({at}, transport);
-    const bool ours = owner.starts_with("muster ") || owner.ends_with(" muster");
-    lb::Finding finding{Level::good, to_string(at) + (ours ? ": muster has it" : " is free"), ""};
+    const bool ours = owner.starts_with("muster ") || owner.ends_with(" muster") ||
+                      (!owner.empty() && owner == daemon_owner);
+    lb::Finding finding{Level::good, to_string(at) + (ours ? " is in use by muster" : " is free"),
+                        ""};
     if (!owner.empty() && !ours) {
-      finding = {Level::missing, to_string(at) + " is taken: " + owner,
-                 std::string{"stop that, or name another address in "} + option};
+      finding = {Level::missing, to_string(at) + " is in use by " + owner,
+                 std::string{"stop that process, or choose another address in "} + option};
       good = false;
     }
     show(finding);
@@ -147,34 +164,51 @@ bool check_own_address(const Config& config) {
   bool good = true;
   for (const auto& at : {config.node.v4, config.node.v6}) {
     if (!at || std::ranges::find(ours, *at) != ours.end()) continue;
-    show({lb::Finding::Level::missing, "this machine does not have " + at->to_string(),
-          "node.address has to name an address of its own (ip address)"});
+    show({lb::Finding::Level::missing,
+          "no interface on this host has the address " + at->to_string(),
+          "set node.address to a local address (see `ip address`)"});
     good = false;
   }
   return good;
 }
 
-// Whether it works here, with everything that was found out about it.
-bool check_one_driver(const char* name, const lb::DriverConfig& config, const std::string& helper) {
-  std::printf("driver %s\n", name);
-  bool works = true;
-  for (const lb::Finding& finding : lb::check_driver(name, config, helper)) {
-    works = works && finding.level != lb::Finding::Level::missing;
-    show(finding);
+// Checks every driver and returns the one that the daemon would use, or an empty string if none
+// works. A driver that this configuration does not need is never reported as missing.
+std::string check_drivers(const Config& given) {
+  using Level = lb::Finding::Level;
+  lb::DriverConfig config = driver_config(given.lb);
+  config.needed = needed_addresses(given);
+  struct Checked {
+    std::string name;
+    bool eligible;
+    std::vector<lb::Finding> findings;
+  };
+  std::vector<Checked> drivers;
+  std::string selected;
+  for (const std::string name : {"nft", "ipvs", "bpf"}) {
+    auto findings = lb::check_driver(name, config, given.lb.ipset_helper);
+    const bool works = std::ranges::count(findings, Level::missing, &lb::Finding::level) == 0;
+    if (!works) std::ranges::move(check_installed(name), std::back_inserter(findings));
+    // `auto` selects the first driver that works, and never bpf.
+    const bool eligible = given.lb.driver == name || (given.lb.driver == "auto" && name != "bpf");
+    if (works && eligible && selected.empty()) selected = name;
+    drivers.push_back({name, eligible, std::move(findings)});
   }
-  if (!works) {
-    for (const lb::Finding& finding : check_installed(name)) show(finding);
+  for (const Checked& driver : drivers) {
+    const bool needed =
+        given.lb.enabled && (selected.empty() ? driver.eligible : driver.name == selected);
+    std::printf("driver %s%s\n", driver.name.c_str(), needed ? "" : " (not used)");
+    for (const lb::Finding& finding : driver.findings) show(finding, needed);
   }
-  return works;
+  return selected;
 }
 
 // What the daemon that runs here, if one does, says is wrong with its node.
-void show_problems_here(const Config& config) {
-  const auto status = cli::ask_daemon({.daemon = http_address(config)}, "/v1/status");
-  if (!status) return;
-  const std::string problems = cli::show_problems(*status);
-  std::printf("the daemon that runs here\n%s",
-              problems.empty() ? "  good     has no problem\n" : problems.c_str());
+void show_problems_here(const boost::json::value& status) {
+  if (status.is_null()) return;
+  const std::string problems = cli::show_problems(status);
+  std::printf("running daemon\n%s",
+              problems.empty() ? "  good     no problems\n" : problems.c_str());
 }
 
 }  // namespace
@@ -214,51 +248,51 @@ int check_config(const std::string& path, const std::vector<std::string>& set) {
   // Only reads: else this node's identity would be made, or its epoch moved, by root.
   config.state.directory.clear();
   const Daemon never_run{std::move(config), {}};
-  std::printf("%s: good\n", path.c_str());
-  for (const std::string& doubt : given) std::printf("  but %s\n", cli::printable(doubt).c_str());
+  std::printf("%s: valid\n", path.c_str());
+  for (const std::string& doubt : given)
+    std::printf("  warning: %s\n", cli::printable(doubt).c_str());
   return 0;
 }
 
 int preflight(const std::string& config_file) {
   Config given = config_or_defaults(config_file, {});
-  lb::DriverConfig config = driver_config(given.lb);
-  config.needed = needed_addresses(given);
   const std::string& wanted = given.lb.driver;
   std::printf("system\n");
   for (const lb::Finding& finding : check_system()) show(finding);
-  std::string taken;  // what `auto` takes is the first that works, and never bpf
-  for (const char* name : {"nft", "ipvs", "bpf"}) {
-    const bool works = check_one_driver(name, config, given.lb.ipset_helper);
-    const bool eligible = wanted == name || (wanted == "auto" && std::string_view{name} != "bpf");
-    if (works && eligible && taken.empty()) taken = name;
-  }
+  const std::string taken = check_drivers(given);
   const std::vector<std::string>& folders = given.lb.namespace_folders;
   std::error_code ignored;
   if (std::ranges::any_of(folders,
                           [&](auto& at) { return std::filesystem::exists(at, ignored); })) {
-    std::printf("namespaces of containers that bypass the node\n");
+    std::printf("container network namespaces\n");
     for (const auto& finding : lb::check_namespaces(folders, given.lb.namespace_helper)) {
       show(finding);
     }
   }
   check_queues();
   if (const auto found = check_networks(given); !found.empty()) {
-    std::printf("networks of containers\n");
+    std::printf("overlay networks\n");
     for (const lb::Finding& finding : found) show(finding);
   }
   check_address(given);
-  const bool ports = check_ports(given);
+  const boost::json::value status = local_daemon_status(given);
+  const bool ports = check_ports(given, status);
   const bool address = check_own_address(given);
   if (!config_file.empty() && std::filesystem::exists(config_file, ignored)) {
     std::printf("configuration\n  ");
     (void)check_config(config_file, {});
   }
-  show_problems_here(given);
+  show_problems_here(status);
   const bool balances = !given.lb.enabled || !taken.empty();
   std::string verdict = "muster can run here" + (taken.empty() ? "" : ", with driver " + taken);
-  if (!balances) verdict = "muster cannot balance here: no driver works for lb.driver = " + wanted;
-  if (!ports) verdict = "muster cannot start here: another program has a port that it needs";
-  if (!address) verdict = "muster cannot serve here: node.address is not this machine's";
+  if (!balances) {
+    verdict = ::geteuid() == 0
+                  ? "muster cannot load balance here: no driver works for lb.driver = " + wanted
+                  : "no driver works for this user (lb.driver = " + wanted +
+                        "); run `muster check` as root to test the drivers";
+  }
+  if (!ports) verdict = "muster cannot start here: another process is using a required port";
+  if (!address) verdict = "muster cannot run here: node.address is not a local address";
   std::printf("%s\n", verdict.c_str());
   return balances && ports && address ? 0 : 1;
 }

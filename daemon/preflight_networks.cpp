@@ -26,14 +26,14 @@ void check_routes(const Config& config, std::vector<lb::Finding>& found) {
       routes ? network::foreign_routes(*routes, config.networks.all, own_subnets(config))
              : Result<std::vector<std::string>>{routes.error()};
   if (!foreign) {
-    found.push_back(
-        {lb::Finding::Level::advice, "routes cannot be read: " + foreign.error().message(), ""});
+    found.push_back({lb::Finding::Level::advice,
+                     "cannot read the routing table: " + foreign.error().message(), ""});
     return;
   }
   for (const std::string& route : *foreign) {
     found.push_back({lb::Finding::Level::missing,
-                     "a route of this node lies in a network of containers: " + route,
-                     "take the route away, or name a range in muster.toml that nobody has"});
+                     "a route on this node overlaps an overlay network: " + route,
+                     "delete the route, or choose an unused subnet in muster.toml"});
   }
 }
 

@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <sstream>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <thread>
@@ -20,6 +21,7 @@
 #include "cli/problems.hpp"
 #include "cli/table.hpp"
 #include "gossip/io/seal.hpp"
+#include "tests/support/golden.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::cli {
@@ -163,6 +165,18 @@ TEST_CASE("a VIP is found by whatever people call it") {
   }
 }
 
+/// Returns the VIP names in `message`, in order and separated by spaces.
+std::string suggested_vips(const std::string& message) {
+  std::string names;
+  std::istringstream words{message};
+  for (std::string word; words >> word;) {
+    const std::size_t protocol = word.find("/tcp");
+    if (protocol == std::string::npos) continue;
+    names += (names.empty() ? "" : " ") + word.substr(0, protocol) + "/tcp";
+  }
+  return names;
+}
+
 TEST_CASE("a name that is none comes with what was probably meant") {
   const json::value vips = json::array{
       vip("web.marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80"),
@@ -173,24 +187,27 @@ TEST_CASE("a name that is none comes with what was probably meant") {
     std::string name, hint;
   };
   const std::vector<Row> rows{
-      {"wbe", "did you mean web.marathon:80/tcp?"},
-      {"web.maraton:80", "did you mean web.marathon:80/tcp?"},
-      {"chekout.marathon", "did you mean checkout.marathon:80/tcp?"},
-      {"check", "did you mean checkout.marathon:80/tcp, checkout-admin.marathon:80/tcp?"},
-      {"web:81", "did you mean web.marathon:80/tcp?"},
-      {"zzzzzz", "`muster vips` lists them"},
-      {"", "`muster vips` lists them"},
+      {"wbe", "web.marathon:80/tcp"},
+      {"web.maraton:80", "web.marathon:80/tcp"},
+      {"chekout.marathon", "checkout.marathon:80/tcp"},
+      {"check", "checkout.marathon:80/tcp checkout-admin.marathon:80/tcp"},
+      {"web:81", "web.marathon:80/tcp"},
+      {"zzzzzz", ""},
+      {"", ""},
   };
   for (const Row& row : rows) {
     CAPTURE(row.name);
-    CHECK(no_such_vip(vips, row.name) == "no VIP is called \"" + row.name + "\"; " + row.hint);
+    const std::string message = no_such_vip(vips, row.name);
+    CHECK(message.find('"' + row.name + '"') != std::string::npos);
+    CHECK(suggested_vips(message) == row.hint);
+    CHECK((message.find("muster vips") != std::string::npos) == row.hint.empty());
   }
   json::array many;
   for (const char* other : {"a-web", "b-web", "c-web", "d-web", "e-web", "f-web", "web"}) {
     many.push_back(vip(std::string{other} + ".marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80"));
   }
-  CHECK(no_such_vip(many, "web:81").find("did you mean web.marathon:80/tcp,") != std::string::npos);
-  CHECK(no_such_vip(json::array{}, "web") == "no VIP is called \"web\"; `muster vips` lists them");
+  CHECK(suggested_vips(no_such_vip(many, "web:81")).starts_with("web.marathon:80/tcp "));
+  CHECK(no_such_vip(json::array{}, "web").find("muster vips") != std::string::npos);
 }
 
 TEST_CASE("a task without a VIP is found by the names that people give it") {
@@ -262,21 +279,17 @@ TEST_CASE("each backend has its reason") {
       task("f", "TASK_RUNNING", "healthy", {"10.0.0.6:1"}),
       task("g", "TASK_RUNNING", "healthy", {"10.0.0.7:1"}),
   };
-  std::vector<std::string> said;
+  std::vector<std::string> states;
+  std::string reasons;
   for (const BackendState& row : backend_states(web, tasks)) {
-    said.push_back(row.endpoint + ' ' + row.state + ": " + row.why + " (" + row.task + ")");
+    states.push_back(row.endpoint + ' ' + row.state + ' ' + row.task);
+    reasons += row.state + ": " + row.why + '\n';
   }
-  CHECK(said == std::vector<std::string>{
-                    " out: TASK_STAGING, has no address yet (d)",
-                    "10.0.0.1:1 in: running, healthy (a)",
-                    "10.0.0.2:1 draining: running, unhealthy (b)",
-                    "10.0.0.3:1 missing: running, healthy, yet not in the load balancer (c)",
-                    "10.0.0.4:1 out: TASK_STARTING (e)",
-                    "10.0.0.5:1 in: no task declares it any more ()",
-                    "10.0.0.6:1 ejected: running, healthy, but did not answer this node: tried "
-                    "again soon (f)",
-                    "10.0.0.7:1 standby: running, healthy, but others are nearer (g)",
-                });
+  CHECK(states == std::vector<std::string>{" out d", "10.0.0.1:1 in a", "10.0.0.2:1 draining b",
+                                           "10.0.0.3:1 missing c", "10.0.0.4:1 out e",
+                                           "10.0.0.5:1 in ", "10.0.0.6:1 ejected f",
+                                           "10.0.0.7:1 standby g"});
+  muster::testing::check_golden("cli_backend_reasons", reasons);
 }
 
 TEST_CASE("a task that has the name of what runs outside of Mesos is told why it gets nothing") {
@@ -297,7 +310,7 @@ TEST_CASE("a task that has the name of what runs outside of Mesos is told why it
   const auto rows = backend_states(db, tasks);
   REQUIRE(rows.size() == 2);
   CHECK(rows[0].state == "out");
-  CHECK(rows[0].why == "a [[vip]] declares this name, and shares it with no task");
+  CHECK(rows[0].why.find("[[vip]]") != std::string::npos);
   CHECK(rows[1].state == "in");
 }
 

@@ -6,11 +6,24 @@
 #include <boost/json.hpp>
 #include <doctest/doctest.h>
 
+#include "tests/support/golden.hpp"
+
 namespace muster::cli {
 namespace {
 
 namespace json = boost::json;
 using Lines = std::vector<std::string>;
+
+/// Whether `line` contains all of `parts`, in that order.
+bool mentions(const std::string& line, const Lines& parts) {
+  std::size_t from = 0;
+  for (const std::string& part : parts) {
+    from = line.find(part, from);
+    if (from == std::string::npos) return false;
+    from += part.size();
+  }
+  return true;
+}
 
 std::vector<IpAddress> unknown(const std::string&) {
   return {};
@@ -44,39 +57,48 @@ TEST_CASE("VIPs of dcos-net that muster serves alike are counted") {
     CHECK(name == "web.marathon.l4lb.thisdcos.directory.");
     return std::vector{IpAddress{IpAddress::V4{11, 0, 0, 1}}};
   });
-  CHECK(found.alike == Lines{"2 VIPs with all backends", "1 of their addresses"});
+  REQUIRE(found.alike.size() == 2);
+  CHECK(found.alike[0].starts_with("2 "));  // VIPs
+  CHECK(found.alike[1].starts_with("1 "));  // addresses
   CHECK(found.look.empty());
   REQUIRE(found.better.size() == 1);  // what has no backend refuses
-  CHECK(found.better[0].starts_with("idle.marathon:80/tcp has no backend"));
+  CHECK(found.better[0].starts_with("idle.marathon:80/tcp "));
 }
 
-TEST_CASE("what dcos-net has otherwise is to be looked at, each with both sides") {
+Comparison compare_differing_vips() {
   const json::value theirs = json::parse(R"([
     {"vip": "web.marathon.l4lb.thisdcos.directory:80", "protocol": "tcp",
      "backend": [{"ip": "10.0.0.9", "port": 31000}]},
     {"vip": "gone.marathon.l4lb.thisdcos.directory:80", "protocol": "tcp", "backend": []},
     {"vip": "10.0.0.1:22", "protocol": "tcp", "backend": [{"ip": "10.0.0.2", "port": 31001}]}])");
-  const auto found = compare_vips(theirs, {kVips, kTasks}, [](const std::string&) {
+  return compare_vips(theirs, {kVips, kTasks}, [](const std::string&) {
     return std::vector{IpAddress{IpAddress::V4{11, 9, 9, 9}}};
   });
+}
+
+TEST_CASE("what dcos-net has otherwise is to be looked at, each with both sides") {
+  const Comparison found = compare_differing_vips();
   REQUIRE(found.look.size() == 5);
-  CHECK(found.look[0] == "fd01::77:5432/tcp is a VIP here and not there");
-  CHECK(found.look[1] == "gone.marathon:80/tcp is balanced there, and no task declares it here");
-  CHECK(found.look[2] ==
-        "web.marathon:80/tcp: 10.0.0.9:31000 is a backend there, and no task declares it here");
-  CHECK(found.look[3] ==
-        "web.marathon:80/tcp: 10.0.0.1:31000 (web.1) is a backend here and not there");
-  CHECK(found.look[4].find("is 11.9.9.9 there and 11.0.0.1 here") != std::string::npos);
+  CHECK(mentions(found.look[0], {"fd01::77:5432/tcp"}));
+  CHECK(mentions(found.look[1], {"gone.marathon:80/tcp"}));
+  CHECK(mentions(found.look[2], {"web.marathon:80/tcp", "10.0.0.9:31000"}));
+  CHECK(mentions(found.look[3], {"web.marathon:80/tcp", "10.0.0.1:31000", "web.1"}));
+  CHECK(mentions(found.look[4], {"11.9.9.9", "11.0.0.1", "lb.vip_range_v4"}));
   REQUIRE(found.better.size() == 2);
-  CHECK(found.better[0].starts_with("10.0.0.1:22/tcp is no VIP here"));
+  CHECK(mentions(found.better[0], {"10.0.0.1:22/tcp"}));
+}
+
+Comparison compare_unrelated_clusters() {
+  const json::value theirs = json::parse(R"([{"vip": "a.b.l4lb.thisdcos.directory:1",
+    "protocol": "tcp", "backend": []}])");
+  return compare_vips(theirs, {kVips, kTasks}, unknown);
 }
 
 TEST_CASE("another cluster is told as such") {
-  const json::value theirs = json::parse(R"([{"vip": "a.b.l4lb.thisdcos.directory:1",
-    "protocol": "tcp", "backend": []}])");
-  const auto found = compare_vips(theirs, {kVips, kTasks}, unknown);
-  REQUIRE_FALSE(found.look.empty());
-  CHECK(found.look[0].find("two clusters?") != std::string::npos);
+  const Comparison found = compare_unrelated_clusters();
+  REQUIRE(found.look.size() == 4);  // a hint, then one line for each of three VIPs
+  CHECK_FALSE(mentions(found.look[0], {"/tcp"}));
+  CHECK(mentions(found.look[1], {"/tcp"}));
 }
 
 json::value zone(const std::string& records, const std::string& domain = "mesos") {
@@ -84,7 +106,7 @@ json::value zone(const std::string& records, const std::string& domain = "mesos"
                      records + '}');
 }
 
-TEST_CASE("names of Mesos-DNS: what differs on purpose is told from what does not") {
+Comparison compare_differing_names() {
   const json::value theirs = zone(R"({
     "As": {"ns1.mesos.": ["10.0.0.7"], "Web.marathon.mesos.": ["10.0.0.1"],
            "web.marathon.slave.mesos.": ["10.0.0.1"], "old.marathon.mesos.": ["10.0.0.5"],
@@ -97,11 +119,26 @@ TEST_CASE("names of Mesos-DNS: what differs on purpose is told from what does no
            "web.marathon.slave.mesos.": ["10.0.0.1"], "odd.marathon.mesos.": ["10.0.0.8"],
            "master0.mesos.": ["10.0.0.2"]}, "AAAAs": {"web.marathon.mesos.": ["fd00::2"]},
     "SRVs": {"_web._tcp.marathon.mesos.": ["web-1-s0.marathon.slave.mesos.:31000"]}})");
-  const auto found = compare_names(theirs, ours);
+  return compare_names(theirs, ours);
+}
+
+TEST_CASE("comparison messages match the golden file") {
+  std::string text;
+  for (const Comparison& found :
+       {compare_differing_vips(), compare_unrelated_clusters(), compare_differing_names()}) {
+    for (const std::string& line : found.alike) text += "alike: " + line + '\n';
+    for (const std::string& line : found.better) text += "better: " + line + '\n';
+    for (const std::string& line : found.look) text += "look: " + line + '\n';
+  }
+  muster::testing::check_golden("cli_compare", text);
+}
+
+TEST_CASE("names of Mesos-DNS: what differs on purpose is told from what does not") {
+  const Comparison found = compare_differing_names();
   CHECK(found.alike == Lines{"1 name"});
   REQUIRE(found.look.size() == 4);
-  CHECK(found.look[0] == "odd.marathon.mesos (A) is 10.0.0.6 there and 10.0.0.8 here");
-  CHECK(found.look[1] == "old.marathon.mesos (A) is there, 10.0.0.5, and not here");
+  CHECK(mentions(found.look[0], {"odd.marathon.mesos", "10.0.0.6", "10.0.0.8"}));
+  CHECK(mentions(found.look[1], {"old.marathon.mesos", "10.0.0.5"}));
   CHECK(found.look[2].find("dns.ip_sources = [\"host\", \"netinfo\"]") != std::string::npos);
   CHECK(found.look[3].find("mesos.mode = \"poll\"") != std::string::npos);
   CHECK(found.better.size() == 4);  // port 0, where a port is open, numbers of masters, more names

@@ -57,8 +57,8 @@ TEST_CASE("what has no counterpart in marathon-lb's line is named") {
       "PORTS=9090 sse --group a --ssl-certs /a.pem,/b.pem --reload-interval 5 --colour red -x "
       "--dcos-auth-credentials x --marathon https://10.0.0.1");
   REQUIRE(made.has_value());
-  CHECK(note_on(*made, "--ssl-certs").find("/etc/muster/certs: /a.pem,/b.pem") !=
-        std::string::npos);
+  CHECK(note_on(*made, "--ssl-certs").find("/etc/muster/certs") != std::string::npos);
+  CHECK(note_on(*made, "--ssl-certs").find("/a.pem,/b.pem") != std::string::npos);
   for (const char* const option : {"PORTS", "--reload-interval", "--colour", "-x", "--health-check",
                                    "--dcos-auth-credentials", "--marathon"}) {
     CHECK_MESSAGE(note_on(*made, option) != "", option);

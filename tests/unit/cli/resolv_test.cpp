@@ -89,7 +89,7 @@ TEST_CASE("a resolv.conf that somebody writes anew is noticed") {
   REQUIRE(resolv_install(options) == 0);
   CHECK(resolv_undone(options).empty());
   root.write("nameserver 192.0.2.1\n");
-  CHECK(resolv_undone(options).find("without muster (127.0.0.1)") != std::string::npos);
+  CHECK(resolv_undone(options).find("127.0.0.1") != std::string::npos);
   REQUIRE(resolv_install(options) == 0);
   CHECK(resolv_undone(options).empty());
 }

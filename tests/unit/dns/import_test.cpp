@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 
 #include "daemon/config.hpp"
+#include "tests/support/golden.hpp"
 
 using namespace muster;
 using cli::import_config;
@@ -22,43 +23,67 @@ bool noted(const cli::ImportedConfig& made, std::string_view key) {
   });
 }
 
+struct InvalidInput {
+  std::string text;
+  std::string location;  // the file, line or key that the error must contain
+};
+
+std::vector<InvalidInput> invalid_settings() {
+  return {
+      {"", "input:1: "},
+      {"{", "input:1: "},
+      {"[]", "input: "},
+      {"{} x", "input:1: "},
+      {"{}", "Masters: "},
+      {R"({"masters":"10.0.0.1:5050"})", "Masters: "},
+      {R"({"masters":[1]})", "Masters: "},
+      {R"({"masters":["10.0.0.1"]})", "Masters: "},
+      {R"({"masters":["a:1"],"port":0})", "Port: "},
+      {R"({"masters":["a:1"],"port":"53"})", "Port: "},
+      {R"({"masters":["a:1"],"ttl":-1})", "TTL: "},
+      {R"({"masters":["a:1"],"ttl":1.5})", "TTL: "},
+      {R"({"masters":["a:1"],"domain":7})", "Domain: "},
+      {R"({"masters":["a:1"],"listener":"eth0"})", "Listener: "},
+      {R"({"masters":["a:1"],"resolvers":["dns.example"]})", "Resolvers: "},
+      {R"({"masters":["a:1"],"zoneResolvers":[]})", "ZoneResolvers: "},
+      {R"({"masters":["a:1"],"zoneResolvers":{"a":"1.1.1.1"}})", "ZoneResolvers: "},
+      {R"({"masters":["a:1"],"externalon":"yes"})", "ExternalOn: "},
+      {R"({"masters":["a:1"],"mesosCredentials":"x"})", "MesosCredentials: "},
+      {R"({"masters":["a:1"],"mesosAuthentication":"kerberos"})", "mesosAuthentication: "},
+      {R"({"masters":["a:1"],"SOARefresh":0})", "SOARefresh: "},
+      {R"({"masters":["a:1"],"httplistener":"x"})", "HTTPListener: "},
+  };
+}
+
+std::vector<InvalidInput> invalid_files() {
+  return {
+      {"", "c.json:1: "},
+      {"{\n\"masters\": [\"a:1\"]\n\"ttl\": 1}", "c.json:3: "},
+      {"{\n'masters': []}", "c.json:2: "},
+      {"{\n“masters”: []}", "c.json:2: "},
+      {"{\n\"masters\": [{{ masters }}]}", "c.json:2: "},
+      {"{\"masters\": [\"a:1\"],\n\"domain\": \"\"}", "c.json:2: Domain: "},
+      {"```json\n{}\n```", "c.json:1: "},
+      {"{\n\"masters\": [\"{{ master }}:5050\"]}", "c.json:2: Masters: "},
+      {"{\n\"zk\": \"zk://$MASTER:2181/mesos\"}", "c.json:2: Zk: "},
+      {"{\n\"masters\": [\"a:1\"],\n", "c.json:3: "},
+      {"{\n\"domain\": \"mesos,\n}", "c.json:2: "},
+      {"{}\nx", "c.json:2: "},
+      {"{\n\"masters\": [\"a:1\"],\n\"TTL\": \"60\"}", "c.json:3: TTL: "},
+      {"{\"masters\": [\"a:1\"],\n\n\"dnson\": \"true\"}", "c.json:3: DnsOn: "},
+      {"{\"masters\": [\"a:1\"],\n\"resolvers\": [\"x\"]}", "c.json:2: Resolvers: "},
+  };
+}
+
 }  // namespace
 
 TEST_CASE("what is no Mesos-DNS configuration is refused, and the key is named") {
-  struct Row {
-    std::string text;
-    std::string expected;
-  };
-  const std::vector<Row> rows{
-      {"", "not JSON"},
-      {"{", "not JSON"},
-      {"[]", "one JSON object"},
-      {"{} x", "not JSON"},
-      {"{}", "neither is there"},
-      {R"({"masters":"10.0.0.1:5050"})", "Masters: expected a list of strings"},
-      {R"({"masters":[1]})", "Masters: expected a list of strings"},
-      {R"({"masters":["10.0.0.1"]})", "Masters: expected host:port"},
-      {R"({"masters":["a:1"],"port":0})", "Port: expected a whole number from 1 to 65535"},
-      {R"({"masters":["a:1"],"port":"53"})", "Port: expected a whole number"},
-      {R"({"masters":["a:1"],"ttl":-1})", "TTL: expected"},
-      {R"({"masters":["a:1"],"ttl":1.5})", "TTL: expected"},
-      {R"({"masters":["a:1"],"domain":7})", "Domain: expected a string"},
-      {R"({"masters":["a:1"],"listener":"eth0"})", "Listener: expected an address"},
-      {R"({"masters":["a:1"],"resolvers":["dns.example"]})", "Resolvers: expected addresses"},
-      {R"({"masters":["a:1"],"zoneResolvers":[]})", "ZoneResolvers: expected an object"},
-      {R"({"masters":["a:1"],"zoneResolvers":{"a":"1.1.1.1"}})", "ZoneResolvers: expected a list"},
-      {R"({"masters":["a:1"],"externalon":"yes"})", "ExternalOn: expected true or false"},
-      {R"({"masters":["a:1"],"mesosCredentials":"x"})", "MesosCredentials: expected an object"},
-      {R"({"masters":["a:1"],"mesosAuthentication":"kerberos"})", "mesosAuthentication: expected"},
-      {R"({"masters":["a:1"],"SOARefresh":0})", "SOARefresh: expected"},
-      {R"({"masters":["a:1"],"httplistener":"x"})", "HTTPListener: expected an address"},
-  };
-  for (const Row& row : rows) {
+  for (const InvalidInput& row : invalid_settings()) {
     CAPTURE(row.text);
     const auto made = import_config(row.text);
     REQUIRE_FALSE(made.has_value());
     CAPTURE(made.error());
-    CHECK(made.error().find(row.expected) != std::string::npos);
+    CHECK(made.error().find(row.location) != std::string::npos);
   }
 }
 
@@ -170,7 +195,7 @@ TEST_CASE("a ZooKeeper that is found by muster's own names is said to be") {
     const auto made = import_config(std::string{R"({"zk":")"} + row.zk + "\"}");
     REQUIRE(made.has_value());
     CHECK(std::any_of(made->notes.begin(), made->notes.end(), [](const std::string& note) {
-            return note.find("addresses of the masters") != std::string::npos;
+            return note.starts_with("mesos.masters: ");
           }) == row.own);
   }
 }
@@ -224,15 +249,21 @@ TEST_CASE("masters and ZooKeeper are taken as people write them") {
 }
 
 TEST_CASE("addresses that lead nowhere from other machines are named") {
-  for (const std::string text :
-       {R"("masters":["localhost:5050"])", R"("masters":["127.0.0.1:5050"])",
-        R"("zk":"zk://127.0.0.1:2181/mesos")", R"("masters":["leader.mesos:5050"])",
-        R"("zk":"zk://master.mesos:2181/mesos")", R"("domain":"corp","masters":["m.corp:5050"])"}) {
+  const std::vector<std::pair<std::string, std::string>> rows{
+      {R"("masters":["localhost:5050"])", "localhost"},
+      {R"("masters":["127.0.0.1:5050"])", "127.0.0.1"},
+      {R"("zk":"zk://127.0.0.1:2181/mesos")", "127.0.0.1"},
+      {R"("masters":["leader.mesos:5050"])", "leader.mesos"},
+      {R"("zk":"zk://master.mesos:2181/mesos")", "master.mesos"},
+      {R"("domain":"corp","masters":["m.corp:5050"])", "m.corp"},
+  };
+  for (const auto& row : rows) {
+    const std::string& text = row.first;
     CAPTURE(text);
     const auto made = import_config('{' + text + '}');
     REQUIRE(made.has_value());
     REQUIRE(made->notes.size() == 1);
-    CHECK(made->notes[0].find("write") != std::string::npos);
+    CHECK(made->notes[0].find(row.second) != std::string::npos);
   }
 }
 
@@ -312,36 +343,29 @@ TEST_CASE("a configuration is read however an editor has saved it") {
 }
 
 TEST_CASE("a mistake is said with file, line, key and cause") {
-  const std::vector<std::pair<std::string, std::string>> rows{
-      {"", "c.json:1: not JSON: the file is empty"},
-      {"{\n\"masters\": [\"a:1\"]\n\"ttl\": 1}",
-       "c.json:3: not JSON: a comma or a colon is missing"},
-      {"{\n'masters': []}", "c.json:2: not JSON: text stands between straight double"},
-      {"{\n“masters”: []}", "c.json:2: not JSON: text stands between straight double"},
-      {"{\n\"masters\": [{{ masters }}]}", "c.json:2: not JSON: is this a template?"},
-      {"{\"masters\": [\"a:1\"],\n\"domain\": \"\"}", "c.json:2: Domain: expected a domain name"},
-      {"```json\n{}\n```", "c.json:1: not JSON: nothing but the JSON"},
-      {"{\n\"masters\": [\"{{ master }}:5050\"]}", "c.json:2: Masters: expected a value, got the"},
-      {"{\n\"zk\": \"zk://$MASTER:2181/mesos\"}", "c.json:2: Zk: expected a value, got the"},
-      {"{\n\"masters\": [\"a:1\"],\n", "c.json:3: not JSON: it ends too early"},
-      {"{\n\"domain\": \"mesos,\n}", "c.json:2: not JSON: the quotation mark at the end"},
-      {"{}\nx", "c.json:2: not JSON: nothing may follow"},
-      {"{\n\"masters\": [\"a:1\"],\n\"TTL\": \"60\"}",
-       "c.json:3: TTL: expected a whole number from 0 to 4294967295, got \"60\"; without "
-       "quotation"},
-      {"{\"masters\": [\"a:1\"],\n\n\"dnson\": \"true\"}",
-       "c.json:3: DnsOn: expected true or false, got \"true\"; without quotation marks"},
-      {"{\n\"zk\": \"zk://h1,h2\"}", "c.json:2: Zk: \"zk://h1,h2\" needs a path, such as /mesos"},
-      {"{\"masters\": [\"a:1\"],\n\"resolvers\": [\"x\"]}",
-       "c.json:2: Resolvers: expected addresses"},
-  };
-  for (const auto& [text, expected] : rows) {
-    CAPTURE(text);
-    const auto made = import_config(text, {.name = "c.json"});
+  for (const InvalidInput& row : invalid_files()) {
+    CAPTURE(row.text);
+    const auto made = import_config(row.text, {.name = "c.json"});
     REQUIRE_FALSE(made.has_value());
     CAPTURE(made.error());
-    CHECK(made.error().starts_with(expected));
+    CHECK(made.error().starts_with(row.location));
   }
+  const auto no_path = import_config("{\n\"zk\": \"zk://h1,h2\"}", {.name = "c.json"});
+  REQUIRE_FALSE(no_path.has_value());
+  CHECK(no_path.error().starts_with("c.json:2: Zk: "));
+  CHECK(no_path.error().find("/mesos") != std::string::npos);
+}
+
+TEST_CASE("import errors match the golden file") {
+  std::string errors;
+  for (const auto& rows : {invalid_settings(), invalid_files()}) {
+    for (const InvalidInput& row : rows) {
+      const auto made = import_config(row.text, {.name = "c.json"});
+      REQUIRE_FALSE(made.has_value());
+      errors += made.error() + '\n';
+    }
+  }
+  muster::testing::check_golden("import_errors", errors);
 }
 
 TEST_CASE("the configuration of DC/OS's DNS becomes what a node beside dcos-net needs") {
