@@ -1,27 +1,34 @@
 # bash completion of muster(1)
 _muster() {
   local current=${COMP_WORDS[COMP_CWORD]} previous=${COMP_WORDS[COMP_CWORD-1]} command=${COMP_WORDS[1]}
-  local commands='agent check check-config import cleanup network status vips vip calls trace compare tasks members changes edge networks records wait drained connectivity debug keys resolve resolv top'
+  local commands='agent check check-config import cleanup network status vips vip calls trace compare tasks members changes edge networks records wait drained connectivity debug keys resolve resolv top help version'
   if [ "$COMP_CWORD" -eq 1 ]; then
     mapfile -t COMPREPLY < <(compgen -W "$commands --help --version" -- "$current")
     return
   fi
   case $previous in
-    --config | --output | check-config | import) mapfile -t COMPREPLY < <(compgen -f -- "$current"); return ;;
-    --address | --server | --interval | --count | --rows | --time | --instances | --since) return ;;
+    --config | --output | --socket | --folder | import) mapfile -t COMPREPLY < <(compgen -f -- "$current"); return ;;
+    --address | --server | --interval | --count | --rows | --set | --timeout | --time | --instances | --since) return ;;
   esac
   local options='--help'
   case $command in
-    agent | check) options+=' --config' ;;
+    help) options=$commands ;;
+    agent) options+=' --config --set --print-config' ;;
+    check) options+=' --config' ;;
+    cleanup) options+=' --config --set' ;;
+    check-config)
+      [[ $current == -* ]] || { mapfile -t COMPREPLY < <(compgen -f -- "$current"); return; }
+      options+=' --config --set --reference' ;;
+    status) options+=' --address --json --ready' ;;
     resolv) options+=' --config'; [ "$COMP_CWORD" -gt 2 ] || options='install remove check' ;;
     network) options+=' --config --folder'; [ "$COMP_CWORD" -gt 2 ] || options='install remove docker' ;;
     keys) options+=' --config --socket --force --json'; [ "$COMP_CWORD" -gt 2 ] || options='list new public add use drop' ;;
     resolve) options+=' --address --server' ;;
-    wait) options+=' --address --json --time --instances --since' ;;
-    drained) options+=' --address --json --time' ;;
+    wait) options+=' --address --json --timeout --time --instances --since' ;;
+    drained) options+=' --address --json --timeout --time' ;;
     debug) options+=' --address --output --config' ;;
     top) options+=' --address --json --interval --count --rows' ;;
-    status | vips | vip | calls | trace | compare | tasks | members | changes | edge | networks | records | connectivity) options+=' --address --json' ;;
+    vips | vip | calls | trace | compare | tasks | members | changes | edge | networks | records | connectivity) options+=' --address --json' ;;
   esac
   if [[ $current != -* && $command == @(vip|calls|trace) ]]; then
     local names

@@ -1,33 +1,68 @@
 #compdef muster
 # zsh completion of muster(1)
 _muster() {
-  local -a commands
+  local -a commands client
   commands=(
-    'agent:run the daemon of this node' 'check-config:read a configuration and say what is wrong'
-    'check:say what this machine lacks' 'import:turn a configuration of Mesos-DNS or DC/OS into muster.toml'
-    'cleanup:remove everything that muster put into the kernel' 'network:let containers start in networks' 'status:how this node is'
-    'vips:virtual addresses and their backends' 'vip:one VIP, why each backend is in or out'
-    'calls:who calls an app, and whom it calls' 'trace:follow a connection and say what is wrong' 'compare:hold dcos-net or Mesos-DNS against muster' 'tasks:what runs in the cluster'
-    'members:the nodes of the cluster' 'changes:what happened last' 'edge:what is reached from outside' 'networks:networks of containers' 'records:DNS records'
-    'wait:end when a deploy is on all nodes' 'drained:end when no node has a connection to a task'
-    'connectivity:which path between nodes fails' 'debug:what a bug report needs, without secrets'
-    'keys:the keys that seal gossip' 'resolve:ask the daemon for a name' 'resolv:make the resolver ask muster' 'top:the busiest VIPs')
+    'agent:Run the muster daemon'
+    'check:Check that this host can run muster'
+    'check-config:Validate a configuration file'
+    'cleanup:Remove muster rules and routes from the kernel'
+    'resolv:Configure the host resolver to use muster'
+    'network:Set up the Mesos agent or Docker for overlay networks'
+    'keys:List, generate and rotate gossip keys'
+    'status:Show the health and problems of this node'
+    'members:List the nodes of the cluster'
+    'vips:List all VIPs and their backends'
+    'vip:Show one VIP and the state of each backend'
+    'tasks:List Mesos tasks'
+    'records:List DNS records'
+    'networks:List overlay networks and subnets'
+    'edge:Show ingress routes and certificates'
+    'calls:Show the service map'
+    'changes:List recent cluster events'
+    'top:Monitor connection rates per VIP'
+    'trace:Test each step of a connection'
+    'resolve:Look up a DNS name'
+    'connectivity:Test the network paths between nodes'
+    'debug:Collect diagnostics for a bug report'
+    'wait:Wait until an app is ready on all nodes'
+    'drained:Wait until tasks have no connections'
+    'import:Convert Mesos-DNS, DC/OS or marathon-lb settings'
+    'compare:Compare with dcos-net or Mesos-DNS'
+    'help:Show the help for a command'
+    'version:Print the version'
+  )
   if (( CURRENT == 2 )); then
     _describe command commands
     return
   fi
-  case $words[2] in
-    agent | check) _arguments '*--config[TOML file]:file:_files' ;;
-    check-config | import) _files ;;
-    resolv) (( CURRENT == 3 )) && compadd install remove check; _arguments '--config[TOML file]:file:_files' ;;
-    network) (( CURRENT == 3 )) && compadd install remove docker; _arguments '--config[TOML file]:file:_files' '--folder[CNI files]:folder:_files' ;;
-    keys) (( CURRENT == 3 )) && compadd list new public add use drop; _arguments '--config[TOML file]:file:_files' '--socket[control socket]:file:_files' '--force' '--json' ;;
-    resolve) _arguments '*--address[HTTP address]:address:' '*--server[DNS address]:address:' ;;
-    wait) _arguments '--time[at most]:time:' '--instances[so many]:number:' '--since[Unix time]:time:' '--json' '--address[HTTP address]:address:' ;;
-    drained) _arguments '--time[at most]:time:' '--json' '--address[HTTP address]:address:' ;;
-    debug) _arguments '--output[file]:file:_files' '--config[TOML file]:file:_files' '--address[HTTP address]:address:' ;;
-    top) _arguments '--json' '--interval[seconds]:seconds:' '--count[samples]:count:' '--rows[VIPs]:rows:' ;;
-    *) _arguments '--json[print JSON]' '--address[HTTP address]:address:' ;;
+  local address='--address[HTTP address of the daemon]:host and port:'
+  local config='--config[Configuration file]:file:_files'
+  local override='*--set[Override a configuration key]:key=value:'
+  local json='--json[Print JSON]'
+  local -a timeout=('--timeout[Maximum time to wait]:duration:' '--time[Same as --timeout]:duration:')
+  client=($address $json)
+  # _arguments expects the command in the first word.
+  shift words
+  (( CURRENT-- ))
+  case $words[1] in
+    help) _describe command commands ;;
+    version) ;;
+    agent) _arguments $config $override '--print-config[Print the effective configuration]' ;;
+    check) _arguments $config ;;
+    check-config) _arguments $config $override '--reference[List all configuration keys]' '1:file:_files' ;;
+    cleanup) _arguments $config $override ;;
+    import) _files ;;
+    resolv) _arguments $config '1:action:(install remove check)' ;;
+    network) _arguments $config '--folder[CNI configuration directory]:directory:_files -/' '1:action:(install remove docker)' '2:network:' ;;
+    keys) _arguments $config $json '--socket[Control socket of the daemon]:file:_files' '--force[Proceed even if nodes would lose contact]' '1:action:(list new public add use drop)' '2:key ID:' ;;
+    status) _arguments $client '--ready[Base the exit status on readiness only]' ;;
+    resolve) _arguments $address '--server[DNS server to query]:host and port:' '*:name and type:' ;;
+    wait) _arguments $client $timeout '--instances[Required number of tasks]:number:' '--since[Earliest task creation time]:Unix time:' '1:app:' ;;
+    drained) _arguments $client $timeout '*:task ID:' ;;
+    debug) _arguments $address $config '--output[Output file]:file:_files' ;;
+    top) _arguments $client '--interval[Refresh interval]:seconds:' '--count[Number of samples]:count:' '--rows[Number of VIPs to show]:rows:' ;;
+    *) _arguments $client '--help[Show the help]' '*:name:' ;;
   esac
 }
 _muster "$@"

@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
-"""What the package ships and the manuals say must be what the program does: files_test.py MUSTER SOURCE"""
+"""What the package ships and the manuals say must be what the program does: files_test.py MUSTER SOURCE [units]
+
+With `units`, checks the systemd unit files instead.
+"""
 
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -10,6 +14,10 @@ import tempfile
 MUSTER, SOURCE = sys.argv[1], pathlib.Path(sys.argv[2])
 PACKAGE = SOURCE / "deploy/package"
 failures = 0
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(PACKAGE))
+import cli_reference  # noqa: E402
 
 
 def check(what, holds, detail=""):
@@ -65,19 +73,34 @@ def configuration():
 
 
 def commands():
-    text = run(MUSTER, "--help").stdout
-    listed = re.findall(r"^  ([a-z-]+) +\S", text[text.index("Subcommands:"):], re.M)
-    check("muster --help lists commands", len(listed) > 10, text)
+    main_page = cli_reference.read_page(MUSTER)
+    listed = [name for names in cli_reference.command_groups(main_page).values() for name in names]
+    check("muster --help lists commands", len(listed) > 10, listed)
+    options = {option for command in listed for entry in cli_reference.read_page(MUSTER, command).entries("Options")
+               for option in re.findall(r"--([a-z-]+)", entry.term)}
+    check("the commands' help lists options", {"timeout", "json"} <= options, options)
     for name in ("muster.1", "completion.bash", "completion.zsh", "completion.fish"):
         content = (PACKAGE / name).read_text().replace("\\-", "-")
-        missing = [command for command in listed if not re.search(rf"\b{command}\b", content)]
+        form = r"^\.BR? {}( |$)" if name == "muster.1" else r"(?<![\w-]){}(?![\w-])"
+        missing = [command for command in listed if not re.search(form.format(command), content, re.M)]
         check(f"{name}: has every command", not missing, f"missing: {missing}")
+        prefix = "-l " if name.endswith(".fish") else "--"
+        missing = [option for option in sorted(options) if not re.search(rf"{prefix}{option}(?![\w-])", content)]
+        check(f"{name}: has every option", not missing, f"missing: {missing}")
+
+
+def cli_page():
+    """docs/cli.md is the golden file for the wording of the help."""
+    page = (SOURCE / "docs/cli.md").read_text()
+    check("docs/cli.md: matches the help", page == cli_reference.render(MUSTER),
+          f"regenerate it: deploy/package/cli_reference.py {MUSTER} > docs/cli.md")
 
 
 def anchors_of(page):
     """Where a link to the page can lead, as GitHub has it."""
     text = re.sub(r"^```.*?^```", "", page.read_text(), flags=re.M | re.S)
-    return {re.sub(r"[^a-z0-9 _-]", "", heading.lower()).replace(" ", "-") for heading in re.findall(r"^#+ (.*)$", text, re.M)}
+    explicit = set(re.findall(r'<a (?:id|name)="([^"]+)"', text))
+    return explicit | {re.sub(r"[^a-z0-9 _-]", "", heading.lower()).replace(" ", "-") for heading in re.findall(r"^#+ (.*)$", text, re.M)}
 
 
 def links():
@@ -106,8 +129,6 @@ def alerts():
 
 def unit():
     done = run("systemd-analyze", "security", "--offline=true", "--threshold=20", str(PACKAGE / "muster.service"))
-    if done.returncode == 127:
-        return
     check("muster.service: exposure is at most 2.0", done.returncode == 0, done.stdout[-300:])
     done = run("systemd-analyze", "verify", str(PACKAGE / "muster.service"))
     said = [line for line in (done.stdout + done.stderr).splitlines() if "muster" in line and "not executable" not in line and "'man " not in line]
@@ -159,15 +180,18 @@ def edge_units():
     check("muster.service: brings muster-edge.path up", "\nWants=muster-edge.path\n" in (PACKAGE / "muster.service").read_text())
 
 
-configuration()
-commands()
-links()
-alerts()
-try:
+if sys.argv[3:] == ["units"]:
+    if shutil.which("systemd-analyze") is None:
+        print("SKIPPED: systemd-analyze is not installed")
+        sys.exit(77)
     unit()
     helper_unit()
     ipset_unit()
     edge_units()
-except FileNotFoundError:
-    print("        (systemd-analyze is not installed: the unit is not checked)")
+else:
+    configuration()
+    commands()
+    cli_page()
+    links()
+    alerts()
 sys.exit(1 if failures else 0)
