@@ -52,7 +52,7 @@ class PortReader {
   }
   void refuse(std::string_view name, const std::string& what) {
     refused_ = true;
-    note(name, what + "; the port is not served");
+    note(name, what + "; the port is not exposed");
   }
   void refuse_value(std::string_view name, std::string_view value, const std::string& expected) {
     refuse(name, "is " + in_quotes(value) + ": expected " + expected);
@@ -66,7 +66,7 @@ class PortReader {
     const auto found = labels_.find(name);
     if (found == labels_.end()) return {};
     if (found->second.ends_with(kCut)) {
-      refuse(name, "has more than " + std::to_string(kMaxEdgeLabel) + " octets");
+      refuse(name, "is longer than " + std::to_string(kMaxEdgeLabel) + " bytes");
       return {};
     }
     return trim(found->second);
@@ -79,7 +79,8 @@ class PortReader {
     auto out = split(found->second, separators);
     if (found->second.ends_with(kCut)) {
       out.pop_back();
-      note(name, "has more than " + std::to_string(kMaxEdgeLabel) + " octets: the end is left out");
+      note(name, "is longer than " + std::to_string(kMaxEdgeLabel) +
+                     " bytes; the remaining entries are ignored");
     }
     return out;
   }
@@ -89,7 +90,7 @@ class PortReader {
     if (value.empty()) return otherwise;
     if (value == "true" || value == "t" || value == "yes" || value == "y") return true;
     if (value != "false" && value != "f" && value != "no" && value != "n" && value != "0") {
-      note(name, "is " + in_quotes(value) + ", which counts as false: expected true or false");
+      note(name, "is " + in_quotes(value) + ", which is treated as false: expected true or false");
     }
     return false;
   }
@@ -99,9 +100,9 @@ class PortReader {
       std::string host = lower(item);
       if (host.ends_with('.')) host.pop_back();
       if (!is_host(host)) {
-        note("VHOST", "has " + in_quotes(item) +
-                          ", which is left out: expected names like www.example.org or "
-                          "*.example.org, without a port");
+        note("VHOST", "contains the invalid host " + in_quotes(item) +
+                          ", which is ignored: expected a host name without a port, such as "
+                          "www.example.org or *.example.org");
       } else if (std::ranges::find(rules_.hosts, host) == rules_.hosts.end()) {
         rules_.hosts.push_back(std::move(host));
       }
@@ -120,18 +121,18 @@ class PortReader {
       } else if (flags && word == "--") {
         flags = false;
       } else if (flags) {
-        return refuse("PATH", "has the flag " + in_quotes(word) + ", of which only -i is known");
+        return refuse(
+            "PATH", "contains the unsupported flag " + in_quotes(word) + ": only -i is supported");
       } else if (is_path(word)) {
         rules_.paths.push_back({any_case ? lower(word) : std::string{word}, any_case});
       } else {
-        note("PATH", "has " + in_quotes(word) +
-                         ", which is left out: expected the beginning of a path, like /api, as "
-                         "browsers send it");
+        note("PATH", "contains the invalid path " + in_quotes(word) +
+                         ", which is ignored: expected a URL-encoded path prefix, such as /api");
       }
     }
     if (words.empty()) return;
-    if (rules_.paths.empty()) return refuse("PATH", "has no path");
-    if (!has("VHOST")) note("PATH", "has no effect without a VHOST");
+    if (rules_.paths.empty()) return refuse("PATH", "contains no valid path");
+    if (!has("VHOST")) note("PATH", "has no effect without a VHOST label");
   }
 
   void read_mode() {
@@ -143,19 +144,19 @@ class PortReader {
     rules_.mode = http ? Mode::http : Mode::tcp;
     if (http || rules_.hosts.empty()) return;
     rules_.hosts.clear();
-    note("MODE", "is tcp, which knows no hosts: VHOST has no effect");
+    note("MODE", "is tcp, which cannot route by host name: VHOST has no effect");
   }
 
   void read_numbers() {
     if (const auto value = text("BACKEND_WEIGHT"); !value.empty()) {
       const auto weight = parse_number<std::int64_t>(value);
-      if (!weight) return refuse_value("BACKEND_WEIGHT", value, "a whole number");
+      if (!weight) return refuse_value("BACKEND_WEIGHT", value, "an integer");
       rules_.weight = *weight;
     }
     if (rules_.weight == 0 && has("PATH")) rules_.weight = 1;
     if (const auto value = text("PORT"); !value.empty()) {
       rules_.port = Port::parse(value);
-      if (!rules_.port) refuse_value("PORT", value, "a port, from 1 to 65535");
+      if (!rules_.port) refuse_value("PORT", value, "a port number from 1 to 65535");
     }
   }
 
@@ -163,7 +164,8 @@ class PortReader {
     if (value.empty()) return;
     const auto balance = read_balance(value);
     if (!balance) {
-      return refuse_value("BALANCE", value, "an algorithm of HAProxy's, like leastconn or source");
+      return refuse_value("BALANCE", value,
+                          "an HAProxy balancing algorithm, such as leastconn or source");
     }
     rules_.own.balance.clear();
     if (*balance == "roundrobin" || *balance == "leastconn") {
@@ -179,10 +181,10 @@ class PortReader {
       rules_.own.auth = read_auth(trim(labels_.at("AUTH")));
       if (!rules_.own.auth) {  // without its value: there is a password in it
         refuse("AUTH",
-               "cannot be read: expected realm:user:password, the password as "
-               "`mkpasswd -m sha-512` prints it");
+               "is invalid: expected realm:user:password, with a password hash from `mkpasswd -m "
+               "sha-512`");
       } else if (rules_.mode != Mode::http) {
-        refuse("AUTH", "needs HAPROXY_" + std::to_string(rules_.index) + "_MODE http");
+        refuse("AUTH", "requires HAPROXY_" + std::to_string(rules_.index) + "_MODE=http");
       }
     }
     if (has("BACKEND_NETWORK_ALLOWED_ACL")) {
@@ -190,7 +192,7 @@ class PortReader {
       const auto networks = read_networks(value);
       if (!networks) {
         return refuse_value("BACKEND_NETWORK_ALLOWED_ACL", value,
-                            "addresses and networks, like 10.0.0.0/8 192.168.1.7");
+                            "IP addresses or CIDR ranges, such as 10.0.0.0/8 192.168.1.7");
       }
       rules_.own.allowed = *networks;
     }
@@ -200,7 +202,7 @@ class PortReader {
     const auto path = [this](std::string_view name, std::string& out) {
       const auto value = text(name);
       if (value.empty() || rules_.mode != Mode::http) return;
-      if (!is_path(value)) return refuse_value(name, value, "a path, like /api");
+      if (!is_path(value)) return refuse_value(name, value, "a path, such as /api");
       out = value;
     };
     path("HTTP_BACKEND_PROXYPASS_PATH", rules_.own.cut_path);
@@ -208,7 +210,8 @@ class PortReader {
     while (rules_.own.location_path.ends_with('/')) rules_.own.location_path.pop_back();
     const auto value = text("HTTP_BACKEND_REDIR");
     if (value.empty() || rules_.hosts.empty()) return;
-    if (!is_target(value)) return refuse_value("HTTP_BACKEND_REDIR", value, "a path, like /start");
+    if (!is_target(value))
+      return refuse_value("HTTP_BACKEND_REDIR", value, "a path, such as /start");
     rules_.root_redirect = value;
   }
 
@@ -216,23 +219,23 @@ class PortReader {
     OwnSection& own = rules_.own;
     if (const auto value = text("SSL_CERT"); !value.empty()) {
       const auto certificate = read_certificate(value);
-      if (!certificate) return refuse_value("SSL_CERT", value, "the name of a file");
+      if (!certificate) return refuse_value("SSL_CERT", value, "a file name");
       own.certificate = *certificate;
     }
     if (const auto value = text("BIND_ADDR"); !value.empty() && value != "*") {
       own.bind_address = IpAddress::parse(value);
-      if (!own.bind_address) return refuse_value("BIND_ADDR", value, "an address, or *");
+      if (!own.bind_address) return refuse_value("BIND_ADDR", value, "an IP address or *");
     }
     if (const auto value = text("BIND_OPTIONS"); !value.empty() && !read_bind_options(value, own)) {
       refuse_value("BIND_OPTIONS", value,
-                   "options like accept-proxy, alpn, ciphers or ssl-min-ver; a file in "
-                   "/etc/muster/edge.d can have others");
+                   "supported options, such as accept-proxy, alpn, ciphers or ssl-min-ver (set "
+                   "other options in a file in /etc/muster/edge.d)");
     }
   }
 
   void take_template(std::string_view name, std::string_view value) {
     if (value.ends_with(kCut)) {
-      return refuse(name, "has more than " + std::to_string(kMaxEdgeLabel) + " octets");
+      return refuse(name, "is longer than " + std::to_string(kMaxEdgeLabel) + " bytes");
     }
     Template meant = read_template(value);
     auto& settings = rules_.own.settings;
@@ -242,19 +245,21 @@ class PortReader {
     if (meant.subdomains) add_subdomains();
     for (const std::string& line : meant.left_out) {
       const std::string label{label_instead_of(line)};
-      note(name, "has `" + line + "`, which is left out: " +
-                     (label.empty() ? "a file in /etc/muster/edge.d can say it for all apps"
-                                    : "the label " + label + " can say it"));
+      note(name, "contains the unsupported directive `" + line + "`, which is ignored: " +
+                     (label.empty() ? "set it for all apps in a file in /etc/muster/edge.d"
+                                    : "use the label " + label + " instead"));
     }
-    for (const std::string& line : meant.guards) refuse(name, "has `" + line + advice(line));
+    for (const std::string& line : meant.guards)
+      refuse(name, "contains the unsupported directive `" + line + advice(line));
   }
 
   static std::string advice(std::string_view line) {
     if (line.starts_with("server")) {
-      return "`, which leads elsewhere: a file in /etc/muster/edge.d can have such a route";
+      return "`, which routes traffic to another server: define such a route in a file in "
+             "/etc/muster/edge.d";
     }
     const std::string label{label_instead_of(line)};
-    return "`, which may keep clients away: see the labels AUTH and BACKEND_NETWORK_ALLOWED_ACL" +
+    return "`, which may restrict access: see the labels AUTH and BACKEND_NETWORK_ALLOWED_ACL" +
            (label.empty() ? label : ", and " + label);
   }
 
@@ -262,8 +267,9 @@ class PortReader {
     const std::size_t hosts = rules_.hosts.size();
     const std::size_t paths = std::max<std::size_t>(rules_.paths.size(), 1);
     if (hosts * paths <= kMaxPortRoutes) return;
-    refuse("VHOST", "has " + std::to_string(hosts) + " hosts, each with " + std::to_string(paths) +
-                        " paths: all together can be " + std::to_string(kMaxPortRoutes));
+    refuse("VHOST", "has " + std::to_string(hosts) + " hosts with " + std::to_string(paths) +
+                        " paths each, which exceeds the per-port route limit of " +
+                        std::to_string(kMaxPortRoutes));
   }
 
   void add_subdomains() {

@@ -58,13 +58,13 @@ std::string unread(const std::vector<std::string>& words, const Reach& reach) {
 
 std::string complaint_of_files(const std::vector<std::string>& words, const Reach& reach) {
   if (const std::string made{made_by(words)}; !made.empty() && !reach.makes(made)) {
-    return "HAProxy would end, as it may not make " + made +
-           ": leave that line out, or name a file in /run/muster-edge";
+    return "HAProxy would fail to start because it has no permission to create " + made +
+           "; remove that line, or use a path in /run/muster-edge";
   }
   const std::string path = unread(words, reach);
   if (path.empty()) return {};
-  return "HAProxy would end, as it may not read " + path +
-         ", though muster may: put it where all may read it, such as /etc/haproxy";
+  return "HAProxy would fail to start because it has no permission to read " + path +
+         "; move the file to a world-readable location, such as /etc/haproxy";
 }
 
 }  // namespace
@@ -109,7 +109,7 @@ std::string beyond_reach(std::string_view text, const Reach& reach) {
     if (of_files.empty()) of_files = complaint_of_files(words, reach);
   }
   if (of_root.empty()) return of_files;
-  return "HAProxy would end at " + of_root + ", as it runs without root's rights: leave that out";
+  return "HAProxy would fail to start because it does not run as root; remove " + of_root;
 }
 
 }  // namespace muster::edge

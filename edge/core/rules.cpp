@@ -51,12 +51,14 @@ void note_strays(const Labels& labels, std::size_t ports, std::vector<LabelProbl
     const auto index = parse_number<std::size_t>(name.substr(0, end));
     if (!index || end == name.size()) {
       problems.push_back(
-          {label, "is no label of marathon-lb's: one of a port is like HAPROXY_0_VHOST"});
+          {label,
+           "is not a known marathon-lb label; per-port labels have the form HAPROXY_0_VHOST"});
     } else if (*index >= ports) {
-      problems.push_back({label, "is of port " + std::to_string(*index) + ": the app has " +
-                                     std::to_string(ports) + ", which count from 0"});
+      problems.push_back({label, "refers to port index " + std::to_string(*index) +
+                                     ", but the app's port count is " + std::to_string(ports) +
+                                     " and indexes start at 0"});
     } else if (!is_port_label(name.substr(end + 1))) {
-      problems.push_back({label, "is no label of marathon-lb's"});
+      problems.push_back({label, "is not a known marathon-lb label"});
     }
   }
 }
@@ -74,7 +76,7 @@ void read_deployment(const Labels& labels, AppRules& out) {
     out.deployment->target = *number;
   } else {
     out.problems.push_back({"HAPROXY_DEPLOYMENT_TARGET_INSTANCES",
-                            "is " + in_quotes(target) + ": expected a whole number"});
+                            "is " + in_quotes(target) + ": expected a non-negative integer"});
   }
 }
 
@@ -86,8 +88,8 @@ AppRules read_rules(std::string_view app, const Labels& labels,
   AppRules out;
   out.name = app;
   if (labels.contains(std::string{kTooManyEdgeLabels})) {
-    out.problems.push_back({"HAPROXY_…", "have more than " + std::to_string(kMaxEdgeLabels) +
-                                             " octets together: the app is not served"});
+    out.problems.push_back({"HAPROXY_…", "labels exceed " + std::to_string(kMaxEdgeLabels) +
+                                             " bytes in total; the app is not exposed"});
     return out;
   }
   const auto counted = count_ports(ports);
@@ -102,7 +104,7 @@ AppRules read_rules(std::string_view app, const Labels& labels,
     if (index < counted.size() && counted[index]->protocol == "udp") {
       if (own.empty()) continue;
       out.problems.push_back({"HAPROXY_" + std::to_string(index) + "_…",
-                              "are of a port of protocol udp, which HAProxy does not carry"});
+                              "labels refer to a UDP port, which HAProxy cannot proxy"});
       continue;
     }
     const auto service_port =

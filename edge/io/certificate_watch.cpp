@@ -22,7 +22,7 @@ CertificateWatch::CertificateWatch(boost::asio::any_io_executor control,
       on_news_{std::move(on_news)},
       ends_{prometheus::BuildGauge()
                 .Name("muster_edge_certificate_ends_timestamp_seconds")
-                .Help("When a certificate that clients from outside get ends, in Unix time")
+                .Help("Expiry time of an ingress TLS certificate, in seconds since the Unix epoch")
                 .Register(registry)} {}
 
 void CertificateWatch::look() {

@@ -78,26 +78,28 @@ std::map<AppPort, Totals> Counter::read() const {
 
 std::vector<Family> Counter::Collect() const {
   using prometheus::MetricType;
-  Family requests = family("muster_edge_requests_total",
-                           "Requests from outside that an app has answered, by class of status",
-                           MetricType::Counter);
-  Family connections =
-      family("muster_edge_sessions_total",
-             "Requests, and connections with mode tcp, that came for an app", MetricType::Counter);
-  Family open =
-      family("muster_edge_open_sessions", "The same that are open now", MetricType::Gauge);
+  Family requests =
+      family("muster_edge_requests_total", "Ingress HTTP responses from an app, by status class",
+             MetricType::Counter);
+  Family connections = family(
+      "muster_edge_sessions_total",
+      "Ingress sessions of an app: HTTP requests, or connections in TCP mode", MetricType::Counter);
+  Family open = family("muster_edge_open_sessions",
+                       "Open ingress sessions of an app: HTTP requests, or connections in TCP mode",
+                       MetricType::Gauge);
   Family errors = family("muster_edge_connect_errors_total",
-                         "Requests for an app that no instance has taken", MetricType::Counter);
+                         "Ingress requests that could not connect to any backend of an app",
+                         MetricType::Counter);
   Family retries =
       family("muster_edge_retries_total",
-             "Times that another try, mostly at another instance, was needed", MetricType::Counter);
-  Family in = family("muster_edge_received_bytes_total", "Octets from clients of an app",
-                     MetricType::Counter);
-  Family out =
-      family("muster_edge_sent_bytes_total", "Octets to clients of an app", MetricType::Counter);
-  Family time =
-      family("muster_edge_response_seconds",
-             "Mean time to an app's answer, of its last 1,024 requests", MetricType::Gauge);
+             "Ingress retries for an app, usually on a different backend", MetricType::Counter);
+  Family in = family("muster_edge_received_bytes_total",
+                     "Bytes received from an app's ingress clients", MetricType::Counter);
+  Family out = family("muster_edge_sent_bytes_total", "Bytes sent to an app's ingress clients",
+                      MetricType::Counter);
+  Family time = family("muster_edge_response_seconds",
+                       "Mean response time of an app over its last 1,024 requests, in seconds",
+                       MetricType::Gauge);
   for (const auto& [port, total] : read()) {
     for (const auto& [code, count] : total.responses) {
       put(requests, port, static_cast<double>(count), code);

@@ -62,17 +62,17 @@ Edge::Edge(asio::any_io_executor control, asio::thread_pool& disk, EdgeOptions o
       timer_{control_},
       up_{prometheus::BuildGauge()
               .Name("muster_edge_up")
-              .Help("1 while HAProxy answers")
+              .Help("1 if HAProxy responds on its stats socket")
               .Register(registry)
               .Add({})},
       commands_{prometheus::BuildCounter()
                     .Name("muster_edge_commands_total")
-                    .Help("Commands that HAProxy was told while it ran")
+                    .Help("Runtime API commands sent to HAProxy")
                     .Register(registry)
                     .Add({})},
       reloads_{prometheus::BuildCounter()
                    .Name("muster_edge_reloads_total")
-                   .Help("Times that HAProxy was started anew, by what for")
+                   .Help("HAProxy reloads, by reason")
                    .Register(registry)} {}
 
 Edge::~Edge() {
@@ -86,10 +86,10 @@ void Edge::apply(const ClusterDelta& delta) {
 
 void Edge::set_known(Known known) {
   if (std::exchange(known_, known) == known) return;
-  spdlog::debug("edge: {} is known of the cluster", known == Known::all ? "all"
-                                                    : known == Known::nothing
-                                                        ? "nothing"
-                                                        : "not Marathon's part");
+  spdlog::debug("edge: cluster state is {}", known == Known::all ? "complete"
+                                             : known == Known::nothing
+                                                 ? "unknown"
+                                                 : "missing the Marathon apps");
   timer_.cancel();
 }
 
@@ -159,7 +159,7 @@ asio::awaitable<void> Edge::read_back() {
   auto found = co_await std::move(working);
   if (!found) co_return co_await explain_silence(found.error());
   if (!status_.answers) {
-    spdlog::info("edge: HAProxy {} answers, process {}", status_.version, status_.pid);
+    spdlog::info("edge: connected to HAProxy {}, pid {}", status_.version, status_.pid);
     if (reload_ == nullptr) status_.error.clear();
   }
   status_.answers = true;
@@ -203,7 +203,7 @@ asio::awaitable<void> Edge::steer() {
   const auto complaint = co_await std::move(working);
   if (!complaint) co_return co_await explain_silence(complaint.error());
   if (complaint->empty()) co_return;
-  log_once_.warn("edge: HAProxy answers: " + *complaint + "; what it has is read anew");
+  log_once_.warn("edge: HAProxy rejected a command: " + *complaint + "; reading its state again");
   next_look_ = next_read_ = {};
 }
 

@@ -73,7 +73,7 @@ void Edge::look_at_ports() {
   opened_ = std::move(opened);
   for (const Bind& bind : taken) {
     if (status_.taken.contains(bind)) continue;
-    spdlog::warn("edge: port {} is another program's: it is left out", bind.port.number());
+    spdlog::warn("edge: skipping port {}: another process is listening on it", bind.port.number());
   }
   status_.taken = taken;
   proxy_.set_taken(std::move(taken));

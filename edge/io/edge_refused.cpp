@@ -36,13 +36,13 @@ void Edge::take_refused(Refused found) {
   searching_ = false;
   if (!found.rest.empty() && status_.answers) {
     status_.error =
-        "HAProxy refuses its new configuration, and serves on with the old one: " + found.rest;
+        "HAProxy rejected the new configuration and continues with the previous one: " + found.rest;
     spdlog::error("edge: {}", status_.error);
   }
   if (found.parts.empty()) return;
   for (const auto& [port, refused] : found.parts) {
-    spdlog::warn("edge: port {} of {} is left out, as HAProxy refuses its section: {}", port.index,
-                 port.app, refused.why);
+    spdlog::warn("edge: skipping port {} of {} because HAProxy rejected its configuration: {}",
+                 port.index, port.app, refused.why);
   }
   proxy_.leave_out(std::move(found.parts));
   if (status_.answers) status_.error.clear();

@@ -54,9 +54,11 @@ asio::awaitable<void> Edge::explain_silence(ErrorCode error) {
   up_.Set(0);
   if (reload_ != nullptr && Clock::now() - reload_->since < kReloadLimit) co_return;
   if (error == errc::timed_out) {
-    status_.error = "HAProxy hangs: it does not answer at " + options_.settings.stats_socket;
+    status_.error =
+        "HAProxy is unresponsive: timed out on its stats socket " + options_.settings.stats_socket;
   } else if (error == errc::permission_denied) {
-    status_.error = "muster may not open " + options_.settings.stats_socket;
+    status_.error = "muster has no permission to open the HAProxy stats socket " +
+                    options_.settings.stats_socket;
   } else if (was_up || Clock::now() >= next_version_) {
     next_version_ = Clock::now() + kAskForVersion;
     auto working = on_worker<ProgramResult>(sockets_, [] {
@@ -67,9 +69,9 @@ asio::awaitable<void> Edge::explain_silence(ErrorCode error) {
     if (version.empty()) {
       status_.error = "HAProxy is not installed";
     } else if (is_too_old(version)) {
-      status_.error = "HAProxy " + version + " is too old: 2.6 is needed";
+      status_.error = "HAProxy " + version + " is too old; install 2.6 or later";
     } else {
-      status_.error = "HAProxy does not run";
+      status_.error = "HAProxy is not running";
       suspects_ = true;  // it may be the files that keep it from starting
     }
   }
@@ -107,7 +109,7 @@ asio::awaitable<void> Edge::reload_if_due() {
   auto working = on_worker<Begun>(sockets_, std::move(work));
   const auto begun = co_await std::move(working);
   if (begun.error && begun.error != errc::connection_reset) {
-    co_return end_reload("HAProxy's master process does not answer at " + options_.master_socket +
+    co_return end_reload("cannot reach the HAProxy master process at " + options_.master_socket +
                          ": " + begun.error.message());
   }
   reload_ =
@@ -118,8 +120,7 @@ asio::awaitable<void> Edge::reload_if_due() {
 /// A new process answers, or the master has counted a failure. Until then the old one serves.
 asio::awaitable<void> Edge::follow_reload() {
   if (status_.pid != reload_->pid) {
-    spdlog::info("edge: HAProxy reads its configuration anew ({}): process {}", reload_->reason,
-                 status_.pid);
+    spdlog::info("edge: reloaded HAProxy (reason: {}), pid {}", reload_->reason, status_.pid);
     reloads_.Add({{"reason", reload_->reason}}).Increment();
     co_return end_reload({});
   }
@@ -130,10 +131,10 @@ asio::awaitable<void> Edge::follow_reload() {
   if (reloads && reloads->failed > reload_->failed) {
     suspects_ = true;
     end_reload(
-        "HAProxy refuses its new configuration, and serves on with the old one: "
-        "`haproxy -c` on its files says why");
+        "HAProxy rejected the new configuration and continues with the previous one; run `haproxy "
+        "-c` on its configuration files for details");
   } else if (Clock::now() - reload_->since > kReloadLimit) {
-    end_reload("HAProxy has not read its new configuration in a minute");
+    end_reload("HAProxy did not load the new configuration within one minute");
   }
 }
 

@@ -114,7 +114,7 @@ void Edge::take_settings(bool tls, AdditionFiles files, std::optional<Tried> tri
     for (const auto& [name, why] : status_.refused_files) {
       const auto known = before.find(name);
       if (known != before.end() && known->second == why) continue;
-      spdlog::warn("edge: {}/{} is left out: {}", options_.additions, name, why);
+      spdlog::warn("edge: ignoring {}/{}: {}", options_.additions, name, why);
     }
   }
   additions_ = std::move(files);

@@ -13,18 +13,18 @@ struct Words {
 
 constexpr std::array<Words, kVerdicts> kWords{{
     {"good", "good"},
-    {"bad_request", "not a request that is understood"},
-    {"no_folder", "the folder is not there"},
-    {"bad_folder", "the folder is not root's, or others may write to it"},
-    {"gone", "the file is gone"},
-    {"not_a_file", "neither a namespace nor a plain file"},
-    {"bad_owner", "the file is not root's, or others may write to it"},
-    {"too_large", "the file is longer than a path"},
-    {"bad_path", "there is no absolute path in the file"},
-    {"unreachable", "what the file names cannot be opened"},
-    {"not_a_namespace", "what the file names is no network namespace"},
-    {"own_namespace", "it is the node's own namespace"},
-    {"failed", "it could not be looked into, or no sockets made there"},
+    {"bad_request", "the request is malformed"},
+    {"no_folder", "the directory does not exist"},
+    {"bad_folder", "the directory is not owned by root, or is writable by other users"},
+    {"gone", "the file no longer exists"},
+    {"not_a_file", "the file is neither a namespace nor a regular file"},
+    {"bad_owner", "the file is not owned by root, or is writable by other users"},
+    {"too_large", "the file is too large to contain only a path"},
+    {"bad_path", "the file does not contain an absolute path"},
+    {"unreachable", "the path in the file cannot be opened"},
+    {"not_a_namespace", "the file does not refer to a network namespace"},
+    {"own_namespace", "the file refers to the host's network namespace"},
+    {"failed", "cannot inspect the file or create sockets in the namespace"},
 }};
 
 const Words& words(Verdict verdict) noexcept {

@@ -43,8 +43,8 @@ void VipTable::note_sizes(const std::set<Vip>& touched) {
                  [&all](const Offer&, const Endpoint& at) { all.insert(at); });
     if (all.size() <= kMaxBackends) continue;
     problem({"too_many_backends", "VIP " + name_of(vip),
-             "only " + std::to_string(kMaxBackends) +
-                 " backends of a VIP are served; the others get no connections"});
+             "the VIP exceeds the limit of " + std::to_string(kMaxBackends) +
+                 " backends; the excess backends receive no connections"});
   }
 }
 

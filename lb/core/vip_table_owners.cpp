@@ -13,13 +13,14 @@ std::string_view VipTable::whose(const VipLabel& label) const {
   const auto* address = std::get_if<IpAddress>(&label.host);
   if (address == nullptr) return {};
   if (const auto holders = holders_.find(*address); holders != holders_.end()) {
-    return holders->second.machines > 0 ? "the address of a machine of the cluster"
-                                        : "the address of a named VIP";
+    return holders->second.machines > 0 ? "the address belongs to a host in the cluster"
+                                        : "the address is allocated to a named VIP";
   }
   // On a bridge, for one: containers ask there, and whoever may start a task would answer.
   constexpr std::uint16_t kDns = 53;
-  return label.port.number() == kDns && node_.contains(*address) ? "where this node answers DNS"
-                                                                 : std::string_view{};
+  return label.port.number() == kDns && node_.contains(*address)
+             ? "this node's DNS server listens on that address and port"
+             : std::string_view{};
 }
 
 std::vector<Vip> VipTable::vips_of(const VipLabel& label) const {
@@ -56,13 +57,14 @@ bool VipTable::is_former(const VipLabel& label, const Vip& vip) const {
 void VipTable::own(const VipLabel& label, std::set<Vip>& touched) {
   if (const std::string_view taken = whose(label); !taken.empty()) {
     problem({"vip_address", to_string(Endpoint{std::get<IpAddress>(label.host), label.port}),
-             "not served: it is " + std::string{taken} +
-                 "; a VIP needs a name, or an address that nobody has"});
+             "the VIP is ignored because " + std::string{taken} +
+                 "; use a named VIP or an unused address"});
   }
   for (const Vip& vip : vips_of(label)) {
     if (owners_.size() >= kMaxVips && !owners_.contains(vip)) {
       problem({"vip_limit", to_string(vip),
-               "left out: there are " + std::to_string(kMaxVips) + " VIPs already"});
+               "the VIP is ignored because the limit of " + std::to_string(kMaxVips) +
+                   " VIPs has been reached"});
       left_out_.insert(label);
       continue;
     }
@@ -70,8 +72,9 @@ void VipTable::own(const VipLabel& label, std::set<Vip>& touched) {
     const bool former = is_former(label, vip);
     owners.emplace(std::pair{former, label}, &declared_.at(label));
     if (owners.size() > 1 && !former && !std::next(owners.begin())->first.first) {
-      problem({"vip_conflict", to_string(vip),
-               "claimed by more than one declaration; only the first of them is served"});
+      problem(
+          {"vip_conflict", to_string(vip),
+           "several labels or static VIPs declare this VIP; only the first declaration is used"});
     }
     touched.insert(vip);
   }

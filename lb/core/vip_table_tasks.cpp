@@ -44,16 +44,16 @@ void VipTable::judge(const Offer& offer) {
   const IpAddress& address = offer.at->address;
   const Place& place = offer.place->first;
   if (contains(place.addresses, address)) {  // one line for all that it runs
-    return problem(
-        {"backend_address", "agent " + place.agent.str(),
-         "its address " + address.to_string() +
-             " is each client's own: tasks at it are no backends; start the agent with --ip or "
-             "with a --hostname that has another"});
+    return problem({"backend_address", "agent " + place.agent.str(),
+                    "tasks on this Mesos agent cannot be backends because its address " +
+                        address.to_string() +
+                        " is not reachable from other hosts; start the Mesos agent with --ip, or "
+                        "with a --hostname that resolves to a routable address"});
   }
   problem({"backend_address", "task " + offer.task.str(),
-           to_string(*offer.at) + " is no backend: " +
-               (address.is_loopback() ? "a loopback address is each client's own"
-                                      : "no machine has this address")});
+           to_string(*offer.at) + " cannot be a backend: " +
+               (address.is_loopback() ? "a loopback address is not reachable from other hosts"
+                                      : "the address is not a unicast address")});
 }
 
 std::vector<std::pair<VipLabel, VipTable::Offer>> VipTable::offers_of(const Task& task) {

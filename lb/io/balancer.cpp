@@ -71,7 +71,8 @@ Result<DriverConfig> Balancer::Impl::driver_config() {
     // Length 0 would make us the guard of the whole internet, and an address alone is no range.
     const bool wide = *range && (*range)->length > 0 && text->find('/') != std::string::npos;
     if (wide && (*range)->address.family() == family) continue;
-    host_->keep_error("\"" + *text + "\" is not a range such as 11.0.0.0/8");
+    host_->keep_error("\"" + *text +
+                      "\" is not a valid VIP range; expected CIDR notation, such as 11.0.0.0/8");
     return Errc::bad_range;
   }
   return config;
@@ -89,14 +90,14 @@ Result<Capabilities> Balancer::Impl::open(const DriverConfig& config) {
   auto opened = host_->driver().open(config);
   if (!opened) return opened;
   if (!opened->passed_over.empty()) {
-    shared_.log.warn("lb: driver " + opened->driver + ", because " + opened->passed_over);
+    shared_.log.warn("lb: falling back to driver " + opened->driver + "; cannot use driver " +
+                     opened->passed_over);
   }
   if (!opened->syn_failover) {
     shared_.log.warn("lb: no SYN failover: " + opened->syn_failover_missing);
   }
   if (!opened->ejection_missing.empty()) {
-    shared_.log.warn("lb: backends that do not answer are not noticed: " +
-                     opened->ejection_missing);
+    shared_.log.warn("lb: outlier detection is unavailable: " + opened->ejection_missing);
   }
   for (const auto& range : {config.range_v4, config.range_v6}) {
     if (!range) continue;

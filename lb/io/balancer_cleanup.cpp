@@ -67,7 +67,7 @@ Beside cleanup_beside(Folders folders, const Folders& served, const std::string&
   const auto gate = netns::make_gate(folders, helper);
   const auto found = gate->look();
   if (!in_use || !found) {
-    done.problem = "muster-netns does not answer: " + (found ? in_use : found).error().message();
+    done.problem = "cannot reach muster-netns: " + (found ? in_use : found).error().message();
     return done;
   }
   netns::Choice choice = named_in(folders, *found);
@@ -75,7 +75,7 @@ Beside cleanup_beside(Folders folders, const Folders& served, const std::string&
   clean_up_in(choice, *gate, table, done.removed);
   for (const std::string& folder : folders) {
     if (std::ranges::none_of(*found, is_folder(folder))) {
-      done.problem = "muster-netns does not look into " + folder;
+      done.problem = "muster-netns is not configured to scan " + folder;
     }
   }
   return done;

@@ -63,31 +63,31 @@ void Balancer::Impl::forward_kept(const Result<ForwardOutcome>& outcome) {
   wake_.cancel();
   if (!outcome) {
     shared_.metrics.error("forward");
-    shared_.log.warn("lb: the firewalls cannot be read: " + outcome.error().message());
+    shared_.log.warn("lb: cannot read the firewall rules: " + outcome.error().message());
     return;
   }
   for (const std::string& refused : outcome->refused) {
     shared_.metrics.error("forward");
-    shared_.log.warn("lb: no rule that accepts VIP traffic could be put into the firewall chain " +
-                     refused);
+    shared_.log.warn("lb: cannot add a rule that accepts VIP traffic to firewall chain " + refused);
   }
   if (outcome->beyond > 0) {
     shared_.log.warn(
-        "lb: more VIPs outside the range, or firewall chains, than are looked after: " +
-        std::to_string(outcome->beyond) + " are left out (docs/limits.md)");
+        "lb: too many firewall chains, or VIPs outside the VIP range, to manage accept rules "
+        "for: " +
+        std::to_string(outcome->beyond) + " skipped (see docs/limits.md)");
   }
   if (outcome->changed > 0 && outcome->standing.empty()) {
-    spdlog::info("lb: the firewall rules that accepted VIP traffic are taken away");
+    spdlog::info("lb: removed the firewall rules that accepted VIP traffic");
   } else if (outcome->changed > 0) {
-    spdlog::info("lb: the firewall chains {} accept VIP traffic now", joined(outcome->standing));
+    spdlog::info("lb: added rules that accept VIP traffic to firewall chains {}",
+                 joined(outcome->standing));
   }
   dropping_ = outcome->dropping;
   if (!dropping_.empty()) {
-    shared_.log.warn("lb: the firewall drops what it does not know of forwarded packets (" +
-                     joined(dropping_) +
-                     "), and so what containers with addresses of their own send, unless it has "
-                     "a rule for their bridges; lb.forward_accept = true has muster keep one "
-                     "(docs/data-plane.md)");
+    shared_.log.warn("lb: the firewall drops forwarded packets by default (" + joined(dropping_) +
+                     "), so containers that have their own IP address cannot reach VIPs unless a "
+                     "rule accepts traffic from their bridge; set lb.forward_accept = true to let "
+                     "muster manage an accept rule (see docs/data-plane.md)");
   }
   shared_.metrics.accepting.Set(static_cast<double>(outcome->standing.size()));
   shared_.metrics.dropping.Set(static_cast<double>(dropping_.size()));

@@ -37,10 +37,11 @@ void Balancer::Impl::retire_others() {
       self->retiring_ = false;
       if (!removed) {
         self->shared_.metrics.error("handover");
-        self->shared_.log.warn("lb: the other driver's things stay: " + removed.error().message());
+        self->shared_.log.warn("lb: cannot remove the previous driver's kernel state: " +
+                               removed.error().message());
       } else if (*removed > 0) {
-        self->shared_.log.warn("lb: driver " + self->capabilities_.driver +
-                               " serves now; the other one's things are removed");
+        self->shared_.log.warn("lb: switched to driver " + self->capabilities_.driver +
+                               " and removed the previous driver's kernel state");
       }
     });
   });

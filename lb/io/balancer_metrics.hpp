@@ -12,50 +12,52 @@ namespace muster::lb {
 /// What the load balancer counts, in a registry that outlives it.
 struct BalancerMetrics {
   explicit BalancerMetrics(prometheus::Registry& registry)
-      : vips{gauge(registry, "muster_lb_vips", "VIPs in the kernel")},
-        backends{gauge(registry, "muster_lb_backends", "Backends in the kernel, over all VIPs")},
-        quarantined{
-            gauge(registry, "muster_lb_quarantined_vips", "VIPs the kernel refuses one by one")},
+      : vips{gauge(registry, "muster_lb_vips", "VIPs programmed in the kernel")},
+        backends{gauge(registry, "muster_lb_backends",
+                       "Backends programmed in the kernel, across all VIPs")},
+        quarantined{gauge(registry, "muster_lb_quarantined_vips",
+                          "VIPs quarantined because the kernel rejected them")},
         healthy{gauge(registry, "muster_lb_healthy",
-                      "1 if the kernel is known to hold what it should")},
+                      "1 if the kernel state is known to match the desired state")},
         programming{
             prometheus::BuildHistogram()
                 .Name("muster_lb_programming_seconds")
-                .Help("Time to bring a change into the kernel")
+                .Help("Time to apply a change to the kernel, in seconds")
                 .Register(registry)
                 .Add({}, prometheus::Histogram::BucketBoundaries{0.0001, 0.0003, 0.001, 0.003, 0.01,
                                                                  0.03, 0.1, 0.3, 1})},
-        changes{
-            counter(registry, "muster_lb_applied_changes_total", "VIPs brought to a new state")},
+        changes{counter(registry, "muster_lb_applied_changes_total",
+                        "VIP updates applied to the kernel")},
         errors{prometheus::BuildCounter()
                    .Name("muster_lb_errors_total")
-                   .Help("What the kernel refused or the input lacked, by kind")
+                   .Help("Kernel errors and invalid load balancer input, by kind")
                    .Register(registry)},
         reconciles{counter(registry, "muster_lb_reconciles_total",
-                           "Comparisons of the record with the kernel")},
-        repairs{counter(registry, "muster_lb_reconcile_repairs_total",
-                        "VIPs and routes found to be other than recorded")},
+                           "Reconciliations of the expected state with the kernel state")},
+        repairs{
+            counter(registry, "muster_lb_reconcile_repairs_total",
+                    "VIPs and routes that reconciliation found to differ from the expected state")},
         foreign{counter(registry, "muster_lb_foreign_changes_total",
-                        "Times somebody else changed what is ours")},
-        flushed{
-            counter(registry, "muster_lb_udp_flows_flushed_total", "Stale udp flows forgotten")},
+                        "Changes to muster's kernel state made by other processes")},
+        flushed{counter(registry, "muster_lb_udp_flows_flushed_total", "Stale UDP flows flushed")},
         clients{counter(registry, "muster_lb_affinity_clients_moved_total",
-                        "Clients with affinity to a backend that takes no more connections")},
-        unanswered{counter(registry, "muster_lb_unanswered_connections_total",
-                           "Connections to a backend that did not answer within a second")},
+                        "Session affinity entries removed because their backend no longer receives "
+                        "connections")},
+        unanswered{
+            counter(registry, "muster_lb_unanswered_connections_total",
+                    "Connection attempts to which a backend did not respond within one second")},
         ejections{counter(registry, "muster_lb_ejections_total",
-                          "Times a backend that did not answer was given a rest")},
+                          "Backend ejections by outlier detection")},
         ejected{gauge(registry, "muster_lb_ejected_backends",
-                      "Backends that rest because they did not answer")},
-        starting{gauge(registry, "muster_lb_starting_backends",
-                       "Backends that are new, of VIPs with slow_start, and have less than their "
-                       "share yet")},
+                      "Backends currently ejected by outlier detection")},
+        starting{gauge(
+            registry, "muster_lb_starting_backends",
+            "Backends in slow start that do not yet receive their full share of connections")},
         accepting{gauge(registry, "muster_lb_forward_chains_accepting",
-                        "Firewall chains that accept forwarded VIP traffic by rules of ours")},
-        dropping{
-            gauge(registry, "muster_lb_forward_chains_dropping",
-                  "Firewall chains that drop forwarded packets they do not know, without rules "
-                  "of ours")} {}
+                        "Firewall chains in which muster's rules accept forwarded VIP traffic")},
+        dropping{gauge(registry, "muster_lb_forward_chains_dropping",
+                       "Firewall chains that drop forwarded packets by default and have no accept "
+                       "rules from muster")} {}
 
   static prometheus::Gauge& gauge(prometheus::Registry& registry, const char* name,
                                   const char* help) {

@@ -24,7 +24,7 @@ void Balancer::Impl::note(const std::vector<Unanswered>& connections, bool bypas
     if (slice_passed(now)) continue;  // in a flood the first few say enough
     if (shared_.table.failed(connection.vip, connection.backend, now, bypass)) {
       changed.push_back(connection.vip);
-      ejected(connection.vip, connection.backend, "does not answer");
+      ejected(connection.vip, connection.backend, "connection timed out");
     }
   }
   if (!changed.empty()) {
@@ -46,16 +46,17 @@ std::string Balancer::Impl::text_of(const Vip& vip) const {
 void Balancer::Impl::ejected(const Vip& vip, const Endpoint& backend, const char* why) {
   shared_.metrics.ejections.Increment();
   const std::string name = text_of(vip);
-  spdlog::info("lb: {} {}; {} goes without it until it answers", to_string(backend), why, name);
+  spdlog::info("lb: backend {} ejected from {}: {}", to_string(backend), name, why);
   if (!shared_.options.on_verdict) return;
-  shared_.options.on_verdict("ejected", name + ": " + to_string(backend) + ' ' + why);
+  shared_.options.on_verdict("ejected", name + ": " + to_string(backend) + " ejected: " + why);
 }
 
 void Balancer::Impl::taken_back(const Vip& vip, const Endpoint& backend) {
   const std::string name = text_of(vip);
-  spdlog::info("lb: {} is a backend of {} again", to_string(backend), name);
+  spdlog::info("lb: backend {} restored to {}", to_string(backend), name);
   if (!shared_.options.on_verdict) return;
-  shared_.options.on_verdict("back", name + ": " + to_string(backend) + " takes connections");
+  shared_.options.on_verdict(
+      "back", name + ": " + to_string(backend) + " restored: it accepts connections again");
 }
 
 void Balancer::Impl::reselect(const std::vector<Vip>& vips, TimePoint now) {
@@ -77,7 +78,7 @@ void Balancer::Impl::tried(const Vip& vip, const Endpoint& backend, Answer answe
   if (outcome == Trials::Outcome::is_back) {
     taken_back(vip, backend);
   } else if (outcome == Trials::Outcome::refuses) {
-    ejected(vip, backend, "refuses connections");
+    ejected(vip, backend, "connection refused");
   }
   if (outcome != Trials::Outcome::no_news) reselect({vip}, now);
   try_backends();

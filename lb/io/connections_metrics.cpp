@@ -69,20 +69,20 @@ struct ShownFamilies {
                    "New connections through a VIP from this node since the daemon started, as last "
                    "read from the kernel"};
   ShownFamily backends{"muster_lb_backend_connections_total", kCounter,
-                       "The same to each backend of a VIP, while it is one"};
+                       "New connections from this node to a backend since it was added to the VIP"};
   ShownFamily open{"muster_lb_vip_open_connections", kGauge,
-                   "TCP connections through a VIP that are open on this node"};
-  ShownFamily bytes{"muster_lb_vip_bytes_total", kCounter,
-                    "Bytes that clients of a VIP sent and received, where muster_lb_bytes_counted "
-                    "is 1"};
+                   "Open TCP connections through a VIP on this node"};
+  ShownFamily bytes{
+      "muster_lb_vip_bytes_total", kCounter,
+      "Bytes sent and received by clients of a VIP; requires muster_lb_bytes_counted to be 1"};
   ShownFamily connect{"muster_lb_vip_connect_seconds", kGauge,
-                      "Time in which the backends of a VIP answer this node's own programs: the "
-                      "median of the connections that are open"};
+                      "Median backend connect time of the open connections from this node's host "
+                      "processes to a VIP, in seconds"};
   ShownFamily failed{"muster_lb_vip_failed_connections_total", kCounter,
-                     "Connections through a VIP that a backend refused or left unanswered"};
-  ShownFamily counts{"muster_lb_bytes_counted", kGauge,
-                     "1 if this node's kernel counts the bytes of connections "
-                     "(net.netfilter.nf_conntrack_acct)"};
+                     "Connections through a VIP that a backend refused or did not respond to"};
+  ShownFamily counts{
+      "muster_lb_bytes_counted", kGauge,
+      "1 if conntrack byte accounting (net.netfilter.nf_conntrack_acct) is enabled on this node"};
 
   void add(const SeriesLabels& vip, const VipTraffic& traffic) {
     if (traffic.open > 0) open.add(vip, traffic.open);

@@ -32,11 +32,11 @@ void check_forwarding(const DriverConfig& config, std::vector<Finding>& findings
                    "net.ipv6.conf.all.forwarding"}}) {
     if (!wanted) continue;
     if (is_on(path)) {
-      findings.push_back({Level::good, std::string{key} + " is on"});
+      findings.push_back({Level::good, std::string{key} + " is enabled"});
     } else {
       findings.push_back({Level::advice,
-                          std::string{key} + " is off: containers with addresses of their own "
-                                             "cannot reach VIPs, processes of the node can",
+                          std::string{key} + " is disabled: host processes can reach VIPs, but "
+                                             "containers that have their own IP address cannot",
                           "sysctl -w " + std::string{key} + "=1"});
     }
   }
@@ -48,18 +48,19 @@ void check_ports(netlink::Socket& socket, std::vector<Finding>& findings) {
   const auto ports = routes::container_ports(socket);
   const auto one_way = std::ranges::find(ports, false, &routes::BridgePort::sends_back);
   if (!ports.empty() && one_way == ports.end()) {
-    findings.push_back({Level::good, "containers on bridges reach themselves through VIPs"});
+    findings.push_back(
+        {Level::good,
+         "bridged containers can reach themselves through a VIP (hairpin mode is enabled)"});
     return;
   }
   const std::string port = ports.empty() ? "vethX" : one_way->name;
-  findings.push_back(
-      {Level::advice,
-       "net.bridge.bridge-nf-call-iptables is on: a container reaches itself through a VIP only if "
-       "its port of the bridge is in hairpin mode" +
-           (ports.empty() ? std::string{} : ", which " + port + " is not"),
-       "\"userland-proxy\": false for Docker, \"hairpinMode\": true for the CNI plugin bridge; for "
-       "a port that is there: bridge link set dev " +
-           port + " hairpin on"});
+  findings.push_back({Level::advice,
+                      "net.bridge.bridge-nf-call-iptables is enabled: a container can reach itself "
+                      "through a VIP only if its bridge port is in hairpin mode" +
+                          (ports.empty() ? std::string{} : "; hairpin mode is disabled on " + port),
+                      "set \"userland-proxy\": false for Docker or \"hairpinMode\": true for the "
+                      "CNI bridge plugin; for an existing port, run: bridge link set dev " +
+                          port + " hairpin on"});
 }
 
 void check_bridges(std::vector<Finding>& findings) {
@@ -68,12 +69,11 @@ void check_bridges(std::vector<Finding>& findings) {
   const auto bridges = routes::bridges(*socket);
   if (!bridges || bridges->empty()) return;
   if (is_on("/proc/sys/net/bridge/bridge-nf-call-iptables")) return check_ports(*socket, findings);
-  findings.push_back(
-      {Level::advice,
-       "br_netfilter is off: where client and backend are on one bridge, the backend "
-       "sees the bridge's address instead of the client's; with it on, a container reaches itself "
-       "through a VIP only if its port of the bridge is in hairpin mode",
-       "modprobe br_netfilter; sysctl -w net.bridge.bridge-nf-call-iptables=1"});
+  findings.push_back({Level::advice,
+                      "br_netfilter is disabled: a backend on the same bridge as its client sees "
+                      "the bridge's address instead of the client's. If you enable it, a container "
+                      "can reach itself through a VIP only if its bridge port is in hairpin mode",
+                      "modprobe br_netfilter; sysctl -w net.bridge.bridge-nf-call-iptables=1"});
 }
 
 std::string range_of(const DriverConfig& config, forward::Kind kind) {
@@ -105,17 +105,17 @@ void check_forward_chains(netlink::Socket& socket, const DriverConfig& config,
     const std::string where =
         std::string{forward::to_string(table.kind)} + " " + table.name + " " + name;
     if (!table.chains.at(name).ours.empty()) {
-      findings.push_back({Level::good, "the firewall chain " + where +
-                                           " drops what it does not know, and accepts VIP traffic "
-                                           "by muster's rules"});
+      findings.push_back(
+          {Level::good, "firewall chain " + where +
+                            " drops packets by default, but muster's rules accept VIP traffic"});
       continue;
     }
-    findings.push_back(
-        {Level::advice,
-         "the firewall chain " + where +
-             " drops what it does not know of forwarded packets, and so what "
-             "containers with addresses of their own send to VIPs",
-         "lb.forward_accept = true, or a rule of your own: " + rule_by_hand(config, table, name)});
+    findings.push_back({Level::advice,
+                        "firewall chain " + where +
+                            " drops forwarded packets by default, so containers that have their "
+                            "own IP address cannot reach VIPs",
+                        "set lb.forward_accept = true, or add a rule manually: " +
+                            rule_by_hand(config, table, name)});
   }
 }
 
@@ -129,12 +129,9 @@ void check_legacy(const DriverConfig& config, std::vector<Finding>& findings) {
       if (name != "filter") continue;
       const std::string command{program};
       findings.push_back({Level::advice,
-                          command +
-                              " has rules here, which muster can neither see nor change: if "
-                              "`" +
-                              command +
-                              " -S FORWARD` says DROP or REJECT, containers "
-                              "with addresses of their own cannot reach VIPs",
+                          command + " has rules that muster cannot read or change: if `" + command +
+                              " -S FORWARD` shows DROP or REJECT, containers that have their own "
+                              "IP address cannot reach VIPs",
                           command + " -I FORWARD -m conntrack --ctorigdst " +
                               range_of(config, kind) + " -j ACCEPT"});
     }
@@ -157,10 +154,10 @@ void check_input_chains(netlink::Socket& socket, const DriverConfig& config,
                              std::string{netlink::find(chain, NFTA_CHAIN_NAME).text()};
     findings.push_back(
         {Level::advice,
-         "the firewall chain " + name +
-             " drops what it does not know: with driver ipvs it must accept what "
-             "containers send to VIPs, which driver nft does not need",
-         "a rule there that accepts by the VIP range, such as: iptables -I INPUT -d " +
+         "firewall chain " + name +
+             " drops packets by default: driver ipvs, unlike driver nft, requires this chain to "
+             "accept traffic from containers to VIPs",
+         "add a rule that accepts the VIP range, for example: iptables -I INPUT -d " +
              range_of(config, forward::Kind::ip) + " -j ACCEPT"});
   });
   if (!done) return;
@@ -168,17 +165,16 @@ void check_input_chains(netlink::Socket& socket, const DriverConfig& config,
 
 /// The guard of iptables can tell, and put right, what no nf_tables shows.
 void check_guarded(const Capabilities& opened, std::vector<Finding>& findings) {
-  findings.push_back(
-      {Level::advice,
-       "with guard iptables a backend that does not answer is noticed after two minutes, and not "
-       "after two seconds",
-       "a kernel with nf_tables, and lb.guard = \"auto\""});
+  findings.push_back({Level::advice,
+                      "with lb.guard = \"iptables\", an unresponsive backend is detected after two "
+                      "minutes instead of two seconds",
+                      "use a kernel with nf_tables and set lb.guard = \"auto\""});
   for (const std::string& chain : opened.dropping) {
     findings.push_back({Level::advice,
-                        "the firewall chain " + chain +
-                            " drops what it does not know, and so what containers with addresses "
-                            "of their own send to VIPs, or get in answer",
-                        "lb.forward_accept = true"});
+                        "firewall chain " + chain +
+                            " drops packets by default, which blocks traffic between VIPs and "
+                            "containers that have their own IP address",
+                        "set lb.forward_accept = true"});
   }
 }
 
@@ -199,7 +195,7 @@ std::vector<Finding> check_driver(std::string_view name, const DriverConfig& con
   DriverConfig only = config;
   only.check_only = true;
   const auto driver = make_driver(name, config.table, helper);
-  if (!driver) return {{Level::missing, driver.error().message(), "lb.driver = \"auto\""}};
+  if (!driver) return {{Level::missing, driver.error().message(), "set lb.driver = \"auto\""}};
   const auto opened = (*driver)->open(only);
   if (!opened) {
     const std::string detail = (*driver)->detail();
@@ -211,31 +207,32 @@ std::vector<Finding> check_driver(std::string_view name, const DriverConfig& con
       {Level::good, "driver " + opened->driver + " works on this kernel" +
                         (opened->guard.empty() ? "" : ", with guard " + opened->guard)});
   if (!opened->passed_over.empty()) {
-    findings.push_back({Level::advice, opened->passed_over,
-                        "a newer kernel, or nothing: docs/data-plane.md says how ipvs differs"});
+    findings.push_back(
+        {Level::advice, "cannot use driver " + opened->passed_over,
+         "upgrade the kernel, or keep driver ipvs (docs/data-plane.md lists the differences)"});
   }
   if (opened->driver == "nft" && !opened->syn_failover) {
     findings.push_back({Level::advice, opened->syn_failover_missing,
-                        "load or enable CONFIG_NF_CT_NETLINK_TIMEOUT; without it a connect() that "
-                        "meets a dead backend fails"});
+                        "load or enable CONFIG_NF_CT_NETLINK_TIMEOUT; without it, a connection "
+                        "that is routed to a dead backend fails instead of being retried"});
   }
   if (!opened->ejection_missing.empty()) {
     findings.push_back({Level::advice,
-                        "backends that do not answer are not noticed: " + opened->ejection_missing,
-                        "a kernel that has it"});
+                        "outlier detection is unavailable: " + opened->ejection_missing,
+                        "use a kernel that has this feature"});
   }
   if (opened->driver == "ipvs") {
     findings.push_back({Level::advice,
-                        "IPVS forgets a connection 60 s after its client has closed its own end, "
-                        "and no setting changes that: an answer that takes longer is lost",
-                        "lb.driver = \"nft\" where clients do so"});
+                        "IPVS expires a connection 60 s after the client half-closes it, so a "
+                        "later response is lost; this timeout is not configurable",
+                        "set lb.driver = \"nft\" if clients half-close connections"});
   }
   for (const auto& range : {config.range_v4, config.range_v6}) {
     if (!range) continue;
     for (const std::string& one : perhaps_cut_off(config.needed, *range)) {
       findings.push_back(
           {Level::advice, one,
-           "another range, the same on all nodes: lb.vip_range_v4, lb.vip_range_v6"});
+           "set lb.vip_range_v4 or lb.vip_range_v6 to a different range, the same on all nodes"});
     }
   }
   check_forwarding(config, findings);

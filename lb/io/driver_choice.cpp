@@ -30,7 +30,7 @@ std::string taken_away(const DriverConfig& config) {
   for (const auto& range : {config.range_v4, config.range_v6}) {
     if (!range) continue;
     std::string found = socket ? routes::neighbour_in(*socket, *range) : std::string{};
-    if (!found.empty()) return found + " lies in the range of VIPs, " + range->to_string();
+    if (!found.empty()) return found + " overlaps the VIP range " + range->to_string();
     found = cut_off(config.needed, *range);
     if (!found.empty()) return found;
   }

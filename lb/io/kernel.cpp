@@ -111,7 +111,9 @@ std::optional<Result<KernelState>> Kernel::read_first(Duration patience) {
   const auto has_state = [&first] { return first->state.has_value(); };
   if (first->done.wait_for(lock, patience, has_state)) return std::move(first->state);
   first->late = reading_ = exclusive_ = true;
-  last_error_ = "what it balances is being read, which takes long; until then it stays as it is";
+  last_error_ =
+      "still reading the existing VIPs from the kernel; updates are delayed until the read "
+      "completes";
   shared_.log.warn(line(last_error_));
   last_try_ = Clock::now();
   return std::nullopt;
@@ -147,7 +149,7 @@ void Kernel::settle() {
 void Kernel::failed() {
   error("kernel");
   last_error_ = programmer_.last_error();
-  shared_.log.warn(line("the kernel refused a change: " + last_error_));
+  shared_.log.warn(line("the kernel rejected a change: " + last_error_));
   read_later();
 }
 
@@ -165,16 +167,17 @@ std::string Kernel::why_refused(const ErrorCode& error) const {
     const std::string detail = driver_->detail();
     return (detail.empty() ? "" : detail + ": ") + error.message();
   }
-  std::string why = "route to the VIP range: " + error.message();
+  std::string why = "cannot add the route to the VIP range: " + error.message();
   const auto is_here = [this](const IpAddress& address) {
     return std::ranges::find(sources_.node, address) != sources_.node.end() ||
            std::ranges::find(sources_.inner, address) != sources_.inner.end();
   };
   for (const auto& source : {sources_.v4, sources_.v6}) {
     if (!source || is_here(*source)) continue;
-    why += "; this machine does not have " + source->to_string() + ", or cannot use it yet";
+    why += "; the source address " + source->to_string() +
+           " is not assigned to this host, or is not usable yet";
     const BalancerOptions& options = shared_.options;
-    if (source == options.node_v4 || source == options.node_v6) why += ": see node.address";
+    if (source == options.node_v4 || source == options.node_v6) why += "; check node.address";
   }
   return why;
 }
@@ -183,7 +186,7 @@ std::string Kernel::why_refused(const ErrorCode& error) const {
 std::string Kernel::why_unreachable() const {
   const bool lonely = sources_.link_local && sources_.node.empty() && !sources_.v4 && !sources_.v6;
   if (!lonely || !traits_.name.empty()) return {};
-  return "this node has link-local addresses only, from which no VIP can be reached";
+  return "VIPs are unreachable because this node has only link-local addresses";
 }
 
 void Kernel::publish_routes() {
@@ -234,13 +237,13 @@ void Kernel::flushed(const Flushed& result, const Programmer::Stale& stale) {
     if (done) return counter.Increment(static_cast<double>(*done));
     if (done.error().value() == EOPNOTSUPP) {
       shared_.log.warn(
-          line("this kernel cannot forget all stale flows, which stay: "
-               "docs/data-plane.md says what it lacks"));
+          line("this kernel cannot flush all stale flows, so some remain; see the kernel "
+               "requirements in docs/data-plane.md"));
       return;
     }
     again = true;
     error("conntrack");
-    shared_.log.warn(line("stale flows could not be forgotten: " + done.error().message()));
+    shared_.log.warn(line("cannot flush stale flows: " + done.error().message()));
   };
   count(result.udp, shared_.metrics.flushed);
   count(result.clients, shared_.metrics.clients);
@@ -280,7 +283,8 @@ void Kernel::finish_read(ReadResult result, std::uint64_t epoch, bool exclusive)
   }
   if (!result.state) {
     error("read");
-    last_error_ = "reading the kernel's table: " + result.state.error().message();
+    last_error_ =
+        "cannot read the load balancer state from the kernel: " + result.state.error().message();
     shared_.log.warn(line(last_error_));
     if (suspicious_ || !programmer_.knows_kernel()) {
       programmer_.distrust();
@@ -315,7 +319,8 @@ void Kernel::finish_read(ReadResult result, std::uint64_t epoch, bool exclusive)
   if (first) on_known_late();
   const std::size_t repairs = first ? 0 : different;
   shared_.metrics.repairs.Increment(static_cast<double>(repairs));
-  if (repairs > 0) shared_.log.warn(line("the kernel's table was not as recorded; mending it"));
+  if (repairs > 0)
+    shared_.log.warn(line("the kernel state differs from the expected state; repairing it"));
   compared();
 }
 
@@ -333,7 +338,7 @@ void Kernel::compared() {
 
 void Kernel::foreign_change() {
   shared_.metrics.foreign.Increment();
-  shared_.log.warn(line("somebody else changed what is ours; reading it again"));
+  shared_.log.warn(line("another process changed muster's kernel state; reconciling"));
   ++epoch_;  // what is being read may be half old
   suspicious_ = true;
   const TimePoint now = Clock::now();

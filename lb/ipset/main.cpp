@@ -125,7 +125,7 @@ std::vector<Wanted> families(std::istringstream& lines) {
 std::string answer_edit(std::istringstream& text, Sets& sets) {
   std::vector<std::string> lines;
   for (std::string line; std::getline(text, line);) {
-    if (!is_edit(line)) return no("not understood");
+    if (!is_edit(line)) return no("malformed request");
     lines.push_back(line);
   }
   const std::string problem = sets.edit(lines);
@@ -143,7 +143,7 @@ void undo(const std::vector<Wanted>& all, Sets& sets) {
 
 std::string answer_rules(std::istringstream& lines, Sets& sets) {
   const std::vector<Wanted> all = families(lines);
-  if (all.empty()) return no("not understood");
+  if (all.empty()) return no("malformed request");
   std::string told;
   std::string dropping;
   for (const Wanted& wanted : all) {
@@ -162,7 +162,7 @@ std::string answer_rules(std::istringstream& lines, Sets& sets) {
 
 std::string answer_try(std::istringstream& lines, Sets& sets) {
   const std::vector<Wanted> all = families(lines);
-  if (all.empty()) return no("not understood");
+  if (all.empty()) return no("malformed request");
   std::string dropping;
   for (const Wanted& wanted : all) {
     Outcome outcome{.problem = sets.create(wanted.v6, true)};
@@ -196,7 +196,7 @@ std::string answer(const std::string& request, Sets& sets) {
   if (verb == "rules") return answer_rules(lines, sets);
   if (verb == "try") return answer_try(lines, sets);
   if (verb == "remove") return answer_remove(sets);
-  return no("not understood");
+  return no("malformed request");
 }
 
 void serve(int connection) {
@@ -208,7 +208,7 @@ void serve(int connection) {
     if (size <= 0) return;
     const bool fits = static_cast<std::size_t>(size) <= kMaxMessage;
     const std::string request{message.data(), static_cast<std::size_t>(size)};
-    const std::string said = fits ? answer(request, sets) : no("too long");
+    const std::string said = fits ? answer(request, sets) : no("request too large");
     if (said.starts_with("no")) std::fprintf(stderr, "%s\n", said.c_str() + 3);
     if (::send(connection, said.data(), std::min(said.size(), kMaxMessage), MSG_NOSIGNAL) < 0)
       return;
@@ -264,9 +264,9 @@ bool was_given_socket() {
 
 int main(int argc, char** /*argv*/) {
   if (argc != 1 || !muster_ipset::was_given_socket()) {
-    std::fprintf(
-        stderr,
-        "muster-ipset: expected a socket from systemd (muster-ipset.socket), and no arguments\n");
+    std::fprintf(stderr,
+                 "muster-ipset: this helper takes no arguments and requires a socket from systemd; "
+                 "start muster-ipset.socket instead\n");
     return 2;
   }
   return muster_ipset::listen();

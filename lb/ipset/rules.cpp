@@ -137,7 +137,7 @@ class Program {
  private:
   std::string problem(const char* what, const Done& done, const std::string& input) const {
     std::string text = name_ + what + ": ";
-    if (done.status == 127) return text + "there is no such program: install iptables";
+    if (done.status == 127) return text + "command not found; install iptables";
     std::string said = done.err;
     std::replace(said.begin(), said.end(), '\n', ' ');
     text += said.substr(0, 400);

@@ -107,7 +107,7 @@ Done run(const std::vector<std::string>& command, const std::string& input) {
   int status = 0;
   while (::waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
   if (ended && WIFEXITED(status)) done.status = WEXITSTATUS(status);
-  if (!ended) done.err = "it took more than " + std::to_string(kPatience.count()) + " s";
+  if (!ended) done.err = "timed out after " + std::to_string(kPatience.count()) + " s";
   return done;
 }
 

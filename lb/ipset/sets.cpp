@@ -172,7 +172,7 @@ Sets::~Sets() {
 /// library returns does not always say that something went wrong; what it reports does. `exist`: an
 /// element or set that is there, or is not, will do. The library remembers the wish.
 std::string Sets::run(const std::vector<std::string>& lines, bool exist) {
-  if (library_ == nullptr) return "libipset cannot begin";
+  if (library_ == nullptr) return "cannot initialize libipset";
   problem_.clear();
   (exist ? ipset_envopt_set : ipset_envopt_unset)(ipset_session(library_), IPSET_ENV_EXIST);
   std::string text;
@@ -203,7 +203,10 @@ std::string Sets::create(bool v6, bool only_try) {
     if (taken) problem = run({line}, true);
     if (problem.empty()) continue;
     return "ipset " + name + " (" + kind.type + "): " + problem +
-           (taken ? "; it is another program's: ipset destroy " + name : "");
+           (taken ? "; another program created a set with this name; to remove it, run: ipset "
+                    "destroy " +
+                        name
+                  : "");
   }
   return {};
 }

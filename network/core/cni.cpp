@@ -155,7 +155,7 @@ void list_addresses(const Attachment& from, std::string_view version, json::obje
 
 Result<Config, Error> decode_config(std::string_view text) {
   const auto object = parse_object(text);
-  if (!object) return Error{Code::decoding, "the network's configuration: " + object.error()};
+  if (!object) return Error{Code::decoding, "invalid network configuration: " + object.error()};
   std::string problem;
   Members members{*object, "", problem};
   Config config;
@@ -164,7 +164,7 @@ Result<Config, Error> decode_config(std::string_view text) {
     config.version = std::move(version);
   }
   if (problem.empty() && !is_one_of(config.version)) {
-    return Error{Code::version, "cniVersion " + config.version + " is not spoken here; expected " +
+    return Error{Code::version, "cniVersion " + config.version + " is not supported; expected " +
                                     known_versions()};
   }
   config.name = members.text("name", kMaxName);
@@ -175,7 +175,7 @@ Result<Config, Error> decode_config(std::string_view text) {
   decode_all_ports(*object, config, problem);
   config.addresses = former_addresses(*object);
   if (!problem.empty()) {
-    return Error{Code::config, "the network's configuration: " + problem};
+    return Error{Code::config, "invalid network configuration: " + problem};
   }
   return config;
 }

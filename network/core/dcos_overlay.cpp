@@ -33,7 +33,7 @@ std::optional<OverlaySubnet> read_overlay(const json::value& value, const IpAddr
   Members backend{object_in(overlay, "backend"), where + "backend.", problem};
   Members vxlan{object_in(backend, "vxlan"), where + "backend.vxlan.", problem};
   const auto mac = parse_mac(vxlan.text("vtep_mac", kMacText));
-  if (!mac) vxlan.fail("vtep_mac", "an address like 70:b3:d5:80:00:02");
+  if (!mac) vxlan.fail("vtep_mac", "a MAC address like 70:b3:d5:80:00:02");
   if (!problem.empty()) return std::nullopt;
   return OverlaySubnet{info.text("name", kMaxName), *subnet, node, *mac};
 }

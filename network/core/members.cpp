@@ -7,7 +7,7 @@ namespace muster::network {
 Result<json::object, std::string> parse_object(std::string_view text) {
   boost::system::error_code error;
   json::value document = json::parse(text, error);
-  if (error) return "not JSON: " + error.message();
+  if (error) return "invalid JSON: " + error.message();
   if (!document.is_object()) return std::string{"expected a JSON object"};
   return std::move(document.as_object());
 }
@@ -23,7 +23,7 @@ void Members::fail(std::string_view name, std::string_view expected) {
 
 std::string Members::text(std::string_view name, std::size_t most) {
   std::string value = maybe_text(name, most);
-  if (value.empty()) fail(name, "a text");
+  if (value.empty()) fail(name, "a non-empty string");
   return value;
 }
 
@@ -31,7 +31,7 @@ std::string Members::maybe_text(std::string_view name, std::size_t most) {
   const json::value* value = find(name);
   if (value == nullptr) return {};
   if (!value->is_string() || value->get_string().size() > most) {
-    fail(name, "a text of at most " + std::to_string(most) + " octets");
+    fail(name, "a string of at most " + std::to_string(most) + " bytes");
     return {};
   }
   return std::string{value->get_string()};
@@ -42,7 +42,7 @@ std::int64_t Members::number(std::string_view name, std::int64_t least, std::int
   boost::system::error_code error;
   const auto number = value == nullptr ? least - 1 : value->to_number<std::int64_t>(error);
   if (!error && number >= least && number <= most) return number;
-  fail(name, "a whole number from " + std::to_string(least) + " to " + std::to_string(most));
+  fail(name, "an integer from " + std::to_string(least) + " to " + std::to_string(most));
   return least;
 }
 
@@ -62,7 +62,7 @@ const json::array& Members::maybe_list(std::string_view name, std::size_t most) 
   const json::value* value = find(name);
   if (value == nullptr) return none;
   if (value->is_array() && value->get_array().size() <= most) return value->get_array();
-  fail(name, "a list of at most " + std::to_string(most));
+  fail(name, "a list of at most " + std::to_string(most) + " entries");
   return none;
 }
 

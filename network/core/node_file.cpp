@@ -25,20 +25,20 @@ bool is_part(const Prefix& part, const std::optional<Prefix>& whole, std::uint8_
 std::string problem_of(const NodeNetwork& network) {
   if (!is_network_name(network.name)) return "name: expected letters, digits, '-', '_' and '.'";
   if (network.subnets.size() > kMaxSubnets) {
-    return "subnets: expected a list of at most " + std::to_string(kMaxSubnets);
+    return "subnets: expected a list of at most " + std::to_string(kMaxSubnets) + " entries";
   }
   if (network.cluster.address.is_v6()) return "cluster: expected a subnet like 9.0.0.0/8";
   for (const Prefix& subnet : network.subnets) {
     if (is_part(subnet, network.cluster, kLongestSubnet)) continue;
-    return "subnets: expected parts of " + network.cluster.to_string() +
-           " with 8 addresses or more, not " + subnet.to_string();
+    return "subnets: expected subnets of " + network.cluster.to_string() +
+           " with at least 8 addresses, got " + subnet.to_string();
   }
   if (network.cluster6 && network.cluster6->address.is_v4()) {
     return "cluster6: expected a subnet like fd01:b::/64";
   }
   if (network.subnet6 && !is_part(*network.subnet6, network.cluster6, kLongestSubnet6)) {
-    return "subnet6: expected a part of cluster6, /" + std::to_string(kLongestSubnet6) +
-           " or larger, not " + network.subnet6->to_string();
+    return "subnet6: expected a subnet of cluster6 of size /" + std::to_string(kLongestSubnet6) +
+           " or larger, got " + network.subnet6->to_string();
   }
   const std::uint16_t least = network.subnet6 ? kLeastMtu6 : kLeastMtu;
   if (network.mtu < least) return "mtu: expected " + std::to_string(least) + " or more";
@@ -46,7 +46,7 @@ std::string problem_of(const NodeNetwork& network) {
 }
 
 std::string overlap_of(const NodeNetwork& left, const NodeNetwork& right) {
-  if (left.name == right.name) return "expected one network of the name " + left.name;
+  if (left.name == right.name) return "duplicate network name " + left.name;
   const bool same = overlap(left.cluster, right.cluster) ||
                     (left.cluster6 && right.cluster6 && overlap(*left.cluster6, *right.cluster6));
   if (!same) return {};
@@ -127,7 +127,7 @@ bool is_network_name(std::string_view name) noexcept {
 
 std::string problem_of(const NodeFile& file) {
   if (file.networks.size() > kMaxNetworks) {
-    return "networks: expected a list of at most " + std::to_string(kMaxNetworks);
+    return "networks: expected a list of at most " + std::to_string(kMaxNetworks) + " entries";
   }
   for (std::size_t i = 0; i < file.networks.size(); ++i) {
     const std::string problem = problem_of(file.networks[i]);

@@ -111,7 +111,8 @@ Result<ContainerFile, std::string> Folder::container(const std::string& name) co
   const auto text = read_at(containers_, name, kMaxContainerFile);
   if (!text) return text.error().message();
   auto file = decode_container_file(*text);
-  if (file && interface_of(file->address) != name) return std::string{"is of another address"};
+  if (file && interface_of(file->address) != name)
+    return std::string{"the address in the file does not match the file name"};
   return file;
 }
 

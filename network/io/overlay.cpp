@@ -74,7 +74,7 @@ void Overlay::Impl::start() {
     work(look);
   } catch (const std::system_error& error) {
     KernelOutcome outcome;
-    outcome.trouble = std::string{"no thread for the tunnel: "} + error.what();
+    outcome.trouble = std::string{"cannot start the tunnel thread: "} + error.what();
     finish(outcome, look);
   }
 }
@@ -109,8 +109,8 @@ void Overlay::Impl::finish(const KernelOutcome& outcome, bool looked) {
   if (looked && stood && outcome.changed > 0 && !changed_) {
     ++status_.mended;
     news = true;
-    log_once_.warn("network: somebody had changed " + std::to_string(outcome.changed) +
-                   " of muster's entries for containers: they are back");
+    log_once_.warn("network: restored " + std::to_string(outcome.changed) +
+                   " kernel entries of the overlay network that another process had changed");
   }
   if (!watch_) watch();
   if (news) on_news_();
@@ -121,8 +121,10 @@ void Overlay::Impl::finish(const KernelOutcome& outcome, bool looked) {
 void Overlay::Impl::watch() {
   auto opened = TunnelWatch::open(kernel_->port());
   if (!opened) {
-    log_once_.warn("network: changes by others are seen every 30 s only: " +
-                   opened.error().message());
+    log_once_.warn(
+        "network: cannot monitor the kernel, so changes by other processes are detected only every "
+        "30 s: " +
+        opened.error().message());
     return;
   }
   watch_.emplace(std::move(*opened));

@@ -34,24 +34,24 @@ std::map<std::string, unsigned> sweep(const Folder& folder, Rules& rules) {
 std::string OverlayKernel::refusal(const OverlayWish& wish) {
   if (!reader_) {
     auto opened = netlink::Socket::open(NETLINK_ROUTE);
-    if (!opened) return opened.error().message();
+    if (!opened) return "cannot open a netlink socket: " + opened.error().message();
     reader_.emplace(std::move(*opened));
   }
   const auto foreign = foreign_routes(*reader_, wish.networks, wish.own);
-  if (!foreign) return "this node's routes cannot be read: " + foreign.error().message();
+  if (!foreign) return "cannot read this node's routes: " + foreign.error().message();
   if (foreign->empty()) return {};
   std::string names;
   for (const ContainerNetwork& network : wish.networks) {
     names += (names.empty() ? "" : ", ") + network.name + " " + network.subnet.to_string();
   }
-  return "this node has a route of another program's to " + some_of(*foreign) +
-         ", which overlaps with a network (" + names + ")";
+  return "another program's route to " + some_of(*foreign) + " overlaps an overlay network (" +
+         names + ")";
 }
 
 /// Why not; empty: it is done.
 std::string OverlayKernel::open_all() {
   const auto open = [](auto& part, auto opened) {
-    if (!opened) return "no netlink socket: " + opened.error().message();
+    if (!opened) return "cannot open a netlink socket: " + opened.error().message();
     part.emplace(std::move(*opened));
     return std::string{};
   };
@@ -75,7 +75,7 @@ void OverlayKernel::keep_rules(const OverlayWish& wish, KernelOutcome& outcome) 
     ruled_ = wish.node;
   } else {
     ruled_.reset();
-    outcome.trouble = "the rules for containers: " + kept.error().message();
+    outcome.trouble = "cannot apply the nftables rules for containers: " + kept.error().message();
   }
 }
 
@@ -84,7 +84,7 @@ KernelOutcome OverlayKernel::keep(const OverlayWish& wish, bool look) {
   KernelOutcome outcome;
   if (look || !stands_) outcome.trouble = refusal(wish);
   if (!outcome.trouble.empty() && !stands_) {
-    outcome.trouble += ": nothing is made";
+    outcome.trouble += "; the overlay network is not set up on this node";
     return outcome;
   }
   if (std::string why = open_all(); !why.empty()) {
@@ -94,12 +94,13 @@ KernelOutcome OverlayKernel::keep(const OverlayWish& wish, bool look) {
   // Who may come in is known before anybody is called.
   const auto guarded = guard_->keep(wish.plan, look);
   if (!guarded) {
-    outcome.trouble = "who may send into the tunnel: " + guarded.error().message();
+    outcome.trouble = "cannot apply the tunnel's source filter: " + guarded.error().message();
     return outcome;
   }
   const auto kept = tunnel_->keep(wish.plan, look);
   if (!kept) {
-    outcome.trouble = tunnel_->detail() + ": " + kept.error().message();
+    outcome.trouble =
+        "cannot configure the tunnel: " + tunnel_->detail() + ": " + kept.error().message();
     return outcome;
   }
   stands_ = true;

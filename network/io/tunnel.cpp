@@ -250,7 +250,8 @@ Result<std::vector<std::string>> foreign_routes(netlink::Socket& socket,
       const std::string_view device{name};
       // Nor are a container's, whose subnet may have become another node's after a partition.
       if (device == kTunnel || address_behind(device)) return;
-      found.insert(range.to_string() + (device.empty() ? "" : " of " + std::string{device}));
+      found.insert(range.to_string() +
+                   (device.empty() ? "" : " on interface " + std::string{device}));
     };
     const auto done = links::each_route(socket, family, look);
     if (!done && done.error().value() != EAFNOSUPPORT) return done.error();

@@ -92,8 +92,8 @@ bool is_issuer_of_another(X509* certificate, const Folder& folder) {
 std::string why_no_key(const File& file, const Folder& folder) {
   // Certificates of authorities lie beside those that they have signed.
   if (is_issuer_of_another(file.pem.certificates.front().get(), folder)) return {};
-  if (!file.pem.keys.empty()) return "its key belongs to another certificate";
-  return "there is no key for it";
+  if (!file.pem.keys.empty()) return "the private key does not match the certificate";
+  return "no private key was found for the certificate";
 }
 
 /// What HAProxy does with it at its start, where a refusal would keep all of it from starting: a
@@ -109,14 +109,15 @@ std::string why_openssl_refuses(const Pair& pair) {
   if (good) return {};
   const char* const reason = ERR_reason_error_string(ERR_peek_error());
   ERR_clear_error();
-  return "OpenSSL refuses it: " + std::string{reason == nullptr ? "no reason given" : reason};
+  return "OpenSSL rejected the certificate: " +
+         std::string{reason == nullptr ? "no reason given" : reason};
 }
 
 std::string why_not(const Pair& pair, std::int64_t now) {
   const std::int64_t begins = unix_time(X509_get0_notBefore(pair.leaf));
   const std::int64_t ends = unix_time(X509_get0_notAfter(pair.leaf));
-  if (ends <= now) return "ended on " + day_of(ends);
-  if (begins > now) return "begins on " + day_of(begins);
+  if (ends <= now) return "the certificate expired on " + day_of(ends);
+  if (begins > now) return "the certificate is not valid until " + day_of(begins);
   return why_openssl_refuses(pair);
 }
 

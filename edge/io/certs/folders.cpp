@@ -65,7 +65,7 @@ Found read_sources(const fs::path& folder) {
     auto octets = read_file(path, kLargestFile);
     if (!octets) {
       if (has_a_certificates_name(path)) {
-        found.refused.push_back({file, "cannot be read: " + octets.error().message()});
+        found.refused.push_back({file, "cannot read the file: " + octets.error().message()});
       }
       continue;
     }
@@ -114,7 +114,7 @@ void Copies::recall(Choice& choice, std::int64_t now) const {
   for (Served& served : choose(before, now).served) {
     if (served.hosts.empty()) continue;  // a stand-in
     const auto refused = std::ranges::find(choice.refused, served.file, &Refused::file);
-    refused->why += "; what it held before serves on";
+    refused->why += "; the previous certificate from this file remains in use";
     choice.served.push_back(std::move(served));
   }
   arrange(choice);

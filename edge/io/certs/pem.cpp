@@ -42,7 +42,7 @@ void read_block(std::string_view label, std::string_view body, Pem& pem) {
       label == "CERTIFICATE" || label == "X509 CERTIFICATE" || label == "TRUSTED CERTIFICATE";
   if (!is_key && !is_certificate) return;
   if (label.starts_with("ENCRYPTED") || body.find("ENCRYPTED") != std::string_view::npos) {
-    pem.problem = "its key has a passphrase: `openssl pkey` takes it off";
+    pem.problem = "the private key is encrypted; remove the passphrase with `openssl pkey`";
     return;
   }
   const auto der = decode_base64(body);
@@ -57,13 +57,15 @@ void read_block(std::string_view label, std::string_view body, Pem& pem) {
     pem.keys.push_back(std::move(read));
     return;
   }
-  pem.problem = is_key ? "a key in it is damaged" : "a certificate in it is damaged";
+  pem.problem = is_key ? "the file contains a corrupt private key"
+                       : "the file contains a corrupt certificate";
 }
 
 std::string why_nothing(std::string_view octets, std::string_view text) {
-  if (std::ranges::all_of(text, is_space)) return "is empty";
-  if (octets.starts_with('\x30')) return "is in DER or PKCS #12 form: `openssl` makes PEM of it";
-  return "has no certificate in PEM form";
+  if (std::ranges::all_of(text, is_space)) return "the file is empty";
+  if (octets.starts_with('\x30'))
+    return "the file is in DER or PKCS #12 format; convert it to PEM with `openssl`";
+  return "the file contains no PEM certificate";
 }
 
 }  // namespace
@@ -81,7 +83,7 @@ Pem read_pem(std::string_view octets) {
     const std::string last = "-----END " + std::string{label} + std::string{kDashes};
     const std::size_t end = rest.find(last);
     if (dashes == std::string_view::npos || end == std::string_view::npos) {
-      pem.problem = "breaks off in the middle";
+      pem.problem = "the file is truncated";
       break;
     }
     read_block(label, rest.substr(dashes + kDashes.size(), end - dashes - kDashes.size()), pem);

@@ -66,7 +66,7 @@ void say(const Choice& choice) {
   }
   std::size_t hosts = 0;
   for (const Served& served : choice.served) hosts += served.listed ? served.hosts.size() : 0;
-  std::fprintf(stderr, "certificates for %zu host names, %zu files are left out\n", hosts,
+  std::fprintf(stderr, "found certificates for %zu host names; skipped %zu files\n", hosts,
                choice.refused.size());
 }
 
@@ -85,7 +85,8 @@ int serve(const std::string& folder, const std::string& state, const std::string
     Copies copies{state};
     copies.recall(choice, now());
     if (const auto written = copies.write(choice); !written) {
-      std::fprintf(stderr, "%s: %s\n", state.c_str(), written.error().message().c_str());
+      std::fprintf(stderr, "cannot write to %s: %s\n", state.c_str(),
+                   written.error().message().c_str());
       return 1;
     }
     changed = changed || copies.changed();
@@ -93,7 +94,7 @@ int serve(const std::string& folder, const std::string& state, const std::string
   }
   say(choice);
   if (changed && !master.empty() && ask_for_reload(master)) {
-    std::fprintf(stderr, "HAProxy reads them\n");
+    std::fprintf(stderr, "requested an HAProxy reload\n");
   }
   return 0;
 }
@@ -117,7 +118,7 @@ std::vector<fs::path> files_at(const fs::path& path, std::error_code& error) {
 int show_thumbprints(const char* path) {
   std::error_code error;
   const std::vector<fs::path> files = files_at(path, error);
-  std::string why = error ? error.message() : "holds no account's key";
+  std::string why = error ? error.message() : "no ACME account key found";
   std::vector<std::pair<std::string, fs::path>> found;
   for (const fs::path& file : files) {
     const auto octets = read_file(file, std::size_t{1} << 20);
@@ -148,8 +149,8 @@ int main(int count, char** words) {
   }
   if (count != 3 && count != 4) {
     std::fprintf(stderr,
-                 "usage: muster-edge-certs FOLDER STATE [MASTER-SOCKET]\n"
-                 "       muster-edge-certs --thumbprint FILE|FOLDER\n");
+                 "usage: muster-edge-certs CERT-DIRECTORY STATE-DIRECTORY [MASTER-SOCKET]\n"
+                 "       muster-edge-certs --thumbprint FILE|DIRECTORY\n");
     return 2;
   }
   return muster::edge::certs::serve(words[1], words[2], count == 4 ? words[3] : "");

@@ -20,7 +20,7 @@ class NoBpf final : public Driver {
   bool drain_monitor() override { return false; }
   Result<std::size_t> present() override { return nft_->present(); }
   Result<std::vector<std::string>> cleanup() override { return nft_->cleanup(); }
-  std::string detail() const override { return "this muster was built without driver bpf"; }
+  std::string detail() const override { return "this muster binary was built without driver bpf"; }
 
  private:
   std::unique_ptr<Driver> nft_;

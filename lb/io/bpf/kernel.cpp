@@ -73,7 +73,7 @@ Result<Place> find_place(const std::string& table, const std::string& cgroup, st
   Place place;
   const auto cookie = namespace_cookie();
   if (!cookie) {
-    detail = "this kernel gives network namespaces no cookie: " + cookie.error().message();
+    detail = "this kernel does not support network namespace cookies: " + cookie.error().message();
     return Errc::no_bpf;
   }
   place.cookie = *cookie;
@@ -84,7 +84,7 @@ Result<Place> find_place(const std::string& table, const std::string& cgroup, st
   }
   const std::string path = cgroup.empty() ? cgroup_root() : cgroup;
   if (path.empty()) {
-    detail = "no cgroup2 hierarchy is mounted, or only a part of it is seen here";
+    detail = "the cgroup2 hierarchy is not mounted, or its root is not visible to this process";
     return Errc::no_cgroup2;
   }
   place.cgroup = Fd{::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
@@ -122,7 +122,7 @@ Result<Object> load(std::uint64_t cookie, const Fd& dialled, std::string& detail
   const auto bytes = object_bytes();
   Object object{bpf_object__open_mem(bytes.data(), bytes.size(), &options)};
   if (!object) {
-    detail = "the BPF programs: " + words_of(errno);
+    detail = "cannot open the BPF programs: " + words_of(errno);
     return Errc::no_bpf;
   }
   bpf_map* map = nullptr;
@@ -130,14 +130,14 @@ Result<Object> load(std::uint64_t cookie, const Fd& dialled, std::string& detail
     if (!std::string_view{bpf_map__name(map)}.ends_with("rodata")) continue;
     // The programs' one constant: our_namespace.
     if (bpf_map__set_initial_value(map, &cookie, sizeof cookie) != 0) {
-      detail = "the BPF programs have other constants than expected";
+      detail = "cannot set the constants of the BPF programs: unexpected layout";
       return Errc::no_bpf;
     }
   }
   take_over(dialled, object.get());
   const int error = bpf_object__load(object.get());
   if (error != 0) {
-    detail = "the kernel refuses the BPF programs: " + words_of(error);
+    detail = "the kernel rejected the BPF programs: " + words_of(error);
     return errc_of(error);
   }
   return object;
@@ -221,13 +221,14 @@ Result<Maps> attach(const std::string& table, const std::string& cgroup, std::st
   const auto object = load(place->cookie, dialled, detail);
   if (!object) return object.error();
   if (const int error = pin_all(*place, object->get())) {
-    detail = "attaching to the cgroup and pinning in " + place->folder + ": " + words_of(error);
-    if (!unpin(table)) detail += "; a part of it is left there";
+    detail = "cannot attach the BPF programs to the cgroup and pin them in " + place->folder +
+             ": " + words_of(error);
+    if (!unpin(table)) detail += "; some pinned objects could not be removed";
     return errc_of(error);
   }
   auto maps = adopt(*place);
   if (!maps) {
-    detail = "what was pinned in " + place->folder + " cannot be read back";
+    detail = "cannot open the BPF objects pinned in " + place->folder;
     return Errc::no_bpf;
   }
   return std::move(*maps);

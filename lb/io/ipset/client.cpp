@@ -84,13 +84,13 @@ Result<std::vector<std::string>> Client::ask(const std::string& request, int sec
   if (!reply) {
     // What comes later would be taken for the answer to another request.
     disconnect();
-    detail_ = "muster-ipset at " + path_ + ": " + reply.error().message();
+    detail_ = "request to muster-ipset failed at " + path_ + ": " + reply.error().message();
     if (reply.error().value() == ETIMEDOUT) return reply.error();
     return Errc::no_ipset_helper;
   }
   auto answer = parse_answer(*reply);
   if (answer && answer->good) return std::move(answer->lines);
-  detail_ = answer ? answer->reason : "muster-ipset at " + path_ + " does not speak as expected";
+  detail_ = answer ? answer->reason : "unexpected response from muster-ipset at " + path_;
   return netlink::errno_code(EINVAL);
 }
 

@@ -17,8 +17,7 @@ constexpr Duration kOrder{25'000};
 /// Two families, each of which may wait 5 s for the lock, and again for what it then finds.
 constexpr int kRulesPatience = 15;
 
-constexpr const char* kMended =
-    "lb: somebody else changed iptables; the rules around IPVS are put right";
+constexpr const char* kMended = "lb: another process changed iptables; restored the rules for IPVS";
 
 /// How many rules look into each kind of set: lb/ipset/rules.cpp.
 struct Looked {
@@ -110,7 +109,8 @@ void Rules::watch(std::function<void()> on_loss) {
 
 void Rules::run() {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  if (!socket) spdlog::warn("lb: nobody looks after iptables: {}", socket.error().message());
+  if (!socket)
+    spdlog::warn("lb: cannot monitor iptables for changes: {}", socket.error().message());
   std::unique_lock lock{mutex_};
   while (socket && !wake_.wait_for(lock, kLook, [this] { return stopped_; })) {
     lock.unlock();
@@ -132,7 +132,7 @@ void Rules::mend(const std::vector<Prefix>& harmed, bool all) {
   }
   const std::string now = problem();
   if (now == before || stopped()) return;
-  if (!now.empty()) spdlog::warn("lb: the rules around IPVS cannot be kept: {}", now);
+  if (!now.empty()) spdlog::warn("lb: cannot maintain the iptables rules for IPVS: {}", now);
   on_loss_();
 }
 

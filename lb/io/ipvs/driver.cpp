@@ -119,14 +119,14 @@ Result<Capabilities> IpvsDriver::open(const DriverConfig& config) {
       around->deaf = watch.error().message();
     }
   }
-  return Capabilities{
-      .driver = "ipvs",
-      .syn_failover = false,
-      .syn_failover_missing = "IPVS keeps a connection with the backend that its first packet got",
-      .ejection_missing = around->deaf,
-      .passed_over = {},
-      .guard = std::string{guard_->name()},
-      .dropping = around->dropping};
+  return Capabilities{.driver = "ipvs",
+                      .syn_failover = false,
+                      .syn_failover_missing =
+                          "IPVS cannot move a connection to another backend after its first packet",
+                      .ejection_missing = around->deaf,
+                      .passed_over = {},
+                      .guard = std::string{guard_->name()},
+                      .dropping = around->dropping};
 }
 
 Result<KernelState> IpvsDriver::read() {

@@ -133,8 +133,8 @@ Result<Guard::Opened> NftGuard::open(const Layout& layout, bool /*check_only*/) 
   // The guard without is another, and the one that serves would be replaced.
   if (!able && able.error().value() != EPERM && !netlink::is_passing(able.error())) {
     missing =
-        "the kernel has no timeout policies for nf_tables (CONFIG_NF_CT_NETLINK_TIMEOUT), or tells "
-        "nobody of connections (CONFIG_NF_CONNTRACK_EVENTS): " +
+        "the kernel does not support nf_tables timeout policies (CONFIG_NF_CT_NETLINK_TIMEOUT) or "
+        "conntrack events (CONFIG_NF_CONNTRACK_EVENTS): " +
         able.error().message();
     layout_.hears_unanswered = false;
     able = try_tables();

@@ -59,7 +59,7 @@ Result<std::size_t> put_sysctls(bool write, std::string& detail, const std::stri
     }
   }
   if (refused.empty()) return changed;
-  detail = "IPVS needs " + refused;
+  detail = "IPVS requires " + refused;
   return Errc::ipvs_settings;
 }
 

@@ -192,7 +192,7 @@ std::string neighbour_in(netlink::Socket& socket, const Prefix& range) {
     if (!found.empty() || !range.contains(address)) return;
     std::array<char, IF_NAMESIZE> name{};
     if (::if_indextoname(interface, name.data()) == nullptr || kDcosVips == name.data()) return;
-    found = address.to_string() + length + " of " + name.data();
+    found = address.to_string() + length + " on interface " + name.data();
   };
   const unsigned char family = af_of(range.address.family());
   (void)each_address(socket, family, [&](const ifaddrmsg& about, const IpAddress& address) {

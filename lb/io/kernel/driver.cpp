@@ -11,51 +11,51 @@ class Category final : public boost::system::error_category {
   std::string message(int code) const override {
     switch (static_cast<Errc>(code)) {
       case Errc::not_permitted:
-        return "programming the kernel's load balancing needs the capability CAP_NET_ADMIN";
+        return "load balancing requires the CAP_NET_ADMIN capability";
       case Errc::no_nftables:
-        return "this kernel has no nf_tables; load or enable CONFIG_NF_TABLES (Linux 5.10 or "
-               "later for driver nft, 4.19 for ipvs), or choose driver ipvs with lb.guard = "
+        return "this kernel does not support nf_tables; load or enable CONFIG_NF_TABLES (Linux "
+               "5.10 or later for driver nft, 4.19 for ipvs), or use driver ipvs with lb.guard = "
                "\"iptables\"";
       case Errc::no_ipvs:
-        return "this kernel has no IPVS; load or enable CONFIG_IP_VS (modprobe ip_vs), or choose "
-               "driver nft";
+        return "this kernel does not support IPVS; load or enable CONFIG_IP_VS (modprobe ip_vs), "
+               "or use driver nft";
       case Errc::missing_feature:
-        return "this kernel lacks something the load balancer needs (nft_nat, nft_masq, "
-               "nft_reject, nft_ct; for driver nft also nft_numgen and Linux 5.10)";
+        return "this kernel is missing a feature that the load balancer requires (nft_nat, "
+               "nft_masq, nft_reject, nft_ct; driver nft also requires nft_numgen and Linux 5.10)";
       case Errc::bad_range:
-        return "a VIP range must be address/length, such as 11.0.0.0/8";
+        return "a VIP range must be in CIDR notation, such as 11.0.0.0/8";
       case Errc::range_taken:
-        return "balancing would cut this node off from it; give VIPs a range that nobody has, the "
-               "same on all nodes: lb.vip_range_v4, lb.vip_range_v6";
+        return "load balancing would make that destination unreachable from this node; set "
+               "lb.vip_range_v4 or lb.vip_range_v6 to an unused range, the same on all nodes";
       case Errc::no_scheduler:
-        return "this kernel has no such IPVS scheduler; see status for its name";
+        return "this kernel does not have the required IPVS scheduler; load its module";
       case Errc::bad_driver:
-        return "a driver is auto, ipvs, nft or bpf";
+        return "the driver must be auto, ipvs, nft or bpf";
       case Errc::no_bpf_build:
-        return "install clang and libbpf-dev (deploy/install-deps build bpf) and build muster "
-               "again, or choose driver nft";
+        return "install clang and libbpf-dev (deploy/install-deps build bpf) and rebuild muster, "
+               "or use driver nft";
       case Errc::no_bpf:
-        return "driver bpf needs Linux 5.14 with CONFIG_BPF_SYSCALL and CONFIG_CGROUP_BPF; or "
-               "choose driver nft";
+        return "driver bpf requires Linux 5.14 or later with CONFIG_BPF_SYSCALL and "
+               "CONFIG_CGROUP_BPF; upgrade the kernel or use driver nft";
       case Errc::no_bpf_fs:
-        return "mount -t bpf bpf /sys/fs/bpf (systemd does so), or choose driver nft";
+        return "mount the BPF file system (mount -t bpf bpf /sys/fs/bpf; systemd normally does "
+               "this), or use driver nft";
       case Errc::no_cgroup2:
-        return "mount cgroup2 (mount -t cgroup2 none /sys/fs/cgroup), run muster outside of cgroup "
-               "namespaces, or name a folder of it by lb.bpf_cgroup; or choose driver nft";
+        return "mount cgroup2 (mount -t cgroup2 none /sys/fs/cgroup), run muster outside any "
+               "cgroup namespace, set lb.bpf_cgroup to a cgroup2 directory, or use driver nft";
       case Errc::bpf_not_permitted:
-        return "driver bpf needs the capabilities CAP_BPF and CAP_PERFMON, the bpf() system "
-               "call, and a folder /sys/fs/bpf/muster it may write (docs/data-plane.md, \"Driver "
-               "bpf\")";
+        return "driver bpf requires the CAP_BPF and CAP_PERFMON capabilities, the bpf() system "
+               "call and write access to /sys/fs/bpf/muster (see docs/data-plane.md)";
       case Errc::ipvs_settings:
-        return "settings that IPVS needs are not made on this node, and cannot be from here (in a "
-               "container?): put them in a file in /etc/sysctl.d (docs/data-plane.md, \"Driver "
-               "ipvs\"), or choose driver nft";
+        return "muster cannot change these sysctl settings, possibly because it runs in a "
+               "container; set them in a file in /etc/sysctl.d (see docs/data-plane.md), or use "
+               "driver nft";
       case Errc::no_iptables:
-        return "ipset and iptables cannot do what IPVS needs around it (docs/data-plane.md, "
-               "\"Driver ipvs\", says what that is)";
+        return "ipset or iptables cannot create the rules that driver ipvs requires (see "
+               "docs/data-plane.md)";
       case Errc::no_ipset_helper:
-        return "muster-ipset, which changes ipsets and iptables, cannot be reached: systemctl "
-               "enable --now muster-ipset.socket";
+        return "cannot reach muster-ipset, the helper that manages ipsets and iptables; run: "
+               "systemctl enable --now muster-ipset.socket";
     }
     return "unknown load balancer error";
   }

@@ -46,8 +46,8 @@ std::optional<Limit> port_limit() {
     limit.what = "this node's source ports for connections to " + to_string(busiest->first);
   }
   limit.remedy =
-      "keep connections open, widen net.ipv4.ip_local_port_range, or use driver bpf, which has as "
-      "many ports for each backend";
+      "reuse connections, widen net.ipv4.ip_local_port_range, or use driver bpf, which has a full "
+      "port range for each backend";
   return limit;
 }
 
@@ -82,28 +82,29 @@ std::vector<Limit> read_limits() {
   if (auto ports = port_limit()) limits.push_back(std::move(*ports));
   add(limits, "conntrack", number_in("/proc/sys/net/netfilter/nf_conntrack_count"),
       number_in("/proc/sys/net/netfilter/nf_conntrack_max"),
-      "this node's table of tracked connections (conntrack)",
-      "raise net.netfilter.nf_conntrack_max; beyond it packets of new connections are dropped");
+      "this node's connection tracking (conntrack) table",
+      "raise net.netfilter.nf_conntrack_max; when the table is full, new connections are dropped");
   const auto tcp = tcp_counts();
   const auto of = [&tcp](const char* word) -> std::optional<std::uint64_t> {
     const auto found = tcp.find(word);
     return found == tcp.end() ? std::nullopt : std::optional{found->second};
   };
   add(limits, "time_wait", of("tw"), number_in("/proc/sys/net/ipv4/tcp_max_tw_buckets"),
-      "this node's table of closed connections (TIME_WAIT)",
-      "keep connections open, or raise net.ipv4.tcp_max_tw_buckets");
+      "this node's TIME_WAIT socket table",
+      "reuse connections, or raise net.ipv4.tcp_max_tw_buckets");
   add(limits, "orphans", of("orphan"), number_in("/proc/sys/net/ipv4/tcp_max_orphans"),
-      "this node's connections that no process holds any more (orphans)",
-      "raise net.ipv4.tcp_max_orphans; beyond it they are reset");
+      "this node's orphaned TCP sockets",
+      "raise net.ipv4.tcp_max_orphans; orphaned connections above the limit are reset");
   add(limits, "tcp_memory", of("mem"), number_in("/proc/sys/net/ipv4/tcp_mem", 2),
-      "this node's memory for tcp", "raise net.ipv4.tcp_mem, or find who does not read");
+      "this node's TCP buffer memory",
+      "raise net.ipv4.tcp_mem, or find the process that is not reading from its sockets");
   return limits;
 }
 
 LimitWatch::LimitWatch(prometheus::Registry& registry)
     : ratios_{prometheus::BuildGauge()
                   .Name("muster_lb_limit_used_ratio")
-                  .Help("How much of a bound of this node's kernel is used, 0 to 1")
+                  .Help("Utilization of a kernel limit on this node, from 0 to 1")
                   .Register(registry)} {}
 
 void LimitWatch::show(std::vector<Limit> limits, LogOnce& log) {
@@ -112,7 +113,7 @@ void LimitWatch::show(std::vector<Limit> limits, LogOnce& log) {
     ratios_.Add({{"limit", std::string{limit.name}}}).Set(limit.ratio());
     if (limit.ratio() < kWarn) continue;
     log.warn("lb: " + limit.what + ": more than " + std::to_string(static_cast<int>(kWarn * 100)) +
-             " % used: " + limit.remedy);
+             "% used; " + limit.remedy);
   }
 }
 

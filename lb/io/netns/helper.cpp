@@ -126,12 +126,16 @@ int main(int argc, char** argv) {
   bool good = !folders.empty() && folders.size() <= netns::kMaxFolders;
   for (const std::string& folder : folders) good = good && netns::path_in(folder) == folder;
   if (!good) {
-    std::fprintf(stderr, "usage: muster-netns FOLDER…, 1 to %zu absolute paths\n",
+    std::fprintf(stderr,
+                 "usage: muster-netns DIRECTORY...\n"
+                 "Specify 1 to %zu directories as absolute paths.\n",
                  netns::kMaxFolders);
     return 2;
   }
   if (!netns::was_given_socket()) {
-    std::fprintf(stderr, "muster-netns: expected a socket from systemd (muster-netns.socket)\n");
+    std::fprintf(
+        stderr,
+        "muster-netns: no socket was passed by systemd; start muster-netns.socket instead\n");
     return 2;
   }
   return netns::run(folders);

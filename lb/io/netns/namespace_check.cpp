@@ -15,10 +15,11 @@ constexpr const char* kStart = "systemctl enable --now muster-netns.socket";
 
 /// The daemon may have fewer rights than who runs this, and then needs the helper.
 Finding about_helper(const Result<std::vector<netns::Answer>>& answer, const std::string& socket) {
-  if (answer) return {Finding::Level::good, "muster-netns answers at " + socket};
+  if (answer) return {Finding::Level::good, "muster-netns is reachable at " + socket};
   const bool own = netns::may_enter();
-  std::string what = "muster-netns does not answer at " + socket + ": " + answer.error().message();
-  if (own) what += "; a daemon with CAP_SYS_ADMIN, as this command has it, needs none";
+  std::string what = "cannot reach muster-netns at " + socket + ": " + answer.error().message();
+  if (own)
+    what += "; the helper is not required if the daemon has CAP_SYS_ADMIN, as this command does";
   return {own ? Finding::Level::advice : Finding::Level::missing, std::move(what), kStart};
 }
 
@@ -33,7 +34,7 @@ Finding about_folder(const netns::Answer& folder) {
 
 Finding about_file(const std::string& folder, const netns::Choice::Refused& file) {
   return {Finding::Level::advice,
-          folder + "/" + file.name + " is not served: " + std::string{to_string(file.verdict)}};
+          folder + "/" + file.name + " is ignored: " + std::string{to_string(file.verdict)}};
 }
 
 /// What the helper was told to look into has to be what the daemon is.
@@ -45,8 +46,9 @@ void compare_folders(const std::vector<netns::Answer>& found,
   }
   if (theirs == folders) return;
   findings.push_back({Finding::Level::advice,
-                      "muster-netns looks into other folders than lb.namespace_folders has",
-                      "systemctl edit muster-netns.service: the same ones, in the same order"});
+                      "the directories that muster-netns scans differ from lb.namespace_folders",
+                      "run `systemctl edit muster-netns.service` and list the same directories in "
+                      "the same order"});
 }
 
 }  // namespace
@@ -68,8 +70,8 @@ std::vector<Finding> check_namespaces(const std::vector<std::string>& folders,
     if (file.name.empty() || file.folder >= folders.size()) continue;
     findings.push_back(about_file(folders[file.folder], file));
   }
-  findings.push_back({Finding::Level::good,
-                      std::to_string(choice.serve.size()) + " network namespaces are named"});
+  findings.push_back(
+      {Finding::Level::good, std::to_string(choice.serve.size()) + " network namespaces found"});
   return findings;
 }
 

@@ -13,12 +13,13 @@ struct NamespaceMetrics {
   explicit NamespaceMetrics(prometheus::Registry& registry)
       : namespaces{prometheus::BuildGauge()
                        .Name("muster_lb_namespaces")
-                       .Help("Network namespaces that files name, by state; refused ones are "
-                             "files")
+                       .Help("Network namespaces found in lb.namespace_folders, by state; the "
+                             "state refused counts files")
                        .Register(registry)},
         refusals{prometheus::BuildCounter()
                      .Name("muster_lb_namespace_refusals_total")
-                     .Help("Files and namespaces that came to be not served, by reason")
+                     .Help("Namespace files rejected and namespaces that could not be load "
+                           "balanced, by reason")
                      .Register(registry)} {}
 
   void set(const char* state, std::size_t count) {

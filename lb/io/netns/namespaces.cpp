@@ -126,9 +126,9 @@ void Namespaces::looked(const Result<std::vector<netns::Answer>>& found,
     follow(std::move(choice));
   } else {
     if (gate_error_.empty()) metrics_.refused("no_helper");
-    gate_error_ = "muster-netns does not answer: " + found.error().message();
-    shared_.log.warn("lb: network namespaces are named, but " + gate_error_ +
-                     "; `muster check` says what mends it");
+    gate_error_ = "cannot reach muster-netns: " + found.error().message();
+    shared_.log.warn("lb: VIPs are unavailable in container network namespaces: " + gate_error_ +
+                     "; run `muster check` for the fix");
     netns::Choice choice = choice_;
     std::erase_if(choice.serve, [&](const auto& entry) {
       return lost.contains(path_of(entry.second.folder, entry.second.name));
@@ -146,8 +146,8 @@ void Namespaces::name_folders(const std::vector<netns::Answer>& found) {
   }
   if (folders != folders_) {
     shared_.log.warn(
-        "lb: muster-netns looks into other folders than lb.namespace_folders has; it finds what "
-        "is in its own (systemctl edit muster-netns.service)");
+        "lb: the directories that muster-netns scans differ from lb.namespace_folders; only the "
+        "former are used (to change them, run `systemctl edit muster-netns.service`)");
   }
   folders_ = std::move(folders);
 }
@@ -167,8 +167,8 @@ void Namespaces::follow(netns::Choice choice) {
     if (failure == failures_.end() || now >= failure->second.again) open(id, request);
   }
   if (choice_.beyond > 0) {
-    shared_.log.warn("lb: more network namespaces are named than can be served: " +
-                     std::to_string(netns::kMaxServed) + " are (docs/limits.md)");
+    shared_.log.warn("lb: too many network namespaces: only " + std::to_string(netns::kMaxServed) +
+                     " are load balanced (see docs/limits.md)");
   }
   note_refused(now);
   export_state();
@@ -186,7 +186,7 @@ void Namespaces::note_refused(TimePoint now) {
     refusal.reported = true;
     metrics_.refused(std::string{name_of(refused.verdict)});
     shared_.log.warn("lb: " + path_of(refused.folder, refused.name) +
-                     " is not served: " + std::string{to_string(refused.verdict)});
+                     " is ignored: " + std::string{to_string(refused.verdict)});
   }
   std::erase_if(refusals_, [&](const auto& one) { return !still.contains(one.first); });
 }
@@ -222,7 +222,7 @@ Namespaces::Arrival Namespaces::arrive(Result<netns::Opened> opened) const {
   }
   auto state = driver->read();
   if (!state) {
-    arrival.error = "reading its table: " + state.error().message();
+    arrival.error = "cannot read the namespace's nftables table: " + state.error().message();
     return arrival;
   }
   arrival.growth.update(counts_of(*state));
@@ -265,7 +265,7 @@ void Namespaces::arrived(const netns::Identity& id, const netns::Request& reques
   by_key_.emplace(served->key, served);
   listen(*served);
   enqueue(*served);
-  spdlog::info("lb: network namespace {} is served from now on", name);
+  spdlog::info("lb: started load balancing in network namespace {}", name);
   export_state();
 }
 
@@ -275,7 +275,7 @@ void Namespaces::fail(const netns::Identity& id, const std::string& name, const 
   failure.why = why;
   failure.again = Clock::now() + failure.pause;
   failure.pause = std::min(failure.pause * 2, kMaxRetry);
-  shared_.log.warn("lb: network namespace " + name + " is not served: " + why);
+  shared_.log.warn("lb: cannot load balance in network namespace " + name + ": " + why);
 }
 
 /// Takes our table and routes out of it, if it still lives, and lets go of it: as long as one of
@@ -286,13 +286,14 @@ void Namespaces::depart(const netns::Identity& id) {
   served_.erase(found);
   by_key_.erase(served->key);
   deafen(*served);
-  spdlog::info("lb: network namespace {} is served no more", served->path);
+  spdlog::info("lb: stopped load balancing in network namespace {}", served->path);
   asio::post(*worker_,
              [this, served, driver = std::shared_ptr<Driver>{served->retire()}]() mutable {
                read_counts(*served, *driver);  // what it has counted stays
                const auto removed = driver->cleanup();
                if (!removed) {
-                 spdlog::debug("lb: a namespace keeps its table: {}", removed.error().message());
+                 spdlog::debug("lb: cannot remove the nftables table from a namespace: {}",
+                               removed.error().message());
                }
                driver.reset();
              });

@@ -176,7 +176,8 @@ Result<Capabilities> NftDriver::open(const DriverConfig& config) {
     able = probe(false);
     syn_failover_ = capabilities.syn_failover = false;
     capabilities.syn_failover_missing =
-        "the kernel has no timeout policies for nf_tables (CONFIG_NF_CT_NETLINK_TIMEOUT): " + why;
+        "the kernel does not support nf_tables timeout policies (CONFIG_NF_CT_NETLINK_TIMEOUT): " +
+        why;
   }
   if (!able) {
     const int error = able.error().value();
@@ -198,7 +199,7 @@ Result<Capabilities> NftDriver::open(const DriverConfig& config) {
   monitor_.emplace(std::move(*opened));
   if (capabilities.syn_failover && !events_) {
     capabilities.ejection_missing =
-        "the kernel tells nobody of connections (CONFIG_NF_CONNTRACK_EVENTS)";
+        "the kernel does not support conntrack events (CONFIG_NF_CONNTRACK_EVENTS)";
   } else if (capabilities.syn_failover && !config.check_only) {
     auto watch = UnansweredWatch::open(source_.get());
     if (watch) {

@@ -30,9 +30,11 @@ std::string names_of(const NodeFile& node) {
 }
 
 Error not_told(const Config& config, const std::string& why) {
-  return {Code::try_again, config.folder + "/" + std::string{kNodeFile} +
-                               ", in which muster tells of this node's networks: " + why +
-                               "; is muster set up here, with [network." + config.name + "]?"};
+  return {Code::try_again, "cannot read " + config.folder + "/" + std::string{kNodeFile} + ": " +
+                               why +
+                               "; check that the muster daemon is running on this node and that "
+                               "its configuration has [network." +
+                               config.name + "]"};
 }
 
 Result<Given, Error> look(const Config& config) {
@@ -43,12 +45,13 @@ Result<Given, Error> look(const Config& config) {
   Given given{std::move(*folder), std::move(*node), nullptr};
   given.network = given.node.find(config.name);
   if (given.network == nullptr) {
-    return Error{Code::config, "muster has no network '" + config.name +
-                                   "' on this node; it has: " + names_of(given.node)};
+    return Error{Code::config, "overlay network '" + config.name +
+                                   "' is not configured on this node; configured networks: " +
+                                   names_of(given.node)};
   }
   if (given.network->subnets.empty()) {
-    return Error{Code::try_again,
-                 "this node has not been given a subnet of '" + config.name + "' yet: try again"};
+    return Error{Code::try_again, "this node has no subnet in overlay network '" + config.name +
+                                      "' yet; try again later"};
   }
   return given;
 }
@@ -79,7 +82,7 @@ class Attaching {
       if (!still) return failure(Code::io, call_.interface, still.error());
       if (*still) {
         return Error{Code::refused,
-                     "the container has an interface " + call_.interface + " already"};
+                     "the container already has an interface named " + call_.interface};
       }
     }
     auto reserved = reserve(sandbox);
@@ -118,15 +121,15 @@ class Attaching {
         const auto made = make(number, sandbox);
         if (made) return {};
         if (made.error().value() != EEXIST) {
-          return failure(Code::io, "cannot make the container's interface", made.error(),
+          return failure(Code::io, "cannot create the container's interface", made.error(),
                          routes_.detail());
         }
       }
       taken += range.size();
     }
     return Error{Code::try_again, "all " + std::to_string(taken) +
-                                      " addresses that this node has in '" + config_.name +
-                                      "' are taken"};
+                                      " addresses of this node in overlay network '" +
+                                      config_.name + "' are in use"};
   }
 
   Result<void> make(std::uint32_t number, const Sandbox& sandbox) {
@@ -153,11 +156,11 @@ class Attaching {
     const auto link = links::find(routes_, interface_of(file_.address));
     const auto own = links::find(inside, call_.interface);
     if (!link || !own || !*link || !*own) {
-      return Error{Code::unknown_container, "the container ended while it was attached"};
+      return Error{Code::unknown_container, "the container exited while it was being attached"};
     }
     link_ = (*link)->index;
     if (auto done = links::set_alias(routes_, link_, alias_of(call_)); !done) {
-      return failure(Code::io, "cannot name the container's interface", done.error());
+      return failure(Code::io, "cannot set the alias of the container's interface", done.error());
     }
     if (auto done = open_ports(); !done) return done.error();
     const std::vector<links::Ends> ends = ends_of();
@@ -188,11 +191,11 @@ class Attaching {
     });
     if (done) return {};
     if (done.error().value() != EADDRINUSE) {
-      return failure(Code::io, "cannot open host ports", done.error(), rules_.detail());
+      return failure(Code::io, "cannot create the host port mappings", done.error(),
+                     rules_.detail());
     }
     const auto& [port, holder] = rules_.taken();
-    return Error{Code::refused,
-                 "host port " + port + " leads to the container " + holder + " already"};
+    return Error{Code::refused, "host port " + port + " is already mapped to container " + holder};
   }
 
   std::vector<links::Ends> ends_of() const {
@@ -260,13 +263,13 @@ Result<Attachment, Error> attach(const Call& call, const Config& config) {
   if (!given) return given.error();
   const auto sandbox = Sandbox::open(call.sandbox);
   if (!sandbox) {
-    return Error{Code::unknown_container,
-                 "the container's network namespace " + call.sandbox + ": " + sandbox.error()};
+    return Error{Code::unknown_container, "cannot use the container's network namespace " +
+                                              call.sandbox + ": " + sandbox.error()};
   }
   for (const HostPort& port : config.ports) {
     if (!has_listener(port)) continue;
-    return Error{Code::refused, "host port " + to_string(port) +
-                                    " is taken: a program of this node listens there"};
+    return Error{Code::refused,
+                 "host port " + to_string(port) + " is in use by a process on this node"};
   }
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   if (!routes) return failure(Code::io, "netlink", routes.error());

@@ -70,13 +70,13 @@ Result<void, Error> check(const Call& call, const Config& config) {
   const auto link = find_link(*routes, call);
   if (!link) return failure(Code::io, "cannot read this node's interfaces", link.error());
   if (!*link) {
-    return Error{Code::unknown_container,
-                 "no interface of this node leads to " + call.container + ", " + call.interface};
+    return Error{Code::unknown_container, "this node has no interface attached to container " +
+                                              call.container + ", interface " + call.interface};
   }
   const auto address = address_behind((*link)->name);
   const auto& told = config.addresses;
   if (!told.empty() && std::find(told.begin(), told.end(), address) == told.end()) {
-    return Error{Code::refused, "the container has the address " + address->to_string() + " now"};
+    return Error{Code::refused, "the container's address has changed to " + address->to_string()};
   }
   return {};
 }

@@ -50,7 +50,7 @@ Result<Call, Error> read_call(const std::string& command) {
     return Error{Code::environment, "CNI_CONTAINERID: expected letters, digits, '.', '_' and '-'"};
   }
   if (!is_interface_name(call.interface)) {
-    return Error{Code::environment, "CNI_IFNAME: expected the name of an interface like eth0"};
+    return Error{Code::environment, "CNI_IFNAME: expected an interface name, such as eth0"};
   }
   if (call.sandbox.empty() && command != "DEL") {
     return Error{Code::environment, "CNI_NETNS: expected the path of a network namespace"};
@@ -69,8 +69,8 @@ int run() {
   }
   if (command != "ADD" && command != "DEL" && command != "CHECK") {
     return refuse({Code::environment,
-                   "CNI_COMMAND: expected ADD, DEL, CHECK or VERSION; container runtimes run this "
-                   "program, see docs/networks.md"},
+                   "CNI_COMMAND: expected ADD, DEL, CHECK or VERSION; muster-cni is a CNI plugin "
+                   "and is run by the container runtime (see docs/networks.md)"},
                   version);
   }
   const auto call = read_call(command);

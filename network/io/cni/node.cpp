@@ -49,8 +49,9 @@ Result<Sandbox, std::string> Sandbox::open(const std::string& path) {
   struct stat theirs {};
   struct stat own {};
   if (::fstat(fd, &theirs) != 0 || ::stat("/proc/self/ns/net", &own) != 0) return why();
-  if (theirs.st_dev != own.st_dev) return std::string{"it is no namespace any more"};
-  if (theirs.st_ino == own.st_ino) return std::string{"it is the node's own"};
+  if (theirs.st_dev != own.st_dev) return std::string{"the path no longer refers to a namespace"};
+  if (theirs.st_ino == own.st_ino)
+    return std::string{"the path refers to the host's network namespace"};
   return sandbox;
 }
 
