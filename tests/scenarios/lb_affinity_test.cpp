@@ -117,7 +117,7 @@ TEST_CASE("with affinity a container stays with one of its own node's tasks, too
 
 TEST_CASE("65,536 clients with affinity are remembered, and more are balanced as without") {
   MUSTER_NEEDS_NETNS();
-  if (on_ipvs()) return;  // its bound is the memory
+  MUSTER_EXCEPT_IPVS("only memory limits the number of clients");
   Topology net;
   const auto servers = serve_all(net);
   add_clients(net);

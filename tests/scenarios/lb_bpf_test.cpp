@@ -1,6 +1,7 @@
 #include <arpa/inet.h>
 #include <atomic>
 #include <csignal>
+#include <fcntl.h>
 #include <filesystem>
 #include <netinet/in.h>
 #include <optional>
@@ -12,6 +13,7 @@
 
 #include "lb/io/bpf/pins.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
+#include "tests/support/skip.hpp"
 #ifdef MUSTER_HAS_BPF
 #include <bpf/bpf.h>
 
@@ -23,11 +25,39 @@
 namespace muster::lb {
 namespace {
 
+#ifdef MUSTER_HAS_BPF
+/// Returns why driver bpf cannot run here, or an empty string if it can. Does not use the driver,
+/// so that a broken driver fails its tests instead of skipping them.
+std::string bpf_missing() {
+  const BpfRoom& room = BpfRoom::get();
+  if (!room.missing().empty()) return room.missing();
+
+  constexpr int kNetnsCookie = 71;  // SO_NETNS_COOKIE, added in Linux 5.14
+  const Socket probe{::socket(AF_INET, SOCK_DGRAM, 0)};
+  std::uint64_t cookie = 0;
+  socklen_t size = sizeof cookie;
+  if (::getsockopt(probe.fd(), SOL_SOCKET, kNetnsCookie, &cookie, &size) != 0) {
+    return "this kernel has no network namespace cookies";
+  }
+
+  const int cgroup = ::open(room.cgroup().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  std::uint32_t programs = 0;
+  const int result =
+      ::bpf_prog_query(cgroup, BPF_CGROUP_INET4_CONNECT, 0, nullptr, nullptr, &programs);
+  ::close(cgroup);
+  return result == 0 ? "" : "cgroup BPF programs are unsupported or not permitted";
+}
+#else
+std::string bpf_missing() {
+  return "muster was built without driver bpf";
+}
+#endif
+
 #define MUSTER_NEEDS_BPF()                                      \
   do {                                                          \
     MUSTER_NEEDS_NETNS();                                       \
     if (const auto missing = bpf_missing(); !missing.empty()) { \
-      MESSAGE("SKIPPED: " << missing);                          \
+      ::muster::testing::skip(missing);                         \
       return;                                                   \
     }                                                           \
   } while (false)
@@ -116,8 +146,8 @@ TEST_CASE("on bpf the node's own connections are translated before there is a pa
 }
 
 #ifdef MUSTER_HAS_BPF
-TEST_CASE("on bpf nothing is left of connections that have ended, MPTCP's neither") {
-  MUSTER_NEEDS_BPF();
+/// Checks that the driver tracks an open connection of `protocol` and forgets it once it closes.
+void check_closed_connection_is_forgotten(int protocol) {
   Topology net;
   const auto one = net.serve("10.2.0.1:8080");
   Node node{net.node, in_room(), "bpf"};
@@ -133,19 +163,30 @@ TEST_CASE("on bpf nothing is left of connections that have ended, MPTCP's neithe
     }
     return count;
   };
-  for (const int protocol : {IPPROTO_TCP, IPPROTO_MPTCP}) {
-    CAPTURE(protocol);
-    const bool can = net.node.run([&] {
-      const Socket client{::socket(AF_INET, SOCK_STREAM, protocol)};
-      if (client.fd() < 0) return false;
-      const auto to = v4("11.0.0.1:80");
-      REQUIRE(::connect(client.fd(), reinterpret_cast<const sockaddr*>(&to), sizeof to) == 0);
-      CHECK(noted() == 1);
-      return true;
-    });
-    if (!can) MESSAGE("SKIPPED: this kernel has no MPTCP");
-    CHECK(eventually([&] { return net.node.run(noted) == 0; }));
+  net.node.run([&] {
+    const Socket client{::socket(AF_INET, SOCK_STREAM, protocol)};
+    REQUIRE(client.fd() >= 0);
+    const auto to = v4("11.0.0.1:80");
+    REQUIRE(::connect(client.fd(), reinterpret_cast<const sockaddr*>(&to), sizeof to) == 0);
+    CHECK(noted() == 1);
+  });
+  CHECK(eventually([&] { return net.node.run(noted) == 0; }));
+}
+
+TEST_CASE("on bpf a closed TCP connection leaves no map entry") {
+  MUSTER_NEEDS_BPF();
+  check_closed_connection_is_forgotten(IPPROTO_TCP);
+}
+
+TEST_CASE("on bpf nothing is left of connections that have ended, MPTCP's neither") {
+  MUSTER_NEEDS_BPF();
+  const bool has_mptcp =
+      Netns{}.run([] { return Socket{::socket(AF_INET, SOCK_STREAM, IPPROTO_MPTCP)}.fd() >= 0; });
+  if (!has_mptcp) {
+    testing::skip("this kernel has no MPTCP");
+    return;
   }
+  check_closed_connection_is_forgotten(IPPROTO_MPTCP);
 }
 #endif
 
@@ -328,7 +369,7 @@ TEST_CASE("bpf and nft follow one another without a failed connection, and a res
   net.node.run([] {
     const auto removed = clean_up();
     REQUIRE(removed.has_value());
-    CHECK(removed->at(0).starts_with("BPF programs and maps in "));
+    CHECK(removed->at(0).find(bpf::kFileSystem) != std::string::npos);
   });
   CHECK(pins().empty());
 }
@@ -380,8 +421,8 @@ TEST_CASE("what driver bpf lacks is said in plain words") {
   CHECK(findings[0].level == Finding::Level::missing);
   MESSAGE(findings[0].what << " -> " << findings[0].remedy);
   const bool known = findings[0].what.find("/nowhere/at/all") != std::string::npos ||
-                     findings[0].what.find("BPF file system") != std::string::npos ||
-                     findings[0].what.find("without driver bpf") != std::string::npos;
+                     findings[0].remedy == make_error_code(Errc::no_bpf_fs).message() ||
+                     findings[0].remedy == make_error_code(Errc::no_bpf_build).message();
   CHECK(known);
   CHECK(netns.shell("nft list tables").empty());
 }

@@ -5,6 +5,7 @@
 
 #include "tests/scenarios/lb_fixture.hpp"
 #include "tests/scenarios/lb_foreign.hpp"
+#include "tests/support/skip.hpp"
 
 /// Backends and clients in containers that have addresses of their own.
 namespace muster::lb {
@@ -58,7 +59,7 @@ TEST_CASE("clients reach a backend on an overlay network, which sees who called"
   };
   const std::string missing = net.node.shell(tunnel("10.2.0.254", "10.2.0.1", "9.0.1.1"));
   if (!missing.empty()) {
-    MESSAGE("SKIPPED: no vxlan on this kernel: " << missing);
+    testing::skip("no vxlan on this kernel: " + missing);
     return;
   }
   net.backends.shell(tunnel("10.2.0.1", "10.2.0.254", "9.0.1.2"));
@@ -86,7 +87,7 @@ TEST_CASE(
       "sysctl -qw net.ipv4.ip_forward=1; "
       "sysctl -qw net.bridge.bridge-nf-call-iptables=1 2>/dev/null && echo yes || true");
   if (able.empty()) {
-    MESSAGE("SKIPPED: this kernel has no br_netfilter");
+    testing::skip("this kernel has no br_netfilter");
     return;
   }
   container.shell("ip route add default via 172.17.0.1");

@@ -12,6 +12,7 @@
 
 #include "tests/scenarios/lb_fixture.hpp"
 #include "tests/scenarios/lb_foreign.hpp"
+#include "tests/support/skip.hpp"
 
 namespace {
 
@@ -50,19 +51,11 @@ DriverConfig ranges() {
   return config;
 }
 
-/// Why this kernel has no IPVS; empty if it has.
-std::string ipvs_missing() {
-  const Netns netns;
-  return netns.run([] {
-    const auto opened = new_driver("ipvs")->open(ranges());
-    return opened ? std::string{} : opened.error().message();
-  });
-}
 #define MUSTER_NEEDS_IPVS()                                      \
   do {                                                           \
     MUSTER_NEEDS_NETNS();                                        \
     if (const auto missing = ipvs_missing(); !missing.empty()) { \
-      MESSAGE("SKIPPED: " << missing);                           \
+      ::muster::testing::skip(missing);                          \
       return;                                                    \
     }                                                            \
   } while (false)
@@ -129,7 +122,7 @@ std::string services(const Netns& netns) {
 
 TEST_CASE("from one driver to the other and back, no connection fails and none is cut") {
   MUSTER_NEEDS_IPVS();
-  MUSTER_EXCEPT_IPTABLES("there is no other driver");
+  MUSTER_EXCEPT_IPTABLES("requires a second driver");
   Topology net;
   const auto one = net.serve("10.2.0.1:8080");
   const auto two = net.serve("10.2.0.2:8080");
@@ -186,7 +179,7 @@ TEST_CASE("from one driver to the other and back, no connection fails and none i
 
 TEST_CASE("with nothing left to wait for, nothing of ipvs is left behind nft") {
   MUSTER_NEEDS_IPVS();
-  MUSTER_EXCEPT_IPTABLES("there is no other driver");
+  MUSTER_EXCEPT_IPTABLES("requires a second driver");
   Topology net;
   const std::string before = net.node.shell("ip route show table local");
   {
@@ -205,7 +198,7 @@ TEST_CASE("with nothing left to wait for, nothing of ipvs is left behind nft") {
 
 TEST_CASE("whoever talks through ipvs when nft takes over goes on, and ipvs goes when they have") {
   MUSTER_NEEDS_IPVS();
-  MUSTER_EXCEPT_IPTABLES("there is no other driver");
+  MUSTER_EXCEPT_IPTABLES("requires a second driver");
   Topology net;
   const auto names = net.serve("10.2.0.1:53");
   const auto listener = net.backends.run([] { return Socket::tcp_listener(at("10.2.0.3:22")); });
@@ -372,7 +365,7 @@ TEST_CASE("ipvsadm -C is found by the next comparison with the kernel") {
 
 TEST_CASE("auto takes nft, whatever else the kernel has") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("there is none");
+  MUSTER_EXCEPT_IPTABLES("requires driver nft");
   const Netns netns;
   netns.run([&] {
     const auto opened = new_driver("auto")->open(ranges());
@@ -385,7 +378,7 @@ TEST_CASE("auto takes nft, whatever else the kernel has") {
 
 TEST_CASE("where the kernel lacks something that nft needs auto takes ipvs, and says why") {
   MUSTER_NEEDS_IPVS();
-  MUSTER_EXCEPT_IPTABLES("it lacks all of it");
+  MUSTER_EXCEPT_IPTABLES("requires nf_tables");
   const Netns netns;
   const std::string passed_over = netns.run([] {
     // One request or another is the one that nft cannot do without, nor without events and
@@ -406,13 +399,14 @@ TEST_CASE("where the kernel lacks something that nft needs auto takes ipvs, and 
 
 TEST_CASE("what the kernel refuses for a moment says nothing of what it can do") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("there is no nft");
+  MUSTER_EXCEPT_IPTABLES("requires driver nft");
   const Netns netns;
   int requests = 0;
   for (const int error : {ENOBUFS, EBUSY, EINTR}) {
     CAPTURE(error);
     for (int request = 1;; ++request) {
       CAPTURE(request);
+      REQUIRE(request < 10'000);
       const bool all = netns.run([&] {
         refused_request = request;
         refused_with = error;
@@ -469,7 +463,7 @@ TEST_CASE("where ipvs's settings are wrong and cannot be written it says which t
 
 TEST_CASE("the preflight names what is missing and what would mend it, and leaves nothing behind") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("it is tried by nft");
+  MUSTER_EXCEPT_IPTABLES("the test uses the nft command");
   const Netns netns;
   netns.shell(
       "sysctl -qw net.ipv4.ip_forward=0; "
@@ -490,7 +484,7 @@ TEST_CASE("the preflight names what is missing and what would mend it, and leave
     if (!can) continue;
     CHECK(all.find("net.ipv4.ip_forward=1") != std::string::npos);
     CHECK(all.find("filter FORWARD") != std::string::npos);
-    if (name == "ipvs") CHECK(all.find("forgets a connection 60 s after") != std::string::npos);
+    if (name == "ipvs") CHECK(all.find("60 s") != std::string::npos);
   }
   CHECK(netns.shell("nft list ruleset; ip route show table all") == before);
 }

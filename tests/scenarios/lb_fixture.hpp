@@ -23,6 +23,7 @@
 #include "tests/support/ipset_helper.hpp"
 #include "tests/support/lb_samples.hpp"
 #include "tests/support/netns.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/sockets.hpp"
 
 namespace muster::lb {
@@ -240,36 +241,30 @@ bool eventually(Done done) {
   return true;
 }
 
-/// Why there can be no driver bpf here; empty if there can.
-inline std::string bpf_missing() {
-  const BpfRoom& room = BpfRoom::get();
-  if (!room.missing().empty()) return room.missing();
-  const Netns netns;
-  return netns.run([&room] {
-    DriverConfig config;
-    config.check_only = true;
-    config.bpf_cgroup = room.cgroup();
-    const auto driver = new_driver("bpf");
-    const auto opened = driver->open(config);
-    return opened ? std::string{} : driver->detail();
-  });
+/// Returns why IPVS is unusable on this machine, or an empty string if it is usable. Does not use
+/// the driver, so that a broken driver fails its tests instead of skipping them.
+inline std::string ipvs_missing() {
+  // Listing the services loads the module.
+  return Netns{}.shell(
+      "ipvsadm -Ln >/dev/null 2>&1; test -w /proc/sys/net/ipv4/vs/conntrack || "
+      "printf 'this kernel has no IPVS, or its sysctl settings are read-only'");
 }
 
 }  // namespace muster::lb
 
 /// The same of what its guard of iptables cannot do.
-#define MUSTER_EXCEPT_IPTABLES(what)                       \
-  do {                                                     \
-    if (::muster::lb::on_iptables()) {                     \
-      MESSAGE("an exception of guard iptables: " << what); \
-      return;                                              \
-    }                                                      \
+#define MUSTER_EXCEPT_IPTABLES(what)                                      \
+  do {                                                                    \
+    if (::muster::lb::on_iptables()) {                                    \
+      ::muster::testing::skip("not applicable to guard iptables: " what); \
+      return;                                                             \
+    }                                                                     \
   } while (false)
 /// Leaves a test case of what the driver whose turn it is cannot do: docs/data-plane.md names each.
-#define MUSTER_EXCEPT_IPVS(what)                 \
-  do {                                           \
-    if (::muster::lb::on_ipvs()) {               \
-      MESSAGE("an exception of ipvs: " << what); \
-      return;                                    \
-    }                                            \
+#define MUSTER_EXCEPT_IPVS(what)                                       \
+  do {                                                                 \
+    if (::muster::lb::on_ipvs()) {                                     \
+      ::muster::testing::skip("not applicable to driver ipvs: " what); \
+      return;                                                          \
+    }                                                                  \
   } while (false)

@@ -29,7 +29,7 @@ Remembered remembered(const Netns& node, const std::string& protocol) {
 
 TEST_CASE("a connection that one end has closed is remembered while the other works on") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("conntrack has its own times");
+  MUSTER_EXCEPT_IPTABLES("requires nf_tables timeout policies");
   Topology net;
   const Socket listener =
       net.backends.run([] { return Socket::tcp_listener(at("10.2.0.1:8080")); });
@@ -68,7 +68,7 @@ TEST_CASE("a connection that one end has closed is remembered while the other wo
 
 TEST_CASE("a udp flow is remembered for as long as an answer may take") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("conntrack has its own times");
+  MUSTER_EXCEPT_IPTABLES("requires nf_tables timeout policies");
   Topology net;
   const auto server = net.serve("10.2.0.1:5353");
   Node node{net.node};
@@ -85,7 +85,7 @@ TEST_CASE("a udp flow is remembered for as long as an answer may take") {
 
 TEST_CASE("udp: a task that listens on all addresses answers clients of its own node") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("such a task has to listen on its own address");
+  MUSTER_EXCEPT_IPTABLES("the task must listen on its own address");
   Topology net;
   const auto v4 =
       net.node.run([] { return std::make_unique<NameServer>(at("0.0.0.0:5353"), "v4"); });
@@ -113,7 +113,7 @@ TEST_CASE("udp: a task that listens on all addresses answers clients of its own 
 
 TEST_CASE("what a VIP refuses comes to nobody who takes packets behind us, such as IPVS") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("nobody can take packets there but by nf_tables");
+  MUSTER_EXCEPT_IPTABLES("intercepting these packets requires nf_tables");
   Topology net;
   Node node{net.node};
   node.allocate(allocation("empty.marathon", "11.0.0.9"));

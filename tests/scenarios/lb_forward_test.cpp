@@ -84,7 +84,7 @@ std::string ruleset(const Netns& netns) {
 
 TEST_CASE("containers reach VIPs through a firewall that drops what is forwarded") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("its firewalls are nf_tables'");
+  MUSTER_EXCEPT_IPTABLES("the test uses nf_tables firewalls");
   for (const Firewall& firewall : firewalls()) {
     CAPTURE(firewall.what);
     Bridged net;
@@ -133,7 +133,7 @@ TEST_CASE("containers reach VIPs through a firewall that drops what is forwarded
 
 TEST_CASE("containers of muster's networks pass a firewall that drops what is forwarded") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("its firewalls are nf_tables'");
+  MUSTER_EXCEPT_IPTABLES("the test uses nf_tables firewalls");
   for (const Firewall& firewall : firewalls()) {
     CAPTURE(firewall.what);
     Bridged net;
@@ -160,7 +160,7 @@ TEST_CASE("containers of muster's networks pass a firewall that drops what is fo
 
 TEST_CASE("a firewall that begins to drop is named within moments, though nothing else happens") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("its firewalls are nf_tables'");
+  MUSTER_EXCEPT_IPTABLES("the test uses nf_tables firewalls");
   const Bridged net;
   BalancerOptions options;
   options.reconcile_interval = std::chrono::hours{1};
@@ -175,8 +175,8 @@ TEST_CASE("a firewall that begins to drop is named within moments, though nothin
 
 TEST_CASE("a firewall that accepts what is translated is neither changed nor said to drop") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("its firewalls are nf_tables'");
-  MUSTER_EXCEPT_IPVS("what it sends on is not conntrack's translation");
+  MUSTER_EXCEPT_IPTABLES("the test uses nf_tables firewalls");
+  MUSTER_EXCEPT_IPVS("IPVS does not use conntrack DNAT");
   struct Row {
     const char* what;
     std::string head;  // of the chain
@@ -216,7 +216,7 @@ TEST_CASE("a firewall that accepts what is translated is neither changed nor sai
 
 TEST_CASE("iptables goes on listing the table that holds our rules, and can save and restore it") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("its firewalls are nf_tables'");
+  MUSTER_EXCEPT_IPTABLES("the test uses nf_tables firewalls");
   Bridged net;
   const auto server = net.serve("10.2.0.1:8080");
   net.node.shell(kIptables.set_up);
@@ -249,7 +249,7 @@ TEST_CASE("iptables goes on listing the table that holds our rules, and can save
 
 TEST_CASE("rules of ours that somebody takes out of a firewall are put back at once") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("its firewalls are nf_tables'");
+  MUSTER_EXCEPT_IPTABLES("the test uses nf_tables firewalls");
   struct Harm {
     const Firewall& firewall;
     std::string does;
@@ -289,7 +289,7 @@ TEST_CASE("rules of ours that somebody takes out of a firewall are put back at o
 
 TEST_CASE("what Docker puts ahead of its users' chain does not keep VIP traffic out") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("its firewalls are nf_tables'");
+  MUSTER_EXCEPT_IPTABLES("the test uses nf_tables firewalls");
   Bridged net;
   const auto server = net.serve("10.2.0.1:8080");
   net.node.shell(firewalls().back().set_up);
@@ -319,7 +319,7 @@ TEST_CASE("what Docker puts ahead of its users' chain does not keep VIP traffic 
 
 TEST_CASE("rules of ours leave a firewall that drops no more, and all of them once switched off") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("its firewalls are nf_tables'");
+  MUSTER_EXCEPT_IPTABLES("the test uses nf_tables firewalls");
   Bridged net;
   const auto server = net.serve("10.2.0.1:8080");
   net.node.shell(kIptables.set_up + "; " + kOwnTable.set_up);

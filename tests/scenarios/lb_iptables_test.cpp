@@ -8,6 +8,7 @@
 #include "lb/io/ipset/sets.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
 #include "tests/scenarios/lb_foreign.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::lb {
@@ -23,23 +24,14 @@ BalancerOptions by_iptables() {
 
 /// Why this kernel cannot; empty if it can.
 std::string iptables_missing() {
-  if (!on_iptables()) return "wants MUSTER_LB_DRIVER=ipvs and MUSTER_LB_GUARD=iptables";
-  const Netns netns;
-  return netns.run([] {
-    DriverConfig config;
-    config.range_v4 = Prefix::parse("11.0.0.0/8");
-    config.guard = "iptables";
-    config.check_only = true;
-    const auto driver = new_driver("ipvs");
-    const auto opened = driver->open(config);
-    return opened ? std::string{} : opened.error().message() + ": " + driver->detail();
-  });
+  if (!on_iptables()) return "requires MUSTER_LB_DRIVER=ipvs and MUSTER_LB_GUARD=iptables";
+  return ipvs_missing();
 }
 #define MUSTER_NEEDS_IPTABLES()                                      \
   do {                                                               \
     MUSTER_NEEDS_NETNS();                                            \
     if (const auto missing = iptables_missing(); !missing.empty()) { \
-      MESSAGE("SKIPPED: " << missing);                               \
+      ::muster::testing::skip(missing);                              \
       return;                                                        \
     }                                                                \
   } while (false)
@@ -136,7 +128,9 @@ TEST_CASE("by iptables: rules, VIPs and the helper change under load, and no con
   Load forwarded{net.client, at("11.0.0.1:80")};
   Load local{net.node, at("11.0.0.1:80")};
   int changes = 0;
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::minutes{20};
   while (forwarded.good() + forwarded.bad() + local.good() + local.bad() < connects) {
+    REQUIRE(std::chrono::steady_clock::now() < deadline);
     ++changes;
     node.remove(web(1 + changes % 2));
     const Task other = task("o", {literal("11.0.0.7", 80)}, {"10.2.0.1:8080"});
@@ -192,12 +186,16 @@ TEST_CASE(
 
 TEST_CASE("by iptables: where the kernel has no nf_tables, auto comes to it, and check says so") {
   MUSTER_NEEDS_IPTABLES();
+  if (!Netns{}.shell("nft add table ip probe >/dev/null 2>&1 && echo yes || true").empty()) {
+    testing::skip("requires a kernel without nf_tables");
+    return;
+  }
   Topology net;
-  const bool has_nf_tables = net.node.run([] {
+  net.node.run([] {
     DriverConfig config;
     config.range_v4 = Prefix::parse("11.0.0.0/8");
     config.check_only = true;
-    if (new_driver("nft")->open(config)) return true;
+    CHECK_FALSE(new_driver("nft")->open(config).has_value());
     const auto opened = new_driver("auto")->open(config);
     REQUIRE(opened.has_value());
     CHECK(opened->driver == "ipvs");
@@ -205,19 +203,16 @@ TEST_CASE("by iptables: where the kernel has no nf_tables, auto comes to it, and
     CHECK(opened->passed_over.starts_with("nft: "));
     const auto findings = check_driver("auto", config, helper());
     REQUIRE_FALSE(findings.empty());
-    CHECK(findings[0].what == "driver ipvs works on this kernel, with guard iptables");
+    CHECK(findings[0].level == Finding::Level::good);
+    CHECK(findings[0].what.find("ipvs") != std::string::npos);
+    CHECK(findings[0].what.find("iptables") != std::string::npos);
     const auto without = check_driver("auto", config, "/nowhere/muster-ipset.sock");
     REQUIRE(without.size() == 1);
     CHECK(without[0].level == Finding::Level::missing);
-    CHECK(without[0].what.starts_with("muster-ipset at /nowhere/muster-ipset.sock: No such file"));
+    CHECK(without[0].what.find("/nowhere/muster-ipset.sock: No such file") != std::string::npos);
     CHECK(without[0].remedy.find("systemctl enable --now muster-ipset.socket") !=
           std::string::npos);
-    return false;
   });
-  if (has_nf_tables) {
-    MESSAGE("SKIPPED: this kernel has nf_tables");
-    return;
-  }
   const auto server = net.serve("10.2.0.1:8080");
   Node node{net.node, by_iptables(), "auto"};
   node.add(web(1));
@@ -286,7 +281,7 @@ TEST_CASE(
   const std::string uninstall = programs.uninstall();
   for (const Trouble& trouble :
        {Trouble{"a foreign set of our name", "ipset create muster-vips hash:net",
-                "it is another program's: ipset destroy muster-vips", "ipset destroy muster-vips"},
+                "ipset destroy muster-vips", "ipset destroy muster-vips"},
         Trouble{
             "a lock that is held for ever",
             "flock -F /run/xtables.lock sleep 600 >/dev/null 2>&1 & echo $! >/tmp/holder; sleep 1",

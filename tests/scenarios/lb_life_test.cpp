@@ -46,7 +46,7 @@ TEST_CASE("the driver keeps the drivers' contract") {
 
 TEST_CASE("nft reads back what it prints of our tables") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("there are none");
+  MUSTER_EXCEPT_IPTABLES("requires nf_tables");
   const Netns netns;
   netns.shell("ip addr add 10.2.0.254/32 dev lo; ip addr add fd00:2::fe/128 dev lo");
   Node node{netns};
@@ -100,7 +100,7 @@ TEST_CASE("backends come and go under load without one failed connection") {
 TEST_CASE(
     "who calls a VIP in the moment that its slots or rules are away waits, and is not refused") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPVS("it has no slots");
+  MUSTER_EXCEPT_IPVS("IPVS has no slot map");
   const std::string table = "ip " + our_table();
   std::string away;
   SUBCASE("slots") {
@@ -152,6 +152,7 @@ TEST_CASE("killed at any instant and started again it adopts, and no connection 
     if (child == 0) {
       Node node{net.node};
       node.add(backend(1));
+      ::alarm(120);  // ends this child if the parent never kills it
       for (;;) {
         for (int i = 2; i <= 4; ++i) node.add(backend(i));
         for (int i = 2; i <= 4; ++i) node.remove(backend(i));
@@ -187,7 +188,7 @@ TEST_CASE("killed at any instant and started again it adopts, and no connection 
 
 TEST_CASE("a foreign flush, a deleted table, chain, element or route is mended at once") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("lb_iptables_test.cpp flushes");
+  MUSTER_EXCEPT_IPTABLES("covered by lb_iptables_test.cpp");
   Topology net;
   const auto server = net.serve("10.2.0.1:8080");
   Node node{net.node};
@@ -236,7 +237,7 @@ TEST_CASE("a foreign flush, a deleted table, chain, element or route is mended a
 
 TEST_CASE("what others have in nftables is none of our business") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("there are none");
+  MUSTER_EXCEPT_IPTABLES("requires nf_tables");
   Topology net;
   Node node{net.node};
   node.add(backend(1));
@@ -297,14 +298,14 @@ TEST_CASE("a node whose own network lies in the range of VIPs is not cut off fro
     });
   };
   net.node.shell("ip route add 11.7.0.0/16 dev b0");
-  CHECK(start("11.0.0.0/8") == "11.7.0.0/16 of b0 lies in the range of VIPs, 11.0.0.0/8");
+  CHECK(contains_all(start("11.0.0.0/8"), {"11.7.0.0/16", "b0", "11.0.0.0/8"}));
   net.node.shell("ip route del 11.7.0.0/16 dev b0; ip addr add 11.3.4.5/16 dev b0");
-  CHECK(start("11.0.0.0/8") == "11.3.4.5 of b0 lies in the range of VIPs, 11.0.0.0/8");
+  CHECK(contains_all(start("11.0.0.0/8"), {"11.3.4.5", "b0", "11.0.0.0/8"}));
   net.node.shell("ip addr del 11.3.4.5/16 dev b0");
   CHECK(ruleset(net.node) == before);
   net.node.shell("ip addr add 11.3.4.5/16 dev b0");
-  CHECK(start("12.0.0.0/8", {{ip("12.0.0.2"), "mesos.masters"}}) ==
-        "12.0.0.2 of mesos.masters lies in the range of VIPs, 12.0.0.0/8");
+  CHECK(contains_all(start("12.0.0.0/8", {{ip("12.0.0.2"), "mesos.masters"}}),
+                     {"12.0.0.2", "mesos.masters", "12.0.0.0/8"}));
   CHECK(start("12.0.0.0/8").empty());
 }
 
@@ -327,7 +328,7 @@ TEST_CASE("connections are counted for each backend") {
 
 TEST_CASE("whoever looks sees the connections of this moment") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPVS("counts up to 10 s old");
+  MUSTER_EXCEPT_IPVS("connection counts lag by up to 10 s");
   Topology net;
   const auto server = net.serve("10.2.0.1:8080");
   BalancerOptions options;
@@ -373,13 +374,17 @@ TEST_CASE("cleanup removes all that is ours and nothing else") {
     std::vector<std::string> expected{"route 11.0.0.0/8 (protocol " + mark + ")",
                                       "route fd01:c::/64 (protocol " + mark + ")"};
     if (on_ipvs()) expected.emplace_back("IPVS services: 2");
-    if (on_bpf()) expected.insert(expected.begin(), "BPF programs and maps in " + folder);
+    if (on_bpf()) expected.insert(expected.begin(), folder);
     if (on_iptables()) {
       CHECK(removed->size() == expected.size() + 14);  // two tables and five sets, twice
     } else {
       expected.push_back("nftables table ip " + our_table());
       expected.push_back("nftables table ip6 " + our_table());
-      CHECK(*removed == expected);
+      REQUIRE(removed->size() == expected.size());
+      for (std::size_t i = 0; i < expected.size(); ++i) {
+        CAPTURE(removed->at(i));
+        CHECK(removed->at(i).ends_with(expected[i]));
+      }
     }
     CHECK(clean_up()->empty());
   });

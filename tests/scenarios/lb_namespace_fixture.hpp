@@ -9,6 +9,7 @@
 #include <doctest/doctest.h>
 
 #include "tests/scenarios/lb_fixture.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::lb {
@@ -70,7 +71,7 @@ struct Bypass {
 /// Leaves where there can be none.
 #define MUSTER_ATTACH(net, container)                                          \
   if (const std::string missing = (net).attach(container); !missing.empty()) { \
-    MESSAGE("SKIPPED: " << missing);                                           \
+    ::muster::testing::skip(missing);                                          \
     return;                                                                    \
   }
 

@@ -97,9 +97,10 @@ struct Room {
 
 TEST_CASE("from a file to a connection, and what a namespace holds") {
   MUSTER_NEEDS_NETNS();
+  MUSTER_ATTACH(Bypass{}, Netns{});  // skips without macvlan
   for (const int vips : kSizes) {
     Room room{vips, 11};
-    if (!room.net.attach(room.containers[0]).empty()) return;
+    REQUIRE(room.net.attach(room.containers[0]) == "");
     for (std::size_t i = 1; i < room.containers.size(); ++i) {
       room.containers[i].shell("ip addr add 10.9.0.1/32 dev lo");
     }

@@ -17,7 +17,7 @@ Task web(int i) {
 
 TEST_CASE("a container that bypasses the node reaches VIPs once a file names its namespace") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Netns container;
   MUSTER_ATTACH(net, container);
@@ -44,7 +44,7 @@ TEST_CASE("a container that bypasses the node reaches VIPs once a file names its
 
 TEST_CASE("in a served namespace backends come and go without one failed connection") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Netns container;
   MUSTER_ATTACH(net, container);
@@ -86,7 +86,7 @@ TEST_CASE("in a served namespace backends come and go without one failed connect
 
 TEST_CASE("what somebody takes away in a served namespace is put back") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Netns container;
   MUSTER_ATTACH(net, container);
@@ -112,7 +112,7 @@ TEST_CASE("what somebody takes away in a served namespace is put back") {
 TEST_CASE(
     "a dead backend costs a client in a served namespace one second, and is ejected for all") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Netns container;
   MUSTER_ATTACH(net, container);
@@ -135,7 +135,7 @@ TEST_CASE(
 
 TEST_CASE("udp clients in a served namespace are moved off a backend that left") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Netns container;
   MUSTER_ATTACH(net, container);
@@ -157,7 +157,7 @@ TEST_CASE("udp clients in a served namespace are moved off a backend that left")
 TEST_CASE(
     "connections in served namespaces are counted with the node's own, and stay when they go") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Netns container;
   MUSTER_ATTACH(net, container);
@@ -202,7 +202,7 @@ TEST_CASE(
 
 TEST_CASE("a namespace whose file goes is let go of, and dies") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   std::optional<Netns> container{std::in_place};
   connect({net.node, "peer0", "10.9.0.1/24"}, {*container, "eth9", "10.9.0.2/24"});
@@ -231,7 +231,7 @@ TEST_CASE("a namespace whose file goes is let go of, and dies") {
 
 TEST_CASE("files that name nothing good cost the others nothing, and are said") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Netns container;
   const Netns other;
@@ -264,7 +264,7 @@ TEST_CASE("files that name nothing good cost the others nothing, and are said") 
 
 TEST_CASE("cleanup takes everything out of the namespaces that are named") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Netns container;
   const Folder folder;
@@ -286,7 +286,7 @@ TEST_CASE("cleanup takes everything out of the namespaces that are named") {
 
 TEST_CASE("what an earlier run served in a folder that is named no more is removed") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Netns dropped;
   const Netns kept;  // files in both folders name it
@@ -318,7 +318,7 @@ TEST_CASE("what an earlier run served in a folder that is named no more is remov
 
 TEST_CASE("many namespaces are served, and a change reaches them all") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("containers have driver nft");
+  MUSTER_EXCEPT_IPTABLES("container namespaces require driver nft");
   const Bypass net;
   const Folder folder;
   constexpr std::size_t kMany = 20;

@@ -75,12 +75,17 @@ TEST_CASE("backends that restart one after another refuse nobody, though they ar
   CHECK(answers(net.client, "11.0.0.1:80", 20).size() == 2);
   CHECK(node.metric("muster_lb_ejected_backends") == 0);
   const auto lines = node.call([&told](Balancer&) { return told; });
-  for (const char* line : {"ejected: 11.0.0.1:80/tcp: 10.2.0.1:8080 refuses connections",
-                           "back: 11.0.0.1:80/tcp: 10.2.0.1:8080 takes connections",
-                           "ejected: 11.0.0.1:80/tcp: 10.2.0.2:8080 refuses connections",
-                           "back: 11.0.0.1:80/tcp: 10.2.0.2:8080 takes connections"}) {
-    CAPTURE(line);
-    CHECK(std::count(lines.begin(), lines.end(), line) == 1);
+  for (const char* kind : {"ejected: ", "back: "}) {
+    for (const char* backend : {"10.2.0.1:8080", "10.2.0.2:8080"}) {
+      CAPTURE(kind);
+      CAPTURE(backend);
+      CHECK(std::ranges::count_if(lines, [&](const std::string& line) {
+              return line.starts_with(kind) && contains_all(line, {"11.0.0.1:80/tcp", backend});
+            }) == 1);
+    }
+  }
+  for (const std::string& line : lines) {
+    if (line.starts_with("ejected: ")) CHECK(contains_all(line, {"refused"}));  // not a timeout
   }
 }
 

@@ -175,7 +175,7 @@ TEST_CASE("a node whose network cannot carry VIPs says so") {
 
 TEST_CASE("backends that do not answer are noticed where conntrack's events are switched off") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPTABLES("only nf_tables can ask for the events");
+  MUSTER_EXCEPT_IPTABLES("enabling conntrack events requires nf_tables");
   const Topology net;
   const auto one = net.serve("10.2.0.1:8080");
   net.node.shell("sysctl -qw net.netfilter.nf_conntrack_events=0");

@@ -57,7 +57,8 @@ TEST_CASE("ten thousand VIPs with four backends are programmed, read back and ch
     programmer.adopt(*driver.read());
 
     const auto settle = [&] {
-      while (programmer.step() == Programmer::Outcome::more) {
+      for (int steps = 0; programmer.step() == Programmer::Outcome::more; ++steps) {
+        if (steps > kVips * kBackends) FAIL("programming does not converge");
       }
     };
     const double cpu = cpu_milliseconds();

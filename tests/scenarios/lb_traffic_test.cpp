@@ -54,7 +54,7 @@ TEST_CASE("a forwarded and a local client reach both backends, and backends see 
 
 TEST_CASE("from one port a client reaches two VIPs of a backend and the backend itself") {
   MUSTER_NEEDS_NETNS();
-  MUSTER_EXCEPT_IPVS("connections to one backend are told apart by the client's port alone");
+  MUSTER_EXCEPT_IPVS("only the client port distinguishes connections to a backend");
   Topology net;
   const auto server = net.serve("10.2.0.1:8080");
   Node node{net.node};

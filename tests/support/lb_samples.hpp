@@ -1,6 +1,8 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <initializer_list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -105,6 +107,14 @@ inline std::vector<Backend> some_backends(Rng& rng, std::uint64_t pool, std::uin
     backends.push_back({{IpAddress{octets}, port(8080)}, weight});
   }
   return backends;
+}
+
+/// Returns true if `message` contains every identifier, in any order.
+inline bool contains_all(std::string_view message,
+                         std::initializer_list<std::string_view> identifiers) {
+  return std::ranges::all_of(identifiers, [message](std::string_view identifier) {
+    return message.find(identifier) != std::string_view::npos;
+  });
 }
 
 }  // namespace muster::testing

@@ -2,7 +2,6 @@
 
 #include "tests/unit/edge/haproxy.hpp"
 
-#include <iostream>
 #include <string>
 
 #include <doctest/doctest.h>
@@ -10,6 +9,7 @@
 #include "edge/core/lookup.hpp"
 #include "edge/core/sections.hpp"
 #include "tests/support/seeds.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/test_certificates.hpp"
 #include "tests/unit/edge/plain_rules.hpp"
 
@@ -19,7 +19,7 @@ namespace {
 using namespace edge::testing;
 
 bool skipped() {
-  if (!has_haproxy()) std::cout << "SKIPPED: Debian's package haproxy is not installed\n";
+  if (!has_haproxy()) muster::testing::skip("HAProxy is not installed");
   return !has_haproxy();
 }
 

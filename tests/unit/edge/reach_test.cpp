@@ -5,6 +5,8 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/support/golden.hpp"
+
 namespace muster::edge {
 namespace {
 
@@ -43,29 +45,36 @@ TEST_CASE("an operator's line is cut into words as HAProxy does") {
 TEST_CASE("an operator's lines that would end HAProxy are named, with what to do instead") {
   struct Row {
     std::string text;
-    std::string expected;  // a part of it
+    std::vector<std::string> identifiers;  // the directives, or the path and a usable directory
   };
   const std::vector<Row> rows{
-      {"maxconn 10\n  chroot /var/lib/haproxy\n", "at `chroot`, as it runs without root's rights"},
-      {"chroot /a\nstats socket /run/a\nuser b\ngroup b", "at `chroot`, `user`, `group`, as"},
-      {"\t\"user\"\thaproxy", "at `user`"},
-      {"\xEF\xBB\xBFUser haproxy", "at `user`"},
-      {"group haproxy\r\n", "at `group`"},
-      {"uid 0", "at `uid`"},
-      {"gid 0", "at `gid`"},
-      {"userlist a\n  user joe password x\nbackend b\nprogram c\n  user joe", "at `user`"},
-      {"pidfile /run/haproxy.pid", "may not make /run/haproxy.pid: leave"},
-      {"stats socket unix@/run/haproxy/admin.sock mode 660", "make /run/haproxy/admin.sock:"},
+      {"maxconn 10\n  chroot /var/lib/haproxy\n", {"`chroot`"}},
+      {"chroot /a\nstats socket /run/a\nuser b\ngroup b", {"`chroot`, `user`, `group`"}},
+      {"\t\"user\"\thaproxy", {"`user`"}},
+      {"\xEF\xBB\xBFUser haproxy", {"`user`"}},
+      {"group haproxy\r\n", {"`group`"}},
+      {"uid 0", {"`uid`"}},
+      {"gid 0", {"`gid`"}},
+      {"userlist a\n  user joe password x\nbackend b\nprogram c\n  user joe", {"`user`"}},
+      {"pidfile /run/haproxy.pid", {"/run/haproxy.pid", "/run/muster-edge"}},
+      {"stats socket unix@/run/haproxy/admin.sock mode 660",
+       {"/run/haproxy/admin.sock", "/run/muster-edge"}},
       {"errorfile 503 /etc/muster/edge.d/503.http",
-       "may not read /etc/muster/edge.d/503.http, though muster may: put it"},
-      {"http-request deny if { src -f \"/etc/muster/bad\" }", "read /etc/muster/bad,"},
-      {"use_backend %[src,map_ip(/etc/muster/a.map,b)]", "read /etc/muster/a.map,"},
-      {"bind :8443 ssl crt /etc/muster/certs/a.pem", "read /etc/muster/certs/a.pem,"},
+       {"/etc/muster/edge.d/503.http", "/etc/haproxy"}},
+      {"http-request deny if { src -f \"/etc/muster/bad\" }", {"/etc/muster/bad", "/etc/haproxy"}},
+      {"use_backend %[src,map_ip(/etc/muster/a.map,b)]", {"/etc/muster/a.map", "/etc/haproxy"}},
+      {"bind :8443 ssl crt /etc/muster/certs/a.pem", {"/etc/muster/certs/a.pem", "/etc/haproxy"}},
   };
+  std::string messages;
   for (const Row& row : rows) {
     CAPTURE(row.text);
-    CHECK(complaint(row.text).find(row.expected) != std::string::npos);
+    const std::string message = complaint(row.text);
+    for (const std::string& identifier : row.identifiers) {
+      CHECK(message.find(identifier) != std::string::npos);
+    }
+    messages += message + '\n';
   }
+  muster::testing::check_golden("edge-config-errors", messages);
 }
 
 TEST_CASE("an operator's lines that HAProxy can follow are left to its own trial") {

@@ -3,7 +3,6 @@
 #include "edge/core/refused.hpp"
 
 #include <algorithm>
-#include <iostream>
 #include <set>
 #include <vector>
 
@@ -11,6 +10,7 @@
 
 #include "edge/core/proxy.hpp"
 #include "edge/core/sections.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/unit/edge/haproxy.hpp"
 #include "tests/unit/edge/samples.hpp"
 
@@ -65,7 +65,7 @@ TEST_CASE(
 
 TEST_CASE(
     "edge refused: HAProxy itself names a time that is too long, and takes what else apps ask") {
-  if (!has_haproxy()) return void(std::cout << "SKIPPED: Debian's package haproxy is missing\n");
+  if (!has_haproxy()) return muster::testing::skip("HAProxy is not installed");
   const Haproxy haproxy;
   MainSettings settings;
   settings.folder = haproxy.path();

@@ -5,6 +5,7 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/support/golden.hpp"
 #include "tests/unit/edge/samples.hpp"
 
 namespace muster::edge {
@@ -102,55 +103,48 @@ TEST_CASE("edge rules: what is wrong is named, and costs what is safe") {
   struct Row {
     Labels labels;
     std::string expected;
-    std::string problem;  // a part of it
+    std::string problem;  // an identifier that the message must contain
   };
   const std::string port = "HAPROXY_0_";
   const std::vector<Row> rows{
-      {{{port + "VHOST", "a.org b.org:80 münchen.de"}},
-       "http :10000 a.org",
-       "VHOST has \"b.org:80\""},
+      {{{port + "VHOST", "a.org b.org:80 münchen.de"}}, "http :10000 a.org", "\"b.org:80\""},
       {{{port + "VHOST", "a.org}\n  http-request"}}, "http :10000 http-request", "\"a.org}\""},
       {{{port + "VHOST", "a.org"}, {port + "PATH", "/a b?c"}},
        "http :10000 a.org /a weight=1",
        "\"b?c\""},
-      {{{port + "VHOST", "a.org"}, {port + "PATH", "api"}}, "none", "PATH has no path"},
+      {{{port + "VHOST", "a.org"}, {port + "PATH", "api"}}, "none", "HAPROXY_0_PATH"},
       {{{port + "VHOST", "a.org"}, {port + "PATH", "/a;x"}}, "none", "\"/a;x\""},
-      {{{port + "VHOST", "a.org"}, {port + "PATH", "-m reg ^/a"}}, "none", "flag \"-m\""},
-      {{{port + "PATH", "/a"}}, "tcp :10000 /a weight=1", "no effect without a VHOST"},
-      {{{port + "MODE", "https"}}, "none", "is \"https\": expected http or tcp"},
-      {{{port + "MODE", "tcp"}, {port + "VHOST", "a.org"}}, "tcp :10000", "VHOST has no effect"},
-      {{{port + "PORT", "99999"}},
-       "none",
-       "expected a port, from 1 to 65535; the port is not served"},
-      {{{port + "BACKEND_WEIGHT", "l0"}}, "none", "expected a whole number"},
-      {{{port + "BALANCE", "fastest"}}, "none", "algorithm"},
-      {{{port + "STICKY", "1"}}, "tcp :10000", "which counts as false"},
-      {{{port + "BIND_ADDR", "eth0"}}, "none", "an address, or *"},
+      {{{port + "VHOST", "a.org"}, {port + "PATH", "-m reg ^/a"}}, "none", "\"-m\""},
+      {{{port + "PATH", "/a"}}, "tcp :10000 /a weight=1", "VHOST"},
+      {{{port + "MODE", "https"}}, "none", "\"https\""},
+      {{{port + "MODE", "tcp"}, {port + "VHOST", "a.org"}}, "tcp :10000", "VHOST"},
+      {{{port + "PORT", "99999"}}, "none", "65535"},
+      {{{port + "BACKEND_WEIGHT", "l0"}}, "none", "\"l0\""},
+      {{{port + "BALANCE", "fastest"}}, "none", "\"fastest\""},
+      {{{port + "STICKY", "1"}}, "tcp :10000", "HAPROXY_0_STICKY"},
+      {{{port + "BIND_ADDR", "eth0"}}, "none", "\"eth0\""},
       {{{port + "BIND_OPTIONS", "verify required ca-file /x.pem"}}, "none", "BIND_OPTIONS"},
       {{{port + "SSL_CERT", "a.pem crt b.pem"}}, "none", "SSL_CERT"},
       {{{port + "MODE", "http"}, {port + "HTTP_BACKEND_PROXYPASS_PATH", "/a' '/b"}},
        "none",
-       "a path, like /api"},
-      {{{port + "VHST", "a.org"}}, "tcp :10000", "HAPROXY_0_VHST is no label"},
-      {{{port + "BACKEND_HEAD", "mode http"}}, "tcp :10000", "the label MODE can say it"},
-      {{{port + "BACKEND_HEAD", "errorfile 503 /x"}},
-       "tcp :10000",
-       "`errorfile 503`, which is left out"},
-      {{{port + "BACKEND_HEAD", "server a b:1"}}, "none", "leads elsewhere"},
-      {{{port + "FRONTEND_HEAD", "bind :80 ssl"}},
-       "none",
-       "and BIND_OPTIONS; the port is not served"},
-      {{{"HAPROXY_VHOST", "a.org"}}, "tcp :10000", "HAPROXY_VHOST is no label"},
-      {{{"HAPROXY_1_VHOST", "a.org"}},
-       "tcp :10000",
-       "is of port 1: the app has 1, which count from 0"},
+       "HAPROXY_0_HTTP_BACKEND_PROXYPASS_PATH"},
+      {{{port + "VHST", "a.org"}}, "tcp :10000", "HAPROXY_0_VHST"},
+      {{{port + "BACKEND_HEAD", "mode http"}}, "tcp :10000", "MODE"},
+      {{{port + "BACKEND_HEAD", "errorfile 503 /x"}}, "tcp :10000", "`errorfile 503`"},
+      {{{port + "BACKEND_HEAD", "server a b:1"}}, "none", "/etc/muster/edge.d"},
+      {{{port + "FRONTEND_HEAD", "bind :80 ssl"}}, "none", "BIND_OPTIONS"},
+      {{{"HAPROXY_VHOST", "a.org"}}, "tcp :10000", "HAPROXY_VHOST"},
+      {{{"HAPROXY_1_VHOST", "a.org"}}, "tcp :10000", "HAPROXY_1_VHOST"},
   };
+  std::string messages;
   for (const Row& row : rows) {
     CAPTURE(row.problem);
     const AppRules rules = rules_of("/app", row.labels);
     CHECK(shown(rules) == row.expected);
     CHECK(problems(rules).find(row.problem) != std::string::npos);
+    messages += problems(rules);
   }
+  muster::testing::check_golden("edge-label-errors", messages);
 }
 
 TEST_CASE("edge rules: what keeps clients away is read whole, or keeps all away") {
@@ -179,13 +173,14 @@ TEST_CASE("edge rules: what keeps clients away is read whole, or keeps all away"
         "  use_backend {backend} if host_{cleanedUpHostname} { src 10.0.0.0/8 }"}},
       {{"HAPROXY_TOO_LONG", ""}},
   };
+  REQUIRE(kGood.find("xxx") != std::string::npos);
   for (const Labels& row : rows) {
     Labels labels = row;
     labels.emplace("HAPROXY_0_VHOST", "a.org");
     CAPTURE(row.begin()->second);
     const AppRules rules = rules_of("/app", labels);
     CHECK(shown(rules) == "none");
-    CHECK(problems(rules).find("not served") != std::string::npos);
+    CHECK_FALSE(rules.problems.empty());
     CHECK(problems(rules).find("xxx") == std::string::npos);  // no password in a log
   }
 }
@@ -202,7 +197,7 @@ TEST_CASE("edge rules: ports are counted as the app declares them") {
   const Labels labels{{"HAPROXY_1_VHOST", "a.org"}, {"HAPROXY_2_VHOST", "b.org"}};
   const AppRules rules = read_rules("/app", labels, {}, ports, {{"*"}});
   CHECK(shown(rules) == "tcp | http a.org");  // without Marathon nobody knows service ports
-  CHECK(problems(rules).find("HAPROXY_2_… are of a port of protocol udp") != std::string::npos);
+  CHECK(problems(rules).find("HAPROXY_2_") != std::string::npos);
 
   const AppRules strict =
       read_rules("/app", {{"HAPROXY_1_ENABLED", "true"}}, {}, ports, {{"*"}, true});
@@ -240,8 +235,9 @@ TEST_CASE("edge rules: a port has so many hosts and paths, and with one more it 
   CHECK(problems(most) == "");
   const AppRules more = read(64, kMaxPortRoutes / 64 + 1);
   CHECK(more.ports.empty());
-  CHECK(problems(more).find("VHOST has 64 hosts, each with 65 paths: all together can be 4096; "
-                            "the port is not served") != std::string::npos);
+  for (const char* identifier : {"HAPROXY_0_VHOST", "64", "65", "4096"}) {
+    CHECK(problems(more).find(identifier) != std::string::npos);
+  }
 }
 
 }  // namespace

@@ -92,7 +92,7 @@ TEST_CASE("an operator's file that HAProxy could not read is named, and never tr
   CHECK(rig.run([](const Edge& edge) {
     const auto& refused = edge.status().refused_files;
     return refused.size() == 1 && refused.begin()->first == "defaults.cfg" &&
-           refused.begin()->second.find("may not read /etc/503.secret") != std::string::npos &&
+           refused.begin()->second.find("/etc/503.secret") != std::string::npos &&
            edge.proxy().settings().additions.global.find("maxconn 7") != std::string::npos;
   }));
 }

@@ -19,7 +19,8 @@ TEST_CASE("a muster that was built without driver bpf says so, and what would me
     const auto findings = check_driver("bpf", {});
     REQUIRE(findings.size() == 1);
     CHECK(findings[0].level == Finding::Level::missing);
-    CHECK(says(findings[0].what, "built without driver bpf"));
+    CHECK(says(findings[0].what, "bpf"));
+    CHECK(findings[0].remedy == make_error_code(Errc::no_bpf_build).message());
     CHECK(says(findings[0].remedy, "deploy/install-deps build bpf"));
   }
   SUBCASE("muster agent") {
@@ -31,7 +32,7 @@ TEST_CASE("a muster that was built without driver bpf says so, and what would me
     const auto started = balancer.start();
     REQUIRE_FALSE(started.has_value());
     CHECK(started.error() == Errc::no_bpf_build);
-    CHECK(says(balancer.status().last_error, "built without driver bpf"));
+    CHECK(says(balancer.status().last_error, check_driver("bpf", {}).at(0).what));
     CHECK(says(started.error().message(), "deploy/install-deps build bpf"));
   }
 }

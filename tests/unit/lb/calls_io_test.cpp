@@ -11,6 +11,7 @@
 #include "lb/io/calls/flow_reader.hpp"
 #include "lb/io/calls/owners.hpp"
 #include "tests/support/netns.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::lb {
@@ -45,7 +46,7 @@ TEST_CASE("udp flows are remembered for as long as the balancer says, or else th
   std::ifstream file{"/proc/sys/net/netfilter/nf_conntrack_udp_timeout"};
   double own = 0;
   if (!(file >> own)) {
-    MESSAGE("SKIPPED: this kernel shows no settings of conntrack");
+    testing::skip("this kernel has no conntrack sysctl settings");
     return;
   }
   const auto kept = [&netns] {

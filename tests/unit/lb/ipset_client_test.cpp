@@ -3,6 +3,8 @@
 #include <chrono>
 #include <cstring>
 #include <functional>
+#include <future>
+#include <mutex>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <thread>
@@ -100,40 +102,37 @@ TEST_CASE("no helper, one that never answers, and one that speaks otherwise are 
   const FakeHelper strange{[](const std::string&) { return "220 smtp.example ready"; }};
   Client puzzled{strange.path()};
   CHECK(puzzled.ask("rules", 5).error().value() == EINVAL);
-  CHECK(puzzled.detail().find("does not speak as expected") != std::string::npos);
+  CHECK(puzzled.detail().find(strange.path()) != std::string::npos);
 
-  std::atomic<bool> wait = true;
-  const FakeHelper slow{[&wait](const std::string&) {
-    while (wait.exchange(true)) std::this_thread::sleep_for(std::chrono::milliseconds{10});
+  std::promise<void> timed_out;
+  const FakeHelper slow{[release = timed_out.get_future().share()](const std::string&) {
+    release.wait_for(std::chrono::seconds{60});
     return "ok";
   }};
   Client patient{slow.path()};
-  std::thread release{[&] {
-    std::this_thread::sleep_for(std::chrono::milliseconds{1500});
-    wait = false;
-  }};
   CHECK(patient.ask("rules", 1).error().value() == ETIMEDOUT);
-  release.join();
+  timed_out.set_value();
 }
 
 TEST_CASE("who waits for an answer can be stopped") {
-  std::atomic<bool> asked = false;
-  std::atomic<bool> ended = false;
-  const FakeHelper helper{[&](const std::string&) {
-    asked = true;
-    while (!ended) std::this_thread::sleep_for(std::chrono::milliseconds{5});
+  std::promise<void> received;
+  std::promise<void> finished;
+  std::once_flag first_request;
+  const FakeHelper helper{[&, release = finished.get_future().share()](const std::string&) {
+    std::call_once(first_request, [&] { received.set_value(); });
+    release.wait_for(std::chrono::seconds{60});
     return "ok";
   }};
   Client client{helper.path()};
-  std::thread stops{[&] {
-    while (!asked) std::this_thread::sleep_for(std::chrono::milliseconds{5});
+  std::thread stops{[&client, request = received.get_future()] {
+    request.wait_for(std::chrono::seconds{60});
     client.cancel();
   }};
-  const auto began = std::chrono::steady_clock::now();
-  CHECK_FALSE(client.ask("rules", 20).has_value());
-  CHECK(std::chrono::steady_clock::now() - began < std::chrono::seconds{10});
+  const auto response = client.ask("rules", 20);
   stops.join();
-  ended = true;
+  finished.set_value();
+  REQUIRE_FALSE(response.has_value());
+  CHECK(response.error().value() != ETIMEDOUT);
 }
 
 }  // namespace

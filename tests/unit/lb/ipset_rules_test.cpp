@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <chrono>
 #include <cstdlib>
 #include <map>
@@ -11,6 +12,7 @@
 #include "lb/io/ipset/sets.hpp"
 #include "tests/support/ipset_helper.hpp"
 #include "tests/support/netns.hpp"
+#include "tests/support/skip.hpp"
 
 namespace muster::lb::ipset {
 namespace {
@@ -27,40 +29,74 @@ std::map<std::string, std::uint32_t> looked_into() {
   return all;
 }
 
-/// With muster-ipset as it is, but for what only kernels with IPVS have: tests/lb.cmake.
-TEST_CASE("rules around IPVS that somebody flushes are back within 2 s") {
-  MUSTER_NEEDS_NETNS();
+/// Returns why ipset and iptables are unusable here, or an empty string if they work. Does not use
+/// muster-ipset, so that a broken helper fails the tests instead of skipping them.
+std::string ipset_missing() {
+  return Netns{}.shell(
+      "{ ipset create probe hash:ip,port && ipset create probe6 hash:ip,port family inet6 && "
+      "ipset create triples hash:ip,port,ip && "
+      "iptables -w -A INPUT -m set --match-set probe dst,dst -j REJECT && "
+      "ip6tables -w -A INPUT -m set --match-set probe6 dst,dst -j REJECT && "
+      "iptables -w -t nat -A POSTROUTING -j MASQUERADE && "
+      "ip6tables -w -t nat -A POSTROUTING -j MASQUERADE; "
+      "} 2>&1 | grep -v '^#' || true");
+}
+
+/// Deletes the rules in several ways and checks that they are restored each time. Returns the
+/// longest time to restore them. Uses a build of muster-ipset that needs no IPVS (tests/lb.cmake).
+milliseconds check_rules_are_restored() {
   ::setenv("MUSTER_IPSET", MUSTER_IPSET_WITHOUT_IPVS, 1);
   const Netns netns;
-  netns.run([&netns] {
+  milliseconds longest{0};
+  netns.run([&] {
     Rules rules{
         testing::ipset_helper(), {*Prefix::parse("11.0.0.0/8"), *Prefix::parse("fd01:c::/64")}, {}};
-    if (!rules.begin(true)) {
-      MESSAGE("SKIPPED: " << rules.problem());
-      return;
-    }
+    REQUIRE_MESSAGE(rules.begin(true).has_value(), rules.problem());
     REQUIRE(rules.begin(false).has_value());
     const auto whole = looked_into();
     REQUIRE(whole.at("muster-addresses") == 4);
     rules.watch([] {});
+    int damaged = 0;
     for (const std::string program : {"iptables", "ip6tables"}) {
       for (const std::string harm : {" -F", " -t nat -F", " -t nat -D POSTROUTING 1"}) {
+        CAPTURE(program + harm);
         // Of the host's two kinds of iptables that one which has our rules.
         netns.shell("p=" + program + "; $p -S | grep -q MUSTER || p=$p-legacy; $p" + harm);
         const auto began = std::chrono::steady_clock::now();
-        CHECK(looked_into() != whole);
-        while (looked_into() != whole &&
-               std::chrono::steady_clock::now() - began < std::chrono::seconds{10}) {
+        const auto elapsed = [began] {
+          return std::chrono::duration_cast<milliseconds>(std::chrono::steady_clock::now() - began);
+        };
+        if (looked_into() != whole) ++damaged;
+        while (looked_into() != whole) {
+          REQUIRE(elapsed() < std::chrono::seconds{30});
           std::this_thread::sleep_for(milliseconds{5});
         }
-        const auto took =
-            std::chrono::duration_cast<milliseconds>(std::chrono::steady_clock::now() - began);
-        MESSAGE(program << harm << ": mended in " << took.count() << " ms");
-        CHECK(took < std::chrono::seconds{2});
+        longest = std::max(longest, elapsed());
       }
     }
+    // On a busy machine, a repair can finish before this thread sees the damage.
+    CHECK(damaged > 0);
   });
   ::unsetenv("MUSTER_IPSET");
+  return longest;
+}
+
+TEST_CASE("iptables rules for IPVS are restored after a flush") {
+  MUSTER_NEEDS_NETNS();
+  if (const std::string missing = ipset_missing(); !missing.empty()) {
+    testing::skip("requires ipset and iptables: " + missing);
+    return;
+  }
+  check_rules_are_restored();
+}
+
+TEST_CASE("rules around IPVS that somebody flushes are back within 2 s") {
+  MUSTER_NEEDS_NETNS();
+  if (const std::string missing = ipset_missing(); !missing.empty()) {
+    testing::skip("requires ipset and iptables: " + missing);
+    return;
+  }
+  CHECK(check_rules_are_restored() < std::chrono::seconds{2});
 }
 
 }  // namespace

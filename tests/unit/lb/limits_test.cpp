@@ -1,5 +1,10 @@
 #include "lb/io/kernel/limits.hpp"
 
+#include <algorithm>
+#include <spdlog/sinks/ostream_sink.h>
+#include <spdlog/spdlog.h>
+#include <sstream>
+
 #include <doctest/doctest.h>
 
 #include "tests/support/lb_samples.hpp"
@@ -29,6 +34,18 @@ TEST_CASE("a range of ports that makes no sense has none") {
   CHECK(Limit{.name = "ports", .used = 5, .most = 0}.ratio() == 0);
 }
 
+/// Returns the log output of `action`.
+template <class Action>
+std::string log_output_of(Action action) {
+  std::ostringstream output;
+  const auto previous = spdlog::default_logger();
+  spdlog::set_default_logger(std::make_shared<spdlog::logger>(
+      "capture", std::make_shared<spdlog::sinks::ostream_sink_mt>(output)));
+  action();
+  spdlog::set_default_logger(previous);
+  return output.str();
+}
+
 TEST_CASE("a limit that is nearly used up is shown, and warned of once") {
   prometheus::Registry registry;
   LimitWatch watch{registry};
@@ -36,7 +53,10 @@ TEST_CASE("a limit that is nearly used up is shown, and warned of once") {
   const std::vector<Limit> limits{
       {.name = "conntrack", .used = 9, .most = 10, .what = "conntrack", .remedy = "raise it"},
       {.name = "ports", .used = 1, .most = 10, .what = "ports", .remedy = "widen it"}};
-  watch.show(limits, log);
+  const std::string logged = log_output_of([&] { watch.show(limits, log); });
+  CHECK(logged.find("conntrack") != std::string::npos);
+  CHECK(logged.find(limits[0].remedy) != std::string::npos);
+  CHECK(std::ranges::count(logged, '\n') == 1);
   const auto families = registry.Collect();
   REQUIRE(families.size() == 1);
   CHECK(families[0].name == "muster_lb_limit_used_ratio");
@@ -44,7 +64,7 @@ TEST_CASE("a limit that is nearly used up is shown, and warned of once") {
   CHECK(families[0].metric[0].gauge.value + families[0].metric[1].gauge.value ==
         doctest::Approx(1.0));
   // It was said: no second time.
-  CHECK_FALSE(log.warn("lb: conntrack: more than 80 % used: raise it"));
+  CHECK(log_output_of([&] { watch.show(limits, log); }).empty());
 }
 
 TEST_CASE("a limit is warned of from four fifths on") {
@@ -52,8 +72,8 @@ TEST_CASE("a limit is warned of from four fifths on") {
   LimitWatch watch{registry};
   for (const std::uint64_t used : {799U, 800U}) {
     LogOnce log;
-    watch.show({{.name = "x", .used = used, .most = 1000, .what = "x", .remedy = "mend"}}, log);
-    CHECK(log.warn("lb: x: more than 80 % used: mend") == (used < 800));  // not said before
+    const Limit limit{.name = "x", .used = used, .most = 1000, .what = "x", .remedy = "raise it"};
+    CHECK(log_output_of([&] { watch.show({limit}, log); }).empty() == (used < 800));
   }
 }
 

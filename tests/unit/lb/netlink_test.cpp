@@ -9,6 +9,7 @@
 #include "lb/io/nft/schema.hpp"
 #include "tests/support/lb_samples.hpp"
 #include "tests/support/seeds.hpp"
+#include "tests/support/skip.hpp"
 
 namespace muster::lb {
 namespace {
@@ -50,7 +51,7 @@ TEST_CASE("cut and scrambled messages end the reading and nothing else") {
                                       PutRefusal{tcp("10.1.1.1:1")}, PutHairpin{ip("172.17.0.2")}};
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) {
-    MESSAGE("skipped: no netlink socket: " << socket.error().message());
+    testing::skip("no netlink socket: " + socket.error().message());
     return;
   }
   nft::write_commands(out, *socket, "muster", commands);
@@ -78,7 +79,7 @@ TEST_CASE("cut and scrambled messages end the reading and nothing else") {
 TEST_CASE("elements that would take a thousand times their room are somebody else's") {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) {
-    MESSAGE("skipped: no netlink socket: " << socket.error().message());
+    testing::skip("no netlink socket: " + socket.error().message());
     return;
   }
   const auto finish = [&](std::uint16_t index) {

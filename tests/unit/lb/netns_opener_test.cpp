@@ -17,6 +17,7 @@
 #include "lb/io/netns/folder_watch.hpp"
 #include "lb/io/netns/opener.hpp"
 #include "tests/support/netns.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::lb::netns {
@@ -47,7 +48,7 @@ std::map<std::string, Verdict> look_into(const std::string& folder) {
 /// Who asks need not be root where what is asked about is not root's.
 bool is_root() {
   if (::getuid() == 0) return true;
-  MESSAGE("SKIPPED: only root's files are taken, and this is not root");
+  testing::skip("requires root, because muster-netns accepts only files that root owns");
   return false;
 }
 

@@ -77,7 +77,9 @@ TEST_CASE("backends that begin together have equal shares, and change together")
   }
   CHECK(weights(slow_start, 5) == Weights{1, 1, 1, 1, 1});
   std::size_t changes = 0;
+  int steps = 0;
   while (const auto due = slow_start.next()) {
+    REQUIRE(++steps < 1000);
     CHECK((due->time_since_epoch() % seconds{1}).count() == 0);
     changes += slow_start.advance(*due).size();
     const auto now = weights(slow_start, 5);
@@ -238,7 +240,9 @@ TEST_CASE("the kernel's changes of one that starts are few") {
   cluster.apply({added(cluster.web(5))}, kStart);
   CHECK(program());
   int changes = 1;
+  int steps = 0;
   while (const auto due = cluster.table.next()) {
+    REQUIRE(++steps < 1000);
     for (const Vip& vip : cluster.table.advance(*due)) changes += vip == kVip && program() ? 1 : 0;
   }
   CHECK(changes == 4);

@@ -160,7 +160,8 @@ TEST_CASE("while one backend answers, those that refuse get nothing: a deploy wi
     CHECK(node.taking() == std::set{kTwo});
     // It needs 2 s to listen; then the other one restarts.
     TimePoint now = kStart;
-    while (node.taking() != std::set{kOne, kTwo}) {
+    for (int steps = 0; node.taking() != std::set{kOne, kTwo}; ++steps) {
+      REQUIRE(steps < 1000);
       if (now >= kStart + seconds{2}) node.listens.insert(kOne);
       REQUIRE(node.table.next());
       now = *node.table.next();

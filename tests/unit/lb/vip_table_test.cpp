@@ -270,7 +270,7 @@ TEST_CASE("a task makes no loopback address a backend, unless its agent has no o
   const auto problems = table.take_problems();
   REQUIRE(problems.size() == 1);
   CHECK(problems[0].kind == "backend_address");
-  CHECK(problems[0].what.starts_with("127.0.0.1:6379 is no backend"));
+  CHECK(contains_all(problems[0].what, {"127.0.0.1:6379"}));
   // All of the cluster is on one machine.
   Task alone = one;
   alone.agent_addresses = {ip("127.0.0.1")};

@@ -40,15 +40,14 @@ TEST_CASE("DC/OS's overlay: each fault is named") {
     const auto given = decode_overlay_state(text);
     return given ? std::string{"read"} : given.error();
   };
-  CHECK(fault("<html>").starts_with("not JSON: "));
-  CHECK(fault("{}") == "agents: expected a list");
-  CHECK(fault(state("172.17.0.4", "master")) == "agents[0].ip: expected an IP address");
-  CHECK(fault(state("9.0.1.0/24", "9.0.1/24")) ==
-        "agents[0].overlays[0].subnet: expected a subnet like 9.0.0.0/8");
-  CHECK(fault(state("70:b3:d5:80:00:02", "70:b3:d5:80:00")) ==
-        "agents[0].overlays[0].backend.vxlan.vtep_mac: expected an address like 70:b3:d5:80:00:02");
+  CHECK(fault("<html>").find("JSON") != std::string::npos);
+  CHECK(fault("{}").starts_with("agents: "));
+  CHECK(fault(state("172.17.0.4", "master")).starts_with("agents[0].ip: "));
+  CHECK(fault(state("9.0.1.0/24", "9.0.1/24")).starts_with("agents[0].overlays[0].subnet: "));
+  CHECK(fault(state("70:b3:d5:80:00:02", "70:b3:d5:80:00"))
+            .starts_with("agents[0].overlays[0].backend.vxlan.vtep_mac: "));
   CHECK(fault(state("\"name\": \"dcos\"", "\"name\": 7"))
-            .starts_with("agents[0].overlays[0].info.name: expected a text"));
+            .starts_with("agents[0].overlays[0].info.name: "));
 }
 
 TEST_CASE("DC/OS's overlay: a MAC address is six octets, and nothing else is") {

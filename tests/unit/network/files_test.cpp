@@ -7,6 +7,7 @@
 #include "network/core/addresses.hpp"
 #include "network/core/container_file.hpp"
 #include "network/core/node_file.hpp"
+#include "tests/support/golden.hpp"
 #include "tests/support/seeds.hpp"
 
 namespace muster::network {
@@ -40,49 +41,50 @@ TEST_CASE("network files: what node.json says is read") {
 }
 
 TEST_CASE("network files: each fault of node.json is named") {
-  const auto fault = [](const std::string& text) {
+  std::string messages;
+  const auto fault = [&messages](const std::string& text) {
     const auto file = decode_node_file(text);
+    if (!file) messages += file.error() + '\n';
     return file ? std::string{"read"} : file.error();
   };
-  CHECK(fault("").starts_with("not JSON: "));
-  CHECK(fault("[]") == "expected a JSON object");
-  CHECK(fault("{}") == "version: expected a whole number from 1 to 1");
-  CHECK(fault(R"({"version":2})") == "version: expected a whole number from 1 to 1");
-  CHECK(fault(R"({"version":1,"networks":{}})") == "networks: expected a list of at most 16");
-  CHECK(fault(R"({"version":1,"networks":[7]})") == "networks[0]: expected an object");
+  CHECK(fault("").find("JSON") != std::string::npos);
+  CHECK(fault("[]").find("JSON") != std::string::npos);
+  CHECK(fault("{}").starts_with("version: "));
+  CHECK(fault(R"({"version":2})").starts_with("version: "));
+  CHECK(fault(R"({"version":1,"networks":{}})").starts_with("networks: "));
+  CHECK(fault(R"({"version":1,"networks":[7]})").starts_with("networks[0]: "));
   struct Row {
     const char* members;
-    const char* fault;
+    const char* key;
   };
   for (const Row& row : {
-           Row{R"("name":"")", "name: expected a text"},
-           Row{R"("name":"a/b")", "name: expected letters, digits, '-', '_' and '.'"},
-           Row{R"("cluster":"9.0.0.1/8")", "cluster: expected a subnet like 9.0.0.0/8"},
-           Row{R"("cluster":null)", "cluster: expected a subnet like 9.0.0.0/8"},
-           Row{R"("cluster":"fd01::/64")", "cluster: expected a subnet like 9.0.0.0/8"},
-           Row{R"("cluster6":"9.0.0.0/8")", "cluster6: expected a subnet like fd01:b::/64"},
-           Row{R"("subnets":["10.0.0.0/24"])",
-               "subnets: expected parts of 9.0.0.0/8 with 8 addresses or more, not 10.0.0.0/24"},
-           Row{R"("subnets":["9.0.5.0/30"])",
-               "subnets: expected parts of 9.0.0.0/8 with 8 addresses or more, not 9.0.5.0/30"},
-           Row{R"("subnets":[5])", "subnets: expected subnets like 9.0.1.0/24"},
-           Row{R"("subnet6":"fd01:b::/96")",
-               "subnet6: expected a part of cluster6, /95 or larger, not fd01:b::/96"},
-           Row{R"("mtu":100)", "mtu: expected a whole number from 576 to 65535"},
-           Row{R"("mtu":"1500")", "mtu: expected a whole number from 576 to 65535"},
-           Row{R"("mtu":1000)", "mtu: expected 1280 or more"},
-           Row{R"("docker":1)", "docker: expected true or false"},
-           Row{R"("name_server":"ns1")", "name_server: expected an IP address"},
+           Row{R"("name":"")", "name"},
+           Row{R"("name":"a/b")", "name"},
+           Row{R"("cluster":"9.0.0.1/8")", "cluster"},
+           Row{R"("cluster":null)", "cluster"},
+           Row{R"("cluster":"fd01::/64")", "cluster"},
+           Row{R"("cluster6":"9.0.0.0/8")", "cluster6"},
+           Row{R"("subnets":["10.0.0.0/24"])", "subnets"},
+           Row{R"("subnets":["9.0.5.0/30"])", "subnets"},
+           Row{R"("subnets":[5])", "subnets"},
+           Row{R"("subnet6":"fd01:b::/96")", "subnet6"},
+           Row{R"("mtu":100)", "mtu"},
+           Row{R"("mtu":"1500")", "mtu"},
+           Row{R"("mtu":1000)", "mtu"},
+           Row{R"("docker":1)", "docker"},
+           Row{R"("name_server":"ns1")", "name_server"},
        }) {
     CAPTURE(row.members);
-    CHECK(fault(with(row.members)) == std::string{"networks[0]."} + row.fault);
+    CHECK(fault(with(row.members)).starts_with(std::string{"networks[0]."} + row.key + ": "));
   }
-  CHECK(fault(with(R"("subnets":["9.0.4.0/23","9.0.5.0/24"])")) ==
-        "the subnets 9.0.4.0/23 and 9.0.5.0/24 of dcos overlap");
+  const std::string overlap = fault(with(R"("subnets":["9.0.4.0/23","9.0.5.0/24"])"));
+  CHECK(overlap.find("9.0.4.0/23") != std::string::npos);
+  CHECK(overlap.find("9.0.5.0/24") != std::string::npos);
+  muster::testing::check_golden("network-node-file-errors", messages);
 }
 
 TEST_CASE("network files: networks that share addresses are refused") {
-  NodeFile file{{{.name = "a",
+  NodeFile file{{{.name = "blue",
                   .cluster = prefix("9.0.0.0/8"),
                   .cluster6 = {},
                   .subnets = {},
@@ -91,14 +93,16 @@ TEST_CASE("network files: networks that share addresses are refused") {
                   .name_server = {}}}};
   CHECK(problem_of(file).empty());
   file.networks.push_back(file.networks.front());
-  CHECK(problem_of(file) == "expected one network of the name a");
-  file.networks[1].name = "b";
+  file.networks[1].cluster = prefix("10.1.0.0/16");  // only the name conflicts
+  CHECK(problem_of(file).find("blue") != std::string::npos);
+  file.networks[1].name = "green";
   file.networks[1].cluster = prefix("9.1.0.0/16");
-  CHECK(problem_of(file) == "the subnets of a and b overlap");
+  CHECK(problem_of(file).find("blue") != std::string::npos);
+  CHECK(problem_of(file).find("green") != std::string::npos);
   file.networks[1].cluster = prefix("10.1.0.0/16");
   CHECK(problem_of(file).empty());
   file.networks.resize(kMaxNetworks + 1, file.networks.front());
-  CHECK(problem_of(file) == "networks: expected a list of at most 16");
+  CHECK(problem_of(file).starts_with("networks: "));
 }
 
 IpAddress any_v4(Rng& rng) {
@@ -163,24 +167,24 @@ TEST_CASE("network files: what is written is read again, whatever it is") {
 }
 
 TEST_CASE("network files: each fault of a container's file is named") {
-  const auto fault = [](const std::string& members) {
+  std::string messages;
+  const auto fault = [&messages](const std::string& members) {
     const auto file = decode_container_file(
         R"({"version":1,"network":"dcos","container":"c","interface":"eth0","address":"9.0.5.2","since":1)" +
         members + "}");
+    if (!file) messages += file.error() + '\n';
     return file ? std::string{"read"} : file.error();
   };
   CHECK(fault("") == "read");
-  CHECK(fault(R"(,"version":0)") == "version: expected a whole number from 1 to 1");
-  CHECK(fault(R"(,"address":"fd01::1")") == "address: expected an IPv4 address");
-  CHECK(fault(R"(,"address6":"9.0.5.2")") == "address6: expected an IPv6 address");
-  CHECK(fault(R"(,"interface":"0123456789abcdef")") ==
-        "interface: expected a text of at most 15 octets");
-  CHECK(fault(R"(,"since":-1)") == "since: expected a whole number from 0 to 1099511627776");
-  CHECK(fault(R"(,"ports":[1])") == "ports[0].protocol: expected a text");
-  CHECK(fault(R"(,"ports":[{"protocol":"sctp"}])") ==
-        "ports[0].protocol: expected a text of at most 3 octets");
-  CHECK(fault(R"(,"ports":[{"protocol":"tcp","port":0}])") ==
-        "ports[0].port: expected a whole number from 1 to 65535");
+  CHECK(fault(R"(,"version":0)").starts_with("version: "));
+  CHECK(fault(R"(,"address":"fd01::1")").starts_with("address: "));
+  CHECK(fault(R"(,"address6":"9.0.5.2")").starts_with("address6: "));
+  CHECK(fault(R"(,"interface":"0123456789abcdef")").starts_with("interface: "));
+  CHECK(fault(R"(,"since":-1)").starts_with("since: "));
+  CHECK(fault(R"(,"ports":[1])").starts_with("ports[0].protocol: "));
+  CHECK(fault(R"(,"ports":[{"protocol":"sctp"}])").starts_with("ports[0].protocol: "));
+  CHECK(fault(R"(,"ports":[{"protocol":"tcp","port":0}])").starts_with("ports[0].port: "));
+  muster::testing::check_golden("network-container-file-errors", messages);
 }
 
 TEST_CASE("network addresses: a container's are in its subnets, and its interface names them") {
