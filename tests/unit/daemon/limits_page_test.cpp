@@ -10,6 +10,7 @@
 #include <sstream>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include <doctest/doctest.h>
@@ -59,7 +60,7 @@ std::string count(std::size_t number) {
 
 /// 64 KB, 1 MiB, 1 GiB: as the page has them.
 std::string octets(std::size_t number) {
-  const char* const units[] = {" octets", " KB", " MiB", " GiB"};
+  const char* const units[] = {" bytes", " KB", " MiB", " GiB"};
   std::size_t unit = 0;
   for (; unit < 3 && number % 1024 == 0; ++unit) number /= 1024;
   return count(number) + units[unit];
@@ -73,100 +74,98 @@ struct Line {
 };
 
 constexpr Line kLines[] = {
-    {"tasks", cluster::kMaxTasks, 0, "more tasks than allowed are refused one by one"},
+    {"Tasks", cluster::kMaxTasks, 0, "more tasks than allowed are refused one by one"},
     {"VIPs", cluster::kMaxVips, lb::VipTable::kMaxVips,
      "a VIP that there was no room for is served once there is"},
-    {"VIPs of one task", cluster::kMaxVipsPerPort, 0,
+    {"VIPs per task", cluster::kMaxVipsPerPort, 0,
      "a task has so many VIPs and no more, since all share the room for them"},
-    {"what is known of one task", cluster::kMaxTaskBytes, 0,
+    {"Task record size", cluster::kMaxTaskBytes, 0,
      "a task's record has 64 KB and not an octet more"},
-    {"backends of one VIP", lb::VipTable::kMaxBackends, 0,
+    {"Backends per VIP", lb::VipTable::kMaxBackends, 0,
      "where there are more backends than a VIP can have, those that serve come first"},
-    {"names in DNS", 4'000'000, 330'000,
+    {"DNS names", 4'000'000, 330'000,
      "names beyond the bound are left out, which is said once for each time they come"},
-    {"records of one name in a DNS reply", 4'000, 1'200,
+    {"Records per DNS response", 4'000, 1'200,
      "4,000 addresses and 1,200 SRV records of one name fit a TCP message"},
-    {"upstream name servers, those of all zones together", dns::Forwarder::kMaxUpstreams, 0,
+    {"Upstreams across all zones", dns::Forwarder::kMaxUpstreams, 0,
      "as many upstreams as are served may be named, over all zones, and no more"},
-    {"a state of the master", std::size_t{1} << 30, 0,
+    {"Master state", std::size_t{1} << 30, 0,
      "a state as large as is read is taken, and one octet more leaves the last one serving"},
-    {"a state of the node's own agent", std::size_t{64} << 20, 0,
+    {"Mesos agent state", std::size_t{64} << 20, 0,
      "an agent's state as large as is read is taken, and one octet more changes nothing"},
-    {"one task, agent or framework in a state", std::size_t{8} << 20, 0,
+    {"JSON per task, agent or framework", std::size_t{8} << 20, 0,
      "a task of 8 MiB is read whole, and of a larger one the parts up to 1 MiB"},
-    {"masters that ZooKeeper names", mesos::kMaxMasters, 0,
+    {"Masters in ZooKeeper", mesos::kMaxMasters, 0,
      "masters are the json.info nodes, by number, and nothing else"},
-    {"an answer of ZooKeeper", mesos::zk::kMaxFrame, 0,
+    {"ZooKeeper response", mesos::zk::kMaxFrame, 0,
      "an answer of ZooKeeper has up to 1 MiB, and a larger one ends the connection"},
-    {"an answer of Marathon", std::size_t{256} << 20, 0,
+    {"Marathon response", std::size_t{256} << 20, 0,
      "an answer as large as is read is taken, and one octet more changes nothing"},
-    {"labels of a Marathon app", marathon::kMaxLabels, marathon::kMaxLabel,
+    {"Labels per Marathon app", marathon::kMaxLabels, marathon::kMaxLabel,
      "an app has so many labels, each as long as that, and whole packages are left out"},
-    {"hosts × paths of an app's port at an [edge](edge.md)", edge::kMaxPortRoutes, 0,
+    {"Ingress routes (hosts × paths) per port", edge::kMaxPortRoutes, 0,
      "edge rules: a port has so many hosts and paths, and with one more it is not served"},
-    {"gossip: members", gossip::kMaxMembers, 0,
+    {"Gossip members", gossip::kMaxMembers, 0,
      "where no member more is taken the newcomer is told, and those there are unharmed"},
-    {"gossip: shards, one per Mesos agent (two with `source = \"agent\"`) and a few",
-     gossip::kMaxShards, 0,
+    {"Gossip shards", gossip::kMaxShards, 0,
      "two shards for each of 10,000 agents fit, and empty ones take no place from more"},
-    {"gossip: records of a shard", gossip::kMaxShardRecords, gossip::kMaxShardBytes,
+    {"Records per gossip shard", gossip::kMaxShardRecords, gossip::kMaxShardBytes,
      "a shard that is full takes changes, and room that was made"},
-    {"gossip: one record", gossip::kMaxValue, 0,
+    {"Gossip record size", gossip::kMaxValue, 0,
      "a shard that is full takes changes, and room that was made"},
-    {"gossip: what a member says of itself", gossip::kMaxProfileBytes, 0,
+    {"Gossip member metadata", gossip::kMaxProfileBytes, 0,
      "what a member says of itself has 1,000 octets and not one more"},
-    {"questions under way on one TLS connection to an upstream",
-     dns::UpstreamStream::kMaxOutstanding, 0,
+    {"Pending queries per TLS upstream", dns::UpstreamStream::kMaxOutstanding, 0,
      "1,024 questions are under way to a TLS upstream, and more go to the next one"},
-    {"forwarded names being asked for; clients that wait for them", dns::Forwarder::kMaxExchanges,
+    {"Pending forwarded names; waiting clients", dns::Forwarder::kMaxExchanges,
      dns::Forwarder::kMaxWaiters, "clients that wait are bounded, and what is over gets SERVFAIL"},
-    {"forwarded questions of one TCP connection", dns::TcpConnections::kMaxForwarding, 0,
+    {"Forwarded queries per TCP connection", dns::TcpConnections::kMaxForwarding, 0,
      "100 questions of a TCP connection are asked of others at a time, the next ones wait"},
-    {"one forwarded answer for all clients that wait for it", dns::Forwarder::kMaxBurst, 0,
+    {"Copies of one forwarded response", dns::Forwarder::kMaxBurst, 0,
      "a large answer that very many wait for over TCP is cut for each"},
-    {"forwarded answers that a client has not read by TCP", dns::TcpConnections::kMaxUnread, 0,
+    {"Unread DNS responses per TCP connection", dns::TcpConnections::kMaxUnread, 0,
      "a TCP client that has more fetched than may wait for it is hung up on"},
-    {"DNS connections over TCP", dns::TcpConnections::kMaxConnections,
+    {"DNS TCP connections", dns::TcpConnections::kMaxConnections,
      dns::TcpConnections::kMaxPerClient,
      "so many TCP connections of one client, and of all, and the one silent longest makes room"},
     {"HTTP connections", 64, 0, "when all connections are taken, the one idle longest makes room"},
-    {"HTTP requests that wait for a change or for other nodes", 256, 0,
+    {"Blocking or cluster-wide HTTP requests", 256, 0,
      "so many clients wait as there is room for, and take no place from anybody else"},
-    {"questions to all nodes that are under way", gossip::kMaxAsked, 0,
+    {"Concurrent cluster-wide queries", gossip::kMaxAsked, 0,
      "a node has so many questions under way, and the next one is refused"},
-    {"lists asked for over HTTP that wait to be made", 32, 0,
+    {"Queued HTTP list requests", 32, 0,
      "short answers wait neither for listings nor for clients that want too many"},
-    {"different callers and VIPs that a node counts", lb::Flows::kMaxPairs, lb::Flows::kMaxOwn,
+    {"Service map pairs counted per node", lb::Flows::kMaxPairs, lb::Flows::kMaxOwn,
      "so many callers are counted, and the connections of others are told as such"},
-    {"what a node tells of them", daemon::kMostOfNode, 0,
+    {"Service map report per node", daemon::kMostOfNode, 0,
      "a node tells the busiest, and how many connections it leaves out"},
-    {"the same of all nodes", daemon::CallTable::kMaxCalls, 0,
+    {"Service map pairs per cluster", daemon::CallTable::kMaxCalls, 0,
      "so many calls of all nodes are added up, and the connections of others are counted"},
-    {"records listed by `/v1/records`", 100'000, 0,
+    {"Records in `/v1/records`", 100'000, 0,
      "so many records are listed, and no more are asked for than there may be"},
-    {"changes remembered", daemon::RecentChanges::kMax, 0,
+    {"Change history", daemon::RecentChanges::kMax, 0,
      "recent changes: masses are one line, that grows while they come, and memory is bounded"},
-    {"per-VIP series in `/metrics`", lb::ConnectionMetrics::kMaxSeries, 0,
+    {"Per-VIP metric series", lb::ConnectionMetrics::kMaxSeries, 0,
      "connection series end at a bound, and that of all others does not fall either"},
-    {"per-backend series in `/metrics`", lb::ConnectionMetrics::kMaxBackendSeries, 0,
+    {"Per-backend metric series", lb::ConnectionMetrics::kMaxBackendSeries, 0,
      "series of backends end at a bound, and one has the rest"},
-    {"IPv4 clients of VIPs with affinity (nft; per protocol)", 65'536, 0,
+    {"IPv4 affinity clients (`nft`)", 65'536, 0,
      "65,536 clients with affinity are remembered, and more are balanced as without"},
-    {"network namespaces served beside the node's own", lb::netns::kMaxServed, 0,
+    {"Container network namespaces", lb::netns::kMaxServed, 0,
      "of thousands of files as many are served as there is room for, and the rest is counted"},
-    {"files looked at in one of their folders", lb::netns::kMaxEntries, 0,
+    {"Files per namespace directory", lb::netns::kMaxEntries, 0,
      "so many files of a folder are looked at, and the rest is counted"},
-    {"folders that name them", lb::netns::kMaxFolders, 0,
+    {"Namespace directories", lb::netns::kMaxFolders, 0,
      "as many folders may name namespaces as muster-netns takes"},
-    {"firewall chains that hold our rules (`lb.forward_accept`)", lb::forward::kMaxChains, 0,
+    {"Firewall chains (`lb.forward_accept`)", lb::forward::kMaxChains, 0,
      "more chains than there is room for are left, and said to drop"},
-    {"VIPs outside the range that they accept", lb::forward::kMaxServices, 0,
+    {"Out-of-range VIPs accepted in those chains", lb::forward::kMaxServices, 0,
      "of VIPs outside the ranges so many are accepted, and the rest is counted"},
-    {"backends that start slowly", lb::SlowStart::kMaxStarting, 0,
+    {"Backends in slow start", lb::SlowStart::kMaxStarting, 0,
      "of backends that start so many do so slowly, the rest at once"},
-    {"backends watched for answering", lb::Outliers::kMaxTracked, 0,
+    {"Backends tracked by outlier detection", lb::Outliers::kMaxTracked, 0,
      "pasts are bounded, and forgotten in time"},
-    {"backends that are out until they answer, or being tried", lb::Trials::kMaxKnown, 0,
+    {"Backends ejected or being probed", lb::Trials::kMaxKnown, 0,
      "trials are bounded, and what comes of those of backends that left is ignored"},
 };
 
@@ -209,10 +208,23 @@ std::string all_tests() {
   return std::regex_replace(text, std::regex{"\"\\s*\n\\s*\""}, "");
 }
 
+/// Rows whose limit is a constant private to daemon/config_vips.cpp, with that constant's name.
+constexpr std::pair<const char*, const char*> kStaticVipRows[] = {
+    {"Static VIPs (`[[vip]]`) per node", "kMaxVips"},
+    {"Backends per static VIP", "kMaxBackends"},
+};
+
+std::size_t static_vip_limit(const std::string& constant) {
+  const std::string source = read(fs::path{testing::source_dir()} / "daemon/config_vips.cpp");
+  std::smatch match;
+  REQUIRE(std::regex_search(source, match, std::regex{constant + " = ([0-9]+);"}));
+  return std::stoul(match[1].str());
+}
+
 TEST_CASE("docs/limits.md has the bounds that hold, and each has a test") {
   const std::string tests = all_tests();
   std::map<std::string, std::string> page;
-  for (const auto& row : rows_below("Figures")) page[row[0]] = row[1];
+  for (const auto& row : rows_below("Size limits")) page[row[0]] = row[1];
   for (const Line& line : kLines) {
     CAPTURE(line.what);
     const std::string cell = page[std::string{line.what}];
@@ -224,6 +236,10 @@ TEST_CASE("docs/limits.md has the bounds that hold, and each has a test") {
       CHECK((there || bound == 0));
     }
     CHECK(tests.find('"' + std::string{line.test} + '"') != std::string::npos);
+  }
+  for (const auto& [row, constant] : kStaticVipRows) {
+    CHECK(page[row] == count(static_vip_limit(constant)));
+    page.erase(row);
   }
   for (const auto& [what, bound] : page) FAIL_CHECK("no test is named for: " << what);
 }
@@ -244,14 +260,13 @@ TEST_CASE("bounds that options have are those of docs/limits.md") {
 
 TEST_CASE("docs/limits.md names the limits of a node that are watched") {
   std::vector<std::string> named;
-  for (const auto& row : rows_below("A node's own bounds")) named.push_back(row[0]);
+  for (const auto& row : rows_below("Kernel limits")) named.push_back(row[0]);
   for (const lb::Limit& limit : lb::read_limits()) {
     CAPTURE(limit.name);
     CHECK(std::ranges::find(named, '`' + std::string{limit.name} + '`') != named.end());
   }
   CHECK(lb::LimitWatch::kWarn == 0.8);
-  CHECK(read(fs::path{testing::source_dir()} / "docs/limits.md").find("From 80 % on") !=
-        std::string::npos);
+  CHECK(read(fs::path{testing::source_dir()} / "docs/limits.md").find("80%") != std::string::npos);
 }
 
 }  // namespace
