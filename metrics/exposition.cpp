@@ -38,7 +38,7 @@ MetricFamily single(std::string name, std::string help, MetricType type, double 
 
 MetricFamily build_info(const BuildInfo& build) {
   MetricFamily family =
-      single("muster_build_info", "What is running. Always 1.", MetricType::Gauge, 1);
+      single("muster_build_info", "Build information. Always 1.", MetricType::Gauge, 1);
   family.metric.front().label = {
       {"version", build.version}, {"revision", build.revision}, {"compiler", __VERSION__}};
   return family;
@@ -104,9 +104,9 @@ std::vector<MetricFamily> process_metrics() {
     const auto ticks = static_cast<double>(sysconf(_SC_CLK_TCK));
     all.push_back(single("process_cpu_seconds_total", "User and system CPU time spent.",
                          MetricType::Counter, (field(14) + field(15)) / ticks));
-    gauge("process_threads", "Threads of the process.", field(20));
+    gauge("process_threads", "Number of threads.", field(20));
     if (const auto boot = boot_time_seconds()) {
-      gauge("process_start_time_seconds", "When the process started, Unix time.",
+      gauge("process_start_time_seconds", "Start time of the process, in Unix time.",
             *boot + field(22) / ticks);
     }
     gauge("process_virtual_memory_bytes", "Virtual memory size.", field(23));
@@ -116,7 +116,7 @@ std::vector<MetricFamily> process_metrics() {
   if (const auto open = open_fds()) gauge("process_open_fds", "Open file descriptors.", *open);
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
-    gauge("process_max_fds", "Most file descriptors the process may have open.",
+    gauge("process_max_fds", "Maximum number of open file descriptors.",
           limit.rlim_cur == RLIM_INFINITY ? std::numeric_limits<double>::infinity()
                                           : static_cast<double>(limit.rlim_cur));
   }

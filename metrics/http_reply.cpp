@@ -43,7 +43,7 @@ HttpResponse guarded(const std::function<HttpResponse()>& work) {
   try {
     return work();
   } catch (const std::exception&) {
-    return plain(500, "the answer could not be made");
+    return plain(500, "internal error: cannot generate the response");
   }
 }
 
@@ -121,9 +121,10 @@ Reply HttpServer::Impl::decide(const Parser& parser, const Connection& connectio
     return refuse(version, plain(400, why));
   };
   auto target = parse_target({request.target().data(), request.target().size()});
-  if (!target) return bad("the request's target is not a valid path");
+  if (!target) return bad("invalid request: the target is not a valid path");
   const auto hosts = request.count(http::field::host);
-  if (hosts > 1 || (hosts == 0 && version >= 11)) return bad("exactly one Host header is needed");
+  if (hosts > 1 || (hosts == 0 && version >= 11))
+    return bad("invalid request: exactly one Host header is required");
   const auto header = request[http::field::host];
   const std::string_view given = target->authority.empty()
                                      ? std::string_view{header.data(), header.size()}
@@ -138,18 +139,19 @@ Reply HttpServer::Impl::decide(const Parser& parser, const Connection& connectio
   if (has_host && !is_own_host(host, own, options.allowed_hosts) &&
       !(options.machine_name && is_own_host(host, {}, {asio::ip::host_name(unknown)}))) {
     return refuse(version, plain(421,
-                                 "this host name is not served here: use localhost, the listen "
-                                 "address, or a name from the allowed hosts of the configuration"));
+                                 "Host header not allowed: use localhost or the listen address, "
+                                 "or add the host name to metrics.allowed_hosts"));
   }
   const auto method = request.method();
   const bool has_body = parser.chunked() || parser.content_length_remaining().value_or(0) > 0;
   if (method != http::verb::get && method != http::verb::head) {
-    Reply reply = refuse(version, plain(405, "read-only: GET and HEAD"));
+    Reply reply =
+        refuse(version, plain(405, "method not allowed: the API is read-only; use GET or HEAD"));
     reply.ready.headers.emplace_back("Allow", "GET, HEAD");
     reply.keep_alive = request.keep_alive() && !has_body;
     return reply;
   }
-  if (has_body) return refuse(version, plain(413, "a request must not have a body here"));
+  if (has_body) return refuse(version, plain(413, "request bodies are not supported"));
   Reply reply;
   reply.version = version;
   reply.keep_alive = request.keep_alive();
@@ -160,9 +162,9 @@ Reply HttpServer::Impl::decide(const Parser& parser, const Connection& connectio
   target->request.method = reply.head ? "HEAD" : "GET";
   try {
     reply.work = handler(target->request);
-    if (!reply.work) reply.ready = plain(404, "there is nothing at this path");
+    if (!reply.work) reply.ready = plain(404, "not found: unknown path");
   } catch (const std::exception&) {
-    reply.ready = plain(500, "the answer could not be made");
+    reply.ready = plain(500, "internal error: cannot generate the response");
   }
   return reply;
 }
@@ -171,7 +173,7 @@ Reply HttpServer::Impl::decide(const Parser& parser, const Connection& connectio
 asio::awaitable<bool> HttpServer::Impl::wait(Connection& connection, Reply& reply) {
   const auto work = std::exchange(reply.work, {}).wait;
   if (!connection.waits && !make_room(true)) {
-    reply.ready = try_later("too many clients wait already");
+    reply.ready = try_later("server busy: too many blocking queries; retry later");
     co_return true;
   }
   connection.waits = reply.waited = true;
@@ -189,10 +191,10 @@ asio::awaitable<bool> HttpServer::Impl::wait(Connection& connection, Reply& repl
           .async_wait(asio::experimental::wait_for_one{}, asio::use_awaitable);
   if (order[0] == 1) co_return false;
   if (failure) {
-    reply.ready = plain(500, "the answer could not be made");
+    reply.ready = plain(500, "internal error: cannot generate the response");
   } else {
     reply.work = std::move(found);
-    if (!reply.work.make) reply.ready = plain(404, "there is nothing at this path");
+    if (!reply.work.make) reply.ready = plain(404, "not found: unknown path");
   }
   co_return true;
 }
@@ -201,7 +203,8 @@ asio::awaitable<HttpResponse> HttpServer::Impl::make(Reply reply) {
   if (!reply.work.make) co_return std::move(reply.ready);
   if (reply.work.cost == Cost::none) co_return guarded(reply.work.make);
   if (reply.waited || reply.work.cost == Cost::some) co_return co_await render(std::move(reply));
-  if (listings >= options.max_listings) co_return try_later("too many listings are asked for");
+  if (listings >= options.max_listings)
+    co_return try_later("server busy: too many list requests are queued; retry later");
   struct Counted {
     std::size_t& count;
     explicit Counted(std::size_t& all) : count{all} { ++count; }
@@ -209,7 +212,7 @@ asio::awaitable<HttpResponse> HttpServer::Impl::make(Reply reply) {
   };
   const Counted counted{listings};
   const auto [stopped] = co_await listing.async_send(ErrorCode{}, kToken);
-  if (stopped) co_return plain(503, "shutting down");
+  if (stopped) co_return plain(503, "the daemon is shutting down");
   const Slot slot{listing};
   co_return co_await render(std::move(reply));
 }
@@ -218,7 +221,7 @@ asio::awaitable<HttpResponse> HttpServer::Impl::render(Reply reply) {
   // No limit on this wait: it ends with the work of those in front, which is computing only.
   Slots& slots = reply.waited ? waited : rendering;
   const auto [stopped] = co_await slots.async_send(ErrorCode{}, kToken);
-  if (stopped) co_return plain(503, "shutting down");
+  if (stopped) co_return plain(503, "the daemon is shutting down");
   const Slot slot{slots};
   const std::size_t& sent = unsent[reply.waited ? 1 : 0];
   std::function<HttpResponse()> work = [make = std::move(reply.work.make),
@@ -227,7 +230,7 @@ asio::awaitable<HttpResponse> HttpServer::Impl::render(Reply reply) {
   };
   HttpResponse response = co_await on_pool(workers, std::move(work));
   if (sent > 0 && sent + response.body.size() > options.max_unsent_bytes) {
-    response = try_later("too much is being sent already");
+    response = try_later("server busy: the response buffer is full; retry later");
   }
   co_return response;
 }

@@ -46,30 +46,30 @@ HttpServer::Impl::Impl(asio::any_io_executor executor, asio::thread_pool& pool,
       waited{executor, 1},
       requests{prometheus::BuildCounter()
                    .Name("muster_http_requests_total")
-                   .Help("HTTP requests answered.")
+                   .Help("HTTP responses sent, by status code.")
                    .Register(registry)},
       closed{prometheus::BuildCounter()
                  .Name("muster_http_connections_closed_total")
-                 .Help("HTTP connections this side ended.")
+                 .Help("HTTP connections closed by the server, by reason.")
                  .Register(registry)},
       malformed{prometheus::BuildCounter()
                     .Name("muster_http_malformed_requests_total")
-                    .Help("HTTP requests that could not be read.")
+                    .Help("Malformed HTTP requests.")
                     .Register(registry)
                     .Add({})},
       open{prometheus::BuildGauge()
                .Name("muster_http_connections")
-               .Help("HTTP connections open now.")
+               .Help("Open HTTP connections.")
                .Register(registry)
                .Add({})},
       unsent_bytes{prometheus::BuildGauge()
                        .Name("muster_http_unsent_bytes")
-                       .Help("Octets of HTTP responses that clients have not taken yet.")
+                       .Help("Bytes of HTTP responses waiting to be sent.")
                        .Register(registry)
                        .Add({})},
       waiting{prometheus::BuildGauge()
                   .Name("muster_http_waiting")
-                  .Help("HTTP requests that wait for a change or for other nodes.")
+                  .Help("HTTP requests waiting for a change or for other nodes.")
                   .Register(registry)
                   .Add({})} {}
 
@@ -187,11 +187,11 @@ asio::awaitable<void> HttpServer::Impl::serve(std::unique_ptr<Connection> owned)
     Reply reply;
     if (error == http::error::header_limit || error == http::error::buffer_overflow) {
       malformed.Increment();
-      reply = refuse(11, plain(431, "the request's headers are too large"));
+      reply = refuse(11, plain(431, "request headers too large"));
     } else if (error.category() == http::make_error_code(http::error::bad_line_ending).category() &&
                error != http::error::end_of_stream && error != http::error::partial_message) {
       malformed.Increment();
-      reply = refuse(11, plain(400, "not an HTTP request: " + error.message()));
+      reply = refuse(11, plain(400, "malformed HTTP request: " + error.message()));
     } else if (error) {
       co_return;
     } else {

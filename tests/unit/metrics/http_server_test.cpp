@@ -1,6 +1,8 @@
 #include "metrics/http_server.hpp"
 
 #include <atomic>
+#include <chrono>
+#include <functional>
 #include <future>
 #include <mutex>
 #include <string>
@@ -139,6 +141,16 @@ bool contains(const std::string& text, const std::string& what) {
   return text.find(what) != std::string::npos;
 }
 
+/// Polls `condition` until it is true. Returns false if the deadline passes first.
+bool becomes_true(const std::function<bool()>& condition) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds{20};
+  while (!condition()) {
+    if (std::chrono::steady_clock::now() > deadline) return false;
+    std::this_thread::sleep_for(std::chrono::milliseconds{1});
+  }
+  return true;
+}
+
 }  // namespace
 
 TEST_SUITE_BEGIN("metrics/http_server");
@@ -198,6 +210,7 @@ TEST_CASE("what is not a proper read-only request is refused with a clear status
     const std::string response = client.receive();
     CHECK(status_of(response) == row.status);
     if (status_of(response) == "405") CHECK(contains(response, "Allow: GET, HEAD\r\n"));
+    if (status_of(response) == "421") CHECK(contains(response, "metrics.allowed_hosts"));
     if (row.stays_open) {
       client.send("GET /again HTTP/1.1\r\n" + host + "\r\n");
       CHECK(contains(client.receive(), "GET /again"));
@@ -284,9 +297,8 @@ TEST_CASE("silent and slow clients are cut off by their time limits") {
   CHECK(idle.closed());
   // The socket is closed an instant before the reason is counted.
   const auto counted = [&](const char* reason, double times) {
-    while (server.metric("muster_http_connections_closed_total", reason) < times) {
-      std::this_thread::yield();
-    }
+    CHECK(becomes_true(
+        [&] { return server.metric("muster_http_connections_closed_total", reason) >= times; }));
   };
   counted("idle", 2);
   counted("slow_request", 1);
@@ -298,10 +310,9 @@ TEST_CASE("a client that does not read is cut off, and holds no memory after tha
   Server server{options};
   Client stuck{server};
   stuck.send("GET /big HTTP/1.1\r\nHost: localhost\r\n\r\n");
-  while (server.metric("muster_http_connections_closed_total", "slow_reader") == 0) {
-    std::this_thread::yield();
-  }
-  while (server.metric("muster_http_unsent_bytes") > 0) std::this_thread::yield();
+  CHECK(becomes_true(
+      [&] { return server.metric("muster_http_connections_closed_total", "slow_reader") > 0; }));
+  CHECK(becomes_true([&] { return server.metric("muster_http_unsent_bytes") == 0; }));
 }
 
 TEST_CASE("while others have much to take, a large answer is refused, and given afterwards") {
@@ -310,14 +321,14 @@ TEST_CASE("while others have much to take, a large answer is refused, and given 
   Server server{options};
   auto stuck = std::make_unique<Client>(server);
   stuck->send("GET /big HTTP/1.1\r\nHost: localhost\r\n\r\n");
-  while (server.metric("muster_http_unsent_bytes") == 0) std::this_thread::yield();
+  CHECK(becomes_true([&] { return server.metric("muster_http_unsent_bytes") > 0; }));
   Client second{server};
   second.send("GET /big HTTP/1.1\r\nHost: localhost\r\n\r\n");
   const std::string refused = second.receive();
   CHECK(status_of(refused) == "503");
   CHECK(contains(refused, "Retry-After: 1\r\n"));
   stuck.reset();
-  while (server.metric("muster_http_unsent_bytes") > 0) std::this_thread::yield();
+  CHECK(becomes_true([&] { return server.metric("muster_http_unsent_bytes") == 0; }));
   second.send("GET /big HTTP/1.1\r\nHost: localhost\r\n\r\n");
   CHECK(second.receive().size() > (32U << 20));
 }
@@ -349,7 +360,7 @@ TEST_CASE("when nobody idles, who does not read makes room") {
     stuck.push_back(std::make_unique<Client>(server));
     stuck.back()->send("GET /big HTTP/1.1\r\nHost: localhost\r\n\r\n");
   }
-  while (server.metric("muster_http_unsent_bytes") < 2 * (32U << 20)) std::this_thread::yield();
+  CHECK(becomes_true([&] { return server.metric("muster_http_unsent_bytes") >= 2 * (32U << 20); }));
   Client other{server};
   other.send("GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n");
   CHECK(status_of(other.receive()) == "200");
@@ -371,7 +382,7 @@ TEST_CASE("when every connection is at work, a new one is turned away") {
                 }};
   Client first{server};
   first.send("GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n");
-  while (started == 0) std::this_thread::yield();
+  CHECK(becomes_true([&] { return started > 0; }));
   Client second{server};
   CHECK(second.closed());
   release.set_value();
@@ -423,7 +434,7 @@ TEST_CASE("short answers wait neither for listings nor for clients that want too
     greedy.push_back(std::make_unique<Client>(server));
     greedy.back()->send("GET /all HTTP/1.1\r\nHost: localhost\r\n\r\n");
   }
-  while (server.metric("muster_http_requests_total", "503") < 2) std::this_thread::yield();
+  CHECK(becomes_true([&] { return server.metric("muster_http_requests_total", "503") >= 2; }));
   Client other{server};  // in the place of one that was refused and asks for nothing
   for (const char* path : {"/short", "/metrics"}) {
     other.send("GET " + std::string{path} + " HTTP/1.1\r\nHost: localhost\r\n\r\n");
@@ -431,7 +442,7 @@ TEST_CASE("short answers wait neither for listings nor for clients that want too
   }
   release.set_value();
   std::size_t served = 0;
-  for (auto& client : greedy) served += contains(client->receive(), "all") ? 1U : 0U;
+  for (auto& client : greedy) served += status_of(client->receive()) == "200" ? 1U : 0U;
   CHECK(served == 2);
 }
 
@@ -467,14 +478,15 @@ TEST_CASE("so many clients wait as there is room for, and take no place from any
   for (int i = 1; i <= 5; ++i) {
     patient.push_back(std::make_unique<Client>(server));
     patient.back()->send("GET /wait HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    while (begun < i) std::this_thread::yield();
+    CHECK(becomes_true([&] { return begun >= i; }));
   }
   CHECK(server.metric("muster_http_waiting") == 5);
   Client late{server};
   late.send("GET /wait HTTP/1.1\r\nHost: localhost\r\n\r\n");
   const std::string refused = late.receive();
   CHECK(status_of(refused) == "503");
-  CHECK(contains(refused, "too many clients wait already"));
+  CHECK(contains(refused, "Retry-After: 1\r\n"));
+  CHECK(begun == 5);
   std::vector<std::unique_ptr<Client>> others;
   for (int i = 0; i < 4; ++i) {
     others.push_back(std::make_unique<Client>(server));
@@ -500,15 +512,15 @@ TEST_CASE(
   {
     Client gone{server};
     gone.send("GET /wait HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    while (begun < 1) std::this_thread::yield();
+    CHECK(becomes_true([&] { return begun >= 1; }));
   }
-  while (server.metric("muster_http_connections") > 0) std::this_thread::yield();
+  CHECK(becomes_true([&] { return server.metric("muster_http_connections") == 0; }));
   CHECK(server.metric("muster_http_waiting") == 0);
   Client deaf{server};
   deaf.send("GET /wait/long HTTP/1.1\r\nHost: localhost\r\n\r\n");
-  while (begun < 2) std::this_thread::yield();
+  CHECK(becomes_true([&] { return begun >= 2; }));
   go = true;
-  while (server.metric("muster_http_connections") > 0) std::this_thread::yield();
+  CHECK(becomes_true([&] { return server.metric("muster_http_connections") == 0; }));
   CHECK(server.metric("muster_http_connections_closed_total", "slow_reader") == 1);
   CHECK(server.metric("muster_http_unsent_bytes") == 0);
 }
@@ -519,7 +531,7 @@ TEST_CASE("stopping ends those that wait") {
   Server server{local_options(), waiting_handler(go, begun)};
   Client client{server};
   client.send("GET /wait HTTP/1.1\r\nHost: localhost\r\n\r\n");
-  while (begun < 1) std::this_thread::yield();
+  CHECK(becomes_true([&] { return begun >= 1; }));
   server.stop();
   CHECK(client.closed());
   CHECK(server.metric("muster_http_connections") == 0);
@@ -555,7 +567,7 @@ TEST_CASE("stopping in the middle of everything waits for the work and leaves no
   half.send("GET /x");
   Client working{server};
   working.send("GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n");
-  while (started == 0) std::this_thread::yield();
+  CHECK(becomes_true([&] { return started > 0; }));
   Client queued{server};
   queued.send("GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n");
   std::thread stopper{[&] { server.stop(); }};
