@@ -6,13 +6,13 @@ muster_library(metrics::gzip
   DEPENDS muster::base)
 
 muster_library(metrics
-  HEADERS exposition.hpp http_encoding.hpp http_server.hpp
-  SOURCES exposition.cpp http_encoding.cpp http_exchange.cpp http_reply.cpp http_request.cpp http_server.cpp
+  HEADERS exposition.hpp http_encoding.hpp http_server.hpp markdown.hpp
+  SOURCES exposition.cpp http_encoding.cpp http_exchange.cpp http_reply.cpp http_request.cpp http_server.cpp markdown.cpp
   DEPENDS muster::base muster::base::io muster::metrics::gzip prometheus-cpp::core)
 
 # The status page's files become part of the program: nothing to install, nothing to go missing.
 set(page_files)
-foreach(name index.html page.css calls.css icon.svg calls.js calls_model.js dom.js edge.js feed.js model.js networks.js nodes.js page.js place.js rates.js task_list.js tasks.js view.js vips.js)
+foreach(name index.html page.css calls.css runbook.css icon.svg calls.js calls_model.js dom.js edge.js feed.js model.js networks.js nodes.js page.js place.js problems.js rates.js task_list.js tasks.js view.js vips.js)
   list(APPEND page_files ${CMAKE_CURRENT_SOURCE_DIR}/page/${name})
 endforeach()
 list(APPEND page_files ${PROJECT_SOURCE_DIR}/docs/runbook.md)

@@ -1,4 +1,4 @@
-// The picture of who calls whom, and the same as a list. Loaded once somebody opens it.
+// The service map, as a diagram and as a table. Loaded after the first poll.
 
 import {graphOf, findApp, around, overview} from './calls_model.js';
 import {by, kPage, List, make, more, say, set} from './dom.js';
@@ -42,7 +42,7 @@ const boxes = new List(by('calls-boxes'), () => {
       const sum = (side) => graph.links.filter((link) => link[side] === key).reduce((all, link) => all + link.perSecond, 0);
       const trouble = state && state.state !== 'good' ? `! ${state.state === 'warn' ? `${state.text} backends` : state.text}` : '';
       say(name, text);
-      say(note, trouble || (sum('to') > 0 ? `gets ${rate(sum('to'))}/s` : sum('from') > 0 ? `calls ${rate(sum('from'))}/s` : ''));
+      say(note, trouble || (sum('to') > 0 ? `${rate(sum('to'))}/s inbound` : sum('from') > 0 ? `${rate(sum('from'))}/s outbound` : ''));
       set(element, 'href', place(key === chosen ? undefined : key));
       set(element, 'title', text);
       set(name, 'class', text.length > kLongName ? 'long' : '');
@@ -166,14 +166,14 @@ const rows = new List(by('calls-rows'), () => {
 
 function sentence(picture) {
   const refusing = chosen !== undefined && states.get(chosen)?.state === 'bad';
-  const lost = refusing ? ` ${chosen} refuses connections now, and refused ones leave no trace: who called it shows for two minutes.` : '';
-  if (graph.links.length === 0) return `Nobody calls a VIP now.${lost}`;
+  const lost = refusing ? ` ${chosen} is refusing connections. Refused connections are not counted, so its clients disappear from the map after two minutes.` : '';
+  if (graph.links.length === 0) return `No recent connections to any VIP.${lost}`;
   if (chosen !== undefined) {
-    if (picture.columns.flat().length === 1) return `Nobody calls ${chosen} through a VIP now, and it calls none.${lost}`;
-    return `Left: who calls ${graph.names.get(chosen) ?? chosen}, and who calls those. Right: whom it calls.${picture.hidden > 0 ? ` The busiest; ${count(picture.hidden)} more calls are in the list.` : ''}${lost}`;
+    if (picture.columns.flat().length === 1) return `No recent VIP connections to or from ${chosen}.${lost}`;
+    return `Clients of ${graph.names.get(chosen) ?? chosen} are on the left, and its dependencies are on the right.${picture.hidden > 0 ? ` The diagram omits ${count(picture.hidden)} links with less traffic.` : ''}${lost}`;
   }
-  const refused = [...picture.keys].some((key) => states.get(key)?.state === 'bad') ? ', and first of all those that refuse connections' : '';
-  return picture.hidden > 0 ? `The ${count(picture.keys.size)} busiest of ${count(graph.names.size)}${refused}. Find another one by its name.` : 'An arrow leads from who calls to whom it calls.';
+  const refused = [...picture.keys].some((key) => states.get(key)?.state === 'bad') ? ', starting with unavailable ones' : '';
+  return picture.hidden > 0 ? `Showing the ${count(picture.keys.size)} busiest of ${count(graph.names.size)} services${refused}. Search by name to see others.` : 'Arrows point from client to service. Rates are new connections per second across the cluster.';
 }
 
 function show() {
@@ -204,7 +204,7 @@ by('calls-more').addEventListener('click', () => { limit += kPage; show(); });
 by('calls-form').addEventListener('submit', (event) => {
   event.preventDefault();
   const found = findApp(graph, by('calls-find').value);
-  say(by('calls-unknown'), found === undefined && by('calls-find').value.trim() !== '' ? 'Nobody of that name calls or is called now.' : '');
+  say(by('calls-unknown'), found === undefined && by('calls-find').value.trim() !== '' ? 'No service with that name has recent connections.' : '');
   if (found !== undefined) location.hash = place(found);
 });
 new ResizeObserver(() => show()).observe(by('calls-inside'));
@@ -212,8 +212,8 @@ new ResizeObserver(() => show()).observe(by('calls-inside'));
 /** `vips` as /v1/vips?since= has them; `app`: whom the address names. */
 export async function showCalls(answer, vips, app) {
   await styled;
-  missed = [...(answer.unheard ?? []).map(({node, why}) => `Without ${node}, which ${why}.`),
-    ...(answer.more > 0 ? [`Without ${count(answer.more)} connections of the least busy callers.`] : [])].join(' ');
+  missed = [...(answer.unheard ?? []).map(({node, why}) => `No data from node ${node}, which ${why}.`),
+    ...(answer.more > 0 ? [`${count(answer.more)} connections from the least active clients are omitted.`] : [])].join(' ');
   graph = graphOf(answer.calls ?? []);
   states = statesOf(vips);
   const isOther = app !== asked;

@@ -10,9 +10,9 @@ const byBusy = (a, b) => busy(b) - busy(a) || (a.id < b.id ? -1 : 1);
 
 const kWords = {
   app: (name) => name,
-  process: (name) => (name ? `${name} (process)` : 'a process'),
+  process: (name) => (name ? `${name} (process)` : 'host process'),
   address: (name) => `${name} (address)`,
-  edge: () => 'outside, by the edge',
+  edge: () => 'ingress',
 };
 const wordsOf = ({kind, from}) => (kWords[kind] ?? kWords.app)(String(from));
 

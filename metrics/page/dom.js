@@ -12,6 +12,13 @@ export function make(tag, attributes = {}, ...children) {
   return element;
 }
 
+/** Returns the text as nodes that let a long identifier wrap after its punctuation instead of within a word. */
+export const wrappable = (text) => String(text).split(/(?<=[._-])(?=.{4})/).flatMap((part) => [part, make('wbr')]);
+
+export function setWrappableText(element, text) {
+  if (element.textContent !== text) element.replaceChildren(...wrappable(text));
+}
+
 export function say(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
@@ -70,5 +77,5 @@ export class List {
 export function more(button, hidden) {
   button.hidden = hidden <= 0;
   const next = Math.min(kPage, hidden).toLocaleString('en'), all = Math.max(0, hidden).toLocaleString('en');
-  say(button, `Show ${next} more of ${all}`);
+  say(button, `Show ${next} more (${all} remaining)`);
 }

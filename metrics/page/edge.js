@@ -12,11 +12,14 @@ function waysTo(app) {
   return [...hosts, ...(app.service_port ? [`:${app.service_port}`] : [])].join(', ');
 }
 
-/** "2 in, 1 out: unfit" */
+const kInstanceLabels = new Map([['unfit', 'unhealthy'], ['rests', 'draining']]);
+
+/** "2 active, 1 unhealthy" */
 function instancesOf(app) {
   const all = app.instances ?? [], out = all.filter(({state}) => state !== 'in');
-  const reasons = [...new Set(out.map(({state}) => state))].join(', ');
-  return {out: out.length, none: out.length === all.length, text: `${count(all.length - out.length)} in${out.length > 0 ? `, ${count(out.length)} out: ${reasons}` : ''}`};
+  const counts = [...new Set(out.map(({state}) => state))]
+    .map((state) => `${count(out.filter((instance) => instance.state === state).length)} ${kInstanceLabels.get(state) ?? state}`);
+  return {out: out.length, none: out.length === all.length, text: [`${count(all.length - out.length)} active`, ...counts].join(', ')};
 }
 
 /** Those without an instance come first, then those with some out, then by name. */
@@ -48,8 +51,18 @@ function endingSoon(edge, now) {
 const apps = new List(by('edge-rows'), appRow, by('edge'));
 const certificates = new List(by('edge-certificates'), () => {
   const element = make('li');
-  return {element, update: ({file, hosts, ends, left}) => say(element, `${file}, the certificate for ${(hosts ?? []).join(', ')}, ends on ${ends}, in ${duration(left)}`)};
+  return {element, update: ({file, hosts, ends, left}) => say(element,
+    `Certificate ${file} for ${(hosts ?? []).join(', ')} ${left > 0 ? `expires on ${ends} (in ${duration(left)})` : `expired on ${ends}`}`)};
 });
+const problems = new List(by('edge-problems'), (text) => ({element: make('li', {}, text), update() {}}));
+
+/** Returns one line for each label, port or file that the edge node ignores. Such routes are missing from the table. */
+function problemTexts(edge) {
+  const texts = [...new Set((edge.problems ?? []).map(({app, label, what}) => `${app ? `${app}: ` : ''}${label} ${what}`))];
+  const kMaxShown = 10;
+  return texts.length <= kMaxShown ? texts : [...texts.slice(0, kMaxShown), `${count(texts.length - kMaxShown)} more. Run "muster edge" for the full list.`];
+}
+
 let limit = kPage, last = {};
 by('edge-more').addEventListener('click', () => { limit += kPage; showEdge(last); });
 
@@ -57,6 +70,7 @@ export function showEdge(edge) {
   last = edge;
   const rows = rowsOf(edge);
   apps.show(rows.slice(0, limit), (row) => row.key);
+  problems.show(problemTexts(edge), (text) => text);
   certificates.show(endingSoon(edge, Date.now() / 1000), (one) => one.file);
   say(by('edge-count'), count(rows.length));
   by('edge-scroll').hidden = rows.length === 0;

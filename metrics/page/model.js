@@ -36,24 +36,44 @@ export function duration(seconds) {
   return `${Math.round(s / 86400)} d`;
 }
 
-/** What a backend is to new connections, in a word or two; out: it gets none, for a reason of its own. */
-export function backendState(backend) {
-  const out = backend.weight === 0;
-  if (backend.ejected) return {out, text: 'does not answer'};
-  if (backend.pending) return {out, text: out ? 'not in the kernel yet' : 'about to change'};
-  if (out && backend.standby) return {out: false, text: 'standby: others are nearer'};
-  if (out) return {out, text: 'draining'};
-  if (backend.starting) return {out, text: 'starting slowly'};
-  return {out, text: backend.weight === 1 ? 'serving' : `weight ${backend.weight}`};
+const kBackendLabels = {
+  active: 'active', slow_start: 'slow start', standby: 'standby (closer backends preferred)', draining: 'draining', ejected: 'ejected',
+  not_programmed: 'not in the kernel yet', updating: 'update pending', last_resort: 'last resort',
+  unhealthy: 'unhealthy', host_down: 'host down', agent_unseen: 'Mesos agent unreachable', unchecked: 'awaiting health check',
+};
+
+/** Returns the reason why a task should get no connections, as a key of kBackendLabels, or undefined. */
+function taskFailure(task) {
+  if (task?.host_down) return 'host_down';
+  if (task?.agent_unseen) return 'agent_unseen';
+  if (task?.state === 'TASK_KILLING') return undefined;  // Health checks are expected to fail during shutdown.
+  return task?.health === 'unhealthy' ? 'unhealthy' : task?.health === 'pending' ? 'unchecked' : undefined;
+}
+
+function backendKind(backend, task) {
+  const failure = taskFailure(task);
+  if (backend.ejected) return 'ejected';
+  if (backend.pending) return backend.weight === 0 ? 'not_programmed' : 'updating';
+  if (backend.weight === 0) return backend.standby ? 'standby' : failure ?? 'draining';
+  if (failure) return 'last_resort';
+  return backend.starting ? 'slow_start' : 'active';
+}
+
+/** Returns {kind, text, out}. `out` is true if the backend is failing or out of rotation. `task`, if known, adds the reason. */
+export function backendState(backend, task) {
+  const kind = backendKind(backend, task);
+  const out = !['active', 'slow_start', 'standby', 'updating'].includes(kind);
+  return {kind, out, text: kind === 'active' && backend.weight !== 1 ? `weight ${backend.weight}` : kBackendLabels[kind]};
 }
 
 /** good: takes connections; warn: some backends get none that should; bad: refuses every connection. */
 export function vipState(vip) {
   const backends = vip.backend ?? [];
-  const serving = backends.filter((b) => b.weight > 0).length;
-  if (vip.quarantined) return {state: 'bad', serving, text: 'the kernel refuses this VIP'};
-  if (backends.length === 0) return {state: 'bad', serving, text: 'no backend'};
-  if (serving === 0) return {state: 'bad', serving, text: backends.some((b) => b.pending) ? 'not in the kernel yet' : 'all draining'};
+  const serving = backends.filter((b) => b.weight > 0 && !b.ejected).length;
+  if (vip.quarantined) return {state: 'bad', serving, text: 'rejected by the kernel'};
+  if (backends.length === 0) return {state: 'bad', serving, text: 'no backends'};
+  if (serving === 0 && backends.some((b) => b.pending)) return {state: 'bad', serving, text: kBackendLabels.not_programmed};
+  if (serving === 0 || vip.unserved) return {state: 'bad', serving, text: 'no healthy backend'};
   const standby = backends.filter((b) => b.weight === 0 && b.standby && !b.ejected && !b.pending).length;
   const text = serving < backends.length ? `${serving} of ${backends.length}` : String(serving);
   return {state: serving + standby < backends.length ? 'warn' : 'good', serving, text};
@@ -89,30 +109,30 @@ const told = (text, since = '') => ({text, since});
 /** The one line, and why. `seen`: seconds since the last answer, or null while there was none. `since` counts on, `text` does not. */
 export function health({status, nodes = null, answering, seen}) {
   if (!answering) {
-    return {level: 'bad', mark: '!', title: 'The daemon does not answer',
-      details: [told('Connections go on: the kernel keeps balancing what it was told.',
-        seen === null ? 'It has not answered yet' : `Last answer ${duration(seen)} ago`)]};
+    return {level: 'bad', mark: '!', kind: 'unreachable', title: 'Daemon unreachable',
+      details: [told('The kernel continues to balance connections with the last rules it received.',
+        seen === null ? 'No response yet' : `Last response ${duration(seen)} ago`)]};
   }
   // What is wrong is the daemon's to judge; an older one says only whether it is ready.
   const found = (Array.isArray(status.problems) ? status.problems : [])
-    .map(({text, since_seconds: since}) => ({text: String(text), since: Number.isFinite(since) ? `for ${duration(since)}` : ''}));
+    .map(({kind, text, since_seconds: since}) => ({kind: String(kind), text: String(text), since: Number.isFinite(since) ? `for ${duration(since)}` : ''}));
   if (!status.ready) {
     const reasons = (status.not_ready ?? []).map((reason) => told(reason.charAt(0).toUpperCase() + reason.slice(1)));
-    return {level: 'bad', mark: '!', title: 'Not ready', details: found.length > 0 ? found : reasons};
+    return {level: 'bad', mark: '!', kind: 'not_ready', title: 'Not ready', details: found.length > 0 ? found : reasons};
   }
   if (found.length > 0) {
     const bad = status.problems.some((problem) => problem.level === 'bad');
-    return {level: bad ? 'bad' : 'warn', mark: '!', title: bad ? 'Not all is served' : 'Serving, with trouble', details: found};
+    return {level: bad ? 'bad' : 'warn', mark: '!', kind: bad ? 'unhealthy' : 'degraded', title: bad ? 'Unhealthy' : 'Degraded', details: found};
   }
   const parts = [];
   const from = status.observation ?? {};
   const publisher = (nodes ?? []).find((node) => node.publisher && !node.self);
-  if (publisher) parts.push(`State from node ${nodeState(publisher).address}, which follows Mesos for all`);
-  else parts.push(from.master ? `State from Mesos master ${from.master}` : 'State is complete');
-  if (status.agent?.source === 'agent') parts.push(`what runs here from this node's own Mesos agent ${status.agent.agent}`);
-  if (status.lb?.driver && status.lb.driver !== 'off') parts.push(`kernel programmed by ${status.lb.driver}`);
+  if (publisher) parts.push(`Cluster state from publisher ${nodeState(publisher).address}`);
+  else parts.push(from.master ? `Cluster state from Mesos master ${from.master}` : 'Cluster state is complete');
+  if (status.agent?.source === 'agent') parts.push(`local tasks from Mesos agent ${status.agent.agent}`);
+  if (status.lb?.driver && status.lb.driver !== 'off') parts.push(`driver ${status.lb.driver}`);
   if (status.dns?.listen && status.dns.listen !== 'off') parts.push(`DNS on ${[].concat(status.dns.listen).join(', ')}`);
-  return {level: 'good', mark: '✓', title: 'All is served', details: [told(`${parts.join('; ')}.`)]};
+  return {level: 'good', mark: '✓', kind: 'healthy', title: 'Healthy', details: [told(`${parts.join('; ')}.`)]};
 }
 
 const kOrder = {bad: 0, warn: 1, good: 2, quiet: 3};
@@ -166,6 +186,6 @@ export function stateAge({status, nodes}) {
   const age = status.observation?.last_event_seconds;
   if (Number.isFinite(age)) return {value: duration(age), unit: 'ago'};
   const publisher = (nodes ?? []).find((node) => node.publisher && !node.self);
-  if (publisher) return {value: 'relayed', unit: `by ${nodeState(publisher).address}`};
+  if (publisher) return {value: 'Relayed', unit: `by ${nodeState(publisher).address}`};
   return {value: '–', unit: 'none yet'};
 }

@@ -2,21 +2,24 @@
 
 import {by, kPage, List, make, more, say, set} from './dom.js';
 import {count} from './model.js';
+import {hostOf} from './place.js';
 
 /** What there is to say of a node, and whether that is trouble; as `muster networks` has it. */
-function stateOf(node, own) {
-  if (node.differs) return {text: 'configured differently', bad: true};
-  if (node.address === own) return {text: 'this node', bad: false};
-  if (!node.takes_part) return {text: 'its muster does not answer; its containers are reached', bad: true};
-  if (node.full_sized === false) return {text: 'larger packets do not arrive', bad: true};
-  return node.full_sized ? {text: 'full-sized packets arrive', bad: false} : {text: 'no answer yet to full-sized packets', bad: false};
+function stateOf(node, own, downHosts) {
+  if (node.differs) return {kind: 'differs', text: 'configuration mismatch', bad: true};
+  if (node.address === own) return {kind: 'self', text: 'this node', bad: false};
+  if (downHosts.has(node.address)) return {kind: 'host_down', text: 'host down', bad: true};
+  if (!node.takes_part) return {kind: 'daemon_down', text: 'daemon unreachable; routes are kept', bad: true};
+  if (node.full_sized === false) return {kind: 'mtu_too_small', text: 'path MTU too small', bad: true};
+  return node.full_sized ? {kind: 'ok', text: 'reachable', bad: false} : {kind: 'probing', text: 'MTU probe pending', bad: false};
 }
 
 /** One for each node of each network, those with trouble first. */
-function rowsOf(answer) {
+function rowsOf(answer, members) {
+  const downHosts = new Set(members.filter(({status}) => status === 'host_down').flatMap(({endpoints = []}) => endpoints.map(hostOf)));
   const rows = (answer.networks ?? []).flatMap((network) => (network.nodes ?? []).map((node) => ({
     key: `${network.name} ${node.address}`, network: String(network.name), node: String(node.address),
-    subnets: (node.subnets ?? []).join(', '), used: node.used, mtu: node.mtu, state: stateOf(node, answer.address),
+    subnets: (node.subnets ?? []).join(', '), used: node.used, mtu: node.mtu, state: stateOf(node, answer.address, downHosts),
   })));
   return rows.sort((a, b) => Number(b.state.bad) - Number(a.state.bad));
 }
@@ -24,7 +27,7 @@ function rowsOf(answer) {
 /** Living nodes that take no part. */
 function absentOf({too_old: old = [], without = []}) {
   const some = (nodes, why) => (nodes.length > 0 ? [`${why}: ${nodes.join(', ')}`] : []);
-  return [...some(old, 'Their muster is too old for networks'), ...some(without, 'No network is configured there')].join('. ');
+  return [...some(old, 'Nodes whose muster version does not support overlay networks'), ...some(without, 'Nodes without an overlay network')].join('. ');
 }
 
 function nodeRow() {
@@ -33,18 +36,21 @@ function nodeRow() {
     element: make('tr', {}, ...cells),
     update({network, node, subnets, used, mtu, state}) {
       [network, node, subnets || 'none yet', count(used), mtu > 0 ? count(mtu) : '', state.text].forEach((text, i) => say(cells[i], text));
+      set(cells[5], 'data-kind', state.kind);
       set(cells[5], 'class', state.bad ? 'state-drain' : '');
     },
   };
 }
 
 const nodes = new List(by('networks-rows'), nodeRow, by('networks'));
-let limit = kPage, last = {};
-by('networks-more').addEventListener('click', () => { limit += kPage; showNetworks(last); });
+let limit = kPage, last = {}, lastMembers = [];
+by('networks-more').addEventListener('click', () => { limit += kPage; showNetworks(last, lastMembers); });
 
-export function showNetworks(answer) {
+/** `members` is the list from /v1/nodes, which distinguishes a dead host from a stopped daemon. */
+export function showNetworks(answer, members) {
   last = answer;
-  const rows = rowsOf(answer), absent = absentOf(answer);
+  lastMembers = members;
+  const rows = rowsOf(answer, members), absent = absentOf(answer);
   nodes.show(rows.slice(0, limit), (row) => row.key);
   say(by('networks-count'), count((answer.networks ?? []).length));
   by('networks-absent').hidden = absent === '';

@@ -42,7 +42,9 @@ export class Nodes {
     by('nodes-find').hidden = !nodes?.length;
     const empty = by('nodes-empty');
     empty.hidden = rows.length > 0;
-    say(empty, !nodes ? 'This daemon works alone: it asks Mesos itself and keeps no list of other nodes.' : nodes.length > 0 ? 'No node matches.' : 'No other node is known.');
+    set(empty, 'data-reason', !nodes ? 'gossip_disabled' : 'no_match');
+    say(empty, !nodes ? 'Gossip is disabled. This daemon connects to Mesos directly and does not track other nodes.'
+      : nodes.length > 0 ? 'No node matches the filter.' : 'No other nodes have been discovered.');
     more(by('nodes-more'), rows.length - this.#limit);
   }
 }

@@ -5,6 +5,7 @@ import {VipFeed} from './feed.js';
 import {health, pause} from './model.js';
 import {Nodes} from './nodes.js';
 import {readPlace} from './place.js';
+import {mentionedVips, problemLinks, runbookLink} from './problems.js';
 import {Rates, totals, vipKey} from './rates.js';
 import {TaskList} from './task_list.js';
 import {showChanges, showFigures, showHealth, showLookup, showTop} from './view.js';
@@ -40,8 +41,15 @@ async function get(path) {
     absent.add(name);
     return null;
   }
-  if (!reply.ok) throw new Error(`${path} answered ${reply.status}`);
+  if (!reply.ok) throw new Error(`${path} returned HTTP ${reply.status}`);
   return reply.json();
+}
+
+/** Flags the VIPs of the problem vips_empty. Their last resort backends look healthy in /v1/vips. */
+function markUnservedVips({status, vips}) {
+  const problems = Array.isArray(status.problems) ? status.problems.filter(({kind}) => kind === 'vips_empty') : [];
+  const unserved = new Set(problems.flatMap((problem) => mentionedVips(problem, vips)));
+  for (const vip of vips) vip.unserved = unserved.has(vip);
 }
 
 async function ask() {
@@ -52,6 +60,7 @@ async function ask() {
   lastAnswer = Date.now();
   const alone = !Array.isArray(nodes?.nodes) || (nodes.nodes.length === 0 && status.gossip?.enabled === false);
   latest = {status, vips: known && vips ? feed.take(vips) : [], more: feed.more, nodes: alone ? null : nodes.nodes, changes: changes?.changes ?? null};
+  markUnservedVips(latest);
   rates.take(lastAnswer / 1000, totals(latest.vips));
 }
 
@@ -81,18 +90,18 @@ async function askNetworks() {
   if (!some || Date.now() - networksAsked < kNetworksPause) return;
   networksAsked = Date.now();
   const [view, networks] = await Promise.all([import('./networks.js'), get('/v1/networks')]).catch(() => []);
-  if (networks) view.showNetworks(networks);
+  if (networks) view.showNetworks(networks, latest.nodes ?? []);
 }
 
 let callsAsked = 0;  // ms
 async function askCalls() {
-  if (by('calls-inside').hidden || !latest || Date.now() - callsAsked < kCallsPause) return;
+  if (by('calls-inside').hidden || !latest || latest.status.cluster?.complete === false || Date.now() - callsAsked < kCallsPause) return;
   callsAsked = Date.now();
   const [view, calls] = await Promise.all([import('./calls.js'), get('/v1/calls')]).catch(() => []);
   if (calls) view.showCalls(calls, latest.vips, place.calls);
 }
 
-/** Nothing of it is loaded or counted before. */
+/** While the service map is hidden, the page does not make the nodes count their connections. */
 function openCalls(open) {
   by('calls-inside').hidden = !open;
   by('calls-open').setAttribute('aria-expanded', String(open));
@@ -118,8 +127,13 @@ window.addEventListener('hashchange', go);
 function show(answering) {
   document.body.classList.toggle('stale', !answering);
   const seen = lastAnswer === null ? null : (Date.now() - lastAnswer) / 1000;
-  showHealth(health({...latest, answering, seen}));
-  by('fresh').textContent = answering ? 'live' : 'no answer';
+  const summary = health({...latest, answering, seen});
+  for (const detail of summary.details) {
+    if (detail.kind !== undefined) detail.links = problemLinks(detail, latest);
+    else if (summary.kind === 'not_ready') detail.links = [runbookLink()];
+  }
+  showHealth(summary);
+  by('fresh').textContent = answering ? 'live' : 'disconnected';
   if (!answering) return;
   showTop(latest.status);
   const perSecond = rates.sum(latest.vips.map(vipKey));
@@ -158,7 +172,7 @@ let asked = 0;
 async function lookup() {
   const name = by('lookup-name').value.trim();
   const mine = ++asked;
-  if (name === '') return showLookup([], 'A whole name, or part of one.');
+  if (name === '') return showLookup([], 'Enter a full or partial DNS name.');
   let answer;
   try {
     answer = await get(`/v1/records?contains=${encodeURIComponent(name)}&limit=${kMaxRecords}`);
@@ -166,13 +180,13 @@ async function lookup() {
     answer = null;
   }
   if (mine !== asked) return;  // somebody typed on
-  if (answer === null) return showLookup([], 'The daemon did not answer this.');
+  if (answer === null) return showLookup([], 'Lookup failed: the daemon did not return a result. Try again.');
   const exact = name.toLowerCase().replace(/\.$/, '');
   const isExact = (record) => record.name.replace(/\.$/, '') === exact;
   const found = [...answer.records].sort((a, b) => Number(isExact(b)) - Number(isExact(a)));
-  const more = answer.more ? ` The first ${kMaxRecords} of more: type on.` : '';
+  const more = answer.more ? ` Only the first ${kMaxRecords} are shown. Enter more of the name to narrow the search.` : '';
   showLookup(found, found.length > 0 ? `${found.length} ${found.length === 1 ? 'record' : 'records'}.${more}`
-    : 'No such name in the zones of the cluster. Names outside of them are forwarded to the upstream servers.');
+    : 'No matching records in the cluster zones. Queries for other zones are forwarded to the upstream servers.');
 }
 let typing = null;
 by('lookup-name').addEventListener('input', () => {
@@ -193,7 +207,7 @@ document.addEventListener('keydown', (event) => {
 
 // The page's own places leave what a link has named as it is.
 by('places').addEventListener('click', (event) => {
-  const target = event.target.closest('a') && by(event.target.closest('a').hash.slice(1));
+  const target = event.target.closest('a')?.hash && by(event.target.closest('a').hash.slice(1));
   if (!target) return;
   event.preventDefault();
   target.focus();

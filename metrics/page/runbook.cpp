@@ -4,60 +4,40 @@
 #include <string>
 #include <string_view>
 
+#include "metrics/markdown.hpp"
 #include "metrics/page/page.hpp"
 
 namespace muster::metrics {
 namespace {
 
-constexpr const char* kBookPolicy = "default-src 'none'; base-uri 'none'; frame-ancestors 'none'";
+constexpr const char* kBookPolicy =
+    "default-src 'none'; style-src 'self'; img-src 'self'; base-uri 'none'; "
+    "frame-ancestors 'none'";
 
-std::string escaped(std::string_view text) {
-  std::string out;
-  for (const char c : text) {
-    if (c == '<') {
-      out += "&lt;";
-    } else if (c == '&') {
-      out += "&amp;";
-    } else {
-      out += c;
-    }
-  }
-  return out;
-}
+constexpr const char* kRunbookHeader = R"(<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<title>Runbook · muster</title>
+<link rel="icon" href="/page/icon.svg" type="image/svg+xml">
+<link rel="stylesheet" href="/page/page.css">
+<link rel="stylesheet" href="/page/runbook.css">
+<header class="top">
+<p class="brand"><img src="/page/icon.svg" alt="" width="26" height="26"> muster</p>
+<nav><a href="/">Status page</a></nav>
+</header>
+<main>
+)";
 
-/// As programs that show Markdown make it: `A VIP hangs` is a-vip-hangs.
-std::string anchor_of(std::string_view title) {
-  std::string out;
-  for (const char c : title) {
-    if (c >= 'A' && c <= 'Z') {
-      out += static_cast<char>(c - 'A' + 'a');
-    } else if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-') {
-      out += c;
-    } else if (c == ' ') {
-      out += '-';
-    }
-  }
-  return out;
-}
+constexpr const char* kRunbookFooter = R"(</main>
+<footer><p>File names in parentheses refer to other pages of the manual. The package installs
+them under <code>/usr/share/doc/muster/</code>.</p></footer>
+</html>
+)";
 
 std::string html_of(std::string_view book) {
-  std::string out =
-      "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>muster: "
-      "runbook</title><pre>";
-  bool is_code = false;
-  while (!book.empty()) {
-    const std::string_view line = book.substr(0, book.find('\n'));
-    book.remove_prefix(std::min(line.size() + 1, book.size()));
-    if (line.starts_with("```")) is_code = !is_code;
-    const std::size_t marks = std::min(line.find_first_not_of('#'), line.size());
-    if (is_code || marks == 0 || !line.substr(marks).starts_with(' ')) {
-      out += escaped(line) + '\n';
-      continue;
-    }
-    const std::string_view title = line.substr(marks + 1);
-    out += "</pre><h2 id=\"" + anchor_of(title) + "\">" + escaped(title) + "</h2><pre>";
-  }
-  return out + "</pre></html>\n";
+  return kRunbookHeader + render_markdown(book) + kRunbookFooter;
 }
 
 }  // namespace

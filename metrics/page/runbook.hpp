@@ -4,8 +4,8 @@
 
 namespace muster::metrics {
 
-/// docs/runbook.md as this program has it, for whoever follows an alert's `runbook_url`: text, in
-/// which each section can be linked to as it can in the file.
+/// Returns the embedded docs/runbook.md as HTML, with the same anchors as the file. Alerts
+/// (`runbook_url`) and the problems on the status page link to its sections.
 HttpResponse runbook_response();
 
 }  // namespace muster::metrics

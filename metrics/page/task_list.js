@@ -1,6 +1,6 @@
 // The tasks that a link names: those of a node or an app, or a single one.
 
-import {by, kPage, List, make, more, say, set} from './dom.js';
+import {by, kPage, List, make, more, say, set, setWrappableText, wrappable} from './dom.js';
 import {count} from './model.js';
 import {isNarrowed, linkTo} from './place.js';
 import {healthText, sortTasks, taskState} from './tasks.js';
@@ -14,13 +14,13 @@ function taskRow() {
       const node = (task.agent_addresses ?? [])[0];
       const places = [[task.id, {task: task.id}], [task.name, {app: task.name}], [node ?? task.agent_id, {node: node ?? task.agent_id}]];
       places.forEach(([text, place], i) => {
-        say(links[i], String(text));
+        (place.node ? say : setWrappableText)(links[i], String(text));
         set(links[i], 'href', linkTo(place));
       });
       say(cells[3], taskState(task));
       say(cells[4], healthText(task));
       const vips = [...new Set((task.ports ?? []).flatMap((port) => port.vips ?? []))];
-      if (cells[5].textContent !== vips.map((vip) => `${vip} `).join('')) cells[5].replaceChildren(...vips.flatMap((vip) => [make('a', {href: linkTo({vip})}, vip), ' ']));
+      if (cells[5].textContent !== vips.map((vip) => `${vip} `).join('')) cells[5].replaceChildren(...vips.flatMap((vip) => [make('a', {href: linkTo({vip})}, ...wrappable(vip)), ' ']));
     },
   };
 }
@@ -61,7 +61,7 @@ export class TaskList {
     by('tasks-scroll').hidden = rows.length === 0;
     const empty = by('tasks-empty');
     empty.hidden = rows.length > 0;
-    say(empty, tasks ? 'Nothing runs there now, as far as Mesos says.' : 'Asking the daemon.');
+    say(empty, tasks ? 'No matching tasks.' : 'Loading tasks…');
     more(by('tasks-more'), rows.length - this.#limit);
   }
 }

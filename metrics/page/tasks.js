@@ -5,11 +5,11 @@ import {hostOf} from './place.js';
 /** What the last health check said, as far as the state has it. */
 export function healthText(task, backend = {}) {
   const reason = backend.health_reason || task?.health_reason;
-  if (typeof reason === 'string') return reason;
+  if (typeof reason === 'string' && reason !== '') return reason;
   if (!task) return '–';
-  if (task.agent_unseen) return 'not known: Mesos has lost sight of its agent';
-  if (task.host_down) return 'not known: its host does not answer';
-  const known = {healthy: 'healthy', unhealthy: 'unhealthy', pending: 'has not answered yet', unchecked: 'no check'};
+  if (task.agent_unseen) return 'unknown (Mesos agent unreachable)';
+  if (task.host_down) return 'unknown (host down)';
+  const known = {healthy: 'healthy', unhealthy: 'unhealthy', pending: 'pending', unchecked: 'no health check'};
   return known[task.health] ?? String(task.health ?? '–');
 }
 

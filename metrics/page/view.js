@@ -4,18 +4,30 @@ import {by, List, make, say, set} from './dom.js';
 import {backendsOf} from './feed.js';
 import {count, duration, nodesWanted, rate, stateAge} from './model.js';
 
-/** `details`: {text, since}. Screen readers hear a change of the text, and not that time passes. */
-export function showHealth({level, mark, title, details}) {
+/** Updates the links in place, so that a focused link keeps the focus across polls. */
+function showLinks(parent, links) {
+  while (parent.children.length > links.length) parent.lastChild.remove();
+  while (parent.children.length < links.length) parent.append(make('a'));
+  links.forEach(({text, href}, i) => {
+    say(parent.children[i], text);
+    set(parent.children[i], 'href', href);
+  });
+}
+
+/** `details`: {text, since, links}. Screen readers hear a change of the text, and not that time passes. */
+export function showHealth({level, kind, mark, title, details}) {
   set(by('health'), 'data-level', level);
+  set(by('health'), 'data-kind', kind);
   say(by('health-mark'), mark);
   say(by('health-title'), title);
   const list = by('health-details');
   while (list.children.length > details.length) list.lastChild.remove();
-  while (list.children.length < details.length) list.append(make('li', {}, make('span'), make('small')));
-  details.forEach(({text, since}, i) => {
-    const [what, when] = list.children[i].children;
+  while (list.children.length < details.length) list.append(make('li', {}, make('span'), make('small'), make('span', {class: 'links'})));
+  details.forEach(({text, since, links = []}, i) => {
+    const [what, when, linkList] = list.children[i].children;
     say(what, text);
     say(when, since && ` ${since}`);
+    showLinks(linkList, links);
   });
   say(by('said'), [title, ...details.map(({text}) => text)].join('. '));
   document.title = level === 'good' ? 'muster' : `${title} · muster`;
@@ -38,11 +50,11 @@ const figures = new List(by('figures'), () => {
 export function showFigures({status, vips, more, nodes, perSecond}) {
   const backends = more > 0 ? status.lb?.backends : vips.reduce((sum, vip) => sum + backendsOf(vip).length, 0);
   const rows = [
-    {name: 'Connections', value: rate(perSecond), unit: 'a second'},
-    {name: 'VIPs', value: count(vips.length + more), unit: status.lb?.driver === 'off' ? 'planned: balancing is off here' : `${count(backends)} backends`},
-    {name: 'Tasks', value: count(status.cluster?.tasks), unit: `on ${count(status.cluster?.agents)} agents`},
-    {name: 'Names', value: count(status.dns?.names), unit: 'in DNS'},
-    {name: 'News from Mesos', ...stateAge({status, nodes})},
+    {name: 'Connections', value: rate(perSecond), unit: 'per second'},
+    {name: 'VIPs', value: count(vips.length + more), unit: status.lb?.driver === 'off' ? 'load balancing is off' : `${count(backends)} ${backends === 1 ? 'backend' : 'backends'}`},
+    {name: 'Tasks', value: count(status.cluster?.tasks), unit: `on ${count(status.cluster?.agents)} ${status.cluster?.agents === 1 ? 'agent' : 'agents'}`},
+    {name: 'DNS', value: count(status.dns?.names), unit: 'names'},
+    {name: 'Last Mesos update', ...stateAge({status, nodes})},
   ];
   const wanted = nodesWanted(nodes ?? []);
   if (wanted.length > 0) {

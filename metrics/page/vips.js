@@ -1,6 +1,6 @@
 // The list of VIPs. An open one shows its backends, and what each task behind it says of itself.
 
-import {by, kPage, List, make, more, say, set} from './dom.js';
+import {by, kPage, List, make, more, say, set, setWrappableText} from './dom.js';
 import {backendsOf} from './feed.js';
 import {backendState, callNames, count, pickVips, rate, shortName, vipLabel} from './model.js';
 import {linkTo} from './place.js';
@@ -11,6 +11,14 @@ const kMaxBlocks = 12;      // backends drawn one by one
 const kTasksPause = 10_000; // ms; until the tasks of an open VIP are asked for again
 const kSvg = 'http://www.w3.org/2000/svg';
 
+/** Explanations for an empty list. A missing VIP has a message that includes its label. */
+const kEmptyMessages = {
+  loading: 'Loading the remaining VIPs…',
+  no_match: 'No VIP matches the filter.',
+  no_state: 'VIPs are not available yet: this node has not received the cluster state.',
+  no_vips: 'No VIPs are defined. To create one, add a port label such as VIP_0: /web:80 to an app.',
+};
+
 function backendRow() {
   const cells = ['mono', '', '', '', 'num', 'num'].map((name) => make('td', {class: name}));
   const link = make('a');
@@ -18,12 +26,13 @@ function backendRow() {
   return {
     element: make('tr', {}, ...cells),
     update({backend, task, perSecond}) {
-      const state = backend ? backendState(backend) : {out: true, text: `no backend: ${taskState(task)}`};
+      const state = backend ? backendState(backend, task) : {kind: 'no_backend', out: true, text: `not a backend (${taskState(task)})`};
       say(cells[0], backend ? String(backend.endpoint) : '–');
       set(cells[1], 'class', state.out ? 'state-drain' : '');
+      set(cells[1], 'data-kind', state.kind);
       say(cells[1], state.text);
       say(cells[2], healthText(task, backend ?? {}));
-      say(link, task ? String(task.id) : '–');
+      setWrappableText(link, task ? String(task.id) : '–');
       if (task) set(link, 'href', linkTo({task: task.id}));
       else link.removeAttribute('href');
       say(cells[4], rate(perSecond));
@@ -35,12 +44,12 @@ function backendRow() {
 /** What an open VIP shows. `loadTasks(label)` promises the tasks behind it, or null. */
 function inside(rates, loadTasks) {
   const reason = make('span'), command = make('code'), link = make('a', {}, 'Link to this VIP');
-  const callers = make('a', {}, 'Who calls it');
+  const callers = make('a', {}, 'Show in service map');
   const note = make('p', {class: 'empty'}, reason, command, ' on this node. ', link, ' ', callers);
   const body = make('tbody');
   const table = make('table', {class: 'lines'}, make('thead', {}, make('tr', {},
     ...['Backend', 'State', 'Last health check', 'Task'].map((text) => make('th', {scope: 'col'}, text)),
-    ...['Connections/s', 'In all'].map((text) => make('th', {scope: 'col', class: 'num'}, text)))), body);
+    ...['Connections/s', 'Total'].map((text) => make('th', {scope: 'col', class: 'num'}, text)))), body);
   const list = new List(body, backendRow);
   let tasks = [], asked = null, askedAt = 0, current = null;
 
@@ -50,7 +59,7 @@ function inside(rates, loadTasks) {
     list.show(rows.map((row) => ({...row, perSecond: row.backend ? rates.of(`${vipKey(vip)} ${row.backend.endpoint}`) : NaN})),
       ({backend, task}) => backend?.endpoint ?? `task ${task.id}`);
     table.hidden = rows.length === 0;
-    say(reason, `${state.state === 'bad' ? `Connections are refused at once: ${state.text}. ` : ''}The same with reasons: `);
+    say(reason, `${state.state === 'bad' ? 'Connections to this VIP are likely to fail. ' : ''}For details, run `);
     say(command, `muster vip ${shortName(vip)}`);
     set(link, 'href', linkTo({vip: vipLabel(vip)}));
     callers.hidden = !vip.apps?.length;
@@ -102,7 +111,7 @@ function vipRow(rates, loadTasks) {
       current = row;
       const {vip, state} = row;
       set(dot, 'data-state', state.state);
-      set(dot, 'aria-label', {good: 'serving', warn: 'serving in part', bad: 'refusing'}[state.state]);
+      set(dot, 'aria-label', {good: 'healthy', warn: 'degraded', bad: 'unavailable'}[state.state]);
       say(name, shortName(vip));
       say(tail, ` ${vip.protocol}`);
       say(address, vip.address === vip.vip ? '' : String(vip.address));
@@ -121,7 +130,7 @@ function drawBlocks(parent, backends) {
   const shown = [...backends].sort((a, b) => drained(b) - drained(a)).slice(0, kMaxBlocks);
   while (parent.children.length > shown.length) parent.lastChild.remove();
   while (parent.children.length < shown.length) parent.append(make('i'));
-  shown.forEach((backend, i) => set(parent.children[i], 'data-state', backend.weight > 0 ? 'serve' : drained(backend) ? 'drain' : 'standby'));
+  shown.forEach((backend, i) => set(parent.children[i], 'data-state', drained(backend) ? 'drain' : backend.weight > 0 ? 'serve' : 'standby'));
 }
 
 export class Vips {
@@ -172,7 +181,9 @@ export class Vips {
     const empty = by('vips-empty'), isMissing = isWhole && this.#place.vip !== undefined && all > 0 && !rows[0]?.named;
     empty.hidden = rows.length > 0 && !isMissing;
     by('vips-head').hidden = rows.length === 0;
-    say(empty, isMissing ? `There is no VIP ${this.#place.vip} now.` : !isWhole ? 'The other VIPs are on their way.' : all > 0 ? 'No VIP matches.' : !this.#known ? 'Not known yet: there is no state from Mesos.' : 'No app declares a VIP yet. A port label such as VIP_0: /web:80 makes one.');
+    const reason = isMissing ? 'missing' : !isWhole ? 'loading' : all > 0 ? 'no_match' : !this.#known ? 'no_state' : 'no_vips';
+    set(empty, 'data-reason', reason);
+    say(empty, isMissing ? `VIP ${this.#place.vip} does not exist.` : kEmptyMessages[reason]);
     more(by('vips-more'), rows.length - shown.length + (rows.length === this.#vips.length ? this.#more : 0));
     this.#follow(rows[0]);
   }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import {test} from 'node:test';
 
-import {modules, onPage, title} from './browser.mjs';
+import {healthIs, modules, onPage} from './browser.mjs';
 import {cluster, node, plain, status, task, vip} from './samples.mjs';
 
 const {source: axe} = modules('axe-core');
@@ -23,7 +23,7 @@ for (const [name, options] of [['desk, light', {colorScheme: 'light'}], ['phone,
     const problems = [{kind: 'nodes_down', level: 'warn', text: "1 node's daemon is down: 10.66.0.11", since_seconds: 40}];
     answers['/v1/status'] = {...status(), edge: true, networks: true, problems};
     return onPage(answers, options, async (page) => {
-      await title(page, 'Serving, with trouble');
+      await healthIs(page, 'degraded');
       await page.locator('#edge-rows tr').first().waitFor();
       await page.locator('#networks-rows tr').first().waitFor();
       await page.evaluate(() => { location.hash = '#node=10.66.0.1&vip=web.marathon:80/tcp'; });
@@ -63,17 +63,17 @@ test('a screen reader hears what changes, and not that time passes', () => {
   const problem = {kind: 'state_old', level: 'warn', text: 'The last good state is served'};
   const answers = plain(undefined, {'/v1/status': () => ({...status(), uptime_seconds: age, problems: [{...problem, since_seconds: age += 7}]})});
   return onPage(answers, {}, async (page) => {
-    await page.getByText('for 107 s').waitFor();
+    await page.locator('#health small', {hasText: '107 s'}).waitFor();
     await page.evaluate(() => {
       window.heard = [];
       const live = document.querySelectorAll('[role=status], [aria-live], [role=alert]');
       for (const one of live) new MutationObserver(() => window.heard.push(one.textContent)).observe(one, {subtree: true, childList: true, characterData: true});
     });
-    await page.getByText('for 114 s').waitFor();
+    await page.locator('#health small', {hasText: '114 s'}).waitFor();
     assert.deepEqual(await page.evaluate(() => window.heard), []);
     problem.text = 'Nothing is known';
     await page.getByText('Nothing is known').first().waitFor();
-    assert.deepEqual(await page.evaluate(() => window.heard), ['Serving, with trouble. Nothing is known']);
+    assert.deepEqual(await page.evaluate(() => window.heard), [`${await page.textContent('#health-title')}. Nothing is known`]);
   });
 });
 
@@ -82,7 +82,7 @@ test('looking up a name is a few keys away, and long lists scroll by keyboard', 
   const answers = plain(Array.from({length: 100}, (_, i) => vip(`app${i}.marathon`, [1], {id: i})), {'/v1/changes': {changes}, '/v1/nodes': {nodes: [node(1)]}});
   return onPage(answers, {}, async (page) => {
     await page.locator('#changes-list li').nth(199).waitFor();
-    for (let i = 0; i < 3; ++i) await page.keyboard.press('Tab');
+    for (let i = 0; i < 4; ++i) await page.keyboard.press('Tab');
     await page.keyboard.press('Enter');
     assert.equal(await page.evaluate(() => document.activeElement.id), 'lookup-name');
     for (let i = 0; i < 2; ++i) await page.keyboard.press('Tab');

@@ -40,4 +40,10 @@ export async function visit(url, options, check) {
   }
 }
 
-export const title = (page, text) => page.locator('#health-title', {hasText: text}).waitFor();
+/** Waits until the page's overall status is `kind`: healthy, degraded, unhealthy, not_ready or unreachable. */
+export const healthIs = (page, kind) => page.locator(`#health[data-kind=${kind}]`).waitFor();
+
+/** Waits until the page has polled twice more, so that it has completely handled at least one response. */
+export async function afterNextPoll(page) {
+  for (let i = 0; i < 2; ++i) await page.waitForRequest('**/v1/status');
+}

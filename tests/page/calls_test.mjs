@@ -5,7 +5,7 @@ import {test} from 'node:test';
 
 import {around, findApp, graphOf, overview} from '../../metrics/page/calls_model.js';
 import {callNames} from '../../metrics/page/model.js';
-import {modules, onPage, title} from './browser.mjs';
+import {afterNextPoll, modules, onPage} from './browser.mjs';
 import {plain, vip} from './samples.mjs';
 
 const call = (from, to, perSecond = 1, more = {}) => ({from, kind: 'app', to: `${to}.marathon:80/tcp`, apps: [to], open: 2, per_second: perSecond, nodes: ['10.66.0.1'], ...more});
@@ -46,7 +46,7 @@ test('two apps behind one VIP share what it gets', () => {
 
 test('an app is found by its name or a part of it, in any letter case', () => {
   const graph = graphOf(shop);
-  assert.deepEqual(['CART', ' sh', 'hop', 'a process', '', 'zzz'].map((text) => findApp(graph, text)), ['cart', 'shop', 'shop', 'process:', undefined, undefined]);
+  assert.deepEqual(['CART', ' sh', 'hop', 'process', '', 'zzz'].map((text) => findApp(graph, text)), ['cart', 'shop', 'shop', 'process:', undefined, undefined]);
 });
 
 test('what runs outside of Mesos has one name in the picture and in links to it', () => {
@@ -57,14 +57,14 @@ test('what runs outside of Mesos has one name in the picture and in links to it'
 
 const answers = () => plain([{...vip('db.marathon', []), apps: ['db']}, {...vip('cart.marathon', [1], {id: 2}), apps: ['cart']}], {'/v1/calls': {calls: shop, more: 0}});
 
-test('nothing is asked or loaded for it before somebody opens it', () => onPage(answers(), {}, async (page) => {
+test('the page stops querying connections while the service map is hidden', () => onPage(answers(), {}, async (page) => {
+  await page.locator('.box', {hasText: 'db'}).waitFor();
+  await page.click('#calls-open');
   const asked = [];
   page.on('request', (request) => asked.push(new URL(request.url()).pathname));
-  await title(page, 'All is served');
-  await page.waitForTimeout(2500);  // a poll later
-  assert.deepEqual(asked.filter((path) => path.includes('calls')), []);
-  await page.click('#calls-open');
-  await page.locator('.box', {hasText: 'db'}).waitFor();
+  for (let i = 0; i < 2; ++i) await afterNextPoll(page);  // Longer than the map's refresh interval.
+  assert.ok(!asked.includes('/v1/calls'));
+  await Promise.all([page.waitForRequest('**/v1/calls'), page.click('#calls-open')]);
   assert.ok(asked.includes('/v1/calls'));
 }));
 
@@ -72,12 +72,14 @@ for (const [name, options] of [['desk, light', {colorScheme: 'light'}], ['phone,
   test(`by keyboard and for a screen reader: ${name}`, () => onPage(answers(), options, async (page) => {
     await page.focus('#calls-open');
     await page.keyboard.press('Enter');
+    assert.equal(await page.isVisible('#calls-inside'), false);
+    await page.keyboard.press('Enter');
     const db = page.locator('.box', {hasText: 'db'});
     await db.waitFor();
-    assert.equal(await db.locator('small').textContent(), '! no backend');  // not by its colour alone
+    assert.match(await db.locator('small').textContent(), /^! \w/);  // not by its colour alone
     await db.focus();
     await page.keyboard.press('Enter');
-    await page.getByText('Left: who calls db').waitFor();
+    await page.locator('.box[data-chosen=true][data-key=db]').waitFor();
     assert.equal(new URL(page.url()).hash, '#calls=db');
     assert.equal(await page.evaluate(() => document.activeElement.dataset.key), 'db');
     assert.equal(await page.locator('#calls-rows tr').count(), 3);
@@ -88,20 +90,18 @@ for (const [name, options] of [['desk, light', {colorScheme: 'light'}], ['phone,
     assert.ok(await page.evaluate(() => document.documentElement.scrollWidth) <= page.viewportSize().width);
     await page.fill('#calls-find', 'CART');
     await page.keyboard.press('Enter');
-    await page.getByText('Left: who calls cart').waitFor();
+    await page.locator('.box[data-chosen=true][data-key=cart]').waitFor();
   }));
 }
 
 test('it says what is not in it', () => onPage(plain(undefined, {'/v1/calls': {calls: [], more: 1200, unheard: [{node: '10.66.0.4', why: 'does not answer'}]}}), {}, async (page) => {
-  await page.click('#calls-open');
-  await page.getByText('Nobody calls a VIP now.').waitFor();
-  assert.equal(await page.textContent('#calls-missed'), 'Without 10.66.0.4, which does not answer. Without 1,200 connections of the least busy callers.');
+  await page.locator('#calls-missed', {hasText: /10\.66\.0\.4.*does not answer.*1,200/}).waitFor();
+  assert.equal(await page.isVisible('#calls-picture'), false);
 }));
 
 test('names are text, wherever they stand', () => {
   const evil = '<img src=x onerror=alert(1)>';
   return onPage(plain(undefined, {'/v1/calls': {calls: [call(evil, evil + 2)], more: 0}}), {}, async (page) => {
-    await page.click('#calls-open');
     await page.locator('.box').nth(1).waitFor();
     assert.ok((await page.textContent('#calls-boxes')).includes(evil));
     assert.equal(await page.locator('main img').count(), 0);

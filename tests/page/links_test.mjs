@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import {test} from 'node:test';
 
-import {onPage, title} from './browser.mjs';
+import {healthIs, onPage} from './browser.mjs';
 import {following, node, plain, task, vip} from './samples.mjs';
 
 const evil = '<img src=x onerror=alert(1)>';
@@ -20,7 +20,7 @@ test('the page asks for changes only, and for the connections of the backends in
     feed.next.gone = [2];
     feed.next.vips = [{...feed.told[0], backend: [{endpoint: '10.0.0.1:1', weight: 0}]}];
     await page.locator('details[data-name^="api"]').waitFor({state: 'detached'});
-    await page.getByText('all draining').first().waitFor();
+    await page.locator('summary .dot[data-state=bad]').waitFor();
   });
 });
 
@@ -37,9 +37,9 @@ test('of very many VIPs the first are shown at once, and nothing is said to be m
   return onPage(plain(answer), {}, async (page) => {
     await page.locator('summary').nth(99).waitFor();
     assert.equal(await page.textContent('#vips-count'), '300');
-    assert.equal(await page.textContent('#vips-more'), 'Show 100 more of 200');
+    assert.deepEqual((await page.textContent('#vips-more')).match(/\d+/g), ['100', '200']);
     await page.fill('#vips-filter', 'app250');
-    await page.getByText('The other VIPs are on their way.').waitFor();
+    await page.locator('#vips-empty[data-reason=loading]').waitFor();
     release();
     await page.locator('details[data-name^="app250"]').waitFor();
     assert.deepEqual(feed.asked.slice(0, 2), [{since: '0', first: '100'}, {since: '0'}]);
@@ -54,9 +54,9 @@ test('a link opens its VIP, though a thousand come before it', () => {
     await page.reload();
     await page.locator('.inside a', {hasText: 'app990.marathon.1'}).waitFor();
     assert.equal(await page.evaluate(() => document.activeElement.closest('details').dataset.name.split('.')[0]), 'app990');
-    assert.equal(await page.getByText('Link to this VIP').getAttribute('href'), '#vip=app990.marathon:80/tcp');
+    assert.equal(await page.getAttribute('.inside p a', 'href'), '#vip=app990.marathon:80/tcp');
     await page.evaluate(() => { location.hash = '#vip=gone:80/tcp'; });
-    await page.getByText('There is no VIP gone:80/tcp now.').waitFor();
+    await page.locator('#vips-empty[data-reason=missing]', {hasText: 'gone:80/tcp'}).waitFor();
   });
 });
 
@@ -73,18 +73,18 @@ test('a node leads to its tasks and VIPs, a task to itself, and their names are 
     await page.locator('#nodes-list a', {hasText: '10.66.0.9'}).click();
     const rows = page.locator('#tasks-rows tr');
     await rows.nth(1).waitFor();
-    assert.equal(await page.textContent('#tasks-what'), 'Tasks on 10.66.0.9');
+    assert.match(await page.textContent('#tasks-what'), /10\.66\.0\.9/);
     assert.equal(await page.textContent('#vips-count'), '1 of 2');
     assert.deepEqual(asked, ['node=10.66.0.9']);
-    assert.equal(await rows.first().locator('td').nth(4).textContent(), 'has not answered yet');
+    assert.equal(await rows.first().locator('td').nth(4).textContent(), 'pending');
     await rows.first().locator('a').first().click();
-    await page.locator('#tasks-what', {hasText: `Task ${evil}.1`}).waitFor();
+    await page.locator('#tasks-what', {hasText: `${evil}.1`}).waitFor();
     await rows.nth(1).waitFor({state: 'detached'});
     assert.ok((await page.textContent('#tasks-rows')).includes(evil));
     assert.equal(await page.locator('main img').count(), 0);
-    await page.getByText('Show everything').click();
+    await page.click('#tasks-close');
     await page.locator('#vips-count', {hasText: /^2$/}).waitFor();
     assert.equal(await page.isVisible('#tasks-section'), false);
-    await title(page, 'All is served');
+    await healthIs(page, 'healthy');
   });
 });

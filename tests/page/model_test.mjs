@@ -1,11 +1,13 @@
 // What the page works out, without a browser.
 
 import assert from 'node:assert/strict';
+import {readFileSync, writeFileSync} from 'node:fs';
 import {test} from 'node:test';
 
 import {VipFeed} from '../../metrics/page/feed.js';
-import {health, nodeHost, pause, pickNodes, pickVips} from '../../metrics/page/model.js';
+import {backendState, health, nodeHost, nodeState, pause, pickNodes, pickVips, vipState} from '../../metrics/page/model.js';
 import {linkTo, readPlace} from '../../metrics/page/place.js';
+import {kRunbookSections} from '../../metrics/page/problems.js';
 import {Rates, totals, vipKey} from '../../metrics/page/rates.js';
 import {backendRows, healthText, sortTasks} from '../../metrics/page/tasks.js';
 import {following, node, status, task, vip} from './samples.mjs';
@@ -94,8 +96,8 @@ test('nodes are found by address, state and version, and known by their agent', 
 });
 
 test('what the last health check said, as far as anybody knows', () => {
-  const rows = [[undefined, {}, '–'], [task('web', {health: 'pending'}), {}, 'has not answered yet'], [task('web', {health: 'unchecked'}), {}, 'no check'],
-    [task('web', {health: 'unhealthy'}), {}, 'unhealthy'], [task('web', {host_down: true}), {}, 'not known: its host does not answer'],
+  const rows = [[undefined, {}, '–'], [task('web', {health: 'pending'}), {}, 'pending'],
+    [task('web', {health: 'unhealthy'}), {}, 'unhealthy'], [task('web', {health_reason: ''}), {}, 'healthy'],
     [task('web', {health_reason: ''}), {health_reason: 7}, 'healthy'], [task('web', {health_reason: 'it failed'}), {}, 'it failed'], [task('web'), {health_reason: "Marathon's check failed 12 s ago"}, "Marathon's check failed 12 s ago"]];
   for (const [of, backend, text] of rows) assert.equal(healthText(of, backend), text);
   assert.deepEqual(sortTasks([task('b'), task('a'), task('c', {health: 'unhealthy'})]).map(({name}) => name), ['c', 'a', 'b']);
@@ -111,9 +113,38 @@ test('each backend has its task, also a container of this node, and a task witho
 });
 
 test('without a judgement of the daemon the page says no more than whether it is ready', () => {
-  const told = (more) => { const {level, title} = health({status: {...status(), ...more}, answering: true, seen: 0}); return [level, title]; };
-  assert.deepEqual(told({}), ['good', 'All is served']);
-  assert.deepEqual(told({problems: 'none'}), ['good', 'All is served']);
-  assert.deepEqual(told({ready: false}), ['bad', 'Not ready']);
-  assert.deepEqual(told({ready: false, problems: []}), ['bad', 'Not ready']);
+  const told = (more) => { const {level, kind} = health({status: {...status(), ...more}, answering: true, seen: 0}); return [level, kind]; };
+  assert.deepEqual(told({}), ['good', 'healthy']);
+  assert.deepEqual(told({problems: 'none'}), ['good', 'healthy']);
+  assert.deepEqual(told({ready: false}), ['bad', 'not_ready']);
+  assert.deepEqual(told({ready: false, problems: []}), ['bad', 'not_ready']);
+});
+
+const repositoryFile = (path) => new URL(`../../${path}`, import.meta.url);
+
+test('every problem kind of the daemon has a section in the runbook', () => {
+  const kinds = [...readFileSync(repositoryFile('daemon/judgement.hpp'), 'utf8').matchAll(/Kind\{"(\w+)"/g)].map((match) => match[1]);
+  assert.deepEqual([...kRunbookSections.keys()].sort(), kinds.sort());
+  const runbook = readFileSync(repositoryFile('docs/runbook.md'), 'utf8');
+  const anchors = [...runbook.matchAll(/^#+ (.*)$|^<a id="(.*)"><\/a>$/gm)]
+    .map(([, title, id]) => id ?? title.toLowerCase().replace(/[^\w -]/g, '').replaceAll(' ', '-'));
+  assert.deepEqual([...kRunbookSections.values()].filter((anchor) => !anchors.includes(anchor)), []);
+});
+
+test('the wording of states matches the golden file', () => {
+  const lines = [];
+  const describe = (name, inputs, textOf) => inputs.forEach((input) => lines.push(`${name} ${JSON.stringify(input)}: ${textOf(input)}`));
+  const taskVariants = [{}, {health: 'unhealthy'}, {health: 'pending'}, {health: 'unchecked'}, {host_down: true}, {agent_unseen: true}];
+  describe('page', [{}, {ready: false}, {problems: [{level: 'warn'}]}, {problems: [{level: 'bad'}]}, null],
+    (more) => health({status: {...status(), ...more}, answering: more !== null, seen: 0}).title);
+  describe('backend', [{}, {weight: 3}, {starting: true}, {ejected: true}, {pending: true}, {weight: 0, pending: true}, {weight: 0, standby: true}],
+    (more) => backendState({weight: 1, ...more}).text);
+  describe('backend with weight 0 and task', taskVariants, (more) => backendState({weight: 0}, task('web', more)).text);
+  describe('backend with weight 1 and task', [{health: 'unhealthy'}], (more) => backendState({weight: 1}, task('web', more)).text);
+  describe('health check', taskVariants, (more) => healthText(task('web', more)));
+  describe('VIP', [{backend: []}, {backend: [{weight: 0}]}, {unserved: true}, {quarantined: true}], (more) => vipState({...vip('web'), ...more}).text);
+  describe('node', [{status: 'host_down'}, {status: 'daemon_down'}, {status: 'left'}, {self: true, observer: true}], (more) => nodeState(node(1, more)).text);
+  const golden = repositoryFile('tests/golden/status_page.txt'), actual = `${lines.join('\n')}\n`;
+  if (process.env.MUSTER_UPDATE_GOLDEN === '1') writeFileSync(golden, actual);
+  assert.equal(actual, readFileSync(golden, 'utf8'));
 });

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import {test} from 'node:test';
 
-import {onPage, title} from './browser.mjs';
-import {networks, plain, status} from './samples.mjs';
+import {afterNextPoll, healthIs, onPage} from './browser.mjs';
+import {networks, node, plain, status} from './samples.mjs';
 
 const hasSome = {'/v1/status': {...status(), networks: true}};
 
@@ -13,15 +13,24 @@ test('each node of a network is there, those with trouble first, and so is who t
   return onPage(plain(undefined, {...hasSome, '/v1/networks': () => told}), {}, async (page) => {
     const rows = page.locator('#networks-rows tr');
     await rows.nth(3).waitFor();
-    assert.deepEqual(await rows.evaluateAll((all) => all.map((row) => [...row.cells].map((cell) => cell.textContent))), [
-      ['dcos', '10.66.0.3', '9.0.3.0/24, 9.0.131.0/24', '217', '1,300', 'larger packets do not arrive'],
-      ['dcos', '10.66.0.1', '9.0.1.0/24', '3', '', 'this node'],
-      ['dcos', '10.66.0.2', '9.0.2.0/24', '16', '1,450', 'full-sized packets arrive'],
-      ['dcos', '10.66.0.4', 'none yet', '0', '1,450', 'no answer yet to full-sized packets']]);
-    assert.equal(await page.textContent('#networks-absent'),
-      'Their muster is too old for networks: 10.66.0.8. No network is configured there: 10.66.0.9, 10.66.0.10');
+    assert.deepEqual(await rows.evaluateAll((all) => all.map((row) => [...row.cells].map((cell) => cell.dataset.kind ?? cell.textContent))), [
+      ['dcos', '10.66.0.3', '9.0.3.0/24, 9.0.131.0/24', '217', '1,300', 'mtu_too_small'],
+      ['dcos', '10.66.0.1', '9.0.1.0/24', '3', '', 'self'],
+      ['dcos', '10.66.0.2', '9.0.2.0/24', '16', '1,450', 'ok'],
+      ['dcos', '10.66.0.4', 'none yet', '0', '1,450', 'probing']]);
+    assert.match(await page.textContent('#networks-absent'), /: 10\.66\.0\.8\. .*: 10\.66\.0\.9, 10\.66\.0\.10$/);
     told.too_old = told.without = [];
     await page.locator('#networks-absent').waitFor({state: 'hidden', timeout: 15_000});
+  });
+});
+
+test('a dead host is distinguished from a stopped daemon', () => {
+  const answer = networks();
+  for (const member of answer.networks[0].nodes.slice(1, 3)) member.takes_part = false;
+  const nodes = [node(1, {self: true}), node(2, {status: 'host_down'}), node(3, {status: 'daemon_down'})];
+  return onPage(plain(undefined, {...hasSome, '/v1/networks': answer, '/v1/nodes': {nodes}}), {}, async (page) => {
+    assert.equal(await page.locator('#networks-rows tr', {hasText: '10.66.0.2'}).locator('[data-kind]').getAttribute('data-kind'), 'host_down');
+    assert.equal(await page.locator('#networks-rows tr', {hasText: '10.66.0.3'}).locator('[data-kind]').getAttribute('data-kind'), 'daemon_down');
   });
 });
 
@@ -29,8 +38,8 @@ test('a node without networks asks and loads nothing for them', () => onPage(pla
   const asked = [];
   page.on('request', (request) => asked.push(new URL(request.url()).pathname));
   await page.reload();
-  await title(page, 'All is served');
-  await page.waitForTimeout(2500);  // a poll later
+  await healthIs(page, 'healthy');
+  await afterNextPoll(page);
   assert.ok(asked.includes('/v1/status'));
   assert.deepEqual(asked.filter((path) => path.includes('networks')), []);
   assert.equal(await page.isVisible('#networks-section'), false);

@@ -4,15 +4,18 @@
 import assert from 'node:assert/strict';
 import {test} from 'node:test';
 
-import {onPage, title, visit} from './browser.mjs';
+import {healthIs, onPage, visit} from './browser.mjs';
 import {cluster, node, plain, status, vip} from './samples.mjs';
+import {checkRunbook} from './runbook_checks.mjs';
 import {kPolicy} from './stand_in.mjs';
 
-const details = (page) => page.locator('#health-details li').allTextContents();
+const details = (page) => page.locator('#health-details li > :first-child').allTextContents();
+const durations = (page) => page.locator('#health-details small').allTextContents();
+const backendKinds = (rows) => rows.locator('td:nth-child(2)').evaluateAll((cells) => cells.map((cell) => cell.dataset.kind));
 const names = (page) => page.locator('#vips-list details').evaluateAll((all) => all.map((d) => d.dataset.name.split('.')[0]));
 
 test('a cluster without trouble is said to be served in one line', () => onPage(plain(), {}, async (page) => {
-  await title(page, 'All is served');
+  await healthIs(page, 'healthy');
   assert.equal(await page.getAttribute('#health', 'data-level'), 'good');
   assert.match((await details(page))[0], /10\.66\.0\.250:5050/);
   assert.equal(await page.textContent('.vip b'), 'web.marathon:80');
@@ -20,7 +23,7 @@ test('a cluster without trouble is said to be served in one line', () => onPage(
 }));
 
 test('without a list of nodes the page is whole and says so', () => onPage(plain(), {}, async (page) => {
-  await page.getByText('This daemon works alone').waitFor();
+  await page.locator('#nodes-empty[data-reason=gossip_disabled]').waitFor();
   assert.equal(await page.locator('#nodes-list li').count(), 0);
   assert.equal(await page.locator('#figures dt', {hasText: 'Nodes'}).count(), 0);
   assert.equal(await page.isVisible('#changes-section'), false);
@@ -28,16 +31,16 @@ test('without a list of nodes the page is whole and says so', () => onPage(plain
 
 test('a daemon without gossip has an empty list of nodes, and is alone all the same', () => {
   const answers = plain([], {'/v1/nodes': {nodes: []}, '/v1/status': {...status(), gossip: {enabled: false}}});
-  return onPage(answers, {}, (page) => page.getByText('This daemon works alone').waitFor());
+  return onPage(answers, {}, (page) => page.locator('#nodes-empty[data-reason=gossip_disabled]').waitFor());
 });
 
 test('a node that does not ask Mesos says who does', () => {
   const answers = plain([], {'/v1/nodes': {nodes: [node(1, {self: true}), node(2, {publisher: true, observer: true})]}});
   answers['/v1/status'].observation = {source: 'node x', state: '', master: '', last_event_seconds: null, last_error: ''};
   return onPage(answers, {}, async (page) => {
-    await title(page, 'All is served');
-    assert.match((await details(page))[0], /State from node 10\.66\.0\.2/);
-    await page.locator('#figures div', {hasText: 'News from Mesos'}).getByText('by 10.66.0.2').waitFor();
+    await healthIs(page, 'healthy');
+    assert.match((await details(page))[0], /10\.66\.0\.2/);
+    await page.locator('#figures div', {hasText: '10.66.0.2'}).waitFor();
   });
 });
 
@@ -45,9 +48,9 @@ test('what is not ready is said with its reasons', () => {
   const cluster = {...status().cluster, complete: false};
   const answers = plain([], {'/v1/status': {...status(), cluster, ready: false, not_ready: ['no complete state from a master yet: connection refused']}});
   return onPage(answers, {}, async (page) => {
-    await title(page, 'Not ready');
+    await healthIs(page, 'not_ready');
     assert.deepEqual(await details(page), ['No complete state from a master yet: connection refused']);
-    await page.getByText('Not known yet').waitFor();
+    await page.locator('#vips-empty[data-reason=no_state]').waitFor();
   });
 });
 
@@ -56,15 +59,16 @@ test('what the daemon finds wrong is the headline, with each reason and how long
     {kind: 'tasks_held', level: 'warn', text: '40 tasks are held', since_seconds: null}];
   const answers = plain([vip('web.marathon'), vip('mail.marathon', [], {id: 2})], {'/v1/status': {...status(), problems}});
   return onPage(answers, {}, async (page) => {
-    await title(page, 'Not all is served');
+    await healthIs(page, 'unhealthy');
     assert.equal(await page.getAttribute('#health', 'data-level'), 'bad');
-    assert.deepEqual(await details(page), ['This node is cut off: <b>no</b> other answers for 10 min', '40 tasks are held']);
+    assert.deepEqual(await details(page), ['This node is cut off: <b>no</b> other answers', '40 tasks are held']);
+    assert.deepEqual((await durations(page)).map((text) => text.includes('10 min')), [true, false]);
     assert.deepEqual(await names(page), ['mail', 'web']);
     answers['/v1/status'].problems = problems.slice(1);
-    await title(page, 'Serving, with trouble');
+    await healthIs(page, 'degraded');
     assert.equal(await page.getAttribute('#health', 'data-level'), 'warn');
     answers['/v1/status'].problems = [];
-    await title(page, 'All is served');
+    await healthIs(page, 'healthy');
   });
 });
 
@@ -72,20 +76,21 @@ test('nodes that are down come first, and who has left is not missed', () => {
   const nodes = {nodes: [node(1, {self: true}), node(2, {status: 'host_down'}), node(3, {status: 'daemon_down'}), node(4, {status: 'left'})]};
   return onPage(plain([], {'/v1/nodes': nodes}), {}, async (page) => {
     await page.locator('#nodes-list li').nth(3).waitFor();
-    assert.deepEqual(await page.locator('#nodes-list small').allTextContents(), ['host down', 'daemon down', 'this node', 'left']);
-    assert.equal(await page.textContent('#nodes-count'), '1 of 3 alive');
+    assert.deepEqual(await page.locator('#nodes-list .dot').evaluateAll((dots) => dots.map((dot) => dot.getAttribute('aria-label'))),
+      ['host_down', 'daemon_down', 'alive', 'left']);
+    assert.deepEqual((await page.textContent('#nodes-count')).match(/\d+/g), ['1', '3']);
   });
 });
 
 test('a daemon that stops answering is noticed, and so is its return', () => {
   const answers = plain();
   return onPage(answers, {}, async (page) => {
-    await title(page, 'All is served');
+    await healthIs(page, 'healthy');
     await page.route('**/v1/*', (route) => route.abort());
-    await title(page, 'The daemon does not answer');
-    assert.match((await details(page))[0], /Last answer \d+ s ago/);
+    await healthIs(page, 'unreachable');
+    assert.match((await durations(page))[0], /\d+ s/);
     await page.unroute('**/v1/*');
-    await title(page, 'All is served');
+    await healthIs(page, 'healthy');
   });
 });
 
@@ -103,7 +108,7 @@ test('changes after a restart of the daemon are its own, though their numbers be
 test('a long interval between polls is no silence', () => {
   const slow = status();
   Object.assign(slow.observation, {state: 'polling', last_event_seconds: 500, poll_interval_seconds: 600});
-  return onPage(plain([vip('web.marathon')], {'/v1/status': slow}), {}, (page) => title(page, 'All is served'));
+  return onPage(plain([vip('web.marathon')], {'/v1/status': slow}), {}, (page) => healthIs(page, 'healthy'));
 });
 
 test('names that are markup are shown as the text they are', () => {
@@ -129,7 +134,7 @@ test('a backend that drains is shown inside its VIP, by keyboard', () => onPage(
   await page.keyboard.press('Enter');
   const rows = page.locator('.inside tbody tr');
   await rows.first().waitFor();
-  assert.deepEqual(await rows.locator('td:nth-child(2)').allTextContents(), ['serving', 'draining', 'serving']);
+  assert.deepEqual(await backendKinds(rows), ['active', 'draining', 'active']);
   assert.equal(await page.textContent('.backs span:last-child'), '2 of 3');
   await page.getByText('muster vip web.marathon:80').waitFor();
 }));
@@ -143,7 +148,7 @@ test('nodes with something to say come first, and nothing is said of the others'
   });
 });
 
-test('an app without a VIP label is told how to have one', () => onPage(plain([]), {}, (page) => page.getByText('No app declares a VIP yet').waitFor()));
+test('an app without a VIP label is told how to have one', () => onPage(plain([]), {}, (page) => page.locator('#vips-empty[data-reason=no_vips]', {hasText: 'VIP_0'}).waitFor()));
 
 test('why a backend gets no new connections is said, and that one starts slowly', () => {
   const odd = vip('web.marathon', [0, 0, 0, 1, 1, 3]);
@@ -157,9 +162,10 @@ test('why a backend gets no new connections is said, and that one starts slowly'
     await page.locator('details[data-name^="web"] summary').click();
     const rows = page.locator('.inside tbody tr');
     await rows.first().waitFor();
-    assert.deepEqual(await rows.locator('td:nth-child(2)').allTextContents(),
-      ['does not answer', 'not in the kernel yet', 'draining', 'about to change', 'starting slowly', 'weight 3']);
-    assert.equal(await page.textContent('details[data-name^="api"] .backs span:last-child'), 'not in the kernel yet');
+    assert.deepEqual(await backendKinds(rows),
+      ['ejected', 'not_programmed', 'draining', 'updating', 'slow_start', 'active']);
+    assert.match(await rows.last().locator('td:nth-child(2)').textContent(), /3/);
+    assert.equal(await page.textContent('details[data-name^="api"] .backs span:last-child'), await rows.locator('[data-kind=not_programmed]').textContent());
   });
 });
 
@@ -170,7 +176,7 @@ test('far backends of a VIP that prefers near ones stand by, and are no trouble'
     await page.locator('summary').click();
     const rows = page.locator('.inside tbody tr');
     await rows.first().waitFor();
-    assert.deepEqual(await rows.locator('td:nth-child(2)').allTextContents(), ['serving', 'standby: others are nearer', 'standby: others are nearer']);
+    assert.deepEqual(await backendKinds(rows), ['active', 'standby', 'standby']);
     assert.equal(await page.textContent('.backs span:last-child'), '1 of 3');
     assert.equal(await page.getAttribute('.dot', 'data-state'), 'good');
   });
@@ -219,11 +225,11 @@ test('a lookup says what there is, exact names first, and what there is not', ()
   return onPage(answers, {}, async (page) => {
     await page.fill('#lookup-name', 'web.mesos');
     await page.keyboard.press('Enter');
-    await page.getByText('2 records.').waitFor();
+    await page.locator('#lookup-note', {hasText: /^2 /}).waitFor();
     assert.equal(await page.locator('#lookup-rows td').first().textContent(), 'web.mesos.');
     await page.fill('#lookup-name', 'example.com');
-    await page.getByText('No such name in the zones of the cluster').waitFor();
-    assert.equal(await page.isVisible('#lookup-scroll'), false);
+    await page.locator('#lookup-scroll').waitFor({state: 'hidden'});
+    await page.locator('#lookup-note', {hasText: 'upstream'}).waitFor();
   });
 });
 
@@ -252,10 +258,13 @@ test('over a daemon: the page comes with its policy, and shows what the daemon s
     assert.equal((await fetch(`${url}v1/vips?${wrong}`)).status, 400, wrong);
   }
   await visit(url, {}, async (page) => {
-    await title(page, 'All is served');
+    await healthIs(page, 'healthy');
     assert.equal(await page.locator('#vips-list details').count(), vips.length);
     assert.ok(await page.locator('#changes-list li').count() > 0);
     await page.fill('#lookup-name', 'marathon.mesos');
     await page.locator('#lookup-rows tr').first().waitFor();
   });
 });
+
+test('over a daemon: the runbook is rendered, and its anchors and links work', {skip: !process.env.MUSTER_PAGE_URL && 'MUSTER_PAGE_URL names no daemon'}, () =>
+  visit(process.env.MUSTER_PAGE_URL, {viewport: {width: 390, height: 800}}, checkRunbook));

@@ -1,0 +1,79 @@
+// Links from a problem in /v1/status to the VIPs or nodes that it affects, and to its runbook section.
+
+import {nodeHost, shortName, vipLabel} from './model.js';
+import {hostOf, linkTo} from './place.js';
+
+const kOverviewSection = 'what-muster-status-says-first';  // The table of all problem kinds.
+
+/** The anchor in docs/runbook.md for each problem kind. */
+export const kRunbookSections = new Map(Object.entries({
+  no_state: 'the-state-is-old',
+  kernel: 'the-kernel-does-not-hold-what-it-should',
+  left_behind: 'the-kernel-does-not-hold-what-it-should',
+  rules_changed: 'rules-come-back-or-vanish',
+  dns: 'a-name-is-not-found',
+  cut_off: 'nodes-do-not-see-each-other',
+  gossip: 'nodes-do-not-see-each-other',
+  state_old: 'the-state-is-old',
+  agent_silent: 'the-agent-does-not-answer',
+  marathon: 'marathon-does-not-answer',
+  tasks_held: 'the-state-is-old',
+  hosts_held: 'many-backends-are-gone',
+  nodes_down: 'nodes-do-not-see-each-other',
+  agents_unseen: 'many-backends-are-gone',
+  agents_untold: 'connections-go-to-a-task-that-is-gone',
+  vips_declared: kOverviewSection,
+  vips_empty: 'a-vip-refuses-connections',
+  edge: 'nobody-gets-in-from-outside',
+  networks: 'a-container-is-not-reached',
+  ports: 'a-node-runs-out-of-ports-or-connections',
+  limits: 'a-node-runs-out-of-ports-or-connections',
+  descriptors: 'the-daemon-does-not-run',
+  upstreams: 'names-outside-the-cluster-fail',
+  resolver: 'a-name-is-not-found',
+  not_saved: 'the-state-is-not-saved',
+  certificates: 'a-certificate-ends',
+  namespaces: kOverviewSection,
+}));
+
+const kVipsSection = {text: 'VIPs', href: '#vips'};
+const kNodesSection = {text: 'Nodes', href: '#nodes'};
+/** The page section for a problem that mentions no VIP or node. Kinds that are not listed affect the local node. */
+const kPageSections = new Map(Object.entries({
+  vips_declared: kVipsSection, vips_empty: kVipsSection, tasks_held: kVipsSection,
+  cut_off: kNodesSection, gossip: kNodesSection, hosts_held: kNodesSection, nodes_down: kNodesSection,
+  agents_unseen: kNodesSection, agents_untold: kNodesSection,
+  edge: {text: 'Ingress', href: '#edge'},
+  networks: {text: 'Overlay networks', href: '#networks'},
+}));
+
+export const runbookLink = (kind) => ({text: 'Runbook', href: `/runbook#${kRunbookSections.get(kind) ?? kOverviewSection}`});
+
+const vipLink = (label) => ({text: `VIP ${label}`, href: linkTo({vip: label})});
+const nodeLink = (host) => ({text: `Node ${host}`, href: linkTo({node: host})});
+
+/** Splits a message into words without surrounding punctuation. Matching whole words keeps 10.0.0.1 from matching 10.0.0.12. */
+const identifiersIn = (text) => new Set(String(text).split(/[\s,;()"'`]+/).map((word) => word.replace(/[.:]$/, '')));
+
+/** Returns the VIPs whose label, name or address occurs in the problem's text. */
+export function mentionedVips(problem, vips) {
+  const words = identifiersIn(problem.text);
+  return vips.filter((vip) => [vipLabel(vip), shortName(vip), vip.vip, vip.address].some((name) => words.has(name)));
+}
+
+function mentionedNodes(problem, nodes) {
+  const hosts = new Set([...identifiersIn(problem.text)].flatMap((word) => [word, hostOf(word)]));
+  return nodes.filter((node) => [nodeHost(node), ...(node.endpoints ?? []).map(hostOf)].some((host) => hosts.has(host)));
+}
+
+/** Returns [{text, href}]: the affected VIPs and nodes, then the runbook section. Relies on identifiers only, not on wording. */
+export function problemLinks(problem, {status, vips, nodes}) {
+  const hosts = new Set(mentionedNodes(problem, nodes ?? []).map(nodeHost));
+  const links = [...mentionedVips(problem, vips).map(vipLabel).map(vipLink), ...[...hosts].map(nodeLink)];
+  if (links.length === 0) {
+    const self = nodes?.find((node) => node.self);
+    const localHost = self ? nodeHost(self) : status.node?.addresses?.[0];
+    links.push(kPageSections.get(problem.kind) ?? (localHost ? nodeLink(localHost) : kNodesSection));
+  }
+  return [...links, runbookLink(problem.kind)];
+}
