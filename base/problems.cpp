@@ -12,9 +12,9 @@ constexpr std::size_t kMaxQuoted = 120;
 std::string_view to_string(ParseError error) noexcept {
   switch (error) {
     case ParseError::not_json:
-      return "not a JSON object, or cut short";
+      return "truncated or not a JSON object";
     case ParseError::unexpected_shape:
-      return "not the JSON document that was asked for";
+      return "a JSON document with an unexpected structure";
   }
   return "unknown";
 }

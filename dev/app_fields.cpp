@@ -57,10 +57,10 @@ std::vector<Label> environment_field(const JsonPlace& place) {
     const std::optional<JsonPlace> value = place.find(name);
     if (!value) continue;
     if (name.empty() || name.find('=') != std::string::npos) {
-      value->fail("an environment variable's name is not empty and has no '='");
+      value->fail("the name of an environment variable must not be empty or contain '='");
     }
     if (value->value().is_object()) {
-      value->notice("not set: secrets are not supported by muster-dev; write the value");
+      value->notice("ignored: muster-dev does not support secrets; use a literal value");
       continue;
     }
     out.push_back({.key = name, .value = value->text()});

@@ -14,7 +14,7 @@ namespace muster::dev {
 constexpr double kMaxSeconds = 7 * 24 * 3600.0;  // a week: more is a slip
 
 constexpr std::string_view kWantedId =
-    "an id such as /group/web: parts of lower-case letters, digits, '-' and inner dots";
+    "an ID such as /group/web, with segments of lowercase letters, digits, '-' and inner dots";
 
 /// The path of an app or a group, made absolute below `group`: "/product/web". Empty for the root.
 std::string path_field(const JsonPlace& place, const std::string& group);

@@ -24,7 +24,7 @@ AppFile load_file(const std::string& file, bool stand_ins = false) {
 void add_apps(std::vector<App> more, const std::string& file, std::vector<App>& apps) {
   for (App& app : more) {
     if (std::ranges::find(apps, app.id, &App::id) != apps.end()) {
-      throw UsageError{file + ": app " + app.id + " is given twice"};
+      throw UsageError{file + ": app " + app.id + " is defined twice"};
     }
     apps.push_back(std::move(app));
   }
@@ -38,9 +38,10 @@ void complain(const UsageError& error) {
 
 std::string read_file(const std::string& path) {
   std::error_code ignored;
-  if (std::filesystem::is_directory(path, ignored)) throw UsageError{path + ": is a folder"};
+  if (std::filesystem::is_directory(path, ignored))
+    throw UsageError{path + ": expected a file, got a directory"};
   std::ifstream in{path, std::ios::binary};
-  if (!in) throw UsageError{path + ": cannot be read"};
+  if (!in) throw UsageError{path + ": cannot read the file"};
   return {std::istreambuf_iterator<char>{in}, {}};
 }
 

@@ -30,13 +30,13 @@ void read_protocol(const JsonPlace& place, AppHealthCheck& check) {
 void read_check_command(const JsonPlace& place, AppHealthCheck& check) {
   const auto command = place.find("command");
   if (check.kind == HealthKind::command) {
-    if (!command) place.fail("COMMAND needs \"command\": {\"value\": \"...\"}");
+    if (!command) place.fail("protocol COMMAND requires \"command\": {\"value\": \"...\"}");
     command->only({"value"});
     const auto value = command->find_filled("value");
-    if (!value) command->fail("needs a value: the shell command to run");
+    if (!value) command->fail("\"value\" is missing; set it to the shell command to run");
     check.command = value->text();
   } else if (command) {
-    command->fail("only protocol COMMAND takes a command");
+    command->fail("a command is only valid with protocol COMMAND");
   }
 }
 
@@ -75,7 +75,7 @@ AppHealthCheck one_check(const JsonPlace& place, const std::vector<AppPort>& por
       {"ignoreHttp1xx"});
   if (const auto protocol = place.find_filled("ipProtocol")) {
     if (protocol->one_of({"IPv4", "IPv6"}) == "IPv6") {
-      protocol->notice("IPv6 is not supported by muster-dev; IPv4 is checked");
+      protocol->notice("muster-dev does not support IPv6 health checks and uses IPv4 instead");
     }
   }
   AppHealthCheck check;
@@ -95,12 +95,12 @@ void read_health(const JsonPlace& app, App& into) {
   for (const JsonPlace& item : list->items()) {
     const AppHealthCheck check = one_check(item, into.ports);
     const bool at_port = check.by_mesos && check.kind != HealthKind::command;
-    if (at_port && probed) item.fail("a Mesos task has one health check");
+    if (at_port && probed) item.fail("a task can have only one Mesos health check");
     probed = probed || at_port;
     if (!check.by_mesos) {
-      item.notice("Marathon's own check: Mesos never sees its result");
+      item.notice("Marathon runs this health check and does not report the result to Mesos");
     } else if (mesos_check(into) != nullptr) {
-      item.notice("a Mesos task has one health check: this one is not run");
+      item.notice("ignored: a task can have only one Mesos health check");
     }
     into.checks.push_back(check);
   }
@@ -109,10 +109,10 @@ void read_health(const JsonPlace& app, App& into) {
     return check.kind == HealthKind::command;
   };
   if (std::ranges::any_of(into.checks, command)) {
-    list->notice("the stand-in always passes COMMAND");
+    list->notice("COMMAND health checks always pass for a stand-in server");
   }
   if (std::ranges::any_of(into.checks, &AppHealthCheck::tls)) {
-    list->notice("the stand-in is asked without TLS");
+    list->notice("health checks of a stand-in server do not use TLS");
   }
 }
 

@@ -50,17 +50,18 @@ void read_command(const JsonPlace& app, bool stand_ins, App& into) {
   const auto args = app.find_filled("args");
   if (args) {
     for (const JsonPlace& arg : args->items()) into.args.push_back(arg.text());
-    if (!into.cmd.empty()) args->fail("give cmd or args, not both");
+    if (!into.cmd.empty()) args->fail("set either cmd or args, not both");
   }
   const bool image = into.container && !into.container->image.empty();
   // With an image, args are what its own command gets.
   into.stand_in = stand_ins || (into.cmd.empty() && (into.args.empty() || image));
   if (image) {
     const JsonPlace place = *app.find("container")->find("docker")->find("image");
-    place.notice(into.stand_in ? "not pulled: a stand-in listens on the app's ports"
-                               : "not pulled: cmd runs as a local process; or --stand-ins");
+    place.notice(into.stand_in ? "image not pulled: a stand-in server listens on the app's ports"
+                               : "image not pulled: cmd runs as a local process; use --stand-ins "
+                                 "to run a stand-in server instead");
   } else if (into.stand_in && !stand_ins) {
-    app.notice("neither cmd nor args: a stand-in listens on the app's ports");
+    app.notice("no cmd or args: a stand-in server listens on the app's ports");
   }
 }
 
@@ -72,7 +73,7 @@ void read_sizes(const JsonPlace& app, App& into) {
   if (const auto n = app.find("mem")) into.mem = n->number(0, 1e9);
   if (const auto n = app.find("disk")) into.disk = n->number(0, 1e12);
   if (const auto n = app.find("gpus")) into.gpus = static_cast<unsigned>(n->integer(0, 1000));
-  if (into.gpus > 0) app.find("gpus")->notice("the nodes have none");
+  if (into.gpus > 0) app.find("gpus")->notice("development cluster nodes have no GPUs");
 }
 
 void read_timing(const JsonPlace& app, App& into) {
@@ -90,7 +91,7 @@ void refuse_others(const JsonPlace& place) {
   constexpr std::pair<std::string_view, std::string_view> kOthers[] = {
       {"containers", "pods"},
       {"spec", "pods"},
-      {"run", "jobs of Metronome"},
+      {"run", "Metronome jobs"},
       {"affectedApps", "deployments"},
       {"appId", "tasks"}};
   for (const auto& [field, what] : kOthers) {
@@ -106,18 +107,19 @@ class FileReader {
     const JsonPlace root{document, "", out_.notices};
     read_all(root, "", 0);
     if (out_.apps.empty()) {
-      root.fail(pods_ ? "no app in it, and pods are not supported by muster-dev" : "no app in it");
+      root.fail(pods_ ? "the file defines no apps, and muster-dev does not support pods"
+                      : "the file defines no apps");
     }
     std::set<std::string> ids;
     for (const App& app : out_.apps) {
-      if (!ids.insert(app.id).second) root.fail("app " + app.id + " is there twice");
+      if (!ids.insert(app.id).second) root.fail("app " + app.id + " is defined twice");
     }
     return std::move(out_);
   }
 
  private:
   void read_all(const JsonPlace& place, const std::string& group, unsigned depth) {
-    if (depth > kMaxGroupDepth) place.fail("groups are nested too deep");
+    if (depth > kMaxGroupDepth) place.fail("groups are nested too deeply");
     if (place.value().is_array()) {
       for (const JsonPlace& item : place.items()) read_all(item, group, depth + 1);
       return;
@@ -138,7 +140,7 @@ class FileReader {
     place.only({"id", "apps", "groups", "version", "pods"},
                {"dependencies", "enforceRole", "scaleBy"});
     if (const auto pods = place.find_filled("pods")) {
-      pods->notice("left out: pods are not supported by muster-dev");
+      pods->notice("ignored: pods are not supported by muster-dev");
       pods_ = true;
     }
     const auto id = place.find("id");
@@ -152,9 +154,10 @@ class FileReader {
     const auto id = place.find_filled("id");
     if (!id) {
       if (const auto message = place.find_filled("message")) {
-        message->fail("this is no app, but what Marathon says of one: " + message->text());
+        message->fail("expected an app definition, got a Marathon error response: " +
+                      message->text());
       }
-      place.fail("an app needs an id, such as \"/web\"");
+      place.fail("\"id\" is missing; set it to an app ID such as \"/web\"");
     }
     refuse_others(place);
     App out;
@@ -190,17 +193,18 @@ std::string line_and_column(std::string_view text, std::size_t at) {
 std::string why_no_json(std::string_view text, std::size_t at) {
   constexpr std::string_view kBlanks = " \t\r\n";
   if (text.find_first_not_of(kBlanks) == std::string_view::npos)
-    return "not JSON: the file is empty";
+    return "invalid JSON: the file is empty";
   const std::string_view rest = text.substr(at);
   if (rest.find_first_not_of(kBlanks) == std::string_view::npos)
-    return "not JSON: it ends too early";
+    return "invalid JSON: unexpected end of file";
   const std::size_t before = text.substr(0, at).find_last_not_of(kBlanks);
   const bool closes = rest.starts_with('}') || rest.starts_with(']');
   if (closes && before != std::string_view::npos && text[before] == ',') {
-    return "not JSON: a comma with nothing behind it";
+    return "invalid JSON: trailing comma";
   }
-  if (rest.starts_with('/') || rest.starts_with('#')) return "not JSON: it has no comments";
-  return "not JSON: did not expect " +
+  if (rest.starts_with('/') || rest.starts_with('#'))
+    return "invalid JSON: comments are not allowed";
+  return "invalid JSON: unexpected " +
          std::string{cut_text(rest.substr(0, rest.find_first_of(kBlanks)), 20)};
 }
 
@@ -212,14 +216,14 @@ Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins) {
   if (const std::size_t lost = is_utf8(octets) ? std::string::npos : text.find("\xEF\xBF\xBD");
       lost != std::string::npos) {
     return AppError{.where = line_and_column(text, lost),
-                    .what = "not UTF-8; save the file as UTF-8"};
+                    .what = "invalid encoding; save the file as UTF-8"};
   }
   json::parser parser;
   json::error_code error;
   const std::size_t read = parser.write_some(text.data(), text.size(), error);
   if (error) return AppError{.where = line_and_column(text, read), .what = why_no_json(text, read)};
   if (text.find_first_not_of(" \t\r\n", read) != std::string_view::npos) {
-    return AppError{.where = "after the end", .what = "expected one JSON document, found more"};
+    return AppError{.where = "end of document", .what = "expected one JSON document, found more"};
   }
   const json::value document = parser.release();
   try {

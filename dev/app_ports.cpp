@@ -108,7 +108,7 @@ std::optional<std::vector<AppPort>> host_ports(const JsonPlace& app) {
   // Marathon's answers have both, and there they say the same.
   if (!numbers.empty() &&
       !std::ranges::equal(numbers, out, {}, &AppPort::service_port, &AppPort::service_port)) {
-    ports->notice("ignored beside portDefinitions");
+    ports->notice("ignored because portDefinitions is set");
   }
   return out;
 }
@@ -133,10 +133,10 @@ std::optional<std::vector<AppPort>> mapped_ports(const JsonPlace& app, NetworkMo
     if (list->items().empty()) continue;
     if (network == NetworkMode::host) {
       list->notice(
-          "ignored: the app has the host's network; a container's is "
+          "ignored because the app uses host networking; for bridge networking, set "
           "\"networks\": [{\"mode\": \"container/bridge\"}]");
     } else if (!out->empty()) {
-      list->notice("ignored beside container/portMappings");
+      list->notice("ignored because container/portMappings is set");
     } else {
       for (const JsonPlace& item : list->items()) {
         out->push_back(port_mapping(item, network, form.number));
@@ -158,9 +158,10 @@ AppPort default_port(NetworkMode network) {
 
 void read_network(const JsonPlace& app, App& into) {
   if (read_networks(app, into)) {
-    if (const auto address = app.find("ipAddress")) address->notice("ignored beside networks");
+    if (const auto address = app.find("ipAddress"))
+      address->notice("ignored because networks is set");
     if (const auto network = inner(inner(app.find("container"), "docker"), "network")) {
-      network->notice("ignored beside networks");
+      network->notice("ignored because networks is set");
     }
   } else {
     read_old_network(app, into);
@@ -180,7 +181,7 @@ void read_ports(const JsonPlace& app, App& into) {
     into.ports = mappings.value_or(otherwise);
     for (const std::string_view key : {"portDefinitions", "ports"}) {
       if (const auto field = app.find_filled(key)) {
-        field->notice("ignored: a container's network takes portMappings");
+        field->notice("ignored on a container network; use portMappings");
       }
     }
     // Marathon sees to it that a container has as many ports as it asked for in any form.

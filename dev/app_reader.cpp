@@ -60,7 +60,7 @@ bool is_lower_equal(std::string_view a, std::string_view b) {
 }  // namespace
 
 void JsonPlace::expected(std::string_view wanted) const {
-  fail("expected " + std::string{wanted} + ", not " + shown(*value_));
+  fail("expected " + std::string{wanted} + ", got " + shown(*value_));
 }
 
 void JsonPlace::fail(std::string what) const {
@@ -89,7 +89,7 @@ std::string JsonPlace::text() const {
   if (!value_->is_string()) expected("a string");
   const json::string& string = value_->get_string();
   // A NUL cannot be in a command, an argument or a variable, and would silently cut it short.
-  if (std::find(string.begin(), string.end(), '\0') != string.end()) fail("contains a NUL octet");
+  if (std::find(string.begin(), string.end(), '\0') != string.end()) fail("contains a NUL byte");
   return std::string{string};
 }
 
@@ -108,7 +108,7 @@ double JsonPlace::number(double least, double most) const {
 
 std::uint64_t JsonPlace::integer(std::uint64_t least, std::uint64_t most) const {
   const std::string wanted =
-      "a whole number from " + std::to_string(least) + " to " + std::to_string(most);
+      "an integer from " + std::to_string(least) + " to " + std::to_string(most);
   json::error_code error;
   if (!value_->is_number()) expected(wanted);
   const auto number = value_->to_number<std::uint64_t>(error);  // 3.0 is accepted, 3.5 and -1 not
@@ -152,7 +152,7 @@ void JsonPlace::only(std::initializer_list<std::string_view> known,
                      std::initializer_list<std::string_view> ignored) const {
   for (const std::string_view key : ignored) {
     const auto member = find(key);
-    if (member && !says_nothing(member->value())) member->notice("has no effect here");
+    if (member && !says_nothing(member->value())) member->notice("has no effect in muster-dev");
   }
   std::vector<std::string> fields{known.begin(), known.end()};
   fields.insert(fields.end(), ignored.begin(), ignored.end());
@@ -168,7 +168,7 @@ void JsonPlace::unknown(std::string_view key, std::vector<std::string> fields) c
   const auto meant = nearest(key, fields);
   const std::string hint = meant ? "; did you mean " + *meant + "?" : "";
   if (meant && key.size() >= kSlipLetters) place.fail("unknown field" + hint);
-  place.notice("unknown field, ignored as Marathon does" + hint);
+  place.notice("unknown field, ignored (as in Marathon)" + hint);
 }
 
 }  // namespace muster::dev

@@ -13,7 +13,7 @@ namespace {
 constexpr std::size_t kCommandOctets = 100;
 
 std::string command_text(const App& app) {
-  if (app.stand_in) return "a stand-in";
+  if (app.stand_in) return "a stand-in server";
   std::string text = app.cmd;
   for (const std::string& arg : app.args) text += (text.empty() ? "" : " ") + arg;
   const std::string_view cut = cut_text(text, kCommandOctets);
@@ -21,8 +21,8 @@ std::string command_text(const App& app) {
 }
 
 std::string network_text(const App& app) {
-  if (app.network == NetworkMode::host) return "the host's network";
-  if (app.network == NetworkMode::bridge) return "a bridge";
+  if (app.network == NetworkMode::host) return "the host network";
+  if (app.network == NetworkMode::bridge) return "a bridge network";
   return "the network " + printable(app.network_name);
 }
 
@@ -30,7 +30,7 @@ std::string port_text(const AppPort& port) {
   std::string out;
   if (port.name) out += printable(*port.name) + ": ";
   const std::uint16_t inside = port.container_port.value_or(0);
-  if (inside != 0) out += "port " + std::to_string(inside) + " behind ";
+  if (inside != 0) out += "container port " + std::to_string(inside) + ", ";
   if (port.fixed_host_port) {
     out += "host port " + std::to_string(*port.fixed_host_port);
   } else {
@@ -48,9 +48,9 @@ std::string health_text(const AppHealthCheck& check) {
   std::string out = check.kind == HealthKind::tcp ? "TCP"
                     : check.tls                   ? "HTTPS " + printable(check.path)
                                                   : "HTTP " + printable(check.path);
-  out += check.port ? " at port " + std::to_string(*check.port)
-                    : " at $PORT" + std::to_string(check.port_index.value_or(0));
-  return out + (check.by_mesos ? "" : ", by Marathon");
+  out += check.port ? " on port " + std::to_string(*check.port)
+                    : " on $PORT" + std::to_string(check.port_index.value_or(0));
+  return out + (check.by_mesos ? "" : ", run by Marathon");
 }
 
 }  // namespace
@@ -62,7 +62,8 @@ std::string describe(const App& app) {
   for (std::size_t i = 0; i < app.ports.size(); ++i) {
     out += "  $PORT" + std::to_string(i) + " " + port_text(app.ports[i]) + "\n";
   }
-  for (const AppHealthCheck& check : app.checks) out += "  health " + health_text(check) + "\n";
+  for (const AppHealthCheck& check : app.checks)
+    out += "  health check " + health_text(check) + "\n";
   return out;
 }
 
@@ -83,7 +84,7 @@ std::vector<std::string> folded(const std::vector<std::string>& notices) {
   }
   for (std::string& notice : out) {
     const std::size_t others = more[kind(notice)] - 1;
-    if (others > 0) notice += " (and " + std::to_string(others) + " more like it)";
+    if (others > 0) notice += " (and " + std::to_string(others) + " similar)";
   }
   return out;
 }

@@ -39,7 +39,7 @@ void mount_private() {
   if (::mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0 ||
       ::mount("muster-dev", "/run", "tmpfs", MS_NOSUID | MS_NODEV, kTmpfsOptions) != 0 ||
       ::mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, nullptr) != 0) {
-    throw std::system_error{errno, std::generic_category(), "mounting /run and /proc"};
+    throw std::system_error{errno, std::generic_category(), "cannot mount /run and /proc"};
   }
 }
 
@@ -183,7 +183,7 @@ void Cluster::start_agents() {
 void Cluster::greet() {
   const std::string last = std::to_string(options_.nodes);
   terminal_.line("muster-dev: cluster \"" + options_.name + "\", " + last +
-                 (options_.nodes == 1 ? " node" : " nodes") + "; Ctrl-C ends it");
+                 (options_.nodes == 1 ? " node" : " nodes") + "; press Ctrl-C to stop");
   std::vector<std::vector<std::string>> rows;
   for (const Node& node : network_.nodes) {
     rows.push_back({node.name(), node_address(node.number), node_address6(node.number),
@@ -194,7 +194,7 @@ void Cluster::greet() {
   const std::string port = ":" + std::to_string(kMarathonPort);
   rows.push_back({"marathon", master_address() + port, "", "standby " + standby_address() + port});
   for (const std::string& network : cni_->networks()) {
-    rows.push_back({"network " + network, "", "", "containers by muster-cni"});
+    rows.push_back({"network " + network, "", "", "managed by muster-cni"});
   }
   std::string table = aligned(rows, "  ");
   table.pop_back();
@@ -256,7 +256,7 @@ asio::awaitable<void> Cluster::announce_ready() {
     co_await sleep_for(kReadyEvery);
   }
   terminal_.settle(
-      "[" + terminal_.age() + "] ready: every task runs, every node answers" +
+      "[" + terminal_.age() + "] ready: all tasks are running and all nodes are ready" +
       (vip_.empty() ? "" : "; try: muster-dev exec" + name_option() + " 1 -- " + vip_));
   [[maybe_unused]] const auto told = ::write(handles_.life.get(), "ready\n", 6);
 }

@@ -45,7 +45,7 @@ Fd copy_of(const Fd& fd) {
 unsigned Cluster::node_number(const json::object& request) const {
   const std::int64_t number = integer(request, "node").value_or(0);
   if (number < 1 || number > options_.nodes) {
-    throw std::runtime_error{"no such node; there are 1 to " + std::to_string(options_.nodes)};
+    throw std::runtime_error{"no such node; expected 1 to " + std::to_string(options_.nodes)};
   }
   return static_cast<unsigned>(number);
 }
@@ -84,23 +84,25 @@ asio::awaitable<ControlAnswer> Cluster::answer(json::object request,
     const std::int64_t to = integer(request, "instances").value_or(-1);
     if (to < 0 || to > 1000) throw std::runtime_error{"instances: expected 0 to 1000"};
     if (!launcher_->scale(app, static_cast<unsigned>(to))) {
-      throw std::runtime_error{"no app " + app + "; see muster-dev ps"};
+      throw std::runtime_error{"app " + app + " not found; list apps with muster-dev ps"};
     }
-    out = said(app + ": " + std::to_string(to) + " instances");
+    out = said("scaled " + app + " to " + std::to_string(to) + " instances");
   } else if (command == "remove") {
     const std::string app = text(request, "app");
-    if (!launcher_->remove(app)) throw std::runtime_error{"no app " + app + "; see muster-dev ps"};
-    out = said(app + " is removed");
+    if (!launcher_->remove(app))
+      throw std::runtime_error{"app " + app + " not found; list apps with muster-dev ps"};
+    out = said("removed " + app);
   } else if (command == "kill-agent") {
     const unsigned node = node_number(request);
     if (!daemons_->kill(node, flag(request, "restart"))) {
-      throw std::runtime_error{"muster does not run there"};
+      throw std::runtime_error{"the daemon is not running on that node"};
     }
-    out = said("killed muster on node" + std::to_string(node));
+    out = said("killed the daemon on node" + std::to_string(node));
   } else if (command == "start-agent") {
     const unsigned node = node_number(request);
-    if (!daemons_->start(node)) throw std::runtime_error{"muster runs there already"};
-    out = said("started muster on node" + std::to_string(node));
+    if (!daemons_->start(node))
+      throw std::runtime_error{"the daemon is already running on that node"};
+    out = said("started the daemon on node" + std::to_string(node));
   } else if (command == "master") {
     out = master_command(text(request, "action"));
   } else if (command == "marathon") {
@@ -112,7 +114,8 @@ asio::awaitable<ControlAnswer> Cluster::answer(json::object request,
     timer->async_wait([timer](const boost::system::error_code&) { ::_exit(0); });
     out = said("stopped");
   } else {
-    throw std::runtime_error{"unknown command; is this muster-dev another version?"};
+    throw std::runtime_error{
+        "unknown command; the cluster may have been started by a different version of muster-dev"};
   }
   co_return out;
 }
@@ -171,7 +174,8 @@ asio::awaitable<ControlAnswer> Cluster::wait_ready(double seconds, bool apps_onl
     if (ready) co_return said("ready: " + why);
     if (why != told) progress(why);
     told = why;
-    if (Clock::now() >= until) throw std::runtime_error{"not ready in time: " + why};
+    if (Clock::now() >= until)
+      throw std::runtime_error{"timed out waiting for the cluster: " + why};
     timer.expires_after(kPoll);
     co_await timer.async_wait(asio::use_awaitable);
   }
@@ -198,11 +202,11 @@ ControlAnswer Cluster::logs(const std::string& which) {
   } else if (const auto found = launcher_->log_of(which)) {
     path = *found;
   } else {
-    throw std::runtime_error{"no such task; give a node's number, a task id, /app or /app#2"};
+    throw std::runtime_error{"no such task; specify a node number, a task ID, /app or /app#2"};
   }
   ControlAnswer out;
   out.descriptors.emplace_back(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (!out.descriptors.back()) throw std::runtime_error{"it has printed nothing yet"};
+  if (!out.descriptors.back()) throw std::runtime_error{"there is no log output yet"};
   return out;
 }
 
@@ -214,7 +218,7 @@ ControlAnswer Cluster::kill(const json::object& request) {
   const auto instance = static_cast<unsigned>(integer(request, "instance").value_or(1));
   const auto done =
       task.empty() ? launcher_->kill(app, instance, signal) : launcher_->kill(task, signal);
-  if (!done) throw std::runtime_error{"no such task runs; see muster-dev ps"};
+  if (!done) throw std::runtime_error{"no such task is running; list tasks with muster-dev ps"};
   return said(*done);
 }
 
@@ -222,28 +226,29 @@ ControlAnswer Cluster::master_command(const std::string& action) {
   if (action == "failover") {
     const std::string problem = fail_over();
     if (!problem.empty()) throw std::runtime_error{problem};
-    return said("the other master takes over; the agents follow in a few seconds");
+    return said("failing over to the standby master; the Mesos agents reregister in a few seconds");
   }
   if (action == "kill") {
     if (!master_up_ || master_->phase() != MasterPhase::leading) {
-      throw std::runtime_error{master_up_ ? "it is still coming back" : "it is gone already"};
+      throw std::runtime_error{master_up_ ? "the master is still recovering"
+                                          : "the master is already stopped"};
     }
     master_up_ = false;
     master_->set_phase(MasterPhase::starting);  // so that nothing is announced meanwhile
     leading_http().close();
-    return said("the master is gone");
+    return said("stopped the master");
   }
-  if (master_up_) throw std::runtime_error{"the master runs"};
+  if (master_up_) throw std::runtime_error{"the master is already running"};
   tasks_.spawn(bring_master_back());
-  return said("the master comes back; its agents follow in a few seconds");
+  return said("starting the master; the Mesos agents reregister in a few seconds");
 }
 
 ControlAnswer Cluster::cut(unsigned node, bool heal) {
   // Its port of the switch: the node itself notices nothing but silence.
   run_tool({"ip", "link", "set", "p" + std::to_string(node), heal ? "up" : "down"}, "", {});
   network_.nodes[node - 1].cut_off = !heal;
-  return said("node" + std::to_string(node) + (heal ? " is back on" : " is cut off") +
-              " the network");
+  return said("node" + std::to_string(node) +
+              (heal ? " is reconnected to" : " is disconnected from") + " the network");
 }
 
 }  // namespace muster::dev

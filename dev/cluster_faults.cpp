@@ -37,14 +37,16 @@ ApiResponse Cluster::agent_side_answer(AgentSide& side, const ApiRequest& reques
 }
 
 MasterFaults::Acts Cluster::agent_acts(unsigned node) {
-  const auto not_here = [] { return std::string{"an agent has no stream and no scheduler"}; };
+  const auto not_here = [] {
+    return std::string{"this fault applies only to a master, not to a Mesos agent"};
+  };
   return {
       .say = [not_here](const std::string&) { return not_here(); },
       .hang_up = not_here,
       .agent =
           [this, node](std::string_view act, std::int64_t) {
             if (act != "forget" && act != "remember") {
-              return std::string{"expected the act forget or remember"};
+              return std::string{"\"act\" must be forget or remember"};
             }
             std::next(agents_.begin(), node - 1)->forgets = act == "forget";
             return std::string{};
@@ -82,7 +84,7 @@ std::string Cluster::agent_act(std::string_view act, std::int64_t node) {
   } else if (act == "remove") {
     master_->remove_agent(id, wall_now());
   } else {
-    return "expected the act unreachable, return or remove";
+    return "\"act\" must be unreachable, return or remove";
   }
   return {};
 }
@@ -95,13 +97,13 @@ std::string Cluster::framework_act(std::string_view act) {
   } else if (act == "return") {
     master_->subscribe_framework(wall_now());
   } else {
-    return "expected the act teardown, disconnect or return";
+    return "\"act\" must be teardown, disconnect or return";
   }
   return {};
 }
 
 std::string Cluster::fail_over() {
-  if (!master_up_ || master_->phase() != MasterPhase::leading) return "nobody leads just now";
+  if (!master_up_ || master_->phase() != MasterPhase::leading) return "there is no leading master";
   tasks_.spawn(take_over());
   return {};
 }

@@ -27,19 +27,19 @@ void Cluster::start_marathon() {
 std::string Cluster::marathon_command(const std::string& action, const std::string& value) {
   if (action == "failover") {
     marathon_server_->fail_over();
-    return "the other Marathon takes over, without any result of its own checks";
+    return "failing over to the standby Marathon; Marathon health check results are reset";
   }
   if (action == "refuse") {
     marathon_server_->refuse(value);
-    return "Marathon is " + marathon_server_->state();
+    return "Marathon state: " + marathon_server_->state();
   }
   if (action == "start") {
     marathon_server_->recover();
-    return "Marathon is well";
+    return "Marathon is running normally";
   }
   const double seconds = action == "away" ? std::strtod(value.c_str(), nullptr) : kRestartSeconds;
   marathon_server_->go_away(seconds);
-  return "Marathon is gone, and comes back without any result of its own checks";
+  return "stopped Marathon; it will restart without its health check results";
 }
 
 }  // namespace muster::dev

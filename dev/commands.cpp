@@ -54,7 +54,7 @@ int say(const std::string& name, const json::object& request) {
   const std::size_t order[] = {3, 1, 2};
   for (std::size_t i = 0; i < 3; ++i) {
     if (::setns(answer.descriptors[order[i]].get(), kinds[i]) != 0) {
-      std::fprintf(stderr, "muster-dev: entering the node: %s\n", std::strerror(errno));
+      std::fprintf(stderr, "muster-dev: cannot enter the node: %s\n", std::strerror(errno));
       ::_exit(125);
     }
   }
@@ -78,15 +78,15 @@ int say(const std::string& name, const json::object& request) {
 void check_marathon_value(const std::string& action, const std::string& value) {
   if (action == "refuse") {
     if (value == "503" || value == "401" || value == "silent") return;
-    throw UsageError{"refuse: expected 503, 401 or silent, not \"" + value + "\""};
+    throw UsageError{"refuse: expected 503, 401 or silent, got \"" + value + "\""};
   }
   if (action == "away") {
     char* end = nullptr;
     const double seconds = std::strtod(value.c_str(), &end);
     if (!value.empty() && *end == '\0' && seconds > 0 && seconds <= kMaxAway) return;
-    throw UsageError{"away: expected seconds up to a day, not \"" + value + "\""};
+    throw UsageError{"away: expected a number of seconds up to 86400, got \"" + value + "\""};
   }
-  if (!value.empty()) throw UsageError{action + " takes nothing more"};
+  if (!value.empty()) throw UsageError{action + " does not take a value"};
 }
 
 }  // namespace
@@ -129,7 +129,7 @@ int command_wait(const std::string& name, unsigned seconds, bool apps_only) {
       } catch (const std::runtime_error&) {
         if (tenth >= seconds * 10) throw;
       }
-      terminal.status("waiting: the cluster is not there yet");
+      terminal.status("waiting: the cluster has not started yet");
       ::usleep(100'000);
     }
   }();
@@ -143,7 +143,7 @@ int command_wait(const std::string& name, unsigned seconds, bool apps_only) {
 int command_logs(const std::string& name, const std::string& which, bool follow) {
   ::signal(SIGPIPE, SIG_DFL);  // `logs -f | head` ends with head
   const ControlAnswer answer = ControlClient{name}.call({{"command", "logs"}, {"which", which}});
-  if (answer.descriptors.empty()) throw std::runtime_error{"no log came"};
+  if (answer.descriptors.empty()) throw std::runtime_error{"the cluster did not return a log file"};
   const int log = answer.descriptors[0].get();
   char buffer[65536];
   for (;;) {
@@ -164,14 +164,14 @@ int command_exec(const std::string& name, unsigned node, bool container,
   const ControlAnswer answer =
       ControlClient{name}.call({{"command", "exec"}, {"node", node}, {"container", container}});
   if (answer.descriptors.size() != 4)
-    throw std::runtime_error{"the node's namespaces did not come"};
+    throw std::runtime_error{"the cluster did not return the node's namespaces"};
   char directory[4096];
   if (::getcwd(directory, sizeof directory) == nullptr) std::strcpy(directory, "/");
   if (::setns(answer.descriptors[0].get(), CLONE_NEWPID) != 0) {
-    throw std::runtime_error{std::string{"entering the cluster: "} + std::strerror(errno)};
+    throw std::runtime_error{std::string{"cannot enter the cluster: "} + std::strerror(errno)};
   }
   const int pid = ::fork();
-  if (pid < 0) throw std::runtime_error{"the cluster is gone"};
+  if (pid < 0) throw std::runtime_error{"the cluster has stopped"};
   if (pid == 0) enter_and_exec(answer, directory, argv);
   // The terminal sends these to both; it is the command's to decide what they mean.
   ::signal(SIGINT, SIG_IGN);
@@ -226,7 +226,7 @@ int command_stop(const std::string& name) {
     }
     ::usleep(100'000);
   }
-  throw std::runtime_error{"it has not ended after 10 s"};
+  throw std::runtime_error{"the cluster did not stop within 10 s"};
 }
 
 std::optional<int> parse_signal(const std::string& text) {

@@ -108,7 +108,7 @@ struct ControlServer::Impl {
     json::error_code bad;
     json::value request = json::parse(std::string_view{text}.substr(0, octets), bad);
     if (bad || !request.is_object()) {
-      answer.body["error"] = "not a request";
+      answer.body["error"] = "invalid request";
     } else {
       // Progress is for a person who waits: what does not fit the socket now is not worth waiting.
       const Progress progress = [&socket](std::string line) {
@@ -148,16 +148,16 @@ ControlClient::ControlClient(const std::string& name)
   const socklen_t size = abstract_address(name, address);
   if (::connect(socket_.get(), reinterpret_cast<const sockaddr*>(&address), size) != 0) {
     throw std::runtime_error{
-        errno == ECONNREFUSED
-            ? "no cluster named \"" + name + "\" runs here; start one: muster-dev examples/web.json"
-            : std::string{"cannot reach the cluster: "} + std::strerror(errno)};
+        errno == ECONNREFUSED ? "no cluster named \"" + name +
+                                    "\" is running; start one with: muster-dev examples/web.json"
+                              : std::string{"cannot reach the cluster: "} + std::strerror(errno)};
   }
 }
 
 ControlAnswer ControlClient::call(const json::object& request,
                                   const std::function<void(const std::string&)>& progress) {
   if (::geteuid() != 0) {
-    throw std::runtime_error{"only root may ask the cluster. Try: sudo " +
+    throw std::runtime_error{"controlling the cluster requires root. Try: sudo " +
                              std::filesystem::read_symlink("/proc/self/exe").string() + " ..."};
   }
   const std::string line = json::serialize(request) + "\n";
@@ -192,7 +192,7 @@ ControlAnswer ControlClient::call(const json::object& request,
     const ssize_t got = ::recvmsg(socket_.get(), &message, MSG_CMSG_CLOEXEC);
     if (got < 0 && errno == EINTR) continue;
     if (got <= 0 || pending_.size() > kMaxAnswer) {
-      throw std::runtime_error{"the cluster has gone away"};
+      throw std::runtime_error{"lost the connection to the cluster"};
     }
     for (cmsghdr* header = CMSG_FIRSTHDR(&message); header != nullptr;
          header = CMSG_NXTHDR(&message, header)) {

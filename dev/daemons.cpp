@@ -126,7 +126,7 @@ void Daemons::ended(unsigned number, int status) {
     daemon.note = WIFSIGNALED(status) ? std::string{"died: "} + ::strsignal(WTERMSIG(status))
                                       : "exited with status " + std::to_string(WEXITSTATUS(status));
     context_.report("node" + std::to_string(number) + ": muster " + daemon.note +
-                    "; its output: muster-dev logs " + std::to_string(number));
+                    "; see muster-dev logs " + std::to_string(number));
   }
   if (std::exchange(daemon.restart, false)) start(number);
 }

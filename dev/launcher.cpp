@@ -107,7 +107,7 @@ asio::awaitable<void> Launcher::live(Slot& slot) {
     if (age >= kStableSeconds) slot.backoff.succeeded();
     if (finish(slot) && slot.wanted) {
       const double delay = slot.backoff.failed();
-      slot.note = "again in " + short_seconds(delay);
+      slot.note = "restarting in " + short_seconds(delay);
       co_await rest(slot, delay);
     }
   }
@@ -213,7 +213,7 @@ void Launcher::prepare(Slot& slot, Task made) {
 asio::awaitable<bool> Launcher::launch(Slot& slot) {
   auto at = place(slot);
   if (!at) {
-    slot.note = "no node has the ports it asks for";
+    slot.note = "no node has the requested ports available";
     co_return false;
   }
   Task made;
@@ -303,7 +303,7 @@ bool Launcher::finish(Slot& slot) {
   context_.report(label(slot) +
                   (slot.unhealthy_kill ? " killed as unhealthy: "
                    : slot.kill         ? " killed: "
-                                       : " ended: ") +
+                                       : " exited: ") +
                   message);
   release(*slot.app, task);
   slot.task.reset();

@@ -242,7 +242,8 @@ void parse_url(const std::string& url, LoadOptions& into) {
   into.path = slash == rest.size() ? "/" : std::string{rest.substr(slash)};
   if (authority.starts_with('[')) {
     const std::size_t close = authority.find(']');
-    if (close == std::string_view::npos) throw std::runtime_error{"--url: a ] is missing"};
+    if (close == std::string_view::npos)
+      throw std::runtime_error{"--url: the IPv6 address has no closing ]"};
     into.host = authority.substr(1, close - 1);
     authority.remove_prefix(close + 1);
   } else {
@@ -265,7 +266,8 @@ void parse_udp_target(const std::string& target, LoadOptions& into) {
 
 int run_load(const LoadOptions& options) {
   if (options.rate * options.seconds > kMaxRequests) {
-    throw std::runtime_error{"--rate times --seconds: at most 10,000,000 requests"};
+    throw std::runtime_error{
+        "too many requests: --rate times --seconds must not exceed 10,000,000"};
   }
   Load load{options};
   const LoadReport report = load.run();

@@ -57,7 +57,7 @@ class CommandLine {
     } catch (const CLI::ParseError& error) {
       if (error.get_exit_code() == static_cast<int>(CLI::ExitCodes::ExtrasError) && own == argc &&
           std::string_view{argv[1]} == "exec") {
-        throw UsageError{"the command follows after --, as in: muster-dev exec 1 -- sh"};
+        throw UsageError{"put the command after --, for example: muster-dev exec 1 -- sh"};
       }
       const int status = app_.exit(error);
       return status == 0 ? 0 : 2;
@@ -80,8 +80,8 @@ class CommandLine {
     }
     const auto meant = muster::nearest(first, commands);
     throw UsageError{
-        "there is no command or file \"" + first + "\"" +
-        (meant ? "; is \"" + *meant + "\" meant?" : "; muster-dev --help lists the commands")};
+        "unknown command or file \"" + first + "\"" +
+        (meant ? "; did you mean \"" + *meant + "\"?" : "; muster-dev --help lists the commands")};
   }
 
   CLI::App* add(const std::string& name, const std::string& what, std::function<int()> action) {
@@ -98,30 +98,41 @@ class CommandLine {
   }
 
   void name_option(CLI::App* command) {
-    command->add_option("--name", name_, "Which cluster, if several run; or MUSTER_DEV_NAME")
+    command->add_option("--name", name_, "Select the cluster by name (or set MUSTER_DEV_NAME)")
+        ->type_name("NAME")
         ->capture_default_str();
   }
 
   void add_run() {
     app_.require_subcommand(0, 1);
     name_option(&app_);
-    app_.add_option("APP.json", run_.files, "Marathon app definitions to run");
-    app_.add_flag("--stand-ins", run_.stand_ins,
-                  "Run no app's command, but a server that listens on its ports");
-    app_.add_option("--nodes", run_.nodes, "How many nodes")
-        ->check(CLI::Range(1U, kMaxNodes))
+    app_.add_option("APP.json", run_.files, "Run the Marathon app definitions in these files")
+        ->type_name("");
+    app_.add_flag(
+        "--stand-ins", run_.stand_ins,
+        "Replace each app's command with a stand-in server that listens on the app's ports");
+    app_.add_option("--nodes", run_.nodes,
+                    "Set the number of nodes, from 1 to " + std::to_string(kMaxNodes))
+        ->type_name("COUNT")
+        ->check(CLI::Range(1U, kMaxNodes).description(""))
         ->capture_default_str();
-    app_.add_option("--muster", run_.muster, "The muster to start on each node");
+    app_.add_option("--muster", run_.muster, "Run this muster binary on each node")
+        ->type_name("PATH");
     app_.add_option("--extra-config", run_.extra_config,
-                    "A TOML file to lay over every node's configuration");
-    app_.add_option("--source", run_.source, "Who tells each muster what runs on its node")
+                    "Merge this TOML file into every node's configuration")
+        ->type_name("FILE");
+    app_.add_option("--source", run_.source,
+                    "Read each node's tasks from the Mesos master or from the local Mesos agent")
+        ->type_name("SOURCE")
         ->check(CLI::IsMember({"master", "agent"}))
         ->capture_default_str();
-    app_.add_flag("--marathon", run_.marathon, "Every muster follows the cluster's Marathon");
+    app_.add_flag("--marathon", run_.marathon, "Connect every daemon to the emulated Marathon");
     app_.add_option("--marathon-credentials", run_.marathon_credentials,
-                    "USER:PASSWORD without which Marathon answers nobody");
+                    "Require these credentials for requests to Marathon")
+        ->type_name("USER:PASSWORD");
     app_.add_option("--ready-file", run_.ready_file,
-                    "Written once every app runs and every node is ready");
+                    "Create this file when all apps are running and all nodes are ready")
+        ->type_name("FILE");
     action_ = [this]() -> int {
       if (run_.files.empty()) {
         std::printf("%s", app_.help().c_str());
@@ -133,105 +144,144 @@ class CommandLine {
 
   void add_cluster_commands() {
     CLI::App* check =
-        add("check", "Say what muster-dev reads in app definitions, and start nothing",
+        add("check", "Validate and summarize app definitions without starting a cluster",
             [this] { return check_files(run_.files); });
-    check->add_option("APP.json", run_.files, "Marathon app definitions")->required();
+    check->add_option("APP.json", run_.files, "Read the Marathon app definitions in these files")
+        ->type_name("")
+        ->required();
     CLI::App* ps =
-        add_named("ps", "Show nodes and tasks", [this] { return command_ps(name_, json_); });
-    ps->add_flag("--json", json_, "As one JSON object");
-    CLI::App* wait = add_named("wait", "Wait until every app runs and every node is ready",
+        add_named("ps", "List nodes and tasks", [this] { return command_ps(name_, json_); });
+    ps->add_flag("--json", json_, "Print the output as JSON");
+    CLI::App* wait = add_named("wait", "Wait until all apps are running and all nodes are ready",
                                [this] { return command_wait(name_, seconds_, apps_only_); });
-    wait->add_option("--seconds", seconds_, "Give up after")->capture_default_str();
-    wait->add_flag("--apps", apps_only_, "Do not wait for the nodes' muster");
+    wait->add_option("--seconds", seconds_, "Fail after this many seconds")
+        ->type_name("SECONDS")
+        ->capture_default_str();
+    wait->add_flag("--apps", apps_only_, "Wait only for the apps, not for the daemons");
     add_named("stop", "Stop the cluster", [this] { return command_stop(name_); });
-    CLI::App* master =
-        add_named("master", "Take the Mesos master away, bring it back, or let the other one lead",
-                  [this] { return command_master(name_, what_); });
-    master->add_option("ACTION", what_)
+    CLI::App* master = add_named("master", "Stop, start or fail over the Mesos master",
+                                 [this] { return command_master(name_, what_); });
+    master
+        ->add_option("ACTION", what_,
+                     "Stop the master (kill), start it again (start) or make the standby the "
+                     "leader (failover)")
+        ->type_name("CHOICE")
         ->required()
         ->check(CLI::IsMember({"kill", "start", "failover"}));
   }
 
   void add_marathon() {
-    CLI::App* marathon = add_named(
-        "marathon", "Let Marathon restart, change its leader, go away or refuse to answer",
-        [this] { return command_marathon(name_, what_, value_); });
+    CLI::App* marathon = add_named("marathon", "Simulate a Marathon restart, failover or outage",
+                                   [this] { return command_marathon(name_, what_, value_); });
     marathon
-        ->add_option("ACTION", what_,
-                     "restart; failover: the standby leads; away SECONDS; refuse 503, 401 or "
-                     "silent; start: it is well again")
+        ->add_option(
+            "ACTION", what_,
+            "Restart Marathon (restart), make the standby the leader (failover), stop it "
+            "temporarily (away), fail all requests (refuse) or restore normal operation (start)")
+        ->type_name("CHOICE")
         ->required()
         ->check(CLI::IsMember({"restart", "failover", "away", "refuse", "start"}));
-    marathon->add_option("VALUE", value_, "Of away or refuse");
+    marathon
+        ->add_option("VALUE", value_,
+                     "Set the seconds for away, or the failure for refuse: 503, 401 or silent")
+        ->type_name("");
   }
 
   void add_task_commands() {
-    CLI::App* kill = add_named("kill", "Kill a task; another is started", [this] {
-      if (kill_.task.empty() == kill_.app.empty()) throw UsageError{"give TASK or --app APP"};
+    CLI::App* kill = add_named("kill", "Kill a task and start a replacement", [this] {
+      if (kill_.task.empty() == kill_.app.empty())
+        throw UsageError{"specify either TASK or --app APP"};
       if (!what_.empty()) {
         kill_.signal = parse_signal(what_);
         if (!kill_.signal) throw UsageError{"\"" + what_ + "\": expected a signal, such as KILL"};
       }
       return command_kill(name_, kill_);
     });
-    kill->add_option("TASK", kill_.task, "A task id of muster-dev ps");
-    kill->add_option("--app", kill_.app, "Or an app");
-    kill->add_option("--instance", kill_.instance, "and its instance")->capture_default_str();
+    kill->add_option("TASK", kill_.task, "Select the task by its ID, as listed by muster-dev ps")
+        ->type_name("");
+    kill->add_option("--app", kill_.app, "Select a task of this app instead of TASK")
+        ->type_name("APP");
+    kill->add_option("--instance", kill_.instance, "Select the instance of --app")
+        ->type_name("NUMBER")
+        ->capture_default_str();
     kill->add_option("--signal", what_,
-                     "Send this as a crash would; without it the task is ended in order, with "
-                     "TASK_KILLING, SIGTERM and a grace period");
-    CLI::App* scale = add_named("scale", "Change how many instances an app has",
+                     "Send this signal to simulate a crash. By default the task stops gracefully, "
+                     "with TASK_KILLING, SIGTERM and a grace period")
+        ->type_name("SIGNAL");
+    CLI::App* scale = add_named("scale", "Set the number of instances of an app",
                                 [this] { return command_scale(name_, what_, instances_); });
-    scale->add_option("APP", what_)->required();
-    scale->add_option("N", instances_)->required()->check(CLI::Range(0U, 1000U));
-    add_named("remove", "End all instances of an app, and forget it",
+    scale->add_option("APP", what_, "Select the app by its ID")->type_name("")->required();
+    scale->add_option("N", instances_, "Run this many instances, from 0 to 1000")
+        ->type_name("")
+        ->required()
+        ->check(CLI::Range(0U, 1000U).description(""));
+    add_named("remove", "Stop all instances of an app and remove the app",
               [this] { return command_remove(name_, what_); })
-        ->add_option("APP", what_)
+        ->add_option("APP", what_, "Select the app by its ID")
+        ->type_name("")
         ->required();
-    CLI::App* logs = add_named("logs", "Show what a node's muster or a task printed",
+    CLI::App* logs = add_named("logs", "Print the log of a daemon or a task",
                                [this] { return command_logs(name_, what_, follow_); });
-    logs->add_option("WHICH", what_, "A node (1), a task id, /app or /app#2")->required();
-    logs->add_flag("-f,--follow", follow_, "Go on as more is printed");
+    logs->add_option("WHICH", what_,
+                     "Select a node (1), a task ID, an app (/app) or an instance (/app#2)")
+        ->type_name("")
+        ->required();
+    logs->add_flag("-f,--follow", follow_, "Keep printing new log output");
   }
 
   void add_node_commands() {
     CLI::App* exec = add_named("exec", "Run a command on a node", [this] {
-      if (argv_.empty()) throw UsageError{"give a command after --, such as: exec 1 -- sh"};
+      if (argv_.empty())
+        throw UsageError{"specify a command after --, for example: muster-dev exec 1 -- sh"};
       return command_exec(name_, node_argument(node_), container_, argv_);
     });
-    exec->add_option("NODE", node_)->required();
-    exec->add_flag("--container", container_, "In a container behind the node");
-    exec->footer("The command and its arguments follow after --, as in: muster-dev exec 1 -- sh");
+    exec->add_option("NODE", node_, "Select the node, such as 1 or node1")
+        ->type_name("")
+        ->required();
+    exec->add_flag("--container", container_,
+                   "Run the command in a container network namespace on the node");
+    exec->footer(
+        "Put the command and its arguments after --, for example: muster-dev exec 1 -- sh");
     const auto node_command = [this](const std::string& name, const std::string& what) {
       CLI::App* command = add_named(name, what, [this, name] {
         return command_node(name_, name, node_argument(node_), restart_);
       });
-      command->add_option("NODE", node_)->required();
+      command->add_option("NODE", node_, "Select the node, such as 1 or node1")
+          ->type_name("")
+          ->required();
       return command;
     };
-    node_command("kill-agent", "kill -9 the muster of a node")
-        ->add_flag("--restart", restart_, "and start it again at once");
-    node_command("start-agent", "Start the muster of a node again");
-    node_command("cut", "Cut a node off the network");
-    node_command("heal", "Put it back on");
+    node_command("kill-agent", "Kill the muster daemon on a node with SIGKILL")
+        ->add_flag("--restart", restart_, "Restart the daemon immediately");
+    node_command("start-agent", "Start the muster daemon on a node");
+    node_command("cut", "Disconnect a node from the network");
+    node_command("heal", "Reconnect a node to the network");
   }
 
   void add_traffic() {
-    CLI::App* serve = add("serve", "A tiny server that says which task answers",
+    CLI::App* serve = add("serve", "Run a test server that responds with its task ID",
                           [this] { return run_serve(serve_); });
-    serve->add_option("--http", serve_.http, "TCP port; may be given again")
+    serve->add_option("--http", serve_.http, "Serve HTTP on this TCP port (repeatable)")
+        ->type_name("PORT")
         ->allow_extra_args(false);
-    serve->add_option("--udp", serve_.udp, "UDP port: echoes; may be given again")
+    serve->add_option("--udp", serve_.udp, "Echo datagrams on this UDP port (repeatable)")
+        ->type_name("PORT")
         ->allow_extra_args(false);
-    serve->add_option("--text", serve_.text, "Something to say besides");
-    serve->add_option("--health-file", serve_.health_file,
-                      "/health is 503 while this does not exist");
-    serve->add_option("--delay-ms", serve_.delay_ms, "Before each HTTP answer");
-    serve->add_option("--linger", serve_.linger_seconds,
-                      "Seconds that it takes new connections after it was asked to end");
-    CLI::App* load =
-        add("load", "Open-loop load, a connection and a lookup for each request", [this] {
-          if (url_.empty() == udp_.empty()) throw UsageError{"give --url or --udp"};
+    serve->add_option("--text", serve_.text, "Add this text to each response")->type_name("TEXT");
+    serve
+        ->add_option("--health-file", serve_.health_file,
+                     "Return 503 from /health while this file does not exist")
+        ->type_name("FILE");
+    serve->add_option("--delay-ms", serve_.delay_ms, "Delay each HTTP response")
+        ->type_name("MILLISECONDS");
+    serve
+        ->add_option("--linger", serve_.linger_seconds,
+                     "Keep accepting connections for this long after SIGTERM")
+        ->type_name("SECONDS");
+    CLI::App* load = add(
+        "load", "Generate load at a fixed rate, with a DNS lookup and a new connection per request",
+        [this] {
+          if (url_.empty() == udp_.empty()) throw UsageError{"specify either --url or --udp"};
           if (url_.empty()) {
             parse_udp_target(udp_, load_);
           } else {
@@ -239,23 +289,29 @@ class CommandLine {
           }
           return run_load(load_);
         });
-    load->add_option("--url", url_, "http://NAME:PORT/PATH");
-    load->add_option("--udp", udp_, "NAME:PORT");
-    load->add_option("--rate", load_.rate, "Requests a second")
-        ->check(CLI::Range(0.1, 100000.0))
+    load->add_option("--url", url_, "Send HTTP requests to this URL (http://NAME:PORT/PATH)")
+        ->type_name("URL");
+    load->add_option("--udp", udp_, "Send UDP datagrams to this address")->type_name("NAME:PORT");
+    load->add_option("--rate", load_.rate, "Send this many requests per second, from 0.1 to 100000")
+        ->type_name("RATE")
+        ->check(CLI::Range(0.1, 100000.0).description(""))
         ->capture_default_str();
-    load->add_option("--seconds", load_.seconds, "For how long")
-        ->check(CLI::Range(0.1, 86400.0))
+    load->add_option("--seconds", load_.seconds, "Run for this long, from 0.1 to 86400")
+        ->type_name("SECONDS")
+        ->check(CLI::Range(0.1, 86400.0).description(""))
         ->capture_default_str();
-    load->add_option("--timeout", load_.timeout_seconds, "Seconds for one request")
-        ->check(CLI::Range(0.01, 3600.0))
+    load->add_option("--timeout", load_.timeout_seconds,
+                     "Fail a request after this long, from 0.01 to 3600")
+        ->type_name("SECONDS")
+        ->check(CLI::Range(0.01, 3600.0).description(""))
         ->capture_default_str();
-    load->add_flag("--json", load_.json, "The report as one JSON object");
+    load->add_flag("--json", load_.json, "Print the report as JSON");
   }
 
   CLI::App app_{
-      "A whole Mesos-like cluster on one machine: master, nodes, tasks and muster.\n"
-      "Start one: muster-dev --nodes 3 examples/web.json"};
+      "Run a development cluster on one machine: an emulated Mesos master and Marathon, and nodes\n"
+      "that run tasks and the muster daemon.\n"
+      "Example: muster-dev --nodes 3 examples/web.json"};
   std::function<int()> action_;
   // Not CLI11's envname(): several commands share this, and one that was not given would undo the
   // option of the one that was.

@@ -67,7 +67,7 @@ ApiResponse route(const ApiRequest& request, const Marathon& marathon,
     return out;
   }
   if (request.method != "GET") {
-    return message(405, "muster-dev's Marathon is read only: see muster-dev --help");
+    return message(405, "muster-dev's Marathon is read-only; see muster-dev --help");
   }
   if (path == "/v2/info") return json_answer(marathon_info(identity.framework_id, identity.leader));
   if (path == "/v2/leader") return json_answer("{\"leader\":\"" + identity.leader + "\"}");

@@ -69,7 +69,9 @@ asio::awaitable<void> MarathonServer::recover_after(double seconds, std::uint64_
 }
 
 MasterFaults::Acts MarathonServer::acts() {
-  const auto not_here = [](std::string_view) { return std::string{"Marathon has none"}; };
+  const auto not_here = [](std::string_view) {
+    return std::string{"this fault does not apply to Marathon"};
+  };
   return {
       .say =
           [this](std::string record) {

@@ -56,7 +56,7 @@ std::optional<ApiResponse> MasterFaults::control(const ApiRequest& request) {
   const json::array& steps = body.is_array() ? body.get_array() : one;
   for (const json::value& step : steps) {
     const std::string problem =
-        step.is_object() ? act(step.get_object()) : "expected objects with a member fault";
+        step.is_object() ? act(step.get_object()) : "expected objects with a \"fault\" field";
     if (!problem.empty()) return plain(400, json::serialize(step) + ": " + problem);
   }
   return plain(200, "done");
@@ -82,11 +82,11 @@ std::string MasterFaults::act(const json::object& fault) {
   if (kind == "agent") return acts_.agent(text(fault, "act"), number(fault, "node", 0));
   if (kind == "framework") return acts_.framework(text(fault, "act"));
   if (kind == "fail_over") return acts_.fail_over();
-  return "no such fault";
+  return "unknown fault";
 }
 
 std::string MasterFaults::arm(const json::object& fault, const std::string& kind) {
-  if (armed_.size() >= kMaxArmed) return "too many wait already";
+  if (armed_.size() >= kMaxArmed) return "too many faults are pending";
   Armed armed;
   armed.kind = kind;
   armed.path = text(fault, "on");
@@ -98,9 +98,12 @@ std::string MasterFaults::arm(const json::object& fault, const std::string& kind
   armed.body = text(fault, "body");
   armed.find = text(fault, "find");
   armed.replacement = text(fault, "with");
-  if (kind == "redirect" && armed.to.empty()) return "needs to, such as //10.66.0.251:5050";
-  if (kind == "replace" && armed.find.empty()) return "needs find, and with";
-  if (kind == "status" && (armed.status < 100 || armed.status > 599)) return "needs a status";
+  if (kind == "redirect" && armed.to.empty())
+    return "\"to\" is required, such as //10.66.0.251:5050";
+  if (kind == "replace" && armed.find.empty())
+    return "\"find\" is required; \"with\" sets the replacement";
+  if (kind == "status" && (armed.status < 100 || armed.status > 599))
+    return "\"status\" must be from 100 to 599";
   if (armed.times > 0) armed_.push_back(std::move(armed));
   return {};
 }

@@ -25,7 +25,7 @@ void write_file(const std::string& path, const std::string& text) {
 void mount_or_throw(const char* source, const char* target, const char* type, unsigned long flags,
                     const char* data) {
   if (::mount(source, target, type, flags, data) != 0) {
-    throw std::system_error{errno, std::generic_category(), std::string{"mounting "} + target};
+    throw std::system_error{errno, std::generic_category(), std::string{"cannot mount "} + target};
   }
 }
 

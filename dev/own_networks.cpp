@@ -97,7 +97,7 @@ CniAnswer read_cni_answer(std::string_view text) {
     return out;
   }
   out.error = error ? std::string{} : text_at(answer, "msg");
-  if (out.error.empty()) out.error = "no address in: " + std::string{text};
+  if (out.error.empty()) out.error = "the CNI result contains no address: " + std::string{text};
   return out;
 }
 

@@ -44,11 +44,15 @@ std::string find_muster(const std::string& asked) {
     if (!fs::is_regular_file(candidate, ignored) || ::access(candidate.c_str(), X_OK) != 0)
       continue;
     std::string found = fs::canonical(candidate).string();
-    if (found.starts_with("/run/")) throw UsageError{found + ": nodes do not see /run; move it"};
+    if (found.starts_with("/run/"))
+      throw UsageError{found +
+                       ": files under /run are not visible to the nodes; move the file elsewhere"};
     return found;
   }
-  throw UsageError{asked.empty() ? "no muster beside muster-dev or in PATH; give --muster PATH"
-                                 : asked + ": no such program"};
+  throw UsageError{
+      asked.empty()
+          ? "cannot find muster in the directory of muster-dev or in PATH; specify --muster PATH"
+          : asked + ": executable not found"};
 }
 
 }  // namespace
@@ -74,7 +78,7 @@ void run_named(const std::string& name, const RunOptions& options) {
   cluster.path =
       own_folder() + ":" + fs::path{cluster.muster}.parent_path().string() + ":" + caller_path();
   if (::geteuid() != 0) {
-    throw std::runtime_error{"needs root: it makes network namespaces. Try: sudo " +
+    throw std::runtime_error{"creating network namespaces requires root. Try: sudo " +
                              fs::read_symlink("/proc/self/exe").string() + " ..."};
   }
   std::string ready_file = options.ready_file;

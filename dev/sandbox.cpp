@@ -82,7 +82,7 @@ std::vector<char*> as_words(const std::vector<std::string>& texts) {
 class InNetwork {
  public:
   explicit InNetwork(int net) : before_{open_path("/proc/thread-self/ns/net")} {
-    if (::setns(net, CLONE_NEWNET) != 0) fail("entering a network namespace");
+    if (::setns(net, CLONE_NEWNET) != 0) fail("cannot enter a network namespace");
   }
   InNetwork(const InNetwork&) = delete;
   InNetwork& operator=(const InNetwork&) = delete;
@@ -133,7 +133,7 @@ class InNetwork {
 
 Fd make_network_namespace() {
   const Fd before = open_path("/proc/thread-self/ns/net");
-  if (::unshare(CLONE_NEWNET) != 0) fail("a new network namespace");
+  if (::unshare(CLONE_NEWNET) != 0) fail("cannot create a network namespace");
   Fd made = open_path("/proc/thread-self/ns/net");
   if (::setns(before.get(), CLONE_NEWNET) != 0) std::abort();
   return made;
@@ -148,7 +148,8 @@ Namespaces make_namespaces(const std::function<void()>& prepare) {
     report.read.reset();
     hold.write.reset();
     try {
-      if (::unshare(CLONE_NEWNET | CLONE_NEWNS | CLONE_NEWUTS) != 0) fail("new namespaces");
+      if (::unshare(CLONE_NEWNET | CLONE_NEWNS | CLONE_NEWUTS) != 0)
+        fail("cannot create namespaces");
       prepare();
     } catch (const std::exception& error) {
       write_all(report.write.get(), error.what());
@@ -217,7 +218,7 @@ void run_tool(const std::vector<std::string>& argv, const std::string& input, co
   const Said said = ask_tool(argv, input, entry);
   if (said.status == 0) return;
   throw std::runtime_error{argv[0] +
-                           " failed: " + (said.text.empty() ? "no reason given" : said.text)};
+                           " failed: " + (said.text.empty() ? "no error output" : said.text)};
 }
 
 Fd listen_in(int net, const std::string& address, std::uint16_t port) {
@@ -230,7 +231,7 @@ Fd listen_in(int net, const std::string& address, std::uint16_t port) {
   ::inet_pton(AF_INET, address.c_str(), &to.sin_addr);
   if (::bind(fd.get(), reinterpret_cast<const sockaddr*>(&to), sizeof to) != 0 ||
       ::listen(fd.get(), SOMAXCONN) != 0) {
-    fail("listening on " + address + ":" + std::to_string(port));
+    fail("cannot listen on " + address + ":" + std::to_string(port));
   }
   return fd;
 }
@@ -238,7 +239,7 @@ Fd listen_in(int net, const std::string& address, std::uint16_t port) {
 Fd socket_in(int net) {
   const InNetwork here{net};
   Fd fd{::socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)};
-  if (!fd) fail("a TCP socket");
+  if (!fd) fail("cannot create a TCP socket");
   return fd;
 }
 

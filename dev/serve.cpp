@@ -132,7 +132,7 @@ class Server {
       std::error_code ignored;
       const bool good = std::filesystem::exists(options_.health_file, ignored);
       if (!good) status = "503 Service Unavailable";
-      body = good ? "healthy\n" : "unhealthy: no " + options_.health_file + "\n";
+      body = good ? "healthy\n" : "unhealthy: " + options_.health_file + " does not exist\n";
     }
     return "HTTP/1.1 " + status + "\r\nContent-Type: text/plain\r\nX-Task-Id: " + task_ +
            "\r\nContent-Length: " + std::to_string(body.size()) +
@@ -184,7 +184,7 @@ class Server {
 
 int run_serve(const ServeOptions& options) {
   if (options.http.empty() && options.udp.empty())
-    throw std::runtime_error{"give --http PORT or --udp PORT"};
+    throw std::runtime_error{"specify --http PORT or --udp PORT"};
   Server server{options};
   server.run();
   std::_Exit(0);  // connections that would not end are the kernel's to close

@@ -36,7 +36,7 @@ sigset_t endings() {
   if (::read(handles.life.get(), &handles.host_pid, sizeof handles.host_pid) !=
           sizeof handles.host_pid ||
       ::unshare(CLONE_NEWNS | CLONE_NEWNET) != 0) {
-    std::fprintf(stderr, "muster-dev: no namespaces: %s\n", std::strerror(errno));
+    std::fprintf(stderr, "muster-dev: cannot create namespaces: %s\n", std::strerror(errno));
     ::_exit(1);
   }
   ::_exit(run_cluster(std::move(options), std::move(handles)));
@@ -55,7 +55,7 @@ Supervised start(ClusterOptions options) {
     if (error.code() != std::errc::address_in_use) throw;
     throw std::runtime_error{
         "a cluster named \"" + options.name +
-        "\" runs already; end it with: muster-dev stop, or take another --name"};
+        "\" is already running; stop it with muster-dev stop, or use a different --name"};
   }
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) fail("socketpair");
@@ -63,14 +63,15 @@ Supervised start(ClusterOptions options) {
   out.life.reset(ends[0]);
   handles.life.reset(ends[1]);
   handles.host_proc.reset(::open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (::unshare(CLONE_NEWPID) != 0) fail("a new pid namespace");
+  if (::unshare(CLONE_NEWPID) != 0) fail("cannot create a PID namespace");
   out.pid = ::fork();
   if (out.pid < 0) fail("fork");
   if (out.pid == 0) {
     out.life.reset();  // or it would never see this process go
     become_cluster(std::move(options), std::move(handles));
   }
-  if (::write(out.life.get(), &out.pid, sizeof out.pid) != sizeof out.pid) fail("starting");
+  if (::write(out.life.get(), &out.pid, sizeof out.pid) != sizeof out.pid)
+    fail("cannot start the cluster");
   return out;
 }
 
@@ -116,7 +117,8 @@ void supervise(ClusterOptions options, const std::string& ready_file) {
   const Supervised cluster = start(std::move(options));
   const int status = watch(cluster, signals.get(), ready_file);
   if (!ready_file.empty()) ::unlink(ready_file.c_str());
-  std::fprintf(stderr, "\nmuster-dev: %s; nothing is left\n", status == 0 ? "stopped" : "failed");
+  std::fprintf(stderr, "\nmuster-dev: %s; all processes and namespaces were removed\n",
+               status == 0 ? "stopped" : "failed");
   // Not exit(): new processes and threads would go to the namespace whose first process is dead,
   // where none can be made any more, and a leak checker wants one.
   ::_exit(status);

@@ -10,7 +10,8 @@ bool LogOnce::warn(std::string_view message, TimePoint now) {
   const long long minute =
       std::chrono::duration_cast<std::chrono::minutes>(now.time_since_epoch()).count();
   if (minute != minute_) {
-    if (left_out_ > 0) spdlog::warn("{} further warnings were left out", left_out_);
+    if (left_out_ > 0)
+      spdlog::warn("suppressed {} more warnings because of the log rate limit", left_out_);
     minute_ = minute;
     this_minute_ = 0;
     left_out_ = 0;

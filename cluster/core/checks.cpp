@@ -27,7 +27,9 @@ Checks::Changes Checks::hear(std::span<const RecordWrite> writes, TimePoint now)
     if (write.shard.kind != ShardKind::marathon) continue;
     const FrameworkId framework{write.shard.agent.str()};
     if (!marathons_.contains(framework) && marathons_.size() >= kMaxMarathons) {
-      refuse("framework " + framework.str(), "there are too many Marathons");
+      refuse("framework " + framework.str(), "health checks ignored: the limit of " +
+                                                 std::to_string(kMaxMarathons) +
+                                                 " Marathon frameworks is reached");
       continue;
     }
     Entry& entry = *marathons_.try_emplace(framework).first;
@@ -104,9 +106,10 @@ void Checks::put_task(Entry& entry, const TaskId& id, std::optional<CheckedTask>
     known->second = std::move(*task);
   } else {
     if (tasks.size() >= kMaxTasks) {
-      return refuse("Marathon " + entry.first.str(), "it checks more than " +
-                                                         std::to_string(kMaxTasks) +
-                                                         " tasks: the others serve as they run");
+      return refuse("Marathon " + entry.first.str(),
+                    "more than " + std::to_string(kMaxTasks) +
+                        " tasks have Marathon health checks; the remaining tasks receive traffic "
+                        "regardless of their results");
     }
     tasks.emplace(id, std::move(*task));
   }
@@ -263,7 +266,7 @@ void Checks::put_apps(Entry& entry, const MarathonNews& news) {
     if (known != apps.end() && known->second == app) continue;
     if (known == apps.end() && apps.size() >= kMaxApps) {
       refuse("Marathon " + entry.first.str(),
-             "it has more than " + std::to_string(kMaxApps) + " apps");
+             "app ignored: the limit of " + std::to_string(kMaxApps) + " apps is reached");
       return;
     }
     put_app(entry, app.id, app);

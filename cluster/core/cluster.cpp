@@ -333,7 +333,7 @@ Result<ClusterDelta, DecodeError> Cluster::restore(std::span<const std::byte> by
   auto loaded = read_state(bytes);
   if (!loaded) return loaded.error();
   if (loaded->unreadable > 0) {
-    problems_.push_back({"record", "the saved state",
+    problems_.push_back({"record", "saved state",
                          std::to_string(loaded->unreadable) + " records could not be read"});
   }
   complete_ = complete_ || loaded->complete;

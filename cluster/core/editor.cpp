@@ -520,7 +520,7 @@ void Editor::refuse(std::string kind, std::string where, std::string what) {
 
 void Editor::refuse_one_more(const TaskKey& key) {
   refuse("task_limit", name_of(key),
-         "there are " + std::to_string(options_.max_tasks) + " tasks already");
+         "task ignored: the limit of " + std::to_string(options_.max_tasks) + " tasks is reached");
 }
 
 void Editor::note_time(TimePoint now, WallTime wall) {

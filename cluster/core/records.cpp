@@ -20,27 +20,27 @@ bool is_named(ShardKind kind) {
 std::string_view to_string(DecodeError error) noexcept {
   switch (error) {
     case DecodeError::truncated:
-      return "it ends too early";
+      return "the data is truncated";
     case DecodeError::trailing_bytes:
-      return "there is more than expected";
+      return "the data has unexpected trailing bytes";
     case DecodeError::unsupported_version:
-      return "it is of a version this muster cannot read";
+      return "this release of muster does not support the format version";
     case DecodeError::bad_kind:
-      return "its kind does not belong there";
+      return "the record kind is not valid here";
     case DecodeError::bad_key:
-      return "its key is not valid";
+      return "the record key is invalid";
     case DecodeError::bad_order:
-      return "its fields are out of order";
+      return "the fields are out of order";
     case DecodeError::missing_field:
-      return "a field is missing";
+      return "a required field is missing";
     case DecodeError::bad_value:
-      return "a field has an impossible value";
+      return "a field has an invalid value";
     case DecodeError::too_long:
-      return "it is longer than allowed";
+      return "the data exceeds the size limit";
     case DecodeError::bad_checksum:
-      return "its checksum is wrong";
+      return "the checksum does not match";
   }
-  return "it is wrong";
+  return "the data is invalid";
 }
 
 ShardId shard_of(const Task& task) {

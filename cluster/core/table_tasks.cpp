@@ -33,8 +33,9 @@ void Table::put_word(std::shared_ptr<Task> said, std::span<const std::byte> reco
     known = false;
   }
   if (!known && tasks_.size() >= kMaxTasks) {
-    return note_problem({"task_limit", "task " + key.task.str(),
-                         "there are " + std::to_string(kMaxTasks) + " tasks already"});
+    return note_problem(
+        {"task_limit", "task " + key.task.str(),
+         "task ignored: the limit of " + std::to_string(kMaxTasks) + " tasks is reached"});
   }
   TaskEntry& entry = known ? *place : add_task(place, key, task.agent_id);
   TaskRow& row = entry.second;

@@ -118,19 +118,21 @@ std::string_view Table::check() const {
   for (const auto& [agent, tasks] : of_agent_) indexed += tasks.size();
   if (indexed != tasks_.size()) return "each task is listed once, under its agent";
   for (const auto& [key, row] : tasks_) {
-    if (row.value == nullptr || row.agent == nullptr) return "a row has a word of its task";
-    if (row.value->id() != key.task) return "a word is of its row's task";
+    if (row.value == nullptr || row.agent == nullptr)
+      return "each row has a task record and an agent";
+    if (row.value->id() != key.task) return "each task record has the task ID of its row";
     const AgentId& on = *row.agent;
     const auto others = of_agent_.find(on);
     if (others == of_agent_.end() ||
         !std::binary_search(others->second.begin(), others->second.end(), &*tasks_.find(key),
                             [](const auto* a, const auto* b) { return a->first < b->first; })) {
-      return "a task is listed under its agent, in order";
+      return "each task is in the sorted index of its agent";
     }
     if (row.beneath != nullptr && (!row.is_told() || row.beneath->told())) {
-      return "beneath a speaker's word is the publisher's";
+      return "only a locally reported record overrides the publisher's record";
     }
-    if (row.from_disk && !row.is_told()) return "only a speaker's word is marked as from disk";
+    if (row.from_disk && !row.is_told())
+      return "only a locally reported record is marked as loaded from disk";
     const bool whole = agents_.contains(on) && frameworks_.contains(key.framework);
     if (row.visible != (whole && !row.has_ended())) {
       return "a task is visible if its agent and framework are known, and it has not ended";
@@ -138,7 +140,7 @@ std::string_view Table::check() const {
     visible += row.visible ? 1 : 0;
     from_disk += row.from_disk ? 1 : 0;
   }
-  if (visible != visible_ || from_disk != from_disk_) return "the counts are those of the rows";
+  if (visible != visible_ || from_disk != from_disk_) return "the cached counts match the rows";
   const auto unconfirmed = static_cast<std::size_t>(
       std::count_if(agents_.begin(), agents_.end(),
                     [this](const auto& agent) { return !is_confirmed(agent.second); }));

@@ -38,8 +38,8 @@ void VipAllocator::use(const VipUse& use) {
     const auto owner = owner_.find(*address);
     if (first && owner != owner_.end()) {
       complain("vip_address", "VIP " + address->to_string(),
-               "the address was given to the named VIP " + owner->second.str() +
-                   " before; explicit VIPs should be outside the range of named ones");
+               "the address was already allocated to the named VIP " + owner->second.str() +
+                   "; choose an address outside the range of named VIPs");
     }
     return;
   }
@@ -293,14 +293,15 @@ void VipAllocator::report_starved() {
     const std::string others =
         news.count == 1 ? "" : " and " + std::to_string(news.count - 1) + " more";
     complain(kind, "VIP " + news.first.str() + others,
-             what + "; " + std::to_string(starved_.size()) + " wait until others go");
+             what + " (VIPs waiting for an address: " + std::to_string(starved_.size()) + ")");
     news = {};
   };
   report(starved_by_range_, "vip_range",
-         "no address is free in the range: a larger one, or fewer VIPs");
+         "cannot allocate an address: the VIP range is exhausted; enlarge lb.vip_range_v4 or "
+         "lb.vip_range_v6, or declare fewer named VIPs");
   report(starved_by_names_, "vip_limit",
-         "there are " + std::to_string(options_.max_allocations) +
-             " named VIPs already, and no more are served");
+         "cannot allocate an address: the limit of " + std::to_string(options_.max_allocations) +
+             " named VIPs is reached; declare fewer named VIPs");
 }
 
 bool VipAllocator::is_free(const IpAddress& address) const {

@@ -192,7 +192,8 @@ void Catalog::note_agent(const Change<Agent>& change) {
   };
   const auto complain = [&](const AgentId& agent) {
     note_problem("dns_loopback", "agent " + agent.str(),
-                 "its address is a loopback one, which leads each client to itself: it and its "
+                 "the Mesos agent and its tasks are omitted from DNS because the agent has a "
+                 "loopback address; start the agent with a routable --ip or --hostname"
                  "tasks are left out of their names; start it with --ip or with a --hostname that "
                  "has another");
   };
@@ -225,16 +226,16 @@ std::shared_ptr<const ZoneSnapshot> Catalog::show(bool complete, std::uint32_t n
 
 void Catalog::note_left_out() {
   if (draft_.take_full()) {
-    note_problem("dns_full", "names in DNS",
-                 "there are " + std::to_string(options_.max_names) +
-                     ", the most that are served: those of the tasks that came last are left out");
+    note_problem("dns_full", "DNS",
+                 "the limit of " + std::to_string(options_.max_names) +
+                     " names is reached; the most recently added tasks have no DNS records");
   }
   // Whoever finds instances by such a name should know: some get no requests.
   for (const std::string& name : draft_.take_outgrown()) {
-    note_problem(
-        "dns_records", wire_text(name),
-        "it has more records than a DNS message takes: each reply has a part of them, with "
-        "TC; /v1/services, /v1/hosts and /v1/records have all");
+    note_problem("dns_records", wire_text(name),
+                 "the records do not fit in one DNS message, so responses are truncated (TC); use "
+                 "/v1/services, /v1/hosts or /v1/records for the full set"
+                 "TC; /v1/services, /v1/hosts and /v1/records have all");
   }
 }
 

@@ -20,7 +20,7 @@ std::string wire_of(std::string_view text) {
 std::string wire_of_domain(std::string_view text) {
   std::string out = wire_of(text);
   if (join({"root", "ns1"}, out).empty()) {
-    throw std::invalid_argument{"\"" + std::string{text} + "\" leaves no room for names below it"};
+    throw std::invalid_argument{"\"" + std::string{text} + "\" is too long to have subdomains"};
   }
   return out;
 }
@@ -121,7 +121,7 @@ void Catalog::add_aliases(ZoneTable& table) const {
     const auto zone = std::find_if(table.zones.begin(), table.zones.end(),
                                    [&](const Zone& at) { return at.apex == wire; });
     if (zone == table.zones.end()) {
-      throw std::invalid_argument{"alias for \"" + std::string{to} + "\", which is no zone"};
+      throw std::invalid_argument{"alias for \"" + std::string{to} + "\" does not refer to a zone"};
     }
     table.apexes.push_back(
         {wire_of(from), static_cast<std::uint8_t>(zone - table.zones.begin()), true});
@@ -193,7 +193,7 @@ std::string cname_problem(const CatalogOptions& options, std::string_view name,
   for (const char* const taken : {"l4lb.thisdcos.directory", "dcos.thisdcos.directory",
                                   "mesos.thisdcos.directory", "thisnode.thisdcos.directory"}) {
     if (owner->is_within(*Name::parse(taken))) {
-      return shown + "the names below " + taken + " are the cluster's";
+      return shown + "names under " + taken + " are reserved for the cluster";
     }
   }
   const auto below = [&](std::string_view zone) {
@@ -201,7 +201,7 @@ std::string cname_problem(const CatalogOptions& options, std::string_view name,
     return apex && owner->is_within(*apex) && *owner != *apex;
   };
   if (below("thisdcos.directory") || below(options.domain)) return {};
-  return shown + "expected a name below thisdcos.directory or " + options.domain;
+  return shown + "expected a name under thisdcos.directory or " + options.domain;
 }
 
 }  // namespace muster::dns

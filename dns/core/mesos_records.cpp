@@ -300,7 +300,7 @@ void task_records(const Task& task, const Suffixes& suffixes, const RecordSink& 
   if (problems == nullptr) return;
   problems->push_back({"dns_name",
                        "task " + task.id.str() + " of framework " + task.framework_id.str(),
-                       "no DNS name can be made of task name \"" + task.name +
+                       "cannot form a valid DNS name from task name \"" + task.name +
                            "\" and framework name \"" + task.framework_name + '"'});
 }
 
@@ -348,7 +348,7 @@ void vip_records(const VipAllocation& vip, const Suffixes& suffixes, const Recor
   const WireName owner = join_dotted(name, suffixes.l4lb);
   if (owner.empty() && problems != nullptr) {
     problems->push_back(
-        {"dns_name", "vip " + vip.name.str(), "the VIP's name cannot be a DNS name"});
+        {"dns_name", "VIP " + vip.name.str(), "cannot form a valid DNS name from the VIP name"});
   }
   for (const auto& address : {vip.v4, vip.v6}) {
     if (!address) continue;

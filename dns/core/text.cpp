@@ -142,7 +142,7 @@ class ReplyPrinter {
     const std::uint16_t flags = reader_.u16();
     std::array<std::uint16_t, 4> counts{};
     for (std::uint16_t& count : counts) count = reader_.u16();
-    if (!reader_.ok()) return ";; the reply is shorter than a header\n";
+    if (!reader_.ok()) return ";; the response is shorter than a DNS header\n";
     code_ = flags & flag::kRcodeMask;
     bool whole = true;
     for (unsigned i = 0; whole && i < counts[0]; ++i) whole = question();
@@ -154,7 +154,7 @@ class ReplyPrinter {
         body_ += "\n;; " + std::string{kSections[section]} + " SECTION:\n" + lines;
     }
     return header(id, flags, counts) + edns_ + body_ +
-           (whole ? "" : "\n;; the reply ends in the middle of a record, or is malformed\n");
+           (whole ? "" : "\n;; the response ends inside a record or is malformed\n");
   }
 
  private:

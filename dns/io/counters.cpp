@@ -128,15 +128,16 @@ void Counters::collect_tls(std::vector<prometheus::MetricFamily>& out) const {
   const std::uint64_t resumed = sum(&TlsTallies::resumed);
   const std::uint64_t opened = sum(&TlsTallies::opened);
   auto& open =
-      out.emplace_back(family("muster_dns_tls_connections", "TLS connections to upstreams open",
+      out.emplace_back(family("muster_dns_tls_connections", "Open TLS connections to upstreams",
                               prometheus::MetricType::Gauge));
   add_sample(open, {}, opened - closed);
-  auto& handshakes = out.emplace_back(family(
-      "muster_dns_tls_handshakes_total", "TLS connections made to upstreams, by kind", kCounter));
+  auto& handshakes =
+      out.emplace_back(family("muster_dns_tls_handshakes_total",
+                              "Completed TLS handshakes with upstreams, by kind", kCounter));
   add_sample(handshakes, {{"kind", "full"}}, opened - resumed);
   add_sample(handshakes, {{"kind", "resumed"}}, resumed);
-  auto& errors = out.emplace_back(
-      family("muster_dns_tls_errors_total", "Failures of TLS to upstreams, by cause", kCounter));
+  auto& errors = out.emplace_back(family(
+      "muster_dns_tls_errors_total", "Failed TLS connections to upstreams, by cause", kCounter));
   for (std::size_t cause = 0; cause < kStreamFailures; ++cause) {
     std::uint64_t total = 0;
     for (const auto& worker : workers_) total += worker->tls.failures[cause].get();
@@ -178,50 +179,51 @@ std::vector<prometheus::MetricFamily> Counters::Collect() const {
       family("muster_dns_received_total", "Messages received, by transport", kCounter));
   add_sample(received, {{"transport", "udp"}}, sum(&W::udp_queries));
   add_sample(received, {{"transport", "tcp"}}, sum(&W::tcp_queries));
-  auto& dropped = out.emplace_back(
-      family("muster_dns_dropped_total", "Messages dropped unanswered, by reason", kCounter));
+  auto& dropped = out.emplace_back(family(
+      "muster_dns_dropped_total", "Messages dropped without a response, by reason", kCounter));
   add_sample(dropped, {{"reason", "invalid"}}, sum(&W::dropped_invalid));
   add_sample(dropped, {{"reason", "send"}}, sum(&W::dropped_send));
   add_sample(dropped, {{"reason", "rate_limit"}}, sum(&W::rate_limited));
-  add("muster_dns_truncated_total", "Answers cut to fit (TC)", kCounter, &W::truncated);
-  add("muster_dns_tcp_connections", "TCP connections open", kGauge, &W::tcp_connections);
-  add("muster_dns_tcp_refused_total", "TCP connections over a limit", kCounter, &W::tcp_refused);
-  add("muster_dns_tcp_idle_closed_total", "TCP connections closed for idling", kCounter,
+  add("muster_dns_truncated_total", "Truncated responses (TC flag set)", kCounter, &W::truncated);
+  add("muster_dns_tcp_connections", "Open TCP connections", kGauge, &W::tcp_connections);
+  add("muster_dns_tcp_refused_total", "TCP connections refused because of a connection limit",
+      kCounter, &W::tcp_refused);
+  add("muster_dns_tcp_idle_closed_total", "TCP connections closed by the idle timeout", kCounter,
       &W::tcp_idle_closed);
-  add("muster_dns_forward_sent_total", "Queries sent to upstreams, copies too", kCounter,
-      &W::forward_sent);
-  add("muster_dns_forward_coalesced_total", "Queries that joined an equal one under way", kCounter,
-      &W::forward_coalesced);
-  add("muster_dns_forward_hedged_total", "Copies sent because an upstream was slow", kCounter,
-      &W::forward_hedged);
-  add("muster_dns_forward_mismatched_total", "Replies that did not match a query", kCounter,
+  add("muster_dns_forward_sent_total", "Queries sent to upstreams, including retries and hedges",
+      kCounter, &W::forward_sent);
+  add("muster_dns_forward_coalesced_total", "Queries merged with an identical query in flight",
+      kCounter, &W::forward_coalesced);
+  add("muster_dns_forward_hedged_total", "Hedged queries sent because an upstream was slow",
+      kCounter, &W::forward_hedged);
+  add("muster_dns_forward_mismatched_total", "Upstream responses that matched no query", kCounter,
       &W::forward_mismatched);
-  add("muster_dns_forward_questions_total", "Questions that upstreams were asked, each once",
+  add("muster_dns_forward_questions_total", "Forwarded queries, excluding retries and hedges",
       kCounter, &W::forward_questions);
-  add("muster_dns_forward_timeouts_total",
-      "Questions that no upstream answered: all were silent, or refused the connection", kCounter,
-      &W::forward_unanswered);
-  add("muster_dns_forward_refused_total",
-      "Forwarded queries over a limit: they got an old answer or SERVFAIL", kCounter,
-      &W::forward_refused);
+  add("muster_dns_forward_timeouts_total", "Forwarded queries that no upstream responded to",
+      kCounter, &W::forward_unanswered);
+  add("muster_dns_forward_refused_total", "Queries not forwarded because of a forwarding limit",
+      kCounter, &W::forward_refused);
   add("muster_dns_forward_given_up_total",
-      "Forwarded queries given up for newer ones: they got an old answer or SERVFAIL", kCounter,
-      &W::forward_given_up);
-  add("muster_dns_forward_tcp_retries_total", "Truncated replies asked again over TCP", kCounter,
-      &W::forward_tcp_retries);
-  add("muster_dns_forward_asked_again_total",
-      "Queries asked again because a TLS connection was cut", kCounter, &W::forward_asked_again);
+      "Forwarded queries abandoned to make room for newer ones"
+      "SERVFAIL",
+      kCounter, &W::forward_given_up);
+  add("muster_dns_forward_tcp_retries_total", "Queries retried over TCP after a truncated response",
+      kCounter, &W::forward_tcp_retries);
+  add("muster_dns_forward_asked_again_total", "Queries retried because a TLS connection was lost",
+      kCounter, &W::forward_asked_again);
   collect_tls(out);
-  add("muster_dns_transfers_total", "Whole zones sent to secondaries", kCounter, &W::transfers);
-  add("muster_dns_cache_hits_total", "Forwarded names answered from the cache", kCounter,
+  add("muster_dns_transfers_total", "Full zone transfers to secondary servers", kCounter,
+      &W::transfers);
+  add("muster_dns_cache_hits_total", "Queries answered from the forwarding cache", kCounter,
       &W::cache_hits);
-  add("muster_dns_cache_stale_total", "Old answers given because no upstream answered", kCounter,
-      &W::cache_stale);
-  add("muster_dns_cache_prefetched_total", "Answers fetched again before they ended", kCounter,
-      &W::cache_prefetched);
-  add("muster_dns_cache_entries", "Answers in the cache", kGauge, &W::cache_entries);
-  add("muster_dns_cache_bytes", "Octets the cache takes", kGauge, &W::cache_octets);
-  add("muster_dns_forward_in_flight", "Forwarded queries under way", kGauge, &W::forward_in_flight);
+  add("muster_dns_cache_stale_total", "Stale responses served because no upstream responded",
+      kCounter, &W::cache_stale);
+  add("muster_dns_cache_prefetched_total", "Cached responses refreshed before they expired",
+      kCounter, &W::cache_prefetched);
+  add("muster_dns_cache_entries", "Responses in the cache", kGauge, &W::cache_entries);
+  add("muster_dns_cache_bytes", "Size of the cache in bytes", kGauge, &W::cache_octets);
+  add("muster_dns_forward_in_flight", "Forwarded queries in flight", kGauge, &W::forward_in_flight);
   return out;
 }
 

@@ -320,8 +320,7 @@ asio::awaitable<void> Relay::watch(std::size_t upstream) {
     const bool silent = reply.error() == boost::system::errc::timed_out;
     if (silent && ++silences < kSilences) continue;
     told = true;
-    report_(to_string(at),
-            silent ? "does not answer" : "cannot be asked: " + reply.error().message());
+    report_(to_string(at), silent ? "query timed out" : "query failed: " + reply.error().message());
     timer.expires_after(kLookAgain);
     const auto [error] = co_await timer.async_wait(kToken);
     if (error) co_return;

@@ -252,9 +252,9 @@ class Server::Impl {
       believes_ = true;
       return;
     }
-    last_error_ = "upstream_ca_file: " + read.error() +
-                  (believes_ ? "; what was read before holds"
-                             : "; upstreams with tls:// are not asked until it can be read");
+    last_error_ = "cannot load upstream_ca_file: " + read.error() +
+                  (believes_ ? "; the previous CA certificates stay in use"
+                             : "; tls:// upstreams are disabled until the file is readable");
     if (!believes_) tls_ = TlsContext::of_nobody(options.upstream_ca_file);
     log_.warn("dns: " + last_error_);
     reread_timer_.expires_after(kRereadAuthorities);
@@ -314,7 +314,9 @@ class Server::Impl {
     const auto others = [&](std::vector<Upstream> upstreams) {
       std::erase_if(upstreams, [&](const Upstream& at) {
         const bool own = is_own(at.endpoint, bound_, local);
-        if (own) log_.warn("dns: upstream " + to_string(at) + " is muster itself: left out");
+        if (own)
+          log_.warn("dns: ignoring upstream " + to_string(at) +
+                    ": the daemon itself listens on that address");
         return own;
       });
       return upstreams;

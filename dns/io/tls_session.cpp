@@ -30,7 +30,7 @@ std::string error_text() {
   const unsigned long code = ERR_peek_error();  // the first: those behind it are its consequences
   if (ERR_SYSTEM_ERROR(code)) return std::strerror(ERR_GET_REASON(code));
   const char* const reason = ERR_reason_error_string(code);
-  return reason != nullptr ? reason : "no reason given";
+  return reason != nullptr ? reason : "unknown TLS error";
 }
 
 std::string text_of(const ASN1_STRING* text) {
@@ -46,7 +46,7 @@ std::string address_text(const ASN1_STRING* octets) {
     return IpAddress{v4}.to_string();
   }
   IpAddress::V6 v6{};
-  if (raw.size() != v6.size()) return "an address";
+  if (raw.size() != v6.size()) return "an invalid IP address";
   std::copy(raw.begin(), raw.end(), v6.begin());
   return IpAddress{v6}.to_string();
 }
@@ -106,8 +106,8 @@ Result<std::shared_ptr<const TlsContext>, std::string> TlsContext::load(
   const int read = ca_file.empty() ? http::believe_system(made->get())
                                    : SSL_CTX_load_verify_file(made->get(), ca_file.c_str());
   if (read != 1) {
-    return (ca_file.empty() ? std::string{"the system's certificates"} : ca_file) +
-           ": expected certificates in PEM: " + error_text();
+    return (ca_file.empty() ? std::string{"system CA certificates"} : ca_file) +
+           ": expected certificates in PEM format: " + error_text();
   }
   return std::shared_ptr<const TlsContext>{made};
 }
@@ -121,7 +121,7 @@ std::shared_ptr<TlsContext> TlsContext::make(const std::string& ca_file) {
   made->context_.reset(SSL_CTX_new(TLS_client_method()));
   SSL_CTX* const context = made->get();
   MUSTER_ASSERT(context != nullptr);  // out of memory
-  made->authorities_ = ca_file.empty() ? "an authority the system believes" : ca_file;
+  made->authorities_ = ca_file.empty() ? "the system trust store" : ca_file;
   SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);  // RFC 9325 §3.1.1
   SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
   SSL_CTX_set_verify(context, SSL_VERIFY_PEER, &TlsSession::verify);
@@ -242,13 +242,13 @@ void TlsSession::refuse(x509_store_ctx_st* chain) {
   failure_ = StreamFailure::certificate;
   problem_ = X509_verify_cert_error_string(X509_STORE_CTX_get_error(chain));
   if (const X509* const certificate = X509_STORE_CTX_get_current_cert(chain)) {
-    problem_ += ": it is for " + printable(holders(certificate)) + ", by " +
-                printable(common_name(X509_get_issuer_name(certificate))) + ", until " +
+    problem_ += ": the certificate is for " + printable(holders(certificate)) + ", issued by " +
+                printable(common_name(X509_get_issuer_name(certificate))) + ", valid until " +
                 time_text(X509_get0_notAfter(certificate));
   }
-  problem_ += "; expected one for " +
+  problem_ += "; expected a certificate for " +
               (upstream_.name.empty() ? upstream_.endpoint.address.to_string() : upstream_.name) +
-              " by " + context_.authorities();
+              " from a CA in " + context_.authorities();
 }
 
 // Of TLS 1.3 come several, after the handshake; the last one is as good as any.

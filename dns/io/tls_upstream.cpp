@@ -132,7 +132,9 @@ bool TlsUpstream::shake_hands(bool ended) {
   if (step == TlsSession::Step::failed) {
     fail(session_->failure(), session_->problem());
   } else if (step == TlsSession::Step::more && (ended || !sent)) {
-    fail(StreamFailure::handshake, "the connection was closed; expected a TLS server");
+    fail(StreamFailure::handshake,
+         "the connection was closed during the TLS handshake; check that the upstream supports DNS "
+         "over TLS");
   }
   if (step != TlsSession::Step::done) return false;
   stream_.opened(Clock::now());
@@ -158,7 +160,7 @@ bool TlsUpstream::read_replies(bool ended) {
   }
   if (strays > 0) tallies_.failed(StreamFailure::garbage, strays);
   if (!sane) {
-    fail(StreamFailure::garbage, "what it sends is no DNS; expected replies to what it was asked");
+    fail(StreamFailure::garbage, "received data that is not a valid DNS response");
   } else if (step == TlsSession::Step::failed && !session_->problem().empty()) {
     fail(StreamFailure::handshake, session_->problem());
   } else if (step == TlsSession::Step::failed || ended) {
@@ -206,9 +208,9 @@ void TlsUpstream::broke() {
   if (!stream_.wanted()) {
     finish(false);
   } else if (silent_) {
-    fail(StreamFailure::timeout, "what was sent is not acknowledged");
+    fail(StreamFailure::timeout, "timed out waiting for a TCP acknowledgment");
   } else {
-    fail(StreamFailure::closed, "the connection was closed before it answered");
+    fail(StreamFailure::closed, "the connection was closed before the response arrived");
   }
 }
 
@@ -270,11 +272,11 @@ void TlsUpstream::on_timer() {
       break;
     case UpstreamStream::Due::give_up:
       if (!session_) {
-        fail(StreamFailure::timeout, "no connection within 3 s");
+        fail(StreamFailure::timeout, "the connection attempt timed out after 3 s");
       } else if (stream_.state() == UpstreamStream::State::opening) {
-        fail(StreamFailure::timeout, "no TLS handshake within 3 s");
+        fail(StreamFailure::timeout, "the TLS handshake timed out after 3 s");
       } else {
-        fail(StreamFailure::timeout, "no reply within 3 s");
+        fail(StreamFailure::timeout, "the query timed out after 3 s");
       }
       break;
     case UpstreamStream::Due::close_idle:

@@ -70,13 +70,13 @@ ZoneBuilder::ZoneBuilder(boost::asio::any_io_executor control, boost::asio::any_
       built_{std::move(built)},
       problems_{prometheus::BuildCounter()
                     .Name("muster_dns_problems_total")
-                    .Help("Things of the cluster that DNS does not have, or not whole, by kind")
+                    .Help("Problems that caused DNS records to be omitted or truncated, by kind")
                     .Register(registry)},
-      names_{gauge(registry, "muster_dns_names", "Names served")},
-      records_{gauge(registry, "muster_dns_records", "Records served")},
-      serial_{gauge(registry, "muster_dns_serial", "Serial of the zones")},
-      queued_{gauge(registry, "muster_dns_queued_changes",
-                    "Changes of the cluster that DNS does not show yet")},
+      names_{gauge(registry, "muster_dns_names", "DNS names served")},
+      records_{gauge(registry, "muster_dns_records", "DNS records served")},
+      serial_{gauge(registry, "muster_dns_serial", "SOA serial number of the zones")},
+      queued_{
+          gauge(registry, "muster_dns_queued_changes", "Cluster changes not yet applied to DNS")},
       flush_timer_{control_},
       serial_timer_{control_},
       rest_timer_{control_} {

@@ -57,13 +57,14 @@ void MemberTable::count(const Entry& entry, bool in) noexcept {
 std::string_view MemberTable::check() const {
   const bool ascends = std::is_sorted(entries_.begin(), entries_.end(),
                                       [](const Entry& a, const Entry& b) { return a.uid < b.uid; });
-  if (!ascends) return "members ascend by uid";
+  if (!ascends) return "members are sorted by uid";
   MemberTable counted;
   for (const Entry& entry : entries_) {
     if (entry.alive()) counted.count(entry, true);
   }
   const bool same = counted.alive_ == alive_ && counted.root_ == root_;
-  return same && counted.buckets_ == buckets_ ? std::string_view{} : "sums are over those alive";
+  return same && counted.buckets_ == buckets_ ? std::string_view{}
+                                              : "the sums cover exactly the live members";
 }
 
 void MemberTable::set_own(const std::vector<Endpoint>& own) {

@@ -59,13 +59,13 @@ std::chrono::nanoseconds cpu_time() {
 std::string explain(Drop reason) {
   switch (reason) {
     case Drop::wrong_key:
-      return "wrong key";
+      return "wrong key; check gossip.key_file on both nodes";
     case Drop::wrong_cluster:
-      return "another cluster's name";
+      return "the cluster names differ; check gossip.cluster on both nodes";
     case Drop::wrong_version:
-      return "no version of the protocol that both speak";
+      return "the nodes have no protocol version in common; upgrade the older node";
     case Drop::full:
-      return "no room for another member";
+      return "the member limit is reached";
     case Drop::malformed:
     case Drop::replayed:
     case Drop::stranger:
@@ -116,7 +116,7 @@ void Node::Impl::bind_further() {
     const auto bound = bind(where);
     if (bound) continue;
     report("cannot listen on " + to_string(where) + ": " + bound.error().message() +
-           "; nodes that reach this one by it alone do not hear it");
+           "; nodes that use only this address cannot reach this node");
     std::erase(options_.advertised, where);
   }
 }
@@ -306,11 +306,11 @@ void Node::Impl::report(const Link::Refusal& refusal) {
   const std::string who = refusal.from.address.to_string();
   const std::string why = explain(refusal.reason);
   std::string problem =
-      refusal.by_peer ? who + " refuses this node: " + why : "refused " + who + ": " + why;
+      refusal.by_peer ? who + " rejected this node: " + why : "rejected " + who + ": " + why;
   if (named_.contains(problem)) return;
   if (named_.size() >= kMaxNamed) {
     return report(
-        "refused more than are named here: muster_gossip_datagrams_dropped_total counts them");
+        "rejected more peers than can be logged; see muster_gossip_datagrams_dropped_total");
   }
   named_.insert(problem);
   report(std::move(problem));
@@ -319,24 +319,24 @@ void Node::Impl::report(const Link::Refusal& refusal) {
 void Node::Impl::report_refusals() {
   for (const auto& refusal : core_->link().take_refusals()) report(refusal);
   for (const Endpoint& from : core_->take_unproven()) {
-    const std::string refused = "refused what " + to_string(from) + " told of the cluster: ";
+    const std::string refused = "rejected cluster state from " + to_string(from) + ": ";
     report(options_.notary != nullptr
                ? refused +
-                     "no key in gossip.publishers has signed it. That node lacks the setting or "
-                     "runs an earlier release; or somebody there tells lies: see docs/gossip.md, "
-                     "Who may publish"
+                     "it is not signed by a key in gossip.publishers. The sender does not have "
+                     "that setting, runs an earlier release or is compromised; see docs/gossip.md"
                : refused +
-                     "it bears a date more than a century ahead of this node's clock. Somebody "
-                     "there tells lies: see docs/threat-model.md, A stolen node");
+                     "its timestamp is more than a century ahead of this node's clock. The sender "
+                     "may be compromised; see docs/threat-model.md");
   }
   // Said again and again by who has yielded, and by who has not as often as the other one speaks.
   if (const auto twin = core_->take_twin()) twin_ = to_string(*twin);
   if (core_->conflicted()) {
-    report("this node takes no part: one at " + to_string(*core_->yielded_to()) +
-           " uses the same id, " + options_.id.str());
+    report("this node left the cluster: the node at " + to_string(*core_->yielded_to()) +
+           " has the same node ID, " + options_.id.str());
   } else if (core_->stats().duplicate_ids > reported_twins_) {
     reported_twins_ = core_->stats().duplicate_ids;
-    report("refused " + twin_ + ": it uses this node's id, " + options_.id.str());
+    report("rejected the node at " + twin_ + ": it has the same node ID as this node, " +
+           options_.id.str());
   }
 }
 
@@ -413,7 +413,7 @@ void Node::Impl::set_metadata(std::map<std::string, std::string> metadata) {
     auto changed = options_;
     changed.metadata = std::move(metadata);
     auto profile = profile_of(changed);
-    if (!profile) return report("the node's metadata is too long and was not changed");
+    if (!profile) return report("cannot update the node metadata: it exceeds the size limit");
     options_.metadata = std::move(changed.metadata);
     core.set_profile(std::move(*profile), Clock::now(), fx);
     remember({core.self(), core.members().find(core.self().uid)->profile});

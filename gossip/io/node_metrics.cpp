@@ -25,10 +25,11 @@ double seconds(std::chrono::nanoseconds duration) {
 NodeMetrics::NodeMetrics(prometheus::Registry& registry)
     : registry_{registry},
       echo_{histogram(registry, "muster_gossip_round_trip_seconds",
-                      "Round trips to monitored nodes, one probe every five seconds.")},
-      repair_{histogram(registry, "muster_gossip_disagreement_seconds",
-                        "How long this node and all it hears had held different state, once they "
-                        "held the same again.")} {}
+                      "Round-trip time to monitored nodes, sampled every five seconds.")},
+      repair_{
+          histogram(registry, "muster_gossip_disagreement_seconds",
+                    "Time that this node and its peers took to converge after their state differed."
+                    "held the same again.")} {}
 
 void NodeMetrics::observe_echo(std::chrono::nanoseconds took) {
   echo_.Observe(seconds(took));
@@ -53,27 +54,27 @@ void NodeMetrics::counter(const char* name, const char* help, const char* label,
 }
 
 void NodeMetrics::update(const Gossip& core, const NodeStats& stats, std::uint64_t refused_writes) {
-  gauge("muster_gossip_members_alive", "Members believed alive, this node included.",
+  gauge("muster_gossip_members_alive", "Members considered alive, including this node.",
         static_cast<double>(stats.members_alive));
-  gauge("muster_gossip_members_known", "Members remembered, alive or not.",
+  gauge("muster_gossip_members_known", "Known members, alive or not.",
         static_cast<double>(stats.members_known));
   gauge("muster_gossip_shards", "Replicated shards.", static_cast<double>(stats.shards));
   gauge("muster_gossip_records", "Replicated records.", static_cast<double>(stats.records));
-  gauge("muster_gossip_pending_writes", "Records given to gossip and not yet written.",
+  gauge("muster_gossip_pending_writes", "Records queued for publication.",
         static_cast<double>(stats.pending_writes));
-  gauge("muster_gossip_isolated", "1 while none of several other nodes can be heard.",
+  gauge("muster_gossip_isolated",
+        "1 if this node knows several other nodes and can reach none of them.",
         stats.isolated ? 1 : 0);
   gauge("muster_gossip_state_age_seconds",
-        "Since a heartbeat last carried the very hash of all this node holds; 0 while alone.",
+        "Time since a peer's heartbeat last matched this node's state hash; 0 without peers.",
         seconds(stats.state_age));
   gauge("muster_gossip_longest_step_seconds",
-        "CPU time gossip's thread has spent at a stretch, at most since the start.",
+        "Longest CPU time of a single step of the gossip thread since startup.",
         seconds(stats.longest_step));
   gauge("muster_gossip_worst_lateness_seconds",
-        "How late a heartbeat has been sent, at most since the start.",
-        seconds(stats.worst_lateness));
+        "Longest delay in sending a heartbeat since startup.", seconds(stats.worst_lateness));
   const char* events = "muster_gossip_events_total";
-  const char* help = "What the gossip core has done or met.";
+  const char* help = "Gossip protocol events, by kind.";
   const GossipStats& did = core.stats();
   const std::map<std::string, std::uint64_t> counts{
       {"alert_raised", did.alerts_raised},
@@ -93,17 +94,20 @@ void NodeMetrics::update(const Gossip& core, const NodeStats& stats, std::uint64
       {"verify_burst", core.monitor().verify_bursts()}};
   for (const auto& [kind, value] : counts) counter(events, help, "kind", kind, value);
   const char* datagrams = "muster_gossip_datagrams_total";
-  counter(datagrams, "UDP datagrams.", "direction", "sent", stats.packets_sent);
-  counter(datagrams, "UDP datagrams.", "direction", "received", stats.packets_received);
+  counter(datagrams, "UDP datagrams, by direction.", "direction", "sent", stats.packets_sent);
+  counter(datagrams, "UDP datagrams, by direction.", "direction", "received",
+          stats.packets_received);
   const char* octets = "muster_gossip_datagram_bytes_total";
-  counter(octets, "Octets of UDP datagrams.", "direction", "sent", stats.bytes_sent);
-  counter(octets, "Octets of UDP datagrams.", "direction", "received", stats.bytes_received);
-  counter("muster_gossip_send_errors_total", "Datagrams the kernel did not take.", "", {},
+  counter(octets, "Bytes in UDP datagrams, by direction.", "direction", "sent", stats.bytes_sent);
+  counter(octets, "Bytes in UDP datagrams, by direction.", "direction", "received",
+          stats.bytes_received);
+  counter("muster_gossip_send_errors_total", "Datagrams that could not be sent.", "", {},
           stats.send_errors);
-  counter("muster_gossip_sync_bytes_total", "Octets of bulk transfers, both ways.", "", {},
-          stats.sync_bytes);
+  counter("muster_gossip_sync_bytes_total", "Bytes sent and received in bulk state transfers.", "",
+          {}, stats.sync_bytes);
   for (const auto& [cause, count] : stats.refused) {
-    counter("muster_gossip_datagrams_dropped_total", "Datagrams not let in.", "kind", cause, count);
+    counter("muster_gossip_datagrams_dropped_total",
+            "Received datagrams that were dropped, by kind.", "kind", cause, count);
   }
 }
 

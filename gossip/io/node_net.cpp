@@ -164,13 +164,13 @@ void Node::Impl::note_sync(const Endpoint& with, ErrorCode error) {
   if (!sync_fails_since_) sync_fails_since_ = now;
   if (now - *sync_fails_since_ < kSyncFails) return;  // a peer may just be ending
   const std::string port = "TCP port " + std::to_string(with.port.number());
-  sync_problem_ = "no state from " + with.address.to_string() + ": " + port;
+  sync_problem_ = "cannot fetch state from " + with.address.to_string() + ": " + port;
   if (error == asio::error::connection_refused) {
     sync_problem_ += " refuses connections";
   } else if (error == boost::system::errc::bad_message) {
-    sync_problem_ += " answers, but not with this node's key";
+    sync_problem_ += " responds with a different gossip key";
   } else {
-    sync_problem_ += " does not answer";
+    sync_problem_ += " is unreachable";
   }
   report(sync_problem_);
 }

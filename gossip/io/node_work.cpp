@@ -30,7 +30,7 @@ void Node::Impl::publish(std::vector<RecordWrite> writes) {
     pending_writes_ -= count;
     refused_writes_ += count;
     asio::post(context_, [this, count] {
-      report(std::to_string(count) + " records could not be published: too many wait already");
+      report(std::to_string(count) + " records could not be published: the write queue is full");
     });
     return;
   }
@@ -266,7 +266,7 @@ asio::awaitable<void> Node::Impl::look_up() {
       if (stopping_) co_return;
       if (!addresses) {
         // What it was before may still be right.
-        report("no address for " + name.host + ": " + addresses.error().message());
+        report("cannot resolve " + name.host + ": " + addresses.error().message());
         continue;
       }
       if (std::find(names_.begin(), names_.end(), name) == names_.end()) continue;

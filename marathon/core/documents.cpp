@@ -35,7 +35,8 @@ class AppReader {
   std::optional<App> read() {
     const std::string_view id = text_of(json_, "id");
     if (id.size() < 2 || id.front() != '/') {
-      problems_.add("app", "one app", "needs an id like \"/shop/web\", not " + in_quotes(id));
+      problems_.add("app", "unidentified app",
+                    "ignored: expected an ID such as \"/shop/web\", got " + in_quotes(id));
       return std::nullopt;
     }
     app_.facts.id = id;
@@ -59,7 +60,7 @@ class AppReader {
     dom::array array;
     if (json_[key].get(found) != simdjson::SUCCESS || found.is_null()) return;
     if (found.get(array) != simdjson::SUCCESS) {
-      return problem("app", "its " + std::string{key} + " should be a list");
+      return problem("app", std::string{key} + " is not a JSON array");
     }
     for (const dom::element element : array) take(element);
   }
@@ -68,17 +69,19 @@ class AppReader {
     dom::object labels;
     dom::element found;
     if (json_["labels"].get(found) != simdjson::SUCCESS || found.is_null()) return;
-    if (found.get(labels) != simdjson::SUCCESS) return problem("label", "its labels are no object");
+    if (found.get(labels) != simdjson::SUCCESS)
+      return problem("label", "labels is not a JSON object");
     for (const auto& [key, value] : labels) {
       std::string_view text;
       if (value.get(text) != simdjson::SUCCESS) {
-        problem("label", "label " + in_quotes(key) + " is no text");
+        problem("label", "label " + in_quotes(key) + " is not a string");
       } else if (!is_edge_label(key) &&  // keep_edge_label() bounds them
                  (key.size() + text.size() > kMaxLabel || app_.facts.labels.size() >= kMaxLabels)) {
         // DC/OS keeps whole packages there.
         if (!key.starts_with("DCOS_PACKAGE_")) {
-          problem("limit", "label " + in_quotes(key) +
-                               " is left out: an app has at most 1024, each of 4096 octets");
+          problem("limit",
+                  "label " + in_quotes(key) +
+                      " is ignored: the limit is 1024 labels per app and 4096 bytes per label");
         }
       } else {
         app_.facts.labels.emplace(key, text);
@@ -118,7 +121,7 @@ class AppReader {
     each("healthChecks", [this, &checks](dom::element check) {
       dom::object object;
       if (check.get(object) != simdjson::SUCCESS) {
-        return problem("health_check", "a health check is no object");
+        return problem("health_check", "a health check is not a JSON object");
       }
       ++app_.checks;
       const std::string_view protocol = text_of(object, "protocol");
@@ -142,7 +145,7 @@ class AppReader {
     dom::object json;
     const bool good = element.get(json) == simdjson::SUCCESS;
     const std::string_view id = good ? text_of(json, "id") : std::string_view{};
-    if (id.empty()) return problem("task", "one of its tasks has no id");
+    if (id.empty()) return problem("task", "a task has no ID");
     AppTask task;
     task.id = TaskId{std::string{id}};
     task.staged_at = time_of(json, "stagedAt");
@@ -151,8 +154,7 @@ class AppReader {
     const std::string_view state_text = text_of(json, "state");  // 1.4 and later
     const auto state = parse_task_state(state_text);
     if (!state_text.empty() && !state) {
-      problem("task",
-              "a task is in state " + in_quotes(state_text) + ", which Mesos does not have");
+      problem("task", "a task has the unknown state " + in_quotes(state_text));
     }
     if (state && has_ended(*state)) return;  // 1.8 lists it until its replacement starts
     task.started =
@@ -172,13 +174,13 @@ class AppReader {
     dom::array results;
     if (task["healthCheckResults"].get(found) != simdjson::SUCCESS || found.is_null()) return;
     if (found.get(results) != simdjson::SUCCESS) {
-      return problem("health", "a task's healthCheckResults are no list");
+      return problem("health", "healthCheckResults of a task is not a JSON array");
     }
     for (const dom::element element : results) {
       dom::object json;
       if (element.is_null()) continue;  // no result yet, to 0.8
       if (element.get(json) != simdjson::SUCCESS) {
-        problem("health", "one of healthCheckResults is no object");
+        problem("health", "an entry of healthCheckResults is not a JSON object");
       } else if (auto result = result_of(json, started_at)) {
         out.results.push_back(std::move(*result));
       }
@@ -208,7 +210,8 @@ void read_app(std::string_view json, JsonReader& reader, Apps& out) {
   const auto element = reader.read(json);
   dom::object object;
   if (!element || element->get(object) != simdjson::SUCCESS) {
-    out.problems.add("app", "one app", "not a JSON object: " + in_quotes(json));
+    out.problems.add("app", "unidentified app",
+                     "ignored: expected a JSON object, got " + in_quotes(json));
     return;
   }
   if (auto app = AppReader{object, out.problems}.read()) out.list.push_back(std::move(*app));

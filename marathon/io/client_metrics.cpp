@@ -12,20 +12,21 @@ ClientMetrics::ClientMetrics(prometheus::Registry& registry)
                   .expiry = "muster_marathon_certificate_expiry_timestamp_seconds"}},
       requests_{prometheus::BuildCounter()
                     .Name("muster_marathon_requests_total")
-                    .Help("Questions to Marathon, by what came of them")
+                    .Help("Requests to Marathon, by result")
                     .Register(registry)},
       events_{prometheus::BuildCounter()
                   .Name("muster_marathon_events_total")
                   .Help("Events from Marathon, by type")
                   .Register(registry)},
-      last_answer_{http::add_gauge(registry, "muster_marathon_last_answer_timestamp_seconds",
-                                   "Unix time of Marathon's last answer, whatever it said")},
+      last_answer_{
+          http::add_gauge(registry, "muster_marathon_last_answer_timestamp_seconds",
+                          "Unix time of the last response from Marathon, with any status")},
       answering{http::add_gauge(registry, "muster_marathon_answering",
-                                "1 while this node asks Marathon and is answered")},
+                                "1 while this node queries Marathon and Marathon responds")},
       apps{http::add_gauge(registry, "muster_marathon_apps",
-                           "Apps that this node's Marathons have")},
+                           "Apps in the Marathon instances that this node queries")},
       checked{http::add_gauge(registry, "muster_marathon_checked_tasks",
-                              "Tasks of which this node knows what Marathon's own checks say")} {}
+                              "Tasks with a Marathon health check result on this node")} {}
 
 void ClientMetrics::count_request(const std::string& result) {
   requests_.Add({{"result", result}}).Increment();

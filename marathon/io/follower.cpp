@@ -40,13 +40,13 @@ struct Taken {
 Taken take_answer(Verdicts& verdicts, const std::string& app, std::string_view body,
                   bool interrupted) {
   auto apps = app.empty() ? parse_apps(body) : parse_app(body);
-  if (!apps) return {.error = "what it answers is " + std::string{to_string(apps.error())}};
+  if (!apps) return {.error = "the response is " + std::string{to_string(apps.error())}};
   Taken out{.problems = std::move(apps->problems)};
   for (const App& each : apps->list) out.settled.take(each);
   if (app.empty()) {
     out.news = verdicts.take_all(std::move(apps->list), interrupted);
   } else if (apps->list.empty() || apps->list.front().facts.id != app) {
-    out.error = "it was asked for app " + in_quotes(app) + " and answers something else";
+    out.error = "the response does not contain the requested app " + in_quotes(app);
   } else {
     out.news = verdicts.take(std::move(apps->list.front()));
   }
@@ -121,9 +121,13 @@ asio::awaitable<Follower::Ending> Follower::visit() {
   server().version = info->version;
   server().framework = info->framework;
   if (info->framework.empty()) {
-    co_return Ending{sentence(url_, "it has no framework id yet: no Mesos master has accepted it")};
+    co_return Ending{sentence(
+        url_,
+        "Marathon has no framework ID because it has not registered with a Mesos master yet")};
   }
-  if (!info->leads) co_return Ending{sentence(url_, "it does not lead, and knows nobody who does")};
+  if (!info->leads)
+    co_return Ending{
+        sentence(url_, "this Marathon server is not the leader and knows of no leader")};
   answered();
   Marathon& marathon = shared_.marathon_of(info->framework);
   if (marathon.followed) {
@@ -150,7 +154,7 @@ asio::awaitable<Follower::Ending> Follower::follow(Marathon& marathon) {
     auto reading = read_apps(marathon, true, ending);
     co_await either(hear(stream->session, ending), std::move(reading));
   } else if (has_no_stream(stream.error().status)) {
-    shared_.metrics.count_problem("events", stream.error().error + "; its apps are polled");
+    shared_.metrics.count_problem("events", stream.error().error + "; polling for apps instead");
     auto reading = read_apps(marathon, false, ending);
     co_await std::move(reading);
   } else {
@@ -168,7 +172,7 @@ asio::awaitable<void> Follower::hear(http::HttpSession& session, Ending& ending)
     const auto size = co_await session.read_some(piece, shared_.options.silence_limit);
     co_await leave_if_cancelled();  // it is not the stream that ended then
     if (!size || *size == 0) {
-      const std::string why = size ? "the server closed it" : size.error().message();
+      const std::string why = size ? "closed by the server" : size.error().message();
       ending.error = sentence(asked_, "the event stream ended: " + why);
       co_return;
     }

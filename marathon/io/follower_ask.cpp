@@ -49,7 +49,8 @@ asio::awaitable<Result<http::Asker::Answer, Follower::Answered>> Follower::open_
     url = std::move(*next);
   }
   co_return Answered{
-      .error = sentence(url_, "more than 3 redirects; do its servers agree on who leads?")};
+      .error = sentence(
+          url_, "more than 3 redirects; check that the Marathon servers agree on the leader")};
 }
 
 asio::awaitable<Follower::Answered> Follower::get(std::string target) {
@@ -74,8 +75,7 @@ asio::awaitable<Follower::Answered> Follower::get(std::string target) {
       out.error = sentence(url, "404: " + in_quotes(out.body));
     }
   } else if (http::is_redirect(head.status)) {
-    out.error =
-        sentence(url, "redirects to " + in_quotes(head.location) + ", which is not followed");
+    out.error = sentence(url, "refused a redirect to " + in_quotes(head.location));
   } else {
     const std::string what =
         co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
@@ -92,7 +92,7 @@ asio::awaitable<Result<http::Asker::Answer, std::string>> Follower::ask(http::Ur
   std::vector<IpAddress>& addresses = addresses_[url.host];
   if (addresses.empty()) {
     auto found = co_await shared_.resolver.resolve(url.host, shared_.options.connect_timeout);
-    if (!found) co_return sentence(url, "cannot find the address: " + found.error().message());
+    if (!found) co_return sentence(url, "cannot resolve the host name: " + found.error().message());
     addresses = std::move(*found);
   }
   if (is_configured(url)) request.authorization = co_await asker_.authorization();
@@ -106,12 +106,15 @@ Follower::Answered Follower::refused(const http::Url& url, unsigned status,
   if (status == 401) {
     const bool has = !http::authorization(shared_.options.access).empty() ||
                      !shared_.options.access.token_file.empty();
-    what = !has                 ? "401: it wants credentials and none are configured"
-           : is_configured(url) ? "401: it does not accept these credentials"
-                                : "401: it wants credentials, which are kept for marathon.urls";
+    what = !has                 ? "401: Marathon requires credentials; set marathon.username and "
+                                  "marathon.password_file, or marathon.token_file"
+           : is_configured(url) ? "401: Marathon rejected the configured credentials"
+                                : "401: Marathon requires credentials, which are sent only to the "
+                                  "servers in marathon.urls; add this server there";
   } else if (const auto page = what.find(": \"<"); page != std::string::npos) {
     what.resize(page);  // a web server's page says no more than its status
-    what += status >= 502 && status <= 504 ? ": no leader answers" : ": a web page";
+    what += status >= 502 && status <= 504 ? ": the Marathon leader is unavailable"
+                                           : ": received an HTML page instead of JSON";
   }
   return {.status = status, .error = sentence(url, what)};
 }

@@ -20,7 +20,8 @@ class ElementParser::Impl {
     dom::object object;
     const auto element = parse(json);
     if (element && element->get(object) == simdjson::SUCCESS) return object;
-    problems.add(kind, "one " + std::string{kind}, "not a JSON object: " + in_quotes(json));
+    problems.add(kind, "unidentified " + std::string{kind},
+                 "ignored: expected a JSON object, got " + in_quotes(json));
     return std::nullopt;
   }
 
@@ -47,7 +48,7 @@ void read_addresses(Agent& agent, std::string_view pid, Problems& problems) {
   if (!agent.addresses.empty()) return;
   if (!pid.empty()) {
     problems.add("address", "agent " + in_quotes(agent.id.str()),
-                 "its pid " + in_quotes(pid) + " should end in \"@address:port\"");
+                 "invalid pid " + in_quotes(pid) + ": expected it to end in \"@address:port\"");
   }
   const auto literal = IpAddress::parse(agent.hostname);
   if (literal && literal->is_unicast()) agent.addresses.push_back(*literal);
@@ -76,9 +77,9 @@ std::optional<std::pair<TaskKey, TaskInfo>> ElementParser::task(std::string_view
   const auto object = impl_->parse_object(json, "task");
   if (!object) return std::nullopt;
   if (json.size() > JsonReader::kMaxElement) {
-    impl_->problems.add("limit", "one task",
-                        "of its " + std::to_string(json.size()) +
-                            " octets, what takes more than 1 MiB is left out: " + in_quotes(json));
+    impl_->problems.add("limit", "unidentified task",
+                        "the task's JSON has " + std::to_string(json.size()) +
+                            " bytes; fields larger than 1 MiB are ignored: " + in_quotes(json));
   }
   return task_from_json(*object, impl_->owners, impl_->problems);
 }
@@ -87,7 +88,9 @@ std::optional<TaskKey> ElementParser::task_key(std::string_view json) {
   const auto object = impl_->parse_object(json, "task");
   if (!object) return std::nullopt;
   auto key = task_key_from_json(*object);
-  if (!key) impl_->problems.add("task", "one task", "needs its id and framework id");
+  if (!key)
+    impl_->problems.add("task", "unidentified task",
+                        "ignored: the task ID or framework ID is missing");
   return key;
 }
 
@@ -112,7 +115,8 @@ std::optional<TaskUpdated> ElementParser::task_updated(std::string_view json) {
   if (!framework || !task || !state) {
     impl_->problems.add(
         "event", "TASK_UPDATED",
-        "needs framework_id, status.task_id and a state that Mesos has: " + in_quotes(json));
+        "event ignored: framework_id, status.task_id or state is missing or invalid: " +
+            in_quotes(json));
     return std::nullopt;
   }
   update.key = {FrameworkId{*framework}, TaskId{*task}};
@@ -135,7 +139,8 @@ std::optional<Agent> ElementParser::agent(std::string_view json) {
   agent.id = AgentId{id_member(info, "id").value_or(std::string{})};
   agent.hostname = text_member(info, "hostname");
   if (agent.id.empty() || agent.hostname.size() > kMaxText) {
-    impl_->problems.add("agent", "one agent", "needs an id and a hostname: " + in_quotes(json));
+    impl_->problems.add("agent", "unidentified agent",
+                        "ignored: the ID or hostname is missing or invalid: " + in_quotes(json));
     return std::nullopt;
   }
   std::uint64_t port = 0;
@@ -155,7 +160,8 @@ std::optional<Framework> ElementParser::framework(std::string_view json) {
   framework.hostname = text_member(info, "hostname");
   if (framework.id.empty() || framework.name.size() > kMaxText ||
       framework.hostname.size() > kMaxText) {
-    impl_->problems.add("framework", "one framework", "needs an id: " + in_quotes(json));
+    impl_->problems.add("framework", "unidentified framework",
+                        "ignored: the ID is missing or a field is too long: " + in_quotes(json));
     return std::nullopt;
   }
   framework.endpoint = endpoint_of_pid(text_member(*object, "pid"));

@@ -59,7 +59,7 @@ void read_content(const Parts& parts, Event& event) {
     if (auto id = elements.id(inside(parts.content, "agent_id"))) {
       event.content = AgentRemoved{AgentId{std::move(*id)}};
     } else {
-      event.problems.add("event", "AGENT_REMOVED", "needs an agent_id");
+      event.problems.add("event", "AGENT_REMOVED", "event ignored: agent_id is missing");
     }
   } else if (event.type == "FRAMEWORK_ADDED" || event.type == "FRAMEWORK_UPDATED") {
     if (auto framework = elements.framework(inside(parts.content, "framework"))) {
@@ -102,7 +102,7 @@ Result<Event, ParseError> read_event(std::string_view json,
     builder.reset();
     read_content(parts, event);
   } else if (!builder) {
-    event.problems.add("event", "SUBSCRIBED", "needs the member subscribed");
+    event.problems.add("event", "SUBSCRIBED", "event ignored: the field \"subscribed\" is missing");
   }
   return event;
 }

@@ -123,8 +123,8 @@ void MasterState::apply(TaskAdded& event, TimePoint now, Observation& out, Probl
   }
   PackedTask* known = find(event.key);
   if (known == nullptr && task_count_ >= kMaxTasks) {
-    problems.add("limit", "the master's state",
-                 "more than " + std::to_string(kMaxTasks) + " tasks");
+    problems.add("limit", "Mesos state",
+                 "more than " + std::to_string(kMaxTasks) + " tasks; the rest are ignored");
     return;
   }
   const std::optional<Task> before =
@@ -176,8 +176,8 @@ void MasterState::apply(AgentAdded& event, TimePoint, Observation& out, Problems
   if (came_back && !recovering()) recovering_since_.reset();
   const auto known = tables_.agents.find(id);
   if (known == tables_.agents.end() && tables_.agents.size() >= kMaxAgents) {
-    problems.add("limit", "the master's state",
-                 "more than " + std::to_string(kMaxAgents) + " agents");
+    problems.add("limit", "Mesos state",
+                 "more than " + std::to_string(kMaxAgents) + " agents; the rest are ignored");
     return;
   }
   if (known != tables_.agents.end() && known->second == event.agent && !came_back) return;
@@ -210,8 +210,9 @@ void MasterState::apply(FrameworkKnown& event, TimePoint, Observation& out, Prob
   fill_from_hosts(event.framework, hosts_);
   const auto known = tables_.frameworks.find(id);
   if (known == tables_.frameworks.end() && tables_.frameworks.size() >= kMaxFrameworks) {
-    problems.add("limit", "the master's state",
-                 "more than " + std::to_string(kMaxFrameworks) + " frameworks");
+    problems.add(
+        "limit", "Mesos state",
+        "more than " + std::to_string(kMaxFrameworks) + " frameworks; the rest are ignored");
     return;
   }
   if (known != tables_.frameworks.end() && known->second == event.framework) return;
@@ -263,7 +264,7 @@ void MasterState::wait_for_rest(const TaskKey& key, TimePoint now, Problems& pro
   if (tables_.waiting.size() >= kMaxWaiting && !tables_.waiting.contains(key)) {
     problems.add("waiting", "task " + in_quotes(key.task.str()),
                  "more than " + std::to_string(kMaxWaiting) +
-                     " tasks wait for their agent or framework to be announced");
+                     " tasks refer to an agent or framework that the master has not reported yet");
     forget(key);
     if (!lost_track_) lost_track_ = now;
     return;

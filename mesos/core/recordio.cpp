@@ -10,11 +10,11 @@ namespace muster::mesos {
 std::string_view to_string(RecordError error) noexcept {
   switch (error) {
     case RecordError::bad_header:
-      return "a record's header is not a decimal length and a newline";
+      return "invalid RecordIO header: expected a decimal length and a newline";
     case RecordError::record_too_large:
-      return "a record is larger than the limit";
+      return "a RecordIO record exceeds the size limit";
     case RecordError::no_memory:
-      return "a record is larger than this machine's memory";
+      return "not enough memory for a RecordIO record";
   }
   return "unknown";
 }

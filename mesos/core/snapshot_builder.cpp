@@ -16,8 +16,9 @@ constexpr std::size_t kMany = 5'000;  // tasks: fewer are read before a thread h
 
 bool SnapshotBuilder::fits(std::size_t size, std::size_t max, std::string_view what) {
   if (size < max) return true;
-  snapshot_.problems.add("limit", "the master's state",
-                         "more than " + std::to_string(max) + ' ' + std::string{what});
+  snapshot_.problems.add(
+      "limit", "Mesos state",
+      "more than " + std::to_string(max) + ' ' + std::string{what} + "; the rest are ignored");
   return false;
 }
 
@@ -182,15 +183,15 @@ Snapshot SnapshotBuilder::finish(const KnownHosts& hosts) && {
     out.frameworks.push_back(framework);
   }
   snapshot_.blind = in_use_ && !sees_work_;
-  if (snapshot_.blind) snapshot_.problems.add("credentials", "the state", std::string{kBlind});
+  if (snapshot_.blind) snapshot_.problems.add("credentials", "Mesos state", std::string{kBlind});
   out.recovering = !snapshot_.tables.recovering.empty() || snapshot_.blind || snapshot_.orphans;
   if (!leader_.empty()) {
     if (const auto endpoint = endpoint_of_pid(leader_)) {
       out.masters =
           std::vector{Master{*endpoint, std::string{cut_text(leader_hostname_, kMaxText)}, true}};
     } else {
-      snapshot_.problems.add("master", "the leader " + in_quotes(leader_),
-                             "should end in \"@address:port\"");
+      snapshot_.problems.add("master", "leader " + in_quotes(leader_),
+                             "invalid pid: expected it to end in \"@address:port\"");
     }
   }
   for (const auto& [key, reason] : gone_) {
@@ -232,8 +233,8 @@ void SnapshotBuilder::join(std::span<const std::pair<const FrameworkId*, Entry*>
       continue;
     }
     out.problems.add("waiting", "task " + in_quotes(key.task.str()),
-                     "its agent " + in_quotes(packed.agent.str()) + " or its framework " +
-                         in_quotes(framework_id->str()) + " is not in the same state",
+                     "ignored: its agent " + in_quotes(packed.agent.str()) + " or its framework " +
+                         in_quotes(framework_id->str()) + " is missing from the Mesos state",
                      "a task");
     out.waiting.push_back(std::move(key));
   }

@@ -93,8 +93,8 @@ class SnapshotBuilder {
 };
 
 inline constexpr std::string_view kBlind =
-    "resources are in use, and no task is shown: these credentials may lack view_frameworks, "
-    "view_tasks or view_executors";
+    "Mesos reports resources in use but lists no tasks; check that muster's credentials have "
+    "the view_frameworks, view_tasks and view_executors permissions";
 
 /// Whether an object like `{"cpus": 0.5, "ports": "[31000-31001]"}` says that there is any; one in
 /// it counts as well. `scan` stands at it.

@@ -52,7 +52,7 @@ class TaskReader {
     problems_.add(kind, place(id_), std::move(what), name_.empty() ? std::string{} : place(name_));
   }
   void limit(std::string_view what, std::size_t max) {
-    complain("limit", std::string{what} + ": only the first " + std::to_string(max) + " are taken");
+    complain("limit", std::string{what} + ": only the first " + std::to_string(max) + " are used");
   }
   /// Visits `list` up to `max` elements that are objects.
   template <class Visit>
@@ -94,7 +94,7 @@ void TaskReader::read_port(dom::object port, std::size_t index, TaskInfo& info) 
   if (number == std::uint64_t{0}) return;  // Marathon's "any port", before there is one
   const auto valid = number ? Port::from(*number) : std::nullopt;
   if (!valid) {
-    complain("port", "needs a number from 1 to 65535", index);
+    complain("port", "invalid port number: expected 1 to 65535", index);
     return;
   }
   DeclaredPort declared{.name = std::string{cut_text(as_text(members[1]), kMaxText)},
@@ -120,7 +120,9 @@ void TaskReader::read_port_label(DeclaredPort& port, std::string_view key, std::
     const bool policy = is_policy_key(key);
     auto& labels = policy ? port.policies : port.vips;
     if (labels.size() == kMaxVipsPerPort) {
-      complain("limit", "more than " + std::to_string(kMaxVipsPerPort) + " VIP labels", index);
+      complain("limit",
+               "more than " + std::to_string(kMaxVipsPerPort) + " VIP labels; the rest are ignored",
+               index);
     } else {
       labels.push_back({std::string{(policy ? vip_key_of(key) : key).substr(0, kMaxText)},
                         std::string{value.substr(0, kMaxVipValue + 1)}});
@@ -134,8 +136,9 @@ void TaskReader::read_port_label(DeclaredPort& port, std::string_view key, std::
     const bool contradicts = port.scope != PortScope::undeclared && port.scope != scope;
     if (scope == PortScope::undeclared || contradicts) {
       complain("port",
-               "label network-scope is " + in_quotes(value) +
-                   (contradicts ? " too" : "; it can be \"host\" or \"container\""),
+               "ignoring label network-scope=" + in_quotes(value) +
+                   (contradicts ? ": it conflicts with an earlier network-scope label"
+                                : ": expected \"host\" or \"container\""),
                index);
     } else {
       port.scope = scope;
@@ -191,7 +194,7 @@ void TaskReader::read_range_text(std::string_view text, TaskInfo& info) {
 
 void TaskReader::add_range(std::uint64_t begin, std::uint64_t end, TaskInfo& info) {
   if (!Port::from(begin) || !Port::from(end) || begin > end) {
-    complain("resources", "a range of ports must be two ports from 1 to 65535");
+    complain("resources", "invalid port range: expected begin <= end, both from 1 to 65535");
     return;
   }
   for (std::uint64_t number = begin; number <= end; ++number) {
@@ -227,7 +230,8 @@ void TaskReader::read_mappings(dom::object holder, std::vector<PortMapping>& out
     const auto outside = Port::from(whole_number(mapping, "host_port").value_or(0));
     const auto inside = Port::from(whole_number(mapping, "container_port").value_or(0));
     if (!outside || !inside) {
-      complain("port", "a port mapping needs host_port and container_port, 1-65535");
+      complain("port",
+               "invalid port mapping: expected host_port and container_port from 1 to 65535");
       return;
     }
     const std::string protocol = lower_cased(text_member(mapping, "protocol").substr(0, kMaxText));
@@ -296,7 +300,7 @@ void TaskReader::read_address(std::string_view text, std::string_view network, S
   // CNI leaves the prefix length at IPv6 addresses, and "protocol" says IPv4 where it was not set.
   const auto address = IpAddress::parse(text.substr(0, text.find('/')));
   if (!address || !address->is_unicast()) {
-    complain("address", in_quotes(text) + " is no address of a container");
+    complain("address", in_quotes(text) + " is not a valid container address");
   } else if (status.addresses.size() == kMaxAddresses) {
     limit("addresses", kMaxAddresses);
   } else {
@@ -356,9 +360,10 @@ std::optional<std::pair<TaskKey, TaskInfo>> task_from_json(dom::object task, Own
   const auto state = parse_task_state(as_text(members.state));
   const std::string_view name = as_text(members.name);
   if (id.empty() || agent.empty() || framework.empty() || !state || name.size() > kMaxText) {
-    problems.add("task", id.empty() ? std::string{"one task"} : "task " + in_quotes(id),
-                 "needs its id, framework id, agent id, a name and a state that Mesos has",
-                 id.empty() || name.empty() ? std::string{} : "task " + in_quotes(name));
+    problems.add(
+        "task", id.empty() ? std::string{"unidentified task"} : "task " + in_quotes(id),
+        "ignored: the task ID, framework ID, agent ID, name or state is missing or invalid",
+        id.empty() || name.empty() ? std::string{} : "task " + in_quotes(name));
     return std::nullopt;
   }
   TaskInfo info;

@@ -31,8 +31,7 @@ std::optional<PortChoice> parse_choice(std::string_view text) {
 template <class T>
 LabelFault add(std::vector<T>& list, T label) {
   if (list.size() >= kMaxPorts) {
-    return {"limit",
-            "VIP labels of the task: only the first " + std::to_string(kMaxPorts) + " are taken"};
+    return {"limit", "task VIP labels: only the first " + std::to_string(kMaxPorts) + " are used"};
   }
   list.push_back(std::move(label));
   return {};
@@ -53,8 +52,8 @@ LabelFault take_port_label(std::string_view raw, std::string_view key, std::stri
   }
   auto choice = parse_choice(port);
   if (!choice || !names_vip) {
-    return {"vip_label", "label " + in_quotes(raw) + ": " + in_quotes(value) +
-                             " should read vip_port<N>: tcp://<vip> or udp://<vip>"};
+    return {"vip_label", "invalid label " + in_quotes(raw) + ": " + in_quotes(value) +
+                             "; expected vip_port<N>: tcp://<vip> or udp://<vip>"};
   }
   return add(info.chosen_vips, {std::move(*choice), udp ? Protocol::udp : Protocol::tcp,
                                 std::string{value.substr(6)}});

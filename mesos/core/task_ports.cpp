@@ -61,7 +61,7 @@ class PortJoiner {
       vips.erase(std::unique(vips.begin(), vips.end()), vips.end());
       if (vips.size() > room) {
         complain("vip_limit", {},
-                 "more than " + std::to_string(kMaxVips) + " VIPs: the rest is left out");
+                 "more than " + std::to_string(kMaxVips) + " VIPs; the rest are ignored");
         vips.erase(vips.begin() + static_cast<std::ptrdiff_t>(room), vips.end());
       }
       room -= vips.size();
@@ -177,7 +177,7 @@ class PortJoiner {
     const VipPolicy policy = parse_vip_policy(value, bad);
     for (const std::string& word : bad) {
       complain("vip_policy", part,
-               "VIP policy " + in_quotes(word) + ": " + std::string{kPolicyWords});
+               "invalid VIP policy " + in_quotes(word) + ": " + std::string{kPolicyWords});
     }
     return policy;
   }
@@ -190,22 +190,24 @@ class PortJoiner {
     const auto& [vip, otherwise] = vips_.read(value, how.protocol, framework_name_);
     if (vip) {
       if (otherwise) {
-        complain(
-            "vip_name", part,
-            "VIP label " + in_quotes(value) + " is taken for " +
-                std::get<VipName>(vip->host).str() + ':' + std::to_string(vip->port.number()) +
-                ": a name has letters, digits, dots and dashes, and the framework's behind it");
+        complain("vip_name", part,
+                 "VIP label " + in_quotes(value) + " is interpreted as " +
+                     std::get<VipName>(vip->host).str() + ':' + std::to_string(vip->port.number()) +
+                     ": VIP names keep only letters, digits, dots and hyphens, and the framework "
+                     "name is appended");
       } else if (is_outside(*vip)) {
         complain("vip_name", part,
-                 "VIP label " + in_quotes(value) + " is " + std::get<VipName>(vip->host).str() +
-                     ": such names are kept for what runs outside of Mesos; where a [[vip]] "
-                     "declares this one, the task gets no connections");
+                 "VIP label " + in_quotes(value) + " has the name " +
+                     std::get<VipName>(vip->host).str() +
+                     ", which is reserved for static VIPs; if a [[vip]] entry declares this name, "
+                     "the task receives no connections");
       }
       draft.port.vips.push_back(*vip);
       draft.port.vips.back().policy = how.policy;
     } else {
-      complain("vip_label", part,
-               "VIP label " + in_quotes(value) + ": " + std::string{to_string(vip.error())});
+      complain(
+          "vip_label", part,
+          "invalid VIP label " + in_quotes(value) + ": " + std::string{to_string(vip.error())});
     }
   }
 
@@ -231,12 +233,12 @@ class PortJoiner {
         name.empty() ? at_place(index, ports, vip.protocol) : find_named(name, vip.protocol);
     if (draft == nullptr) {
       const std::string count = std::to_string(ports.size());
-      return complain("vip_label", part,
-                      name.empty()
-                          ? "the task has " + count + " ports in its resources; they count from 0"
-                          : "the task has no " + std::string{to_string(vip.protocol)} +
-                                " port called " + in_quotes(name) +
-                                ", and none of that number in its container");
+      return complain(
+          "vip_label", part,
+          name.empty()
+              ? "port index out of range: the task has " + count + " ports, numbered from 0"
+              : "the task has no " + std::string{to_string(vip.protocol)} + " port named " +
+                    in_quotes(name) + " and no container port with that number");
     }
     const auto said = std::ranges::find(info_.chosen_policies, vip.port, &ChosenPolicy::port);
     const VipPolicy policy =
@@ -267,19 +269,19 @@ class PortJoiner {
     const bool declared =
         std::ranges::any_of(drafts_, [](const Draft& draft) { return !draft.port.vips.empty(); });
     if (declared) return;
-    const std::string label = "label " + info_.vips.front().key + " of the ";
+    const std::string label = "label " + info_.vips.front().key + " on the ";
     if (is_of_marathon(task_id_, info_.name)) {
       return complain("vip_label", {},
                       label +
-                          "app declares no VIP: it belongs on a port, in portDefinitions, "
+                          "app is ignored; move the label to a port in portDefinitions, "
                           "portMappings or endpoints");
     }
     std::set<Port> ports{info_.host_ports.begin(), info_.host_ports.end()};
     for (const Draft& draft : drafts_) ports.insert(draft.host_port.value_or(draft.port.number));
     if (ports.size() != 1) {
       return complain("vip_label", {},
-                      label + "task declares no VIP, as the task has " +
-                          std::to_string(ports.size()) + " ports: name one by vip_port_<name>");
+                      label + "task is ignored because the task has " +
+                          std::to_string(ports.size()) + " ports; select one with vip_port_<name>");
     }
     Draft& draft = drafts_.empty() ? undeclared(*ports.begin()) : drafts_.front();
     for (const KeyedValue& vip : info_.vips) {

@@ -23,13 +23,13 @@ bool is_dialable(const IpAddress& address) noexcept {
 std::string_view to_string(VipLabelError error) noexcept {
   switch (error) {
     case VipLabelError::no_port:
-      return "what follows the last ':' must be a port, 1 to 65535";
+      return "expected a port from 1 to 65535 after the last ':'";
     case VipLabelError::bad_address:
-      return "the address must be one that clients can dial: unicast and not loopback";
+      return "expected a unicast address that is not a loopback address";
     case VipLabelError::empty_name:
-      return "nothing of the name, or of the framework's, is left as a DNS label";
+      return "the VIP name or the framework name has no characters that are valid in DNS";
     case VipLabelError::too_long:
-      return "the value, or the DNS name it gives, is too long";
+      return "the value or the resulting DNS name is too long";
   }
   return "unknown";
 }

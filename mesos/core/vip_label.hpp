@@ -59,7 +59,7 @@ VipPolicy parse_vip_policy(std::string_view value, std::vector<std::string>& bad
 
 /// What is said of a word in `bad`.
 inline constexpr std::string_view kPolicyWords =
-    "it can be random, round_robin, source_hash, affinity=<1s to 24h>, locality=none|zone|node, "
+    "expected random, round_robin, source_hash, affinity=<1s to 24h>, locality=none|zone|node, "
     "slow_start=<1s to 1h>, eject=on|off";
 
 /// True for a key that declares the policy of a VIP: `VIP_0_POLICY` that of `VIP_0`.

@@ -51,8 +51,8 @@ bool is_path(std::string_view path) {
 
 Result<ZkUrl, std::string> ZkUrl::parse(std::string_view text) {
   const std::string given = '"' + without_credentials(text.substr(0, 2 * kMaxPath)) + '"';
-  const std::string wanted = ": write zk://host1:2181,host2:2181/path";
-  if (!text.starts_with(kScheme)) return given + " is no ZooKeeper URL" + wanted;
+  const std::string wanted = "; expected zk://host1:2181,host2:2181/path";
+  if (!text.starts_with(kScheme)) return given + " is not a ZooKeeper URL" + wanted;
   std::string_view rest = text.substr(kScheme.size());
   ZkUrl url;
   // The last one: a password may hold an '@'. A path may not: it would be taken for the end of it.
@@ -61,22 +61,22 @@ Result<ZkUrl, std::string> ZkUrl::parse(std::string_view text) {
     rest.remove_prefix(at + 1);
     const std::size_t colon = url.auth.find(':');
     if (colon == 0 || colon == std::string::npos || url.auth.size() > kMaxAuth) {
-      return given + ": what stands before the @ must be user:password";
+      return given + " has invalid credentials; expected user:password before the @";
     }
   }
   const std::size_t slash = rest.find('/');
-  if (slash == std::string_view::npos) return given + " needs a path, such as /mesos" + wanted;
+  if (slash == std::string_view::npos) return given + " has no path (usually /mesos)" + wanted;
   url.path = rest.substr(slash);
   if (!is_path(url.path)) {
-    return given + ": its path is not one of ZooKeeper" +
-           (url.path.ends_with('/') ? ", which has no slash at its end" : "") + wanted;
+    return given + " has an invalid ZooKeeper path" +
+           (url.path.ends_with('/') ? " (remove the trailing slash)" : "") + wanted;
   }
   std::string_view hosts = rest.substr(0, slash);
   for (;;) {
     const std::size_t comma = std::min(hosts.find(','), hosts.size());
     auto server = server_of(hosts.substr(0, comma));
-    if (!server) return given + " needs hosts, each with or without a port" + wanted;
-    if (url.servers.size() == kMaxServers) return given + " names more than 32 hosts";
+    if (!server) return given + " has a missing or invalid host[:port]" + wanted;
+    if (url.servers.size() == kMaxServers) return given + " lists more than 32 hosts";
     url.servers.push_back(std::move(*server));
     if (comma == hosts.size()) return url;
     hosts.remove_prefix(comma + 1);

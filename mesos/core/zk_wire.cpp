@@ -146,9 +146,9 @@ std::optional<std::string_view> parse_data(std::string_view body) {
 }
 
 std::string describe(std::int32_t error) {
-  if (error == kNoNode) return "there is no such node";
-  if (error == kNoAuth) return "user and password, or their absence, give no right to read it";
-  if (error == kAuthFailed) return "user and password are refused";
+  if (error == kNoNode) return "the znode does not exist";
+  if (error == kNoAuth) return "read permission denied; check the ZooKeeper credentials";
+  if (error == kAuthFailed) return "authentication failed; check the ZooKeeper credentials";
   return "error " + std::to_string(error);
 }
 

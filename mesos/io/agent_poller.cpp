@@ -57,13 +57,13 @@ class Metrics : public AskMetrics {
                     .expiry = "muster_mesos_agent_certificate_expiry_timestamp_seconds"}},
         polls_{prometheus::BuildCounter()
                    .Name("muster_mesos_agent_polls_total")
-                   .Help("Questions to this node's Mesos agent, by what came of them")
+                   .Help("Polls of the local Mesos agent, by result")
                    .Register(registry)},
-        tasks{add_gauge(registry, "muster_mesos_agent_tasks", "Tasks that this node's agent runs")},
+        tasks{add_gauge(registry, "muster_mesos_agent_tasks", "Tasks on the local Mesos agent")},
         answering{add_gauge(registry, "muster_mesos_agent_answering",
-                            "1 while this node's agent answers what it is asked")},
+                            "1 if the last poll of the local Mesos agent succeeded")},
         last_answer{add_gauge(registry, "muster_mesos_agent_last_answer_timestamp_seconds",
-                              "Unix time of the agent's last answer, changed or not")} {}
+                              "Unix time of the last response from the local Mesos agent")} {}
 
   void count_poll(const char* result) { polls_.Add({{"result", result}}).Increment(); }
 
@@ -162,7 +162,7 @@ asio::awaitable<void> AgentPoller::Impl::run() {
     }
     backoff_.forget();
     status_.state = "polling";
-    if (!status_.last_error.empty()) spdlog::info("Mesos agent: {} answers", status_.agent);
+    if (!status_.last_error.empty()) spdlog::info("Mesos agent: {} is responding", status_.agent);
     status_.last_error.clear();
     status_.last_answer = Clock::now();
     const auto unix_time = std::chrono::system_clock::now().time_since_epoch();
@@ -198,14 +198,15 @@ asio::awaitable<AgentPoller::Impl::Outcome> AgentPoller::Impl::poll() {
 AgentPoller::Impl::Outcome AgentPoller::Impl::hear(Parsed parsed) {
   if (parsed.unchanged) return {};
   if (!parsed.snapshot) {
-    return {.error = to_string(options_.agent) + ": what it answers is " +
+    return {.error = to_string(options_.agent) + ": the response is " +
                      std::string{to_string(parsed.snapshot.error())}};
   }
   AgentSnapshot& snapshot = *parsed.snapshot;
   metrics_.count(snapshot.problems);
   if (snapshot.blind) return {.error = sentence(options_.agent, std::string{kBlind})};
   if (snapshot.observation.agents.empty()) {
-    return {.error = to_string(options_.agent) + ": it has no id yet: no master has accepted it"};
+    return {.error = to_string(options_.agent) +
+                     ": the Mesos agent has no ID because it has not registered with a master yet"};
   }
   last_ = parsed.fingerprint;
   if (!started_.empty() && !snapshot.started.empty() && started_ != snapshot.started) {
@@ -261,7 +262,7 @@ asio::awaitable<AgentPoller::Impl::Asked> AgentPoller::Impl::ask(HttpRequest req
   };
   auto addresses = co_await resolver_.resolve(url.host, options_.connect_timeout);
   if (!addresses) {
-    co_return failed(0, "cannot find the address: " + addresses.error().message());
+    co_return failed(0, "cannot resolve the host name: " + addresses.error().message());
   }
   request.authorization = co_await asker_.authorization();
   const bool has_credentials = !request.authorization.empty();
@@ -276,12 +277,15 @@ asio::awaitable<AgentPoller::Impl::Asked> AgentPoller::Impl::ask(HttpRequest req
     co_return broken.empty() ? Asked{200, {}} : failed(200, broken);
   }
   if (is_redirect(head.status)) {
-    co_return failed(head.status, "redirects to " + in_quotes(head.location) +
-                                      "; an agent speaks for itself, so that is not followed");
+    co_return failed(head.status, "refused a redirect to " + in_quotes(head.location) +
+                                      ": mesos.agent must point directly to the local Mesos agent");
   }
   if (head.status == 401) {
-    co_return failed(401, has_credentials ? "401: it does not accept these credentials"
-                                          : "401: it wants credentials and none are configured");
+    co_return failed(401,
+                     has_credentials
+                         ? "401: the Mesos agent rejected the configured credentials"
+                         : "401: the Mesos agent requires credentials; set mesos.agent_username "
+                           "and mesos.agent_password_file, or mesos.agent_token_file");
   }
   const std::string what =
       co_await refusal_text(answer->session, head.status, options_.connect_timeout);

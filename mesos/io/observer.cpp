@@ -66,7 +66,7 @@ void Observer::Impl::follow_zookeeper() {
                                        [this](bool connected) {
                                          metrics_.zookeeper_connected.Set(connected ? 1 : 0);
                                          if (connected && std::exchange(zookeeper_fails_, false)) {
-                                           spdlog::info("Mesos: ZooKeeper answers again");
+                                           spdlog::info("Mesos: reconnected to ZooKeeper");
                                          }
                                        },
                                        [this](const std::string& error) {
@@ -80,8 +80,8 @@ void Observer::Impl::follow_zookeeper() {
 /// one is: it knows best that it has ended.
 void Observer::Impl::take_masters(std::vector<MasterInfo> masters) {
   if (masters.empty()) {
-    metrics_.count_problem("zookeeper", "no master leads, says ZooKeeper");
-    if (targets_.list().empty()) status_.last_error = "no master leads, says ZooKeeper";
+    metrics_.count_problem("zookeeper", "ZooKeeper lists no leading master");
+    if (targets_.list().empty()) status_.last_error = "ZooKeeper lists no leading master";
     return;
   }
   std::vector<MasterUrl> list;
@@ -161,7 +161,7 @@ asio::awaitable<Ending> Observer::Impl::visit(Target target) {
   if (!opened) co_return Ending{.error = opened.error()};
   const unsigned status = opened->head.status;
   const Target found = opened->target;
-  std::string why = "SUBSCRIBE was refused with " + std::to_string(status);
+  std::string why = "SUBSCRIBE was rejected with status " + std::to_string(status);
   if (status == 200) {
     // Not before, as only now it is known who leads. A stream waits, so this may not take long.
     std::optional<std::string> old;
@@ -171,7 +171,8 @@ asio::awaitable<Ending> Observer::Impl::visit(Target target) {
     why = "Mesos " + *old + " does not stream every change";
   }
   if (status == 404 && ++not_found_ < kNotFoundBeforePolling) {
-    co_return Ending{.error = sentence(found.url, "404: not ready, or no Mesos master")};
+    co_return Ending{
+        .error = sentence(found.url, "404: the server is not ready or is not a Mesos master")};
   }
   // Who was not shown the credentials does not refuse to stream: the list leads there with them.
   const bool withheld = status == 401 && !found.trusted && !authorization(options_.access).empty();
@@ -180,7 +181,8 @@ asio::awaitable<Ending> Observer::Impl::visit(Target target) {
     co_return Ending{.error = std::move(error), .denied = denies(status)};
   }
   not_found_ = 0;
-  metrics_.count_problem("streaming_refused", sentence(found.url, why + "; polling /state"));
+  metrics_.count_problem("streaming_refused",
+                         sentence(found.url, why + "; polling /state instead"));
   status_.polls_because = std::move(why);
   opened = std::string{};  // closes the connection
   co_return co_await poll(found, Clock::now() + kStreamRetry);
@@ -284,8 +286,8 @@ asio::awaitable<void> Observer::Impl::resolve_names() {
       auto addresses = co_await resolver_.resolve(host, kResolveLimit);
       co_await leave_if_cancelled();
       if (!addresses) {
-        metrics_.count_problem("address", "host " + in_quotes(host) +
-                                              " has no address: " + addresses.error().message());
+        metrics_.count_problem("address", "cannot resolve host " + in_quotes(host) + ": " +
+                                              addresses.error().message());
         continue;
       }
       // Many machines' /etc/hosts has their own name there, and all nodes are told what we find.
@@ -294,8 +296,8 @@ asio::awaitable<void> Observer::Impl::resolve_names() {
       }
       if (addresses->empty()) {
         metrics_.count_problem("address", "host " + in_quotes(host) +
-                                              " is a loopback address in this machine's "
-                                              "/etc/hosts, which others cannot use");
+                                              " resolves only to a loopback address, which other "
+                                              "nodes cannot use; check /etc/hosts on this node");
         continue;
       }
       Observation observation = state_.resolved(host, *addresses);

@@ -80,7 +80,7 @@ asio::awaitable<Listed> Observer::Impl::list_agents(Target target) {
   auto parsing = on_worker<Parsed>(workers_, std::move(parse));
   Parsed agents = co_await std::move(parsing);
   if (!agents) {
-    co_return sentence(url, "its list of agents is " + std::string{to_string(agents.error())});
+    co_return sentence(url, "the agent list is " + std::string{to_string(agents.error())});
   }
   co_return std::move(*agents);
 }

@@ -21,7 +21,8 @@ asio::awaitable<Result<Observer::Impl::Opened, std::string>> Observer::Impl::ope
     target = std::move(*next);
   }
   targets_.forget_leader();
-  co_return sentence(target.url, "more than 5 redirects; do the masters agree on who leads?");
+  co_return sentence(target.url,
+                     "more than 5 redirects; check that the masters agree on the leader");
 }
 
 asio::awaitable<Result<Observer::Impl::Opened, std::string>> Observer::Impl::open_once(
@@ -30,7 +31,7 @@ asio::awaitable<Result<Observer::Impl::Opened, std::string>> Observer::Impl::ope
   if (!request.aside && status_.state != "polling") show("connecting", to_string(url));
   auto addresses = co_await resolver_.resolve(url.host, options_.connect_timeout);
   if (!addresses) {
-    co_return sentence(url, "cannot find the address: " + addresses.error().message());
+    co_return sentence(url, "cannot resolve the host name: " + addresses.error().message());
   }
   if (!IpAddress::parse(url.host) && target.configured) {
     master_addresses_.insert_or_assign(url.host, *addresses);
@@ -49,9 +50,11 @@ asio::awaitable<std::string> Observer::Impl::refusal(Opened opened) {
   if (status == 401) {
     const bool has = !authorization(options_.access).empty();
     const bool sent = has && opened.target.trusted;
-    what = sent  ? "401: the master does not accept these credentials"
-           : has ? "401: the master wants credentials, which are kept for the masters in the list"
-                 : "401: the master wants credentials and none are configured";
+    what = sent  ? "401: the master rejected the configured credentials"
+           : has ? "401: the master requires credentials, which are sent only to the masters in "
+                   "mesos.masters; add this master there"
+                 : "401: the master requires credentials; set mesos.username and "
+                   "mesos.password_file, or mesos.token_file";
     if (!opened.head.www_authenticate.empty()) {
       what += " (" + in_quotes(opened.head.www_authenticate) + ")";
     }

@@ -30,12 +30,12 @@ ObserverMetrics::ObserverMetrics(Registry& registry)
                   .Register(registry)},
       reconnects{BuildCounter()
                      .Name("muster_mesos_reconnects_total")
-                     .Help("Streams and polls that ended and were begun anew")
+                     .Help("Reconnections to the Mesos master after a stream or poll ended")
                      .Register(registry)
                      .Add({})},
       unchanged_states{BuildCounter()
                            .Name("muster_mesos_unchanged_states_total")
-                           .Help("States polled that were the same as the one before")
+                           .Help("Polls that returned the same state as the previous poll")
                            .Register(registry)
                            .Add({})},
       snapshot_bytes{add_gauge(registry, "muster_mesos_snapshot_bytes",
@@ -49,22 +49,20 @@ ObserverMetrics::ObserverMetrics(Registry& registry)
                                                                0.01, 0.1, 0.25, 0.5, 1, 5})},
       last_event_timestamp_seconds{
           add_gauge(registry, "muster_mesos_last_event_timestamp_seconds",
-                    "Unix time of the last event or state, heartbeats too")},
-      poll_interval_seconds{
-          add_gauge(registry, "muster_mesos_poll_interval_seconds",
-                    "From one state polled to the next, as it is now; 0 while none is polled")},
-      tasks{add_gauge(registry, "muster_mesos_tasks",
-                      "Tasks that the master lists and that can run")},
-      agents{add_gauge(registry, "muster_mesos_agents", "Agents that the master lists")},
+                    "Unix time of the last event or state received, including heartbeats")},
+      poll_interval_seconds{add_gauge(registry, "muster_mesos_poll_interval_seconds",
+                                      "Current interval between state polls; 0 when not polling")},
+      tasks{add_gauge(registry, "muster_mesos_tasks", "Non-terminal tasks reported by the master")},
+      agents{add_gauge(registry, "muster_mesos_agents", "Mesos agents reported by the master")},
       frameworks{
-          add_gauge(registry, "muster_mesos_frameworks", "Frameworks that the master lists")},
+          add_gauge(registry, "muster_mesos_frameworks", "Frameworks reported by the master")},
       waiting_tasks{add_gauge(registry, "muster_mesos_waiting_tasks",
-                              "Tasks whose agent or framework has not been announced yet")},
+                              "Tasks whose agent or framework the master has not reported yet")},
       subscribed{add_gauge(registry, "muster_mesos_subscribed",
-                           "1 while the stream of the leading master is held")},
+                           "1 while subscribed to the event stream of the leading master")},
       zookeeper_connected{
           add_gauge(registry, "muster_mesos_zookeeper_connected",
-                    "1 while ZooKeeper says who leads; 0 also where none is configured")} {}
+                    "1 while connected to ZooKeeper; 0 if disconnected or not configured")} {}
 
 void ObserverMetrics::count_event(const std::string& type) {
   const bool known = std::find(kTypes.begin(), kTypes.end(), type) != kTypes.end();

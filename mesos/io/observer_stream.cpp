@@ -58,20 +58,21 @@ asio::awaitable<void> Observer::Impl::read_records(HttpSession& session, RecordQ
   while (why.empty()) {
     const auto size = co_await session.read_some(piece, silence_limit());
     if (!size) {
-      why = "the stream ended: " + size.error().message();
+      why = "the event stream was interrupted: " + size.error().message();
     } else if (*size == 0) {
-      why = "the master closed the stream";
+      why = "the master closed the event stream";
     } else {
       const TimePoint now = Clock::now();
       if (decoder.at_boundary()) pace.begin(now);
       bool in_time = pace.allows(*size, now);
       decoder.feed({piece.data(), *size});
       while (auto record = decoder.next()) {
-        if (!queue.push(std::move(*record))) why = "the master sends faster than this node parses";
+        if (!queue.push(std::move(*record)))
+          why = "the master sends events faster than this node can parse them";
         in_time = true;
         pace.begin(now);
       }
-      if (!in_time) why = "a record comes too slowly";
+      if (!in_time) why = "an event is arriving too slowly";
       if (decoder.error()) why = std::string{to_string(*decoder.error())};
       if (decoder.under_way() < LargePages::kWorthIt) {
         pages.reset();
@@ -123,7 +124,7 @@ asio::awaitable<bool> Observer::Impl::take_record(std::string record, std::optio
   note_arrival();
   if (!event) {
     metrics_.count_problem("event", "an event is " + std::string{to_string(event.error())});
-    if (!ending.learnt) ending.error = "the first record is no SUBSCRIBED event";
+    if (!ending.learnt) ending.error = "the event stream does not start with a SUBSCRIBED event";
     co_return ending.learnt;  // later ones cost only themselves
   }
   metrics_.count_event(event->type);
@@ -141,7 +142,7 @@ asio::awaitable<bool> Observer::Impl::take_record(std::string record, std::optio
     co_return true;
   }
   if (!ending.learnt) {
-    ending.error = "the first record is no SUBSCRIBED event";
+    ending.error = "the event stream does not start with a SUBSCRIBED event";
     co_return false;
   }
   Problems problems;
@@ -159,7 +160,7 @@ asio::awaitable<bool> Observer::Impl::take_record(std::string record, std::optio
   const bool rested = !forced_ || now - *forced_ >= kForcedResubscribe;
   if (std::holds_alternative<Heartbeat>(event->content) && rested && state_.needs_snapshot(now)) {
     forced_ = now;
-    ending.error = "a task's agent or framework stayed unknown; subscribing anew";
+    ending.error = "the master did not report the agent or framework of a task; resubscribing";
     co_return false;
   }
   co_return true;
@@ -230,12 +231,13 @@ asio::awaitable<Ending> Observer::Impl::poll_once(Target target) {
   metrics_.parse_seconds.Observe(std::chrono::duration<double>(Clock::now() - begun).count());
   if (!polled.snapshot) {
     const std::string what{to_string(polled.snapshot.error())};
-    metrics_.count_problem("state", sentence(url, what));
+    metrics_.count_problem("state", sentence(url, "/state is " + what));
     co_return Ending{.error = sentence(url, "/state is " + what)};
   }
   if (polled.snapshot->not_leading) {
     targets_.forget_leader();
-    co_return Ending{.error = sentence(url, "this master does not lead, and does not redirect")};
+    co_return Ending{
+        .error = sentence(url, "this master is not the leader and did not redirect to the leader")};
   }
   take_polled(*opened, *polled.snapshot, polled.fingerprint.octets);
   polled_.reset();

@@ -143,7 +143,7 @@ asio::awaitable<Result<std::string>> ZkDetector::Impl::enter(const ZkUrl::Server
   const auto greeting = co_await read_frame(session);
   if (!greeting) co_return greeting.error();
   const auto timeout = zk::parse_connected(*greeting);
-  if (!timeout) co_return std::string{"it grants no session"};
+  if (!timeout) co_return std::string{"the server did not grant a session"};
   session.timeout = std::min(*timeout, options_.session_timeout);
   co_await renew_auth();
   if (auth_.empty()) co_return std::string{};
@@ -152,7 +152,8 @@ asio::awaitable<Result<std::string>> ZkDetector::Impl::enter(const ZkUrl::Server
   const auto frame = co_await read_frame(session);
   if (!frame) co_return frame.error();
   const auto reply = zk::parse_reply(*frame);
-  if (!reply || reply->xid != zk::kAuthXid) co_return std::string{"it does not speak ZooKeeper"};
+  if (!reply || reply->xid != zk::kAuthXid)
+    co_return std::string{"the response is not valid in the ZooKeeper protocol"};
   co_return reply->error == 0 ? std::string{} : zk::describe(reply->error);
 }
 
@@ -177,7 +178,9 @@ asio::awaitable<void> ZkDetector::Impl::follow(Session& session, std::string& er
       co_return;
     }
     if (absent_) {
-      events_.on_error(to_string(options_.url) + ": the path is not there; no master has been");
+      events_.on_error(
+          to_string(options_.url) +
+          ": the path does not exist; check the URL and that a Mesos master has started");
       co_await sleep_for(options_.absent_retry);
       continue;
     }
@@ -200,7 +203,7 @@ asio::awaitable<Result<std::vector<MasterInfo>, std::string>> ZkDetector::Impl::
     if (absent_) co_return std::vector<MasterInfo>{};
     if (answer.code != 0) co_return path + ": " + zk::describe(answer.code);
     const auto children = zk::parse_children(answer.body);
-    if (!children) co_return path + ": its children cannot be read";
+    if (!children) co_return path + ": cannot parse the list of child znodes";
     std::vector<MasterInfo> masters;
     bool gone = false;
     for (const std::string& name : master_nodes(*children)) {
@@ -215,21 +218,21 @@ asio::awaitable<Result<std::vector<MasterInfo>, std::string>> ZkDetector::Impl::
         masters.push_back(std::move(*info));
         continue;
       }
-      events_.on_error("ZooKeeper's " + in_quotes(node) + ": " + info.error());
+      events_.on_error("invalid ZooKeeper znode " + in_quotes(node) + ": " + info.error());
       // Who leads must be readable; taking the next one for it would be wrong.
-      if (masters.empty()) co_return std::string{"it is not known who leads"};
+      if (masters.empty()) co_return std::string{"cannot determine the leading master"};
     }
     if (!gone) co_return masters;
   }
-  co_return path + ": changes faster than it can be read";
+  co_return path + ": the list of masters changes faster than it can be read";
 }
 
 asio::awaitable<std::string> ZkDetector::Impl::until_changed(Session& session) {
   while (!session.changed) {
     const auto frame = co_await read_frame(session);
-    if (!frame) co_return "the connection broke: " + frame.error().message();
+    if (!frame) co_return "connection lost: " + frame.error().message();
     const auto reply = zk::parse_reply(*frame);
-    if (!reply) co_return std::string{"it does not speak ZooKeeper"};
+    if (!reply) co_return std::string{"the response is not valid in the ZooKeeper protocol"};
     // Any word of a watch: there is only the one, and reading once more does no harm.
     if (reply->xid == zk::kWatchXid) session.changed = true;
   }
@@ -244,12 +247,12 @@ asio::awaitable<ZkDetector::Impl::Answer> ZkDetector::Impl::ask(Session& session
   while (answer.broken.empty()) {
     const auto frame = co_await read_frame(session);
     if (!frame) {
-      answer.broken = "the connection broke: " + frame.error().message();
+      answer.broken = "connection lost: " + frame.error().message();
       break;
     }
     const auto reply = zk::parse_reply(*frame);
     if (!reply) {
-      answer.broken = "it does not speak ZooKeeper";
+      answer.broken = "the response is not valid in the ZooKeeper protocol";
       break;
     }
     if (reply->xid == zk::kWatchXid) session.changed = true;
@@ -267,7 +270,7 @@ asio::awaitable<void> ZkDetector::Impl::keep_alive(Session& session, std::string
   for (;;) {
     co_await sleep_for(session.timeout / 3);
     if (Clock::now() - session.heard >= session.timeout * 2 / 3) {
-      error = "it is silent";
+      error = "the server stopped responding";
       co_return;
     }
     error = send(session, zk::ping_request());
@@ -295,7 +298,8 @@ std::string ZkDetector::Impl::send(Session& session, const std::string& request)
   ErrorCode error;
   const std::size_t sent = session.socket.write_some(asio::buffer(request), error);
   if (error) return "cannot send: " + error.message();
-  return sent == request.size() ? std::string{} : std::string{"it does not read"};
+  return sent == request.size() ? std::string{}
+                                : std::string{"cannot send: the server is not reading requests"};
 }
 
 void ZkDetector::Impl::say(std::vector<MasterInfo> masters) {

@@ -39,21 +39,22 @@ std::string authorization(const Access& from) {
 
 asio::awaitable<std::string> read_answer(HttpSession& session, const HttpHead& head,
                                          std::string& body, AnswerLimits limits) {
-  const std::string too_large = "the answer is larger than " + std::to_string(limits.octets) +
-                                " octets, the most that is read";
+  const std::string too_large =
+      "the response is larger than the limit of " + std::to_string(limits.octets) + " bytes";
   const auto length = head.content_length;
   if (length && *length > limits.octets) co_return too_large;
   if (!make_room(body, length.value_or(0))) {
-    co_return "the answer of " + std::to_string(*length) + " octets is larger than the memory";
+    co_return "not enough memory for a response of " + std::to_string(*length) + " bytes";
   }
   std::vector<char> piece(kReadSize);
   Pace pace{limits.grace, Clock::now()};
   for (;;) {
     const auto size = co_await session.read_some(piece, limits.silence);
-    if (!size) co_return "the answer broke off: " + size.error().message();
+    if (!size) co_return "the response was interrupted: " + size.error().message();
     if (*size == 0) co_return std::string{};
     if (body.size() + *size > limits.octets) co_return too_large;
-    if (!pace.allows(*size, Clock::now())) co_return std::string{"the answer comes too slowly"};
+    if (!pace.allows(*size, Clock::now()))
+      co_return std::string{"the response is arriving too slowly"};
     if (body.size() + *size > body.capacity() && body.size() >= kMayBeLarge) {
       make_room(body, limits.octets);  // else it grows bit by bit
     }
@@ -91,7 +92,7 @@ asio::awaitable<Result<Asker::Answer, std::string>> Asker::ask(Url url,
   if (!connected) co_return sentence(url, "cannot connect: " + connected.error().message());
   metrics_.show_peer(session.peer_validity());
   const auto head = co_await session.ask(std::move(request), limits_.response);
-  if (!head) co_return sentence(url, "no answer: " + head.error().message());
+  if (!head) co_return sentence(url, "no response: " + head.error().message());
   co_return Answer{std::move(session), *head};
 }
 

@@ -8,11 +8,11 @@ AskMetrics::AskMetrics(prometheus::Registry& registry, Names names)
     : names_{std::move(names)},
       problems_{prometheus::BuildCounter()
                     .Name(names_.problems)
-                    .Help("Parts of the " + names_.who + "'s state that were skipped, by kind")
+                    .Help("Problems reading state from the " + names_.who + ", by kind")
                     .Register(registry)},
       expiry_{prometheus::BuildGauge()
                   .Name(names_.expiry)
-                  .Help("Unix time at which a certificate used with the " + names_.who + " ends")
+                  .Help("Unix time at which a certificate used with the " + names_.who + " expires")
                   .Register(registry)} {}
 
 void AskMetrics::count(const Problems& problems) {

@@ -20,22 +20,21 @@ std::string Certificates::load() {
                     ssl::context::no_tlsv1_1);
   ErrorCode error;
   if (files_.ca.empty()) {
-    if (believe_system(made->native_handle()) != 1)
-      return "the system's certificates cannot be read";
+    if (believe_system(made->native_handle()) != 1) return "cannot read the system CA certificates";
   } else {
     made->load_verify_file(files_.ca, error);
   }
-  if (error) return "ca_file " + files_.ca + ": " + error.message();
+  if (error) return "cannot load ca_file " + files_.ca + ": " + error.message();
   if (!files_.cert.empty()) {
     made->use_certificate_chain_file(files_.cert, error);
-    if (error) return "cert_file " + files_.cert + ": " + error.message();
+    if (error) return "cannot load cert_file " + files_.cert + ": " + error.message();
     // An encrypted key must be an error: by default OpenSSL asks on the terminal.
     made->set_password_callback([](std::size_t, ssl::context::password_purpose) { return ""; },
                                 error);
     made->use_private_key_file(files_.key, ssl::context::pem, error);
-    if (error) return "key_file " + files_.key + ": " + error.message();
+    if (error) return "cannot load key_file " + files_.key + ": " + error.message();
     if (SSL_CTX_check_private_key(made->native_handle()) != 1) {
-      return "key_file " + files_.key + ": is not the key of cert_file " + files_.cert;
+      return "key_file " + files_.key + " does not match cert_file " + files_.cert;
     }
   }
   client_ = validity_of(SSL_CTX_get0_certificate(made->native_handle()));

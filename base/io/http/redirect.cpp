@@ -21,9 +21,10 @@ Result<Url, std::string> redirected(const Url& from, std::string_view location) 
     absolute.resize(std::min(absolute.find_first_of("/?#", authority + 2), absolute.size()));
   }
   auto url = Url::parse(absolute);
-  if (!url) return "redirects, but " + url.error();
-  if (*url == from) return std::string{"redirects to itself: it has not become leader yet"};
-  if (from.tls && !url->tls) return std::string{"redirects from https to http: not followed"};
+  if (!url) return "invalid redirect: " + url.error();
+  if (*url == from)
+    return std::string{"the server redirects to itself because it has not become the leader yet"};
+  if (from.tls && !url->tls) return std::string{"refused an insecure redirect from https to http"};
   return url;
 }
 

@@ -22,7 +22,7 @@ boost::asio::awaitable<Result<std::string>> read_secret(boost::asio::thread_pool
 
 /// What is said where that fails: nothing but this is lost.
 inline std::string not_renewed(const std::string& file, const ErrorCode& error) {
-  return file + ": " + error.message() + "; what it had before is used";
+  return "cannot read " + file + ": " + error.message() + "; the previous value stays in use";
 }
 
 }  // namespace muster::http

@@ -11,27 +11,28 @@ namespace muster::http {
 
 Result<Url, std::string> Url::parse(std::string_view text) {
   const std::string given = in_quotes(text);
-  const std::string wanted = ": write http://host:port or https://host:port";
+  const std::string wanted = "; expected http://host:port or https://host:port";
   if (text.starts_with("zk://")) {
-    return given + " names ZooKeeper, not a server" + wanted;
+    return given + " is a ZooKeeper URL" + wanted;
   }
   const auto url = boost::urls::parse_uri(boost::urls::string_view{text.data(), text.size()});
   if (!url) return given + " is not a URL" + wanted;
   const bool tls = url->scheme() == "https";
-  if (!tls && url->scheme() != "http") return given + " is neither http nor https" + wanted;
-  if (url->has_userinfo()) return given + ": user and password have settings of their own";
+  if (!tls && url->scheme() != "http") return given + " has an unsupported scheme" + wanted;
+  if (url->has_userinfo())
+    return given + " must not contain credentials; use the username and password_file settings";
   if ((!url->encoded_path().empty() && url->encoded_path() != "/") || url->has_query() ||
       url->has_fragment()) {
-    return given + " has more than a host and a port" + wanted;
+    return given + " must not have a path, query or fragment" + wanted;
   }
   const std::string port_text = url->port();
   const auto port = port_text.empty() ? std::nullopt : Port::parse(port_text);
-  if (!port) return given + " needs a port, 1 to 65535" + wanted;
+  if (!port) return given + " has no port from 1 to 65535" + wanted;
   // Without the brackets of an IPv6 address, which no resolver wants.
   const std::string host = url->host_address();
   const bool printable =
       std::all_of(host.begin(), host.end(), [](char c) { return c > ' ' && c < '\x7F'; });
-  if (host.empty() || host.size() > 253 || !printable) return given + " needs a host" + wanted;
+  if (host.empty() || host.size() > 253 || !printable) return given + " has no valid host" + wanted;
   return Url{tls, host, *port};
 }
 
