@@ -168,7 +168,8 @@ TEST_CASE("a record that no muster writes is left out") {
   Task task = make_task("t9");
   const auto value = encode(task);
   REQUIRE(value.has_value());
-  const RecordWrite write{{ShardKind::external, AgentId{"b"}}, record_key(key_of(task)), *value};
+  const ShardId shard{ShardKind::external, AgentId{"b"}};
+  const RecordWrite write{shard, record_key(key_of(task)), *value};
   node.external.hear(std::vector{write});
   CHECK(node.external.disputes().empty());
   node.look(kSettled);

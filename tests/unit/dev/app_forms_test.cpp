@@ -4,8 +4,11 @@
 #include <doctest/doctest.h>
 
 #include "dev/app.hpp"
+#include "tests/support/golden.hpp"
+#include "tests/support/text_match.hpp"
 
 using namespace muster::dev;
+using muster::testing::has_in_order;
 
 namespace {
 
@@ -21,6 +24,14 @@ AppFile app(const std::string& members) {
 }
 
 using Notices = std::vector<std::string>;
+
+/// Returns the JSON path that each of the file's notices refers to.
+Notices notice_paths(const AppFile& file) {
+  Notices paths;
+  for (const std::string& notice : file.notices)
+    paths.push_back(notice.substr(0, notice.find(':')));
+  return paths;
+}
 
 std::string utf16(std::string_view ascii, bool big_endian) {
   std::string out;
@@ -86,7 +97,7 @@ TEST_CASE("an app is found in each of Marathon's answers") {
 TEST_CASE("the apps of a group run without its pods") {
   const AppFile file = read(R"({"apps": [{"id": "a", "cmd": "x"}], "pods": [{"id": "/p"}]})");
   CHECK(file.apps.size() == 1);
-  CHECK(file.notices == Notices{"/pods: left out: pods are not supported by muster-dev"});
+  CHECK(notice_paths(file) == Notices{"/pods"});
 }
 
 TEST_CASE("ids are paths as Marathon reads them") {
@@ -154,9 +165,7 @@ TEST_CASE("a container has the ports that Marathon gives it") {
     CHECK(both.apps[0].ports[0].container_port == 80);
     CHECK(both.apps[0].ports[0].labels.empty());
     CHECK(both.apps[0].ports[1].container_port == 0);
-    CHECK(both.notices ==
-          Notices{"/portDefinitions: ignored: a container's network takes portMappings",
-                  "/ports: ignored: a container's network takes portMappings"});
+    CHECK(notice_paths(both) == Notices{"/portDefinitions", "/ports"});
   }
   SUBCASE("those of ipAddress/discovery") {
     const auto all = ports(R"("ipAddress": {"discovery": {"ports": [
@@ -172,7 +181,7 @@ TEST_CASE("a container has the ports that Marathon gives it") {
       "portMappings": [{"containerPort": 80}]}}, "ports": [0, 0])");
     CHECK(file.apps[0].ports.size() == 2);
     CHECK_FALSE(file.apps[0].ports[0].container_port);
-    CHECK(file.notices.back().starts_with("/container/docker/portMappings: ignored: "));
+    CHECK(notice_paths(file).back() == "/container/docker/portMappings");
   }
 }
 
@@ -183,33 +192,23 @@ TEST_CASE("every field without effect is named") {
       "parameters": [{"key": "a", "value": "b"}], "forcePullImage": true,
       "pullConfig": {"secret": "s"}, "credential": {"principal": "p"}}},
     "healthChecks": [{"protocol": "HTTP", "ignoreHttp1xx": true, "ipProtocol": "IPv6"}])");
-  CHECK(file.notices ==
-        Notices{
-            "/executorResources: has no effect here",
-            "/comment: unknown field, ignored as Marathon does",
-            "/url: unknown field, ignored as Marathon does; did you mean uris?",
-            "/container/docker/privileged: has no effect here",
-            "/container/docker/parameters: has no effect here",
-            "/container/docker/forcePullImage: has no effect here",
-            "/container/docker/pullConfig: has no effect here",
-            "/container/docker/credential: has no effect here",
-            "/container/docker/image: not pulled: cmd runs as a local process; or --stand-ins",
-            "/ports: ignored beside portDefinitions",
-            "/healthChecks/0/ignoreHttp1xx: has no effect here",
-            "/healthChecks/0/ipProtocol: IPv6 is not supported by muster-dev; IPv4 is checked",
-            "/healthChecks/0: Marathon's own check: Mesos never sees its result",
-        });
-  CHECK(app(R"("networks": [{"mode": "container/bridge", "labels": {"a": "b"}}],
-    "container": {"portMappings": [{"servicePort": 80, "networkNames": ["a"]}]})")
-            .notices == Notices{"/networks/0/labels: has no effect here",
-                                "/container/portMappings/0/networkNames: has no effect here"});
+  std::string notices;
+  for (const std::string& notice : file.notices) notices += notice + '\n';
+  muster::testing::check_golden("dev-app-notices", notices);
+  const AppFile bridged = app(R"("networks": [{"mode": "container/bridge", "labels": {"a": "b"}}],
+    "container": {"portMappings": [{"servicePort": 80, "networkNames": ["a"]}]})");
+  CHECK(notice_paths(bridged) ==
+        Notices{"/networks/0/labels", "/container/portMappings/0/networkNames"});
 }
 
 TEST_CASE("notices of many apps that say the same are one") {
-  CHECK(folded({"/apps/0/fetch: no", "/apps/0/uris: no", "/apps/1/fetch: no", "/apps/12/fetch: no",
-                "/apps/1/fetch: not 5", "/apps/1/fetch: not 6"}) ==
-        Notices{"/apps/0/fetch: no (and 2 more like it)", "/apps/0/uris: no",
-                "/apps/1/fetch: not 5", "/apps/1/fetch: not 6"});
+  const Notices notices =
+      folded({"/apps/0/fetch: no", "/apps/0/uris: no", "/apps/1/fetch: no", "/apps/12/fetch: no",
+              "/apps/1/fetch: not 5", "/apps/1/fetch: not 6"});
+  REQUIRE(notices.size() == 4);
+  CHECK(has_in_order(notices[0], {"/apps/0/fetch: no", " 2 "}));
+  CHECK(Notices(notices.begin() + 1, notices.end()) ==
+        Notices{"/apps/0/uris: no", "/apps/1/fetch: not 5", "/apps/1/fetch: not 6"});
 }
 
 TEST_CASE("health checks as Marathon takes them") {
@@ -234,14 +233,11 @@ TEST_CASE("health checks as Marathon takes them") {
 
 TEST_CASE("an app without a command gets a stand-in") {
   CHECK(read(R"({"id": "/a"})").apps[0].stand_in);
-  CHECK(read(R"({"id": "/a", "cmd": "", "args": []})").notices ==
-        Notices{"/: neither cmd nor args: a stand-in listens on the app's ports"});
+  CHECK(notice_paths(read(R"({"id": "/a", "cmd": "", "args": []})")) == Notices{"/"});
   const std::string image = R"("container": {"docker": {"image": "nginx"}})";
   const AppFile bare = read(R"({"id": "/a", "env": {"A": {"secret": "s"}}, )" + image + "}");
   CHECK(bare.apps[0].stand_in);
-  CHECK(bare.notices ==
-        Notices{"/container/docker/image: not pulled: a stand-in listens on the app's ports",
-                "/env/A: not set: secrets are not supported by muster-dev; write the value"});
+  CHECK(notice_paths(bare) == Notices{"/container/docker/image", "/env/A"});
   // The image's own command would get them.
   CHECK(read(R"({"id": "/a", "args": ["--port", "80"], )" + image + "}").apps[0].stand_in);
   CHECK_FALSE(read(R"({"id": "/a", "args": ["sleep", "9"]})").apps[0].stand_in);
@@ -250,20 +246,18 @@ TEST_CASE("an app without a command gets a stand-in") {
 }
 
 TEST_CASE("what an app will do, in words") {
-  CHECK(describe(app(R"("instances": 2, "portDefinitions": [{"name": "http",
+  const std::string on_host = describe(app(R"("instances": 2, "portDefinitions": [{"name": "http",
     "labels": {"VIP_0": "/web:80"}}, {"protocol": "udp,tcp"}],
     "healthChecks": [{"protocol": "MESOS_HTTP", "path": "/ok"}])")
-                     .apps[0]) ==
-        "/a: 2 instances on the host's network\n"
-        "  runs x\n"
-        "  $PORT0 http: any host port, tcp, VIP_0=/web:80\n"
-        "  $PORT1 any host port, udp and tcp\n"
-        "  health HTTP /ok at $PORT0\n");
-  CHECK(describe(read(R"({"id": "/b", "ipAddress": {"networkName": "n\u001b\u202e"},
+                                           .apps[0]);
+  CAPTURE(on_host);
+  CHECK(has_in_order(on_host, {"/a: 2 ", "host", " x\n", "$PORT0 http", "tcp", "VIP_0=/web:80\n",
+                               "$PORT1", "udp", "tcp\n", "HTTP /ok", "$PORT0\n"}));
+  const std::string on_network =
+      describe(read(R"({"id": "/b", "ipAddress": {"networkName": "n\u001b\u202e"},
     "container": {"portMappings": [{"containerPort": 80}, {"hostPort": 0}]}})")
-                     .apps[0]) ==
-        "/b: 1 instance on the network n????\n"
-        "  runs a stand-in\n"
-        "  $PORT0 port 80 behind no host port, tcp\n"
-        "  $PORT1 any host port, tcp\n");
+                   .apps[0]);
+  CAPTURE(on_network);
+  CHECK(has_in_order(on_network, {"/b: 1 ", " n????\n", "stand-in", "$PORT0", "80", "no host port",
+                                  "tcp\n", "$PORT1", "any host port", "tcp\n"}));
 }

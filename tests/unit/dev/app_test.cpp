@@ -7,6 +7,7 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/support/golden.hpp"
 #include "tests/support/source_dir.hpp"
 
 using namespace muster::dev;
@@ -16,95 +17,86 @@ TEST_CASE("what is wrong in an app definition is named with its place") {
     std::string what;
     const char* json;
     const char* where;
-    const char* says;
   };
   const Row rows[] = {
-      {"nothing", "", "line 1, column 1", "not JSON"},
-      {"half a document", "{\"id\":\n \"/a\",", "line 2, column 7", "not JSON"},
-      {"two documents", R"({"id":"/a","cmd":"x"} {})", "after the end", "one JSON document"},
-      {"a comma too many", "{\"id\":\"/a\",\n}", "line 2, column 1",
-       "a comma with nothing behind it"},
-      {"a comment", "// mine\n{}", "line 1, column 1", "no comments"},
-      {"no number", R"({"id":"/a","cpus":NaN})", "line 1, column 19", "did not expect NaN"},
-      {"a number", "7", "/", "expected an app"},
-      {"no app", "[]", "/", "no app"},
-      {"no id", R"({"cmd":"x"})", "/", "needs an id"},
-      {"a list inside", R"([{"id":"/a","cmd":"x"},3])", "/1", "expected an app"},
-      {"capital letters", R"({"id":"/Web","cmd":"x"})", "/id", "lower-case"},
-      {"the root", R"({"id":"/","cmd":"x"})", "/id", "lower-case"},
-      {"a dash last", R"({"id":"/a-","cmd":"x"})", "/id", "lower-case"},
-      {"two dots", R"({"id":"/a..b","cmd":"x"})", "/id", "lower-case"},
-      {"twice", R"([{"id":"/a","cmd":"x"},{"id":"a","cmd":"x"}])", "/", "there twice"},
-      {"both", R"({"id":"/a","cmd":"x","args":["y"]})", "/args", "not both"},
-      {"a NUL", "{\"id\":\"/a\",\"cmd\":\"x\\u0000y\"}", "/cmd", "NUL"},
-      {"cmd a list", R"({"id":"/a","cmd":["x"]})", "/cmd", "expected a string, not a list"},
-      {"a slip", R"({"id":"/a","cmd":"x","instance":2})", "/instance", "did you mean instances?"},
-      {"a slip in its letter case", R"({"id":"/a","cmd":"x","Instances":2})", "/Instances",
-       "did you mean instances?"},
-      {"instances", R"({"id":"/a","cmd":"x","instances":-1})", "/instances", "0 to 1000, not -1"},
-      {"instances half", R"({"id":"/a","cmd":"x","instances":1.5})", "/instances", "not 1.5"},
-      {"too many", R"({"id":"/a","cmd":"x","instances":1001})", "/instances", "0 to 1000"},
-      {"cpus", R"({"id":"/a","cmd":"x","cpus":"1"})", "/cpus", "expected a number"},
+      {"nothing", "", "line 1, column 1"},
+      {"half a document", "{\"id\":\n \"/a\",", "line 2, column 7"},
+      {"two documents", R"({"id":"/a","cmd":"x"} {})", "end of document"},
+      {"a comma too many", "{\"id\":\"/a\",\n}", "line 2, column 1"},
+      {"a comment", "// mine\n{}", "line 1, column 1"},
+      {"no number", R"({"id":"/a","cpus":NaN})", "line 1, column 19"},
+      {"a number", "7", "/"},
+      {"no app", "[]", "/"},
+      {"no id", R"({"cmd":"x"})", "/"},
+      {"a list inside", R"([{"id":"/a","cmd":"x"},3])", "/1"},
+      {"capital letters", R"({"id":"/Web","cmd":"x"})", "/id"},
+      {"the root", R"({"id":"/","cmd":"x"})", "/id"},
+      {"a dash last", R"({"id":"/a-","cmd":"x"})", "/id"},
+      {"two dots", R"({"id":"/a..b","cmd":"x"})", "/id"},
+      {"twice", R"([{"id":"/a","cmd":"x"},{"id":"a","cmd":"x"}])", "/"},
+      {"both", R"({"id":"/a","cmd":"x","args":["y"]})", "/args"},
+      {"a NUL", "{\"id\":\"/a\",\"cmd\":\"x\\u0000y\"}", "/cmd"},
+      {"cmd a list", R"({"id":"/a","cmd":["x"]})", "/cmd"},
+      {"a slip", R"({"id":"/a","cmd":"x","instance":2})", "/instance"},
+      {"a slip in its letter case", R"({"id":"/a","cmd":"x","Instances":2})", "/Instances"},
+      {"instances", R"({"id":"/a","cmd":"x","instances":-1})", "/instances"},
+      {"instances half", R"({"id":"/a","cmd":"x","instances":1.5})", "/instances"},
+      {"too many", R"({"id":"/a","cmd":"x","instances":1001})", "/instances"},
+      {"cpus", R"({"id":"/a","cmd":"x","cpus":"1"})", "/cpus"},
       {"port range", R"({"id":"/a","cmd":"x","portDefinitions":[{},{"port":65536}]})",
-       "/portDefinitions/1/port", "0 to 65535"},
+       "/portDefinitions/1/port"},
       {"port text", R"({"id":"/a","cmd":"x","portDefinitions":[{"port":"http"}]})",
-       "/portDefinitions/0/port", "not \"http\""},
+       "/portDefinitions/0/port"},
       {"protocol", R"({"id":"/a","cmd":"x","portDefinitions":[{"protocol":"sctp"}]})",
-       "/portDefinitions/0/protocol", "udp,tcp"},
+       "/portDefinitions/0/protocol"},
       {"protocol comma", R"({"id":"/a","cmd":"x","portDefinitions":[{"protocol":"tcp,"}]})",
-       "/portDefinitions/0/protocol", "udp,tcp"},
+       "/portDefinitions/0/protocol"},
       {"a label's value", R"({"id":"/a","cmd":"x","portDefinitions":[{"labels":{"VIP_0":80}}]})",
-       "/portDefinitions/0/labels/VIP_0", "expected a string, not 80"},
-      {"a label without one", R"({"id":"/a","cmd":"x","labels":{"k":null}})", "/labels",
-       "\"k\" has no value"},
-      {"a slash in a key", R"({"id":"/a","cmd":"x","labels":{"a/b":1}})", "/labels/a~1b",
-       "expected a string"},
+       "/portDefinitions/0/labels/VIP_0"},
+      {"a label without one", R"({"id":"/a","cmd":"x","labels":{"k":null}})", "/labels"},
+      {"a slash in a key", R"({"id":"/a","cmd":"x","labels":{"a/b":1}})", "/labels/a~1b"},
       {"two networks", R"({"id":"/a","cmd":"x","networks":[{"name":"a"},{"name":"b"}]})",
-       "/networks/1", "not supported by muster-dev"},
+       "/networks/1"},
       {"no network", R"({"id":"/a","container":{"docker":{"image":"i","network":"NONE"}}})",
-       "/container/docker/network", "not supported by muster-dev"},
-      {"a mode", R"({"id":"/a","cmd":"x","networks":[{"mode":"bridge"}]})", "/networks/0/mode",
-       "container/bridge"},
+       "/container/docker/network"},
+      {"a mode", R"({"id":"/a","cmd":"x","networks":[{"mode":"bridge"}]})", "/networks/0/mode"},
       {"a container's type", R"({"id":"/a","cmd":"x","container":{"type":"LXC"}})",
-       "/container/type", "MESOS"},
+       "/container/type"},
       {"a check's kind", R"({"id":"/a","cmd":"x","healthChecks":[{"protocol":"GRPC"}]})",
-       "/healthChecks/0/protocol", "MESOS_HTTP"},
+       "/healthChecks/0/protocol"},
       {"a check's port",
        R"({"id":"/a","cmd":"x","healthChecks":[{"protocol":"MESOS_TCP","portIndex":1}]})",
-       "/healthChecks/0/portIndex", "0 to 0"},
+       "/healthChecks/0/portIndex"},
       {"a check without ports",
        R"({"id":"/a","cmd":"x","portDefinitions":[],"healthChecks":[{"protocol":"MESOS_TCP"}]})",
-       "/healthChecks/0", "no ports"},
+       "/healthChecks/0"},
       {"a command check", R"({"id":"/a","cmd":"x","healthChecks":[{"protocol":"COMMAND"}]})",
-       "/healthChecks/0", "command"},
+       "/healthChecks/0"},
       {"a check's path",
        R"({"id":"/a","cmd":"x","healthChecks":[{"protocol":"MESOS_HTTP","path":"a b"}]})",
-       "/healthChecks/0/path", "/health"},
+       "/healthChecks/0/path"},
       {"two Mesos checks",
        R"({"id":"/a","cmd":"x","healthChecks":[{"protocol":"MESOS_TCP"},{"protocol":"MESOS_TCP"}]})",
-       "/healthChecks/1", "one health check"},
-      {"a variable's name", R"({"id":"/a","cmd":"x","env":{"A=B":"c"}})", "/env/A=B", "'='"},
-      {"pods alone", R"({"id":"/g","apps":[],"pods":[{}]})", "/",
-       "pods are not supported by muster-dev"},
-      {"a pod", R"({"id":"/p","containers":[{"name":"a"}]})", "/",
-       "pods are not supported by muster-dev"},
-      {"a pod's status", R"([{"id":"/p","spec":{"id":"/p"}}])", "/0",
-       "pods are not supported by muster-dev"},
-      {"a deployment", R"([{"id":"5b","affectedApps":["/a"]}])", "/0", "deployments are not"},
-      {"a job", R"({"id":"/j","run":{"cmd":"x"}})", "/", "not supported by muster-dev"},
-      {"Marathon's refusal", R"({"message":"App '/a' does not exist"})", "/message",
-       "App '/a' does not exist"},
-      {"a code page", "{\"id\":\"/a\",\n\"cmd\":\"Caf\xE9\"}", "line 2, column 11", "not UTF-8"},
-      {"in a group", R"({"id":"/g","apps":[{"id":"a","cmd":"x","cpus":-1}]})", "/apps/0/cpus",
-       "0.0 to"},
+       "/healthChecks/1"},
+      {"a variable's name", R"({"id":"/a","cmd":"x","env":{"A=B":"c"}})", "/env/A=B"},
+      {"pods alone", R"({"id":"/g","apps":[],"pods":[{}]})", "/"},
+      {"a pod", R"({"id":"/p","containers":[{"name":"a"}]})", "/"},
+      {"a pod's status", R"([{"id":"/p","spec":{"id":"/p"}}])", "/0"},
+      {"a deployment", R"([{"id":"5b","affectedApps":["/a"]}])", "/0"},
+      {"a job", R"({"id":"/j","run":{"cmd":"x"}})", "/"},
+      {"Marathon's refusal", R"({"message":"App '/a' does not exist"})", "/message"},
+      {"a code page", "{\"id\":\"/a\",\n\"cmd\":\"Caf\xE9\"}", "line 2, column 11"},
+      {"in a group", R"({"id":"/g","apps":[{"id":"a","cmd":"x","cpus":-1}]})", "/apps/0/cpus"},
   };
+  std::string errors;
   for (const Row& row : rows) {
     CAPTURE(row.what);
     const auto result = parse_apps(row.json);
     REQUIRE(result.has_error());
     CHECK(result.error().where == row.where);
-    CHECK_MESSAGE(result.error().what.find(row.says) != std::string::npos, result.error().what);
+    errors += "[" + row.what + "] " + result.error().what + '\n';
   }
+  muster::testing::check_golden("dev-app-errors", errors);
 }
 
 TEST_CASE("groups nested for ever end in an error") {
@@ -168,11 +160,10 @@ TEST_CASE("what has no effect here is said, not refused") {
       parse_apps(R"({"id": "/a", "cmd": "x", "upgradeStrategy": {"maximumOverCapacity": 1},
     "constraints": [["hostname", "UNIQUE"]], "healthChecks": [{"protocol": "HTTP"}]})");
   REQUIRE(result.has_value());
-  CHECK(result->notices ==
-        std::vector<std::string>{"/upgradeStrategy: has no effect here",
-                                 "/constraints: has no effect here",
-                                 "/healthChecks/0: Marathon's own check: Mesos never sees its "
-                                 "result"});
+  REQUIRE(result->notices.size() == 3);
+  CHECK(result->notices[0].starts_with("/upgradeStrategy: "));
+  CHECK(result->notices[1].starts_with("/constraints: "));
+  CHECK(result->notices[2].starts_with("/healthChecks/0: "));
   CHECK_FALSE(result->apps[0].checks.at(0).by_mesos);
 }
 

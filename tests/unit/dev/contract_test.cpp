@@ -1,9 +1,9 @@
-#include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 
 #include <doctest/doctest.h>
 
+#include "tests/support/skip.hpp"
 #include "tests/support/source_dir.hpp"
 #include "tests/unit/dev/life.hpp"
 #include "tests/unit/dev/shape.hpp"
@@ -143,7 +143,7 @@ TEST_CASE("the emulated master and agents say what real ones said, key by key") 
 TEST_CASE("the emulated master says what the whole recording says, key by key") {
   const char* folder = std::getenv("MUSTER_FIXTURES");
   if (folder == nullptr || !fs::exists(fs::path{folder} / "mesos-live")) {
-    std::puts("SKIPPED: MUSTER_FIXTURES does not name a folder with mesos-live in it");
+    muster::testing::skip("MUSTER_FIXTURES is not set to a directory that contains mesos-live/");
     return;
   }
   Shapes real = excerpt();

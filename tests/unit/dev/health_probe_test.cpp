@@ -53,9 +53,9 @@ bool passes(Probe probe, const std::string& status) {
                    CHECK(failure == nullptr);
                    passed = result;
                  });
-  while (!passed && io.run_one() > 0) {
-  }
-  return passed.value_or(false);
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds{60};
+  while (!passed) REQUIRE(io.run_one_until(deadline) > 0);
+  return *passed;
 }
 
 }  // namespace

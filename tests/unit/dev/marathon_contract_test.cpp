@@ -1,4 +1,3 @@
-#include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <sstream>
@@ -7,6 +6,7 @@
 #include <doctest/doctest.h>
 
 #include "dev/marathon_json.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/unit/dev/marathon_life.hpp"
 #include "tests/unit/dev/shape.hpp"
 
@@ -200,7 +200,7 @@ void check_shapes(const Shapes& real, const Shapes& ours, std::size_t kinds) {
 TEST_CASE("the emulated Marathon says what real ones said, field by field") {
   const char* fixtures = std::getenv("MUSTER_FIXTURES");
   if (fixtures == nullptr || !fs::exists(fs::path{fixtures} / "marathon")) {
-    std::puts("SKIPPED: MUSTER_FIXTURES does not name a folder with marathon in it");
+    muster::testing::skip("MUSTER_FIXTURES is not set to a directory that contains marathon/");
     return;
   }
   const std::string folder = std::string{fixtures} + "/marathon";

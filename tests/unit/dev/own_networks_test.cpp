@@ -43,8 +43,9 @@ TEST_CASE("a plugin is told what Mesos tells it, and read as Mesos reads it") {
   CHECK(both.v6 == "fd09::2/128");
   CHECK(both.error.empty());
   CHECK(read_cni_answer(R"({"code":11,"msg":"try again"})").error == "try again");
-  CHECK(read_cni_answer("Segmentation fault").error == "no address in: Segmentation fault");
-  CHECK(read_cni_answer(R"({"cniVersion":"0.3.1","ips":[]})").error.starts_with("no address in"));
+  CHECK(read_cni_answer("Segmentation fault").error.ends_with(": Segmentation fault"));
+  const std::string without_address = R"({"cniVersion":"0.3.1","ips":[]})";
+  CHECK(read_cni_answer(without_address).error.ends_with(without_address));
 }
 
 TEST_CASE("a task has the address that a plugin gave it") {

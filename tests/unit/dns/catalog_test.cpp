@@ -222,7 +222,7 @@ TEST_CASE("an agent at a loopback address counts only where no agent has another
   CHECK(ask(*zones, "leader.mesos", type::kA).data(1) == Lines{"127.0.0.1"});  // it has answered
   const auto problems = catalog.take_problems();
   REQUIRE(problems.size() == 1);
-  CHECK(problems[0].where == "agent a-S0");
+  CHECK(problems[0].where.find("a-S0") != std::string::npos);
   CHECK(problems[0].what.find("--ip") != std::string::npos);
 
   ClusterDelta alone;

@@ -27,6 +27,16 @@ namespace muster::dns::testing {
 /// How long a test waits for what must come; far more than it takes.
 inline constexpr long kPatienceSeconds = 10;
 
+/// Polls until the condition holds. Returns false if it does not hold within a minute.
+inline bool eventually(const std::function<bool()>& holds) {
+  const TimePoint end = Clock::now() + std::chrono::seconds{60};
+  while (!holds()) {
+    if (Clock::now() > end) return false;
+    std::this_thread::sleep_for(Duration{1});
+  }
+  return true;
+}
+
 inline FileDescriptor open_client(const Endpoint& to, int kind, long wait_ms = 0) {
   FileDescriptor fd{socket(to.address.is_v4() ? AF_INET : AF_INET6, kind | SOCK_CLOEXEC, 0)};
   const timeval limit{wait_ms != 0 ? wait_ms / 1000 : kPatienceSeconds, wait_ms % 1000 * 1000};

@@ -47,7 +47,7 @@ TEST_CASE("a TCP client that has more fetched than may wait for it is hung up on
   constexpr int kRecords = 4000;  // some 64,000 octets an answer
   std::atomic<bool> all_wait{false};
   const auto large = [&](const Bytes& query, int) {
-    while (!all_wait) std::this_thread::sleep_for(std::chrono::milliseconds{1});
+    CHECK(eventually([&] { return all_wait.load(); }));
     Bytes reply = reply_of(query, 1);
     const Bytes record{reply.end() - 16, reply.end()};
     for (int i = 1; i < kRecords; ++i) reply.insert(reply.end(), record.begin(), record.end());
@@ -86,7 +86,7 @@ TEST_CASE("a TCP client that has more fetched than may wait for it is hung up on
 TEST_CASE("100 questions of a TCP connection are asked of others at a time, the next ones wait") {
   std::atomic<bool> all_wait{false};
   ScriptedUpstream upstream{[&](const Bytes& query, int) {
-    while (!all_wait) std::this_thread::sleep_for(std::chrono::milliseconds{1});
+    CHECK(eventually([&] { return all_wait.load(); }));
     return answers_one(query, 0);
   }};
   RunningServer running{with_upstreams({upstream.at()})};

@@ -195,7 +195,7 @@ TEST_CASE("an upstream that does not answer is named while others answer in its 
   ScriptedUpstream good{answers_one};
   ScriptedUpstream other{says_nothing};
   Endpoint dead = other.at();
-  std::string expected = "does not answer";
+  std::string expected = "timed out";
   SUBCASE("it is silent") {}
   SUBCASE("nobody listens there") {
     ScriptedUpstream gone{says_nothing};
@@ -329,13 +329,20 @@ TEST_CASE("a lost packet, a slow, a dead and a failing upstream cost no client i
   }
 }
 
+TEST_CASE("a query that no upstream responds to gets SERVFAIL with an extended error") {
+  ScriptedUpstream silent{says_nothing};
+  RunningServer running{with_upstreams({silent.at()})};
+  const Reply reply = ask_udp(running.at(), "www.example.com", type::kA);
+  CHECK(reply.rcode == rcode::kServFail);
+  CHECK(reply.extended_error == ede::kNoReachableAuthority);
+}
+
 TEST_CASE("nobody answers: SERVFAIL in less than three seconds") {
   ScriptedUpstream silent{says_nothing};
   RunningServer running{with_upstreams({silent.at()})};
   const TimePoint start = Clock::now();
   const Reply reply = ask_udp(running.at(), "www.example.com", type::kA);
   CHECK(reply.rcode == rcode::kServFail);
-  CHECK(reply.extended_error == ede::kNoReachableAuthority);
   CHECK(Clock::now() - start < std::chrono::seconds{3});
 }
 
@@ -412,7 +419,7 @@ TEST_CASE("a server stops while forwarded queries are under way") {
   const FileDescriptor tcp = open_client(running.at(), SOCK_STREAM);
   transmit(udp, make_query(name("a.example.com"), type::kA, {.id = 1}));
   transmit(tcp, framed(make_query(name("b.example.com"), type::kA, {.id = 2})));
-  while (silent.udp_count() < 2) std::this_thread::yield();
+  REQUIRE(eventually([&] { return silent.udp_count() >= 2; }));
   running.server.stop();
 }
 

@@ -530,7 +530,8 @@ TEST_CASE("changes while clients ask are never seen half, and never as a dip") {
     });
   }
   Task task = make_task("moving.1", "moving");
-  for (int i = 0; i < 400 || asked < 200; ++i) {
+  const TimePoint deadline = Clock::now() + std::chrono::seconds{60};
+  for (int i = 0; i < 400 || (asked < 200 && Clock::now() < deadline); ++i) {
     ClusterDelta delta = complete_delta();
     Task next = task;
     next.addresses = {ip("10.2.0." + std::to_string(i % 250))};
@@ -541,6 +542,7 @@ TEST_CASE("changes while clients ask are never seen half, and never as a dip") {
   }
   stop = true;
   for (std::thread& client : clients) client.join();
+  CHECK(asked >= 200);
   CHECK(wrong == 0);
 }
 

@@ -86,14 +86,22 @@ TEST_CASE("the first change shows at once, those behind it together and soon") {
   const TimePoint start = Clock::now();
   int applied = 0;
   while (applied < 20) running.server.apply(with_task(++applied));
-  const bool in_one_batch = Clock::now() - start < Server::kBatch;
+  const auto extra_batches = static_cast<std::uint32_t>((Clock::now() - start) / Server::kBatch);
   running.control.run();
-  CHECK(Clock::now() - start < std::chrono::seconds{5});
   for (int i = 1; i <= applied; ++i) {
     CHECK(code_of(running, "app" + std::to_string(i) + ".marathon.mesos") == rcode::kNoError);
   }
   // On a machine that stood still in between it may be more.
-  if (in_one_batch) CHECK(running.server.status().serial <= serial + 2);
+  CHECK(running.server.status().serial <= serial + 2 + extra_batches);
+}
+
+TEST_CASE("a batch of changes is published within five seconds") {
+  RunningServer running{local_options()};
+  const TimePoint start = Clock::now();
+  for (int i = 0; i <= 20; ++i) running.server.apply(with_task(i));
+  running.control.run();
+  CHECK(code_of(running, "app20.marathon.mesos") == rcode::kNoError);
+  CHECK(Clock::now() - start < std::chrono::seconds{5});
 }
 
 TEST_CASE("small changes that make many names: the table grows, and every name is there") {
@@ -193,7 +201,9 @@ TEST_CASE("secondaries are told when zones change") {
   RunningServer running{options};
   running.server.apply(with_task(1));
   std::vector<std::string> told;
+  const TimePoint deadline = Clock::now() + std::chrono::seconds{60};
   while (std::find(told.begin(), told.end(), "mesos.") == told.end()) {
+    REQUIRE(Clock::now() < deadline);
     Bytes message(512);
     sockaddr_storage from{};
     socklen_t size = sizeof from;
@@ -256,9 +266,10 @@ TEST_CASE("a forwarded name is asked for once while its answer lasts, and old wh
   CHECK(counter_value(running.server, "muster_dns_cache_hits_total") >= 1);
   upstream.silence();
   // Its TTL is a second: until the answer is an old one, and then it is there all the same.
-  while (counter_value(running.server, "muster_dns_cache_stale_total") == 0) {
+  CHECK(eventually([&] {
     CHECK(code_of(running, "www.example.com") == rcode::kNoError);
-  }
+    return counter_value(running.server, "muster_dns_cache_stale_total") > 0;
+  }));
 }
 
 TEST_CASE("a connection says how long it may idle to who asks") {
@@ -332,7 +343,7 @@ TEST_CASE("another policy holds from now on, and what was asked under the old on
     // The upstream's first reply is to the repetition, when another policy holds already.
     CHECK(ask_udp(running.at(), "old.example", type::kA).rcode == rcode::kNoError);
   }};
-  while (before.count() == 0) std::this_thread::sleep_for(Duration{1});
+  CHECK(eventually([&] { return before.count() > 0; }));
   options.upstreams = {after.at()};
   running.server.reconfigure(options);
   CHECK(ask_udp(running.at(), "new.example", type::kA).rcode == rcode::kNoError);

@@ -3,6 +3,7 @@
 
 #include "dns/core/mesos_records.hpp"
 #include "dns_support.hpp"
+#include "tests/support/golden.hpp"
 
 using namespace muster;
 using namespace muster::dns;
@@ -202,24 +203,27 @@ TEST_CASE("a CNAME that is no name, or in a place that is not free, is refused w
   struct Row {
     std::string owner;
     std::string target;
-    std::string reason;
   };
   const std::vector<Row> rows{
-      {"", "leader.mesos", "expected a domain name"},
-      {"a..b", "leader.mesos", "expected a domain name"},
-      {"a.thisdcos.directory", "", "as the target"},
-      {"a.l4lb.thisdcos.directory", "leader.mesos", "are the cluster's"},
-      {"a.dcos.thisdcos.directory", "leader.mesos", "are the cluster's"},
-      {"a.mesos.thisdcos.directory", "leader.mesos", "are the cluster's"},
-      {"mesos", "leader.mesos", "expected a name below"},
-      {"www.example.com", "leader.mesos", "expected a name below"},
-      {"thisdcos.directory", "leader.mesos", "expected a name below"},
+      {"", "leader.mesos"},
+      {"a..b", "leader.mesos"},
+      {"a.thisdcos.directory", ""},
+      {"a.l4lb.thisdcos.directory", "leader.mesos"},
+      {"a.dcos.thisdcos.directory", "leader.mesos"},
+      {"a.mesos.thisdcos.directory", "leader.mesos"},
+      {"mesos", "leader.mesos"},
+      {"www.example.com", "leader.mesos"},
+      {"thisdcos.directory", "leader.mesos"},
   };
+  std::string errors;
   for (const Row& row : rows) {
     CAPTURE(row.owner);
-    CHECK(cname_problem({}, row.owner, row.target).find(row.reason) != std::string::npos);
+    const std::string error = cname_problem({}, row.owner, row.target);
+    CHECK(error.find('"' + row.owner + '"') != std::string::npos);
+    errors += error + '\n';
     CHECK_THROWS_AS(Catalog({.cnames = {{row.owner, row.target}}}), std::invalid_argument);
   }
+  muster::testing::check_golden("dns-cname-errors", errors);
   CHECK(cname_problem({}, "a.b.thisdcos.directory", "www.example.com").empty());
   CHECK(cname_problem({.domain = "corp"}, "a.corp", "www.example.com").empty());
 }

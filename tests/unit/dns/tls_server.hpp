@@ -170,15 +170,6 @@ struct TestAuthority {
   }
 };
 
-inline bool eventually(const std::function<bool()>& holds) {
-  const TimePoint end = Clock::now() + std::chrono::seconds{60};
-  while (!holds()) {
-    if (Clock::now() > end) return false;
-    std::this_thread::sleep_for(Duration{1});
-  }
-  return true;
-}
-
 inline Bytes ask_raw(const Endpoint& server, const Bytes& query) {
   const FileDescriptor client = open_client(server, SOCK_DGRAM);
   transmit(client, query);

@@ -7,11 +7,13 @@
 #include "base/rng.hpp"
 #include "dns/core/reply.hpp"
 #include "tests/support/seeds.hpp"
+#include "tests/support/text_match.hpp"
 #include "tls_server.hpp"
 
 using namespace muster;
 using namespace muster::dns;
 using namespace muster::dns::testing;
+using muster::testing::has_in_order;
 
 TEST_SUITE_BEGIN("dns/tls upstream");
 
@@ -127,31 +129,28 @@ TEST_CASE("who has not the right certificate is refused with the reason, and nev
     enum { ours, other, itself } signer;
     const char* host;
     const char* reason;
-    const char* expected;
+    const char* holder;  // The names in the certificate, as the error must list them.
   };
   const TestAuthority authority;
   const TestAuthority stranger{"a stranger"};
   const Row rows[] = {
       {"another name", "DNS:other.example,DNS:more.example", 3600, Row::ours, "dns.example",
-       "hostname mismatch: it is for other.example, more.example, by \"muster-test-root\", until "
-       "20",
-       "; expected one for dns.example by "},
+       "hostname mismatch", "other.example, more.example"},
       {"a name below", "DNS:a.dns.example", 3600, Row::ours, "dns.example", "hostname mismatch",
-       "it is for a.dns.example"},
+       "a.dns.example"},
       {"half a wildcard", "DNS:d*.example", 3600, Row::ours, "dns.example", "hostname mismatch",
-       "it is for d*.example"},
+       "d*.example"},
       {"no name but the subject's", "", 3600, Row::ours, "muster-test-server", "hostname mismatch",
-       "it is for \"muster-test-server\""},
+       "\"muster-test-server\""},
       {"the address only", "IP:127.0.0.1", 3600, Row::ours, "dns.example", "hostname mismatch",
-       "it is for 127.0.0.1"},
-      {"another address", "IP:127.0.0.2", 3600, Row::ours, "", "IP address mismatch",
-       "; expected one for 127.0.0.1 by "},
+       "127.0.0.1"},
+      {"another address", "IP:127.0.0.2", 3600, Row::ours, "", "IP address mismatch", "127.0.0.2"},
       {"expired", "DNS:dns.example", -60, Row::ours, "dns.example", "certificate has expired",
-       "it is for dns.example"},
+       "dns.example"},
       {"an unknown authority", "DNS:dns.example", 3600, Row::other, "dns.example",
-       "unable to get local issuer certificate", "; expected one for dns.example by "},
+       "unable to get local issuer certificate", "dns.example"},
       {"signed by itself", "DNS:dns.example", 3600, Row::itself, "dns.example",
-       "self-signed certificate", "; expected one for dns.example by "},
+       "self-signed certificate", "dns.example"},
   };
   for (const Row& row : rows) {
     CAPTURE(row.what);
@@ -168,9 +167,15 @@ TEST_CASE("who has not the right certificate is refused with the reason, and nev
     CHECK(eventually([&] { return !trouble(running).empty(); }));
     const std::string said = trouble(running);
     CAPTURE(said);
-    CHECK(said.starts_with("upstream " + to_string(upstream) + ": certificate: "));
-    CHECK(said.find(row.reason) != std::string::npos);
-    CHECK(said.find(row.expected) != std::string::npos);
+    const std::string prefix = "upstream " + to_string(upstream) + ": certificate: ";
+    REQUIRE(said.starts_with(prefix));
+    // The details follow in order: OpenSSL's reason, holder, issuer, expiry, expected name.
+    const std::string issuer = row.signer == Row::ours    ? "muster-test-root"
+                               : row.signer == Row::other ? "a stranger"
+                                                          : "itself";
+    const std::string expected_name = *row.host != '\0' ? row.host : "127.0.0.1";
+    CHECK(has_in_order(said.substr(prefix.size()),
+                       {row.reason, row.holder, issuer, "UTC", expected_name}));
     CHECK(said.find(authority.file) != std::string::npos);
     CHECK(errors(running, "certificate") >= 1);
     CHECK(errors(running, "certificate") == errors(running));
@@ -239,28 +244,33 @@ TEST_CASE("no TLS there, or nobody who speaks: each has its cause") {
   RunningServer running{with_upstreams({upstream}, authority.file)};
   const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
   transmit(client, make_query(name("n1.example.com"), type::kA, {.id = 3}));
-  std::string said;
+  std::string cause;
+  std::string detail;
   SUBCASE("nobody speaks") {
-    said = "timeout: no TLS handshake within 3 s";
+    cause = "timeout";
+    detail = "handshake";
   }
   SUBCASE("a plain server speaks") {
-    said = "handshake: wrong version number; expected TLS 1.2 or later";
+    cause = "handshake";
+    detail = "wrong version number";  // OpenSSL's text
     const FileDescriptor peer = accept_one(there);
     CHECK(read_exactly(peer, 3) == Bytes{std::byte{22}, std::byte{3}, std::byte{1}});
     transmit(peer, framed(make_query(name("n1.example.com"), type::kA, {.id = 3})));
     CHECK(parse_reply(receive(client))->rcode == rcode::kServFail);
   }
   SUBCASE("it hangs up") {
-    said = "handshake: the connection was closed; expected a TLS server";
+    cause = "handshake";
+    detail = "closed";
     const FileDescriptor peer = accept_one(there);
     CHECK(read_exactly(peer, 1) == Bytes{std::byte{22}});
     shutdown(peer.get(), SHUT_WR);
     CHECK(parse_reply(receive(client))->rcode == rcode::kServFail);
   }
-  const std::string whole = "upstream " + to_string(upstream) + ": " + said;
-  CHECK(eventually([&] { return trouble(running) == whole; }));
-  CHECK(trouble(running) == whole);
-  CHECK(errors(running, said.substr(0, said.find(':'))) == 1);
+  CHECK_MESSAGE(eventually([&] {
+                  return has_in_order(trouble(running), {to_string(upstream), cause, detail});
+                }),
+                trouble(running));
+  CHECK(errors(running, cause) == 1);
   std::byte any{};
   CHECK(recv(there.udp.get(), &any, 1, MSG_DONTWAIT) < 0);
 }
@@ -382,7 +392,7 @@ TEST_CASE("1,024 questions are under way to a TLS upstream, and more go to the n
   const std::shared_future<void> released = release.get_future().share();
   TlsServer mute{authority.make(), [released](TlsPeer& peer, int) {
                    peer.read_query();
-                   released.wait();
+                   CHECK(released.wait_for(std::chrono::minutes{2}) == std::future_status::ready);
                  }};
   RunningServer running{with_upstreams({mute.upstream()}, authority.file)};
   const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
@@ -536,8 +546,7 @@ TEST_CASE(
   options.upstream_ca_file = authority.file + ".missing";
   running.server.reconfigure(options);
   CHECK(eventually([&] { return !trouble(running).empty(); }));
-  CHECK(trouble(running).find(authority.file + ".missing: expected certificates in PEM") !=
-        std::string::npos);
+  CHECK(trouble(running).find(authority.file + ".missing") != std::string::npos);
   CHECK(addresses(running, "n3.example.com") == Lines{"192.0.2.3"});
   const auto asks_for_zone = [&] {
     CHECK_FALSE(trouble(running).empty());

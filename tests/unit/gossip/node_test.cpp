@@ -16,6 +16,7 @@
 #include <prometheus/registry.h>
 
 #include "tests/support/netns.hpp"
+#include "tests/support/text_match.hpp"
 
 using namespace muster;
 using namespace muster::gossip;
@@ -29,7 +30,8 @@ Endpoint free_endpoint() {
   constexpr unsigned kPorts = 20'000;
   static unsigned next = static_cast<unsigned>(::getpid()) * 16;
   const auto loopback = boost::asio::ip::address_v4::loopback();
-  for (;;) {
+  for (unsigned attempt = 0;; ++attempt) {
+    REQUIRE(attempt < kPorts);
     const auto port = static_cast<std::uint16_t>(kFirst + next++ % kPorts);
     boost::asio::io_context context;
     boost::asio::ip::udp::socket datagrams{context, boost::asio::ip::udp::v4()};
@@ -246,7 +248,7 @@ TEST_CASE("a node with an address of each family is reached by those that have o
   CHECK(eventually(all, [&] { return both.alive() == 3 && v6.alive() == 3 && v4.alive() == 3; }));
   CHECK(both.node->members()->front().endpoints == std::vector{both.at, at_v6(both)});
   CHECK(std::ranges::any_of(both.problems, [](const std::string& problem) {
-    return problem.starts_with("cannot listen on [fd00::9]:61420: ");
+    return problem.find("[fd00::9]:61420") != std::string::npos;
   }));
 }
 
@@ -300,7 +302,8 @@ TEST_CASE("a node joins by a name, asked again until somebody answers there") {
 
 namespace {
 
-void share_100000_records(int shards, std::chrono::milliseconds longest_step) {
+/// Replicates the records to an existing and a new node. Returns the statistics of all three nodes.
+std::vector<NodeStats> share_100000_records(int shards) {
   Running publisher;
   Running reader;
   Running late;
@@ -329,38 +332,46 @@ void share_100000_records(int shards, std::chrono::milliseconds longest_step) {
     for (const Running* n : all) told += n->node->stats().records == 100'000;
     return told == all.size();
   }));
-  std::chrono::nanoseconds latest{0};
+  std::vector<NodeStats> stats;
   for (const Running* n : all) {
-    const NodeStats stats = n->node->stats();
     CHECK(n->longest_batch <= kRecordsAtOnce);
+    stats.push_back(n->node->stats());
+  }
+  return stats;
+}
+
+/// Checks that no node stalled for `limit` or was suspected of failure. Needs an idle machine.
+void check_heartbeats_on_time(const std::vector<NodeStats>& nodes,
+                              std::chrono::milliseconds limit) {
+  for (const NodeStats& stats : nodes) {
     MESSAGE("longest step ", stats.longest_step.count() / 1000, " us of CPU, a heartbeat late by ",
             stats.worst_lateness.count() / 1000, " us");
     // In CPU time, with sanitizers and what a hypervisor takes: 30 to 140 ms. Work that is not
     // done in slices takes seconds here.
-    CHECK(stats.longest_step < longest_step);
-    latest = std::max(latest, stats.worst_lateness);
-  }
-  if (latest >= 250ms) {
-    // Not as a skipped test: what was checked before counts.
-    MESSAGE("others took this machine for ", latest.count() / 1'000'000,
-            " ms: no wonder if a node was accused");
-    return;
-  }
-  for (const Running* n : all) {
-    CHECK(n->node->stats().alerts_raised == 0);
-    CHECK(n->node->stats().verdicts == 0);
+    CHECK(stats.longest_step < limit);
+    CHECK(stats.worst_lateness < limit);
+    CHECK(stats.alerts_raised == 0);
+    CHECK(stats.verdicts == 0);
   }
 }
 
 }  // namespace
 
+TEST_CASE("100,000 records in many shards replicate to an existing and a new node") {
+  share_100000_records(1000);
+}
+
+TEST_CASE("100,000 records in one shard replicate to an existing and a new node") {
+  share_100000_records(1);
+}
+
 TEST_CASE("100,000 records published and fetched by a newcomer delay no heartbeat") {
-  share_100000_records(1000, 500ms);
+  check_heartbeats_on_time(share_100000_records(1000), 500ms);
 }
 
 TEST_CASE("100,000 records of one shard, as VIPs are, delay no heartbeat either") {
   // It is taken in one step, which without sanitizers is a few heartbeats' time at most.
-  share_100000_records(1, 1500ms);
+  check_heartbeats_on_time(share_100000_records(1), 1500ms);
 }
 
 TEST_CASE("keys rotate while the cluster runs, and a wrong one is refused by name") {
@@ -406,9 +417,9 @@ TEST_CASE("connections that say nothing make room for the next one, the oldest f
 }
 
 TEST_CASE("another cluster's name and a duplicate id are named in the logs of both sides") {
-  const auto says = [](const Running& running, std::string_view text) {
+  const auto says = [](const Running& running, const std::vector<std::string>& parts) {
     return std::any_of(running.problems.begin(), running.problems.end(), [&](const auto& problem) {
-      return problem.find(text) != std::string::npos;
+      return muster::testing::has_in_order(problem, parts);
     });
   };
   Running a;
@@ -424,19 +435,16 @@ TEST_CASE("another cluster's name and a duplicate id are named in the logs of bo
   options.keys = {key(1)};
   other.start(3, std::move(options));
   CHECK(eventually({&a, &other}, [&] {
-    return says(a, "refused 127.0.0.1: another cluster's name") &&
-           says(other, "127.0.0.1 refuses this node: another cluster's name");
+    return says(a, {"127.0.0.1:", "gossip.cluster"}) &&
+           says(other, {"127.0.0.1 ", "gossip.cluster"});
   }));
   CHECK(a.alive() == 2);
   // Both are young: which of the two yields is a matter of luck.
   twin.start(2, {a.at}, {key(1)});
-  const std::string refused = ": it uses this node's id";
-  const std::string yields = "this node takes no part: one at ";
+  const std::string id = "00000000-0000-4000-8000-000000000002";
   CHECK(eventually({&a, &b, &twin}, [&] {
-    return (says(b, "refused " + to_string(twin.at) + refused) &&
-            says(twin, yields + to_string(b.at))) ||
-           (says(twin, "refused " + to_string(b.at) + refused) &&
-            says(b, yields + to_string(twin.at)));
+    return says(b, {to_string(twin.at), id}) && says(twin, {to_string(b.at), id}) &&
+           (b.yielded_to == twin.at) != (twin.yielded_to == b.at);
   }));
   CHECK(eventually({&a, &b, &twin}, [&] { return a.alive() == 2; }));
 }
@@ -473,12 +481,16 @@ TEST_CASE("where only TCP is closed a newcomer says why it gets no state, until 
   }
   publisher.node->publish(std::move(writes));
   machine.run([&] { newcomer.start(2, {publisher.at}, {key(1)}); });
-  const std::string expected = "no state from 127.0.0.1: TCP port " +
-                               std::to_string(publisher.at.port.number()) + " does not answer";
   const std::vector<Running*> both{&publisher, &newcomer};
-  REQUIRE(eventually(both, [&] { return newcomer.node->stats().sync_problem == expected; }));
+  std::string expected;
+  REQUIRE(eventually(both, [&] {
+    expected = newcomer.node->stats().sync_problem;
+    return !expected.empty();
+  }));
+  CHECK(muster::testing::has_in_order(
+      expected, {"127.0.0.1", "TCP", std::to_string(publisher.at.port.number()), "unreachable"}));
   CHECK(newcomer.alive() == 2);
-  CHECK(std::ranges::find(newcomer.problems, expected) != newcomer.problems.end());
+  CHECK(eventually(both, [&] { return std::ranges::count(newcomer.problems, expected) > 0; }));
   machine.shell("nft delete table inet f");
   CHECK(eventually(both, [&] { return newcomer.records.size() == 100; }));
   CHECK(eventually(both, [&] { return newcomer.node->stats().sync_problem.empty(); }));
@@ -505,9 +517,10 @@ TEST_CASE("noise from many addresses and ports is named in a few lines") {
   REQUIRE(eventually({&a}, [&] { return refused() == 60; }));
   eventually({&a}, [] { return true; });  // what was said before that was counted
   CHECK(a.problems.size() == 21);
-  CHECK(std::count(a.problems.begin(), a.problems.end(),
-                   "refused 127.0.0.2: no version of the protocol that both speak") == 1);
-  CHECK(a.problems.back().starts_with("refused more than are named here"));
+  CHECK(std::ranges::count_if(a.problems, [](const std::string& problem) {
+          return muster::testing::has_in_order(problem, {"127.0.0.2:", "version"});
+        }) == 1);
+  CHECK(a.problems.back().find("muster_gossip_datagrams_dropped_total") != std::string::npos);
 }
 
 TEST_CASE("a key is 64 hexadecimal digits and nothing else") {

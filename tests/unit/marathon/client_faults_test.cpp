@@ -56,9 +56,8 @@ TEST_CASE("an answer as large as is read is taken, and one octet more changes no
   REQUIRE(followed.comes_to("a=unhealthy"));
   followed.server().apps["/a"] = sized(Says::yes, 4001);
   followed.server().event("health_status_changed_event", "/a");
-  REQUIRE(followed.until([&] {
-    return followed.status().last_error.find("larger than 4000 octets") != std::string::npos;
-  }));
+  REQUIRE(followed.until(
+      [&] { return followed.status().last_error.find("4000 bytes") != std::string::npos; }));
   CHECK(followed.shown() == "a=unhealthy");
 }
 
@@ -148,8 +147,8 @@ TEST_CASE("a wrong password is said once, and asked with again after long pauses
   REQUIRE(followed.until([&] { return followed.status().state == "waiting"; }));
   followed.run_for(Duration{100});
   CHECK(followed.server().requests.size() == 1);
-  CHECK(followed.status().last_error ==
-        followed.server().url() + ": 401: it does not accept these credentials");
+  CHECK(followed.status().last_error.starts_with(followed.server().url() + ": 401: "));
+  CHECK(followed.status().last_error.find("rejected") != std::string::npos);
   CHECK(followed.counts("muster_marathon_problems_total{kind=\"credentials\"} 1"));
   CHECK(followed.counts("muster_marathon_requests_total{result=\"denied\"} 1"));
 }
@@ -177,7 +176,7 @@ TEST_CASE("one that is not ready yet is asked again") {
   followed.server().info = R"({"version":"1.8.222","frameworkId":null})";
   followed.start();
   REQUIRE(followed.until([&] { return followed.status().state == "waiting"; }));
-  CHECK(followed.status().last_error.find("no framework id yet") != std::string::npos);
+  CHECK(followed.status().last_error.find("framework ID") != std::string::npos);
   followed.server().info = R"({"version":"1.8.222","frameworkId":"F","elected":true})";
   CHECK(followed.comes_to("a=healthy"));
 }

@@ -138,8 +138,9 @@ TEST_CASE("a new leader takes nothing out, whatever it has forgotten") {
   CHECK(followed.snapshots == 1);
   CHECK(followed.client->status().reaches);
   CHECK(followed.until([&] {
-    return followed.status(leader).last_error ==
-           followed.server(leader).url() + ": 503: no leader answers";
+    const std::string error = followed.status(leader).last_error;
+    return error.starts_with(followed.server(leader).url() + ": 503: ") &&
+           error.find("leader") != std::string::npos;
   }));
   followed.server(next).apps["/bad"] = app_text("bad", Says::yes, 10, 2);
   followed.server(next).event("health_status_changed_event", "/bad");

@@ -12,6 +12,7 @@
 
 #include "marathon/core/hints.hpp"
 #include "marathon/core/verdicts.hpp"
+#include "tests/support/skip.hpp"
 
 // What real Marathons said, where MUSTER_FIXTURES names a folder of recordings.
 
@@ -26,8 +27,12 @@ fs::path recordings() {
   return named == nullptr ? fs::path{} : fs::path{named} / "marathon";
 }
 
-/// Named in the output of the run, so that a skipped one is not taken for a passed one.
-const bool kMissing = !fs::is_directory(recordings());
+/// Skips the running test case and returns true if the external recordings are not available.
+bool skip_without_recordings() {
+  if (fs::is_directory(recordings())) return false;
+  muster::testing::skip("MUSTER_FIXTURES is not set to a directory that contains marathon/");
+  return true;
+}
 
 std::string read(const fs::path& path) {
   std::ifstream in{path, std::ios::binary};
@@ -93,9 +98,10 @@ std::set<std::string> apps_named(const std::string& stream) {
 
 }  // namespace
 
-TEST_SUITE_BEGIN("marathon/recordings" * doctest::skip(kMissing));
+TEST_SUITE_BEGIN("marathon/recordings");
 
 TEST_CASE("every recorded app is read without a complaint") {
+  if (skip_without_recordings()) return;
   std::size_t apps = 0;
   std::size_t tasks = 0;
   for (const fs::path& path : files(".json")) {
@@ -116,6 +122,7 @@ TEST_CASE("every recorded app is read without a complaint") {
 }
 
 TEST_CASE("where there is no result yet nothing is said, whatever the version") {
+  if (skip_without_recordings()) return;
   const fs::path under = recordings() / "issue-recordings";
   CHECK(verdicts_of({app_with(read(under / "health-results-null-0.8.json"))}).empty());
   // Staged and not running yet: it is not served before its check answers.
@@ -126,6 +133,7 @@ TEST_CASE("where there is no result yet nothing is said, whatever the version") 
 }
 
 TEST_CASE("an old failure does not make a healthy task unhealthy") {
+  if (skip_without_recordings()) return;
   const App app = app_with(
       read(recordings() / "issue-recordings" / "health-results-with-old-failure-0.8.json"));
   CHECK(verdicts_of({app}).at("app_portal.3e45b599-c1fd-11e4-a406-06bbba6a4180") ==
@@ -133,6 +141,7 @@ TEST_CASE("an old failure does not make a healthy task unhealthy") {
 }
 
 TEST_CASE("what Mesos checks is not told as Marathon's verdict") {
+  if (skip_without_recordings()) return;
   const std::vector<App> apps =
       apps_of(recordings() / "mesosphere-dcos-docs-site" / "app-show.json");
   REQUIRE(apps.size() == 1);
@@ -141,6 +150,7 @@ TEST_CASE("what Mesos checks is not told as Marathon's verdict") {
 }
 
 TEST_CASE("service ports are found in the form of every version") {
+  if (skip_without_recordings()) return;
   struct Row {
     const char* file;
     const char* ports;
@@ -166,6 +176,7 @@ TEST_CASE("service ports are found in the form of every version") {
 }
 
 TEST_CASE("recorded streams are taken apart, in whatever pieces they come") {
+  if (skip_without_recordings()) return;
   for (const fs::path& path : files(".sse")) {
     const std::string name = path.string();
     CAPTURE(name);
@@ -177,6 +188,7 @@ TEST_CASE("recorded streams are taken apart, in whatever pieces they come") {
 }
 
 TEST_CASE("heartbeats and CR LF change nothing in a rolling upgrade") {
+  if (skip_without_recordings()) return;
   const std::string recorded =
       read(recordings() / "mhausenblas-zdd-lab" / "rolling-upgrade-http-check.sse") + "\n\n";
   const std::string sent = read(recordings() / "derived" / "rolling-upgrade-crlf-heartbeats.sse");
@@ -188,12 +200,9 @@ TEST_CASE("heartbeats and CR LF change nothing in a rolling upgrade") {
 }
 
 TEST_CASE("the stream of an app's whole life names that app") {
+  if (skip_without_recordings()) return;
   CHECK(apps_named(read(recordings() / "GalacticFog-gestalt-dcos" / "deploy-run-delete.sse")) ==
         std::set<std::string>{"/test-container"});
 }
 
 TEST_SUITE_END();
-
-TEST_CASE("without recordings that is said" * doctest::skip(!kMissing)) {
-  MESSAGE("SKIPPED: MUSTER_FIXTURES does not name a folder of recordings");
-}

@@ -110,7 +110,7 @@ TEST_CASE("an agent's state as large as is read is taken, and one octet more cha
   REQUIRE(polled.asked(3));
   REQUIRE(polled.seen.size() == 1);
   CHECK(polled.seen[0].tasks.at(0).id.str() == "a");
-  CHECK(polled.poller->status().last_error.find("larger than 4000 octets") != std::string::npos);
+  CHECK(polled.poller->status().last_error.find("4000 bytes") != std::string::npos);
 }
 
 TEST_CASE("an agent that was started anew has ended what ran for frameworks without checkpoints") {
@@ -177,7 +177,7 @@ TEST_CASE("credentials stay with the agent: nothing it redirects to is asked") {
   REQUIRE(polled.asked(3));
   CHECK(polled.seen.empty());
   CHECK(polled.master(1).requests.empty());
-  CHECK(polled.poller->status().last_error.find("not followed") != std::string::npos);
+  CHECK(polled.poller->status().last_error.find(polled.master(1).url()) != std::string::npos);
 }
 
 TEST_CASE("credentials that are wrong or missing are named as such") {
@@ -185,7 +185,7 @@ TEST_CASE("credentials that are wrong or missing are named as such") {
   polled.master().script = {refuses("401 Unauthorized")};
   polled.poll();
   REQUIRE(polled.until([&] { return !polled.poller->status().last_error.empty(); }));
-  CHECK(polled.poller->status().last_error.ends_with("none are configured"));
+  CHECK(polled.poller->status().last_error.find("mesos.agent_username") != std::string::npos);
 }
 
 TEST_SUITE_END();

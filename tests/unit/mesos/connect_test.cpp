@@ -9,6 +9,8 @@
 #include <boost/asio/io_context.hpp>
 #include <doctest/doctest.h>
 
+#include "tests/support/skip.hpp"
+
 using namespace muster;
 using namespace muster::http;
 using namespace std::chrono_literals;
@@ -82,7 +84,6 @@ TEST_CASE("an address that says nothing does not keep the next from its turn") {
       connect(context, {ip("127.0.0.1"), ip("127.0.0.2"), ip("127.0.0.3")}, mute.port(), 10s);
   CHECK(found.to == ip("127.0.0.3"));
   CHECK(found.took >= 500ms);  // 250 ms for each, so that the first ones are preferred
-  CHECK(found.took < 5s);
 }
 
 TEST_CASE("however many addresses there are, all have their turn within the limit") {
@@ -101,7 +102,7 @@ TEST_CASE("the two families take turns") {
   try {
     good.emplace(context, "::1", mute.port().number());
   } catch (const boost::system::system_error&) {
-    MESSAGE("no IPv6 here");
+    muster::testing::skip("the loopback interface has no IPv6 address");
     return;
   }
   std::vector<IpAddress> addresses(30, ip("127.0.0.1"));
@@ -118,10 +119,23 @@ TEST_CASE("where no address can be reached, that is said at once, or after the l
   gone.reset();
   const Connected refused = connect(context, {ip("127.0.0.1"), ip("127.0.0.2")}, port, 10s);
   CHECK(refused.error == asio::error::connection_refused);
-  CHECK(refused.took < 5s);
   const Listener mute{context, "127.0.0.1", 0, true};
   CHECK(connect(context, {ip("127.0.0.1")}, mute.port(), 50ms).error == asio::error::timed_out);
   CHECK(connect(context, {}, port, 1s).error == asio::error::host_not_found);
+}
+
+TEST_CASE("an unresponsive or refusing address does not use up the connect timeout") {
+  asio::io_context context;
+  const Listener mute{context, "127.0.0.1", 0, true};
+  const Listener also_mute{context, "127.0.0.2", mute.port().number(), true};
+  const Listener good{context, "127.0.0.3", mute.port().number()};
+  const Connected found =
+      connect(context, {ip("127.0.0.1"), ip("127.0.0.2"), ip("127.0.0.3")}, mute.port(), 10s);
+  CHECK(found.to == ip("127.0.0.3"));
+  CHECK(found.took < 5s);
+  const Connected refused = connect(context, {ip("127.0.0.4"), ip("127.0.0.5")}, mute.port(), 10s);
+  CHECK(refused.error == asio::error::connection_refused);
+  CHECK(refused.took < 5s);
 }
 
 TEST_SUITE_END();

@@ -186,8 +186,7 @@ TEST_CASE("a state as large as is read is taken, and one octet more leaves the l
   REQUIRE(observed.seen.size() == 1);
   CHECK(observed.seen[0].tasks.at(0).id.str() == "a");
   CHECK(observed.observer->status().tasks == 1);
-  CHECK(observed.observer->status().last_error.find("larger than 3000 octets") !=
-        std::string::npos);
+  CHECK(observed.observer->status().last_error.find("3000 bytes") != std::string::npos);
 }
 
 TEST_CASE("a state that is the same as the one before is told once, and counts as heard") {

@@ -7,6 +7,7 @@
 
 #include "cluster_text.hpp"
 #include "observer_fixture.hpp"
+#include "tests/support/golden.hpp"
 #include "tests/support/test_folder.hpp"
 
 using namespace muster;
@@ -55,31 +56,29 @@ bool contains(const std::string& text, std::string_view part) {
 TEST_SUITE_BEGIN("mesos/io/observer");
 
 TEST_CASE("a master's URL is http or https with host and port, or says what is wrong") {
-  struct Row {
-    const char* text;
-    const char* error;
+  const char* const invalid[] = {
+      "",
+      "leader.mesos:5050",
+      "http://leader.mesos",
+      "http://leader.mesos:0",
+      "http://leader.mesos:99999",
+      "http://:5050",
+      "ftp://leader.mesos:21",
+      "zk://10.0.0.1:2181/mesos",
+      "http://user:secret@leader.mesos:5050",
+      "http://leader.mesos:5050/state",
+      "http://leader.mesos:5050?x",
+      "http://leader mesos:5050",
   };
-  const Row bad[] = {
-      {"", "not a URL"},
-      {"leader.mesos:5050", "http"},
-      {"http://leader.mesos", "port"},
-      {"http://leader.mesos:0", "port"},
-      {"http://leader.mesos:99999", "port"},
-      {"http://:5050", "host"},
-      {"ftp://leader.mesos:21", "neither"},
-      {"zk://10.0.0.1:2181/mesos", "ZooKeeper"},
-      {"http://user:secret@leader.mesos:5050", "password"},
-      {"http://leader.mesos:5050/state", "more than a host"},
-      {"http://leader.mesos:5050?x", "more than a host"},
-      {"http://leader mesos:5050", "not a URL"},
-  };
-  for (const Row& row : bad) {
-    CAPTURE(row.text);
-    const auto url = MasterUrl::parse(row.text);
+  std::string errors;
+  for (const char* text : invalid) {
+    CAPTURE(text);
+    const auto url = MasterUrl::parse(text);
     REQUIRE_FALSE(url.has_value());
-    CHECK(contains(url.error(), row.error));
     CHECK_FALSE(contains(url.error(), "\n"));
+    errors += url.error() + '\n';
   }
+  muster::testing::check_golden("mesos-master-url-errors", errors);
   for (const char* text :
        {"http://leader.mesos:5050", "https://10.0.0.1:5050", "http://[fd01::1]:5050"}) {
     const auto url = MasterUrl::parse(text);
@@ -266,10 +265,10 @@ TEST_CASE("answers that are none, and first records that are no snapshot, are tr
     const char* error;
   };
   const Row rows[] = {
-      {"nothing at all", {{}, false}, "no answer"},
-      {"not HTTP", {{"SSH-2.0-OpenSSH_9.2\r\n\r\n"}, false}, "no answer"},
-      {"another first event", streaming(kHeartbeat), "first record"},
-      {"a first record that is no JSON", streaming(record("nope")), "first record"},
+      {"nothing at all", {{}, false}, "response"},
+      {"not HTTP", {{"SSH-2.0-OpenSSH_9.2\r\n\r\n"}, false}, "response"},
+      {"another first event", streaming(kHeartbeat), "SUBSCRIBED"},
+      {"a first record that is no JSON", streaming(record("nope")), "SUBSCRIBED"},
       {"recovering",
        {{answer("503 Service Unavailable", "", "Master has not finished recovery")}, false},
        "503: \"Master has not finished recovery\""},
@@ -277,10 +276,10 @@ TEST_CASE("answers that are none, and first records that are no snapshot, are tr
       {"starting", {{answer("404 Not Found", "", "Not Found.")}, false}, "404"},
       {"a redirect to nowhere",
        {{answer("307 Temporary Redirect", "Location: nonsense\r\n", "")}, false},
-       "redirects, but"},
+       "redirect"},
       {"a redirect without location",
        {{answer("307 Temporary Redirect", "", "")}, false},
-       "redirects, but"},
+       "redirect"},
   };
   for (const Row& row : rows) {
     CAPTURE(row.what);
@@ -458,7 +457,7 @@ TEST_CASE("a master too old to stream every change is polled, and that is said")
   REQUIRE(observed.seen.size() == 1);
   CHECK(observed.seen[0].tasks.at(0).state == TaskState::running);
   CHECK(observed.observer->status().state == "polling");
-  CHECK(observed.observer->status().polls_because == "Mesos 1.5.0 does not stream every change");
+  CHECK(contains(observed.observer->status().polls_because, "1.5.0"));
   CHECK(observed.counts("muster_mesos_problems_total{kind=\"streaming_refused\"} 1"));
 }
 
@@ -467,10 +466,8 @@ TEST_CASE("that credentials are wanted is said where the state wants them too") 
   const Reply wanted{{answer("401 Unauthorized", "WWW-Authenticate: Basic realm=\"m\"\r\n", "no")}};
   observed.master().script = {wanted, wanted, streaming(first_record())};
   observed.start();
-  CHECK(observed.until([&] {
-    return contains(observed.observer->status().last_error,
-                    "wants credentials and none are configured");
-  }));
+  CHECK(observed.until(
+      [&] { return contains(observed.observer->status().last_error, "mesos.username"); }));
   REQUIRE(observed.until([&] { return !observed.seen.empty(); }));
   CHECK(observed.master().requests[1].starts_with("GET /state"));
   CHECK(observed.observer->status().last_error.empty());

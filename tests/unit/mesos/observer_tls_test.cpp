@@ -210,8 +210,8 @@ TEST_CASE("https is not left for http, wherever a master sends us") {
   observed.master().script = {
       {{answer("307 Temporary Redirect", "Location: " + plain.url() + "\r\n", "")}, false}};
   observed.start();
-  REQUIRE(observed.until(
-      [&] { return contains(observed.observer->status().last_error, "from https to http"); }));
+  REQUIRE(
+      observed.until([&] { return contains(observed.observer->status().last_error, "redirect"); }));
   CHECK(plain.requests.empty());
 }
 

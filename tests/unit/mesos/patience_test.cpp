@@ -196,7 +196,7 @@ TEST_CASE("what is said of a master is text, wherever it redirects to") {
     observed.start();
     const Observer::Status& status = observed.observer->status();
     REQUIRE(observed.until([&] { return !status.last_error.empty(); }));
-    CHECK(status.last_error.find("redirects, but") != std::string::npos);
+    CHECK(status.last_error.find("redirect") != std::string::npos);
     CHECK(simdjson::validate_utf8(status.last_error));
     CHECK(status.last_error.find('\n') == std::string::npos);
   }

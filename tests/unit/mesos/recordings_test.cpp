@@ -13,6 +13,8 @@
 #include "mesos/core/master_state.hpp"
 #include "mesos/core/recordio.hpp"
 #include "observer_fixture.hpp"
+#include "tests/support/skip.hpp"
+#include "tests/support/source_dir.hpp"
 
 // What real masters said, where MUSTER_FIXTURES names a folder of recordings.
 
@@ -27,11 +29,12 @@ const char* folder() {
   return std::getenv("MUSTER_FIXTURES");
 }
 
-/// Named in the output of the run, so that a skipped one is not taken for a passed one.
-const bool kMissing = [] {
-  const char* const named = folder();
-  return named == nullptr || !fs::is_directory(named);
-}();
+/// Skips the running test case and returns true if the external recordings are not available.
+bool skip_without_recordings() {
+  if (folder() != nullptr && fs::is_directory(folder())) return false;
+  muster::testing::skip("MUSTER_FIXTURES is not set to a directory of Mesos recordings");
+  return true;
+}
 
 fs::path recordings() {
   return folder();
@@ -168,10 +171,25 @@ using Lines = std::vector<std::string>;
 
 }  // namespace
 
-TEST_SUITE_BEGIN("mesos/recordings" * doctest::skip(kMissing) *
-                 doctest::description("needs MUSTER_FIXTURES"));
+TEST_SUITE_BEGIN("mesos/recordings");
+
+TEST_CASE("the recorded master states in the repository parse without problems") {
+  const fs::path directory = fs::path{muster::testing::source_dir()} / "tests/fixtures/dev";
+  for (const std::string moment : {"containers", "killed", "killing", "steady", "unhealthy"}) {
+    CAPTURE(moment);
+    const auto v0 = parse_state(read(directory / ("state-" + moment + ".json")));
+    const auto v1 = parse_get_state(read(directory / ("get-state-" + moment + ".json")));
+    REQUIRE(v0.has_value());
+    REQUIRE(v1.has_value());
+    CHECK(v0->problems.kept().empty());
+    CHECK(v1->problems.kept().empty());
+    CHECK_FALSE(v0->observation.agents.empty());
+    CHECK(v0->observation.agents.size() == v1->observation.agents.size());
+  }
+}
 
 TEST_CASE("every recorded state of a master or an agent parses") {
+  if (skip_without_recordings()) return;
   std::size_t parsed = 0;
   for (const char* part : {"state", "agent-state", "mesos-live"}) {
     for (const fs::path& path : files(recordings() / part)) {
@@ -190,6 +208,7 @@ TEST_CASE("every recorded state of a master or an agent parses") {
 }
 
 TEST_CASE("every recorded GET_STATE parses") {
+  if (skip_without_recordings()) return;
   std::size_t parsed = 0;
   for (const fs::path& path : files(recordings() / "mesos-live")) {
     const std::string name = path.filename();
@@ -204,6 +223,7 @@ TEST_CASE("every recorded GET_STATE parses") {
 }
 
 TEST_CASE("every recorded stream parses, event by event") {
+  if (skip_without_recordings()) return;
   for (const char* name :
        {"hello-overlay", "hello-world", "operator-api", "pod-tasks", "recovered-agents"}) {
     CAPTURE(name);
@@ -226,6 +246,7 @@ TEST_CASE("every recorded stream parses, event by event") {
 }
 
 TEST_CASE("the same moment tells the same tasks by /state, GET_STATE and the stream") {
+  if (skip_without_recordings()) return;
   std::size_t compared = 0;
   for (const fs::path& path : files(recordings() / "mesos-live")) {
     if (path.filename() != "master_GET_state.body") continue;
@@ -244,6 +265,7 @@ TEST_CASE("the same moment tells the same tasks by /state, GET_STATE and the str
 }
 
 TEST_CASE("each network mode of the DC/OS recording has its backends") {
+  if (skip_without_recordings()) return;
   auto replay = replay_lines(lines(recordings() / "operator-api" / "operator-api.json"));
   CHECK(shown(replay.consumer.list()) ==
         Lines{"app: 172.17.0.3:2254 in 8080", "app: 172.17.0.4:28064", "app: 9.0.1.3:8080 in 8080",
@@ -261,6 +283,7 @@ TEST_CASE("each network mode of the DC/OS recording has its backends") {
 }
 
 TEST_CASE("VIP labels on ports and on the task come together") {
+  if (skip_without_recordings()) return;
   const Snapshot seen = get_state(recordings() / "operator-api" / "vip-labels.json");
   CHECK(seen.problems.empty());
   CHECK(shown(seen.observation.tasks) == Lines{"app: 172.17.0.3:10000 > tcp/jkl.marathon:80",
@@ -272,6 +295,7 @@ TEST_CASE("VIP labels on ports and on the task come together") {
 }
 
 TEST_CASE("tcp and udp of one number stay apart") {
+  if (skip_without_recordings()) return;
   const Snapshot seen = get_state(recordings() / "operator-api" / "tcp-and-udp.json");
   CHECK(shown(seen.observation.tasks) == Lines{"app: 172.17.0.3:6416 > tcp/app.marathon:80",
                                                "app: 172.17.0.3:6416 > udp/app.marathon:80",
@@ -279,6 +303,7 @@ TEST_CASE("tcp and udp of one number stay apart") {
 }
 
 TEST_CASE("a task with a check that has not answered is pending, not healthy") {
+  if (skip_without_recordings()) return;
   const Snapshot seen = get_state(recordings() / "operator-api" / "unhealthy.json");
   REQUIRE(seen.observation.tasks.size() == 1);
   CHECK(seen.observation.tasks[0].health == Health::pending);
@@ -287,6 +312,7 @@ TEST_CASE("a task with a check that has not answered is pending, not healthy") {
 }
 
 TEST_CASE("the containers of a pod are tasks of their own with the pod's address") {
+  if (skip_without_recordings()) return;
   auto all = lines(recordings() / "operator-api" / "pod-tasks.json");
   const auto to_the_end = replay_lines(all);
   REQUIRE(to_the_end.consumer.list().size() == 1);  // "bar" has finished
@@ -302,6 +328,7 @@ TEST_CASE("the containers of a pod are tasks of their own with the pod's address
 }
 
 TEST_CASE("a master that failed over recovers until its agents are back") {
+  if (skip_without_recordings()) return;
   Replay replay;
   bool first = true;
   for (const std::string& line : lines(recordings() / "operator-api" / "recovered-agents.json")) {
@@ -320,6 +347,7 @@ TEST_CASE("a master that failed over recovers until its agents are back") {
 }
 
 TEST_CASE("a removed framework leaves no task") {
+  if (skip_without_recordings()) return;
   auto replay = replay_lines(lines(recordings() / "operator-api" / "hello-world.json"));
   for (const auto& [key, task] : replay.consumer.tasks) {
     CHECK(task.framework_name.find("hello") == std::string::npos);
@@ -327,6 +355,7 @@ TEST_CASE("a removed framework leaves no task") {
 }
 
 TEST_CASE("the overlay service's VIPs lead to its containers") {
+  if (skip_without_recordings()) return;
   auto replay = replay_lines(lines(recordings() / "operator-api" / "hello-overlay.json"));
   std::set<std::string> vips;
   for (const auto& [key, task] : replay.consumer.tasks) {
@@ -343,6 +372,7 @@ TEST_CASE("the overlay service's VIPs lead to its containers") {
 }
 
 TEST_CASE("old masters and agents declare VIPs, good and bad ones") {
+  if (skip_without_recordings()) return;
   const fs::path under = recordings() / "agent-state";
   CHECK(shown(state(under / "named-base-vips.json").observation.tasks) ==
         Lines{"catsmeow: 10.0.0.243:12049 > tcp/merp.marathon:5000"});
@@ -356,6 +386,7 @@ TEST_CASE("old masters and agents declare VIPs, good and bad ones") {
 }
 
 TEST_CASE("container networks have both families, prefix lengths stripped") {
+  if (skip_without_recordings()) return;
   const Snapshot seen = state(recordings() / "mesos-live" / "cni" / "master_GET_state.body");
   CHECK(seen.problems.empty());
   CHECK(shown(seen.observation.tasks) ==
@@ -368,6 +399,7 @@ TEST_CASE("container networks have both families, prefix lengths stripped") {
 }
 
 TEST_CASE("the raw bytes of recorded streams come through the socket as the events they are") {
+  if (skip_without_recordings()) return;
   for (const fs::path& path : files(recordings() / "mesos-live")) {
     if (path.extension() != ".http" || path.string().find("json") == std::string::npos) continue;
     CAPTURE(path.string());
@@ -388,7 +420,3 @@ TEST_CASE("the raw bytes of recorded streams come through the socket as the even
 }
 
 TEST_SUITE_END();
-
-TEST_CASE("without recordings that is said" * doctest::skip(!kMissing)) {
-  MESSAGE("SKIPPED: MUSTER_FIXTURES does not name a folder of recordings");
-}

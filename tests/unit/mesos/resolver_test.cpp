@@ -210,9 +210,10 @@ TEST_CASE("a resolver may go while somebody waits for it") {
                    CHECK_FALSE(failure);
                    answer = std::move(value);
                  });
-  while (dns.asked == 0) context.run_one();
+  const auto deadline = std::chrono::steady_clock::now() + 60s;
+  while (dns.asked == 0) REQUIRE(context.run_one_until(deadline) > 0);
   resolver.reset();
-  while (!answer) context.run_one();
+  while (!answer) REQUIRE(context.run_one_until(deadline) > 0);
   CHECK(answer->has_error());
   asio::co_spawn(
       context,

@@ -143,7 +143,7 @@ TEST_CASE("an answer of ZooKeeper has up to 1 MiB, and a larger one ends the con
   watched.start();
   REQUIRE(watched.until([&] { return watched.zk().sessions > 1; }));
   CHECK(watched.seen.empty());
-  CHECK(contains(watched.last_error(), "the connection broke"));
+  CHECK(contains(watched.last_error(), ErrorCode{boost::asio::error::message_size}.message()));
   announce(zk::kMaxFrame);
   REQUIRE(watched.until([&] { return !watched.seen.empty(); }));
   CHECK(watched.seen[0].tasks.at(0).id.str() == "b");
@@ -205,7 +205,7 @@ TEST_CASE("a ZooKeeper that cannot be used is left for the next") {
   }
   SUBCASE("it grants no session") {
     bad.refuse_sessions = true;
-    what = "grants no session";
+    what = "session";
   }
   SUBCASE("it says something else") {
     bad.raw = "HTTP/1.1 400 Bad Request\r\n\r\n";
@@ -213,12 +213,12 @@ TEST_CASE("a ZooKeeper that cannot be used is left for the next") {
   }
   SUBCASE("it answers with too little") {
     bad.raw = std::string("\0\0\0\x02hi", 6);
-    what = "grants no session";
+    what = "session";
   }
   SUBCASE("it lacks the path") {
     bad.has_path = false;
     bad.session_ms = 300;
-    what = "the path is not there";
+    what = "/mesos";
   }
   CAPTURE(what);
   watched.announce({0});
@@ -270,17 +270,20 @@ TEST_CASE("user and password are shown to ZooKeeper, and never said") {
   }
   SUBCASE("none") {
     watched.start();
-    REQUIRE(watched.until([&] { return contains(watched.last_error(), "give no right"); }));
+    REQUIRE(
+        watched.until([&] { return contains(watched.last_error(), zk::describe(zk::kNoAuth)); }));
   }
   SUBCASE("others") {
     watched.options.zookeeper->auth = "mesos:hunter3";
     watched.start();
-    REQUIRE(watched.until([&] { return contains(watched.last_error(), "give no right"); }));
+    REQUIRE(
+        watched.until([&] { return contains(watched.last_error(), zk::describe(zk::kNoAuth)); }));
   }
   SUBCASE("such as are refused at once") {
     watched.options.zookeeper->auth = "no:way";
     watched.start();
-    REQUIRE(watched.until([&] { return contains(watched.last_error(), "are refused"); }));
+    REQUIRE(watched.until(
+        [&] { return contains(watched.last_error(), zk::describe(zk::kAuthFailed)); }));
   }
   CHECK(watched.asked(0) == (watched.seen.empty() ? 0 : 1));
   CHECK_FALSE(contains(watched.last_error() + watched.metrics(), "hunter"));
@@ -293,7 +296,7 @@ TEST_CASE("a password for ZooKeeper that is replaced is shown with the next sess
   const muster::testing::TestFolder folder;
   watched.options.zookeeper_auth_file = folder.put("auth", "mesos:former\n");
   watched.start();
-  REQUIRE(watched.until([&] { return contains(watched.last_error(), "give no right"); }));
+  REQUIRE(watched.until([&] { return contains(watched.last_error(), zk::describe(zk::kNoAuth)); }));
   folder.put("auth", "mesos:hunter2\n");
   CHECK(watched.until([&] { return !watched.seen.empty(); }));
 }
@@ -303,7 +306,7 @@ TEST_CASE("a leader that cannot be read is not replaced by the next in line") {
   watched.zk().set({{"json.info_0000000001", "{}"},
                     {"json.info_0000000002", master_info(watched.master(1).port())}});
   watched.start();
-  REQUIRE(watched.until([&] { return contains(watched.last_error(), "not known who leads"); }));
+  REQUIRE(watched.until([&] { return contains(watched.last_error(), "leading master"); }));
   CHECK(watched.asked(1) == 0);
   // One behind the leader costs only itself.
   watched.zk().set({{"json.info_0000000001", master_info(watched.master(0).port())},

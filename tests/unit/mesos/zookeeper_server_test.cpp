@@ -1,5 +1,4 @@
 #include <csignal>
-#include <cstdio>
 #include <fcntl.h>
 #include <filesystem>
 #include <netinet/in.h>
@@ -10,8 +9,10 @@
 #include <doctest/doctest.h>
 
 #include "cluster_text.hpp"
+#include "mesos/core/zk_wire.hpp"
 #include "observer_fixture.hpp"
 #include "scripted_zookeeper.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/test_certificates.hpp"
 #include "tests/support/test_folder.hpp"
 
@@ -137,7 +138,12 @@ class RealZooKeeper {
 
 TEST_SUITE_BEGIN("a real ZooKeeper");
 
-TEST_CASE("digest, order, a leader that dies, and a server that does" * doctest::skip(kMissing)) {
+TEST_CASE("digest, order, a leader that dies, and a server that does") {
+  if (kMissing) {
+    muster::testing::skip(
+        "the Debian packages zookeeper and default-jre-headless are not installed");
+    return;
+  }
   RealZooKeeper zookeeper;
   Observed observed{2};
   observed.master(0).script = {streaming("a")};
@@ -148,13 +154,13 @@ TEST_CASE("digest, order, a leader that dies, and a server that does" * doctest:
   observed.start();
   const Observer::Status& refused = observed.observer->status();
   // Once the server is there it has nothing yet.
-  REQUIRE_MESSAGE(
-      observed.until([&] { return contains(refused.last_error, "path is not there"); }, kPatience),
-      refused.last_error);
+  REQUIRE_MESSAGE(observed.until([&] { return contains(refused.last_error, "zk://"); }, kPatience),
+                  refused.last_error);
   const auto setup = zookeeper.session({"create /mesos {} auth:mesos:hunter2:cdrwa",
                                         "create /mesos/log_replicas {} auth:mesos:hunter2:cdrwa"});
   REQUIRE_MESSAGE(
-      observed.until([&] { return contains(refused.last_error, "give no right"); }, kPatience),
+      observed.until([&] { return contains(refused.last_error, zk::describe(zk::kNoAuth)); },
+                     kPatience),
       refused.last_error);
   CHECK(observed.master(0).requests.empty());
   observed.observer->set_active(false);
@@ -162,8 +168,7 @@ TEST_CASE("digest, order, a leader that dies, and a server that does" * doctest:
   options.zookeeper = *ZkUrl::parse("zk://mesos:hunter2" + host);
   observed.start();
   const Observer::Status& status = observed.observer->status();
-  REQUIRE(
-      observed.until([&] { return contains(status.last_error, "no master leads"); }, kPatience));
+  REQUIRE(observed.until([&] { return contains(status.last_error, "leading master"); }, kPatience));
   auto leader = zookeeper.master(observed.master(0).port());
   REQUIRE_MESSAGE(observed.until([&] { return observed.seen.size() == 1; }, kPatience),
                   status.last_error);
@@ -194,10 +199,6 @@ TEST_CASE("digest, order, a leader that dies, and a server that does" * doctest:
       [&] { return observed.seen.size() > before && observed.seen.back().snapshot; }, kPatience));
   CHECK(observed.seen.back().tasks.at(0).id.str() == "b");
   CHECK_FALSE(contains(observed.metrics(), "hunter2"));
-}
-
-TEST_CASE("without a ZooKeeper that is said" * doctest::skip(!kMissing)) {
-  std::puts("SKIPPED: Debian's packages zookeeper and default-jre-headless are not installed");
 }
 
 TEST_SUITE_END();

@@ -6,6 +6,7 @@
 #include "mesos/core/master_info.hpp"
 #include "mesos/core/zk_url.hpp"
 #include "mesos/core/zk_wire.hpp"
+#include "tests/support/golden.hpp"
 
 using namespace muster;
 using namespace muster::mesos;
@@ -13,42 +14,39 @@ using namespace muster::mesos;
 TEST_SUITE_BEGIN("mesos/core/zookeeper");
 
 TEST_CASE("a ZooKeeper URL that cannot be meant is refused, and its password not repeated") {
-  struct Row {
-    const char* text;
-    const char* error;
+  const char* const invalid[] = {
+      "",
+      "http://a:2181/mesos",
+      "zk://",
+      "zk://a:2181",
+      "zk:///mesos",
+      "zk://a,/mesos",
+      "zk://a:0/mesos",
+      "zk://a:66000/mesos",
+      "zk://a:x/mesos",
+      "zk://[fd01::1/mesos",
+      "zk://[no]:2181/mesos",
+      "zk://a b/mesos",
+      "zk://a/mesos/",
+      "zk://a/me//sos",
+      "zk://a/../mesos",
+      "zk://a/mesos/.",
+      "zk://user@a/mesos",
+      "zk://:hunter2@a/mesos",
+      "zk://user:hunter2@a:b/mesos",
+      "zk://user:hun@ter2@a",
   };
-  const Row rows[] = {
-      {"", "no ZooKeeper URL"},
-      {"http://a:2181/mesos", "no ZooKeeper URL"},
-      {"zk://", "needs a path"},
-      {"zk://a:2181", "needs a path"},
-      {"zk://a:2181/", nullptr},
-      {"zk:///mesos", "needs hosts"},
-      {"zk://a,/mesos", "needs hosts"},
-      {"zk://a:0/mesos", "needs hosts"},
-      {"zk://a:66000/mesos", "needs hosts"},
-      {"zk://a:x/mesos", "needs hosts"},
-      {"zk://[fd01::1/mesos", "needs hosts"},
-      {"zk://[no]:2181/mesos", "needs hosts"},
-      {"zk://a b/mesos", "needs hosts"},
-      {"zk://a/mesos/", "no slash at its end"},
-      {"zk://a/me//sos", "not one of ZooKeeper"},
-      {"zk://a/../mesos", "not one of ZooKeeper"},
-      {"zk://a/mesos/.", "not one of ZooKeeper"},
-      {"zk://user@a/mesos", "user:password"},
-      {"zk://:hunter2@a/mesos", "user:password"},
-      {"zk://user:hunter2@a:b/mesos", "needs hosts"},
-      {"zk://user:hun@ter2@a", "needs a path"},
-  };
-  for (const Row& row : rows) {
-    CAPTURE(row.text);
-    const auto url = ZkUrl::parse(row.text);
-    REQUIRE(url.has_value() == (row.error == nullptr));
-    if (url) continue;
-    CHECK(url.error().find(row.error) != std::string::npos);
+  std::string errors;
+  for (const char* text : invalid) {
+    CAPTURE(text);
+    const auto url = ZkUrl::parse(text);
+    REQUIRE_FALSE(url.has_value());
     CHECK(url.error().find("hun") == std::string::npos);
     CHECK(url.error().find('\n') == std::string::npos);
+    errors += url.error() + '\n';
   }
+  muster::testing::check_golden("mesos-zookeeper-url-errors", errors);
+  CHECK(ZkUrl::parse("zk://a:2181/").has_value());
   std::string many = "zk://a";
   for (int i = 0; i < 32; ++i) many += ",a";
   CHECK_FALSE(ZkUrl::parse(many + "/mesos").has_value());
