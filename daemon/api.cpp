@@ -110,7 +110,8 @@ Answer changes_answer(const ApiSources& from, const HttpRequest&) {
 }
 
 Answer records_answer(const ApiSources& from, const HttpRequest& request) {
-  if (from.dns == nullptr) return [] { return as_text("DNS is switched off\n", 404); };
+  if (from.dns == nullptr)
+    return [] { return as_text("DNS is disabled on this node (dns.enabled = false)\n", 404); };
   const auto limit = record_limit(parameter(request, "limit"));
   if (!limit) return [] { return as_text("limit: expected a number\n", 400); };
   const auto zones = from.dns->snapshot();
@@ -143,7 +144,7 @@ Answer metrics_answer(const ApiSources& from, const HttpRequest&) {
 }
 
 Answer nothing_at(const std::string& path) {
-  return {[path] { return as_text("nothing here: " + path + "\n", 404); }, Cost::none};
+  return {[path] { return as_text("not found: " + path + "\n", 404); }, Cost::none};
 }
 
 struct Route {
@@ -307,7 +308,7 @@ void answer_others(const ApiSources& from) {
 }
 
 Answer not_known(const ApiSources& from) {
-  std::string line = "this node does not know yet what there is";
+  std::string line = "this node is not ready";
   for (const std::string& reason : not_ready(from)) line += ": " + reason;
   return {[line = std::move(line) + '\n'] { return as_text(line, 503); }, Cost::none};
 }

@@ -26,11 +26,11 @@ AppTasks tasks_of(const ApiSources& from, const std::string& app) {
 /// Why this node does not serve yet what it knows; empty: it does.
 std::string behind(const ApiSources& from) {
   const std::vector<std::string> reasons = not_ready(from);
-  if (!reasons.empty()) return reasons.front();
+  if (!reasons.empty()) return "is not ready: " + reasons.front();
   if (from.balancer != nullptr && !from.balancer->is_settled()) {
-    return "its kernel is yet to be told";
+    return "has not updated its load balancer yet";
   }
-  if (from.names.waits()) return "its DNS is yet to be told";
+  if (from.names.waits()) return "has not updated its DNS records yet";
   return {};
 }
 
@@ -42,7 +42,7 @@ std::string arrival_of(const ApiSources& from, const std::string& app) {
 std::string why_missing(const NodeSaid& node, const std::string& digest) {
   if (node.said != Said::answer) return why_not(node);
   const std::size_t end = std::min(node.text.find(' '), node.text.size());
-  if (node.text.substr(0, end) != digest) return "does not have it yet";
+  if (node.text.substr(0, end) != digest) return "has not received the deployment yet";
   return end == node.text.size() ? std::string{} : node.text.substr(end + 1);
 }
 
@@ -78,7 +78,8 @@ Answer compared(const Wanted& wanted, std::size_t tasks, const std::string& dige
         {"node", node.node.str()}, {"address", node.at}, {"arrived", why.empty()}, {"why", why}});
   }
   if (missing > 0) {
-    out["why"] = std::to_string(missing) + " of " + std::to_string(nodes.size()) + " nodes lack it";
+    out["why"] = std::to_string(missing) + " of " + std::to_string(nodes.size()) +
+                 " nodes are not up to date";
   }
   out["arrived"] = missing == 0;
   out["nodes"] = std::move(nodes);
@@ -120,7 +121,7 @@ Answer arrived_answer(const ApiSources& from, const HttpRequest& request) {
   Wanted wanted;
   const auto app = request.query.find("app");
   if (app == request.query.end() || app->second.empty() || app->second.size() > kMaxApp) {
-    return [] { return as_text("app: expected the name of an app, as in ?app=web\n", 400); };
+    return [] { return as_text("app: expected an app name, like ?app=web\n", 400); };
   }
   wanted.app = app->second;
   std::optional<std::int64_t> since;

@@ -18,7 +18,7 @@ constexpr Duration kFresh{2'000};
 constexpr Duration kPatience{3'000};
 
 HttpResponse nobody(std::string_view wanted, const std::string& hint) {
-  return as_text("no app, VIP or caller is called \"" + std::string{wanted} + '"' +
+  return as_text("no app, VIP or caller is named \"" + std::string{wanted} + '"' +
                      (hint.empty() ? "" : "; did you mean " + hint + '?') + '\n',
                  404);
 }
@@ -53,7 +53,9 @@ boost::asio::awaitable<Answer> ask_all(ApiSources from, std::string wanted) {
                                .fresh = kFresh};
   const Questions::Outcome said = co_await from.questions.ask(std::move(question));
   auto names = from.calls.names();
-  if (names == nullptr) co_return Answer{[] { return as_text("not read yet: ask again\n", 503); }};
+  if (names == nullptr)
+    co_return Answer{
+        [] { return as_text("the service map is still loading; retry the request\n", 503); }};
   co_return Answer{[said, names = std::move(names), wanted = std::move(wanted)] {
                      return tell(*said, *names, wanted);
                    },

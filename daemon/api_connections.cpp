@@ -195,14 +195,15 @@ boost::asio::awaitable<Answer> answer_of(ApiSources from, std::vector<cluster::K
   for (const std::string& id : which.ids) {
     if (found.by_id.contains(id)) continue;
     const auto* at = former.find(id);
-    if (at == nullptr) co_return refuse_connections("no task has the id " + id, 404);
+    if (at == nullptr) co_return refuse_connections("no task has the ID " + id, 404);
     for (const Endpoint& endpoint : at->endpoints) {
       if (!found.taken.contains(endpoint)) owners.emplace(endpoint, BackendOwner{id, at->agent});
     }
   }
   if (owners.size() > kMostBackends) {
-    co_return refuse_connections(
-        "these are more than " + std::to_string(kMostBackends) + " backends", 400);
+    co_return refuse_connections("the query matches more than " + std::to_string(kMostBackends) +
+                                     " backends; select fewer with ?task=",
+                                 400);
   }
   auto asking = ask_connections(from.questions, std::move(owners));
   co_return co_await std::move(asking);
@@ -225,8 +226,8 @@ Answer connections_answer(const ApiSources& from, const HttpRequest& request) {
   const VipFilter vip{asked_for(request, "vip")};
   std::set<std::string> ids = ids_in(asked_for(request, "task"));
   if (app.empty() && ids.empty() && asked_for(request, "vip").empty()) {
-    return refuse_connections("which? ?vip=web.marathon:80, ?app=web, or ?task= with ids of tasks",
-                              400);
+    return refuse_connections(
+        "missing parameter: specify ?vip=web.marathon:80, ?app=web or ?task=ID,ID", 400);
   }
   return metrics::work_after(
       [from, tasks = from.cluster.view().list(), which = Which{app, vip, std::move(ids)}] {

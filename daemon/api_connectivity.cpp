@@ -81,7 +81,7 @@ void hear_others(const ApiSources& from, Reached done) {
   for (const Member* member : tried_by(*members, from.mesh->self())) {
     const std::string address = member->endpoints.front().address.to_string();
     if (member->status != MemberStatus::alive) {
-      down += "udp " + address + " is silent\n";
+      down += "udp " + address + " is marked down by gossip\n";
     } else if (answers_questions(*member)) {
       at.emplace(member->id, address);
       asked.push_back(member->id);
@@ -93,7 +93,7 @@ void hear_others(const ApiSources& from, Reached done) {
                    std::string silent = down;
                    for (const gossip::NodeReply& reply : replies) {
                      if (reply.heard != gossip::Heard::silence) continue;
-                     silent += "udp " + at.at(reply.node) + " does not answer\n";
+                     silent += "udp " + at.at(reply.node) + " timed out\n";
                    }
                    done(std::move(silent));
                  });
@@ -110,13 +110,13 @@ struct Path {
 std::string remedy(const Path& path) {
   const bool refused = path.why.find("refused") != std::string::npos;
   if (path.what == "tcp" && refused) return "start muster on " + path.to;
-  if (path.what == "tcp") return "let TCP through from " + path.from + " to " + path.to;
+  if (path.what == "tcp") return "allow TCP from " + path.from + " to " + path.to;
   if (path.what == "udp") {
-    return "let UDP port 61420 (gossip.listen) through between " + path.from + " and " + path.to +
-           ", both ways";
+    return "allow UDP port 61420 (gossip.listen) between " + path.from + " and " + path.to +
+           " in both directions";
   }
-  return (path.what == "vip" ? "on " : "see docs/runbook.md, A name is not found; on ") +
-         path.from + ": muster trace " + path.to;
+  return "run `muster trace " + path.to + "` on " + path.from +
+         (path.what == "vip" ? "" : "; see docs/runbook.md#a-name-is-not-found");
 }
 
 void add_paths(const NodeSaid& node, const std::string& vip, std::vector<Path>& out) {

@@ -123,11 +123,12 @@ void add_missing_certificates(const edge::Edge& edge, json::array& out) {
   for (const auto& [port, served] : edge.apps().ports()) {
     const std::string& file = served.rules.own.certificate;
     if (file.empty() || files.contains(file)) continue;
-    out.push_back(json::object{{"app", port.app},
-                               {"label", "SSL_CERT"},
-                               {"what", "names " + file +
-                                            ", which is no good file in "
-                                            "/etc/muster/certs: the port stays closed"}});
+    out.push_back(json::object{
+        {"app", port.app},
+        {"label", "SSL_CERT"},
+        {"what",
+         "refers to " + file +
+             ", which is missing from /etc/muster/certs or invalid; the port stays closed"}});
   }
 }
 
@@ -149,24 +150,28 @@ json::array problems_part(const edge::Edge& edge, const std::string& health_erro
     const bool known = taker != edge.apps().routes().ports().end();
     if (!known && settings.ports.contains(bind.port)) continue;  // no app misses it
     const std::string number = std::to_string(bind.port.number());
-    out.push_back(json::object{{"app", known ? taker->second.app : ""},
-                               {"label", setting_of(bind.port, settings) + ' ' + number},
-                               {"what", "is another program's on this node, and is left out"}});
+    out.push_back(
+        json::object{{"app", known ? taker->second.app : ""},
+                     {"label", setting_of(bind.port, settings) + ' ' + number},
+                     {"what", "is skipped because another process on this node uses it"}});
   }
   for (const auto& [bind, port] : edge.apps().routes().ports()) {
     if (!settings.has(bind.port)) continue;
-    out.push_back(json::object{{"app", port.app},
-                               {"label", "service port " + std::to_string(bind.port.number())},
-                               {"what", "is a port of the edge itself, and leads to no app"}});
+    out.push_back(json::object{
+        {"app", port.app},
+        {"label", "service port " + std::to_string(bind.port.number())},
+        {"what",
+         "is reserved by the edge node and does not route to the app; use a different port"}});
   }
   for (const auto& [file, why] : edge.status().refused_files) {
-    out.push_back(json::object{{"app", ""}, {"label", file}, {"what", "is left out: " + why}});
+    out.push_back(json::object{{"app", ""}, {"label", file}, {"what", "is ignored: " + why}});
   }
   for (const auto& [port, refused] : edge.proxy().left_out()) {
     out.push_back(json::object{
         {"app", port.app},
         {"label", "port " + std::to_string(port.index)},
-        {"what", "is left out, as HAProxy refuses what its labels ask for: " + refused.why}});
+        {"what", "is not served because HAProxy rejects the configuration from its labels: " +
+                     refused.why}});
   }
   add_missing_certificates(edge, out);
   for (const auto& [app, problems] : edge.apps().problems()) {
@@ -178,7 +183,10 @@ json::array problems_part(const edge::Edge& edge, const std::string& health_erro
 }
 
 Answer no_edge() {
-  return {[] { return as_text("this node is no edge: there is no [edge] section\n", 404); },
+  return {[] {
+            return as_text(
+                "this node is not an edge node: its configuration has no [edge] section\n", 404);
+          },
           Cost::none};
 }
 
@@ -193,7 +201,7 @@ Answer stats_answer(const edge::Edge& edge) {
   return {[names = std::move(names), backends = edge.proxy().backends(),
            socket = edge.proxy().settings().stats_socket]() -> HttpResponse {
             const auto answer = edge::ask(socket, "show stat", kStatsPatience);
-            if (!answer) return as_text("HAProxy does not answer\n", 503);
+            if (!answer) return as_text("HAProxy is not responding\n", 503);
             return as_text(edge::stats_csv(*answer, names, backends));
           },
           Cost::listing};
@@ -235,8 +243,8 @@ metrics::Handler make_edge_api(ApiSources from) {
       if (!from.cluster.status(Clock::now()).complete || !from.edge->status().answers) {
         fault = "not ready";
       } else if (!from.edge->serves()) {
-        fault =
-            "another program has port " + std::to_string(from.edge->lost_ports().front().number());
+        fault = "another process is using port " +
+                std::to_string(from.edge->lost_ports().front().number());
       }
       return {[fault] { return fault.empty() ? as_text("ok\n") : as_text(fault + '\n', 503); },
               Cost::none};
@@ -244,7 +252,7 @@ metrics::Handler make_edge_api(ApiSources from) {
     if (request.path == "/haproxy" && request.query.contains("stats;csv")) {
       return stats_answer(*from.edge);
     }
-    return {[path = request.path] { return as_text("nothing here: " + path + "\n", 404); },
+    return {[path = request.path] { return as_text("not found: " + path + "\n", 404); },
             Cost::none};
   };
 }

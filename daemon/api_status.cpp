@@ -15,18 +15,21 @@ json::object observation(const ApiSources& from, TimePoint now) {
   json::object out;
   std::string relayed_error;
   if (from.mesh == nullptr) {
-    out = {{"source", "this node"}, {"reason", "without gossip every node asks the master itself"}};
+    out = {{"source", "this node"},
+           {"reason", "gossip is disabled, so this node connects to the master directly"}};
   } else {
     const auto& mesh = from.mesh->status();
     const bool own = mesh.role == cluster::Role::publisher;
-    out = {{"source", own                      ? std::string{"this node"}
-                      : mesh.publisher.empty() ? std::string{"nobody"}
-                                               : "node " + mesh.publisher_at},
-           {"reason", !own && mesh.publisher.empty() ? "no node asks the master yet"
-                      : !own && mesh.deaf ? "it asks for all nodes, and no master answers it: the "
-                                            "last good state is served"
-                                          : "it asks the master for all nodes"}};
-    if (!own && mesh.deaf) relayed_error = "no master answers " + mesh.publisher_at;
+    out = {
+        {"source", own                      ? std::string{"this node"}
+                   : mesh.publisher.empty() ? std::string{"nobody"}
+                                            : "node " + mesh.publisher_at},
+        {"reason", !own && mesh.publisher.empty() ? "no publisher has been elected yet"
+                   : !own && mesh.deaf
+                       ? "the publisher cannot reach a Mesos master; serving the last known state"
+                       : "elected publisher for the cluster"}};
+    if (!own && mesh.deaf)
+      relayed_error = "publisher " + mesh.publisher_at + " cannot reach a Mesos master";
   }
   mesos::Observer::Status status;
   if (from.observer != nullptr) status = from.observer->status();
@@ -189,7 +192,7 @@ std::vector<std::string> not_ready(const ApiSources& from) {
   std::vector<std::string> reasons;
   const bool complete = from.cluster.status(Clock::now()).complete;
   if (!complete) {
-    std::string reason = "no complete state from a master yet";
+    std::string reason = "no complete state from a Mesos master yet";
     for (const std::string& error :
          {from.observer != nullptr ? from.observer->status().last_error : std::string{},
           from.mesh != nullptr ? from.mesh->trouble() : std::string{}}) {
@@ -198,10 +201,10 @@ std::vector<std::string> not_ready(const ApiSources& from) {
     reasons.push_back(std::move(reason));
   }
   if (complete && from.mesh != nullptr && from.mesh->yielded()) {
-    reasons.push_back("what this node serves is not kept up: " + from.mesh->trouble());
+    reasons.push_back("this node no longer receives state updates: " + from.mesh->trouble());
   }
   if (from.balancer != nullptr && !from.balancer->status().healthy) {
-    reasons.push_back("the kernel does not hold what it should: " +
+    reasons.push_back("the kernel's load balancer rules are out of sync: " +
                       from.balancer->status().last_error);
   }
   // Without a state it cannot be, and that is said.

@@ -133,14 +133,15 @@ Answer VipChanges::answer(const ApiSources& from, const HttpRequest& request) {
   const auto open = numbers_in(parameter("open"));
   const auto first = request.query.contains("first") ? number_in(parameter("first")) : 0;
   if (!since) return [] { return as_text("since: expected a number, 0 for everything\n", 400); };
-  if (!open) return [] { return as_text("open: expected up to 20 ids of VIPs, as 3,17\n", 400); };
+  if (!open) return [] { return as_text("open: expected up to 20 VIP IDs, like 3,17\n", 400); };
   if (!first) return [] { return as_text("first: expected a number of VIPs\n", 400); };
   std::shared_ptr<const Reading> reading;
   if (is_due(from.changes, Clock::now())) reading = read(from);
   return {[self = shared_from_this(), reading = std::move(reading),
            wanted = Wanted{.since = *since, .first = *first, .open = *open}] {
             if (reading) self->take(*reading);
-            if (!self->feed_.is_filled()) return as_text("not read yet: ask again\n", 503);
+            if (!self->feed_.is_filled())
+              return as_text("the VIP list is still loading; retry the request\n", 503);
             return self->tell(wanted);
           },
           Cost::listing};

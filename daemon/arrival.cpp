@@ -41,9 +41,9 @@ std::optional<std::int64_t> time_in(std::string_view uuid) {
 
 std::string why_unfit(const Task& task) {
   if (task.state == TaskState::killing) return "is being killed";
-  if (task.state != TaskState::running) return "does not run yet";
+  if (task.state != TaskState::running) return "is not running yet";
   const Health health = health_of(task);
-  return health == Health::pending     ? "waits for its first health check"
+  return health == Health::pending     ? "is waiting for its first health check"
          : health == Health::unhealthy ? "is unhealthy"
                                        : "";
 }
@@ -71,7 +71,7 @@ std::optional<std::int64_t> made_at(const TaskId& id) {
 }
 
 std::string unfinished(const AppTasks& tasks, const std::string& app, const Expected& expected) {
-  if (tasks.empty() && expected.instances != 0U) return "no task is called " + app;
+  if (tasks.empty() && expected.instances != 0U) return "no task is named " + app;
   std::size_t unfit = 0;
   std::string first;
   for (const auto& task : tasks) {
@@ -79,20 +79,20 @@ std::string unfinished(const AppTasks& tasks, const std::string& app, const Expe
     if (why.empty() && expected.since > 0) {
       const auto made = made_at(task->id);
       if (!made) {
-        why = "does not say when it was made";
+        why = "has no creation time in its ID";
       } else if (*made + kClocksDiffer < expected.since) {
-        why = "is an old one";
+        why = "was created before the given time";
       }
     }
     if (why.empty()) continue;
     if (++unfit == 1) first = task->id.str() + ' ' + why;
   }
   if (unfit > 0) {
-    return first + (unfit > 1 ? ", and " + counted(unfit - 1, "other") + " of " : ", of ") +
-           counted(tasks.size(), "task");
+    return first + " (" + std::to_string(unfit) + " of " + counted(tasks.size(), "task") +
+           " not ready)";
   }
   if (expected.instances && *expected.instances != tasks.size()) {
-    return app + " has " + counted(tasks.size(), "task") + ", not " +
+    return app + " has " + counted(tasks.size(), "task") + ", expected " +
            std::to_string(*expected.instances);
   }
   return {};

@@ -44,7 +44,7 @@ Weights weights_of(const Task* task) {
 
 std::string why_drains(const Task& task) {
   if (task.state == TaskState::killing) return "being killed";
-  return health_of(task) == Health::pending ? "waits for its first health check" : "unhealthy";
+  return health_of(task) == Health::pending ? "waiting for its first health check" : "unhealthy";
 }
 
 void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>& unseen) {
@@ -56,8 +56,8 @@ void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>&
   // Others are taken instead, if there are any.
   const bool host_down = change.after != nullptr && change.after->host_down;
   const bool agent_only = host_down && unseen.contains(change.after->agent_id);
-  const char* const gone = agent_only  ? ", Mesos has lost sight of its agent"
-                           : host_down ? ", its host does not answer"
+  const char* const gone = agent_only  ? " left: its Mesos agent is unreachable"
+                           : host_down ? " left: its host is down"
                                        : " left";
   for (const auto& [key, weight] : before) {
     if (!after.contains(key)) lines.emplace_back("left", about(key) + gone);
@@ -67,10 +67,9 @@ void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>&
     if (weight > 0 && old == before.end()) {
       lines.emplace_back("joined", about(key) + " joined");
     } else if (weight > 0 && old->second == 0) {
-      lines.emplace_back("back", about(key) + " takes connections");
+      lines.emplace_back("back", about(key) + " is receiving traffic");
     } else if (weight == 0 && (old == before.end() || old->second > 0)) {
-      lines.emplace_back("draining",
-                         about(key) + " gets no new connections: " + why_drains(*change.after));
+      lines.emplace_back("draining", about(key) + " is draining: " + why_drains(*change.after));
     }
   }
   if (!before.empty() || !after.empty()) return;
@@ -79,24 +78,24 @@ void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>&
   if (ran == runs) return;
   const Task& task = runs ? *change.after : *change.before;
   lines.emplace_back("other", "task " + called(task.name) + '.' + called(task.framework_name) +
-                                  (runs ? " runs" : " ended"));
+                                  (runs ? " started" : " stopped"));
 }
 
 void describe(const Change<VipAllocation>& change, Lines& lines) {
   const VipAllocation& vip = change.after != nullptr ? *change.after : *change.before;
   if (change.after == nullptr) {
-    lines.emplace_back("other", called(vip.name.str()) + " gave its address back");
+    lines.emplace_back("other", called(vip.name.str()) + " released its address");
   } else if (const auto& address = vip.v4 ? vip.v4 : vip.v6; address) {
-    lines.emplace_back("other",
-                       called(vip.name.str()) + " has the address " + address->to_string());
+    lines.emplace_back(
+        "other", called(vip.name.str()) + " was assigned the address " + address->to_string());
   }
 }
 
 void describe(const Change<Agent>& change, Lines& lines) {
   if ((change.before == nullptr) == (change.after == nullptr)) return;
   const Agent& agent = change.after != nullptr ? *change.after : *change.before;
-  lines.emplace_back("other", "agent " + called(agent.hostname) +
-                                  (change.after != nullptr ? " registered" : " is gone"));
+  lines.emplace_back("other", "Mesos agent " + called(agent.hostname) +
+                                  (change.after != nullptr ? " registered" : " was removed"));
 }
 
 void describe(const Change<Master>& change, Lines& lines) {
@@ -127,7 +126,7 @@ void RecentChanges::note(const ClusterDelta& delta, WallTime at, const std::set<
 
 void RecentChanges::note_members(std::vector<std::string> lines, WallTime at) {
   if (lines.size() > kMaxPerDelta) {
-    return note("other", std::to_string(lines.size()) + " nodes changed at once", at);
+    return note("other", std::to_string(lines.size()) + " nodes changed status", at);
   }
   for (std::string& line : lines) note("other", std::move(line), at);
 }
@@ -150,7 +149,7 @@ void RecentChanges::summarise(std::size_t tasks, std::size_t vips, WallTime at) 
   if (grows) changes_.pop_front();
   note("other",
        std::to_string(summary_tasks_) + " tasks and " + std::to_string(summary_vips_) +
-           " names of VIPs changed at once",
+           " VIP names changed",
        at);
   summary_id_ = last_id_;
 }

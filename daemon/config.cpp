@@ -24,23 +24,20 @@ constexpr std::size_t kKeyDigits = 64;
 constexpr std::size_t kMaxPublishers = 1024;  // some are enough; one for each node, if need be
 
 void read_node(Section node, Config::Node& out) {
-  node.each_text(
-      "address", "one IPv4 and/or one IPv6 address of this node",
-      {"this node's address, or a list of one IPv4 and one IPv6 address; the source of "
-       "local connections to VIPs",
-       "that of the route to `gossip.join`, or else to a master; for local connections to "
-       "VIPs the Mesos agent's or master's here"},
-      [&](const std::string& text) {
-        const auto address = IpAddress::parse(text);
-        if (!address || !address->is_unicast()) return false;
-        auto& slot = address->is_v4() ? out.v4 : out.v6;
-        if (slot) return false;
-        slot = address;
-        return true;
-      });
+  node.each_text("address", "one IPv4 and/or one IPv6 address of this node",
+                 {"Node address, or one per IP family. Also the source of local VIP connections",
+                  "source address of the route to `gossip.join` or a master; for VIP connections, "
+                  "the local Mesos agent's or master's"},
+                 [&](const std::string& text) {
+                   const auto address = IpAddress::parse(text);
+                   if (!address || !address->is_unicast()) return false;
+                   auto& slot = address->is_v4() ? out.v4 : out.v6;
+                   if (slot) return false;
+                   slot = address;
+                   return true;
+                 });
   node.one_text("agent", "an address and port like \"10.0.0.1:5051\"",
-                {"the Mesos agent on this node: asked, before this node is believed dead, whether "
-                 "its host still answers",
+                {"Local Mesos agent. Other nodes probe it before declaring this host down",
                  "`node.address`, port 5051"},
                 [&](const std::string& text) {
                   out.agent = parse_endpoint(text, kAgentPort);
@@ -67,34 +64,35 @@ Verdict is_server(const std::string& text) {
 // The agent beside this node: what it is asked with goes to nobody else.
 void read_mesos_agent(Section& mesos, Config::Mesos& out) {
   mesos.text("agent", out.agent,
-             {"with `source = \"agent\"`: URL of this node's agent, like `https://10.0.0.1:5051`",
-              "`http://` and `node.agent`"});
+             {"URL of the local Mesos agent, for `source = \"agent\"`", "`node.agent` over HTTP"});
   if (out.agent.find('@') != std::string::npos) {
-    mesos.fail("agent", "a URL without user and password, which have keys of their own");
+    mesos.fail(
+        "agent",
+        "a URL without credentials (use mesos.agent_username and mesos.agent_password_file)");
   }
   if (const Verdict verdict = is_server(out.agent); !out.agent.empty() && !verdict.good) {
     mesos.refuse("agent", verdict.why);
   }
   mesos.text("agent_username", out.agent_access.username,
-             {"for Basic authentication with the agent; the masters' is not used there", "none"});
+             {"Basic authentication user for the Mesos agent; master credentials are never reused",
+              "none"});
   mesos.path("agent_password_file", out.agent_access.password_file,
-             {"a file whose first line is the password for the agent", "none"});
+             {"Password file for the Mesos agent", "none"});
   mesos.path("agent_token_file", out.agent_access.token_file,
-             {"the same as `mesos.token_file`, for the agent", "none"});
+             {"Token file for the Mesos agent", "none"});
   mesos.path("agent_ca_file", out.agent_access.ca_file,
-             {"PEM file that an `https://` agent is verified against", "the system's"});
+             {"CA bundle (PEM) for the Mesos agent", "system CAs"});
   mesos.path("agent_cert_file", out.agent_access.cert_file,
-             {"PEM file of the certificate to show to an `https://` agent", "none"});
-  mesos.path("agent_key_file", out.agent_access.key_file,
-             {"PEM file of its key, not encrypted", "none"});
+             {"Client certificate (PEM) for the Mesos agent", "none"});
+  mesos.path("agent_key_file", out.agent_access.key_file, {"Unencrypted client key (PEM)", "none"});
 }
 
 void read_mesos(Section mesos, Config::Mesos& out) {
   mesos.each_text("masters",
                   "URLs like \"http://10.0.0.1:5050\", or one like \"zk://10.0.0.1:2181/mesos\"",
-                  {"URLs of masters, `http://` or `https://`; any of them leads to the leader by "
-                   "its redirect. Or one `zk://host1:2181,host2:2181/mesos`: below",
-                   "none, needed without gossip"},
+                  {"HTTP(S) URLs of Mesos masters (muster follows redirects to the leader), or one "
+                   "`zk://host1:2181,host2:2181/mesos` URL",
+                   "none (required without gossip)"},
                   [&](const std::string& text) -> Verdict {
                     const bool http = text.starts_with("http://") || text.starts_with("https://");
                     if (!http) return take_zookeeper(text, out);
@@ -104,105 +102,92 @@ void read_mesos(Section mesos, Config::Mesos& out) {
                     return is_server(text);
                   });
   mesos.choice("observer", {"auto", "yes", "no"}, out.observer,
-               {"may this node ask the master for all: `\"auto\"` where masters are named, "
-                "`\"yes\"`, `\"no\"`. With gossip one node does and one stands by; name three "
-                "nodes in a large cluster and say `\"no\"` on the others. `\"no\"` needs gossip"});
+               {"Whether this node may connect to the master: `\"auto\"` (if masters are set), "
+                "`\"yes\"` or `\"no\"` (requires gossip). With gossip, one observer publishes and "
+                "one is on standby. In large clusters, set `\"no\"` on all but three nodes"});
   std::string mode = out.poll ? "poll" : "stream";
   mesos.choice("mode", {"stream", "poll"}, mode,
-               {"`\"stream\"` subscribes to the operator API and polls only where that is refused, "
-                "or Mesos is older than 1.7; `\"poll\"` reads `/state`"});
+               {"`\"stream\"` subscribes to the operator API, and polls if that is refused or "
+                "Mesos predates 1.7. `\"poll\"` polls `/state`"});
   out.poll = mode == "poll";
   mesos.duration("poll_interval", std::chrono::seconds{1}, std::chrono::hours{1}, out.poll_interval,
-                 {"at least this long between polls, `1s` to `1h`; a slow master is asked less "
-                  "often"});
+                 {"Minimum time between polls, `1s` to `1h`. Slow masters are polled less often"});
   mesos.path("zk_auth_file", out.zk_auth_file,
-             {"a file whose first line is `user:password` for ZooKeeper (digest)", "none"});
+             {"File with `user:password` for ZooKeeper digest authentication", "none"});
   mesos.boolean("https", out.https,
-                {"with `zk://`: the masters it names are asked by https, each by its host name"});
-  mesos.text("username", out.username, {"for Basic authentication", "none"});
-  mesos.path("password_file", out.password_file,
-             {"a file whose first line is the password", "none"});
-  mesos.path(
-      "token_file", out.token_file,
-      {"a file whose first line is a token, instead of Basic: shown as `Bearer`, or as it is "
-       "where it begins with `token=`, as DC/OS's masters want it",
-       "none"});
-  mesos.path("ca_file", out.ca_file,
-             {"PEM file that `https://` masters are verified against; verification cannot be "
-              "switched off",
-              "the system's"});
-  mesos.path("cert_file", out.cert_file,
-             {"PEM file of the certificate to show to `https://` masters; renewed files are taken "
-              "with the next connection",
+                {"Connect to masters found through ZooKeeper over HTTPS, by host name"});
+  mesos.text("username", out.username, {"Basic authentication user for the masters", "none"});
+  mesos.path("password_file", out.password_file, {"Password file for the masters", "none"});
+  mesos.path("token_file", out.token_file,
+             {"Token file, instead of Basic authentication. Sent as `Bearer`, or unchanged if it "
+              "starts with `token=` (DC/OS)",
               "none"});
-  mesos.path("key_file", out.key_file, {"PEM file of its key, not encrypted", "none"});
+  mesos.path("ca_file", out.ca_file,
+             {"CA bundle (PEM) for the masters. Verification cannot be disabled", "system CAs"});
+  mesos.path("cert_file", out.cert_file, {"Client certificate (PEM) for the masters", "none"});
+  mesos.path("key_file", out.key_file, {"Unencrypted client key (PEM)", "none"});
   std::string source = out.speaks ? "agent" : "master";
   mesos.choice("source", {"master", "agent"}, source,
-               {"who says what runs on this node: `\"master\"`, or `\"agent\"`: this node asks the "
-                "Mesos agent beside it, and its tasks reach all nodes without a master. Below"});
+               {"Source of this node's tasks: `\"master\"`, or `\"agent\"` to poll the local Mesos "
+                "agent and publish them directly"});
   out.speaks = source == "agent";
   read_mesos_agent(mesos, out);
   mesos.finish();
 }
 
 void read_publishers(Section& gossip, Config::Gossip& out) {
-  gossip.each_text(
-      "publishers", "public keys of 64 hexadecimal digits, as `muster keys public` prints them",
-      {"public keys: only what one of them has signed is believed, and only nodes that have one "
-       "publish. The same on every node: [gossip.md](gossip.md#who-may-publish)",
-       "none: whoever has the cluster's key may publish"},
-      [&](std::string text) {
-        const bool good = text.size() == kKeyDigits && out.publishers.size() < kMaxPublishers &&
-                          text.find_first_not_of("0123456789abcdefABCDEF") == std::string::npos;
-        if (good) out.publishers.push_back(std::move(text));
-        return good;
-      });
+  gossip.each_text("publishers", "public keys of 64 hexadecimal digits (from `muster keys public`)",
+                   {"Public keys of the nodes that may publish. Must match on all nodes. See "
+                    "[gossip](gossip.md)",
+                    "none (any node may publish)"},
+                   [&](std::string text) {
+                     const bool good =
+                         text.size() == kKeyDigits && out.publishers.size() < kMaxPublishers &&
+                         text.find_first_not_of("0123456789abcdefABCDEF") == std::string::npos;
+                     if (good) out.publishers.push_back(std::move(text));
+                     return good;
+                   });
   gossip.path("signing_key_file", out.signing_key_file,
-              {"a file with this node's own secret key, 64 hexadecimal digits (`muster keys new`), "
-               "if it is to publish",
-               "none"});
+              {"File with this node's signing key (`muster keys new`)", "none"});
 }
 
 void read_gossip(Section gossip, bool there, Config::Gossip& out) {
   out.enabled = there;
-  gossip.boolean(
-      "enabled", out.enabled,
-      {"off: this node observes the master for itself", "`true` with a `[gossip]` section"});
+  gossip.boolean("enabled", out.enabled,
+                 {"Enable gossip. Otherwise this node connects to the master itself",
+                  "`true` with a `[gossip]` section"});
   gossip.one_text("listen", "an address like \"10.0.0.1\" or \"10.0.0.1:61420\"",
-                  {"UDP and TCP", "`node.address`, port 61420"}, [&](const std::string& text) {
+                  {"Listen address (UDP and TCP)", "`node.address`, port 61420"},
+                  [&](const std::string& text) {
                     out.listen = parse_endpoint(text, kGossipPort);
                     return out.listen.has_value();
                   });
   if (out.listen) refuse_link_local(gossip, "listen", {*out.listen});
   gossip.each_text("advertise", "an address like \"10.0.0.1:61420\", or a list of them",
-                   {"where others reach it, if that differs", "`gossip.listen`"},
+                   {"Addresses advertised to other nodes", "`gossip.listen`"},
                    [&](const std::string& text) {
                      const auto endpoint = parse_endpoint(text, kGossipPort);
                      const bool good = endpoint && endpoint->address.is_unicast();
                      if (good) out.advertise.push_back(*endpoint);
                      return good;
                    });
-  gossip.each_text(
-      "join", "an address or name like \"10.0.0.1\" or \"node1.example:61420\"",
-      {"addresses or names of some nodes, port 61420 if none is given; tried for ever, "
-       "and the members known last are too. Without: this node looks among the agents that the "
-       "master lists",
-       "none"},
-      [&](std::string text) {
-        const bool good = is_join(text, kGossipPort);
-        if (good) out.join.push_back(std::move(text));
-        return good;
-      });
-  gossip.path(
-      "key_file", out.key_file,
-      {"a file with the cluster's key, 64 hexadecimal digits (`openssl rand -hex 32`); "
-       "further lines are keys that are accepted but not used to seal. What is in it is read "
-       "again at SIGHUP",
-       "none"});
+  gossip.each_text("join", "an address or name like \"10.0.0.1\" or \"node1.example:61420\"",
+                   {"Seed addresses or host names (default port 61420), retried indefinitely along "
+                    "with the last known members",
+                    "the hosts of the Mesos agents"},
+                   [&](std::string text) {
+                     const bool good = is_join(text, kGossipPort);
+                     if (good) out.join.push_back(std::move(text));
+                     return good;
+                   });
+  gossip.path("key_file", out.key_file,
+              {"File with gossip keys (`openssl rand -hex 32`), one per line. The first encrypts; "
+               "all decrypt. SIGHUP rereads it",
+               "none"});
   gossip.boolean("insecure", out.insecure,
-                 {"without a key gossip listens on loopback only; `true` allows more"});
+                 {"Allow gossip without a key on addresses other than loopback"});
   gossip.one_text("cluster", "a name of 1 to 64 characters",
-                  {"nodes of another name are refused", "`\"muster\"`"},
+                  {"Cluster name. Nodes with a different name are rejected", "`\"muster\"`"},
                   [&](const std::string& text) {
                     out.cluster = text;
                     return !text.empty() && text.size() <= 64;
@@ -222,21 +207,22 @@ bool is_vip_range(const std::string& text, Family family) {
 
 void read_lb(Section lb, Config::Lb& out) {
   lb.boolean("enabled", out.enabled,
-             {"balance in this node's kernel; `false` only shows what it would do: migration.md"});
+             {"Enable load balancing. `false` is a dry run for [migration](migration.md)"});
   lb.text("vip_range_v4", out.vip_range_v4,
-          {"the network that named VIPs get their addresses from. Nobody else may have one in it. "
-           "The same on all nodes, also where `enabled = false`: vips.md"});
+          {"Address range of named [VIPs](vips.md). Must be otherwise unused and match on all "
+           "nodes, even with `enabled = false`"});
   if (!is_vip_range(out.vip_range_v4, Family::v4)) {
     lb.fail("vip_range_v4", "an IPv4 network from /8 to /28 like \"11.0.0.0/8\"");
   }
-  lb.text("vip_range_v6", out.vip_range_v6, {"the same for IPv6"});
+  lb.text("vip_range_v6", out.vip_range_v6, {"IPv6 address range of named VIPs"});
   if (!is_vip_range(out.vip_range_v6, Family::v6)) {
     lb.fail("vip_range_v6", "an IPv6 network from /8 to /124 like \"fd01:c::/64\"");
   }
-  lb.choice("driver", {"auto", "ipvs", "nft", "bpf"}, out.driver,
-            {"`\"auto\"`, `\"ipvs\"`, `\"nft\"` or `\"bpf\"`: data-plane.md"});
+  lb.choice(
+      "driver", {"auto", "ipvs", "nft", "bpf"}, out.driver,
+      {"Load balancer [driver](data-plane.md): `\"auto\"`, `\"ipvs\"`, `\"nft\"` or `\"bpf\"`"});
   lb.one_text("ipvs_scheduler", "the name of an IPVS scheduler like \"wlc\" or \"rr\"",
-              {"any scheduler the kernel has", "`\"wlc\"`"}, [&](const std::string& text) {
+              {"IPVS scheduler", "`\"wlc\"`"}, [&](const std::string& text) {
                 out.ipvs_scheduler = text;
                 return !text.empty() && text.size() < kMaxScheduler &&
                        std::all_of(text.begin(), text.end(), [](char c) {
@@ -244,22 +230,21 @@ void read_lb(Section lb, Config::Lb& out) {
                        });
               });
   lb.duration("ipvs_drain", std::chrono::seconds{0}, std::chrono::hours{24}, out.ipvs_drain,
-              {"with ipvs: how long connections to a backend that has left may go on"});
-  lb.choice("guard", {"auto", "nft", "iptables"}, out.guard,
-            {"with ipvs, what stands around it: `\"auto\"`, `\"nft\"` or `\"iptables\"`: "
-             "data-plane.md"});
+              {"Time that IPVS keeps connections to a removed backend"});
+  lb.choice(
+      "guard", {"auto", "nft", "iptables"}, out.guard,
+      {"Firewall that holds the rules that IPVS needs: `\"auto\"`, `\"nft\"` or `\"iptables\"`"});
   lb.text("ipset_helper", out.ipset_helper,
-          {"the socket of muster-ipset, which changes ipsets and iptables for that guard"});
+          {"Socket of `muster-ipset`, the helper for `guard = \"iptables\"`"});
   lb.text("bpf_cgroup", out.bpf_cgroup,
-          {"with bpf: the cgroup2 folder whose processes it serves", "the root: all processes"});
+          {"Directory of the cgroup (v2) whose processes the bpf driver serves", "root cgroup"});
   lb.boolean("forward_accept", out.forward_accept,
-             {"keep rules in the host's firewalls that accept what containers send to VIPs, where "
-              "those drop forwarded packets: data-plane.md"});
+             {"Add rules that accept container traffic to VIPs in host firewalls that drop "
+              "forwarded packets"});
   if (lb.has("namespace_folders")) out.namespace_folders.clear();
-  lb.each_text("namespace_folders", "an absolute path or a list of at most 16",
-               {"folders whose files name network namespaces to serve, those of containers that "
-                "bypass the node's own; `[]`: none. muster-netns.service has its own list of them: "
-                "data-plane.md",
+  lb.each_text("namespace_folders", "an absolute path or a list of at most 16 paths",
+               {"Directories of network namespace files, for containers that bypass the host's "
+                "network stack. `muster-netns.service` has a separate list",
                 "`[\"/var/run/dcos/cni/l4lb\"]`"},
                [&](const std::string& text) {
                  out.namespace_folders.push_back(text);
@@ -267,7 +252,7 @@ void read_lb(Section lb, Config::Lb& out) {
                         out.namespace_folders.size() <= lb::netns::kMaxFolders;
                });
   lb.text("namespace_helper", out.namespace_helper,
-          {"the socket of muster-netns, for a daemon without CAP_SYS_ADMIN"});
+          {"Socket of `muster-netns`, the helper for a daemon without `CAP_SYS_ADMIN`"});
   lb.finish();
 }
 
@@ -278,7 +263,7 @@ void read_rest(Section& root, Config& config) {
   if (metrics.has("listen")) config.metrics.listen.clear();
   metrics.each_text(
       "listen", kListen,
-      {"address and port of the HTTP server, or a list of them", "`\"127.0.0.1:61421\"`"},
+      {"Listen addresses of the HTTP API, metrics and status page", "`\"127.0.0.1:61421\"`"},
       [&](const std::string& text) {
         const auto endpoint = Endpoint::parse(text);
         if (endpoint) config.metrics.listen.push_back(*endpoint);
@@ -287,8 +272,8 @@ void read_rest(Section& root, Config& config) {
   if (config.metrics.listen.empty()) metrics.fail("listen", kListen);
   refuse_link_local(metrics, "listen", config.metrics.listen);
   metrics.each_text("allowed_hosts", "a host name or a list of them",
-                    {"further host names that requests may use; others are refused, which keeps "
-                     "web pages from reading this port",
+                    {"Additional accepted `Host` headers. Others are rejected, which keeps web "
+                     "pages from reading the API",
                      "none"},
                     [&](const std::string& text) {
                       if (!text.empty()) config.metrics.allowed_hosts.push_back(text);
@@ -298,21 +283,23 @@ void read_rest(Section& root, Config& config) {
 
   Section state = root.table("state");
   state.path("directory", config.state.directory,
-             {"where the last state is kept, and the names made of it, so that a restart serves "
-              "before a master answers; "
-              "`\"\"` keeps nothing"});
+             {"Directory of the saved state, served after a restart until Mesos responds. `\"\"` "
+              "disables saving"});
   state.finish();
 
   Section control = root.table("control");
   control.path("socket", config.control.socket,
-               {"the socket for what changes something (`muster keys`), mode 0660; `\"\"`: none"});
+               {"Control socket (mode 0660) for `muster keys`. `\"\"` disables it"});
   control.finish();
 
   Section log = root.table("log");
-  log.choice("level", {"debug", "info", "warn", "error"}, config.log.level,
-             {"`\"debug\"`, `\"info\"`, `\"warn\"`, `\"error\"`", {}, true});
+  log.choice(
+      "level", {"debug", "info", "warn", "warning", "error"}, config.log.level,
+      {"Minimum log level: `\"debug\"`, `\"info\"`, `\"warn\"` (or `\"warning\"`) or `\"error\"`",
+       {},
+       true});
   log.choice("format", {"text", "json"}, config.log.format,
-             {"`\"text\"` or `\"json\"`, one line a message, to stderr"});
+             {"Format of the log on stderr: `\"text\"` or `\"json\"`"});
   log.finish();
 }
 
@@ -397,7 +384,7 @@ std::string how_to_guard(const std::filesystem::path& file) {
   const auto packaged = ::geteuid() == 0 ? find_user("muster") : std::nullopt;
   const bool ours = packaged ? found.st_uid == packaged->id || found.st_gid == packaged->group
                              : found.st_uid == ::geteuid() || found.st_gid == ::getegid();
-  return ours ? "chmod 640" : "chown root:muster, chmod 640";
+  return ours ? "chmod 640" : "chown root:muster and chmod 640";
 }
 
 }  // namespace
@@ -406,13 +393,17 @@ void require_private(const std::filesystem::path& file, std::string_view key) {
   const std::string start = file.string() + ": " + std::string{key} + ": ";
   std::error_code error;
   if (!std::filesystem::exists(file, error) && !error) {
-    throw Unavailable{start + "there is no such file"};
+    throw Unavailable{start + "the file does not exist; create it or correct the path"};
   }
   if (::access(file.c_str(), R_OK) != 0) {
-    throw Unavailable{start + "this user cannot read it: chown root:muster, chmod 640"};
+    throw Unavailable{
+        start +
+        "the current user cannot read the file; fix it with chown root:muster and chmod 640"};
   }
   if (is_private(file)) return;
-  throw ConfigError{start + "expected a file that others cannot read: " + how_to_guard(file)};
+  throw ConfigError{start +
+                    "the file contains a secret, but other users can access it; fix it with " +
+                    how_to_guard(file)};
 }
 
 Config load_config(const std::filesystem::path& path, const Overrides& overrides) {
@@ -420,8 +411,8 @@ Config load_config(const std::filesystem::path& path, const Overrides& overrides
   Config config = parse_config(text, path.string(), overrides);
   if (!is_private(path) && has_password(text, path.string())) {
     throw ConfigError{path.string() +
-                      ": holds ZooKeeper's password and others can read it: use "
-                      "mesos.zk_auth_file, or chmod 640"};
+                      ": the file contains the ZooKeeper password, but other users can access it; "
+                      "move the password to mesos.zk_auth_file, or run chmod 640 on the file"};
   }
   return config;
 }
@@ -433,13 +424,13 @@ std::vector<OptionHelp> config_options() {
 }
 
 std::string config_reference() {
-  std::string out = "| key | default | SIGHUP | meaning |\n|---|---|---|---|\n";
+  std::string out = "| Key | Default | Reloadable | Description |\n|---|---|---|---|\n";
   for (const OptionHelp& option : config_options()) {
     const bool value = option.fallback.find_first_of("\"0123456789") == 0 ||
                        option.fallback == "true" || option.fallback == "false";
     const std::string mark = value ? "`" : "";
     out += "| `" + option.path + "` | " + mark + option.fallback + mark + " | " +
-           (option.live ? "applies it" : "") + " | " + option.meaning + " |\n";
+           (option.live ? "yes" : "") + " | " + option.meaning + " |\n";
   }
   return out;
 }

@@ -32,46 +32,45 @@ void read_soa(Section soa, Config::Dns& out) {
     });
   };
   name("mname", out.soa_mname,
-       {"primary server in the SOA record of `dns.domain`", "`ns1.` and it"});
-  name("rname", out.soa_rname, {"mailbox in the same", "`root.ns1.` and it"});
+       {"Primary name server in the SOA record of `dns.domain`", "`ns1.<domain>`"});
+  name("rname", out.soa_rname, {"Contact mailbox in that record", "`root.ns1.<domain>`"});
   constexpr std::int64_t kMaxTime = 2147483647;  // RFC 2181 §8
-  soa.integer("refresh", 1, kMaxTime, out.soa_refresh, {"seconds, of every zone"});
-  soa.integer("retry", 1, kMaxTime, out.soa_retry, {"seconds"});
-  soa.integer("expire", 1, kMaxTime, out.soa_expire, {"seconds"});
-  soa.integer("minimum", 0, kMaxTime, out.soa_minimum,
-              {"seconds that a name which does not exist may be remembered so"});
+  soa.integer("refresh", 1, kMaxTime, out.soa_refresh, {"SOA refresh interval in seconds"});
+  soa.integer("retry", 1, kMaxTime, out.soa_retry, {"SOA retry interval in seconds"});
+  soa.integer("expire", 1, kMaxTime, out.soa_expire, {"SOA expiry time in seconds"});
+  soa.integer("minimum", 0, kMaxTime, out.soa_minimum, {"Negative caching TTL in seconds"});
   soa.finish();
 }
 
 // What Mesos-DNS and DC/OS let be said about names and records.
 void read_names(Section& dns, Config::Dns& out) {
   dns.boolean("rfc952", out.rfc952,
-              {"labels by RFC 952: at most 24 characters, no digit in front"});
-  dns.integer("srv_weight", 0, 65535, out.srv_weight, {"of every SRV record"});
+              {"Restrict labels to RFC 952: at most 24 characters, no leading digit"});
+  dns.integer("srv_weight", 0, 65535, out.srv_weight, {"Weight of SRV records"});
   if (dns.has("ip_sources")) out.ip_sources.clear();
-  dns.each_text(
-      "ip_sources", "\"netinfo\", \"host\" or a list of them",
-      {"the first with an address gives a task's addresses: `netinfo` its own, `host` its "
-       "agent's",
-       "`[\"netinfo\", \"host\"]`"},
-      [&](const std::string& text) {
-        out.ip_sources.push_back(text);
-        return text == "netinfo" || text == "host";
-      });
+  dns.each_text("ip_sources", "\"netinfo\", \"host\" or a list of them",
+                {"Sources of a task's addresses, in order of preference: `netinfo` (container), "
+                 "`host` (Mesos agent)",
+                 "`[\"netinfo\", \"host\"]`"},
+                [&](const std::string& text) {
+                  out.ip_sources.push_back(text);
+                  return text == "netinfo" || text == "host";
+                });
   dns.each_text("public_address", "an address of this node or a list of them",
-                {"for `public.thisnode.thisdcos.directory`", "none"}, [&](const std::string& text) {
+                {"Addresses of `public.thisnode.thisdcos.directory`", "none"},
+                [&](const std::string& text) {
                   const auto address = IpAddress::parse(text);
                   if (address) out.public_addresses.push_back(*address);
                   return address.has_value();
                 });
-  dns.one_text("cluster_key", "one DNS label", {"the label of `<key>.dcos.directory`", "none"},
+  dns.one_text("cluster_key", "one DNS label", {"Label in `<key>.dcos.directory`", "none"},
                [&](const std::string& text) {
                  out.cluster_key = text;
                  return is_zone_name(text) && text.find('.') == std::string::npos;
                });
   dns.map("cnames",
-          {"`\"registry.component.thisdcos.directory\" = \"master.mesos\"`; below "
-           "`thisdcos.directory` or `dns.domain`",
+          {"CNAME records under `thisdcos.directory` or `dns.domain`: "
+           "`\"registry.component.thisdcos.directory\" = \"master.mesos\"`",
            "none"},
           [&](Section& cnames, const std::string& name) {
             std::string& target = out.cnames[name];
@@ -84,11 +83,11 @@ void read_names(Section& dns, Config::Dns& out) {
   if (out.ip_sources.empty()) {
     out.ip_sources = Config::Dns{}.ip_sources;
     out.doubts.emplace_back(
-        "dns.ip_sources: without one tasks have no address; the default is taken");
+        "dns.ip_sources: the list is empty, which would leave tasks without addresses; using the "
+        "default");
   }
   dns.boolean("healthy_only", out.healthy_only,
-              {"leave out tasks that fail their check, or whose host is down, while a name has "
-               "others"});
+              {"Omit unhealthy tasks and tasks on failed hosts, unless the name has no others"});
 }
 
 void read_access(Section& dns, Config::Dns& out) {
@@ -98,34 +97,31 @@ void read_access(Section& dns, Config::Dns& out) {
                     list.push_back(text);
                     if (!is_prefix(text)) return false;
                     if (!out.enabled || Prefix::parse(text)) return true;
-                    return "expected a network like \"10.0.0.0/8\", with zeros behind its length, "
-                           "got \"" +
+                    return "expected a network like \"10.0.0.0/8\" with no host bits set, got \"" +
                            text + '"';
                   });
   };
   std::vector<std::string> recursion;
   prefixes("recursion_from", recursion,
-           {"networks that have names forwarded; this machine and muster's own networks always",
+           {"Client networks whose queries are forwarded. This host and overlay networks are "
+            "always allowed",
             "private networks", true});
   if (dns.has("recursion_from")) out.recursion_from = std::move(recursion);
   prefixes("transfer_to", out.transfer_to,
-           {"networks that may take whole zones (AXFR)", "none", true});
+           {"Networks allowed to transfer zones (AXFR)", "none", true});
   endpoints(dns, "notify", "an address like \"10.0.0.9\" or \"10.0.0.9:53\", or a list of them",
-            {"secondaries that are told of changes", "none"}, out.notify);
+            {"Secondary servers that receive NOTIFY messages", "none"}, out.notify);
   dns.integer("rate_limit", 0, 1'000'000, out.rate_limit,
-              {"replies a second to one client network; `0`: no limit", {}, true});
-  dns.integer("query_log", 0, 1'000'000, out.query_log,
-              {"log one of so many queries, `1` all, at most 100 a second and worker; `0`: none",
-               {},
-               true});
-  endpoints(dns, "http_listen",
-            "an address like \"0.0.0.0\" or \"10.0.0.1:8123\", or a list of them",
-            {"where else Mesos-DNS's HTTP API, and nothing but it, is served; port 8123 if none is "
-             "given",
-             "none"},
-            out.http_listen, kHttpPort);
+              {"UDP responses per second, client network and worker. `0`: unlimited", {}, true});
+  dns.integer(
+      "query_log", 0, 1'000'000, out.query_log,
+      {"Log every Nth query, at most 100 per second and worker. `0` disables it", {}, true});
+  endpoints(
+      dns, "http_listen", "an address like \"0.0.0.0\" or \"10.0.0.1:8123\", or a list of them",
+      {"Additional addresses that serve only the Mesos-DNS HTTP API (default port 8123)", "none"},
+      out.http_listen, kHttpPort);
   refuse_link_local(dns, "http_listen", out.http_listen);
-  dns.boolean("enumerate", out.enumerate, {"serve `/v1/enumerate` and `/v1/axfr`"});
+  dns.boolean("enumerate", out.enumerate, {"Serve `/v1/enumerate` and `/v1/axfr`"});
 }
 
 void read_forwarding(Section& dns, Config::Dns& out) {
@@ -142,29 +138,29 @@ void read_forwarding(Section& dns, Config::Dns& out) {
   };
   std::vector<dns::Upstream> upstreams;
   read(dns, "upstreams",
-       {"where all other names are asked; `[]` forwards nothing. `tls://ADDRESS:PORT#NAME` is "
-        "asked over TLS only, port 853 if none is given, with a certificate for the name, or for "
-        "the address if none is given",
-        "those of `/etc/resolv.conf`, or what systemd-resolved asks", true},
+       {"Servers for all other names. `[]` disables forwarding. `tls://ADDRESS:PORT#NAME` requires "
+        "TLS (default port 853) and a certificate for NAME, or else ADDRESS",
+        "from `/etc/resolv.conf` or systemd-resolved", true},
        upstreams);
   if (dns.has("upstreams")) out.upstreams = std::move(upstreams);
   dns.map("zones",
-          {"upstreams for single zones: `\"corp.example\" = [\"10.9.9.9\"]`; the longest match is "
-           "taken",
+          {"Upstreams per zone: `\"corp.example\" = [\"10.9.9.9\"]`. The longest match wins",
            "none", true},
           [&](Section& zones, const std::string& zone) {
             if (!is_zone_name(zone)) zones.fail(zone, "a domain name as the key");
             read(zones, zone, {}, out.zones[zone]);
           });
   dns.path("upstream_ca_file", out.upstream_ca_file,
-           {"PEM, whose certificates are believed of upstreams with `tls://`; read again by SIGHUP",
-            "the system's", true});
+           {"CA bundle (PEM) for `tls://` upstreams", "system CAs", true});
   std::string forward = out.parallel ? "parallel" : "hedged";
   dns.choice("forward", {"hedged", "parallel"}, forward,
-             {"the best upstream, and a second one when it is slow; or two at once", {}, true});
+             {"`\"hedged\"` queries the best upstream, then a second if it is slow. `\"parallel\"` "
+              "queries two concurrently",
+              {},
+              true});
   out.parallel = forward == "parallel";
   dns.integer("cache_megabytes", 0, 4096, out.cache_megabytes,
-              {"a worker; `0`: no cache", {}, true});
+              {"Cache size per worker. `0` disables the cache", {}, true});
 }
 
 }  // namespace
@@ -175,8 +171,9 @@ void check_upstreams(const Config::Dns& config, std::string_view file) {
   for (const dns::Upstream& upstream : config.upstreams.value_or(std::vector<dns::Upstream>{})) {
     const auto reached = [&](const Endpoint& at) { return dns::reaches(upstream.endpoint, at); };
     if (std::ranges::any_of(config.listen, reached)) {
-      throw ConfigError{start + "upstreams: expected other name servers; " +
-                        to_string(upstream.endpoint) + " is muster itself"};
+      throw ConfigError{
+          start + "upstreams: " + to_string(upstream.endpoint) +
+          " is muster's own listen address, so queries would loop; use a different name server"};
     }
     all.insert(upstream);
   }
@@ -184,7 +181,7 @@ void check_upstreams(const Config::Dns& config, std::string_view file) {
   if (all.size() > dns::Forwarder::kMaxUpstreams) {
     throw ConfigError{start + "zones: expected at most " +
                       std::to_string(dns::Forwarder::kMaxUpstreams) +
-                      " upstreams, those of all zones together, got " + std::to_string(all.size())};
+                      " upstreams across all zones, got " + std::to_string(all.size())};
   }
 }
 
@@ -200,7 +197,7 @@ void doubt_upstreams(Config::Dns& out) {
     });
     if (itself) {
       out.doubts.push_back("dns.upstreams: " + to_string(upstream.endpoint) +
-                           " is muster itself, and left out");
+                           " is ignored because muster itself listens there; remove it");
     }
     return itself;
   });
@@ -208,32 +205,31 @@ void doubt_upstreams(Config::Dns& out) {
     const IpAddress& at = upstream.endpoint.address;
     if (at.is_v4() || !at.is_link_local() || !upstream.interface.empty()) continue;
     out.doubts.push_back("dns.upstreams: " + at.to_string() +
-                         " is link-local, and cannot be asked " +
-                         "without its interface: " + at.to_string() + "%eth0");
+                         " is link-local and unreachable without an interface; write it like " +
+                         at.to_string() + "%eth0");
   }
 }
 
 }  // namespace
 
 void read_dns(Section dns, Config::Dns& out) {
-  dns.boolean("enabled", out.enabled, {"answer DNS"});
-  endpoints(
-      dns, "listen", "an address like \"127.0.0.1\" or \"127.0.0.1:53\", or a list of them",
-      {"address or list of addresses, port 53 if none is given, UDP and TCP", "`\"127.0.0.1:53\"`"},
-      out.listen);
+  dns.boolean("enabled", out.enabled, {"Enable the DNS server"});
+  endpoints(dns, "listen", "an address like \"127.0.0.1\" or \"127.0.0.1:53\", or a list of them",
+            {"Listen addresses (UDP and TCP, default port 53)", "`\"127.0.0.1:53\"`"}, out.listen);
   if (dns.has("listen") && out.listen.empty()) {
     out.doubts.emplace_back(
-        "dns.listen: an empty list is taken for 127.0.0.1; dns.enabled = false answers no DNS");
+        "dns.listen: the list is empty, so muster listens on 127.0.0.1; to disable DNS, set "
+        "dns.enabled = false");
   }
   refuse_link_local(dns, "listen", out.listen);
   if (out.listen.empty()) out.listen.push_back(*parse_endpoint("127.0.0.1", kDnsPort));
-  dns.integer("workers", 1, 64, out.workers, {"threads that answer, 1 to 64"});
+  dns.integer("workers", 1, 64, out.workers, {"Number of worker threads, 1 to 64"});
   dns.one_text("domain", "a domain name like \"mesos\"",
-               {"the domain of Mesos-DNS names", "`\"mesos\"`"}, [&](const std::string& text) {
+               {"Domain of Mesos-DNS names", "`\"mesos\"`"}, [&](const std::string& text) {
                  out.domain = text;
                  return is_zone_name(text) && text.size() <= kMaxDomain;
                });
-  dns.integer("ttl_seconds", 0, 86400, out.ttl_seconds, {"of every record of ours"});
+  dns.integer("ttl_seconds", 0, 86400, out.ttl_seconds, {"TTL of authoritative records"});
   read_forwarding(dns, out);
   read_names(dns, out);
   read_access(dns, out);

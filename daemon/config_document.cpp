@@ -55,10 +55,10 @@ std::string toml_advice(const toml::parse_error& error) {
   const std::string_view said = error.description();
   const auto has = [&](std::string_view part) { return said.find(part) != std::string_view::npos; };
   if (has("expected '='") || has("root table")) {
-    return "; a line is `key = value`, a section `[name]`";
+    return "; write settings as `key = value` and sections as `[name]`";
   }
   if (has("value type") || has("control characters") || has("floating-point")) {
-    return "; text stands between quotation marks, and what is on or off is true or false";
+    return "; put strings in quotes, and write booleans as true or false";
   }
   return {};
 }
@@ -81,7 +81,7 @@ ConfigDocument parse_document(std::string_view text, std::string_view name,
     document.table = parse_toml(text, name);
   } catch (const toml::parse_error& error) {
     throw ConfigError{std::string{name} + ':' + std::to_string(error.source().begin.line) +
-                      ": not TOML: " + std::string{error.description()} + toml_advice(error)};
+                      ": invalid TOML: " + std::string{error.description()} + toml_advice(error)};
   }
   apply_overrides(document, overrides, config_options());
   return document;
@@ -93,8 +93,8 @@ namespace {
 std::string why_unread(const std::filesystem::path& path) {
   std::error_code error;
   if (std::filesystem::exists(path, error) || error)
-    return "cannot be read by this user: try as root";
-  return "there is no such file; the least it needs is [mesos] with masters = "
+    return "the current user cannot read the file; run the command as root";
+  return "the file does not exist; create it with at least a [mesos] section that sets masters = "
          "[\"http://10.0.0.1:5050\"]";
 }
 
@@ -104,7 +104,7 @@ std::string read_config_text(const std::filesystem::path& path) {
   std::ifstream in{path, std::ios::binary};
   if (!in) throw ConfigError{path.string() + ": " + why_unread(path)};
   if (std::filesystem::is_directory(path)) {
-    throw ConfigError{path.string() + ": is a folder; expected a TOML file"};
+    throw ConfigError{path.string() + ": expected a TOML file, got a directory"};
   }
   std::string text(kMaxFileSize + 1, '\0');
   in.read(text.data(), static_cast<std::streamsize>(text.size()));

@@ -30,27 +30,26 @@ bool is_thumbprint(const std::string& text) {
 }
 
 void read_ports(Section& edge, Config::Edge& out) {
-  edge.integer("http_port", 0, 65535, out.http_port, {"for apps with a host name; 0: none"});
+  edge.integer("http_port", 0, 65535, out.http_port,
+               {"HTTP port for apps with a virtual host. `0` disables it"});
   edge.integer("https_port", 0, 65535, out.https_port,
-               {"the same with TLS, once there is a certificate; 0: none"});
-  edge.integer("health_port", 0, 65535, out.health_port,
-               {"`/_haproxy_health_check` and `/haproxy?stats;csv`, as marathon-lb has them, for "
-                "load balancers in front and for scripts; 0: none"});
+               {"HTTPS port, opened once a certificate exists. `0` disables it"});
   edge.integer(
-      "app_id_port", 0, 65535, out.app_id_port,
-      {"http where the header `X-Marathon-App-Id` chooses the app, as with marathon-lb; 0: "
-       "none"});
-  edge.one_text("ports", "a range like \"10000-10100\", of 1000 ports at most",
-                {"service ports that are always open, so that new apps need no reload; those "
-                 "beyond are opened by one. `\"\"`: none",
-                 "`\"10000-10100\"`"},
-                [&](const std::string& text) {
-                  if (!text.empty()) return read_range(text, out);
-                  out.first_port = out.last_port = 0;
-                  return true;
-                });
+      "health_port", 0, 65535, out.health_port,
+      {"Port of marathon-lb's `/_haproxy_health_check` and `/haproxy?stats;csv`. `0` disables it"});
+  edge.integer("app_id_port", 0, 65535, out.app_id_port,
+               {"HTTP port that routes by the `X-Marathon-App-Id` header. `0` disables it"});
+  edge.one_text(
+      "ports", "a range of at most 1000 ports, like \"10000-10100\"",
+      {"Service ports opened in advance (`\"\"`: none). Opening any other port reloads HAProxy",
+       "`\"10000-10100\"`"},
+      [&](const std::string& text) {
+        if (!text.empty()) return read_range(text, out);
+        out.first_port = out.last_port = 0;
+        return true;
+      });
   edge.each_text("address", "an address of this node, or a list of them",
-                 {"where HAProxy listens; `\"::\"`: IPv6, too", "`\"0.0.0.0\"`"},
+                 {"Listen addresses of HAProxy. `\"::\"` adds IPv6", "`\"0.0.0.0\"`"},
                  [&](const std::string& text) {
                    const auto address = IpAddress::parse(text);
                    if (!address || address->is_multicast()) return false;
@@ -63,33 +62,28 @@ void read_ports(Section& edge, Config::Edge& out) {
 
 void read_edge(Section edge, bool there, Config::Edge& out) {
   out.enabled = there;
-  edge.each_text("groups", "groups as in HAPROXY_GROUP, or \"*\"",
-                 {"serves apps with one of these in `HAPROXY_GROUP`, by a HAProxy on this node; "
-                  "`\"*\"`: all apps with such labels: [edge.md](edge.md)",
-                  "none, needed in `[edge]`"},
+  edge.each_text("groups", "HAPROXY_GROUP values or \"*\"",
+                 {"`HAPROXY_GROUP` values of the apps that this node's [ingress](edge.md) serves. "
+                  "`\"*\"`: all labeled apps",
+                  "none (required in `[edge]`)"},
                  [&](const std::string& text) {
                    if (!text.empty()) out.groups.push_back(text);
                    return !text.empty();
                  });
   edge.boolean("strict", out.strict,
-               {"only ports with `HAPROXY_{n}_ENABLED`, as marathon-lb's `--strict-mode`"});
+               {"Serve only ports with `HAPROXY_{n}_ENABLED`, like marathon-lb's `--strict-mode`"});
   read_ports(edge, out);
-  edge.path("directory", out.directory,
-            {"the folder of HAProxy's configuration, which muster writes"});
-  edge.path("sockets", out.sockets,
-            {"the folder of `stats.sock` and `master.sock`, by which HAProxy is driven"});
+  edge.path("directory", out.directory, {"Directory of the generated HAProxy configuration"});
+  edge.path("sockets", out.sockets, {"Directory of HAProxy's `stats.sock` and `master.sock`"});
   edge.path("certificates", out.certificates,
-            {"what `muster-edge-certs` makes of `/etc/muster/certs`: certificates that HAProxy can "
-             "read"});
-  edge.one_text(
-      "acme_thumbprint", "the 43 characters that muster-edge-certs --thumbprint prints",
-      {"of an ACME account: HTTP-01 challenges for it are answered, on every edge that has "
-       "this: [edge.md](edge.md#certificates-from-an-authority)"},
-      [&](const std::string& text) {
-        out.acme_thumbprint = text;
-        return is_thumbprint(text);
-      });
-  edge.path("additions", out.additions, {"the folder of your own lines for HAProxy"});
+            {"Directory where `muster-edge-certs` installs certificates from `/etc/muster/certs`"});
+  edge.one_text("acme_thumbprint", "the 43-character output of `muster-edge-certs --thumbprint`",
+                {"Thumbprint of the ACME account whose HTTP-01 challenges this node answers"},
+                [&](const std::string& text) {
+                  out.acme_thumbprint = text;
+                  return is_thumbprint(text);
+                });
+  edge.path("additions", out.additions, {"Directory of custom HAProxy configuration"});
   edge.finish();
   if (out.addresses.empty()) out.addresses.emplace_back(IpAddress::V4{});
 }

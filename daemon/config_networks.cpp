@@ -34,8 +34,8 @@ void read_one(Section network, Section& items, const std::string& name, Config::
   if (!network::is_network_name(name) || name.size() > cluster::kMaxNetworkName ||
       std::ranges::find(kTaken, name) != kTaken.end()) {
     items.refuse(name,
-                 "expected a name of 1 to 13 letters, digits, '-', '_' and '.', and not "
-                 "host, bridge, default or none, which Docker has");
+                 "expected a name of 1 to 13 letters, digits, '-', '_' or '.'; Docker reserves "
+                 "host, bridge, default and none");
   }
   std::optional<Prefix> subnet;
   network.one_text("subnet", "an IPv4 network from /8 to /23, like \"9.0.0.0/8\"", {""},
@@ -45,7 +45,7 @@ void read_one(Section network, Section& items, const std::string& name, Config::
                      return subnet.has_value();
                    });
   std::optional<Prefix> subnet6;
-  network.one_text("subnet6", "an IPv6 network of /64, like \"fd01:b::/64\"", {""},
+  network.one_text("subnet6", "an IPv6 /64 network, like \"fd01:b::/64\"", {""},
                    [&](const std::string& text) {
                      constexpr std::uint8_t kOnly = 64;
                      subnet6 = read_subnet(text, Family::v6, kOnly, kOnly);
@@ -54,8 +54,9 @@ void read_one(Section network, Section& items, const std::string& name, Config::
   bool docker = false;
   network.boolean("docker", docker, {""});
   network.finish();
-  if (!subnet) network.refuse("needs a subnet, like \"9.0.0.0/8\"");
-  if (out.all.size() >= cluster::kMaxNetworks) network.refuse("a node can have 4 networks");
+  if (!subnet) network.refuse("subnet is missing; add one like subnet = \"9.0.0.0/8\"");
+  if (out.all.size() >= cluster::kMaxNetworks)
+    network.refuse("too many networks; a node supports at most 4");
   out.all.push_back({name, *subnet, subnet6, docker});
 }
 
@@ -100,27 +101,26 @@ std::vector<Used> used_ranges(const Config& config) {
 }  // namespace
 
 void read_networks(Section& root, Config::Networks& out) {
-  root.map(
-      "network",
-      {"networks in which each container has an address that all others reach, each a "
-       "`[network.NAME]` with `subnet` and if need be `subnet6` and `docker`. `port`, 64000, is "
-       "the UDP port between nodes, `adopt` where DC/OS's masters tell of their overlay: "
-       "[networks.md](networks.md)",
-       {},
-       true},
-      [&out](Section& items, const std::string& name) {
-        if (name == "port") {
-          items.integer("port", 1, 65535, out.port, {""});
-        } else if (name == "adopt") {
-          items.one_text("adopt", "\"http://leader.mesos:5050/overlay-master/state\"", {""},
-                         [&out](const std::string& text) {
-                           out.adopt = text;
-                           return is_overlay_state(text);
-                         });
-        } else {
-          read_one(items.table(name), items, name, out);
-        }
-      });
+  root.map("network",
+           {"[Overlay networks](networks.md): one `[network.NAME]` each, with `subnet` and "
+            "optional `subnet6` and `docker`. `port` (64000) is the tunnel's UDP port; `adopt` is "
+            "the DC/OS overlay state URL",
+            {},
+            true},
+           [&out](Section& items, const std::string& name) {
+             if (name == "port") {
+               items.integer("port", 1, 65535, out.port, {""});
+             } else if (name == "adopt") {
+               items.one_text("adopt",
+                              "a URL like \"http://leader.mesos:5050/overlay-master/state\"", {""},
+                              [&out](const std::string& text) {
+                                out.adopt = text;
+                                return is_overlay_state(text);
+                              });
+             } else {
+               read_one(items.table(name), items, name, out);
+             }
+           });
 }
 
 void check_networks(const Config& config, std::string_view file) {
@@ -129,7 +129,8 @@ void check_networks(const Config& config, std::string_view file) {
     for (const Used& other : used) {
       if (!subnet.contains(other.range.address) && !other.range.contains(subnet.address)) continue;
       throw ConfigError{std::string{file} + ": " + key + ": " + subnet.to_string() +
-                        " overlaps with " + other.by + ", " + other.text};
+                        " overlaps with " + other.by + " (" + other.text +
+                        "); choose a different subnet"};
     }
     used.push_back({name, subnet.to_string(), subnet});
   };

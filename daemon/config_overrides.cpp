@@ -81,15 +81,17 @@ void apply_overrides(ConfigDocument& document, const Overrides& overrides,
         sections, [&name = name](const auto& prefix) { return name.starts_with(prefix); });
     if (!ours) continue;
     const auto meant = nearest(name, names);
-    throw ConfigError{name + ": no such option" + (meant ? "; is " + *meant + " meant?" : "")};
+    throw ConfigError{name + ": unknown configuration variable" +
+                      (meant ? "; did you mean " + *meant + '?' : "")};
   }
   for (const std::string& text : overrides.set) {
     const std::size_t equals = text.find('=');
     const std::string path = text.substr(0, equals);
     if (equals == std::string::npos || std::ranges::find(paths, path) == paths.end()) {
       const auto meant = nearest(path, paths);
-      throw ConfigError{"--set " + text + ": expected an option and its value like " +
-                        "dns.ttl_seconds=10" + (meant ? "; is " + *meant + " meant?" : "")};
+      throw ConfigError{"--set " + text +
+                        ": expected a known key and a value, like dns.ttl_seconds=10" +
+                        (meant ? "; did you mean " + *meant + '?' : "")};
     }
     put(document.table, path, text.substr(equals + 1));
     document.origins[path] = "--set";

@@ -167,7 +167,7 @@ std::optional<std::int64_t> Section::whole_number(std::string_view key, std::int
   if (node == nullptr) return std::nullopt;
   const auto* value = node->as_integer();
   if (value == nullptr || **value < low || **value > high) {
-    fail(*node, key, "a whole number from " + std::to_string(low) + " to " + std::to_string(high));
+    fail(*node, key, "an integer from " + std::to_string(low) + " to " + std::to_string(high));
   }
   return **value;
 }
@@ -201,7 +201,7 @@ void Section::one_text(std::string_view key, std::string_view expected, Help hel
                        const std::function<Verdict(const std::string&)>& take) {
   const toml::node* node = table_ == nullptr ? nullptr : table_->get(key);
   if (node != nullptr && node->is_array() && node->as_array()->size() != 1) {
-    fail(*node, key, std::string{expected} + ", and only one");
+    fail(*node, key, std::string{expected} + " (exactly one value)");
   }
   each_text(key, expected, help, take);
 }
@@ -232,9 +232,10 @@ void Section::finish() const {
       throw ConfigError{start + "it belongs in [" + home + ']'};
     }
     const auto meant = nearest(key.str(), known_);
-    throw ConfigError{start + (meant ? "is \"" + *meant + "\" meant? " : "") +
-                      (path_.empty() ? std::string{"the sections are "} : "[" + path_ + "] has ") +
-                      list};
+    throw ConfigError{
+        start + (meant ? "did you mean \"" + *meant + "\"? " : "") +
+        (path_.empty() ? std::string{"valid sections: "} : "valid keys in [" + path_ + "]: ") +
+        list};
   }
 }
 

@@ -63,8 +63,9 @@ void doubt_own_names(const Config& config, std::vector<std::string>& out) {
       if (dns::is_cluster_name(host, config.dns.domain)) own += (own.empty() ? "" : ", ") + host;
     }
     if (own.empty()) return;
-    out.push_back(std::string{key} + ": muster itself answers " + own +
-                  ", when it has found the masters: write the addresses of the masters instead");
+    out.push_back(std::string{key} + ": muster cannot resolve " + own +
+                  " until it has found the masters, because it serves that domain itself; use the "
+                  "IP addresses of the masters instead");
   };
   std::vector<std::string> masters;
   for (const std::string& text : config.mesos.masters) {
@@ -86,7 +87,7 @@ void check_access(const Config::Credentials& access, const std::string& section,
                   const std::string& start, std::string_view file) {
   const auto check = [&](bool one, bool other, const char* first, const char* second) {
     if (one == other) return;
-    throw ConfigError{std::string{file} + ": " + section + ": expected both or none of " + start +
+    throw ConfigError{std::string{file} + ": " + section + ": set both or neither of " + start +
                       first + " and " + start + second};
   };
   check(access.username.empty(), access.password_file.empty(), "username", "password_file");
@@ -100,19 +101,25 @@ void check_together(const Config& config, std::string_view file) {
   const Config::Mesos& mesos = config.mesos;
   const auto fail = [&](const char* what) { throw ConfigError{std::string{file} + ": " + what}; };
   if (!mesos.masters.empty() && !mesos.zookeeper.empty()) {
-    fail("mesos.masters: expected masters or one zk:// URL, not both");
+    fail("mesos.masters: expected either master URLs or one zk:// URL, not both");
   }
   if (!config.gossip.enabled && mesos.observer == "no") {
-    fail("mesos.observer: \"no\" goes with [gossip]: without it nobody would tell this node");
+    fail(
+        "mesos.observer: \"no\" requires [gossip], or this node would receive no cluster state; "
+        "enable gossip or remove the key");
   }
   if (config.gossip.publishers.empty() && !config.gossip.signing_key_file.empty()) {
-    fail("gossip: signing_key_file goes with publishers: without them nobody would ask for it");
+    fail(
+        "gossip: signing_key_file has no effect without publishers; set gossip.publishers or "
+        "remove the key");
   }
   if (!mesos.zookeeper_auth.empty() && !mesos.zk_auth_file.empty()) {
-    fail("mesos: expected user and password in the zk:// URL or in zk_auth_file, not in both");
+    fail(
+        "mesos: ZooKeeper credentials are set in both the zk:// URL and zk_auth_file; remove one "
+        "of them");
   }
   if (mesos.zookeeper.empty() && (mesos.https || !mesos.zk_auth_file.empty())) {
-    fail("mesos: https and zk_auth_file go with a zk:// URL in masters");
+    fail("mesos: https and zk_auth_file require a zk:// URL in masters");
   }
   check_access(mesos, "mesos", "", file);
   check_access(mesos.agent_access, "mesos", "agent_", file);
@@ -121,7 +128,7 @@ void check_together(const Config& config, std::string_view file) {
     fail("marathon.urls: expected at least one URL like \"http://10.0.0.1:8080\"");
   }
   if (config.edge.enabled && config.edge.groups.empty()) {
-    fail("edge.groups: expected at least one group, as apps name them in HAPROXY_GROUP, or \"*\"");
+    fail("edge.groups: expected at least one HAPROXY_GROUP value, or \"*\"");
   }
   check_upstreams(config.dns, file);
   check_vips(config, file);
@@ -132,23 +139,23 @@ void check_together(const Config& config, std::string_view file) {
   }
   const bool asks = !mesos.agent.empty() || mesos.agent_access != Config::Credentials{};
   if (asks && !mesos.speaks) {
-    fail("mesos: agent and agent_* go with source = \"agent\"");
+    fail("mesos: agent and agent_* require source = \"agent\"");
   }
   const std::vector<Listener> all = listeners(config);
   for (auto one = all.begin(); one != all.end(); ++one) {
     const auto other =
         std::find_if(all.begin(), one, [&](const auto& before) { return collide(before, *one); });
     if (other == one) continue;
-    throw ConfigError{std::string{file} + ": " + std::string{one->key} +
-                      ": expected a port that nothing else of muster's has; " +
-                      to_string(other->at) + " is in " + std::string{other->key}};
+    throw ConfigError{std::string{file} + ": " + std::string{one->key} + ": port conflict with " +
+                      std::string{other->key} + " (" + to_string(other->at) +
+                      "); use a different port"};
   }
 }
 
 std::vector<std::string> doubts(const Config& config) {
   std::vector<std::string> out = config.dns.doubts;
   if (!config.dns.enabled && !config.dns.http_listen.empty()) {
-    out.emplace_back("dns.http_listen: nobody answers there while dns.enabled is false");
+    out.emplace_back("dns.http_listen: ignored because dns.enabled is false");
   }
   if (config.dns.enabled) doubt_own_names(config, out);
   return out;

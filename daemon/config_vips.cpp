@@ -12,29 +12,32 @@ constexpr std::size_t kMaxVips = 1000;      // of one node
 constexpr std::size_t kMaxBackends = 1000;  // of one VIP
 
 void read_name(Section& vip, Protocol protocol, std::optional<VipLabel>& out) {
-  vip.one_text("name", "a name and a port, like \"db:5432\"", {""},
-               [&](const std::string& text) -> Verdict {
-                 const auto label = mesos::parse_vip_value(text, protocol, kExternal);
-                 if (!label) return std::string{to_string(label.error())};
-                 if (!std::holds_alternative<VipName>(label->host)) {
-                   return std::string{"a VIP from here has a name: muster gives it its address"};
-                 }
-                 out = *label;
-                 return true;
-               });
+  vip.one_text(
+      "name", "a name and a port, like \"db:5432\"", {""}, [&](const std::string& text) -> Verdict {
+        const auto label = mesos::parse_vip_value(text, protocol, kExternal);
+        if (!label) return std::string{to_string(label.error())};
+        if (!std::holds_alternative<VipName>(label->host)) {
+          return std::string{
+              "expected a name, not an IP address; muster assigns the address of a static VIP"};
+        }
+        out = *label;
+        return true;
+      });
 }
 
 void read_backends(Section& vip, std::vector<Endpoint>& out) {
-  vip.each_text("backends", "addresses with ports, like \"10.0.0.9:5432\"", {""},
-                [&](const std::string& text) -> Verdict {
-                  const auto backend = Endpoint::parse(text);
-                  if (!backend) return false;
-                  if (!backend->address.is_unicast() || backend->address.is_loopback()) {
-                    return std::string{"each node would look for "} + text + " on itself";
-                  }
-                  out.push_back(*backend);
-                  return out.size() <= kMaxBackends;
-                });
+  vip.each_text(
+      "backends", "addresses with ports, like \"10.0.0.9:5432\"", {""},
+      [&](const std::string& text) -> Verdict {
+        const auto backend = Endpoint::parse(text);
+        if (!backend) return false;
+        if (!backend->address.is_unicast() || backend->address.is_loopback()) {
+          return text +
+                 " is a loopback or non-unicast address; use an address that all nodes can reach";
+        }
+        out.push_back(*backend);
+        return out.size() <= kMaxBackends;
+      });
   std::ranges::sort(out);
   out.erase(std::unique(out.begin(), out.end()), out.end());
 }
@@ -47,10 +50,12 @@ ExternalVip read_vip(Section& vip) {
   ExternalVip out{{VipName{}, *Port::from(1)}, {}};
   read_backends(vip, out.backends);
   if (!label || out.backends.empty()) {
-    vip.refuse("needs a name like \"db:5432\" and backends like [\"10.0.0.9:5432\"]");
+    vip.refuse(
+        "name or backends is missing; set both, like name = \"db:5432\" and backends = "
+        "[\"10.0.0.9:5432\"]");
   }
   out.vip = *label;
-  vip.one_text("policy", "words like \"round_robin, affinity=10m\"", {""},
+  vip.one_text("policy", "a policy like \"round_robin, affinity=10m\"", {""},
                [&](const std::string& text) -> Verdict {
                  std::vector<std::string> bad;
                  out.vip.policy = mesos::parse_vip_policy(text, bad);
@@ -63,22 +68,22 @@ ExternalVip read_vip(Section& vip) {
 }  // namespace
 
 void read_vips(Section& root, std::vector<ExternalVip>& out) {
-  root.tables(
-      "vip",
-      {"VIPs for what runs outside of Mesos, each a `[[vip]]` with `name`, `backends`, and if "
-       "need be `protocol` and `policy`: [vips.md](vips.md#what-runs-outside-of-mesos)"},
-      [&out](Section& vip) {
-        ExternalVip next = read_vip(vip);
-        VipLabel plain = next.vip;
-        plain.policy = {};
-        for (const ExternalVip& other : out) {
-          VipLabel known = other.vip;
-          known.policy = {};
-          if (known == plain) vip.refuse("this VIP is declared twice");
-        }
-        if (out.size() >= kMaxVips) vip.refuse("a node can declare 1000 VIPs");
-        out.push_back(std::move(next));
-      });
+  root.tables("vip",
+              {"[Static VIPs](vips.md) for services outside Mesos: one `[[vip]]` each, with "
+               "`name`, `backends` and optional `protocol` and `policy`"},
+              [&out](Section& vip) {
+                ExternalVip next = read_vip(vip);
+                VipLabel plain = next.vip;
+                plain.policy = {};
+                for (const ExternalVip& other : out) {
+                  VipLabel known = other.vip;
+                  known.policy = {};
+                  if (known == plain) vip.refuse("this VIP is declared twice");
+                }
+                if (out.size() >= kMaxVips)
+                  vip.refuse("too many static VIPs; a node can declare at most 1000");
+                out.push_back(std::move(next));
+              });
 }
 
 void check_vips(const Config& config, std::string_view file) {
@@ -88,7 +93,7 @@ void check_vips(const Config& config, std::string_view file) {
       for (const Endpoint& backend : backends) {
         if (!range || !range->contains(backend.address)) continue;
         throw ConfigError{std::string{file} + ": vip.backends: " + to_string(backend) +
-                          " lies in the range of VIPs, " + text + ": name the server itself"};
+                          " is inside the VIP range " + text + "; use the server's real address"};
       }
     }
   }

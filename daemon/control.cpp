@@ -140,7 +140,8 @@ std::string Control::answer(std::string_view line, Peer peer) const {
   const json::object* const request = error ? nullptr : value.if_object();
   const json::value* const what = request != nullptr ? request->if_contains("do") : nullptr;
   if (what == nullptr || !what->is_string()) {
-    return json::serialize(refusal("expected a JSON object with a text \"do\", on one line")) +
+    return json::serialize(
+               refusal("expected a JSON object on one line, with a string field \"do\"")) +
            '\n';
   }
   return json::serialize(handler_(*request, peer)) + '\n';

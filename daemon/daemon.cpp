@@ -31,16 +31,19 @@ Daemon::Impl::Impl(Config config, std::function<Config()> reload)
       reload_{std::move(reload)},
       problems_{prometheus::BuildCounter()
                     .Name("muster_cluster_problems_total")
-                    .Help("Records and observations that were skipped, by kind")
+                    .Help("Skipped records and Mesos updates, by kind")
                     .Register(registry_)},
-      speaking_{prometheus::BuildGauge()
-                    .Name("muster_cluster_speaking_agents")
-                    .Help("Agents whose tasks the node beside them tells, and no master")
-                    .Register(registry_)
-                    .Add({})},
+      speaking_{
+          prometheus::BuildGauge()
+              .Name("muster_cluster_speaking_agents")
+              .Help(
+                  "Mesos agents whose tasks are reported by their local node instead of the master")
+              .Register(registry_)
+              .Add({})},
       held_own_{prometheus::BuildGauge()
                     .Name("muster_cluster_held_own_tasks")
-                    .Help("Tasks that this node's agent left out of an answer and that stay")
+                    .Help("Tasks that are missing from the local Mesos agent's response and kept "
+                          "by hold-down")
                     .Register(registry_)
                     .Add({})},
       cluster_{cluster_options(config_)} {
@@ -84,7 +87,8 @@ Daemon::Impl::Impl(Config config, std::function<Config()> reload)
         [this] { return begin_save(); }, [this] { return has_names(); },
         [this](const ErrorCode& error) {
           log_once_.warn("state: cannot write " + (config_.state.directory / "state").string() +
-                         ": " + error.message() + "; a restart will wait for Mesos");
+                         ": " + error.message() +
+                         "; after a restart, this node may have to wait for Mesos");
         });
   }
   if (config_.lb.enabled) {
@@ -135,6 +139,7 @@ void Daemon::Impl::make_http() {
                            calls_,
                            health_error_};
   answer_others(sources);
+  is_ready_ = [sources] { return not_ready(sources).empty(); };
   const auto serve = [&](const char* option, const Endpoint& at, std::vector<std::string> names,
                          auto handler) {
     metrics::HttpOptions options{.listen = at, .allowed_hosts = std::move(names)};
@@ -178,11 +183,14 @@ bool Daemon::Impl::listen() {
   if (balancer_ != nullptr) {
     auto only = OnlyOne::acquire();
     if (!only) {
-      spdlog::error("lb: another muster balances on this node; set lb.enabled = false here");
+      spdlog::error(
+          "lb: another muster daemon is already load balancing on this node; stop it, or set "
+          "lb.enabled = false for this daemon");
       return false;
     }
     only_.emplace(std::move(*only));
-    if (!only_->taken()) spdlog::warn("lb: whether another muster balances here is not known");
+    if (!only_->taken())
+      spdlog::warn("lb: cannot check whether another muster daemon is load balancing on this node");
   }
   return true;
 }
@@ -200,13 +208,41 @@ bool Daemon::Impl::take_over_kernel() {
     return false;
   }
   // Names and the mesh are of use all the same, and the node stays in reach of who mends it.
-  spdlog::error("lb: this node does not balance, and names of VIPs are not answered here: {}", why);
+  spdlog::error("lb: load balancing is unavailable, so this node does not resolve VIP names: {}",
+                why);
   return true;
+}
+
+/// Logs the load balancer driver and the listen addresses. Mesh::start() logs those of gossip.
+void Daemon::Impl::log_startup() const {
+  if (balances_) {
+    spdlog::info("lb: using the {} driver", balancer_->status().driver);
+  } else if (balancer_ == nullptr) {
+    spdlog::info("lb: disabled (lb.enabled = false)");
+  }
+  for (const Http& http : http_) {
+    spdlog::info("http: listening on {} ({})", to_string(http.server->bound()), http.option);
+  }
+  if (dns_ == nullptr) {
+    spdlog::info("dns: disabled (dns.enabled = false)");
+  } else {
+    for (const Endpoint& at : dns_->bound()) spdlog::info("dns: listening on {}", to_string(at));
+  }
+  if (mesh_ == nullptr) spdlog::info("gossip: disabled");
+}
+
+/// Logs one line when the conditions of /readyz first hold. Later failures are logged as problems.
+void Daemon::Impl::log_first_readiness() {
+  if (logged_ready_ || !is_ready_()) return;
+  logged_ready_ = true;
+  spdlog::info("node is ready: {} tasks, {} named VIPs", cluster_.view().tasks().size(),
+               cluster_.view().vips().size());
 }
 
 int Daemon::Impl::run() {
   bool started = listen();
   if (started) {
+    spdlog::info("muster {} is starting", kVersion);
     forget_edge();
     serve_kept_names();
     // Beside each other: what stands in the kernel, and what stands in the file.
@@ -226,8 +262,7 @@ int Daemon::Impl::run() {
   }
   if (started) {
     serves_since_ = Clock::now();
-    spdlog::info("muster {} serves: metrics on {}", kVersion,
-                 to_string(http_.front().server->bound()));
+    log_startup();
     for (const Http& http : http_) tasks_.spawn(http.server->run());
     open_control();
     if (balances_) tasks_.spawn(balancer_->run());
@@ -235,7 +270,7 @@ int Daemon::Impl::run() {
     tasks_.spawn(serve_health());
     if (observer_ != nullptr) tasks_.spawn(observer_->run());
     if (agent_ != nullptr) {
-      spdlog::info("cluster: what runs here is asked of this node's agent, {}",
+      spdlog::info("cluster: polling the local Mesos agent at {} for tasks",
                    agent_->status().agent);
       tasks_.spawn(agent_->run());
       tasks_.spawn(watch_agent());

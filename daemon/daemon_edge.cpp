@@ -55,8 +55,8 @@ void Daemon::Impl::forget_edge() const {
   if (edge_ != nullptr || folder.parent_path() != config_.state.directory) return;
   if (!edge::remove_main_file(folder)) return;
   spdlog::warn(
-      "edge: there is no [edge] any more, and HAProxy will not be started again; one that runs "
-      "serves what it knows until `systemctl stop muster-edge`");
+      "edge: the [edge] section was removed, so HAProxy will not start again; a running HAProxy "
+      "keeps serving stale routes until you run `systemctl stop muster-edge`");
 }
 
 void Daemon::Impl::prepare_health(const ApiSources& sources) {
@@ -81,7 +81,9 @@ bool Daemon::Impl::listen_for_health() {
     const auto done = one.server->start();
     one.open = done.has_value();
     if (one.open) {
-      if (one.error) spdlog::info("edge: {} is free now, and answers", to_string(one.at));
+      if (one.error)
+        spdlog::info("edge: the health port is available again; listening on {}",
+                     to_string(one.at));
       tasks_.spawn(one.server->run());
       continue;
     }

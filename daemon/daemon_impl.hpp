@@ -69,6 +69,8 @@ class Daemon::Impl {
   void make_http();
   bool listen();
   bool take_over_kernel();
+  void log_startup() const;
+  void log_first_readiness();
 
   // daemon_watch.cpp: what nobody tells it.
   asio::awaitable<void> look_around();
@@ -165,6 +167,8 @@ class Daemon::Impl {
   edge::Names edge_names_;
   std::unique_ptr<edge::CertificateWatch> edge_certificates_;
   NodeCalls calls_;
+  std::function<bool()> is_ready_;  // evaluates the conditions of /readyz
+  bool logged_ready_ = false;
   TimePoint serves_since_{};
   TimePoint edge_told_{};  // when it was first known anew what there is
   struct Health {
@@ -193,12 +197,12 @@ class Daemon::Impl {
   prometheus::Family<prometheus::Gauge>& found_gauges_ =
       prometheus::BuildGauge()
           .Name("muster_problem")
-          .Help("1 while this node has a problem of the kind, as /v1/status names it")
+          .Help("1 while this node has a problem of this kind, as listed in /v1/status")
           .Register(registry_);
   prometheus::Family<prometheus::Gauge>& empty_vips_ =
       prometheus::BuildGauge()
           .Name("muster_vip_without_backends")
-          .Help("1 for a VIP that tasks declare and none of them can serve; a few are named")
+          .Help("1 for a declared VIP that has no usable backend; the number of series is limited")
           .Register(registry_);
   std::map<std::string, prometheus::Gauge*> empty_vip_gauges_;
   std::optional<LargePages> large_pages_;  // while a start restores: docs/adr/001

@@ -67,7 +67,7 @@ std::vector<std::string> untold_agents(const cluster::Table& view, const Mesh& m
 void add_certificates(const std::map<std::string, http::Validity>& from, const std::string& peer,
                       const std::string& option, std::vector<Certificate>& all) {
   for (const auto& [whose, validity] : from) {
-    all.push_back({whose == "client" ? "This node's certificate (" + option + ')'
+    all.push_back({whose == "client" ? "This node's client certificate (" + option + ')'
                                      : "The Mesos " + peer + "'s certificate",
                    validity.begins, validity.ends});
   }
@@ -127,9 +127,7 @@ Parts Daemon::Impl::parts() {
   parts.edge = edge_state();
   if (edge_certificates_ != nullptr && edge_certificates_->report()) {
     for (const auto& one : edge_certificates_->report()->certificates) {
-      parts.certificates.push_back(
-          {"The certificate " + one.file + ", which clients from outside get,", one.begins,
-           one.ends});
+      parts.certificates.push_back({"The ingress certificate " + one.file, one.begins, one.ends});
     }
     for (const auto& one : edge_certificates_->report()->refused) {
       parts.refused_certificates.push_back(one.file + ": " + one.why);
@@ -161,7 +159,7 @@ void Daemon::Impl::look_for_problems() {
   }
   for (const Problems::Problem& one : news.over) {
     const auto lasted = std::chrono::duration_cast<std::chrono::seconds>(now.now - one.since);
-    spdlog::info("problem ({}) is over after {} s", one.kind, lasted.count());
+    spdlog::info("problem ({}) resolved after {} s", one.kind, lasted.count());
   }
   for (const Kind& kind : kKinds) {
     const bool lasts =

@@ -29,8 +29,8 @@ void Daemon::Impl::open_control() {
                                   return control(request, peer);
                                 });
   if (const auto done = control_->start(); !done) {
-    spdlog::warn("control: no socket {}: {}; `muster keys` will not work", path.string(),
-                 done.error().message());
+    spdlog::warn("control: cannot open the socket {}: {}; `muster keys` will not work",
+                 path.string(), done.error().message());
     control_.reset();
     return;
   }
@@ -42,10 +42,11 @@ boost::json::object Daemon::Impl::control(const boost::json::object& request, Co
     return boost::json::object{{"ok", false}, {"error", why}};
   };
   const boost::json::string& what = request.at("do").get_string();
-  if (what != "keys" && what != "reload-keys") return no("not known: " + std::string{what});
-  if (mesh_ == nullptr) return no("this daemon works alone: it has no keys");
+  if (what != "keys" && what != "reload-keys") return no("unknown request: " + std::string{what});
+  if (mesh_ == nullptr) return no("gossip is disabled on this node, so it has no keys");
   if (what == "reload-keys") {
-    spdlog::info("control: user {} (process {}) has the keys read again", peer.uid, peer.pid);
+    spdlog::info("control: user {} (pid {}) requested a reload of the gossip keys", peer.uid,
+                 peer.pid);
     if (const std::string wrong = mesh_->reload_keys(); !wrong.empty()) return no(wrong);
     return {{"ok", true}};
   }
@@ -103,23 +104,23 @@ void Daemon::Impl::take_upstreams(const SystemUpstreams& found) {
   Config config = config_;
   config.dns.upstreams = upstreams_ = upstreams;
   dns_->reconfigure(dns_options(config));
-  spdlog::info("dns: the machine's name servers have changed; the first is {}",
+  spdlog::info("dns: the system's name servers changed; the first upstream is now {}",
                to_string(upstreams.front()));
 }
 
 // Applies what can change while it serves, and names the rest. All or nothing of a file is taken.
 void Daemon::Impl::reload() {
   const bool has_keys = mesh_ != nullptr && !config_.gossip.key_file.empty();
-  if (has_keys && mesh_->reload_keys().empty()) spdlog::info("SIGHUP: the gossip keys were read");
+  if (has_keys && mesh_->reload_keys().empty()) spdlog::info("SIGHUP: reloaded the gossip keys");
   std::optional<Config> next;
   try {
     next = reload_();
     if (!next->node.own()) next->node.found = config_.node.found;
     try_start(*next, [](const std::string& missing) {
-      spdlog::warn("SIGHUP: the next start will wait for this: {}", missing);
+      spdlog::warn("SIGHUP: the daemon cannot restart until this is fixed: {}", missing);
     });
   } catch (const ConfigError& error) {
-    spdlog::error("SIGHUP: the configuration stays as it is: {}", error.what());
+    spdlog::error("SIGHUP: the configuration is invalid and was not applied: {}", error.what());
     return;
   }
   for (const std::string& doubt : doubts(*next)) spdlog::warn("SIGHUP: {}", doubt);
@@ -136,7 +137,9 @@ void Daemon::Impl::reload() {
   spdlog::info("SIGHUP: {}",
                change.applied.empty() ? "nothing to apply" : "applied " + change.applied);
   if (!change.later.empty()) {
-    spdlog::warn("SIGHUP: at the next start, which interrupts no connection: {}", change.later);
+    spdlog::warn(
+        "SIGHUP: these changes require a restart, which does not interrupt connections: {}",
+        change.later);
   }
   spdlog::set_level(level);
 }
@@ -147,7 +150,7 @@ asio::awaitable<void> Daemon::Impl::wait_for_signal() {
     const auto [error, number] = co_await signals.async_wait(kToken);
     if (error) co_return;
     if (number != SIGHUP) {
-      spdlog::info("{}: stopping; the kernel goes on balancing",
+      spdlog::info("{}: shutting down; load balancing continues in the kernel",
                    number == SIGINT ? "SIGINT" : "SIGTERM");
       break;
     }

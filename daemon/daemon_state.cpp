@@ -55,8 +55,8 @@ void Daemon::Impl::serve_kept_names() {
   auto kept = take_names(config_.state.directory / "state", this_build());
   if (!kept) return;
   const bool serves = dns_->serve_kept(std::move(kept->file), kept->state);
-  spdlog::debug("dns: names of the last run {}",
-                serves ? "are served meanwhile" : "are of no use, and are made anew");
+  spdlog::debug("dns: the saved records {}",
+                serves ? "are served while the state loads" : "are unusable and will be rebuilt");
 }
 
 std::optional<ClusterDelta> Daemon::Impl::restore() {
@@ -78,11 +78,12 @@ std::optional<ClusterDelta> Daemon::Impl::restore() {
                                 [&parts](const ClusterDelta& part) { parts->add(part); });
   parts->end();
   if (!delta) {
-    spdlog::warn("state: {} is damaged or of another version; starting without it", path.string());
+    spdlog::warn("state: {} is corrupt or from an incompatible version; starting without it",
+                 path.string());
     return {};
   }
-  spdlog::info("state: {} tasks from {} serve until a master answers", delta->tasks.size(),
-               path.string());
+  spdlog::info("state: restored {} tasks from {}; serving them until a Mesos master responds",
+               delta->tasks.size(), path.string());
   return std::move(*delta);
 }
 
@@ -259,7 +260,7 @@ Saver::Save Daemon::Impl::begin_save() {
 void Daemon::Impl::finish_saving(int status) {
   const auto written = std::async(std::launch::async, [this] { disk_.join(); });
   if (written.wait_for(kLastSave) == std::future_status::ready) return;
-  spdlog::error("state: the disk does not answer; what changed last is not saved");
+  spdlog::error("state: the disk write timed out; exiting without saving the latest changes");
   std::_Exit(status);
 }
 

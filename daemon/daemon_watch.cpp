@@ -27,6 +27,7 @@ asio::awaitable<void> Daemon::Impl::look_around() {
     tell_edge();
     name_edges();
     look_for_problems();
+    log_first_readiness();
     calls_.look_whether_asked();
     if (round % kRoundsToLook == 0) {
       // A queue holds some 100 of them at least, and systemd starts a unit a few times a second.
@@ -79,7 +80,7 @@ void Daemon::Impl::look_for_driver() {
     asio::post(context_, [this, can] {
       trying_driver_ = can;
       if (!can) return;
-      spdlog::warn("lb: this node can balance now: starting anew");
+      spdlog::warn("lb: a load balancer driver is now available; restarting");
       can_balance_ = true;
       ::raise(SIGTERM);
     });
@@ -96,9 +97,9 @@ void Daemon::Impl::look_for_left_behind() {
   if (lb::present() == 0) return;
   if (!only_ && !OnlyOne::acquire()) return;  // they are another muster's
   left_behind_ =
-      "an earlier run's tables still balance, as the cluster was then: `muster cleanup` removes "
-      "them";
-  spdlog::warn("lb: off, but {}", left_behind_);
+      "rules from a previous run still route traffic using stale state; run `muster cleanup` to "
+      "remove them";
+  spdlog::warn("lb: load balancing is off, but {}", left_behind_);
 }
 
 // Containers' namespaces that lb.namespace_folders has named before keep what they had then.
@@ -109,13 +110,13 @@ void Daemon::Impl::look_beside() {
         lb::cleanup_beside(folders, config.lb.namespace_folders, config.lb.namespace_helper);
     std::string names;
     for (const std::string& folder : folders) names += (names.empty() ? "" : ", ") + folder;
-    const std::string there = "lb: lb.namespace_folders has not " + names +
-                              "; in containers' namespaces that files there name ";
-    if (!done.removed.empty()) spdlog::info("{}an earlier run's tables were removed", there);
+    const std::string there = "lb: lb.namespace_folders does not include " + names +
+                              "; in the network namespaces listed there, ";
+    if (!done.removed.empty()) spdlog::info("{}rules from a previous run were removed", there);
     if (!done.problem.empty()) {
       spdlog::info(
-          "{}an earlier run's tables may still balance ({}): stop muster, and `muster cleanup` "
-          "removes them",
+          "{}rules from a previous run may still be active ({}); stop muster and run `muster "
+          "cleanup` to remove them",
           there, done.problem);
     }
   });

@@ -70,14 +70,15 @@ FoundIdentity load_identity(const std::filesystem::path& directory) {
     const auto text = read_text(directory / "node");
     const auto parsed = text ? parse_identity(*text) : std::nullopt;
     if (parsed && parsed->epoch + 1 >= gossip::kLastNumber) {
-      found.problem = path + ": this node's id is used up: this is a new node from now on";
+      found.problem =
+          path + ": the epoch counter of the node ID is exhausted; generated a new node ID";
     } else if (parsed) {
       found.identity = *parsed;
     } else if (text) {
-      found.problem = path + " is damaged: this is a new node from now on";
+      found.problem = path + " is corrupt; generated a new node ID";
     } else if (text.error() != boost::system::errc::no_such_file_or_directory) {
-      found.problem = "cannot read " + path + ": " + text.error().message() +
-                      "; this is a new node from now on";
+      found.problem =
+          "cannot read " + path + ": " + text.error().message() + "; generated a new node ID";
     }
   }
   const Identity anew = new_identity();

@@ -53,24 +53,24 @@ std::string cut_off(const Others& others) {
   const std::size_t heard = others.alive - std::min<std::size_t>(others.alive, 1);
   const std::size_t lost = others.lost.hosts.size() + others.lost.daemons.size();
   const std::string port = std::to_string(others.port);
-  const std::string ask = "; is port " + port + " open between them, for udp and tcp?";
+  const std::string ask = "; check that UDP and TCP port " + port + " is open between the nodes";
   if (others.isolated || (heard == 0 && lost > 1)) {
-    return "This node is cut off: it hears none of the other nodes" + ask;
+    return "This node is partitioned from the cluster: all other nodes are unreachable" + ask;
   }
   if (heard == 0 && lost == 0 && !others.trouble.empty()) {
-    return "This node is alone: " + others.trouble + ask;
+    return "This node has not joined the cluster: " + others.trouble + ask;
   }
   const std::size_t hosts = others.lost.hosts.size();
   if (hosts <= 2 || hosts <= others.alive) return {};
-  return "This node has lost most of the others at once, and hears " + std::to_string(heard) +
-         " of " + std::to_string(heard + lost) + ask;
+  return "Possible network partition: this node reaches only " + std::to_string(heard) + " of " +
+         std::to_string(heard + lost) + " other nodes" + ask;
 }
 
 void judge_others(const Parts& parts, Findings& found) {
   const Others& others = *parts.others;
   if (others.yielded) {
     return add(found, "gossip", Level::bad,
-               "This node takes no part in the cluster: " + others.trouble);
+               "This node has stopped participating in gossip: " + others.trouble);
   }
   std::string alone = cut_off(others);
   const bool cut = !alone.empty();
@@ -79,28 +79,28 @@ void judge_others(const Parts& parts, Findings& found) {
   } else if (!others.trouble.empty()) {
     const bool old = others.state_age > kDiffers || !parts.cluster.complete;
     add(found, "gossip", old ? Level::bad : Level::warn,
-        "The other nodes' state does not come: " + others.trouble);
+        "This node cannot synchronize state with the other nodes: " + others.trouble);
   } else if (others.state_age > kDiffers) {
     add(found, "gossip", Level::bad,
-        "This node holds another state than the nodes that it hears: a restart of its daemon "
-        "fetches it anew, and interrupts no connection");
+        "This node's state differs from that of the other nodes; restart the daemon to "
+        "resynchronize (connections are not interrupted)");
   }
   if (others.held > 0) {
     add(found, "hosts_held", Level::warn,
         plural_of(others.held, "host", "hosts") +
-            " died at once, as if a network had failed: their backends stay in, and connections "
-            "to them may fail");
+            " failed simultaneously, which suggests a network partition: hold-down keeps the "
+            "affected backends in service, and connections to them may fail");
   }
   if (cut) return;
   const auto& [hosts, daemons] = others.lost;
   std::string down;
   if (!hosts.empty()) {
-    down = plural_of(hosts.size(), "host does", "hosts do") + " not answer: " + some_of(hosts);
+    down = plural_of(hosts.size(), "host is", "hosts are") + " unreachable: " + some_of(hosts);
   }
   if (!daemons.empty()) {
     down += (down.empty() ? "" : "; ") +
-            plural_of(daemons.size(), "node is not heard, and its host answers",
-                      "nodes are not heard, and their hosts answer") +
+            plural_of(daemons.size(), "daemon is unreachable although its host is up",
+                      "daemons are unreachable although their hosts are up") +
             ": " + some_of(daemons);
   }
   if (!down.empty()) add(found, "nodes_down", Level::warn, std::move(down));
@@ -113,16 +113,17 @@ std::string no_news(const Parts& parts) {
   const auto& master = parts.master;
   const bool own = master && asks(*master);
   if (own && master->blind) return master->last_error;
-  if (own && !master->last_error.empty()) return "no master answers: " + master->last_error;
+  if (own && !master->last_error.empty())
+    return "cannot reach a Mesos master: " + master->last_error;
   if (own && master->last_event != TimePoint{} &&
       parts.now - master->last_event > kNoNews + master->poll_interval) {
-    return "the master " + master->master + " says nothing any more";
+    return "the Mesos master " + master->master + " has stopped sending updates";
   }
   if (own || !parts.others || parts.others->publishes) return {};
   if (parts.others->deaf) {
-    return "no master answers " + parts.others->publisher + ", which asks for all nodes";
+    return "publisher " + parts.others->publisher + " cannot reach a Mesos master";
   }
-  return parts.others->publisher.empty() ? "no node asks a master" : std::string{};
+  return parts.others->publisher.empty() ? "no publisher is elected" : std::string{};
 }
 
 void judge_state(const Parts& parts, bool cut, Findings& found) {
@@ -130,42 +131,45 @@ void judge_state(const Parts& parts, bool cut, Findings& found) {
   if (!parts.cluster.complete) {
     const std::string trouble = parts.others ? parts.others->trouble : std::string{};
     add(found, "no_state", Level::bad,
-        "This node does not know yet what there is" + because(silent) + because(trouble) +
-            (parts.cluster.recovering ? ": the master waits for its agents" : ""));
+        "This node has no cluster state yet" + because(silent) + because(trouble) +
+            (parts.cluster.recovering ? ": the Mesos master is waiting for its agents to reregister"
+                                      : ""));
   } else if (!silent.empty() && !cut) {
     add(found, "state_old", Level::warn,
-        "The last good state is served, and changes are not seen" + because(silent));
+        "The cluster state is stale, and this node is serving the last known state" +
+            because(silent));
   }
   if (parts.agent && parts.agent->state != "polling" && !parts.agent->last_error.empty()) {
     add(found, "agent_silent", Level::warn,
-        "The Mesos agent beside this node does not answer: " + parts.agent->last_error);
+        "Cannot poll the local Mesos agent: " + parts.agent->last_error);
   }
   if (const std::size_t held = parts.cluster.held_tasks + parts.cluster.own_held; held > 0) {
     add(found, "tasks_held", Level::warn,
         plural_of(held, "task is", "tasks are") +
-            " held: Mesos has suddenly left out too many to be believed at once, and they are "
-            "served for 10 minutes at most");
+            " held: too many tasks disappeared from Mesos simultaneously, so muster keeps serving "
+            "them for up to 10 minutes");
   }
   if (parts.unseen_agents > 0) {
     add(found, "agents_unseen", Level::warn,
-        "Mesos has lost sight of " + plural_of(parts.unseen_agents, "agent", "agents") +
-            " on living hosts: what runs there is served only where nothing else is left");
+        "The Mesos master cannot reach " +
+            plural_of(parts.unseen_agents, "agent whose host is", "agents whose hosts are") +
+            " up: the affected tasks are used only as last resort backends");
   }
   if (const auto& nodes = parts.untold_agents; !nodes.empty()) {
     add(found, "agents_untold", Level::warn,
-        "muster has stopped on " + some_of(nodes) +
-            ", and what runs there is served as it was then");
+        "The muster daemon is stopped on " + some_of(nodes) +
+            ", so the task list for the Mesos agent there is stale; start the daemon");
   }
 }
 
 void judge_marathon(const MarathonChecks& checks, Findings& found) {
   std::string text;
   if (!checks.answered) {
-    text = "No Marathon answers, and its health checks count as they were" + because(checks.error);
+    text = "Marathon is unreachable, so its health check results are stale" + because(checks.error);
   }
   if (!checks.unable.empty()) {
-    text += (text.empty() ? "" : "; ") + std::string{"Marathon's health checks do not count on "} +
-            some_of(checks.unable) + ": their muster has to be upgraded";
+    text += (text.empty() ? "" : "; ") + std::string{"Marathon health checks are ignored on "} +
+            some_of(checks.unable) + " because muster is too old there; upgrade it";
   }
   if (!text.empty()) add(found, "marathon", Level::warn, std::move(text));
 }
@@ -180,8 +184,9 @@ void judge_limits(const std::vector<lb::Limit>& limits, Findings& found) {
       if ((limit.name == "ports") != (kind == "ports") || limit.ratio() < kNearlyUsed) continue;
       const bool full = limit.ratio() >= kUsed;
       if (full) level = Level::bad;
-      text += (text.empty() ? "" : "; ") + std::string{full ? "Used up: " : "Nearly used up: "} +
-              limit.what + ": " + limit.remedy;
+      text += (text.empty() ? "" : "; ") +
+              std::string{full ? "Limit reached: " : "Limit nearly reached: "} + limit.what + ": " +
+              limit.remedy;
     }
     if (!text.empty()) add(found, kind, level, std::move(text));
   }
@@ -192,25 +197,26 @@ void judge_namespaces(const lb::Balancer::NamespaceStatus& status, Findings& fou
   std::vector<std::string> each;
   for (const auto& [where, why] : status.trouble) each.push_back(where + ": " + why);
   add(found, "namespaces", Level::warn,
-      "Not all namespaces of containers are served: " +
+      "VIPs are unavailable in some container network namespaces: " +
           (status.error.empty() ? some_of(each, each.size() + status.more) : status.error));
 }
 
 void judge_kernel(const Parts& parts, Findings& found) {
   if (!parts.left_behind.empty()) {
-    add(found, "left_behind", Level::warn, "This node does not balance, but " + parts.left_behind);
+    add(found, "left_behind", Level::warn,
+        "Load balancing is off on this node, but " + parts.left_behind);
   }
   if (parts.rules_changed >= ForeignChanges::kMany) {
     add(found, "rules_changed", Level::warn,
-        "Another program changes muster's rules again and again, and connections of that moment "
-        "are lost: `nft monitor` shows when");
+        "Another process repeatedly changes muster's kernel rules, which drops connections each "
+        "time; run `nft monitor` to see the changes");
   }
   if (!parts.lb) return;
   const lb::Balancer::Status& lb = *parts.lb;
   if (!lb.healthy) {
     add(found, "kernel", Level::bad,
-        (lb.driver.empty() ? "This node does not balance"
-                           : "The kernel does not hold what it should") +
+        (lb.driver.empty() ? "Load balancing is unavailable on this node"
+                           : "The kernel's load balancer rules are out of sync") +
             because(lb.last_error));
   }
   judge_limits(lb.limits, found);
@@ -226,20 +232,21 @@ void judge_dns(const Parts& parts, Findings& found) {
   if (!parts.dns) return;
   const dns::Server::Status& dns = *parts.dns;
   if (!dns.ready && parts.cluster.complete) {
-    add(found, "dns", Level::bad, "The cluster's names are not answered: DNS is not ready");
+    add(found, "dns", Level::bad, "Cluster names do not resolve: the DNS server is not ready");
   }
   if (dns.last_error.empty()) return;
   const bool all = dns.upstreams > 0 && dns.upstreams_failing >= dns.upstreams;
   add(found, "upstreams", all ? Level::bad : Level::warn,
-      (all ? "Names outside the cluster fail: " : "Not all name servers can be asked: ") +
+      (all ? "External names do not resolve because all DNS upstreams are failing: "
+           : "Some DNS upstreams are failing: ") +
           dns.last_error);
 }
 
 void judge_saving(const Saving& saving, Findings& found) {
   if (saving.error.empty() && !saving.hangs) return;
   add(found, "not_saved", Level::warn,
-      "The state is not saved, and a restart would begin with an old one: " + saving.path + ": " +
-          (saving.hangs ? "the disk does not answer" : saving.error));
+      "Cannot save the state, so a restart would load stale state: " + saving.path + ": " +
+          (saving.hangs ? "the disk is not responding" : saving.error));
 }
 
 std::string day_of(std::int64_t unix_time) {
@@ -257,44 +264,45 @@ void judge_certificates(const Parts& parts, Findings& found) {
     const std::int64_t left = ends - parts.unix_time;
     if (left > std::min(kSoon, (ends - begins) / kLastPart)) continue;
     if (left <= 0) level = Level::bad;
-    text += (text.empty() ? "" : "; ") + what + (left <= 0 ? " has ended on " : " ends on ") +
+    text += (text.empty() ? "" : "; ") + what + (left <= 0 ? " expired on " : " expires on ") +
             day_of(ends);
   }
   for (const std::string& refused : parts.refused_certificates) {
-    text += (text.empty() ? "Left out: " : "; left out: ") + refused;
+    text += (text.empty() ? "Ignored certificate " : "; ignored certificate ") + refused;
   }
   if (!text.empty()) add(found, "certificates", level, std::move(text));
 }
 
 void judge_edge(const EdgeState& edge, Findings& found) {
   if (!edge.answers) {
-    add(found, "edge", Level::bad,
-        "Nobody gets in from outside through this node" + because(edge.error));
+    add(found, "edge", Level::bad, "Ingress is down on this node" + because(edge.error));
   } else if (!edge.lost_ports.empty()) {
     std::string ports = edge.lost_ports.size() == 1 ? "port" : "ports";
     for (const Port port : edge.lost_ports) ports += ' ' + std::to_string(port.number());
     add(found, "edge", Level::bad,
-        "Nobody gets in from outside through " + ports +
-            " of this node: another program listens there; `ss -ltnp` names it");
+        "Ingress is down on " + ports +
+            " of this node: another process is listening there; run `ss -ltnp` to identify it");
   } else if (!edge.error.empty()) {
-    add(found, "edge", Level::warn, "The way in from outside is not up to date: " + edge.error);
+    add(found, "edge", Level::warn, "The ingress configuration is out of date: " + edge.error);
   } else if (!edge.disk_error.empty()) {
     add(found, "edge", Level::warn,
-        "HAProxy's files are not written, and it would start with old ones: " + edge.disk_error);
+        "Cannot write the HAProxy configuration, so HAProxy would restart with stale files: " +
+            edge.disk_error);
   } else if (!edge.unlabelled.empty()) {
     add(found, "edge", Level::warn,
-        "New instances are not reached from outside: " + edge.unlabelled +
-            " tells what runs, and its muster is too old to know of their labels: upgrade it, or "
-            "set marathon.urls");
+        "Ingress cannot route to new tasks: publisher " + edge.unlabelled +
+            " runs a muster version that does not publish HAPROXY_ labels; upgrade it, or set "
+            "marathon.urls");
   } else if (!edge.left_out.empty()) {
     std::string apps;
     for (const std::string& app : edge.left_out) apps += (apps.empty() ? "" : ", ") + app;
     add(found, "edge", Level::warn,
-        "Nobody gets in from outside to " + apps +
-            ": HAProxy refuses what the labels ask for; `muster edge` says why");
+        "Ingress is down for " + apps +
+            ": HAProxy rejects the configuration generated from the labels; run `muster edge` for "
+            "details");
   } else if (!edge.health_error.empty()) {
     add(found, "edge", Level::warn,
-        "Nobody can ask whether this edge is fit: muster " + edge.health_error);
+        "The ingress health check endpoint is unavailable: " + edge.health_error);
   }
 }
 
@@ -325,8 +333,9 @@ std::vector<Finding> judge(const Parts& parts) {
   judge_saving(parts.saving, found);
   if (parts.descriptors_used > kNearlyUsed) {
     add(found, "descriptors", Level::warn,
-        "muster runs out of file descriptors: many clients use HTTP, or DNS over TCP, and beyond "
-        "the limit they are refused; a restart interrupts no connection");
+        "The daemon is running out of file descriptors, probably because of many HTTP or "
+        "DNS-over-TCP clients, and will refuse new clients at the limit; a restart does not "
+        "interrupt VIP connections");
   }
   judge_certificates(parts, found);
   if (!parts.vip_troubles.empty()) {
@@ -338,8 +347,8 @@ std::vector<Finding> judge(const Parts& parts) {
   }
   if (const auto& [names, count] = parts.unserved; count > 0) {
     add(found, "vips_empty", Level::warn,
-        "No instance can serve " + plural_of(count, "VIP", "VIPs") +
-            ", and connections are refused: " + some_of(names, count));
+        plural_of(count, "VIP has", "VIPs have") +
+            " no usable backend, so connections are refused: " + some_of(names, count));
   }
   std::ranges::sort(found, {}, [](const Finding& one) { return place_of(one.kind); });
   return found;

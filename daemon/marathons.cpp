@@ -51,7 +51,9 @@ void Marathons::set_self(const NodeId& self, std::uint32_t epoch, bool may_write
   if (may_write) {
     watch_ = std::make_unique<cluster::Watch>(self, Clock::now());
   } else {
-    spdlog::warn("marathon: this node never asks: gossip.publishers names keys, and it has none");
+    spdlog::warn(
+        "marathon: this node will not connect to Marathon: gossip.publishers is set, and this node "
+        "has no signing key from that list");
   }
 }
 
@@ -123,10 +125,10 @@ std::map<TaskKey, std::string> Marathons::reasons(std::chrono::system_clock::tim
     if (!marathon.counts) continue;
     for (const auto& [id, task] : marathon.tasks) {
       if (task.health == Health::pending) {
-        out.emplace(task.key, "Marathon has not checked it yet");
+        out.emplace(task.key, "waiting for the first Marathon health check");
       } else if (task.health == Health::unhealthy) {
         const auto ago = std::max<std::int64_t>(today - task.since_seconds, 0);
-        out.emplace(task.key, "Marathon's check failed " + std::to_string(ago) + " s ago" +
+        out.emplace(task.key, "Marathon health check failed " + std::to_string(ago) + " s ago" +
                                   (task.cause.empty() ? "" : ": " + task.cause));
       }
     }

@@ -79,19 +79,20 @@ Mesh::Mesh(asio::any_io_executor control, asio::thread_pool& workers, asio::thre
               load_members(config.state.directory).empty(),
           about_self(config, publishers_),
           Clock::now()},
-      publishing_{gauge(registry, "muster_cluster_publisher",
-                        "1 while this node publishes what all nodes read.")},
+      publishing_{
+          gauge(registry, "muster_cluster_publisher", "1 while this node is the publisher")},
       held_{gauge(registry, "muster_cluster_held_host_deaths",
-                  "Hosts believed dead whose backends stay, because too many died at once.")} {
+                  "Failed hosts whose backends are kept by hold-down because too many hosts failed "
+                  "simultaneously")} {
   read_keys();  // a mistake is said before anything runs
   // Two lives within a second must not take each other for the same. A disk that hangs does not
   // keep a node from serving: the wait alone makes the next life a later one.
   if (keep_identity().wait_for(kStoreIdentity) != std::future_status::ready) {
-    spdlog::warn("state: the disk does not answer; what changes is not saved until it does");
+    spdlog::warn("state: the disk is not responding; changes are not saved until it recovers");
   }
   if (const std::string why = hindrance(); !why.empty()) {
     const auto level = config.mesos.observer == "yes" ? spdlog::level::warn : spdlog::level::info;
-    spdlog::log(level, "cluster: this node never publishes: {}", why);
+    spdlog::log(level, "cluster: this node cannot become the publisher: {}", why);
   }
 }
 
@@ -114,9 +115,9 @@ gossip::NodeCallbacks Mesh::callbacks() {
     marathons_.set_self(identity_.id, epoch, publishers_.hindrance().empty());
     if (epoch >= gossip::kLastNumber) {
       spdlog::error(
-          "gossip: somebody has forged the last number that this node's id could answer "
-          "with: the others do not believe this node until it is started anew, as a new "
-          "one. Is the gossip key in wrong hands? See docs/threat-model.md, A stolen node");
+          "gossip: other nodes will ignore this node: a forged message exhausted the epoch counter "
+          "of its ID; restart the daemon to get a new ID. The gossip key may be compromised; see "
+          "docs/threat-model.md");
     }
     keep_identity();
   };
@@ -136,20 +137,23 @@ bool Mesh::start() {
   external_.set_self(identity_.id, publishers_.hindrance().empty());
   networks_.set_self(identity_.id, publishers_.hindrance().empty());
   const Endpoint listen = options.listen;
+  std::string addresses = to_string(listen);
+  for (const Endpoint& at : options.listen_also) addresses += ", " + to_string(at);
   const bool nameless = options.advertised.empty() && !listen.address.is_unicast();
   auto node = gossip::Node::start(std::move(options), callbacks(), control_, registry_);
   if (!node) {
     const bool no_key = node.error() == boost::system::errc::permission_denied;
-    spdlog::error("gossip: cannot run on {}: {}{}", to_string(listen), node.error().message(),
-                  no_key ? "; beyond loopback it needs gossip.key_file (64 hexadecimal digits, the "
-                           "same on every node), or gossip.insecure = true"
-                  : nameless ? "; the others have to be told an address: node.address names it"
-                             : bind_advice(node.error(), {listen}, "gossip.listen"));
+    spdlog::error("gossip: cannot listen on {}: {}{}", to_string(listen), node.error().message(),
+                  no_key ? "; addresses other than loopback require gossip.key_file (64 "
+                           "hexadecimal digits, the same on every node) or gossip.insecure = true"
+                  : nameless
+                      ? "; there is no address to advertise to other nodes, so set node.address"
+                      : bind_advice(node.error(), {listen}, "gossip.listen"));
     return false;
   }
   node_ = std::move(*node);
   started_ = Clock::now();
-  spdlog::info("gossip: node {} listens on {}", identity_.id.str(), to_string(listen));
+  spdlog::info("gossip: listening on {} as node {}", addresses, identity_.id.str());
   return true;
 }
 
@@ -222,7 +226,7 @@ void Mesh::publish_external() {
 std::vector<std::string> Mesh::vip_troubles() const {
   std::vector<std::string> out;
   if (const std::string& why = publishers_.hindrance(); !config_.vips.empty() && !why.empty()) {
-    out.push_back("[[vip]] of this node counts nowhere: " + why);
+    out.push_back("The [[vip]] entries of this node are ignored: " + why);
   }
   const gossip::MemberList all = node_->members();
   for (const auto& [vip, nodes] : external_.disputes()) {
@@ -231,7 +235,8 @@ std::vector<std::string> Mesh::vip_troubles() const {
       const auto member = std::ranges::find(*all, NodeId{id}, &Member::id);
       where += (where.empty() ? "" : ", ") + (member == all->end() ? id : address_of(*member));
     }
-    out.push_back(vip + " is declared differently on " + where + ": the older declaration holds");
+    out.push_back(vip + " is declared differently on " + where +
+                  ": the oldest declaration applies; make the [[vip]] entries identical");
   }
   return out;
 }
@@ -263,8 +268,10 @@ void Mesh::on_shard_lost(const std::string& octets) {
   if (stopped_ || !shard) return;
   if (shard->kind == cluster::ShardKind::marathon) return marathons_.lost(*shard);
   if (shard->kind == cluster::ShardKind::networks) return networks_.lost(*shard);
-  log_once_.warn("cluster: another node writes what runs on agent " + shard->agent.str() +
-                 ": do two nodes ask one agent? It is taken back, every 30 s at most");
+  log_once_.warn("cluster: another node is also publishing the tasks of Mesos agent " +
+                 shard->agent.str() +
+                 "; this node reclaims them at most every 30 s. Check that only one node polls "
+                 "this Mesos agent");
   cluster_.own_lost(*shard, Clock::now());
   on_delta_(cluster_.replicate({}, Clock::now()));
 }
@@ -300,8 +307,10 @@ void Mesh::flush() {
   write_own(marathons_.take_own());
   write_own(external_.take_own());
   if (auto claims = cluster_.take_claims(); !claims.empty()) {
-    spdlog::info("cluster: {} VIP addresses given here differ from what all have now: told",
-                 claims.size());
+    spdlog::info(
+        "cluster: {} VIP addresses assigned on this node differ from the cluster state; reporting "
+        "them to the publisher",
+        claims.size());
     node_->offer(cluster::to_octets(cluster::ShardId{cluster::ShardKind::claims, {}}),
                  to_gossip(std::move(claims)));
   }
@@ -341,16 +350,16 @@ void Mesh::tell_news(const std::vector<Member>& changed) {
     if (before == nullptr ? !settled : before->status == member.status) continue;
     switch (member.status) {
       case MemberStatus::alive:
-        lines.push_back("node " + at + (before == nullptr ? " joined" : " is back"));
+        lines.push_back("node " + at + (before == nullptr ? " joined" : " rejoined"));
         break;
       case MemberStatus::left:
         lines.push_back("node " + at + " stopped");
         break;
       case MemberStatus::daemon_down:
-        lines.push_back("node " + at + ": its daemon is down, its host answers");
+        lines.push_back("node " + at + ": its daemon is down, but its host is up");
         break;
       case MemberStatus::host_down:
-        lines.push_back("node " + at + ": its host does not answer");
+        lines.push_back("node " + at + ": its host is down");
         break;
     }
   }
@@ -385,7 +394,7 @@ void Mesh::drain() {
                                               : slice)
           .push_back(std::move(*parsed));
     } else {
-      log_once_.warn("cluster: a replicated record was skipped: " +
+      log_once_.warn("cluster: skipped a replicated record: " +
                      std::string{to_string(parsed.error())});
     }
   }
@@ -405,8 +414,9 @@ void Mesh::drain() {
 }
 
 std::string Mesh::trouble() const {
-  if (yielded_to_) return "the node at " + to_string(*yielded_to_) + " has this node's id";
-  if (unanswered_ && status_.alive <= 1) return "no address of gossip.join answers";
+  if (yielded_to_)
+    return "the node at " + to_string(*yielded_to_) + " has the same node ID as this node";
+  if (unanswered_ && status_.alive <= 1) return "no address in gossip.join is reachable";
   return node_ == nullptr ? std::string{} : node_->stats().sync_problem;
 }
 

@@ -27,12 +27,13 @@ std::vector<gossip::Key> Mesh::read_keys() {
 std::string Mesh::reload_keys() {
   if (config_.gossip.key_file.empty()) return {};
   try {
-    if (!node_->set_keys(read_keys())) return "the keys were not taken";
-    spdlog::info("gossip: {} keys; {} seals", key_ids_.size(), key_ids_.front());
+    if (!node_->set_keys(read_keys())) return "the gossip keys could not be applied";
+    spdlog::info("gossip: loaded {} keys; encrypting with key {}", key_ids_.size(),
+                 key_ids_.front());
     tell(told_);
     return {};
   } catch (const std::runtime_error& error) {  // ConfigError, Unavailable
-    spdlog::error("{}; the keys stay as they were", error.what());
+    spdlog::error("{}; keeping the current gossip keys", error.what());
     return error.what();
   }
 }

@@ -46,8 +46,8 @@ gossip::NodeOptions Mesh::node_options() {
     next_guess_ = Clock::now() + kNextGuess;
     if (!own) {
       spdlog::warn(
-          "gossip: this machine has no way to other nodes: this one listens on 127.0.0.1 and is "
-          "alone until there is one. node.address can name its address");
+          "gossip: this host has no route to other nodes; listening on 127.0.0.1 until it has one. "
+          "Set node.address to choose an address");
     }
   }
   options.advertised = from.advertise;
@@ -104,13 +104,13 @@ void Mesh::on_yield(const Endpoint& other) {
     asio::post(control_, [this, other, anew, problem, path = (directory / "node").string()] {
       if (!problem.empty()) {
         return spdlog::error(
-            "gossip: this node has the id of the one at {} and needs a new one, but cannot write "
-            "{}: {}",
+            "gossip: this node has the same ID as the node at {}, and cannot write a new ID to {}: "
+            "{}",
             to_string(other), path, problem);
       }
       spdlog::warn(
-          "gossip: this node's id came with a copy of the disk of the one at {}: it is a new node "
-          "from now on, {}: starting anew",
+          "gossip: this node has the same ID as the node at {}, probably from a cloned disk; "
+          "restarting with the new ID {}",
           to_string(other), anew.id.str());
       start_anew();
     });
@@ -135,15 +135,17 @@ asio::awaitable<void> Mesh::find_others() {
     if (!contact.due(alive <= 1, Clock::now())) continue;
     if (named) {
       unanswered_ = true;
-      log_once_.warn(std::string{"gossip: no address of gossip.join answers: "} +
-                     (observer_ == nullptr ? "this node is alone until one does"
-                                           : "the master is asked where agents are"));
+      log_once_.warn(
+          std::string{"gossip: no address in gossip.join is reachable; "} +
+          (observer_ == nullptr ? "retrying" : "querying the Mesos master for agent addresses"));
     }
     if (observer_ == nullptr) continue;
     auto agents = co_await observer_->agents();
     if (stopped_) co_return;
     if (!agents) {
-      log_once_.warn("gossip: no other node is known, nor where agents are: " + agents.error());
+      log_once_.warn(
+          "gossip: no other node is known, and the query for Mesos agent addresses failed: " +
+          agents.error());
       continue;
     }
     std::vector<Endpoint> seeds = join_;
@@ -153,7 +155,7 @@ asio::awaitable<void> Mesh::find_others() {
       const bool own = std::find(own_.begin(), own_.end(), at) != own_.end();
       if (!own && seeds.size() < kMaxSeeds) seeds.push_back(at);
     }
-    spdlog::info("gossip: looking for others at {} addresses of the master's agents",
+    spdlog::info("gossip: looking for other nodes at {} Mesos agent addresses",
                  seeds.size() - join_.size());
     node_->set_join(std::move(seeds));
   }
@@ -197,7 +199,7 @@ void Mesh::consider_address(const std::optional<OwnAddress>& found) {
   const auto ours = dns::local_addresses();
   const bool still_ours = guess_ && std::ranges::find(ours, *guess_) != ours.end();
   if (still_ours && !found->sure) return;
-  spdlog::warn("gossip: this node's address is {} now, and it listens elsewhere: starting anew",
+  spdlog::warn("gossip: this node's address changed to {}; restarting to listen there",
                at->to_string());
   start_anew();
 }

@@ -38,7 +38,7 @@ NetworkAdoption::NetworkAdoption(asio::any_io_executor control, asio::thread_poo
       // Counted with all else that masters are asked.
       metrics_{registry,
                {.who = "master",
-                .log = "DC/OS's overlay",
+                .log = "DC/OS overlay",
                 .problems = "muster_mesos_problems_total",
                 .expiry = "muster_mesos_certificate_expiry_timestamp_seconds"}},
       asker_{std::move(control),
@@ -81,7 +81,7 @@ asio::awaitable<Result<NetworkAdoption::Given, std::string>> NetworkAdoption::as
   if (!url) co_return url.error();
   auto addresses = co_await resolver_.resolve(url->host, kConnectLimit);
   if (!addresses) {
-    co_return http::sentence(*url, "cannot find the address: " + addresses.error().message());
+    co_return http::sentence(*url, "cannot resolve the host name: " + addresses.error().message());
   }
   http::HttpRequest request;
   request.target = network::kOverlayState;
@@ -90,8 +90,9 @@ asio::awaitable<Result<NetworkAdoption::Given, std::string>> NetworkAdoption::as
   auto answer = co_await std::move(asking);
   if (!answer) co_return answer.error();
   if (answer->head.status != 200) {
-    co_return http::sentence(*url, "it answers " + std::to_string(answer->head.status) +
-                                       ", as what has no overlay, or does not lead, may do");
+    co_return http::sentence(
+        *url, "HTTP status " + std::to_string(answer->head.status) +
+                  "; check that this is the leading master and that it runs the DC/OS overlay");
   }
   std::string body;
   const std::string broken = co_await http::read_answer(answer->session, answer->head, body,
@@ -111,7 +112,8 @@ cluster::SubnetMap NetworkAdoption::fitting(const Given& given) {
     if (network == config_.networks.all.end()) continue;
     if (one.subnet.length != kNodeSubnetLength || !network->subnet.contains(one.subnet.address)) {
       trouble_ = "network.adopt: " + one.node.to_string() + " has " + one.subnet.to_string() +
-                 " of " + one.network + ", which is no /24 of " + network->subnet.to_string();
+                 " in network " + one.network + ", which is not a /24 within " +
+                 network->subnet.to_string();
       continue;
     }
     // The oldest there is: nothing that is given later takes its place.

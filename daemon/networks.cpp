@@ -80,8 +80,8 @@ void Networks::serve_names() {
     const IpAddress at = network::node_address(own.front());
     const std::string why = serve_names_(at);
     if (why.empty()) continue;
-    names_trouble_ = "containers of " + network.name + " ask " + at.to_string() +
-                     " for names, where muster cannot listen: " + why;
+    names_trouble_ = "DNS is unavailable in network " + network.name + ": cannot listen on " +
+                     at.to_string() + ": " + why;
   }
 }
 
@@ -158,16 +158,18 @@ void Networks::forget_former() const {
     (void)replace_file(file, std::as_bytes(std::span{none}));
     const auto done = network::remove_from_kernel();
     if (!done) {
-      spdlog::warn("network: none is configured, but what an earlier run has made stays: {}",
-                   done.error().message());
+      spdlog::warn(
+          "network: no overlay network is configured, but the previous one could not be removed: "
+          "{}",
+          done.error().message());
     } else if (!done->users.empty()) {
       spdlog::warn(
-          "network: none is configured, but containers still use what an earlier run has made "
-          "({}): it goes when muster starts after they have ended",
+          "network: no overlay network is configured, but containers still use the previous one "
+          "({}); restart muster after they exit to remove it",
           network::some_of(done->users));
     } else {
       std::filesystem::remove(file, ignored);
-      spdlog::info("network: none is configured any more: the tunnel and its rules are removed");
+      spdlog::info("network: no overlay network is configured; removed the tunnel and its rules");
     }
   });
 }
@@ -278,9 +280,9 @@ void Networks::note_lost(const cluster::SubnetMap& before) {
     if (record.node != own || now == subnets_.all().end() || now->second.node == own) continue;
     unreached_.push_back(key.subnet.to_string());
     spdlog::error(
-        "network: {} of {} is the subnet of {}, which had it before this node was given it, too: "
-        "containers here with an address of it are not reached from elsewhere until they are "
-        "started anew",
+        "network: subnet {} of network {} was assigned twice and belongs to {}, which had it "
+        "first; local containers in that subnet are unreachable from other nodes until you restart "
+        "them",
         key.subnet.to_string(), key.network, now->second.node.to_string());
   }
 }
@@ -407,7 +409,7 @@ void Networks::keep_files(const network::NodeFile& node) {
         return;
       }
       written_ = {};  // again, with the next look
-      log_once_.warn("network: cannot write what containers start from: " + error);
+      log_once_.warn("network: cannot write the network files that new containers need: " + error);
     });
   });
 }

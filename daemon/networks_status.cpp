@@ -23,18 +23,18 @@ struct Networks::Gauges {
   using Family = prometheus::Family<prometheus::Gauge>;
   explicit Gauges(prometheus::Registry& registry)
       : nodes{family(registry, prometheus::BuildGauge(), "muster_network_nodes",
-                     "Other nodes whose containers are reached from here")
+                     "Other nodes that this node routes overlay network traffic to")
                   .Add({})},
         smaller{family(registry, prometheus::BuildGauge(), "muster_network_smaller_paths",
-                       "Nodes at which full-sized packets do not arrive")
+                       "Nodes whose path MTU is smaller than the interface MTU")
                     .Add({})},
         mended{family(registry, prometheus::BuildCounter(), "muster_network_mended_total",
-                      "Times that entries for containers were put back")
+                      "Repairs of the overlay network's kernel entries")
                    .Add({})},
         addresses{family(registry, prometheus::BuildGauge(), "muster_network_addresses",
-                         "Addresses that this node has for containers")},
+                         "Container addresses in this node's subnets")},
         used{family(registry, prometheus::BuildGauge(), "muster_network_addresses_used",
-                    "Addresses that containers of this node have")} {}
+                    "Container addresses in use on this node")} {}
 
   void set(const std::string& network, std::size_t has, unsigned uses) {
     auto& [all, taken] = by_network[network];
@@ -129,11 +129,11 @@ std::vector<std::string> Networks::troubles() const {
   std::vector<std::string> out;
   if (!wanted()) return out;
   if (!config_.node.own()) {
-    out.emplace_back("this node has no address by which others reach it: node.address can name it");
+    out.emplace_back("this node has no address that other nodes can reach; set node.address");
     return out;
   }
   if (link_mtu_ == 0) {
-    out.push_back("no interface of this node has its address, " + config_.node.own()->to_string());
+    out.push_back("no local interface has the node address " + config_.node.own()->to_string());
   }
   if (overlay_ != nullptr && !overlay_->status().trouble.empty()) {
     out.push_back(overlay_->status().trouble);
@@ -141,20 +141,21 @@ std::vector<std::string> Networks::troubles() const {
   if (!names_trouble_.empty()) out.push_back(names_trouble_);
   if (adoption_ != nullptr && !adoption_->trouble().empty()) out.push_back(adoption_->trouble());
   for (const cluster::SubnetKey& key : subnets_.twice()) {
-    out.push_back("DC/OS has given " + key.subnet.to_string() + " of " + key.network +
-                  " to another node than muster: that node's containers are not reached");
+    out.push_back(
+        "DC/OS and muster assigned " + key.subnet.to_string() + " of network " + key.network +
+        " to different nodes, so containers on the node that DC/OS chose are unreachable");
   }
   for (const auto& [node, size] : paths_.smaller()) {
-    out.push_back("packets of more than " + std::to_string(size) + " octets do not arrive at " +
-                  node.to_string() + ": a smaller MTU lies on the way than its interface says");
+    out.push_back("packets larger than " + std::to_string(size) + " bytes do not arrive at " +
+                  node.to_string() + ": the path MTU is smaller than the interface MTU");
   }
-  if (!disk_trouble_.empty()) out.push_back("node.json cannot be written: " + disk_trouble_);
+  if (!disk_trouble_.empty()) out.push_back("cannot write node.json: " + disk_trouble_);
   for (const std::string& network : subnets_.full()) {
-    out.push_back("all subnets of " + network + " are given: a node waits for one");
+    out.push_back("network " + network + " has no free subnet, and a node is waiting for one");
   }
   for (const std::string& subnet : unreached_) {
-    out.push_back("containers here with an address of " + subnet +
-                  " are not reached from elsewhere: start them anew");
+    out.push_back("local containers with an address in " + subnet +
+                  " are unreachable from other nodes; restart them");
   }
   for (const ContainerNetwork& settings : config_.networks.all) {
     const std::uint32_t here = cluster::settings_of(settings);

@@ -12,10 +12,9 @@ void require_gossip_key(const Config& config) {
   if (!gossip.enabled || gossip.insecure || !gossip.key_file.empty()) return;
   const IpAddress at = gossip_listen(config).front().address;
   if (at.is_loopback()) return;
-  throw ConfigError{
-      "gossip.key_file: expected the cluster's key, the same on every node (openssl rand -hex 32), "
-      "or gossip.insecure = true: without, " +
-      at.to_string() + " is not listened on"};
+  throw ConfigError{"gossip.key_file: cannot listen on " + at.to_string() +
+                    " without a gossip key; create one with `openssl rand -hex 32` and use it on "
+                    "every node, or set gossip.insecure = true"};
 }
 
 void try_start(const Config& config, const std::function<void(const std::string&)>& later) {

@@ -116,8 +116,8 @@ mesos::AgentPollerOptions agent_options(const Config& config) {
   }
   if (from.agent.empty() && !at) {
     throw Unavailable{
-        "mesos.agent: expected a URL like \"http://10.0.0.1:5051\": this node has no "
-        "address yet by which to find its agent"};
+        "mesos.agent: cannot locate the local Mesos agent because this node has no address yet; "
+        "set a URL like \"http://10.0.0.1:5051\""};
   }
   const auto url =
       mesos::MasterUrl::parse(from.agent.empty() ? "http://" + to_string(*at) : from.agent);

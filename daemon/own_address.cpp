@@ -131,13 +131,13 @@ std::optional<OwnAddress> find_own_address(const std::vector<Peer>& peers, Durat
     for (const IpAddress& to : literal ? std::vector{*literal} : look_up(peer.host, left)) {
       const auto source = source_towards(to);
       if (!source) continue;
-      return OwnAddress{*source,
-                        "this node reaches " + peer.host + " (" + peer.option + ") from it", true};
+      return OwnAddress{
+          *source, "source address of the route to " + peer.host + " (" + peer.option + ')', true};
     }
   }
   for (const IpAddress& anybody : {kAnybodyV4, kAnybodyV6}) {
     if (const auto source = source_towards(anybody)) {
-      return OwnAddress{*source, "it is that of the default route", false};
+      return OwnAddress{*source, "source address of the default route", false};
     }
   }
   return std::nullopt;

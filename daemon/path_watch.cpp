@@ -74,8 +74,8 @@ void PathWatch::note(const Path& path, std::optional<std::uint32_t> size) {
   } else if (known == smaller_.end() || known->second != *size) {
     smaller_[path.node] = found_last_ = *size;
     spdlog::warn(
-        "network: of containers' packets to {} only those of up to {} octets arrive, though "
-        "its MTU promises {}: the way there is made as small",
+        "network: the path to {} carries container packets of at most {} bytes instead of {}; "
+        "lowering the MTU of the route",
         path.node.to_string(), *size, path.mtu);
     on_news_();
   }

@@ -113,7 +113,7 @@ std::string port_owner(const std::vector<Endpoint>& wanted, Transport transport,
     const Socket found = find_socket(proc / "net" / table, tcp, wanted);
     if (found.inode.empty()) continue;
     const std::string program = holder(proc, found.inode);
-    return program.empty() ? "a program of user " + found.user : program;
+    return program.empty() ? "a process of user " + found.user : program;
   }
   return {};
 }
@@ -123,14 +123,14 @@ std::string bind_advice(const ErrorCode& error, const std::vector<Endpoint>& wan
   namespace errc = boost::system::errc;
   if (error == errc::address_in_use) {
     const std::string owner = port_owner(wanted);
-    return ": " + (owner.empty() ? "another program" : owner) +
-           " has it; stop that, or name another address in " + option;
+    return ": " + (owner.empty() ? "another process" : owner) +
+           " is using it; stop that process, or set a different address in " + option;
   }
   if (error == errc::address_not_available) {
-    return ": this machine has no such address; " + option + " names it";
+    return ": this host does not have that address; correct " + option;
   }
   if (error == errc::permission_denied) {
-    return ": ports below 1024 need root or CAP_NET_BIND_SERVICE, which muster.service has";
+    return ": ports below 1024 require root or CAP_NET_BIND_SERVICE, which muster.service grants";
   }
   return {};
 }

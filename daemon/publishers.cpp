@@ -22,7 +22,7 @@ std::vector<gossip::Key> read_key_file(const std::filesystem::path& path, std::s
   std::vector<gossip::Key> keys;
   if (path.empty()) return keys;
   const std::string wanted = std::to_string(most) + (most == 1 ? " key" : " keys") +
-                             " of 64 hexadecimal digits, one a line";
+                             " of 64 hexadecimal digits, one per line";
   require_private(path, option);
   std::ifstream file{path, std::ios::binary};
   std::istringstream in{text_of_file(std::string{std::istreambuf_iterator<char>{file}, {}})};
@@ -40,8 +40,8 @@ std::vector<gossip::Key> read_key_file(const std::filesystem::path& path, std::s
   }
   if (keys.empty()) {
     throw ConfigError{path.string() + ": " + std::string{option} +
-                      ": expected a file with at most " + wanted +
-                      ", as `muster keys new` prints them"};
+                      ": the file contains no key; expected at most " + wanted +
+                      " (create one with `muster keys new`)"};
   }
   return keys;
 }
@@ -50,18 +50,18 @@ Publishers::Publishers(const Config& config, NodeId self) : self_{std::move(self
   if (config.gossip.publishers.empty()) return;
   for (const std::string& text : config.gossip.publishers) {
     const auto key = gossip::parse_public_key(text);
-    if (!key) throw ConfigError{"gossip.publishers: no public key: " + text};
+    if (!key) throw ConfigError{"gossip.publishers: invalid public key: " + text};
     listed_.push_back(*key);
   }
   const auto keys = read_key_file(config.gossip.signing_key_file, "gossip.signing_key_file", 1);
   const auto secret = keys.empty() ? std::nullopt : std::optional{keys.front()};
   notary_ = std::make_shared<const gossip::SodiumNotary>(config.gossip.cluster, listed_, secret);
   if (notary_->signs()) return;
-  hindrance_ = secret ? "gossip.publishers does not list its key, " +
+  hindrance_ = secret ? "gossip.publishers does not include this node's public key " +
                             gossip::to_string(gossip::public_key(*secret))
-                      : "gossip.publishers is set, and it has no gossip.signing_key_file";
+                      : "gossip.publishers is set, but this node has no gossip.signing_key_file";
   if (config.mesos.speaks) {
-    throw ConfigError{"mesos.source: with \"agent\" this node would have to sign what runs here: " +
+    throw ConfigError{"mesos.source: \"agent\" requires this node to sign its tasks: " +
                       hindrance_};
   }
 }

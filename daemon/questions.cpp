@@ -43,17 +43,17 @@ std::string why_not(const NodeSaid& node) {
     case Said::answer:
       return "";
     case Said::nothing:
-      return "does not answer";
+      return "did not respond";
     case Said::too_old:
-      return "runs a release that is too old to answer";
+      return "runs a muster version that does not support this query";
     case Said::too_long:
-      return "has more to say than fits";
+      return "exceeded the response size limit";
     case Said::down:
       return node.status == MemberStatus::left          ? "was stopped"
-             : node.status == MemberStatus::daemon_down ? "has a daemon that is down"
-                                                        : "is a host that is down";
+             : node.status == MemberStatus::daemon_down ? "has an unreachable daemon"
+                                                        : "is down";
     case Said::busy:
-      return "was not asked: this node asks too much already";
+      return "was not queried because too many queries are in progress";
   }
   return "";
 }

@@ -50,7 +50,7 @@ class Attempt : public std::enable_shared_from_this<Attempt> {
           ErrorCode ignored;
           socket.close(ignored);
           if (error == asio::error::operation_aborted) {
-            self->failed_ += what + " does not answer\n";
+            self->failed_ += what + " timed out\n";
           } else if (error) {
             self->failed_ += what + ' ' + error.message() + '\n';
           }
@@ -63,9 +63,10 @@ class Attempt : public std::enable_shared_from_this<Attempt> {
                    [self = shared_from_this(), expected](const std::exception_ptr& failure,
                                                          Result<std::vector<IpAddress>> found) {
                      if (failure || !found) {
-                       self->failed_ += "name is not found\n";
+                       self->failed_ += "name does not resolve\n";
                      } else if (std::ranges::find(*found, expected) == found->end()) {
-                       self->failed_ += "name leads to " + found->front().to_string() + '\n';
+                       self->failed_ += "name resolves to the wrong address " +
+                                        found->front().to_string() + '\n';
                      }
                      self->end_one();
                    });

@@ -35,8 +35,8 @@ Saver::Saver(asio::any_io_executor control, asio::any_io_executor disk, Duration
       rng_{seed},
       waiting_since_{prometheus::BuildGauge()
                          .Name("muster_cluster_unsaved_since_timestamp_seconds")
-                         .Help("Unix time since when changes wait to be written to the state "
-                               "directory; 0: none do")
+                         .Help("Unix time of the oldest change that is not yet saved to the state "
+                               "directory, or 0 if there is none")
                          .Register(registry)
                          .Add({})},
       begin_{std::move(begin)},

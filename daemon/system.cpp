@@ -80,7 +80,7 @@ std::string how_to_install(Package package, const std::string& kernel, const fs:
   const auto manager = std::ranges::find_if(
       kManagers, [&root](const Manager& one) { return has_program(root, one.program); });
   if (manager == kManagers.end()) {
-    return "this system has no package manager that muster knows: a newer image of it may help";
+    return "no supported package manager was found; try a newer image of this operating system";
   }
   std::string name = package == Package::certificates ? manager->certificates : "iptables";
   if (package == Package::kernel_modules) {
@@ -111,17 +111,18 @@ std::vector<std::string> absent_modules(std::string_view name, const std::string
 
 std::vector<lb::Finding> check_system(const fs::path& root) {
   const std::string name = release_value(root, "PRETTY_NAME");
-  std::vector<lb::Finding> found{
-      {Level::good, (name.empty() ? "an unnamed system" : name) + ", Linux " + running_kernel()}};
+  std::vector<lb::Finding> found{{Level::good, (name.empty() ? "unknown distribution" : name) +
+                                                   ", Linux " + running_kernel()}};
   const http::Authorities authorities = http::system_authorities(root);
   if (authorities.place.empty()) {
-    found.push_back({Level::advice,
-                     "this system names nobody whom to believe: https:// masters and tls:// "
-                     "upstreams need a ca_file",
-                     how_to_install(Package::certificates, running_kernel(), root)});
+    found.push_back(
+        {Level::advice,
+         "no system CA bundle found: https:// masters and tls:// upstreams require a ca_file",
+         how_to_install(Package::certificates, running_kernel(), root)});
   } else {
-    found.push_back({Level::good, authorities.place.string() + " names whom https:// and tls:// "
-                                                               "believe without a ca_file"});
+    found.push_back(
+        {Level::good, authorities.place.string() +
+                          " is the default CA bundle for https:// and tls:// connections"});
   }
   return found;
 }
@@ -136,9 +137,10 @@ std::vector<lb::Finding> check_installed(std::string_view name, const fs::path& 
   }
   const bool has_tables = absent_modules("nft", kernel, root).empty();
   if (name == "ipvs" && !has_tables && !has_program(root, "iptables-restore")) {
-    found.push_back({Level::missing,
-                     "iptables, which guards IPVS where nf_tables is missing, is not installed",
-                     how_to_install(Package::iptables, kernel, root)});
+    found.push_back(
+        {Level::missing,
+         "iptables is not installed; the ipvs driver requires it on kernels without nf_tables",
+         how_to_install(Package::iptables, kernel, root)});
   }
   return found;
 }

@@ -34,8 +34,8 @@ SystemUpstreams system_upstreams(const std::vector<Endpoint>& own,
   out.servers = visible ? dns::name_servers(behind.string(), own) : resolved;
   if (out.servers.empty()) {
     out.problem = (visible ? behind : root / "etc/resolv.conf").string() +
-                  " names no server besides muster: names outside the cluster are refused; give "
-                  "dns.upstreams the servers that know them";
+                  " lists no name server other than muster, so queries for external names are "
+                  "refused; set dns.upstreams";
   }
   return out;
 }

@@ -151,11 +151,11 @@ Work WatchedLists::answer(const HttpRequest& request, Make make) {
   const char* const end = wanted.data() + wanted.size();
   const auto [at, error] = std::from_chars(wanted.data(), end, index);
   if (error != std::errc{} || at != end) {
-    return refuse("index: expected the number that an answer had in Muster-Index, or 0");
+    return refuse("index: expected the Muster-Index value of a previous response, or 0");
   }
   const std::string_view limit = parameter(request, "wait");
   const auto patience = limit.empty() ? kDefaultWait : parse_wait(limit);
-  if (!patience) return refuse("wait: expected a time like 60s or 5m");
+  if (!patience) return refuse("wait: expected a duration like 60s or 5m");
   if (index == 0 || index != index_of(list)) return with_index(std::move(list), make());
   return metrics::work_after(
       [self = shared_from_this(), list = std::move(list), index,
@@ -199,7 +199,8 @@ asio::awaitable<Work> WatchedLists::look(const std::string& list, std::uint64_t 
     try {
       response = work.make();
     } catch (const std::exception&) {
-      return HttpResponse{500, "text/plain; charset=utf-8", "the answer could not be made\n", {}};
+      return HttpResponse{
+          500, "text/plain; charset=utf-8", "internal error while building the response\n", {}};
     }
     if (response.status == kGood) made = note(list, response);
     if (made != index || late) metrics::compress(response);  // once for all that wait
