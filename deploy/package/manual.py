@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes muster.toml(5) from the table of keys in docs/configuration.md: manual.py FILE >muster.toml.5"""
+"""Generates muster.toml(5) from the table of keys in docs/configuration.md: manual.py FILE >muster.toml.5"""
 
 import pathlib
 import re
@@ -11,12 +11,17 @@ muster.toml \\- configuration of the muster daemon
 .SH SYNOPSIS
 .I /etc/muster/muster.toml
 .SH DESCRIPTION
-TOML. A mistake costs one line with the file, the line, the key and what was expected, and exit
-status 2, before any socket is opened; a key that is not known is a mistake.
-SIGHUP applies what is marked so below; the rest takes effect at the next start, which interrupts no
-connection.
+The muster daemon reads its configuration from this TOML file.
+If a value is invalid or a key is unknown, the daemon reports the file, line and key, and exits with
+status 2 before it opens any socket.
+Run
+.B muster check\\-config
+to validate the file.
 .PP
-The least that works:
+SIGHUP applies the keys that are marked as reloadable.
+Other changes require a restart, which does not interrupt VIP connections.
+.PP
+A minimal configuration lists the Mesos masters:
 .PP
 .EX
 [mesos]
@@ -34,7 +39,7 @@ def roff(markdown: str) -> str:
 def main() -> int:
     rows = [line for line in pathlib.Path(sys.argv[1]).read_text().splitlines() if line.startswith("| `")]
     if not rows:
-        print("manual.py: no table of keys", file=sys.stderr)
+        print("manual.py: the input file contains no table of configuration keys", file=sys.stderr)
         return 1
     print(HEAD)
     for row in rows:
@@ -45,7 +50,7 @@ def main() -> int:
         if default:
             print(f"Default: {roff(default)}.")
         if live:
-            print("SIGHUP applies it.")
+            print("Reloadable with SIGHUP.")
     print(".SH SEE ALSO\n.BR muster (1)")
     return 0
 
