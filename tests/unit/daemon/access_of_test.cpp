@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/support/skip.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::daemon {
@@ -12,7 +13,7 @@ namespace {
 namespace fs = std::filesystem;
 
 TEST_CASE("whether another user can read a file is what the kernel says") {
-  if (::geteuid() != 0) return;  // only root can become somebody else
+  if (::geteuid() != 0) return muster::testing::skip("needs root to switch users");
   const muster::testing::TestFolder folder;
   const fs::path file = folder.put("muster.toml", "");
   const auto set = [&](const fs::path& path, unsigned mode) {

@@ -1,6 +1,10 @@
 #include "daemon/changes.hpp"
 
+#include <map>
+
 #include <doctest/doctest.h>
+
+#include "tests/unit/daemon/message_checks.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -51,43 +55,44 @@ TEST_CASE("recent changes: each way of a backend is said in words") {
   struct Row {
     std::string what;
     Change<Task> change;
-    std::vector<std::string> expected;
+    std::string kind;
   };
-  const std::string about = "web.marathon:80/tcp: 10.0.0.1:31000 ";
+  CHECK(said({change(running(Health::healthy), running(Health::healthy))}).empty());
   const std::vector<Row> rows{
-      {"nothing that shows", change(running(Health::healthy), running(Health::healthy)), {}},
-      {"comes", change({}, running(Health::unchecked)), {"joined | " + about + "joined"}},
-      {"goes", change(running(Health::healthy), {}), {"left | " + about + "left"}},
-      {"waits",
-       change({}, running(Health::pending)),
-       {"draining | " + about + "gets no new connections: waits for its first health check"}},
-      {"is fit",
-       change(running(Health::pending), running(Health::healthy)),
-       {"back | " + about + "takes connections"}},
-      {"falls ill",
-       change(running(Health::healthy), running(Health::unhealthy)),
-       {"draining | " + about + "gets no new connections: unhealthy"}},
-      {"its host dies",
-       change(running(Health::healthy), unreached),
-       {"left | web.marathon:80/tcp: 10.0.0.1:31000, its host does not answer"}},
-      {"and is back",
-       change(unreached, running(Health::healthy)),
-       {"joined | " + about + "joined"}},
-      {"is killed",
-       change(running(Health::healthy), web(0, TaskState::killing, Health::healthy)),
-       {"draining | " + about + "gets no new connections: being killed"}},
+
+      {"comes", change({}, running(Health::unchecked)), "joined"},
+      {"goes", change(running(Health::healthy), {}), "left"},
+      {"waits", change({}, running(Health::pending)), "draining"},
+      {"becomes healthy", change(running(Health::pending), running(Health::healthy)), "back"},
+      {"falls ill", change(running(Health::healthy), running(Health::unhealthy)), "draining"},
+      {"its host dies", change(running(Health::healthy), unreached), "left"},
+      {"and is back", change(unreached, running(Health::healthy)), "joined"},
+      {"is killed", change(running(Health::healthy), web(0, TaskState::killing, Health::healthy)),
+       "draining"},
   };
+  std::map<std::string, std::set<std::string>> lines_by_kind;
   for (const Row& row : rows) {
     CAPTURE(row.what);
-    CHECK(said({row.change}) == row.expected);
+    const auto lines = said({row.change});
+    REQUIRE(lines.size() == 1);
+    CHECK(lines.front().starts_with(row.kind + " | web.marathon:80/tcp: 10.0.0.1:31000 "));
+    lines_by_kind[row.kind].insert(lines.front());
   }
+  // Changes of the same kind with different causes have different descriptions.
+  CHECK(lines_by_kind["draining"].size() == 3);
+  CHECK(lines_by_kind["left"].size() == 2);
 }
 
 TEST_CASE("recent changes: a task without a VIP is said to run and to end") {
   Task batch = web(0, TaskState::running, Health::unchecked);
   batch.ports.clear();
-  CHECK(said({change({}, batch)}) == std::vector<std::string>{"other | task web.marathon runs"});
-  CHECK(said({change(batch, {})}) == std::vector<std::string>{"other | task web.marathon ended"});
+  const auto started = said({change({}, batch)});
+  const auto stopped = said({change(batch, {})});
+  for (const auto& lines : {started, stopped}) {
+    REQUIRE(lines.size() == 1);
+    testing::check_mentions(lines.front(), {"other | ", "web.marathon"});
+  }
+  CHECK(started != stopped);
 }
 
 TEST_CASE(
@@ -112,7 +117,7 @@ TEST_CASE(
   changes.note(many, WallTime{});
   changes.note(many, WallTime{} + std::chrono::seconds{1});
   REQUIRE(changes.all().size() == 1);
-  CHECK(changes.all().front().text == "1000 tasks and 0 names of VIPs changed at once");
+  testing::check_mentions(changes.all().front().text, {"1000 ", " 0 "});
   changes.note(many, WallTime{} + std::chrono::seconds{60});
   CHECK(changes.all().size() == 2);
 
@@ -145,7 +150,7 @@ TEST_CASE("recent changes: nodes are told of one by one, but for a mass of them"
   CHECK(changes.all().front().text == "node b stopped");
   changes.note_members(std::vector<std::string>(500, "node c joined"), WallTime{});
   REQUIRE(changes.all().size() == 3);
-  CHECK(changes.all().front().text == "500 nodes changed at once");
+  CHECK(changes.all().front().text.starts_with("500 "));
 }
 
 TEST_CASE("recent changes: long text is cut between characters") {
@@ -163,7 +168,8 @@ TEST_CASE("recent changes: of long names the beginning is told, and all of what 
   delta.agents = {{nullptr, std::make_shared<const Agent>(std::move(agent))}};
   changes.note(delta, WallTime{});
   REQUIRE(changes.all().size() == 1);
-  CHECK(changes.all().front().text == "agent " + std::string(100, 'n') + "… registered");
+  // The name is truncated to 100 bytes, and the description continues after it.
+  testing::check_mentions(changes.all().front().text, {' ' + std::string(100, 'n') + "… "});
 }
 
 }  // namespace

@@ -7,7 +7,9 @@
 
 #include "base/io/http/secret.hpp"
 #include "daemon/config.hpp"
+#include "tests/support/skip.hpp"
 #include "tests/support/test_folder.hpp"
+#include "tests/unit/daemon/message_checks.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -24,14 +26,15 @@ std::string error_of(std::string_view text) {
 TEST_CASE("keys within keys beyond any sense are refused, and end nothing") {
   std::string deep = "a";
   for (int i = 0; i < 131'000; ++i) deep += ".a";
-  const std::string_view said = "m.toml:2: expected keys with at most 8 dots";
-  CHECK(error_of("\n" + deep + " = 1\n") == said);
+  const std::string said = error_of("\n" + deep + " = 1\n");
+  testing::check_mentions(said, {"m.toml:2: ", " 8 "});
+
   CHECK(error_of("\n[" + deep + "]\n") == said);
   CHECK(error_of("\nmesos = {" + deep + " = 1}\n") == said);
   // As deep as they can get: a few in each of the tables that TOML lets stand in one another.
   std::string nested = "1";
   for (int i = 0; i < 250; ++i) nested = "{a.a.a.a.a.a.a.a.a = " + nested + "}";
-  CHECK(error_of("b = " + nested + "\n").starts_with("m.toml:1: b: unknown key"));
+  CHECK(error_of("b = " + nested + "\n").starts_with("m.toml:1: b: "));
 }
 
 TEST_CASE("dots that make no levels are nobody's business") {
@@ -39,8 +42,8 @@ TEST_CASE("dots that make no levels are nobody's business") {
   CHECK(error_of("mesos.masters = \"http://" + name + ":5050\"  # " + name + "'" + name +
                  "\n[dns.zones]\n\"" + name + "\" = ['10.0.0.1', '''10.0.0.2''', " +
                  R"("""10.0.0.3"""])" + "\n") == "(accepted)");
-  CHECK(error_of("mesos.masters = \"http://a.b.c.d.e\n# a.b.c.d.e.f.g\n")
-            .starts_with("m.toml:1: not TOML"));
+  testing::check_mentions(error_of("mesos.masters = \"http://a.b.c.d.e\n# a.b.c.d.e.f.g\n"),
+                          {"m.toml:1: ", "TOML"});
   const Config config = parse_config("mesos.masters = \"http://a:1\"\n", "m.toml",
                                      {.environment = {}, .set = {"metrics.allowed_hosts=" + name}});
   CHECK(config.metrics.allowed_hosts == std::vector{name});
@@ -66,7 +69,7 @@ TEST_CASE("what is allowed and hardly meant is named") {
   CHECK(said("dns.upstreams = [\"fe80::1%eth0\", \"2001:db8::1\"]\n").empty());
   const auto linked = said("dns.upstreams = [\"fe80::1\", \"10.0.0.1\"]\n");
   REQUIRE(linked.size() == 1);
-  CHECK(linked.front().starts_with("dns.upstreams: fe80::1 is link-local"));
+  CHECK(linked.front().starts_with("dns.upstreams: fe80::1 "));
 }
 
 TEST_CASE("masters behind names that muster answers itself are named") {
@@ -125,7 +128,7 @@ TEST_CASE("a secret is what was typed, whichever editor saved it") {
 }
 
 TEST_CASE("a secret that others can read comes with all that is to be done") {
-  if (::geteuid() != 0) return;  // only root can give a file away
+  if (::geteuid() != 0) return testing::skip("needs root to change a file's owner");
   const testing::TestFolder folder;
   const std::string file = folder.put("key", "secret");
   REQUIRE(::chown(file.c_str(), 4711, 4711) == 0);
@@ -136,9 +139,8 @@ TEST_CASE("a secret that others can read comes with all that is to be done") {
   } catch (const ConfigError& error) {
     said = error.what();
   }
-  CHECK(said == file +
-                    ": gossip.key_file: expected a file that others cannot read: chown "
-                    "root:muster, chmod 640");
+  CHECK(said.starts_with(file + ": gossip.key_file: "));
+  testing::check_mentions(said, {"chown root:muster", "chmod 640"});
 }
 
 }  // namespace

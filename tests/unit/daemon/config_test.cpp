@@ -6,10 +6,13 @@
 #include <set>
 #include <string>
 #include <unistd.h>
+#include <vector>
 
 #include <doctest/doctest.h>
 
+#include "tests/support/golden.hpp"
 #include "tests/support/test_folder.hpp"
+#include "tests/unit/daemon/message_checks.hpp"
 
 using namespace muster;
 using namespace muster::daemon;
@@ -25,236 +28,340 @@ std::string error_of(std::string_view text) {
   return "(accepted)";
 }
 
+struct InvalidConfig {
+  std::string description;
+  std::string text;
+  std::string location;  // the start of the error: file, line and key
+  std::vector<std::string> identifiers = {};
+};
+
+const std::vector<InvalidConfig> kInvalidConfigs{
+    {"nothing at all", "", "m.toml: mesos.masters: "},
+    {"not TOML", "[mesos\n", "m.toml:1: ", {"TOML"}},
+    {"a section that does not exist",
+     "[mesos]\nmasters=\"http://a:1\"\n[dsn]\n",
+     "m.toml:3: dsn: ",
+     {"\"dns\"",
+      "vip, node, mesos, marathon, dns, gossip, lb, edge, network, metrics, state, control, log"}},
+    {"a key that does not exist",
+     "[mesos]\nmaster=\"http://a:1\"\n",
+     "m.toml:2: mesos.master: ",
+     {"\"masters\"", "[mesos]", "masters, observer"}},
+    {"a VIP as a table", "[vip]\nname = \"db:1\"\n", "m.toml:1: vip: ", {"[[vip]]"}},
+    {"a VIP without backends", "[[vip]]\nname = \"db:1\"\n", "m.toml:1: vip: ", {"backends"}},
+    {"a VIP without a port",
+     "[[vip]]\nname = \"db\"\nbackends = [\"10.0.0.9:1\"]\n",
+     "m.toml:2: vip.name: ",
+     {"65535"}},
+    {"a VIP with an address for a name",
+     "[[vip]]\nname = \"10.0.0.8:1\"\nbackends = [\"10.0.0.9:1\"]\n", "m.toml:2: vip.name: "},
+    {"a backend without a port",
+     "[[vip]]\nname = \"db:1\"\nbackends = [\"10.0.0.9\"]\n",
+     "m.toml:3: vip.backends: ",
+     {"\"10.0.0.9\""}},
+    {"a backend that is the node itself",
+     "[[vip]]\nname = \"db:1\"\nbackends = [\"127.0.0.1:1\"]\n",
+     "m.toml:3: vip.backends: ",
+     {"127.0.0.1:1"}},
+    {"a VIP's key that does not exist", "[[vip]]\nname = \"db:1\"\nbackend = [\"10.0.0.9:1\"]\n",
+     "m.toml:1: vip: "},
+    {"a VIP twice",
+     "[[vip]]\nname = \"db:1\"\nbackends = \"10.0.0.9:1\"\n[[vip]]\nname = \"/db:1\"\n"
+     "backends = \"10.0.0.8:1\"\n",
+     "m.toml:4: vip: "},
+    {"a backend among the VIPs",
+     "[[vip]]\nname = \"db:1\"\nbackends = \"11.0.0.9:1\"\n[mesos]\nmasters = \"http://a:1\"\n",
+     "m.toml: vip.backends: ",
+     {"11.0.0.9:1", "11.0.0.0/8"}},
+    {"a network without a subnet",
+     "[network.dcos]\ndocker = true\n",
+     "m.toml:1: network.dcos: ",
+     {"subnet"}},
+    {"a network that is no table",
+     "[network]\nsubnet = \"9.0.0.0/8\"\n",
+     "m.toml:2: network.subnet: ",
+     {"\"9.0.0.0/8\""}},
+    {"a network too small for two nodes",
+     "[network.dcos]\nsubnet = \"9.0.0.0/24\"\n",
+     "m.toml:2: network.dcos.subnet: ",
+     {"/23"}},
+    {"a network with bits behind its length", "[network.dcos]\nsubnet = \"9.0.0.1/8\"\n",
+     "m.toml:2: network.dcos.subnet: "},
+    {"an IPv6 network that is no /64",
+     "[network.dcos]\nsubnet = \"9.0.0.0/8\"\nsubnet6 = \"fd01:b::/48\"\n",
+     "m.toml:3: network.dcos.subnet6: ",
+     {"/64"}},
+    {"a network with a name that Docker has", "[network.bridge]\nsubnet = \"9.0.0.0/8\"\n",
+     "m.toml:1: network.bridge: "},
+    {"a wrong overlay state URL",
+     "[network]\nadopt = \"http://leader.mesos:5050\"\n",
+     "m.toml:2: network.adopt: ",
+     {"/overlay-master/state"}},
+    {"two networks that overlap",
+     "[mesos]\nmasters = \"http://a:1\"\n[network.one]\nsubnet = \"9.0.0.0/8\"\n"
+     "[network.two]\nsubnet = \"9.1.0.0/16\"\n",
+     "m.toml: network.two.subnet: ",
+     {"9.1.0.0/16", "network.one", "9.0.0.0/8"}},
+    {"a network among the VIPs",
+     "[mesos]\nmasters = \"http://a:1\"\n[network.one]\nsubnet = \"11.1.0.0/16\"\n",
+     "m.toml: network.one.subnet: ",
+     {"11.1.0.0/16", "lb.vip_range_v4", "11.0.0.0/8"}},
+    {"a network with a name server in it",
+     "[mesos]\nmasters = \"http://a:1\"\n[network.one]\nsubnet = \"10.0.0.0/8\"\n[dns]\n"
+     "upstreams = [\"10.0.0.9\"]\n",
+     "m.toml: network.one.subnet: ",
+     {"10.0.0.0/8", "dns.upstreams", "10.0.0.9"}},
+    {"text without quotation marks", "[mesos]\nmasters = [http://a:1]\n", "m.toml:2: ", {"TOML"}},
+    {"YAML", "mesos:\n  masters: http://a:1\n", "m.toml:1: ", {"TOML", "key = value"}},
+    {"a section in capitals", "[DNS]\n", "m.toml:1: DNS: ", {"\"dns\""}},
+    {"the beginning of a key",
+     "[mesos]\npassword = \"x\"\n",
+     "m.toml:2: mesos.password: ",
+     {"\"password_file\""}},
+    {"a password in a master's URL",
+     "[mesos]\nmasters = \"http://u:hunter2@a:5050\"\n",
+     "m.toml:2: mesos.masters: ",
+     {"\"http://***@a:5050\""}},
+    {"a password in the agent's URL",
+     "[mesos]\nmasters = \"http://a:1\"\nsource = \"agent\"\nagent = "
+     "\"http://u:hunter2@a:5051\"\n",
+     "m.toml:4: mesos.agent: ",
+     {"\"http://***@a:5051\""}},
+    {"itself as its upstream",
+     "[mesos]\nmasters = \"http://a:1\"\n[dns]\nupstreams = [\"8.8.8.8\", \"127.0.0.1\"]\n",
+     "m.toml: dns.upstreams: ",
+     {"127.0.0.1:53"}},
+    {"a key outside of its section",
+     "masters = \"http://a:1\"\n",
+     "m.toml:1: masters: ",
+     {"[mesos]"}},
+    {"a key in another section",
+     "[dns]\nttl_seconds = 5\nipvs_drain = \"1m\"\n",
+     "m.toml:3: dns.ipvs_drain: ",
+     {"[lb]"}},
+    {"a section that is no table", "mesos = 3\n", "m.toml:1: mesos: ", {"3"}},
+    {"masters of the wrong type",
+     "[mesos]\nmasters = 5050\n",
+     "m.toml:2: mesos.masters: ",
+     {"5050"}},
+    {"one bad master in a list", "[mesos]\nmasters = [\n \"http://a:1\",\n \"b:2\"]\n",
+     "m.toml:4: mesos.masters: "},
+    {"who may observe",
+     "[mesos]\nobserver = true\n",
+     "m.toml:2: mesos.observer: ",
+     {"\"auto\"", "\"yes\"", "\"no\"", "true"}},
+    {"a name to join that is none", "[gossip]\njoin = [\"a b\"]\n", "m.toml:2: gossip.join: "},
+    {"a port to join that is none", "[gossip]\njoin = [\"node1:99999\"]\n",
+     "m.toml:2: gossip.join: "},
+    {"an unreachable advertised address", "[gossip]\nadvertise = \"0.0.0.0\"\n",
+     "m.toml:2: gossip.advertise: "},
+    {"a cluster without a name", "[gossip]\ncluster = \"\"\n", "m.toml:2: gossip.cluster: "},
+    {"a publisher's key that is none", "[gossip]\npublishers = [\"4cb5abf6\"]\n",
+     "m.toml:2: gossip.publishers: "},
+    {"two values where there can be one",
+     "[gossip]\nlisten = [\"10.0.0.1\", \"10.0.0.2\"]\n",
+     "m.toml:2: gossip.listen: ",
+     {"[ '10.0.0.1', '10.0.0.2' ]"}},
+    {"a link-local address, which has no interface here",
+     "[gossip]\nlisten = \"fe80::1\"\n",
+     "m.toml:2: gossip.listen: ",
+     {"\"fe80::1\""}},
+    {"the same of DNS", "[dns]\nlisten = [\"127.0.0.1\", \"[fe80::1]:53\"]\n",
+     "m.toml:2: dns.listen: "},
+    {"and of HTTP", "[metrics]\nlisten = \"[fe80::1]:61421\"\n", "m.toml:2: metrics.listen: "},
+    {"no value where there must be one",
+     "[gossip]\ncluster = []\n",
+     "m.toml:2: gossip.cluster: ",
+     {"[]"}},
+    {"no address for the HTTP server", "[gossip]\n[metrics]\nlisten = []\n",
+     "m.toml:3: metrics.listen: "},
+    {"a signing key without publishers",
+     "[gossip]\nsigning_key_file = \"/f\"\n",
+     "m.toml: gossip: ",
+     {"signing_key_file", "publishers"}},
+    {"a non-observer without gossip",
+     "[mesos]\nmasters = [\"http://10.0.0.1:5050\"]\nobserver = \"no\"\n",
+     "m.toml: mesos.observer: ",
+     {"[gossip]"}},
+    {"an observer without masters", "[mesos]\nobserver = \"yes\"\n[gossip]\n",
+     "m.toml: mesos.masters: "},
+    {"a driver that there is not",
+     "[lb]\ndriver = \"xdp\"\n",
+     "m.toml:2: lb.driver: ",
+     {"\"auto\"", "\"ipvs\"", "\"nft\"", "\"bpf\"", "\"xdp\""}},
+    {"VIPs all over the internet",
+     "[lb]\nvip_range_v4 = \"0.0.0.0/1\"\n",
+     "m.toml:2: lb.vip_range_v4: ",
+     {"/28"}},
+    {"a range with bits behind its length", "[lb]\nvip_range_v4 = \"12.1.0.0/8\"\n",
+     "m.toml:2: lb.vip_range_v4: "},
+    {"a range of the other family",
+     "[lb]\nvip_range_v6 = \"12.0.0.0/8\"\n",
+     "m.toml:2: lb.vip_range_v6: ",
+     {"/124"}},
+    {"a scheduler that is no name", "[lb]\nipvs_scheduler = \"w l c\"\n",
+     "m.toml:2: lb.ipvs_scheduler: "},
+    {"a ZooKeeper URL with a password and no path",
+     "[mesos]\nmasters = \"zk://u:hunter2@a:2181\"\n",
+     "m.toml:2: mesos.masters: ",
+     {"zk://***@a:2181", "/mesos"}},
+    {"a master without a port",
+     "[mesos]\nmasters = \"http://10.0.0.1\"\n",
+     "m.toml:2: mesos.masters: ",
+     {"\"http://10.0.0.1\""}},
+    {"masters in one text",
+     "[mesos]\nmasters = \"http://a:5050,http://b:5050\"\n",
+     "m.toml:2: mesos.masters: ",
+     {"http://a:5050,http://b:5050"}},
+    {"an agent without a port",
+     "[mesos]\nmasters = \"http://a:1\"\nsource = \"agent\"\nagent = \"http://a\"\n",
+     "m.toml:4: mesos.agent: ",
+     {"\"http://a\""}},
+    {"a network with bits behind its length",
+     "[dns]\ntransfer_to = \"10.0.0.1/8\"\n",
+     "m.toml:2: dns.transfer_to: ",
+     {"\"10.0.0.1/8\""}},
+    {"a CNAME outside the cluster's zones",
+     "[dns.cnames]\n\"a.example\" = \"b.mesos\"\n",
+     "m.toml:2: dns.cnames.a.example: ",
+     {"\"a.example\""}},
+    {"one port twice",
+     "[mesos]\nmasters = \"http://a:1\"\n[dns]\nhttp_listen = \"127.0.0.1:61421\"\n",
+     "m.toml: metrics.listen: ",
+     {"127.0.0.1:61421", "dns.http_listen"}},
+    {"one port on all addresses and on one",
+     "[mesos]\nmasters = \"http://a:1\"\n[metrics]\nlisten = [\"0.0.0.0:1\", \"10.0.0.1:1\"]\n",
+     "m.toml: metrics.listen: ",
+     {"0.0.0.0:1"}},
+    {"one ingress port for HTTP and HTTPS",
+     "[mesos]\nmasters = \"http://a:1\"\n[edge]\ngroups = \"*\"\nhttps_port = 80\n",
+     "m.toml: edge.https_port: ",
+     {"0.0.0.0:80", "edge.http_port"}},
+    {"a port among the service ports",
+     "[mesos]\nmasters = \"http://a:1\"\n[edge]\ngroups = \"*\"\nports = \"9000-9100\"\n",
+     "m.toml: edge.ports: ",
+     {"0.0.0.0:9090", "edge.health_port"}},
+    {"two ZooKeepers", "[mesos]\nmasters = [\"zk://a/m\",\n \"zk://b/m\"]\n",
+     "m.toml:3: mesos.masters: "},
+    {"ZooKeeper and masters",
+     "[mesos]\nmasters = [\"zk://a/m\", \"http://b:5050\"]\n",
+     "m.toml: mesos.masters: ",
+     {"zk://"}},
+    {"two passwords of ZooKeeper",
+     "[mesos]\nmasters = \"zk://u:p@a/m\"\nzk_auth_file = \"/f\"\n",
+     "m.toml: mesos: ",
+     {"zk://", "zk_auth_file"}},
+    {"https without ZooKeeper",
+     "[mesos]\nmasters = \"http://a:1\"\nhttps = true\n",
+     "m.toml: mesos: ",
+     {"https", "zk://"}},
+    {"a certificate without key",
+     "[mesos]\nmasters = \"http://a:1\"\ncert_file = \"/f\"\n",
+     "m.toml: mesos: ",
+     {"cert_file", "key_file"}},
+    {"a source there is not",
+     "[mesos]\nmasters = \"http://a:1\"\nsource = \"agents\"\n",
+     "m.toml:3: mesos.source: ",
+     {"\"master\"", "\"agent\""}},
+    {"an agent URL with the master as source",
+     "[mesos]\nmasters = \"http://a:1\"\nagent = \"http://a:5051\"\n",
+     "m.toml: mesos: ",
+     {"source = \"agent\""}},
+    {"a user of the agent without password",
+     "[mesos]\nmasters = \"http://a:1\"\nsource = \"agent\"\nagent_username = \"u\"\n",
+     "m.toml: mesos: ",
+     {"agent_username", "agent_password_file"}},
+    {"a certificate for the agent without key",
+     "[mesos]\nmasters = \"http://a:1\"\nsource = \"agent\"\nagent_cert_file = \"/f\"\n",
+     "m.toml: mesos: ",
+     {"agent_cert_file", "agent_key_file"}},
+    {"mode",
+     "[mesos]\nmode = \"pull\"\n",
+     "m.toml:2: mesos.mode: ",
+     {"\"stream\"", "\"poll\"", "\"pull\""}},
+    {"a duration without unit", "[mesos]\npoll_interval = 5\n", "m.toml:2: mesos.poll_interval: "},
+    {"a duration out of range",
+     "[mesos]\npoll_interval = \"1ms\"\n",
+     "m.toml:2: mesos.poll_interval: ",
+     {"\"1s\"", "\"1h\"", "\"1ms\""}},
+    {"two addresses of a family",
+     "[node]\naddress = [\"10.0.0.1\", \"10.0.0.2\"]\n",
+     "m.toml:2: node.address: ",
+     {"\"10.0.0.2\""}},
+    {"workers", "[dns]\nworkers = 0\n", "m.toml:2: dns.workers: ", {"64", "0"}},
+    {"listen", "[dns]\nlisten = \"localhost\"\n", "m.toml:2: dns.listen: "},
+    {"domain", "[dns]\ndomain = \"a..b\"\n", "m.toml:2: dns.domain: ", {"\"a..b\""}},
+    {"a forward zone's upstream", "[dns.zones]\n\"corp.example\" = \"ns1\"\n",
+     "m.toml:2: dns.zones.corp.example: "},
+    {"an upstream's name without TLS",
+     "[dns]\nupstreams = \"9.9.9.9#dns.quad9.net\"\n",
+     "m.toml:2: dns.upstreams: ",
+     {"\"9.9.9.9#dns.quad9.net\""}},
+    {"driver", "[lb]\ndriver = \"ipvs9\"\n", "m.toml:2: lb.driver: ", {"\"ipvs9\""}},
+    {"enabled", "[lb]\nenabled = \"yes\"\n", "m.toml:2: lb.enabled: ", {"\"yes\""}},
+    {"level",
+     "[log]\nlevel = \"loud\"\n",
+     "m.toml:2: log.level: ",
+     {"\"debug\"", "\"warning\"", "\"loud\""}},
+    {"half of the credentials",
+     "[mesos]\nmasters=\"http://a:1\"\nusername=\"u\"\n",
+     "m.toml: mesos: ",
+     {"username", "password_file"}},
+};
+
+std::string override_error(const Overrides& overrides) {
+  try {
+    (void)parse_config("[mesos]\nmasters = \"http://a:1\"\n", "m.toml", overrides);
+  } catch (const ConfigError& error) {
+    return error.what();
+  }
+  return "(accepted)";
+}
+
 }  // namespace
 
 TEST_SUITE_BEGIN("daemon/config");
 
 TEST_CASE("a wrong configuration is refused with file, line, key and what was expected") {
-  struct Row {
-    std::string what;
-    std::string_view text;
-    std::string_view error;
-  };
-  const std::string_view ok = "[mesos]\nmasters = \"http://10.0.0.1:5050\"\n";
-  const Row rows[] = {
-      {"nothing at all", "",
-       "m.toml: mesos.masters: expected at least one URL like \"http://10.0.0.1:5050\""},
-      {"not TOML", "[mesos\n", "m.toml:1: not TOML: "},
-      {"a section that does not exist", "[mesos]\nmasters=\"http://a:1\"\n[dsn]\n",
-       "m.toml:3: dsn: unknown key; is \"dns\" meant? the sections are vip, node, mesos, marathon, "
-       "dns, gossip, lb, edge, network, metrics, state, control, log"},
-      {"a key that does not exist", "[mesos]\nmaster=\"http://a:1\"\n",
-       "m.toml:2: mesos.master: unknown key; is \"masters\" meant? [mesos] has masters, "
-       "observer, "},
-      {"a VIP as a table", "[vip]\nname = \"db:1\"\n",
-       "m.toml:1: vip: expected [[vip]] instead of [vip]"},
-      {"a VIP without backends", "[[vip]]\nname = \"db:1\"\n",
-       "m.toml:1: vip: needs a name like \"db:5432\" and backends like [\"10.0.0.9:5432\"]"},
-      {"a VIP without a port", "[[vip]]\nname = \"db\"\nbackends = [\"10.0.0.9:1\"]\n",
-       "m.toml:2: vip.name: what follows the last ':' must be a port, 1 to 65535"},
-      {"a VIP with an address for a name",
-       "[[vip]]\nname = \"10.0.0.8:1\"\nbackends = [\"10.0.0.9:1\"]\n",
-       "m.toml:2: vip.name: a VIP from here has a name"},
-      {"a backend without a port", "[[vip]]\nname = \"db:1\"\nbackends = [\"10.0.0.9\"]\n",
-       "m.toml:3: vip.backends: expected addresses with ports"},
-      {"a backend that is the node itself",
-       "[[vip]]\nname = \"db:1\"\nbackends = [\"127.0.0.1:1\"]\n",
-       "m.toml:3: vip.backends: each node would look for 127.0.0.1:1 on itself"},
-      {"a VIP's key that does not exist", "[[vip]]\nname = \"db:1\"\nbackend = [\"10.0.0.9:1\"]\n",
-       "m.toml:"},
-      {"a VIP twice",
-       "[[vip]]\nname = \"db:1\"\nbackends = \"10.0.0.9:1\"\n[[vip]]\nname = \"/db:1\"\n"
-       "backends = \"10.0.0.8:1\"\n",
-       "m.toml:4: vip: this VIP is declared twice"},
-      {"a backend among the VIPs",
-       "[[vip]]\nname = \"db:1\"\nbackends = \"11.0.0.9:1\"\n[mesos]\nmasters = \"http://a:1\"\n",
-       "m.toml: vip.backends: 11.0.0.9:1 lies in the range of VIPs, 11.0.0.0/8"},
-      {"a network without a subnet", "[network.dcos]\ndocker = true\n",
-       "m.toml:1: network.dcos: needs a subnet, like \"9.0.0.0/8\""},
-      {"a network that is no table", "[network]\nsubnet = \"9.0.0.0/8\"\n",
-       "m.toml:2: network.subnet: expected a table, got \"9.0.0.0/8\""},
-      {"a network too small for two nodes", "[network.dcos]\nsubnet = \"9.0.0.0/24\"\n",
-       "m.toml:2: network.dcos.subnet: expected an IPv4 network from /8 to /23"},
-      {"a network with bits behind its length", "[network.dcos]\nsubnet = \"9.0.0.1/8\"\n",
-       "m.toml:2: network.dcos.subnet: expected an IPv4 network from /8 to /23"},
-      {"an IPv6 network that is no /64",
-       "[network.dcos]\nsubnet = \"9.0.0.0/8\"\nsubnet6 = \"fd01:b::/48\"\n",
-       "m.toml:3: network.dcos.subnet6: expected an IPv6 network of /64"},
-      {"a network with a name that Docker has", "[network.bridge]\nsubnet = \"9.0.0.0/8\"\n",
-       "m.toml:1: network.bridge: expected a name"},
-      {"an overlay that is asked for in a wrong place",
-       "[network]\nadopt = \"http://leader.mesos:5050\"\n",
-       "m.toml:2: network.adopt: expected \"http://leader.mesos:5050/overlay-master/state\""},
-      {"two networks that overlap",
-       "[mesos]\nmasters = \"http://a:1\"\n[network.one]\nsubnet = \"9.0.0.0/8\"\n"
-       "[network.two]\nsubnet = \"9.1.0.0/16\"\n",
-       "m.toml: network.two.subnet: 9.1.0.0/16 overlaps with network.one, 9.0.0.0/8"},
-      {"a network among the VIPs",
-       "[mesos]\nmasters = \"http://a:1\"\n[network.one]\nsubnet = \"11.1.0.0/16\"\n",
-       "m.toml: network.one.subnet: 11.1.0.0/16 overlaps with lb.vip_range_v4, 11.0.0.0/8"},
-      {"a network with a name server in it",
-       "[mesos]\nmasters = \"http://a:1\"\n[network.one]\nsubnet = \"10.0.0.0/8\"\n[dns]\n"
-       "upstreams = [\"10.0.0.9\"]\n",
-       "m.toml: network.one.subnet: 10.0.0.0/8 overlaps with dns.upstreams, 10.0.0.9"},
-      {"text without quotation marks", "[mesos]\nmasters = [http://a:1]\n",
-       "m.toml:2: not TOML: Error while parsing value: could not determine value type; text "
-       "stands between quotation marks"},
-      {"YAML", "mesos:\n  masters: http://a:1\n",
-       "m.toml:1: not TOML: Error while parsing key-value pair: expected '=', saw ':'; a line is"},
-      {"a section in capitals", "[DNS]\n", "m.toml:1: DNS: unknown key; is \"dns\" meant?"},
-      {"the beginning of a key", "[mesos]\npassword = \"x\"\n",
-       "m.toml:2: mesos.password: unknown key; is \"password_file\" meant?"},
-      {"a password in a master's URL", "[mesos]\nmasters = \"http://u:hunter2@a:5050\"\n",
-       "m.toml:2: mesos.masters: expected URLs like \"http://10.0.0.1:5050\", or one like "
-       "\"zk://10.0.0.1:2181/mesos\", got \"http://***@a:5050\""},
-      {"a password in the agent's URL",
-       "[mesos]\nmasters = \"http://a:1\"\nsource = \"agent\"\nagent = "
-       "\"http://u:hunter2@a:5051\"\n",
-       "m.toml:4: mesos.agent: expected a URL without user and password, which have keys of their "
-       "own, got \"http://***@a:5051\""},
-      {"itself as its upstream",
-       "[mesos]\nmasters = \"http://a:1\"\n[dns]\nupstreams = [\"8.8.8.8\", \"127.0.0.1\"]\n",
-       "m.toml: dns.upstreams: expected other name servers; 127.0.0.1:53 is muster itself"},
-      {"a key outside of its section", "masters = \"http://a:1\"\n",
-       "m.toml:1: masters: unknown key; it belongs in [mesos]"},
-      {"a key in another section", "[dns]\nttl_seconds = 5\nipvs_drain = \"1m\"\n",
-       "m.toml:3: dns.ipvs_drain: unknown key; it belongs in [lb]"},
-      {"a section that is no table", "mesos = 3\n", "m.toml:1: mesos: expected a table, got 3"},
-      {"masters of the wrong type", "[mesos]\nmasters = 5050\n",
-       "m.toml:2: mesos.masters: expected URLs like \"http://10.0.0.1:5050\", or one like "
-       "\"zk://10.0.0.1:2181/mesos\", got 5050"},
-      {"one bad master in a list", "[mesos]\nmasters = [\n \"http://a:1\",\n \"b:2\"]\n",
-       "m.toml:4: mesos.masters: expected URLs like"},
-      {"who may observe", "[mesos]\nobserver = true\n",
-       "m.toml:2: mesos.observer: expected \"auto\", \"yes\" or \"no\", got true"},
-      {"a name to join that is none", "[gossip]\njoin = [\"a b\"]\n",
-       "m.toml:2: gossip.join: expected an address or name like"},
-      {"a port to join that is none", "[gossip]\njoin = [\"node1:99999\"]\n",
-       "m.toml:2: gossip.join: expected an address or name like"},
-      {"advertising what nobody can reach", "[gossip]\nadvertise = \"0.0.0.0\"\n",
-       "m.toml:2: gossip.advertise: expected an address like"},
-      {"a cluster without a name", "[gossip]\ncluster = \"\"\n",
-       "m.toml:2: gossip.cluster: expected a name of 1 to 64 characters"},
-      {"a publisher's key that is none", "[gossip]\npublishers = [\"4cb5abf6\"]\n",
-       "m.toml:2: gossip.publishers: expected public keys of 64 hexadecimal digits"},
-      {"two values where there can be one", "[gossip]\nlisten = [\"10.0.0.1\", \"10.0.0.2\"]\n",
-       "m.toml:2: gossip.listen: expected an address like \"10.0.0.1\" or \"10.0.0.1:61420\", and "
-       "only one, got [ '10.0.0.1', '10.0.0.2' ]"},
-      {"a link-local address, which has no interface here", "[gossip]\nlisten = \"fe80::1\"\n",
-       "m.toml:2: gossip.listen: expected an address that is not link-local, got "
-       "\"fe80::1\""},
-      {"the same of DNS", "[dns]\nlisten = [\"127.0.0.1\", \"[fe80::1]:53\"]\n",
-       "m.toml:2: dns.listen: expected an address that is not link-local"},
-      {"and of HTTP", "[metrics]\nlisten = \"[fe80::1]:61421\"\n",
-       "m.toml:2: metrics.listen: expected an address that is not link-local"},
-      {"no value where there must be one", "[gossip]\ncluster = []\n",
-       "m.toml:2: gossip.cluster: expected a name of 1 to 64 characters, and only one, got []"},
-      {"no address for the HTTP server", "[gossip]\n[metrics]\nlisten = []\n",
-       "m.toml:3: metrics.listen: expected an address and port like \"127.0.0.1:61421\", or a "
-       "list"},
-      {"signing for nobody", "[gossip]\nsigning_key_file = \"/f\"\n",
-       "m.toml: gossip: signing_key_file goes with publishers"},
-      {"nobody to tell what this node does not ask for",
-       "[mesos]\nmasters = [\"http://10.0.0.1:5050\"]\nobserver = \"no\"\n",
-       "m.toml: mesos.observer: \"no\" goes with [gossip]"},
-      {"an observer that has nobody to ask", "[mesos]\nobserver = \"yes\"\n[gossip]\n",
-       "m.toml: mesos.masters: expected at least one URL"},
-      {"a driver that there is not", "[lb]\ndriver = \"xdp\"\n",
-       "m.toml:2: lb.driver: expected \"auto\", \"ipvs\", \"nft\" or \"bpf\", got \"xdp\""},
-      {"VIPs all over the internet", "[lb]\nvip_range_v4 = \"0.0.0.0/1\"\n",
-       "m.toml:2: lb.vip_range_v4: expected an IPv4 network from /8 to /28 like"},
-      {"a range with bits behind its length", "[lb]\nvip_range_v4 = \"12.1.0.0/8\"\n",
-       "m.toml:2: lb.vip_range_v4: expected an IPv4 network from /8 to /28 like"},
-      {"a range of the other family", "[lb]\nvip_range_v6 = \"12.0.0.0/8\"\n",
-       "m.toml:2: lb.vip_range_v6: expected an IPv6 network from /8 to /124 like"},
-      {"a scheduler that is no name", "[lb]\nipvs_scheduler = \"w l c\"\n",
-       "m.toml:2: lb.ipvs_scheduler: expected the name of an IPVS scheduler"},
-      {"a ZooKeeper without path, its password left out of what is said",
-       "[mesos]\nmasters = \"zk://u:hunter2@a:2181\"\n",
-       "m.toml:2: mesos.masters: \"zk://***@a:2181\" needs a path, such as /mesos: write zk://"},
-      {"a master without a port", "[mesos]\nmasters = \"http://10.0.0.1\"\n",
-       "m.toml:2: mesos.masters: \"http://10.0.0.1\" needs a port, 1 to 65535: write http://"},
-      {"masters in one text", "[mesos]\nmasters = \"http://a:5050,http://b:5050\"\n",
-       "m.toml:2: mesos.masters: \"http://a:5050,http://b:5050\" "},
-      {"an agent without a port",
-       "[mesos]\nmasters = \"http://a:1\"\nsource = \"agent\"\nagent = \"http://a\"\n",
-       "m.toml:4: mesos.agent: \"http://a\" needs a port"},
-      {"a network with bits behind its length", "[dns]\ntransfer_to = \"10.0.0.1/8\"\n",
-       "m.toml:2: dns.transfer_to: expected a network like \"10.0.0.0/8\", with zeros behind its "
-       "length, got \"10.0.0.1/8\""},
-      {"a name that is not ours to give", "[dns.cnames]\n\"a.example\" = \"b.mesos\"\n",
-       "m.toml:2: dns.cnames.a.example: cname \"a.example\": expected a name below"},
-      {"one port twice",
-       "[mesos]\nmasters = \"http://a:1\"\n[dns]\nhttp_listen = \"127.0.0.1:61421\"\n",
-       "m.toml: metrics.listen: expected a port that nothing else of muster's has; 127.0.0.1:61421 "
-       "is in dns.http_listen"},
-      {"one port on all addresses and on one",
-       "[mesos]\nmasters = \"http://a:1\"\n[metrics]\nlisten = [\"0.0.0.0:1\", \"10.0.0.1:1\"]\n",
-       "m.toml: metrics.listen: expected a port that nothing else of muster's has; 0.0.0.0:1 is in "
-       "metrics.listen"},
-      {"one port for both ways in from outside",
-       "[mesos]\nmasters = \"http://a:1\"\n[edge]\ngroups = \"*\"\nhttps_port = 80\n",
-       "m.toml: edge.https_port: expected a port that nothing else of muster's has; 0.0.0.0:80 is "
-       "in edge.http_port"},
-      {"a port among the service ports",
-       "[mesos]\nmasters = \"http://a:1\"\n[edge]\ngroups = \"*\"\nports = \"9000-9100\"\n",
-       "m.toml: edge.ports: expected a port that nothing else of muster's has; 0.0.0.0:9090 is in "
-       "edge.health_port"},
-      {"two ZooKeepers", "[mesos]\nmasters = [\"zk://a/m\",\n \"zk://b/m\"]\n",
-       "m.toml:3: mesos.masters: "},
-      {"ZooKeeper and masters", "[mesos]\nmasters = [\"zk://a/m\", \"http://b:5050\"]\n",
-       "m.toml: mesos.masters: expected masters or one zk:// URL, not both"},
-      {"two passwords of ZooKeeper", "[mesos]\nmasters = \"zk://u:p@a/m\"\nzk_auth_file = \"/f\"\n",
-       "m.toml: mesos: expected user and password in the zk:// URL or in zk_auth_file"},
-      {"https without ZooKeeper", "[mesos]\nmasters = \"http://a:1\"\nhttps = true\n",
-       "m.toml: mesos: https and zk_auth_file go with a zk:// URL"},
-      {"a certificate without key", "[mesos]\nmasters = \"http://a:1\"\ncert_file = \"/f\"\n",
-       "m.toml: mesos: expected both or none of cert_file and key_file"},
-      {"a source there is not", "[mesos]\nmasters = \"http://a:1\"\nsource = \"agents\"\n",
-       "m.toml:3: mesos.source: expected \"master\" or \"agent\", got"},
-      {"an agent that nobody asks",
-       "[mesos]\nmasters = \"http://a:1\"\nagent = \"http://a:5051\"\n",
-       "m.toml: mesos: agent and agent_* go with source = \"agent\""},
-      {"a user of the agent without password",
-       "[mesos]\nmasters = \"http://a:1\"\nsource = \"agent\"\nagent_username = \"u\"\n",
-       "m.toml: mesos: expected both or none of agent_username and agent_password_file"},
-      {"a certificate for the agent without key",
-       "[mesos]\nmasters = \"http://a:1\"\nsource = \"agent\"\nagent_cert_file = \"/f\"\n",
-       "m.toml: mesos: expected both or none of agent_cert_file and agent_key_file"},
-      {"mode", "[mesos]\nmode = \"pull\"\n",
-       "m.toml:2: mesos.mode: expected \"stream\" or \"poll\", got \"pull\""},
-      {"a duration without unit", "[mesos]\npoll_interval = 5\n",
-       "m.toml:2: mesos.poll_interval: expected a duration like \"500ms\", \"5s\" or \"10m\""},
-      {"a duration out of range", "[mesos]\npoll_interval = \"1ms\"\n",
-       "m.toml:2: mesos.poll_interval: expected a duration like \"500ms\", \"5s\" or \"10m\", from "
-       "\"1s\" to \"1h\", got \"1ms\""},
-      {"two addresses of a family", "[node]\naddress = [\"10.0.0.1\", \"10.0.0.2\"]\n",
-       "m.toml:2: node.address: expected one IPv4 and/or one IPv6 address of this node, got "
-       "\"10.0.0.2\""},
-      {"workers", "[dns]\nworkers = 0\n",
-       "m.toml:2: dns.workers: expected a whole number from 1 to 64, got 0"},
-      {"listen", "[dns]\nlisten = \"localhost\"\n", "m.toml:2: dns.listen: expected an address"},
-      {"domain", "[dns]\ndomain = \"a..b\"\n",
-       "m.toml:2: dns.domain: expected a domain name like \"mesos\", got \"a..b\""},
-      {"a forward zone's upstream", "[dns.zones]\n\"corp.example\" = \"ns1\"\n",
-       "m.toml:2: dns.zones.corp.example: expected an address like \"8.8.8.8\""},
-      {"an upstream's name without TLS", "[dns]\nupstreams = \"9.9.9.9#dns.quad9.net\"\n",
-       "m.toml:2: dns.upstreams: expected an address like \"8.8.8.8\", \"8.8.8.8:53\" or, over "
-       "TLS, "
-       "\"tls://9.9.9.9#dns.quad9.net\", or a list of them, got \"9.9.9.9#dns.quad9.net\""},
-      {"driver", "[lb]\ndriver = \"ipvs9\"\n",
-       "m.toml:2: lb.driver: expected \"auto\", \"ipvs\", \"nft\" or \"bpf\", got \"ipvs9\""},
-      {"enabled", "[lb]\nenabled = \"yes\"\n",
-       "m.toml:2: lb.enabled: expected true or false, got \"yes\""},
-      {"level", "[log]\nlevel = \"loud\"\n", "m.toml:2: log.level: expected \"debug\""},
-      {"half of the credentials", "[mesos]\nmasters=\"http://a:1\"\nusername=\"u\"\n",
-       "m.toml: mesos: expected both or none of username and password_file"},
-  };
-  CHECK(error_of(ok) == "(accepted)");
+  CHECK(error_of("[mesos]\nmasters = \"http://10.0.0.1:5050\"\n") == "(accepted)");
   CHECK(error_of("[gossip]\nlisten = [\"10.0.0.1\"]\n") == "(accepted)");
-  for (const Row& row : rows) {
-    CAPTURE(row.what);
-    CHECK(error_of(row.text).substr(0, row.error.size()) == row.error);
+  for (const InvalidConfig& row : kInvalidConfigs) {
+    CAPTURE(row.description);
+    const std::string error = error_of(row.text);
+    REQUIRE(error.substr(0, row.location.size()) == row.location);
+    testing::check_mentions(error.substr(row.location.size()), row.identifiers);
+  }
+}
+
+TEST_CASE("configuration errors and warnings match the golden file") {
+  std::string report;
+  for (const InvalidConfig& row : kInvalidConfigs) {
+    report += row.text + "=> " + error_of(row.text) + "\n\n";
+  }
+  for (const std::string setting :
+       {"dns.workers=99", "dns.worker=1", "dns.workers", "dns.zones={\"a b\" = \"10.0.0.1\"}"}) {
+    report += "--set " + setting + "\n=> " + override_error({.environment = {}, .set = {setting}}) +
+              "\n\n";
+  }
+  for (const std::string variable : {"MUSTER_DNS_WORKERS", "MUSTER_DNS_WORKER"}) {
+    report += variable + "=none\n=> " +
+              override_error({.environment = {{variable, "none"}}, .set = {}}) + "\n\n";
+  }
+  for (const std::string text :
+       {"dns.listen = []\n", "dns.ip_sources = []\n", "dns.upstreams = [\"0.0.0.0\"]\n",
+        "dns.upstreams = [\"fe80::1\"]\n", "dns.enabled = false\ndns.http_listen = \"10.0.0.1\"\n",
+        "gossip.join = \"master.mesos\"\n"}) {
+    const auto warnings = doubts(parse_config("mesos.masters = \"http://a:1\"\n" + text, "m.toml"));
+    REQUIRE(warnings.size() == 1);
+    report += text + "=> warning: " + warnings.front() + '\n' + '\n';
+  }
+  testing::check_golden("config_errors", report);
+}
+
+TEST_CASE("log.level accepts both warn and warning") {
+  for (const std::string level : {"debug", "info", "warn", "warning", "error"}) {
+    CHECK(parse_config("[gossip]\n[log]\nlevel = \"" + level + "\"\n", "m.toml").log.level ==
+          level);
   }
 }
 
@@ -329,8 +436,7 @@ TEST_CASE("as many upstreams as are served may be named, over all zones, and no 
     return text;
   };
   CHECK(error_of(zones(255)) == "(accepted)");
-  CHECK(error_of(zones(256)) ==
-        "m.toml: dns.zones: expected at most 256 upstreams, those of all zones together, got 257");
+  testing::check_mentions(error_of(zones(256)), {"m.toml: dns.zones: ", "256", "257"});
 }
 
 TEST_CASE("as many folders may name namespaces as muster-netns takes") {
@@ -340,7 +446,7 @@ TEST_CASE("as many folders may name namespaces as muster-netns takes") {
     return text + "]\n";
   };
   CHECK(error_of(folders(16)) == "(accepted)");
-  CHECK(error_of(folders(17)).find("a list of at most 16") != std::string::npos);
+  testing::check_mentions(error_of(folders(17)), {"m.toml:4: lb.namespace_folders: ", " 16"});
 }
 
 TEST_CASE("a zk:// URL is kept without its password, which is kept apart") {
@@ -388,9 +494,9 @@ TEST_CASE("files with secrets must be out of others' reach") {
   for (const unsigned mode : {0644U, 0604U, 0602U, 0660U, 0620U, 0601U}) {
     CAPTURE(mode);
     const std::string error = load_with(mode, secret);
-    CHECK(error.find("others can read it") != std::string::npos);
+    testing::check_mentions(error, {path.string(), "mesos.zk_auth_file", "chmod 640"});
     CHECK(error.find("hunter2") == std::string::npos);
-    CHECK(load_with(mode, escaped).find("others can read it") != std::string::npos);
+    testing::check_mentions(load_with(mode, escaped), {"mesos.zk_auth_file", "chmod 640"});
     CHECK_FALSE(is_private(path));
     CHECK(load_with(mode, open) == "(accepted)");
   }
@@ -438,27 +544,21 @@ TEST_CASE("the environment goes over the file, and the command line over both") 
 }
 
 TEST_CASE("what is wrong outside of the file is said with the place that it came from") {
-  const auto error = [](Overrides overrides) -> std::string {
-    try {
-      (void)parse_config("[mesos]\nmasters = \"http://a:1\"\n", "m.toml", overrides);
-    } catch (const ConfigError& thrown) {
-      return thrown.what();
-    }
-    return "(accepted)";
+  const auto check = [](const Overrides& overrides, const std::string& origin,
+                        const std::vector<std::string>& identifiers) {
+    const std::string error = override_error(overrides);
+    REQUIRE(error.substr(0, origin.size()) == origin);
+    testing::check_mentions(error.substr(origin.size()), identifiers);
   };
-  CHECK(error({.environment = {{"MUSTER_DNS_WORKERS", "none"}}, .set = {}}) ==
-        "MUSTER_DNS_WORKERS: dns.workers: expected a whole number from 1 to 64, got \"none\"");
-  CHECK(error({.environment = {{"MUSTER_DNS_WORKER", "1"}}, .set = {}}) ==
-        "MUSTER_DNS_WORKER: no such option; is MUSTER_DNS_WORKERS meant?");
-  CHECK(error({.environment = {}, .set = {"dns.workers=99"}}) ==
-        "--set: dns.workers: expected a whole number from 1 to 64, got 99");
-  CHECK(error({.environment = {}, .set = {"dns.worker=1"}}) ==
-        "--set dns.worker=1: expected an option and its value like dns.ttl_seconds=10; is "
-        "dns.workers meant?");
-  CHECK(error({.environment = {}, .set = {"dns.workers"}})
-            .starts_with("--set dns.workers: expected"));
-  CHECK(error({.environment = {}, .set = {"dns.zones={\"a b\" = \"10.0.0.1\"}"}})
-            .starts_with("--set: dns.zones.a b: expected a domain name as the key"));
+  check({.environment = {{"MUSTER_DNS_WORKERS", "none"}}, .set = {}},
+        "MUSTER_DNS_WORKERS: dns.workers: ", {"64", "\"none\""});
+  check({.environment = {{"MUSTER_DNS_WORKER", "1"}}, .set = {}},
+        "MUSTER_DNS_WORKER: ", {"MUSTER_DNS_WORKERS"});
+  check({.environment = {}, .set = {"dns.workers=99"}}, "--set: dns.workers: ", {"64", "99"});
+  check({.environment = {}, .set = {"dns.worker=1"}}, "--set dns.worker=1: ", {"dns.workers"});
+  check({.environment = {}, .set = {"dns.workers"}}, "--set dns.workers: ", {});
+  check({.environment = {}, .set = {"dns.zones={\"a b\" = \"10.0.0.1\"}"}},
+        "--set: dns.zones.a b: ", {});
 }
 
 TEST_CASE("what is printed as in force reads back as the same, without passwords") {

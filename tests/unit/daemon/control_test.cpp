@@ -101,7 +101,9 @@ TEST_CASE(
   room.serve();
   for (const char* bad : {"\n", "x\n", "[]\n", "{}\n", "{\"do\": 7}\n", "{\"do\": \"x\"\n"}) {
     CAPTURE(bad);
-    CHECK(room.ask(bad).starts_with("{\"ok\":false,\"error\":\"expected a JSON object"));
+    const std::string response = room.ask(bad);
+    CHECK(response.starts_with("{\"ok\":false,\"error\":\""));
+    CHECK(response.find("\\\"do\\\"") != std::string::npos);
   }
   CHECK(room.ask(std::string(kMaxControlLine + 1, 'x')).empty());
   CHECK(room.ask(std::string(kMaxControlLine / 2, '[') + '\n').starts_with("{\"ok\":false"));

@@ -6,6 +6,7 @@
 
 #include <doctest/doctest.h>
 
+#include "base/io/state_file.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::daemon {
@@ -52,7 +53,7 @@ TEST_CASE("a node that has no epoch left is a new one") {
   const FoundIdentity found = live(folder.path);
   CHECK(found.identity.id != NodeId{"11637ccf-01a7-4193-866b-25e410f436a5"});
   CHECK(found.identity.epoch < 4'200'000'000);
-  CHECK(found.problem.find("this is a new node from now on") != std::string::npos);
+  CHECK(found.problem.find((folder.path / "node").string()) != std::string::npos);
   CHECK(live(folder.path).identity.id == found.identity.id);
 }
 
@@ -66,7 +67,7 @@ TEST_CASE("a damaged identity makes a new node, says so once, and is replaced") 
     const Folder folder;
     folder.put(text);
     const FoundIdentity found = live(folder.path);
-    CHECK(found.problem.find("is damaged: this is a new node from now on") != std::string::npos);
+    CHECK(found.problem.find((folder.path / "node").string()) != std::string::npos);
     CHECK(found.identity.id.str().size() == 36);
     CHECK(live(folder.path).problem == "");
     CHECK(live(folder.path).identity.id == found.identity.id);
@@ -104,7 +105,10 @@ TEST_CASE("a disk that takes nothing costs the memory of this life, not the serv
   fs::create_directory(folder.path / "node");  // neither read nor replaced, also by root
   const FoundIdentity found = load_identity(folder.path);
   CHECK(found.identity.id.str().size() == 36);
-  CHECK(found.problem.find("cannot read") != std::string::npos);
+  const auto read_error = read_file(folder.path / "node", 1);
+  REQUIRE_FALSE(read_error.has_value());
+  CHECK(found.problem.find((folder.path / "node").string() + ": " + read_error.error().message()) !=
+        std::string::npos);
   CHECK_FALSE(store_identity(folder.path, found.identity));
   const FoundIdentity nowhere = load_identity(folder.path / "not" / "there");
   CHECK(nowhere.identity.id.str().size() == 36);

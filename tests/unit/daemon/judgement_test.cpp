@@ -7,6 +7,9 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/support/golden.hpp"
+#include "tests/unit/daemon/message_checks.hpp"
+
 namespace muster::daemon {
 namespace {
 
@@ -41,6 +44,11 @@ Parts healthy() {
   return parts;
 }
 
+std::string golden_line(const Finding& finding) {
+  return std::string{finding.kind} + " (" + std::string{to_string(finding.level)} +
+         "): " + finding.text + '\n';
+}
+
 TEST_CASE("a healthy node has no problem") {
   CHECK(judge(healthy()).empty());
 
@@ -66,190 +74,268 @@ TEST_CASE("what is wrong is named, with its cause") {
     void (*breaks)(Parts&);
     std::string kind;
     Level level;
-    std::string says;
+    std::vector<std::string> identifiers;  // inputs and commands that the text must contain
   };
   const std::vector<Row> rows{
-      {[](Parts& p) { p.others->isolated = true; }, "cut_off", Level::bad, "port 61420"},
+      {[](Parts& p) { p.others->isolated = true; }, "cut_off", Level::bad, {"61420"}},
       {[](Parts& p) {
          p.others->alive = 1;
          p.others->lost.hosts = {"10.0.0.2", "10.0.0.3"};
        },
-       "cut_off", Level::bad, "hears none of the other nodes"},
+       "cut_off",
+       Level::bad,
+       {"61420"}},
       {[](Parts& p) {  // a firewall that refuses, and so answers for the host
          p.others->alive = 1;
          p.others->lost.daemons = {"10.0.0.2", "10.0.0.3"};
        },
-       "cut_off", Level::bad, "hears none of the other nodes"},
+       "cut_off",
+       Level::bad,
+       {"61420"}},
       {[](Parts& p) {
          p.others->alive = 5;
          p.others->lost.hosts = std::vector<std::string>(15, "10.0.0.9");
        },
-       "cut_off", Level::bad, "hears 4 of 19"},
+       "cut_off",
+       Level::bad,
+       {"4 of 19"}},
       {[](Parts& p) {
          p.others->alive = 1;
-         p.others->trouble = "no address of gossip.join answers";
+         p.others->trouble = "no address in gossip.join is reachable";
        },
-       "cut_off", Level::bad, "no address of gossip.join answers"},
-      {[](Parts& p) { p.others->lost.hosts = {"10.0.0.2"}; }, "nodes_down", Level::warn,
-       "1 host does not answer: 10.0.0.2"},
+       "cut_off",
+       Level::bad,
+       {"no address in gossip.join is reachable"}},
+      {[](Parts& p) { p.others->lost.hosts = {"10.0.0.2"}; },
+       "nodes_down",
+       Level::warn,
+       {"1 ", "10.0.0.2"}},
       {[](Parts& p) {
          p.others->lost.daemons = {"a", "b", "c", "d", "e"};
        },
-       "nodes_down", Level::warn,
-       "5 nodes are not heard, and their hosts answer: a, b, c and 2 more"},
+       "nodes_down",
+       Level::warn,
+       {"5 ", "a, b, c", "2 "}},
       {[](Parts& p) { p.others->trouble = "no state from 10.0.0.2: TCP port 61420 refuses"; },
-       "gossip", Level::warn, "TCP port 61420 refuses"},
-      {[](Parts& p) { p.others->state_age = minutes{2}; }, "gossip", Level::bad, "another state"},
+       "gossip",
+       Level::warn,
+       {"no state from 10.0.0.2: TCP port 61420 refuses"}},
+      {[](Parts& p) { p.others->state_age = minutes{2}; }, "gossip", Level::bad, {}},
       {[](Parts& p) {
          p.others->yielded = true;
-         p.others->trouble = "the node at 10.0.0.3 has this node's id";
+         p.others->trouble = "the node at 10.0.0.3 has the same node ID as this node";
        },
-       "gossip", Level::bad, "has this node's id"},
-      {[](Parts& p) { p.others->held = 4; }, "hosts_held", Level::warn, "4 hosts died at once"},
-      {[](Parts& p) { p.others->deaf = true; }, "state_old", Level::warn,
-       "no master answers 10.0.0.2"},
-      {[](Parts& p) { p.others->publisher.clear(); }, "state_old", Level::warn,
-       "no node asks a master"},
+       "gossip",
+       Level::bad,
+       {"10.0.0.3"}},
+      {[](Parts& p) { p.others->held = 4; }, "hosts_held", Level::warn, {"4 "}},
+      {[](Parts& p) { p.others->deaf = true; }, "state_old", Level::warn, {"10.0.0.2"}},
+      {[](Parts& p) { p.others->publisher.clear(); }, "state_old", Level::warn, {}},
       {[](Parts& p) {
          p.master->state = "waiting";
          p.master->last_error = "cannot connect: Connection refused";
        },
-       "state_old", Level::warn, "Connection refused"},
+       "state_old",
+       Level::warn,
+       {"Connection refused"}},
       {[](Parts& p) {
          p.master->state = "subscribed";
          p.master->master = "10.0.0.9:5050";
          p.master->last_event = kStart - minutes{2};
        },
-       "state_old", Level::warn, "the master 10.0.0.9:5050 says nothing any more"},
+       "state_old",
+       Level::warn,
+       {"10.0.0.9:5050"}},
       {[](Parts& p) {
          p.master->state = "polling";
          p.master->blind = true;
          p.master->last_error = "resources are in use, and no task is shown";
        },
-       "state_old", Level::warn, "no task is shown"},
+       "state_old",
+       Level::warn,
+       {"no task is shown"}},
       {[](Parts& p) {
          p.cluster.complete = false;
          p.dns->ready = false;
          p.master->state = "waiting";
          p.master->last_error = "cannot connect: Connection refused";
        },
-       "no_state", Level::bad, "does not know yet what there is: no master answers: cannot"},
+       "no_state",
+       Level::bad,
+       {"Connection refused"}},
       {[](Parts& p) {
          p.agent->state = "waiting";
          p.agent->last_error = "http://10.0.0.1:5051: no answer";
        },
-       "agent_silent", Level::warn, "http://10.0.0.1:5051: no answer"},
+       "agent_silent",
+       Level::warn,
+       {"http://10.0.0.1:5051: no answer"}},
       {[](Parts& p) { p.marathon = MarathonChecks{.answered = false, .error = "it refused"}; },
-       "marathon", Level::warn,
-       "No Marathon answers, and its health checks count as they were: it"},
+       "marathon",
+       Level::warn,
+       {"it refused"}},
       {[](Parts& p) {
          p.marathon = MarathonChecks{.answered = true, .unable = {"10.0.0.2", "10.0.0.3"}};
        },
-       "marathon", Level::warn, "do not count on 10.0.0.2, 10.0.0.3: their muster"},
+       "marathon",
+       Level::warn,
+       {"10.0.0.2, 10.0.0.3"}},
       {[](Parts& p) { p.edge = EdgeState{.answers = false, .error = "HAProxy does not run"}; },
-       "edge", Level::bad, "Nobody gets in from outside through this node: HAProxy does not run"},
-      {[](Parts& p) { p.edge = EdgeState{.answers = true, .error = "it refuses"}; }, "edge",
-       Level::warn, "not up to date: it refuses"},
-      {[](Parts& p) { p.edge = EdgeState{.answers = true, .disk_error = "no space"}; }, "edge",
-       Level::warn, "would start with old ones: no space"},
+       "edge",
+       Level::bad,
+       {"HAProxy does not run"}},
+      {[](Parts& p) { p.edge = EdgeState{.answers = true, .error = "it refuses"}; },
+       "edge",
+       Level::warn,
+       {"it refuses"}},
+      {[](Parts& p) { p.edge = EdgeState{.answers = true, .disk_error = "no space"}; },
+       "edge",
+       Level::warn,
+       {"no space"}},
       {[](Parts& p) {
          p.edge = EdgeState{.answers = true, .left_out = {"/a", "/b"}};
        },
-       "edge", Level::warn, "from outside to /a, /b: HAProxy refuses"},
+       "edge",
+       Level::warn,
+       {"/a, /b"}},
       {[](Parts& p) {
          p.edge = EdgeState{.answers = true, .lost_ports = {*Port::from(80), *Port::from(443)}};
        },
-       "edge", Level::bad, "through ports 80 443 of this node: another program listens there"},
+       "edge",
+       Level::bad,
+       {"80 443"}},
       {[](Parts& p) { p.edge = EdgeState{.answers = true, .health_error = "cannot listen"}; },
-       "edge", Level::warn, "ask whether this edge is fit: muster cannot listen"},
-      {[](Parts& p) { p.edge = EdgeState{.answers = true, .unlabelled = "10.0.0.2"}; }, "edge",
-       Level::warn, "10.0.0.2 tells what runs, and its muster is too old"},
-      {[](Parts& p) { p.cluster.held_tasks = 1; }, "tasks_held", Level::warn, "1 task is held"},
-      {[](Parts& p) { p.unseen_agents = 2; }, "agents_unseen", Level::warn, "sight of 2 agents"},
-      {[](Parts& p) { p.untold_agents = {"10.0.0.2"}; }, "agents_untold", Level::warn,
-       "muster has stopped on 10.0.0.2"},
+       "edge",
+       Level::warn,
+       {"cannot listen"}},
+      {[](Parts& p) { p.edge = EdgeState{.answers = true, .unlabelled = "10.0.0.2"}; },
+       "edge",
+       Level::warn,
+       {"10.0.0.2", "marathon.urls"}},
+      {[](Parts& p) { p.cluster.held_tasks = 1; }, "tasks_held", Level::warn, {"1 "}},
+      {[](Parts& p) { p.unseen_agents = 2; }, "agents_unseen", Level::warn, {"2 "}},
+      {[](Parts& p) { p.untold_agents = {"10.0.0.2"}; },
+       "agents_untold",
+       Level::warn,
+       {"10.0.0.2"}},
       {[](Parts& p) { p.vip_troubles = {"db.external:5432 is declared differently on a, b"}; },
-       "vips_declared", Level::warn, "db.external:5432 is declared differently"},
-      {[](Parts& p) { p.network_troubles = {"all subnets of dcos are given"}; }, "networks",
-       Level::warn, "all subnets of dcos are given"},
-      {[](Parts& p) { p.rules_changed = 3; }, "rules_changed", Level::warn, "nft monitor"},
-      {[](Parts& p) { p.descriptors_used = 0.9; }, "descriptors", Level::warn, "descriptors"},
+       "vips_declared",
+       Level::warn,
+       {"db.external:5432"}},
+      {[](Parts& p) { p.network_troubles = {"network dcos has no free subnet"}; },
+       "networks",
+       Level::warn,
+       {"dcos"}},
+      {[](Parts& p) { p.rules_changed = 3; }, "rules_changed", Level::warn, {"nft monitor"}},
+      {[](Parts& p) { p.descriptors_used = 0.9; }, "descriptors", Level::warn, {}},
       {[](Parts& p) {
          p.lb->healthy = false;
          p.lb->last_error = "this machine does not have 10.0.0.7: see node.address";
        },
-       "kernel", Level::bad, "does not have 10.0.0.7"},
+       "kernel",
+       Level::bad,
+       {"10.0.0.7"}},
       {[](Parts& p) {
          p.lb = lb::Balancer::Status{};
          p.lb->last_error = "this kernel has no nf_tables";
        },
-       "kernel", Level::bad, "This node does not balance: this kernel has no nf_tables"},
+       "kernel",
+       Level::bad,
+       {"nf_tables"}},
       {[](Parts& p) {
          p.lb.reset();
-         p.left_behind = "an earlier run's tables still balance";
+         p.left_behind = "rules from a previous run are active; run `muster cleanup`";
        },
-       "left_behind", Level::warn, "an earlier run's tables"},
+       "left_behind",
+       Level::warn,
+       {"muster cleanup"}},
       {[](Parts& p) {
          p.lb->limits = {{"ports", 27'990, 28'000, "source ports towards 11.0.0.1:80", "widen"}};
        },
-       "ports", Level::bad, "Used up: source ports towards 11.0.0.1:80: widen"},
+       "ports",
+       Level::bad,
+       {"11.0.0.1:80", "widen"}},
       {[](Parts& p) {
          p.lb->limits = {{"conntrack", 81, 100, "the table", "raise it"},
                          {"orphans", 99, 100, "orphans", "find them"}};
        },
-       "limits", Level::bad, "Nearly used up: the table: raise it; Used up: orphans: find them"},
+       "limits",
+       Level::bad,
+       {"the table", "raise it", "orphans", "find them"}},
       {[](Parts& p) {
          p.lb->namespaces = lb::Balancer::NamespaceStatus{};
          p.lb->namespaces->trouble = {{"/run/netns/a", "it is gone"}};
          p.lb->namespaces->more = 4;
        },
-       "namespaces", Level::warn, "/run/netns/a: it is gone and 4 more"},
-      {[](Parts& p) { p.dns->ready = false; }, "dns", Level::bad, "DNS is not ready"},
+       "namespaces",
+       Level::warn,
+       {"/run/netns/a", "4 "}},
+      {[](Parts& p) { p.dns->ready = false; }, "dns", Level::bad, {}},
       {[](Parts& p) {
          p.dns->upstreams_failing = 1;
-         p.dns->last_error = "upstream 10.0.0.53: does not answer";
+         p.dns->last_error = "upstream 10.0.0.53: timed out";
        },
-       "upstreams", Level::warn, "Not all name servers can be asked: upstream 10.0.0.53"},
+       "upstreams",
+       Level::warn,
+       {"10.0.0.53"}},
       {[](Parts& p) {
          p.dns->upstreams_failing = 2;
          p.dns->last_error = "upstream tls://a: refused; upstream tls://b: refused";
        },
-       "upstreams", Level::bad, "Names outside the cluster fail: upstream tls://a: refused"},
-      {[](Parts& p) { p.resolver_undone = "/etc/resolv.conf was written anew"; }, "resolver",
-       Level::warn, "/etc/resolv.conf"},
-      {[](Parts& p) { p.saving.error = "No space left on device"; }, "not_saved", Level::warn,
-       "/var/lib/muster/state: No space left on device"},
-      {[](Parts& p) { p.saving.hangs = true; }, "not_saved", Level::warn, "does not answer"},
+       "upstreams",
+       Level::bad,
+       {"tls://a", "tls://b"}},
+      {[](Parts& p) { p.resolver_undone = "/etc/resolv.conf was overwritten"; },
+       "resolver",
+       Level::warn,
+       {"/etc/resolv.conf"}},
+      {[](Parts& p) { p.saving.error = "No space left on device"; },
+       "not_saved",
+       Level::warn,
+       {"/var/lib/muster/state", "No space left on device"}},
+      {[](Parts& p) { p.saving.hangs = true; },
+       "not_saved",
+       Level::warn,
+       {"/var/lib/muster/state"}},
       {[](Parts& p) {
          p.unserved = {{"a:80", "b:80", "c:80"}, 5};
        },
-       "vips_empty", Level::warn,
-       "5 VIPs, and connections are refused: a:80, b:80, c:80 and 2 more"},
+       "vips_empty",
+       Level::warn,
+       {"5 ", "a:80, b:80, c:80", "2 "}},
   };
   std::set<std::string_view> kinds{"certificates"};  // below
+  std::string report;
   for (const Row& row : rows) {
     CAPTURE(row.kind);
-    CAPTURE(row.says);
     Parts parts = healthy();
     row.breaks(parts);
     const std::vector<Finding> found = judge(parts);
     REQUIRE(found.size() == 1);
     CHECK(found.front().kind == row.kind);
     CHECK(found.front().level == row.level);
-    CHECK_MESSAGE(found.front().text.find(row.says) != std::string::npos, found.front().text);
+    testing::check_mentions(found.front().text, row.identifiers);
     kinds.insert(found.front().kind);
+    report += golden_line(found.front());
   }
   CHECK(kinds.size() == kKinds.size());
+
+  Parts parts = healthy();
+  parts.certificates = {{"Certificate A", 0, parts.unix_time + 1},
+                        {"Certificate B", 0, parts.unix_time - 1}};
+  parts.refused_certificates = {"www.pem: no private key"};
+  for (const Finding& finding : judge(parts)) report += golden_line(finding);
+  testing::check_golden("problem_texts", report);
 }
 
 TEST_CASE("a certificate is told of in its last part") {
   struct Row {
     int days, left;
-    std::string says;
+    std::string expiry_date;  // empty if no problem is expected
   };
   const std::vector<Row> rows{
-      {365, 15, ""},      {365, 13, "ends on 2027-01-28"},      {90, 10, ""},
-      {90, 8, "ends on"}, {365, -1, "has ended on 2027-01-14"},
+      {365, 15, ""},         {365, 13, "2027-01-28"}, {90, 10, ""},
+      {90, 8, "2027-01-23"}, {365, -1, "2027-01-14"},
   };
   for (const Row& row : rows) {
     CAPTURE(row.days);
@@ -259,9 +345,10 @@ TEST_CASE("a certificate is told of in its last part") {
     const std::int64_t ends = parts.unix_time + row.left * kDay;
     parts.certificates = {{"the Mesos master's certificate", ends - row.days * kDay, ends}};
     const std::vector<Finding> found = judge(parts);
-    REQUIRE(found.size() == (row.says.empty() ? 0 : 1));
-    if (row.says.empty()) continue;
-    CHECK_MESSAGE(found.front().text.find(row.says) != std::string::npos, found.front().text);
+    REQUIRE(found.size() == (row.expiry_date.empty() ? 0 : 1));
+    if (row.expiry_date.empty()) continue;
+    CHECK(found.front().kind == "certificates");
+    testing::check_mentions(found.front().text, {parts.certificates.front().what, row.expiry_date});
     CHECK(found.front().level == (row.left < 0 ? Level::bad : Level::warn));
   }
 }

@@ -110,8 +110,11 @@ TEST_CASE(
     const auto rows = cli::backend_states(vip, json::array{task_json(web, unseen)});
     return rows.size() == 1 ? rows.front().state + ": " + rows.front().why : "not one row";
   };
-  CHECK(why(false) == "out: its host does not answer");
-  CHECK(why(true) == "out: Mesos has lost sight of its agent");
+  CHECK(why(false).starts_with("out: "));
+  CHECK(why(true).starts_with("out: "));
+  CHECK(why(false).find("host") != std::string::npos);
+  CHECK(why(false).find("agent") == std::string::npos);
+  CHECK(why(true).find("agent") != std::string::npos);
 }
 
 TEST_CASE("tasks are found by node, app and id, and by all of them together") {

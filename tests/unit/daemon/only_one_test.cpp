@@ -9,11 +9,20 @@
 #include <doctest/doctest.h>
 #include <linux/capability.h>
 
+#include "tests/support/skip.hpp"
+
 namespace muster::daemon {
 namespace {
 
 std::string own_name(const char* what) {
   return std::string{"muster-test-"} + what + std::to_string(::getpid());
+}
+
+bool has_net_admin() {
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+  __user_cap_data_struct sets[2]{};
+  return ::syscall(SYS_capget, &header, sets) == 0 &&
+         (sets[0].permitted & (1U << CAP_NET_ADMIN)) != 0;
 }
 
 TEST_CASE("only one can have the name, and the next one once it has gone") {
@@ -70,7 +79,7 @@ class Holder {
 };
 
 TEST_CASE("a name that some other user has taken keeps nobody from serving") {
-  if (::geteuid() != 0) return;  // only root can become somebody else
+  if (::geteuid() != 0) return muster::testing::skip("needs root to switch users");
   const std::string name = own_name("other");
   const Holder holder{name, [] { return ::setuid(65534) == 0; }};
   REQUIRE(holder.state() == 'y');
@@ -80,7 +89,9 @@ TEST_CASE("a name that some other user has taken keeps nobody from serving") {
 }
 
 TEST_CASE("a daemon of another user that may balance is another daemon") {
-  if (::geteuid() != 0) return;
+  if (::geteuid() != 0 || !has_net_admin()) {
+    return muster::testing::skip("needs root with CAP_NET_ADMIN");
+  }
   const std::string name = own_name("packaged");
   // As the unit starts it: a user of its own, with CAP_NET_ADMIN.
   const Holder holder{name, [] {
@@ -90,9 +101,7 @@ TEST_CASE("a daemon of another user that may balance is another daemon") {
                         return ::prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0) == 0 && ::setuid(65534) == 0 &&
                                ::syscall(SYS_capset, &head, sets) == 0;
                       }};
-  const char state = holder.state();
-  if (state == 's') return;  // root without that capability
-  REQUIRE(state == 'y');
+  REQUIRE(holder.state() == 'y');
   const auto mine = OnlyOne::acquire(name);
   REQUIRE_FALSE(mine.has_value());
   CHECK(mine.error() == boost::system::errc::address_in_use);

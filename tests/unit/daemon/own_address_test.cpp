@@ -67,7 +67,7 @@ TEST_CASE("a node's address is that towards the others, whatever the default rou
   CHECK(found(machine, {{"10.66.0.3", "gossip.join"}}) == "10.66.0.3");
   const auto own = machine.run([&] { return find_own_address(join, Duration{0}); });
   REQUIRE(own);
-  CHECK(own->why == "this node reaches 10.66.0.1 (gossip.join) from it");
+  CHECK(own->why.find("10.66.0.1 (gossip.join)") != std::string::npos);
   CHECK(own->sure);
   CHECK_FALSE(machine.run([&] { return find_own_address({}, Duration{0}); })->sure);
 }

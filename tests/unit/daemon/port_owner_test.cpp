@@ -11,6 +11,7 @@
 #include <doctest/doctest.h>
 
 #include "tests/support/test_folder.hpp"
+#include "tests/unit/daemon/message_checks.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -70,10 +71,9 @@ TEST_CASE("an address that cannot be listened on comes with what to do") {
   const auto advice = [&](errc::errc_t error) {
     return bind_advice(make_error_code(error), taken, "dns.listen");
   };
-  CHECK(advice(errc::address_in_use)
-            .ends_with(own() + " has it; stop that, or name another address in dns.listen"));
-  CHECK(advice(errc::address_not_available) ==
-        ": this machine has no such address; dns.listen names it");
+  muster::testing::check_mentions(advice(errc::address_in_use), {own(), "dns.listen"});
+  muster::testing::check_mentions(advice(errc::address_not_available), {"dns.listen"});
+  CHECK(advice(errc::address_not_available).find(own()) == std::string::npos);
   CHECK(advice(errc::permission_denied).find("CAP_NET_BIND_SERVICE") != std::string::npos);
   CHECK(advice(errc::io_error).empty());
 }

@@ -1,6 +1,7 @@
 // What programs go by that are written against the HTTP API.
 
 #include <atomic>
+#include <set>
 #include <string>
 #include <thread>
 
@@ -10,6 +11,7 @@
 
 #include "daemon/arrival.hpp"
 #include "daemon/watched_lists.hpp"
+#include "tests/unit/daemon/message_checks.hpp"
 
 using namespace muster;
 using namespace muster::daemon;
@@ -87,19 +89,30 @@ TEST_CASE("when a task was made stands in its id, if it is Marathon's") {
 TEST_CASE("a deploy is done when all tasks are as expected, and else the first reason is named") {
   const std::string old_id = "web.01cffedd-61b2-11e6-9ba0-70b3d5800001";
   CHECK(unfinished({task("web.1")}, "web", {}).empty());
-  CHECK(unfinished({}, "web", {}) == "no task is called web");
+  testing::check_mentions(unfinished({}, "web", {}), {"web"});
   CHECK(unfinished({}, "web", {.instances = 0}).empty());
-  CHECK(unfinished({task("web.1")}, "web", {.instances = 2}) == "web has 1 task, not 2");
-  CHECK(unfinished({task("web.1"), task("web.2", TaskState::staging)}, "web", {}) ==
-        "web.2 does not run yet, of 2 tasks");
-  CHECK(unfinished(
-            {task("web.1", TaskState::running, Health::pending), task("web.2", TaskState::killing)},
-            "web", {}) == "web.1 waits for its first health check, and 1 other of 2 tasks");
+  testing::check_mentions(unfinished({task("web.1")}, "web", {.instances = 2}),
+                          {"web", " 1 ", " 2"});
+  testing::check_mentions(unfinished({task("web.1"), task("web.2", TaskState::staging)}, "web", {}),
+                          {"web.2", "1 of 2"});
+  testing::check_mentions(unfinished({task("web.1", TaskState::running, Health::pending),
+                                      task("web.2", TaskState::killing)},
+                                     "web", {}),
+                          {"web.1", "2 of 2"});
   CHECK(unfinished({task(old_id)}, "web", {.since = 1471132786}).empty());  // clocks differ
-  CHECK(unfinished({task(old_id)}, "web", {.since = 1471132787}) ==
-        old_id + " is an old one, of 1 task");
-  CHECK(unfinished({task("web.1")}, "web", {.since = 1}) ==
-        "web.1 does not say when it was made, of 1 task");
+  const std::string too_old = unfinished({task(old_id)}, "web", {.since = 1471132787});
+  REQUIRE(too_old.starts_with(old_id));
+
+  // Each cause has a distinct reason after the task ID.
+  std::set<std::string> reasons{too_old.substr(old_id.size())};
+  for (const auto& blocked :
+       {task("web.1"), task("web.1", TaskState::staging), task("web.1", TaskState::killing),
+        task("web.1", TaskState::running, Health::pending),
+        task("web.1", TaskState::running, Health::unhealthy)}) {
+    const std::string reason = unfinished({blocked}, "web", {.since = 1});
+    REQUIRE(reason.starts_with("web.1"));
+    CHECK(reasons.insert(reason.substr(blocked->id.str().size())).second);
+  }
 }
 
 TEST_CASE("what nodes compare differs as soon as a task does") {

@@ -42,16 +42,27 @@ class Desk {
     asio::post(context_, [this] { tasks_.stop(); });
   }
   void run_until_begun(std::size_t saves) {
-    while (begun() < saves) context_.run_one();
+    run_until([&] { return begun() >= saves; });
   }
   void run_until_told() {
-    while (errors_.empty()) context_.run_one();
+    run_until([this] { return !errors_.empty(); });
+  }
+  void run_until_saved() {
+    run_until([this] { return unsaved_since() == 0; });
   }
   std::size_t begun() const { return disk_answers_.size(); }
   const std::vector<ErrorCode>& errors() const { return errors_; }
   double unsaved_since() const { return registry_.Collect().at(0).metric.at(0).gauge.value; }
 
  private:
+  /// Runs handlers until `done` returns true. Fails the test after one minute.
+  template <class Condition>
+  void run_until(Condition done) {
+    const TimePoint deadline = Clock::now() + std::chrono::minutes{1};
+    while (!done() && Clock::now() < deadline) context_.run_one_for(Duration{10});
+    REQUIRE(done());
+  }
+
   Saver::Save begin() {
     auto answer = std::make_shared<std::promise<Result<std::size_t>>>();
     disk_answers_.push_back(answer);
@@ -91,7 +102,7 @@ TEST_CASE("saver: while the disk hangs nothing piles up, and then one save has a
   desk.answer();
   desk.run_until_begun(2);
   desk.answer();
-  while (desk.unsaved_since() > 0) desk.go_on();
+  desk.run_until_saved();
   CHECK(desk.begun() == 2);
 }
 
@@ -127,7 +138,7 @@ TEST_CASE("saver: a large state that changes all the time is not written all the
   desk.change();
   desk.run_until_begun(1);
   desk.answer(std::size_t{100'000'000});
-  while (desk.unsaved_since() > 0) desk.go_on();
+  desk.run_until_saved();
   desk.change();
   desk.go_on();
   CHECK(desk.begun() == 1);

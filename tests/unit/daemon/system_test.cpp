@@ -48,8 +48,12 @@ TEST_CASE("each system is told how its own package manager installs what it lack
     CHECK(how_to_install(Package::certificates, "5.14", root.path()) == row.certificates);
   }
   const Root flatcar{"ID=flatcar\n", ""};
-  CHECK(how_to_install(Package::iptables, "5.14", flatcar.path()).find("no package manager") !=
-        std::string::npos);
+  // Without a package manager, the advice is not an install command for the package.
+  const Root debian{"ID=debian\n", "apt-get"};
+  CHECK(how_to_install(Package::iptables, "5.14", debian.path()) == "apt-get install iptables");
+  const std::string advice = how_to_install(Package::iptables, "5.14", flatcar.path());
+  CHECK_FALSE(advice.empty());
+  CHECK(advice.find("iptables") == std::string::npos);
 }
 
 TEST_CASE("kernel modules that are built in or installed, compressed or not, are not absent") {
