@@ -2,7 +2,7 @@
 Name: muster
 Version: %{version_}
 Release: 1
-Summary: Addresses, names and load balancing for apps on Apache Mesos
+Summary: Service discovery and load balancing for apps on Apache Mesos
 License: Apache-2.0
 Packager: %{maintainer}
 Requires(pre): /usr/bin/getent, /usr/sbin/useradd
@@ -16,9 +16,11 @@ AutoReqProv: no
 %global _binary_filedigest_algorithm 8
 
 %description
-One process per node of a Mesos cluster. Every app with a VIP_0 port label gets a stable name and address, balanced in
-the kernel over its healthy instances; everything that runs gets DNS names, as Mesos-DNS and DC/OS gave them; the rest
-is forwarded. Takes the place of Minuteman, Spartan and Mesos-DNS.
+The muster daemon runs on every node of a Mesos cluster. It gives each app with
+a VIP_0 port label a stable DNS name and a virtual IP address, and load balances
+connections across the app's healthy tasks in the kernel. It also serves DNS
+records that are compatible with Mesos-DNS and DC/OS, and forwards other queries
+upstream. It replaces Minuteman, Spartan and Mesos-DNS.
 
 %install
 cp -a %{root}/. %{buildroot}
@@ -35,7 +37,7 @@ make_folders
 fit_systemd
 if [ "$1" = 1 ]; then
   ! has_systemd || systemctl daemon-reload
-  echo "muster: name the masters in /etc/muster/muster.toml, then: systemctl enable --now muster"
+  echo "muster: set mesos.masters in /etc/muster/muster.toml, then run: systemctl enable --now muster"
 else
   take_up
 fi
