@@ -42,7 +42,7 @@ def addresses(reply, number):
     if got != number:
         return None
     if not flags & 0x8000:
-        raise ValueError("not an answer")
+        raise ValueError("not a DNS response")
     if flags & 15:
         raise ValueError({2: "servfail", 3: "nxdomain", 5: "refused"}.get(flags & 15, "rcode"))
     at = 12
@@ -90,7 +90,7 @@ async def lookup(vip):
     began = time.monotonic()
     try:
         found = await ask(NAME)
-        say("lookup", began, "" if found == [vip] else f"answers {found}")
+        say("lookup", began, "" if found == [vip] else f"unexpected addresses {found}")
     except (OSError, ValueError, IndexError, struct.error, asyncio.TimeoutError) as error:
         say("lookup", began, named(error))
 
@@ -103,7 +103,7 @@ async def request(reader, writer):
     length = int(head.lower().split(b"content-length:")[1].split(b"\r\n")[0])
     lines = (await reader.readexactly(length)).decode().splitlines()
     if not head.startswith(b"HTTP/1.1 200 ") or not lines[0].startswith("task ") or not lines[1].startswith("node "):
-        raise ValueError("another reply")
+        raise ValueError("unexpected HTTP response")
     return lines[0][5:], lines[1].split()[1]
 
 

@@ -47,17 +47,17 @@ class Round:
         self.room, self.options, self.red, self.figures = room, options, [], []
 
     def hold(self, what, holds, shown=""):
-        print(f"  {'ok    ' if holds else 'RED   '}{what}{'' if holds else f': {shown}'}", flush=True)
+        print(f"  {'ok      ' if holds else 'FAILED  '}{what}{'' if holds else f': {shown}'}", flush=True)
         if not holds:
             self.red.append(what)
 
     def figure(self, text):
-        print(f"        {text}", flush=True)
+        print(f"          {text}", flush=True)
         self.figures.append(text)
 
     def until(self, what, condition, seconds=rooms.LIMIT):
         took = self.room.until(condition, seconds)
-        self.hold(what, took is not None, f"not within {seconds} s")
+        self.hold(what, took is not None, f"timed out after {seconds} s")
         if took is None:
             raise GaveUp
         return took
@@ -68,14 +68,14 @@ class Round:
     def unharmed(self, seen, lost_with=(), silent=()):
         """No connection failed, none that stood broke but to `lost_with`, all lookups but on `silent` were answered."""
         failed = seen.failed("connect") + seen.failed("reply")
-        self.hold("every new connection was answered", not failed, failed[:5])
+        self.hold("no new connection failed", not failed, failed[:5])
         broken = seen.failed("kept", but=lost_with)
-        self.hold("no connection that stood broke" + (f", but to node {lost_with}" if lost_with else ""), not broken, broken[:5])
+        self.hold("no established connection broke" + (f", except to node {lost_with}" if lost_with else ""), not broken, broken[:5])
         hearing = [c.node for c in seen.clients if c.node not in silent]
         unanswered = seen.failed("lookup", hearing)
-        self.hold("every lookup was answered" + (f", but on node {silent}" if silent else ""), not unanswered, unanswered[:5])
+        self.hold("no lookup failed" + (f", except on node {silent}" if silent else ""), not unanswered, unanswered[:5])
         trouble = seen.events("client")
-        self.hold("the clients ran", not trouble, trouble[:5])
+        self.hold("the clients ran without errors", not trouble, trouble[:5])
         self.count(seen)
 
     def count(self, seen):
@@ -83,8 +83,8 @@ class Round:
         failed = len(seen.failed("connect")) + len(seen.failed("reply"))
         lookups, lost = len(seen.events("lookup")), len(seen.failed("lookup"))
         broken = len(seen.failed("kept"))
-        self.figure(f"{failed} of {tried} connections failed (longest {seen.longest():.1f} s), {lost} of {lookups} lookups, "
-                    f"{broken} standing ones broke")
+        self.figure(f"{failed} of {tried} connections failed (slowest {seen.longest():.1f} s), {lost} of {lookups} lookups failed, "
+                    f"{broken} established connections broke")
 
 
 class Matrix:
@@ -100,7 +100,7 @@ class Matrix:
         self.room = rooms.Room(self.build, [rooms.app(checks=wanted.checks)], config=wanted.config)
         took, wrong = self.room.sound()
         if took is None:
-            raise RuntimeError(f"the cluster did not become sound: {wrong}")
+            raise RuntimeError(f"the cluster did not become ready: {wrong}")
 
     def close(self):
         if self.room is not None:
@@ -116,11 +116,11 @@ class Matrix:
             wanted.run(one)
             if not wanted.spoils:
                 took, wrong = self.room.sound()
-                one.hold("the cluster is whole again", took is not None, wrong)
+                one.hold("the cluster is consistent again", took is not None, wrong)
                 if took is not None:
-                    one.figures.append(f"whole {took:.1f} s after")
+                    one.figures.append(f"consistent after {took:.1f} s")
             reports = self.room.reports()
-            one.hold("no sanitizer reported anything", not reports, reports[:5])
+            one.hold("the logs contain no sanitizer report or failed assertion", not reports, reports[:5])
         except Skipped as reason:
             skipped = str(reason)
             print(f"  SKIPPED: {skipped}", flush=True)
@@ -128,7 +128,7 @@ class Matrix:
             pass
         except Exception:
             one = one or Round(None, self.options)
-            one.hold("the row could be run", False, traceback.format_exc())
+            one.hold("the scenario ran to completion", False, traceback.format_exc())
         if wanted.spoils or (one and one.red):
             if one and one.red and self.room:
                 self.show_logs()
@@ -142,12 +142,12 @@ class Matrix:
 
     def table(self, out=sys.stdout):
         """The table as docs have it: Markdown."""
-        print("\n| row | fault | what must hold | measured | |\n|---|---|---|---|---|", file=out)
+        print("\n| Scenario | Fault | Expectation | Measurements | Result |\n|---|---|---|---|---|", file=out)
         for wanted, one, skipped, _ in self.done:
-            verdict = "skipped" if skipped else "**red**: " + "; ".join(one.red) if one.red else "holds"
+            verdict = "skipped" if skipped else "**failed**: " + "; ".join(one.red) if one.red else "passed"
             measured = skipped or "; ".join(one.figures) if one or skipped else ""
             print(f"| {wanted.name} | {wanted.what} | {wanted.holds} | {measured} | {verdict} |", file=out)
         red = sum(bool(one and one.red) for _, one, _, _ in self.done)
-        print(f"\n{len(self.done)} rows, {red} red, {sum(bool(s) for _, _, s, _ in self.done)} skipped, "
+        print(f"\n{len(self.done)} scenarios, {red} failed, {sum(bool(s) for _, _, s, _ in self.done)} skipped, "
               f"{sum(t for *_, t in self.done):.0f} s", file=out, flush=True)
         return red

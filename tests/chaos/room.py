@@ -157,7 +157,7 @@ class Room(sixty.Cluster):
             if self.status_of(members) != everybody:
                 return f"node {node} sees {self.status_of(members)}"
             if self.backends_of(vips) != truth:
-                return f"node {node} balances over {self.backends_of(vips)}, and {truth} run"
+                return f"node {node} has the backends {self.backends_of(vips)}, but the running tasks are {truth}"
             if not status or not status["ready"] or not status["lb"]["healthy"]:
                 return f"node {node}: {status}"
         publishers = {self.publisher_of(members) for _, members, _, _ in looked}
@@ -174,7 +174,7 @@ class Room(sixty.Cluster):
 
     def sound(self, seconds=LIMIT):
         """(seconds it took, what is still wrong)"""
-        last = "nothing was looked at"
+        last = "no check has run yet"
 
         def holds():
             nonlocal last

@@ -3,6 +3,7 @@ import contextlib
 import errno
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import time
@@ -19,7 +20,7 @@ HERE = pathlib.Path(__file__).parent
 def shim(r):
     """The library that stands between a daemon and its kernel; built here, once."""
     if shutil.which("cc") is None:
-        raise Skipped("no C compiler")
+        raise Skipped("no C compiler is installed")
     path = r.room.wrapper.with_name("shim.so")
     if not path.exists():
         subprocess.run(["cc", "-std=gnu11", "-O1", "-fPIC", "-shared", "-o", str(path), str(HERE / "shim.c"), "-ldl"], check=True)
@@ -31,8 +32,8 @@ def limit(pid, *what):
     return subprocess.run(["prlimit", "--pid", str(pid), *what], check=True, capture_output=True, text=True).stdout.strip()
 
 
-@row("descriptors", "the daemon of a client's node may open two descriptors more than it has, while 60 HTTP and 20 DNS clients connect by TCP",
-     holds="nothing fails; lookups and changes go on; the same process has its limit lifted and is whole")
+@row("descriptors", "Limit a client's daemon to two spare file descriptors while 60 HTTP and 20 DNS clients connect over TCP",
+     holds="no connection or lookup fails; the same process recovers when the limit is raised")
 def descriptors(r):
     pid = r.room.pid(1)
     with r.traffic() as seen:
@@ -42,11 +43,11 @@ def descriptors(r):
                      "for i in $(seq 20); do dig +tcp +tries=1 +time=2 @127.0.0.1 web.marathon.mesos >/dev/null & done; wait || :", check=False)
         for wanted in (5, 6):
             r.room("scale", "/web", wanted)
-            r.until("a change reaches the others", lambda: not differing(r.room, r.room.others(1), wanted))  # noqa: B023
+            r.until("an update reaches the other nodes", lambda: not differing(r.room, r.room.others(1), wanted))  # noqa: B023
             seen.steady()
         limit(pid, f"--nofile={before}:")
-        r.until("all is whole", lambda: not r.room.wrong())
-        r.hold("it is the same process", r.room.pid(1) == pid)
+        r.until("the cluster recovers", lambda: not r.room.wrong())
+        r.hold("the daemon did not restart", r.room.pid(1) == pid)
     nothing_failed(r, seen)
 
 
@@ -54,14 +55,14 @@ MEMORY = pathlib.Path("/sys/fs/cgroup/memory")
 MORE = 256 << 10  # octets above what it has
 
 
-@row("memory", "the daemon of a client's node may have a quarter of a megabyte more than it has (a cgroup), then is started within half of that",
-     holds="it serves on, or is killed and started again; only what meets twice a backend that left while it was dead is refused")
+@row("memory", "Limit a client's daemon to 256 KiB of spare memory, then start it with half of its usual memory",
+     holds="the daemon keeps running or restarts; only connections that hit two removed backends are refused")
 def memory(r):
     group = MEMORY / f"muster-chaos-{os.getpid()}"
     try:
         group.mkdir()
     except OSError as error:
-        raise Skipped(f"no memory cgroup can be made: {error}") from error
+        raise Skipped(f"cannot create a memory cgroup: {error}") from error
 
     def bound(octets):
         def taken():  # EBUSY: what a process that has ended leaves behind is still being given back
@@ -70,22 +71,22 @@ def memory(r):
                 return True
             return False
 
-        r.until("the kernel takes the bound", taken)
+        r.until("the kernel accepts the memory limit", taken)
 
     try:
         with r.traffic() as seen:
             r.room.before(1, f"echo $$ >{group}/cgroup.procs\n")
             r.room.restart(1)
-            r.until("it serves", lambda: not r.room.wrong())
+            r.until("the daemon is ready", lambda: not r.room.wrong())
             pid, used = r.room.pid(1), int((group / "memory.usage_in_bytes").read_text())
             bound(used + MORE)
             for wanted in (5, 6, 5, 6):
                 r.room("scale", "/web", wanted)
-                r.until("a change reaches the others", lambda: not differing(r.room, r.room.others(1), wanted))  # noqa: B023
+                r.until("an update reaches the other nodes", lambda: not differing(r.room, r.room.others(1), wanted))  # noqa: B023
                 if not r.room.pid(1):
                     r.room.start(1)  # as systemd would
                 r.room.sh(1, "for i in 1 2 3 4 5 6 7 8; do curl -s -m 3 http://localhost:61421/metrics >/dev/null & done; wait || :", check=False)
-            r.figure(f"with {used / 2**20:.1f} MiB and a quarter more: {'it served on' if r.room.pid(1) == pid else 'killed, and started again'}")
+            r.figure(f"limit of {used / 2**20:.1f} MiB plus 256 KiB: {'kept running' if r.room.pid(1) == pid else 'killed and restarted'}")
             r.room.restart(1)  # within the bound it now has, then within half
             seen.steady()
             with contextlib.suppress(subprocess.CalledProcessError):
@@ -93,11 +94,11 @@ def memory(r):
             bound(used // 2)
             r.room.start(1)
             seen.steady(40)
-            r.figure(f"started within half of it: {'it serves' if not serves(r.room, 1) else 'killed'}")
+            r.figure(f"start with half the memory: {'ready' if not serves(r.room, 1) else 'killed'}")
             bound(-1)
             r.room.before(1, "")
             r.room.restart(1)
-            r.until("all is whole", lambda: not r.room.wrong())
+            r.until("the cluster recovers", lambda: not r.room.wrong())
     finally:
         bound(-1)
         for pid in (group / "cgroup.procs").read_text().split():
@@ -106,7 +107,7 @@ def memory(r):
     other = seen.failed("connect", [2]) + seen.failed("reply", [2]) + seen.failed("lookup", [2])
     r.hold("nothing failed on other nodes", not other, other[:5])
     strange = [e for e in seen.failed("connect", [1]) + seen.failed("reply", [1]) if e["wrong"] != "refused" or e["ms"] < 1000]
-    r.hold("on this one only what was refused twice, by backends that had left", not strange, strange[:5])
+    r.hold("on this node, only connections that hit two removed backends failed", not strange, strange[:5])
     r.count(seen)
 
 
@@ -127,6 +128,11 @@ def started(r):
     return ends
 
 
+def has_syn_failover(room, node):
+    """The nft driver creates the retry chain only if it found that the kernel supports SYN failover."""
+    return room.try_on(node, "nft", "list", "chain", "ip", "muster", "retry")[0] == 0
+
+
 def refusing(r, answers):
     before = shim(r)
     ends = tried = 0
@@ -138,26 +144,26 @@ def refusing(r, answers):
                 ends += started(r)
                 tried += 1
                 wrong = serves(r.room, 1)
+                if not wrong and r.room.until(lambda: has_syn_failover(r.room, 1), 10) is None:
+                    wrong = "SYN failover is disabled: the daemon mistook the error for a missing kernel feature"
                 if wrong:
-                    r.hold(f"it serves though request {request} was refused ({errno.errorcode[number]})", False, wrong)
+                    r.hold(f"the daemon recovers after request {request} failed with {errno.errorcode[number]}", False, wrong)
                     break
-        r.hold(f"it serves, {tried} starts", True)
+        r.hold(f"completed {tried} starts", True)
         r.room.before(1, "")
         r.room.restart(1)
-    gave_up = [line for line in r.room("logs", 1).splitlines() if "no SYN failover" in line]
-    r.hold("no refusal was taken for what the kernel cannot do", not gave_up, gave_up[:3])
     nothing_failed_but(r, seen, 1)
-    r.figure(f"{tried} starts, {ends} ended with an error and were begun anew")
+    r.figure(f"{tried} starts, {ends} exited with an error and were retried")
 
 
-@row("kernel-refuses", "each netlink request of a start in turn is refused: EPERM, ENOBUFS, EBUSY; a daemon that ends is started again",
-     holds="it serves in the end, and no connection fails")
+@row("kernel-refuses", "Fail each startup netlink request in turn (EPERM, ENOBUFS, EBUSY); restart the daemon if it exits",
+     holds="the daemon becomes ready; no connection fails")
 def kernel_refuses(r):
     refusing(r, "")
 
 
-@row("kernel-denies", "each netlink request of a start in turn is done, and called refused: EPERM, ENOBUFS, EBUSY",
-     holds="it serves in the end, and no connection fails")
+@row("kernel-denies", "Apply each startup netlink request in turn, but report an error (EPERM, ENOBUFS, EBUSY)",
+     holds="the daemon becomes ready; no connection fails")
 def kernel_denies(r):
     refusing(r, ":answer")
 
@@ -167,54 +173,54 @@ EACH = 61  # a look at all that is in the kernel takes some 20 requests, and has
 MOST_CHANGES = 150
 
 
-@row("kernel-refuses-on", "every 61st netlink request of a client's node is refused (ENOBUFS, then EBUSY), for 12 changes each or more",
-     holds="every change reaches the kernel, and no connection fails")
+@row("kernel-refuses-on", "Fail every 61st netlink request on a client's node (ENOBUFS, then EBUSY), for at least 12 updates each",
+     holds="every update reaches the kernel; no connection fails")
 def kernel_refuses_on(r):
     before, refused = shim(r), 0
     with r.traffic() as seen:
         for number in (errno.ENOBUFS, errno.EBUSY):
             r.room.before(1, f"{before}export CHAOS_REFUSE={number}:{AFTER_START}:+{EACH}\n")
             r.room.restart(1)
-            r.until("it serves", lambda: not serves(r.room, 1))
+            r.until("the daemon is ready", lambda: not serves(r.room, 1))
             counted = 0
             for turn in range(MOST_CHANGES):
                 r.room("scale", "/web", 5 + turn % 2)
-                r.until("a change reaches all", lambda: not differing(r.room, r.room.all_nodes(), 5 + turn % 2))  # noqa: B023
+                r.until("an update reaches all nodes", lambda: not differing(r.room, r.room.all_nodes(), 5 + turn % 2))  # noqa: B023
                 counted = r.room.metric(1, "muster_lb_errors_total") or 0
                 if turn >= 11 and counted >= 2:
                     break
             refused += counted
         r.room.before(1, "")
         r.room.restart(1)
-        r.until("all is whole", lambda: not r.room.wrong())
-    r.hold("requests were refused, and counted", refused > 0, refused)
-    r.figure(f"{refused:.0f} refusals")
+        r.until("the cluster recovers", lambda: not r.room.wrong())
+    r.hold("failed requests are counted in muster_lb_errors_total", refused > 0, refused)
+    r.figure(f"{refused:.0f} failed requests")
     nothing_failed_but(r, seen, 1)
 
 
-@row("disk-hangs", "the disk of a client's node answers no more (fsync does not return): 6 changes, a daemon that is killed and started, and 2 more",
-     holds="the daemon serves on, and starts from what was there; changes reach all; no connection fails")
+@row("disk-hangs", "Block fsync on a client's node during 6 updates, a daemon restart and 2 more updates",
+     holds="the daemon restarts from its saved state; updates reach all nodes; no connection fails")
 def disk_hangs(r):
     hung = "/run/muster-dev/hung"
     r.room.before(1, f"{shim(r)}export CHAOS_DISK={hung}\n")
     r.room.restart(1)
-    r.until("it serves", lambda: not serves(r.room, 1))
+    r.until("the daemon is ready", lambda: not serves(r.room, 1))
     with r.traffic() as seen:
         r.room.sh(1, f"touch {hung}")
         changes(r, seen, 6)
-        r.until("something waits for the disk", lambda: "the disk hangs" in r.room("logs", 1))
+        r.until("an fsync call is blocked", lambda: "the disk hangs" in r.room("logs", 1))
         r.room.restart(1)
-        r.until("it serves again", lambda: not serves(r.room, 1))
+        r.until("the daemon is ready again", lambda: not serves(r.room, 1))
         changes(r, seen, 2)
         r.room.sh(1, f"rm {hung}")
-        r.until("it is written in the end", lambda: r.room.metric(1, "muster_cluster_unsaved_since_timestamp_seconds") == 0)
+        r.until("the state is saved after the disk recovers", lambda: r.room.metric(1, "muster_cluster_unsaved_since_timestamp_seconds") == 0)
     r.room.before(1, "")
     r.room.restart(1)
     nothing_failed_but(r, seen, 1)
 
 
-@row("clock", "the wall clock of a client's node jumps: an hour ahead, a day back, ten years ahead, to 1970; then its daemon starts at each",
-     holds="nothing fails, nobody is believed dead, changes reach all")
+@row("clock", "Set a client's clock to +1 hour, -1 day, +10 years and 1970, then restart its daemon at each setting",
+     holds="no connection fails; no node is marked down; updates reach all nodes")
 def clock(r):
     before = shim(r)
     jumps = [3600, -86400, 315_360_000, -int(time.time()) + 1000, 0]
@@ -227,59 +233,73 @@ def clock(r):
         r.room.before(1, f"{before}export CHAOS_CLOCK=/run/muster-dev/clock\n")
         jump(0)
         r.room.restart(1)
-        r.until("it serves", lambda: not r.room.wrong())
+        r.until("the daemon is ready", lambda: not r.room.wrong())
         for turn, seconds in enumerate(jumps):
             jump(seconds)
             r.room("scale", "/web", 5 + turn % 2)
-            r.until(f"a change reaches all ({seconds} s)", lambda: not differing(r.room, r.room.all_nodes(), 5 + turn % 2))  # noqa: B023
+            r.until(f"an update reaches all nodes (clock offset {seconds} s)", lambda: not differing(r.room, r.room.all_nodes(), 5 + turn % 2))  # noqa: B023
             dead = {n: r.room.statuses(n) for n in r.room.all_nodes() if set(r.room.statuses(n).values()) != {"alive"}}
-            r.hold("nobody is believed dead", not dead, dead)
+            r.hold("no node is marked down", not dead, dead)
         r.room("scale", "/web", 6)
         for seconds in jumps:
             jump(seconds)
             r.room.restart(1)
-            r.until(f"a daemon that starts then serves ({seconds} s)", lambda: not r.room.wrong())
+            r.until(f"a restarted daemon is ready (clock offset {seconds} s)", lambda: not r.room.wrong())
         r.room.before(1, "")
         r.room.restart(1)
-        r.until("all is whole", lambda: not r.room.wrong())
+        r.until("the cluster recovers", lambda: not r.room.wrong())
     nothing_failed_but(r, seen, 1)
 
 
-@row("two-daemons", "a second daemon is started on a client's node, as it is and with ports of its own", quick=True,
-     holds="it refuses to start and says why; the first one notices nothing")
+@row("two-daemons", "Start a second daemon on a client's node, with the same ports and then with different ports", quick=True,
+     holds="the second daemon exits with an explanation; the first is unaffected")
 def two_daemons(r):
     muster = r.room.build / "muster"
     own = "--set metrics.listen=127.0.0.1:61499 --set dns.enabled=false --set gossip.enabled=false --set state.directory='' --set control.socket=/run/second.sock"
     repairs = r.room.metric(1, "muster_lb_foreign_changes_total")
     with r.traffic() as seen:
-        for what, options, why in (("as it is", "", "cannot listen"), ("with ports of its own", own, "another muster")):
+        for what, options, why in (("same ports", "", os.strerror(errno.EADDRINUSE)), ("different ports", own, "lb.enabled")):
             status, out = r.room.try_on(1, "sh", "-c", f"timeout 20 {muster} agent --config /run/muster-dev/muster.toml {options}")
-            r.hold(f"{what}: it refuses to start, and says why", status == 1 and why in out, f"exit {status}: {out}")
+            r.hold(f"{what}: the second daemon exits and reports the cause", status == 1 and why in out, f"exit {status}: {out}")
         seen.steady()
     r.unharmed(seen)
-    r.hold("the first one's rules were left alone", r.room.metric(1, "muster_lb_foreign_changes_total") == repairs)
+    r.hold("the first daemon's rules are unchanged", repairs is not None and r.room.metric(1, "muster_lb_foreign_changes_total") == repairs)
 
 
-@row("upgrade", "two nodes of four run the release before; then it is taken to the new one and back while all runs",
-     holds="changes reach nodes of both, no connection fails; lookups pause at each restart")
+def earlier_releases(r, before=None):
+    """Returns the binaries given with --previous, oldest first. With `before`, a version tuple, returns only older ones."""
+    def version(binary):
+        text = subprocess.run([binary, "--version"], capture_output=True, text=True, check=True).stdout
+        return tuple(map(int, re.search(r"(\d+)\.(\d+)\.(\d+)", text).groups()))
+
+    found = sorted((binary.resolve() for binary in r.options.previous if before is None or version(binary) < before), key=version)
+    if not found:
+        raise Skipped("no --previous binary was given" + (f" that is older than {'.'.join(map(str, before))}" if before else ""))
+    return found
+
+
+@row("upgrade", "Roll two of four nodes back to an earlier release, then upgrade them, under load",
+     holds="updates reach both versions; no connection fails; lookups pause at each restart")
 def upgrade(r):
-    old = r.options.previous
-    if old is None or not old.exists():
-        raise Skipped("no build of the release before (--previous); records and wire of two versions: tests/unit/cluster, tests/unit/gossip")
+    for old in earlier_releases(r):
+        upgrade_from(r, old)
+
+
+def upgrade_from(r, old):
     with r.traffic() as seen:
         for node in (1, 3):
             r.room.before(node, f"muster={old.resolve()}\n")
             r.room.restart(node)
-            r.until(f"the old one on node {node} serves", lambda: not r.room.wrong())
+            r.until(f"the earlier release is ready on node {node}", lambda: not r.room.wrong())
         changes(r, seen, 2)
         first = r.room.publisher()
         r.room.restart(first)
-        r.until("another publishes", lambda: not r.room.wrong())
+        r.until("another node becomes the publisher", lambda: not r.room.wrong())
         changes(r, seen, 2)
         for node in (1, 3):
             r.room.before(node, "")
             r.room.restart(node)
-            r.until(f"the new one on node {node} serves", lambda: not r.room.wrong())
+            r.until(f"the current release is ready on node {node}", lambda: not r.room.wrong())
         changes(r, seen, 2)
     nothing_failed_but(r, seen, 1)
 
@@ -294,13 +314,11 @@ done
 """
 
 
-@row("upgrade-marathon", "two nodes of four run the release before, and one of them publishes, while the others follow Marathon's own checks",
-     holds="the new ones say which nodes lack the checks; changes reach all, no connection fails; lookups pause at each restart",
+@row("upgrade-marathon", "Run two of four nodes, including the publisher, on a release without Marathon health checks",
+     holds="upgraded nodes list the older nodes; updates reach all nodes; no connection fails",
      config='[marathon]\nurls = ["http://10.66.0.250:8080"]\n', checks="HTTP")
 def upgrade_marathon(r):
-    old = r.options.previous
-    if old is None or not old.exists():
-        raise Skipped("no build of the release before (--previous)")
+    old = earlier_releases(r, before=(0, 2, 0))[-1]  # 0.2.0 added Marathon's health checks
 
     def part(node):
         return (r.room.get(node, "/v1/status") or {}).get("marathon", {})
@@ -310,39 +328,41 @@ def upgrade_marathon(r):
         for node in (1, 3):
             r.room.before(node, f"muster={old.resolve()}\n{WITHOUT_MARATHON}")
             r.room.restart(node)
-            r.until(f"the old one on node {node} serves", lambda: not r.room.wrong())
+            r.until(f"the earlier release is ready on node {node}", lambda: not r.room.wrong())
         for node in (2, 4):
             r.room.before(node, "export MUSTER_MESOS_OBSERVER=no\n")
             r.room.restart(node)
-            r.until("all is whole", lambda: not r.room.wrong())
-        r.hold("an old one publishes", r.room.publisher() in (1, 3))
+            r.until("the cluster recovers", lambda: not r.room.wrong())
+        r.hold("the publisher runs the earlier release", r.room.publisher() in (1, 3))
         changes(r, seen, 2)
-        r.until("one of the new ones asks Marathon", lambda: [part(2).get("asks"), part(4).get("asks")].count(True) == 1)
+        r.until("exactly one upgraded node queries Marathon", lambda: [part(2).get("asks"), part(4).get("asks")].count(True) == 1)
         for node in (2, 4):
-            r.hold(f"node {node} names those that cannot", part(node).get("nodes_without") == ["10.66.0.1", "10.66.0.3"], part(node))
+            r.hold(f"node {node} lists the nodes without Marathon support", part(node).get("nodes_without") == ["10.66.0.1", "10.66.0.3"], part(node))
         for node in r.room.all_nodes():
             r.room.before(node, "")
             r.room.restart(node)
-            r.until(f"the new one on node {node} serves", lambda: not r.room.wrong())
+            r.until(f"the current release is ready on node {node}", lambda: not r.room.wrong())
         changes(r, seen, 2)
     failed = seen.failed("connect") + seen.failed("reply")
-    r.hold("every new connection was answered", not failed, failed[:5])
+    r.hold("no new connection failed", not failed, failed[:5])
     r.count(seen)
 
 
-@row("upgrade-one", "one node of four runs the release before, with its saved state; it is taken to the new one and back while all runs",
-     holds="changes reach it as either, no connection fails; its lookups pause at each restart")
+@row("upgrade-one", "Switch one of four nodes between an earlier release and this one, keeping its saved state, under load",
+     holds="updates reach the node on both versions; no connection fails; its lookups pause at each restart")
 def upgrade_one(r):
-    old = r.options.previous
-    if old is None:
-        raise Skipped("no build of the release before (--previous)")
+    for old in earlier_releases(r):
+        upgrade_one_from(r, old)
+
+
+def upgrade_one_from(r, old):
     with r.traffic() as seen:
-        for what, script in (("the old one", f"muster={old.resolve()}\n"), ("the new one", ""), ("the old one again", f"muster={old.resolve()}\n")):
+        for what, script in (("the earlier release", f"muster={old.resolve()}\n"), ("the current release", ""), ("the earlier release (rollback)", f"muster={old.resolve()}\n")):
             r.room.before(1, script)
             r.room.restart(1)
-            r.until(f"{what} serves", lambda: not r.room.wrong())
+            r.until(f"{what} is ready", lambda: not r.room.wrong())
             changes(r, seen, 1)
         r.room.before(1, "")
         r.room.restart(1)
-        r.until("the new one serves", lambda: not r.room.wrong())
+        r.until("the current release is ready", lambda: not r.room.wrong())
     nothing_failed_but(r, seen, 1)

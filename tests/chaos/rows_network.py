@@ -13,19 +13,19 @@ def left(room, node, nodes):
     return lambda: all(not any(b.startswith(f"10.66.0.{node}:") for b in room.backends(n) or ["10.66.0.%d:" % node]) for n in nodes)
 
 
-@row("host-cut", "a host is cut off the network, and comes back", quick=True,
-     holds="no new connection fails elsewhere (one that met it is tried again within connect()); its backends leave, no others")
+@row("host-cut", "Partition a host from the network, then reconnect it", quick=True,
+     holds="only that host's backends are removed; no new connection fails on other nodes")
 def host_cut(r):
     gone = victim(r.room)
     with r.traffic() as seen:
         r.room("cut", gone)
-        r.figure(f"its backends left in {r.until('its backends leave', left(r.room, gone, r.room.others(gone))):.1f} s")
-        r.until("it is known to be gone", down(r.room, gone, "host_down"))
+        r.figure(f"backends removed in {r.until('the backends of the host are removed', left(r.room, gone, r.room.others(gone))):.1f} s")
+        r.until("all nodes report host_down", down(r.room, gone, "host_down"))
         kept = {b for b in r.room.truth() if not b.startswith(f"10.66.0.{gone}:")}
-        r.hold("no others left", all(kept <= (r.room.backends(n) or set()) for n in r.room.others(gone)))
+        r.hold("no other backend was removed", all(kept <= (r.room.backends(n) or set()) for n in r.room.others(gone)))
         seen.steady()
         r.room("heal", gone)
-        r.until("its backends are back", lambda: not r.room.wrong())
+        r.until("the backends of the host are restored", lambda: not r.room.wrong())
         seen.steady()
     r.unharmed(seen, lost_with=[gone])
 
@@ -34,27 +34,27 @@ def one_way(r, rule):
     gone = victim(r.room)
     with r.traffic() as seen:
         with r.room.rules(gone, rule):
-            r.figure(f"its backends left in {r.until('its backends leave', left(r.room, gone, r.room.others(gone))):.1f} s")
-            r.hold("the others see each other", all(s == "alive" for n in r.room.others(gone)
+            r.figure(f"backends removed in {r.until('the backends of the host are removed', left(r.room, gone, r.room.others(gone))):.1f} s")
+            r.hold("the other nodes stay alive", all(s == "alive" for n in r.room.others(gone)
                                                     for m, s in r.room.statuses(n).items() if m != gone))
             seen.steady()
-        r.until("its backends are back", lambda: not r.room.wrong())
+        r.until("the backends of the host are restored", lambda: not r.room.wrong())
         seen.steady()
     r.unharmed(seen, lost_with=[gone])
 
 
-@row("host-deaf", "a host hears nobody, and is heard", holds="as for a host that is cut off")
+@row("host-deaf", "Drop a host's inbound traffic", holds="same as host-cut")
 def host_deaf(r):
     one_way(r, "ip saddr 10.66.0.0/24 drop")
 
 
-@row("host-mute", "a host hears all, and nobody hears it", holds="as for a host that is cut off")
+@row("host-mute", "Drop a host's outbound traffic", holds="same as host-cut")
 def host_mute(r):
     one_way(r, "}\n chain out {\n  type filter hook output priority -300;\n  ip daddr 10.66.0.0/24 drop")
 
 
-@row("host-flapping", "a host is cut off and back ten times, at intervals of 0.3 to 2 s",
-     holds="no new connection fails elsewhere; all is whole afterwards")
+@row("host-flapping", "Partition and reconnect a host ten times, at intervals of 0.3 to 2 s",
+     holds="no new connection fails on other nodes; the cluster recovers")
 def host_flapping(r):
     gone = victim(r.room)
     with r.traffic() as seen:
@@ -63,13 +63,13 @@ def host_flapping(r):
             time.sleep(0.3 + turn % 3 * 0.6)  # shorter and longer than a verdict takes
             r.room("heal", gone)
             time.sleep(0.3 + turn % 4 * 0.5)
-        r.figure(f"whole {r.until('all is whole', lambda: not r.room.wrong()):.1f} s after the last")
+        r.figure(f"recovered {r.until('the cluster recovers', lambda: not r.room.wrong()):.1f} s after the last partition")
         seen.steady()
     r.unharmed(seen, lost_with=[gone])
 
 
-@row("halves", "two nodes cannot hear the other two; both hear the master",
-     holds="no new connection fails on either side; each side takes the other's backends out; all is whole afterwards")
+@row("halves", "Partition the cluster into two halves that can both reach the master",
+     holds="each half removes the other's backends; no new connection fails; the cluster recovers")
 def halves(r):
     deaf = {n: "ip saddr { %s } drop" % ", ".join(f"10.66.0.{m}" for m in r.room.all_nodes() if (m <= 2) != (n <= 2)) for n in r.room.all_nodes()}
     with r.traffic(1, 3) as seen:
@@ -77,13 +77,13 @@ def halves(r):
         for one in rules:
             one.__enter__()
         try:
-            r.until("each side takes the other's backends out",
+            r.until("each half removes the other's backends",
                     lambda: all(left(r.room, m, [n])() for n in r.room.all_nodes() for m in r.room.all_nodes() if (m <= 2) != (n <= 2)))
             seen.steady()
         finally:
             for one in rules:
                 one.__exit__(None, None, None)
-        r.figure(f"whole {r.until('all is whole', lambda: not r.room.wrong()):.1f} s after the heal")
+        r.figure(f"recovered {r.until('the cluster recovers', lambda: not r.room.wrong()):.1f} s after the partition ended")
         seen.steady()
     r.unharmed(seen, lost_with=r.room.all_nodes())
 
@@ -106,35 +106,35 @@ def changes(r, seen, count):
     for turn in range(count):
         wanted = 5 if turn % 2 == 0 else 6
         r.room("scale", "/web", wanted)
-        longest = max(longest, r.until(f"change {turn + 1} reaches all", lambda: not differing(r.room, r.room.all_nodes(), wanted)))
+        longest = max(longest, r.until(f"update {turn + 1} reaches all nodes", lambda: not differing(r.room, r.room.all_nodes(), wanted)))
         dead += [f"node {n}: {s}" for n in r.room.all_nodes() for s in [r.room.statuses(n)] if set(s.values()) - {"alive"}]
         seen.steady()
-    r.hold("nobody was believed dead", not dead, dead)
-    r.figure(f"{count} changes, each with every node in at most {longest:.1f} s")
+    r.hold("no node was marked down", not dead, dead)
+    r.figure(f"{count} updates, each propagated within {longest:.1f} s")
 
 
 def nothing_failed(r, seen):
     """Where backends are stopped on purpose, connections that stand end with them."""
     failed = seen.failed("connect") + seen.failed("reply")
-    r.hold("every new connection was answered", not failed, failed[:5])
-    r.hold("every lookup was answered", not seen.failed("lookup"), seen.failed("lookup")[:5])
+    r.hold("no new connection failed", not failed, failed[:5])
+    r.hold("no lookup failed", not seen.failed("lookup"), seen.failed("lookup")[:5])
     r.count(seen)
 
 
-@row("changes", "no fault: 40 changes, each as soon as the one before has reached all",
-     holds="nothing fails")
+@row("changes", "Apply 40 consecutive updates without a fault",
+     holds="no connection or lookup fails")
 def only_changes(r):
     with r.traffic(1, 2, 3) as seen:
         for turn in range(40):
             wanted = 5 + turn % 2
             r.room("scale", "/web", wanted)
             r.room.until(lambda: not differing(r.room, r.room.all_nodes(), wanted))  # noqa: B023
-        r.until("the last reaches all", lambda: not r.room.wrong())
+        r.until("the last update reaches all nodes", lambda: not r.room.wrong())
     nothing_failed(r, seen)
 
 
-@row("loss", "every node loses 30 % of what it takes in of gossip and of the master's stream",
-     holds="changes reach all, nobody is believed dead, nothing fails")
+@row("loss", "Drop 30% of the inbound gossip and master stream packets on every node",
+     holds="updates reach all nodes; no node is marked down; no connection or lookup fails")
 def loss(r):
     lost = f"numgen random mod 100 < 30 meta l4proto {{ tcp, udp }} th dport {GOSSIP} drop\n  numgen random mod 100 < 30 tcp sport {{ 5050, {GOSSIP} }} drop"
     with r.traffic() as seen:
@@ -142,30 +142,30 @@ def loss(r):
     nothing_failed(r, seen)
 
 
-@row("corruption", "in a fifth of gossip's datagrams and segments four octets are changed on the way",
-     holds="what is spoilt is dropped and counted; changes reach all, nobody is believed dead, nothing fails")
+@row("corruption", "Corrupt four bytes in 20% of the gossip packets",
+     holds="corrupt packets are dropped and counted; updates reach all nodes; no node is marked down; no connection or lookup fails")
 def corruption(r):
     spoil = "\n  ".join(f"{proto} dport {GOSSIP} numgen random mod 100 < 20 @th,{bits},32 set 0xdeadbeef" for proto, bits in (("udp", 320), ("tcp", 480)))
     before = [r.room.metric(n, "muster_gossip_datagrams_dropped_total") or 0 for n in r.room.all_nodes()]
     with r.traffic() as seen:
         everywhere(r, spoil, lambda: changes(r, seen, 4))
     dropped = [(r.room.metric(n, "muster_gossip_datagrams_dropped_total") or 0) - b for n, b in zip(r.room.all_nodes(), before)]
-    r.hold("every node dropped some, and counted them", all(n > 0 for n in dropped), dropped)
+    r.hold("every node dropped and counted corrupt datagrams", all(n > 0 for n in dropped), dropped)
     r.figure(f"{sum(dropped):.0f} datagrams dropped")
     nothing_failed(r, seen)
 
 
-@row("mtu-576", "every node's interface takes 576 octets at most, and the daemons are started anew", spoils=True,  # IPv6 goes with it
-     holds="changes reach all, a daemon that starts gets the whole state, nobody is believed dead, nothing fails")
+@row("mtu-576", "Set the MTU to 576 on every node and restart the daemons", spoils=True,  # IPv6 goes with it
+     holds="updates reach all nodes; a restarted daemon receives the full state; no node is marked down; no connection or lookup fails")
 def mtu(r):
     for node in r.room.all_nodes():
         r.room.sh(node, "ip link set eth0 mtu 576")
         r.room.restart(node)  # the master's stream that stood would hang: its end of the cable has the MTU it had
-    r.until("all is whole", lambda: not r.room.wrong())
+    r.until("the cluster recovers", lambda: not r.room.wrong())
     with r.traffic() as seen:
         changes(r, seen, 4)
         r.room.restart(3)
-        r.until("a daemon that starts gets the whole state", lambda: not r.room.wrong())
+        r.until("a restarted daemon receives the full state", lambda: not r.room.wrong())
     nothing_failed(r, seen)
 
 
@@ -177,37 +177,37 @@ grep -v ' lo ' /run/muster-dev/routes | while read r; do ip route add $r 2>/dev/
 grep -v ' lo ' /run/muster-dev/routes6 | while read r; do ip -6 route add $r 2>/dev/null || :; done"""
 
 
-@row("interface-down", "a client's node has its interface down for some seconds; its routes are put back as ifup does",
-     holds="every other node goes on; on this one all is as before once it is up")
+@row("interface-down", "Take a node's interface down for a few seconds, then bring it up and restore its routes",
+     holds="other nodes are unaffected; the node recovers")
 def interface_down(r):
     gone = 1
     with r.traffic(2) as seen:
         r.room.sh(gone, ROUTES + "\nip link set eth0 down")
-        r.until("its backends leave elsewhere", left(r.room, gone, r.room.others(gone)))
+        r.until("the other nodes remove the backends of the host", left(r.room, gone, r.room.others(gone)))
         r.room.sh(gone, "ip link set eth0 up\n" + RESTORE)
-        r.figure(f"whole {r.until('all is whole', lambda: not r.room.wrong()):.1f} s after it was up")
+        r.figure(f"recovered {r.until('the cluster recovers', lambda: not r.room.wrong()):.1f} s after the interface came up")
     r.unharmed(seen, lost_with=[gone])
     with r.traffic(1) as seen:
         seen.steady()
     r.unharmed(seen)
 
 
-@row("loopback-down", "a client's node has lo down and up: the kernel forgets the route to the VIPs",
-     holds="the route is put back at once; every new connection is answered after it")
+@row("loopback-down", "Take lo down and up on a client's node, which deletes the VIP route",
+     holds="the route is restored; no later connection fails")
 def loopback_down(r):
     with r.traffic(1, 2) as seen:
         begun = time.monotonic()
         r.room.sh(1, "ip link set lo down; ip link set lo up")
         up = time.monotonic()
-        r.until("the route is there", lambda: "11.0.0.0/8" in r.room.sh(1, "ip route show table all"))
+        r.until("the route is restored", lambda: "11.0.0.0/8" in r.room.sh(1, "ip route show table all"))
         back = time.monotonic()
-        r.until("and all is whole", lambda: not r.room.wrong())
+        r.until("the cluster recovers", lambda: not r.room.wrong())
         seen.steady(40)
     late = [e for e in seen.failed("connect") + seen.failed("reply") if e["at"] > back]
-    r.hold("every new connection was answered after it", not late, late[:5])
+    r.hold("no connection failed after the route was restored", not late, late[:5])
     early = [e for e in seen.failed("connect") + seen.failed("reply") if e["at"] < begun - 15]
-    r.hold("and before", not early, early[:5])
-    r.figure(f"back {back - up:.1f} s after lo")
+    r.hold("no connection failed before the fault", not early, early[:5])
+    r.figure(f"route restored {back - up:.1f} s after lo came up")
     r.count(seen)
 
 
@@ -245,7 +245,7 @@ class ZooKeeper:
 
     def __enter__(self):
         if not (rooms.pathlib.Path(JAVA) / "zookeeper.jar").exists():
-            raise Skipped("Debian's zookeeper is not installed")
+            raise Skipped("ZooKeeper is not installed (deploy/install-deps zookeeper)")
         self.room.sh(4, f"mkdir -p /run/muster-dev/zookeeper; cat >/run/muster-dev/zoo.cfg <<'END'\n{ZOO}END")
         self.start()
         self.room.until(lambda: "Created" in self.tell("create", "/mesos", "x")[1] or "exists" in self.tell("ls", "/mesos")[1].lower(), 60)
@@ -257,21 +257,21 @@ class ZooKeeper:
         self.server.wait()
 
 
-@row("zookeeper", "the ZooKeeper that names the master is stopped (SIGSTOP), killed with -9 and started again", spoils=True,
-     holds="the master it last named is followed: changes reach all, nothing fails")
+@row("zookeeper", "Stop ZooKeeper with SIGSTOP, kill it and restart it", spoils=True,
+     holds="the daemons keep using the last known master; updates reach all nodes; no connection or lookup fails")
 def zookeeper(r):
     def followed():
         return any((r.room.get(n, "/v1/status") or {}).get("observation", {}).get("state") == "subscribed" for n in r.room.all_nodes())
 
     def change(what, count):
         r.room("scale", "/web", count)
-        r.figure(f"{what}: a change reaches all in {r.until(f'{what}: a change reaches all', lambda: not differing(r.room, r.room.all_nodes(), count)):.1f} s")
+        r.figure(f"ZooKeeper {what}: update propagated in {r.until(f'ZooKeeper {what}: an update reaches all nodes', lambda: not differing(r.room, r.room.all_nodes(), count)):.1f} s")
 
     with ZooKeeper(r.room) as zoo:
         for node in r.room.all_nodes():
             r.room.before(node, "export MUSTER_MESOS_MASTERS=zk://10.66.0.4:2181/mesos")
             r.room.restart(node)
-        r.until("the master that ZooKeeper names is followed", lambda: followed() and not r.room.wrong())
+        r.until("a daemon subscribes to the master that ZooKeeper reports", lambda: followed() and not r.room.wrong())
         with r.traffic(1, 2) as seen:
             zoo.signal("STOP")
             seen.steady()
@@ -281,6 +281,6 @@ def zookeeper(r):
             seen.steady()
             change("killed", 6)
             zoo.start()
-            r.until("followed on", lambda: followed() and not r.room.wrong())
-            change("back", 5)
+            r.until("the subscription is active after ZooKeeper restarts", lambda: followed() and not r.room.wrong())
+            change("restarted", 5)
     nothing_failed(r, seen)

@@ -11,25 +11,25 @@ def only_before(r, seen, back):
     """What failed on node 1 had begun before it was mended."""
     failed = seen.failed("connect") + seen.failed("reply")
     late = [e for e in failed if e["at"] > back]
-    r.hold("every connection after it was answered", not late, late[:5])
-    r.hold("every lookup was answered", not seen.failed("lookup"), seen.failed("lookup")[:5])
+    r.hold("no connection failed after the repair", not late, late[:5])
+    r.hold("no lookup failed", not seen.failed("lookup"), seen.failed("lookup")[:5])
     elsewhere = [e for e in seen.failed("connect", [2]) + seen.failed("reply", [2])]
     r.hold("nothing failed on other nodes", not elsewhere, elsewhere[:5])
     r.count(seen)
 
 
-@row("rules-flushed", "somebody runs `nft flush ruleset` on a client's node, three times", quick=True,
-     holds="the rules are back at once; no new connection fails once they are; other nodes notice nothing")
+@row("rules-flushed", "Run `nft flush ruleset` three times on a client's node", quick=True,
+     holds="the rules are restored; no later connection fails; other nodes are unaffected")
 def rules_flushed(r):
     took = []
     with r.traffic() as seen:
         for _ in range(3):
             r.room.sh(1, "nft flush ruleset")
-            took.append(r.until("the rules are back", lambda: "chain retry" in r.room.sh(1, "nft list table ip muster 2>/dev/null || :")))
+            took.append(r.until("the rules are restored", lambda: "chain retry" in r.room.sh(1, "nft list table ip muster 2>/dev/null || :")))
             back = time.monotonic()
             seen.steady(40)
     only_before(r, seen, back)
-    r.figure(f"back in {max(took):.1f} s, as a look every 0.1 s sees it")
+    r.figure(f"restored in {max(took):.1f} s (polled every 0.1 s)")
 
 
 def listed(room):
@@ -37,11 +37,11 @@ def listed(room):
     return room.sh(1, "nft -s list table ip muster 2>/dev/null | sed '/set retried/,/^\t}/d'; ip route show table all proto 109; ip route show table all proto 110").splitlines()
 
 
-@row("rules-edited", "somebody removes single things of muster's on a client's node: elements, a chain's rules, the route, the whole table",
-     holds="each is put back; no new connection fails once it is; other nodes notice nothing")
+@row("rules-edited", "Delete muster's map elements, a chain's rules, the table and the route on a client's node, one at a time",
+     holds="each object is restored; no later connection fails; other nodes are unaffected")
 def rules_edited(r):
-    deeds = {"an element of the VIPs": "nft flush map ip muster vips_tcp",
-             "the slots": "nft flush map ip muster slots_tcp",
+    deeds = {"the VIP map": "nft flush map ip muster vips_tcp",
+             "the slot map": "nft flush map ip muster slots_tcp",
              "a chain's rules": "nft flush chain ip muster retry",
              "the table": "nft delete table ip muster",
              "the route": "ip route del 11.0.0.0/8 table all || ip route flush proto 109; ip route flush table local proto 110"}
@@ -50,15 +50,15 @@ def rules_edited(r):
         for what, deed in deeds.items():
             whole = len(listed(r.room))
             r.room.sh(1, deed)
-            slowest = max(slowest, r.until(f"{what}: back", lambda: len(listed(r.room)) == whole and not r.room.wrong([1])))
+            slowest = max(slowest, r.until(f"{what}: restored", lambda: len(listed(r.room)) == whole and not r.room.wrong([1])))
             back = time.monotonic()
             seen.steady(40)
     only_before(r, seen, back)
-    r.figure(f"back in {slowest:.1f} s at most")
+    r.figure(f"restored within {slowest:.1f} s")
 
 
-@row("rules-of-others", "another program rewrites its own nftables rules ten times a second on a client's node",
-     holds="nothing fails, muster repairs nothing, and its work stays small")
+@row("rules-of-others", "Rewrite unrelated nftables rules ten times per second on a client's node",
+     holds="no connection or lookup fails; muster makes no repairs")
 def rules_of_others(r):
     def cpu():
         fields = open(f"/proc/{r.room.pid(1)}/stat").read().rsplit(")", 1)[1].split()
@@ -70,25 +70,25 @@ def rules_of_others(r):
         spent, took = cpu() - before, time.monotonic() - begun
         changes(r, seen, 2)
         r.room.sh(1, "nft delete table ip other")
-    r.hold("nothing was repaired", r.room.metric(1, "muster_lb_reconcile_repairs_total") == repairs)
+    r.hold("muster made no repairs", repairs is not None and r.room.metric(1, "muster_lb_reconcile_repairs_total") == repairs)
     r.figure(f"{100 * spent / took:.0f} % of a core")
     nothing_failed(r, seen)
 
 
 def restarts_and_changes(r, seen):
     r.room.restart(1)
-    r.until("a daemon that starts there serves", lambda: not r.room.wrong())
+    r.until("the restarted daemon is ready", lambda: not r.room.wrong())
     changes(r, seen, 2)
 
 
-@row("disk-full", "the state directory of a client's node is full (a small tmpfs), and the daemon is killed and started", quick=True,
-     holds="the daemon starts and serves; the log says what cannot be written; no connection fails")
+@row("disk-full", "Fill the state directory of a client's node and restart the daemon", quick=True,
+     holds="the daemon becomes ready and logs the write error; no connection fails")
 def disk_full(r):
     with r.traffic() as seen:
         r.room.sh(1, f"cp -a {STATE} /run/muster-dev/kept; mount -t tmpfs -o size=64k none {STATE}; cp -a /run/muster-dev/kept/. {STATE}/; "
                      f"cat /dev/zero >{STATE}/filler 2>/dev/null || :")
         restarts_and_changes(r, seen)
-        r.hold("the log says so", "No space left" in r.room("logs", 1))
+        r.hold("the log reports the write error", "No space left" in r.room("logs", 1))
         r.room.sh(1, f"umount {STATE}; rm -rf /run/muster-dev/kept")
     nothing_failed_but(r, seen, 1)
 
@@ -96,47 +96,47 @@ def disk_full(r):
 def nothing_failed_but(r, seen, node):
     """Lookups of a node whose daemon was started anew pause."""
     failed = seen.failed("connect") + seen.failed("reply")
-    r.hold("every new connection was answered", not failed, failed[:5])
+    r.hold("no new connection failed", not failed, failed[:5])
     hearing = [c.node for c in seen.clients if c.node != node]
-    r.hold(f"every lookup was answered but on node {node}", not seen.failed("lookup", hearing), seen.failed("lookup", hearing)[:5])
+    r.hold(f"no lookup failed except on node {node}", not seen.failed("lookup", hearing), seen.failed("lookup", hearing)[:5])
     r.count(seen)
-    r.figure(f"its lookups paused {seen.pause([node]):.1f} s")
+    r.figure(f"local lookups paused {seen.pause([node]):.1f} s")
 
 
-@row("disk-read-only", "the state directory of a client's node cannot be written to, and the daemon is killed and started",
-     holds="the daemon starts and serves; the log says what cannot be written; no connection fails")
+@row("disk-read-only", "Make the state directory of a client's node read-only and restart the daemon",
+     holds="the daemon becomes ready and logs the write error; no connection fails")
 def disk_read_only(r):
     with r.traffic() as seen:
         r.room.sh(1, f"mount --bind {STATE} {STATE}; mount -o remount,ro,bind {STATE}")
         restarts_and_changes(r, seen)
-        r.hold("the log says so", "Read-only file system" in r.room("logs", 1))
+        r.hold("the log reports the write error", "Read-only file system" in r.room("logs", 1))
         r.room.sh(1, f"umount {STATE}")
     nothing_failed_but(r, seen, 1)
 
 
-SPOILT = {"cut to half": "truncate -s $(($(stat -c %s F) / 2)) F",
-          "of no length": "truncate -s 0 F",
-          "with an octet changed": "printf X | dd of=F bs=1 seek=$(($(stat -c %s F) / 3)) conv=notrunc 2>/dev/null",
-          "of noise": "head -c 20000 /dev/urandom >F",
-          "with noise behind it": "head -c 100 /dev/urandom >>F",
-          "a folder": "rm -f F; mkdir F"}
+SPOILT = {"truncated": "truncate -s $(($(stat -c %s F) / 2)) F",
+          "emptied": "truncate -s 0 F",
+          "with one byte changed": "printf X | dd of=F bs=1 seek=$(($(stat -c %s F) / 3)) conv=notrunc 2>/dev/null",
+          "replaced by random data": "head -c 20000 /dev/urandom >F",
+          "with random data appended": "head -c 100 /dev/urandom >>F",
+          "replaced by a directory": "rm -f F; mkdir F"}
 
 
-@row("state-spoilt", "the files that a daemon keeps (state, names, node, members) are cut, emptied, changed, noise, a folder; it is killed and started, 24 times",
-     holds="the daemon says what is damaged, starts without it and serves; no connection fails")
+@row("state-spoilt", "Damage each saved file (state, names, node, members) in six ways, restarting the daemon each time",
+     holds="the daemon becomes ready without the damaged file; no connection fails")
 def state_spoilt(r):
     with r.traffic() as seen:
         for name in ("state", "names", "node", "members"):
             for what, deed in SPOILT.items():
-                r.until(f"{name} is there", lambda: "yes" in r.room.sh(1, f"[ -f {STATE}/{name} ] && echo yes || :"))
+                r.until(f"the file {name} exists", lambda: "yes" in r.room.sh(1, f"[ -f {STATE}/{name} ] && echo yes || :"))
                 r.room("kill-agent", 1)
                 r.room.sh(1, deed.replace("F", f"{STATE}/{name}"))
                 r.room.start(1)
-                r.until(f"{name} {what}: the daemon serves", lambda: not serves(r.room, 1))
-                if what == "a folder":
+                r.until(f"{name} {what}: the daemon is ready", lambda: not serves(r.room, 1))
+                if what == "replaced by a directory":
                     r.room.sh(1, f"rm -rf {STATE}/{name}")
                     r.room.restart(1)
-                    r.until("serves again", lambda: not serves(r.room, 1))
+                    r.until("the daemon is ready again", lambda: not serves(r.room, 1))
     nothing_failed_but(r, seen, 1)
 
 
@@ -145,4 +145,4 @@ def serves(room, node):
     vips, status = room.look(node, "/v1/vips", "/v1/status")
     if not status or not status["ready"] or not status["lb"]["healthy"]:
         return f"node {node}: {status}"
-    return "" if room.backends_of(vips) == room.truth() else "other backends"
+    return "" if room.backends_of(vips) == room.truth() else "the backends differ from the running tasks"

@@ -55,7 +55,7 @@ class Traffic:
         try:
             for client in self.clients:
                 if not client.begun.wait(60) or client.events[0]["kind"] != "begun":
-                    raise RuntimeError(f"the client on node {client.node} did not begin: {client.events[:3]}")
+                    raise RuntimeError(f"the client on node {client.node} did not start: {client.events[:3]}")
             self.steady()
         except BaseException:
             self.__exit__()

@@ -22,8 +22,8 @@ CASES = {"curl": http_clients.curl, "nginx": http_clients.nginx, "postgresql": p
 if __name__ == "__main__":
     dev, muster, source, case = sys.argv[1:]
     if os.geteuid() != 0:
-        print(f"SKIPPED: {case}: needs root, for network namespaces")
-        sys.exit(0)
+        print(f"SKIPPED: {case}: root is required to create network namespaces")
+        sys.exit(77)
     failures = CASES[case](dev, muster, pathlib.Path(source))
-    print(f"{len(failures)} failed" if failures else "all good")
+    print(f"{len(failures)} failed" if failures else "all checks passed")
     sys.exit(1 if failures else 0)

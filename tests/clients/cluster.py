@@ -170,7 +170,7 @@ def needs(*programs):
 
 def skip(reason):
     print(f"SKIPPED: {reason}")
-    raise SystemExit(0)
+    raise SystemExit(77)
 
 
 def numbers(pattern, text):

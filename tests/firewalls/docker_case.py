@@ -116,6 +116,7 @@ def bridged(room, containers):
 
 
 def after_muster(room, programs, containers):
+    room.check("muster's rules are listed before the cleanup", "muster" in room.rules() and "muster" in programs.run("iptables-save"), room.rules())
     room.clean_up()
     before = room.rules()
     room.check("cleaned up, nothing of muster's is left", "muster" not in before and "muster" not in programs.run("iptables-save"), before)
@@ -123,7 +124,7 @@ def after_muster(room, programs, containers):
     room.expect("without muster there are no VIPs", containers.places["client"], {at: None for at in EVERYTHING})
 
     room.start_muster(accept=False)
-    room.until("started after Docker and not told to accept, muster names the chain that drops", lambda: "ip filter FORWARD" in room.status() + room.log())
+    room.until("started after Docker and not told to accept, muster names the chain that drops", lambda: "ip filter FORWARD" in room.status_json().get("lb", {}).get("dropping", []))
     for name in ("client", "web"):
         room.expect(f"not told to accept: {name} reaches all but Docker's other bridge", containers.places[name], {**EVERYTHING, ON_SHOP: None})
     for name in ("shopper", "shop"):

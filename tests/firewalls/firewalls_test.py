@@ -23,11 +23,11 @@ CASES = {"docker": docker_case.run, "docker-ipv6": docker_ipv6_case.run, "docker
 if __name__ == "__main__":
     muster, unpacked, case = sys.argv[1:]
     if os.geteuid() != 0:
-        skip(f"{case}: needs root, for network namespaces")
+        skip(f"{case}: root is required to create network namespaces")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # and so all is taken down
     try:
         failures = CASES[case](str(pathlib.Path(muster).resolve()), pathlib.Path(unpacked).resolve())
     except Stop:
         failures = ["what came after"]
-    print(f"{len(failures)} failed" if failures else "all good")
+    print(f"{len(failures)} failed" if failures else "all checks passed")
     sys.exit(1 if failures else 0)

@@ -40,7 +40,7 @@ class Programs:
                     + "".join(f"ln -sf /usr/sbin/{program}-{self.iptables} /etc/alternatives/{program} && " for program in ("iptables", "ip6tables"))
                     # As the package's installation does, for polkit where there is one.
                     + "ln -sf org.fedoraproject.FirewallD1.server.policy.choice /usr/share/polkit-1/actions/org.fedoraproject.FirewallD1.policy && "
-                    + f"touch {ready} && exec python3 -c '{INIT}'")
+                    + f"touch {ready} && exec /usr/bin/python3 -c '{INIT}'")
         self.parent = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "nsenter", namespace(NODE), "unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child",
                                         "--mount-proc", "sh", "-c", commands], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         end = time.monotonic() + LIMIT

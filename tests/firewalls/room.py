@@ -106,7 +106,7 @@ class Room:
         with open(self.folder / "log", "a") as log:
             self.daemon = subprocess.Popen(["nsenter", namespace(NODE), self.muster, "agent", "--config", str(self.folder / "muster.toml")],
                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log, env={**os.environ, "ASAN_OPTIONS": "detect_leaks=0"})
-        self.until("muster is ready", lambda: any(line.split()[:2] == ["ready", "yes"] for line in self.status().splitlines()))
+        self.until("muster is ready", lambda: self.status_json().get("ready"))
         self.until("muster has every task", self.has_every_task)
 
     def has_every_task(self):
@@ -129,6 +129,10 @@ class Room:
 
     def status(self):
         return self.client("status")
+
+    def status_json(self):
+        """Returns the daemon's /v1/status, or an empty object while the daemon is unreachable."""
+        return json.loads(sh(f"nsenter {namespace(NODE)} curl -sf -m 10 http://127.0.0.1:61421/v1/status", good=False) or "{}")
 
     def metric(self, name):
         text = sh(f"nsenter {namespace(NODE)} curl -s http://127.0.0.1:61421/metrics")
@@ -193,4 +197,4 @@ class Room:
 
 def skip(reason):
     print(f"SKIPPED: {reason}")
-    raise SystemExit(0)
+    raise SystemExit(77)

@@ -120,7 +120,7 @@ class Container:
         raise Stop
 
     def ready(self):
-        return "\nready" in "\n" + self.ask("muster", "status") and any(line.split() == ["ready", "yes"] for line in self.ask("muster", "status").splitlines())
+        return self.do("muster", "status", "--ready").returncode == 0
 
     def start(self):
         self.run("systemctl", "enable", "-q", "--now", "muster")

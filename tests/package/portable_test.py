@@ -8,6 +8,7 @@ root, and once a Debian mirror.
 
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -17,12 +18,14 @@ import container
 from container import Container, Skip, Stop, check, clean_root
 
 CASE, FOLDER = sys.argv[1], pathlib.Path(sys.argv[2]).resolve()
+VERSION = re.search(r"project\(muster VERSION (\S+)", (container.HERE.parents[1] / "CMakeLists.txt").read_text())[1]
 CONNECTIONS = 10_000
 COMMANDS = ["--version", "check", "check-config", "status", "vips", "trace web:80", "resolve web.marathon.mesos", "resolv check", "compare http://localhost:8123"]
 NAME_SERVICES = ["files", "sss files systemd", "files systemd sss ldap"]
 
 
 def package(pattern):
+    pattern = pattern.replace("*", f"{VERSION}*", 1)  # the directory may also contain earlier versions
     found = sorted(FOLDER.glob(pattern))
     if len(found) != 1:
         raise Skip(f"no {pattern} in {FOLDER} (deploy/portable)")
@@ -42,7 +45,7 @@ def serves(at, what):
     """Started, and what it says of itself and of its VIP."""
     at.start()
     journal = at.ask("journalctl", "-u", "muster", "--no-pager")
-    check(f"{what}: serves, with no word of the allocator's", "jemalloc" not in journal, journal)
+    check(f"{what}: serves, with no word of the allocator's", VERSION in journal and "jemalloc" not in journal, journal)
     check(f"{what}: `muster check` is content", at.do("muster", "check").returncode == 0, at.ask("muster", "check"))
     pid = at.ask("systemctl", "show", "-P", "MainPID", "muster").strip()
     status = at.ask("grep", "-E", "^(CapEff|NoNewPrivs|Seccomp):", f"/proc/{pid}/status").split()
@@ -214,6 +217,7 @@ try:
     main()
 except Skip as reason:
     print(f"SKIPPED: portable packages, {CASE}: {reason}")
+    sys.exit(1 if container.failures else 77)
 except Stop:
     pass
 sys.exit(1 if container.failures else 0)

@@ -7,7 +7,6 @@ hardening (of a release binary; with "all" behind it, of one that was built with
 
 import contextlib
 import json
-import os
 import pathlib
 import re
 import shutil
@@ -132,15 +131,15 @@ def secrets():
 
 
 def sbom():
-    done = run(str(SOURCE / "deploy/sbom"), MUSTER)
     if not shutil.which("dpkg-query"):
         print("SKIPPED: sbom: this is not Debian")
-        return
+        sys.exit(77)
+    done = run(str(SOURCE / "deploy/sbom"), MUSTER)
     check("sbom: made", done.returncode == 0, done.stderr)
     bom = json.loads(done.stdout)
     parts = {c["name"]: c for c in bom["components"]}
-    listed = re.search(r"^\[build\]\n(.*?)\n\n", (SOURCE / "deploy/dependencies.txt").read_text(), re.M | re.S)[1].split()
-    check("sbom: has every package that it is built with", not [p for p in listed if p not in parts], [p for p in listed if p not in parts])
+    listed = run(str(SOURCE / "deploy/install-deps"), "--list", "build").stdout.split()
+    check("sbom: has every package that it is built with", listed and not [p for p in listed if p not in parts], [p for p in listed if p not in parts])
     needed = set(re.findall(r"NEEDED +(\S+)", run("objdump", "-p", MUSTER).stdout))
     names = " ".join(parts)
     stems = {re.match(r"(lib[a-z]+)", library)[1] for library in needed if library.startswith("lib")} - {"libstdc", "libm", "libgcc", "libasan", "libubsan", "libtsan"}
@@ -153,7 +152,7 @@ def sbom():
 def hardening():
     if not shutil.which("hardening-check"):
         print("SKIPPED: hardening: hardening-check is not installed (deploy/install-deps package)")
-        return
+        sys.exit(77)
     said = run("hardening-check", MUSTER).stdout
     # The rest costs time where it is compiled in: with -DMUSTER_HARDEN=ON.
     wanted = ["Position Independent Executable", "Read-only relocations", "Immediate binding"]
