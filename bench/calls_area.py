@@ -98,9 +98,9 @@ def run(bench: Any) -> list:
             backends.kill()
             backends.wait()
     if seen < 0.8 * RATE:
-        bench.skip(ROWS, f"{seen:.0f} connections a second were seen, not {RATE}")
+        bench.skip(ROWS, f"the load reached only {seen:.0f} of {RATE} connections/s")
         return []
-    bench.note(f"before any question {before}, nobody looks any more {without}, somebody looks {watched}; it shows {seen:.0f} connections a second")
+    bench.note(f"CPU % before the first viewer {before}, after a viewer left {without}, with a viewer {watched}; the service map shows {seen:.0f} connections/s")
     cost, rest = median(watched) - median(without), median(without) - median(before)
-    return [Row("calls.watched", "CPU of a core to see who calls whom, at 1,000 connections a second", f"{cost:.2f} %", "1 %", cost, 1),
-            Row("calls.unwatched", "the same once nobody looks any more, against before anybody did", f"{rest:.2f} %", "0", rest, NOTHING)]
+    return [Row("calls.watched", "service map CPU at 1,000 connections/s", f"{cost:.2f} %", "1 %", cost, 1),
+            Row("calls.unwatched", "additional CPU after the last viewer leaves", f"{rest:.2f} %", "0", rest, NOTHING)]

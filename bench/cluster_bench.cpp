@@ -102,11 +102,11 @@ int main(int argc, char** argv) {
     Cluster sliced;
     print_slices(snapshot, "first snapshot, sliced:", sliced, now);
     malloc_trim(0);
-    std::printf("resident memory it took:     %.0f MB\n", resident_megabytes() - before);
-    print_slices(snapshot, "the same again, sliced:", sliced, now);
+    std::printf("resident memory added:       %.0f MB\n", resident_megabytes() - before);
+    print_slices(snapshot, "same snapshot, sliced:", sliced, now);
     Observation nothing;
     nothing.snapshot = true;
-    print_slices(nothing, "an empty one, all held:", sliced, now);
+    print_slices(nothing, "empty snapshot, all held:", sliced, now);
   }
   Cluster cluster;
   Stopwatch watch;
@@ -114,7 +114,7 @@ int main(int argc, char** argv) {
   std::printf("first snapshot, %zu tasks:  %.0f ms\n", seen, watch.milliseconds());
   watch = {};
   cluster.observe(snapshot, now, kWall);
-  std::printf("the same again:              %.0f ms\n", watch.milliseconds());
+  std::printf("same snapshot:               %.0f ms\n", watch.milliseconds());
   watch = {};
   SaveJob job;
   double longest = 0;

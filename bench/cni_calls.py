@@ -41,7 +41,7 @@ def at_once(node: Any) -> float:
     started = [node.plugin.start("ADD", container) for container in containers]
     answers = [json.loads(process.communicate()[0]) for process in started]
     took = time.perf_counter() - begin
-    assert len({answer["ip4"]["ip"] for answer in answers}) == AT_ONCE, "an address was given twice"
+    assert len({answer["ip4"]["ip"] for answer in answers}) == AT_ONCE, "an address was assigned twice"
     for process in [node.plugin.start("DEL", container) for container in containers]:
         process.communicate()
     for container in containers:

@@ -116,7 +116,7 @@ int main() {
   long pages = 0;
   long resident = 0;
   if (statm != nullptr && std::fscanf(statm, "%ld %ld", &pages, &resident) == 2) {
-    std::printf("resident         %7.1f MB, the tasks themselves and the queries included\n",
+    std::printf("resident         %7.1f MB, including tasks and queries\n",
                 static_cast<double>(resident) * 4096 / 1e6);
   }
   if (statm != nullptr) std::fclose(statm);

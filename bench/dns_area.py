@@ -89,7 +89,7 @@ class Server:
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             if self.process.poll() is not None:
-                raise RuntimeError(f"{self.name} ended with {self.process.returncode}")
+                raise RuntimeError(f"{self.name} exited with status {self.process.returncode}")
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
                 client.settimeout(0.2)
                 client.connect(("127.0.0.1", self.port))
@@ -98,7 +98,7 @@ class Server:
                     if client.recv(4096)[3] & 15 == 0:
                         return self
             time.sleep(0.05)
-        raise RuntimeError(f"{self.name} does not answer {name}")
+        raise RuntimeError(f"{self.name} did not resolve {name} within {seconds} s")
 
 
 class Area:
@@ -204,7 +204,7 @@ class Area:
         """Each turn counts against the peer's next to it: a machine's speed changes within seconds."""
         ratios = [own / other for own, other in zip(turns["muster"], turns[peer])]
         low, ratio, high = statistics.quantiles(ratios, n=4)
-        self.bench.note(f"{row_id}: the middle half of the turns lies between {low:.2f} and {high:.2f}")
+        self.bench.note(f"{row_id}: interquartile range of the ratio: {low:.2f} to {high:.2f}")
         self.rows.append(Row(row_id, figure, f"{statistics.median(turns['muster']):.2f} us",
                              f"{statistics.median(turns[peer]):.2f} us {peer}", ratio, bar))
 
@@ -249,14 +249,14 @@ def answers(area):
             servers = [muster, knot, nsd] + ([echo] if what == "a" else [])
             turns = area.compare(servers, "udp", files[what])
             figure = {"a": "A, 4 addresses", "srv": "SRV, 4 targets", "nxdomain": "NXDOMAIN",
-                      "mix": "mix of the three"}[what] + ", CPU a query"
+                      "mix": "A, SRV and NXDOMAIN mixed"}[what] + ", CPU per query"
             area.put(f"dns.{what}", figure, turns, "Knot", bar)
             area.put(f"dns.{what}-nsd", figure, turns, "NSD", None)
             if what == "a":
-                area.put("dns.a-echo", "A against a bare echo", turns, "echo", 1.25)
+                area.put("dns.a-echo", "A, versus a bare echo server", turns, "echo", 1.25)
         if area.wants("dns.tcp"):
             turns = area.compare([muster, knot], "tcp", files["a"])
-            area.put("dns.tcp", "A, pipelined TCP, CPU a query", turns, "Knot", 0.75)
+            area.put("dns.tcp", "A, pipelined TCP, CPU per query", turns, "Knot", 0.75)
 
 
 def forwarding(area):
@@ -275,7 +275,7 @@ def forwarding(area):
                     area.dnsdist(upstream, cached) as dnsdist:
                 # Everything is asked for once before the cache is measured.
                 turns = area.compare([muster, dnsdist], "udp", queries, warm=2.0)
-                figure = "forwarding, cache " + ("hit" if cached else "off") + ", CPU a query"
+                figure = "forwarding, cache " + ("hit" if cached else "off") + ", CPU per query"
                 area.put(row, figure, turns, "dnsdist", 0.9)
 
 
@@ -283,7 +283,7 @@ def updates(area):
     if area.wants("dns.memory"):
         with area.muster(APPS_60K) as muster:
             used = muster.resident_mb()
-            area.rows.append(Row("dns.memory", "PSS at 60,000 names", f"{used:.1f} MB", "40 MB",
+            area.rows.append(Row("dns.memory", "memory (PSS), 60,000 names", f"{used:.1f} MB", "40 MB",
                                  used / 40, 1.0))
     if not area.wants("dns.update", "dns.storm"):
         return
@@ -297,7 +297,7 @@ def updates(area):
         if area.wants("dns.update"):
             seen = sorted(float(command("change")[2]) for _ in range(CHANGES))
             p99 = seen[len(seen) * 99 // 100]
-            area.rows.append(Row("dns.update", "change to answer, 100,000 names, p50 / p99",
+            area.rows.append(Row("dns.update", "update latency, 100,000 names, p50 / p99",
                                  f"{statistics.median(seen):.3f} / {p99:.3f} ms", "1 ms", p99, 1.0))
         if area.wants("dns.storm"):
             calm = [area.load(muster, "udp", queries) for _ in range(area.bench.rounds)]
@@ -311,10 +311,10 @@ def updates(area):
             rate = {name: statistics.median(r["answered"] / r["seconds"] for r in runs)
                     for name, runs in (("calm", calm), ("storm", storm))}
             # The window that is under way when a run ends counts as lost: 128 of some 400,000.
-            area.rows.append(Row("dns.storm", f"lost of 1000 queries in {STORM} changes ("
+            area.rows.append(Row("dns.storm", f"queries lost per 1,000 during {STORM} updates ("
                                  f"{float(words[2]) / STORM * 1000:.0f} us each)",
                                  f"{lost * 1000:.2f}; {rate['storm'] / 1000:.0f} k/s",
-                                 f"calm {rate['calm'] / 1000:.0f} k/s", lost * 1000, 1.0))
+                                 f"{rate['calm'] / 1000:.0f} k/s without updates", lost * 1000, 1.0))
 
 
 def run(bench):

@@ -189,7 +189,7 @@ class Tcp {
     Tally tally;
     for (Stream& stream : streams_) fill(stream, tally);
     while (since(start) < seconds) {
-      if (poll(waits_.data(), waits_.size(), 1000) <= 0) fail("no answer for a second");
+      if (poll(waits_.data(), waits_.size(), 1000) <= 0) fail("no response within 1 s");
       for (std::size_t i = 0; i < streams_.size(); ++i) {
         if (waits_[i].revents == 0) continue;
         drain(streams_[i], tally);
@@ -221,7 +221,7 @@ class Tcp {
   static void drain(Stream& stream, Tally& tally) {
     const ssize_t got = recv(stream.fd, stream.buffer.data() + stream.have,
                              stream.buffer.size() - stream.have, MSG_DONTWAIT);
-    if (got == 0 || (got < 0 && errno != EAGAIN)) fail("the server hung up");
+    if (got == 0 || (got < 0 && errno != EAGAIN)) fail("the server closed the connection");
     if (got < 0) return;
     stream.have += static_cast<std::size_t>(got);
     std::size_t at = 0;
@@ -279,7 +279,7 @@ int main(int argc, char** argv) {
   const std::string mode = argc > 2 ? argv[1] : "";
   const auto to = argc > 2 ? Endpoint::parse(argv[2]) : std::nullopt;
   if (!to || (mode != "echo" && argc < 5)) {
-    std::fprintf(stderr, "dns_bench_load: see the head of bench/dns_load.cpp\n");
+    std::fprintf(stderr, "dns_bench_load: see the usage in bench/dns_load.cpp\n");
     return 2;
   }
   if (mode == "echo") echo(*to);

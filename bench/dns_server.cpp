@@ -54,7 +54,7 @@ struct Arguments {
 };
 
 [[noreturn]] void usage() {
-  std::fprintf(stderr, "dns_bench_server: see the head of bench/dns_server.cpp\n");
+  std::fprintf(stderr, "dns_bench_server: see the usage in bench/dns_server.cpp\n");
   std::exit(2);
 }
 

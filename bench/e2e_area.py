@@ -17,7 +17,7 @@ def run(bench):
             begun = time.time()
             cluster("scale", "/fresh", 1)
             time.sleep(2)
-            seen = cluster.when(r"lb: the kernel has every change", begun)
+            seen = cluster.when(sixty.KERNEL_UPDATED, begun)
             bench.note(f"round {round_ + 1}: {len(seen)} nodes, last after {max(seen.values()):.3f} s")
             times += list(seen.values()) + [9.9] * (cluster.nodes - len(seen))
             answered = cluster.on(7, "curl", "-s", "-m", "5", "-o", "/dev/null", "-w", "%{http_code}",
@@ -28,6 +28,6 @@ def run(bench):
             time.sleep(3)
     times.sort()
     p99 = times[min(len(times) - 1, int(len(times) * 0.99))]
-    return [Row("e2e.vip", "new VIP, from `scale` to every kernel (the task's start included), "
-                "p50 / p99 / worst",
+    return [Row("e2e.vip", "from scaling an app to its new VIP in every kernel, including task startup, "
+                "p50 / p99 / max",
                 f"{times[len(times) // 2]:.3f} / {p99:.3f} / {times[-1]:.3f} s", "0.4 s", p99, 0.4)]

@@ -95,7 +95,7 @@ def changes(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, folder: pathli
             rival.change(apps_document(cluster.running))
             time.sleep(1)
             theirs.append(time.process_time() - began + rival.proxy.all_cpu() - before + sum(os.times()[2:4]) - children)
-            bench.note(f"round {round_ + 1}: a change {ours[-1] * 1e6:.0f} us, as marathon-lb does it {theirs[-1]:.2f} s")
+            bench.note(f"round {round_ + 1}: CPU per change {ours[-1] * 1e6:.0f} us, with a full reload as in marathon-lb {theirs[-1]:.2f} s")
     finally:
         rival.close()
     return statistics.median(ours), statistics.median(theirs)
@@ -110,7 +110,7 @@ def first_answers(cluster: EdgeCluster) -> list[float]:
         number = cluster.add(app, checked=True)
         time.sleep(chance.uniform(0.1, 0.3))
         if answers(HTTP, app, number):
-            raise RuntimeError("an instance is asked before it is healthy")
+            raise RuntimeError("an instance received a request before it was healthy")
         cluster.say_healthy(app, number)
         times.append(first_answer(HTTP, app, number))
         cluster.stop(app)
@@ -166,7 +166,7 @@ def one_edge(bench: Any) -> list[Any]:
             more = daemon.memory_megabytes() - without
             rows = measure(bench, cluster, daemon, folders[1])
             if bench.only in "edge.muster":
-                rows.append(Row("edge.muster", f"muster's own memory for an edge, beside {without:.0f} MB without", f"{more:.1f} MB", "10 MB", more, 10))
+                rows.append(Row("edge.muster", f"additional daemon memory for ingress ({without:.0f} MB without)", f"{more:.1f} MB", "10 MB", more, 10))
             return rows
         finally:
             daemon.close()
@@ -188,31 +188,31 @@ def measure(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, folder: pathli
     worker = daemon.proxy.worker()
     if bench.only in "edge.change":
         change, rival = changes(bench, cluster, daemon, folder)
-        rows.append(Row("edge.change", "CPU for a changed instance, muster and HAProxy", f"{change * 1e6:.0f} us", f"{rival:.2f} s", change * 1000, 1))
+        rows.append(Row("edge.change", "CPU of muster and HAProxy per instance change, versus a full reload", f"{change * 1e6:.0f} us", f"{rival:.2f} s", change * 1000, 1))
     if bench.only in "edge.first":
         first = first_answers(cluster)
         p99 = first[int(len(first) * 0.99) - 1]
-        rows.append(Row("edge.first", "Mesos says that an instance is healthy: its first answer, p50 / p99", f"{statistics.median(first) * 1000:.0f} / {p99 * 1000:.0f} ms",
+        rows.append(Row("edge.first", "healthy in Mesos to first response, p50 / p99", f"{statistics.median(first) * 1000:.0f} / {p99 * 1000:.0f} ms",
                         "200 ms", p99 * 1000, 200))
     if bench.only in "edge.deploys" or bench.only in "edge.reloads":
         asked, failed = deploy(cluster)
         bench.note(f"failed: {failed[:5]}")
         reloads = int(daemon.proxy.worker() != worker)
-        rows += [Row("edge.deploys", f"requests that failed during {DEPLOY_CHANGES:,} changes, of {asked:,}", str(len(failed)), "0", len(failed), 0),
-                 Row("edge.reloads", "reloads in all that", str(reloads), "0", reloads, 0)]
+        rows += [Row("edge.deploys", f"failed requests during {DEPLOY_CHANGES:,} changes, out of {asked:,}", str(len(failed)), "0", len(failed), 0),
+                 Row("edge.reloads", "HAProxy reloads during those changes", str(reloads), "0", reloads, 0)]
     if bench.only in "edge.request":
         app = APPS - 2
         same, plain = edge_request.compare((daemon.proxy, HTTP), folder, app, cluster.running[app])
         ratio, quarter = statistics.median(same), len(same) // 4
-        rows.append(Row("edge.request", f"CPU for a request, beside a hand-written HAProxy that does the same: median of {len(same)} pairs",
-                        f"{ratio:.3f} (half of them {same[quarter]:.3f} to {same[-quarter - 1]:.3f}; without second tries {statistics.median(plain):.2f})",
+        rows.append(Row("edge.request", f"CPU per request, relative to a static HAProxy configuration: median of {len(same)} pairs",
+                        f"{ratio:.3f} (interquartile range {same[quarter]:.3f} to {same[-quarter - 1]:.3f}; versus no retries {statistics.median(plain):.2f})",
                         "1", ratio, 1.03))
     if bench.only in "edge.latency":
         app = APPS - 2
         p50, p99 = edge_request.compare_latency((daemon.proxy, HTTP), folder, app, cluster.running[app])
-        rows.append(Row("edge.latency", "time of a request, beside a hand-written HAProxy that does the same, p50 / p99: medians of "
+        rows.append(Row("edge.latency", "latency relative to a static HAProxy configuration, p50 / p99: medians of "
                         f"{edge_request.PAIRS} pairs", f"{p50:.3f} / {p99:.3f}", "1", max(p50, p99), 1.05))
     if bench.only in "edge.memory":
         memory = memory_megabytes(daemon.proxy.worker() or 0)
-        rows.append(Row("edge.memory", "HAProxy's worker", f"{memory:.0f} MB", "100 MB", memory, 100))
+        rows.append(Row("edge.memory", "HAProxy worker memory", f"{memory:.0f} MB", "100 MB", memory, 100))
     return rows

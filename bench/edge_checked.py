@@ -44,13 +44,13 @@ for turn in range(int(turns)):
             pass
     time.sleep(0.5)
     if {ask() for _ in range(20)} != {uuid.search(tasks[turn % len(tasks)].name)[0]}:
-        sys.exit("an instance is asked that is not healthy")
+        sys.exit("an unhealthy instance received a request")
     for task in ill:
         task.touch()
     healthy, answered, end = {}, {}, time.monotonic() + 30
     while len(healthy) < len(ill) or len(answered) < len(ill) + 1:
         if time.monotonic() > end:
-            sys.exit("an instance is healthy, and gets no request")
+            sys.exit("a healthy instance received no request")
         answered.setdefault(ask(), time.monotonic())
         while not events.empty():
             task, _, at = events.get()
@@ -80,5 +80,5 @@ def run(bench: Any, row: Any) -> list[Any]:
                 haproxy.wait(30)
     times = sorted(json.loads(said))
     p99 = times[int(len(times) * 0.99) - 1]
-    return [row(ROWS[0], "Marathon says it, by a check of its own: its first answer, p50 / p99", f"{statistics.median(times) * 1000:.0f} / {p99 * 1000:.0f} ms",
+    return [row(ROWS[0], "healthy in Marathon to first response, p50 / p99", f"{statistics.median(times) * 1000:.0f} / {p99 * 1000:.0f} ms",
                 "200 ms", p99 * 1000, 200)]

@@ -76,7 +76,7 @@ class Load:
         """How many requests there were, and what became of those that failed."""
         self.here.send("end")
         if not self.here.poll(60):
-            raise RuntimeError("the clients do not end")
+            raise RuntimeError("the clients did not stop within 60 s")
         found: tuple[int, list[str]] = self.here.recv()
         self.process.join()
         return found

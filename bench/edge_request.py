@@ -51,7 +51,7 @@ class Crowd:
     def __init__(self, proxy: Proxy, port: int, host: str) -> None:
         worker = proxy.worker()
         if worker is None:
-            raise RuntimeError("HAProxy does not run")
+            raise RuntimeError("HAProxy is not running")
         self.worker, self.text = worker, request_text(host)
         self.clients = [socket.create_connection(("127.0.0.1", port), timeout=30) for _ in range(CLIENTS)]
         for client in self.clients:
@@ -65,7 +65,7 @@ class Crowd:
                 client.sendall(self.text)
             for client in self.clients:
                 if not client.recv(4096).startswith(b"HTTP/1.1 200"):
-                    raise RuntimeError("not answered")
+                    raise RuntimeError("HAProxy did not respond with status 200")
         return cpu_seconds(self.worker) - before
 
 
@@ -76,7 +76,7 @@ class Crowd:
             begun = time.perf_counter()
             client.sendall(self.text)
             if not client.recv(4096).startswith(b"HTTP/1.1 200"):
-                raise RuntimeError("not answered")
+                raise RuntimeError("HAProxy did not respond with status 200")
             out.append(time.perf_counter() - begun)
         return out
 

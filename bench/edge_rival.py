@@ -54,7 +54,7 @@ class Rival:
     def change(self, document: bytes) -> None:
         text = configuration(document)
         if text == self.file.read_text():
-            raise RuntimeError("nothing has changed")
+            raise RuntimeError("the generated configuration did not change")
         new = self.file.with_suffix(".new")
         new.write_text(text)
         subprocess.run(["haproxy", "-q", "-c", "-f", str(new)], check=True)

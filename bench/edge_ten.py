@@ -102,7 +102,7 @@ def await_instances(cluster: Any, count: int) -> float:
         if sum(one["state"] == "in" for one in served(cluster)["instances"]) == count:
             return time.monotonic() - begun
         time.sleep(0.1)
-    raise RuntimeError(f"there are not {count} instances")
+    raise RuntimeError(f"the edge node did not report {count} instances within 60 s")
 
 
 def await_answer(cluster: Any) -> None:
@@ -113,7 +113,7 @@ def await_answer(cluster: Any) -> None:
         if code == "200" and served(cluster)["backend"]:
             return
         time.sleep(0.2)
-    raise RuntimeError("the edge does not answer")
+    raise RuntimeError("the edge node did not respond within 120 s")
 
 
 def asks(cluster: Any, changes: int) -> tuple[int, float]:
@@ -156,7 +156,7 @@ def away(cluster: Any, bench: Any) -> tuple[int, int, float]:
     time.sleep(2)
     asked, failed, how = load.end()
     if how:
-        bench.note(f"failed while muster was away: {how}")
+        bench.note(f"failures during the daemon outage: {how}")
     return asked, failed, right
 
 
@@ -172,21 +172,21 @@ def run(bench: Any, row: Any) -> list[Any]:
             await_answer(cluster)
             if bench.only in ROWS[0]:
                 nodes, questions = asks(cluster, 2 * bench.rounds)
-                rows.append(row(ROWS[0], f"of ten edges, those that ask Marathon; questions for a changed app ({2 * bench.rounds} changes)",
+                rows.append(row(ROWS[0], f"edge nodes querying Marathon, out of ten; requests per changed app ({2 * bench.rounds} changes)",
                                 f"{nodes}; {questions:.1f}", "1", max(nodes, questions), 1))
             if bench.only in ROWS[3]:
                 load = Load(cluster)
                 last = sorted(last_request(cluster) for _ in range(bench.rounds))
                 asked, failed, how = load.end()
                 if how:
-                    bench.note(f"failed while hosts were cut off: {how}")
-                rows += [row(ROWS[1], "a host is cut off: the last request that is sent there, median / worst",
+                    bench.note(f"failures during the partitions: {how}")
+                rows += [row(ROWS[1], "last request sent to a partitioned host, median / max",
                              f"{statistics.median(last):.2f} / {last[-1]:.2f} s", "1 s", last[-1], 1),
-                         row(ROWS[3], f"requests that failed meanwhile, of {asked:,}", str(failed), "0", failed, 0)]
+                         row(ROWS[3], f"failed requests during the partitions, out of {asked:,}", str(failed), "0", failed, 0)]
             if bench.only in ROWS[2]:
                 asked, failed, right = away(cluster, bench)
-                rows.append(row(ROWS[2], f"requests that failed while muster was killed for {AWAY_SECONDS} s and the app scaled, of {asked:,}; "
-                                "from its start until all is right", f"{failed}; {right:.1f} s", "0", failed, 0))
+                rows.append(row(ROWS[2], f"failed requests while the app scales during a {AWAY_SECONDS} s daemon outage, out of {asked:,}; "
+                                "time to resynchronize", f"{failed}; {right:.1f} s", "0", failed, 0))
         finally:
             haproxy.terminate()
             haproxy.wait(30)

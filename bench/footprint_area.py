@@ -62,7 +62,7 @@ class Watcher:
         """The longest time in seconds, and how often it asked."""
         self.stopped.set()
         if not self.here.poll(30):
-            raise RuntimeError("/healthz was not answered")
+            raise RuntimeError("/healthz did not respond")
         found = self.here.recv()
         self.process.join()
         return found
@@ -105,8 +105,8 @@ def pause(bench, muster, folder):
         time.sleep(8)  # the kernel is programmed, the state file written
         wait, asked = watcher.end()
         longest.append(wait)
-        bench.note(f"100,000 tasks, {master.state_octets / 1e6:.0f} MB of JSON: longest wait {wait * 1000:.1f} ms of "
-                   f"{asked} questions, {daemon.memory_megabytes():.0f} MB; it had started in {up:.2f} s")
+        bench.note(f"100,000 tasks, {master.state_octets / 1e6:.0f} MB of JSON: longest wait {wait * 1000:.1f} ms in "
+                   f"{asked} requests, {daemon.memory_megabytes():.0f} MB; startup took {up:.2f} s")
         master.close()
         daemon.end()
     return statistics.median(longest)
@@ -119,9 +119,9 @@ def run(bench):
         memory, cpu, start = serving(bench, muster, folder)
         worst = pause(bench, muster, folder)
     return [
-        Row("footprint.memory", "PSS with 10,000 tasks and 1,000 VIPs", f"{memory:.1f} MB", "60 MB", memory, 60),
-        Row("footprint.cpu", "CPU of a core, the same, nothing happening", f"{cpu:.2f} %", "1 %", cpu, 1),
-        Row("footprint.restart", "from exec to the first answer, no master there", f"{start * 1000:.0f} ms", "150 ms", start * 1000, 150),
-        Row("footprint.pause", "longest wait for the control thread, 100,000 tasks coming in, middle of 3",
+        Row("footprint.memory", "memory (PSS) with 10,000 tasks and 1,000 VIPs", f"{memory:.1f} MB", "60 MB", memory, 60),
+        Row("footprint.cpu", "idle CPU with 10,000 tasks and 1,000 VIPs", f"{cpu:.2f} %", "1 %", cpu, 1),
+        Row("footprint.restart", "start to first DNS response without a master", f"{start * 1000:.0f} ms", "150 ms", start * 1000, 150),
+        Row("footprint.pause", "longest control thread delay while loading 100,000 tasks, median of 3",
             f"{worst * 1000:.1f} ms", "20 ms", worst * 1000, 20),
     ]

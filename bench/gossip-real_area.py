@@ -18,6 +18,7 @@ ROWS = ["death.daemon", "death.host", "death.serf", "stall.false", "loss.false",
 LOSS_SECONDS = 60
 SPLIT_SECONDS = 15
 SERF_PORT = 7946
+STATUS_LINE = re.compile(r"^gossip: .* ([0-9.]+):\d+ .*\b(alive|daemon_down|host_down)$")  # a node's address and new status
 
 
 class Serf:
@@ -49,7 +50,7 @@ class Serf:
                 args = (entry / "cmdline").read_bytes().split(b"\0")
                 if entry.name.isdigit() and args[0].endswith(b"serf") and wanted in args:
                     return int(entry.name)
-        raise RuntimeError(f"serf does not run on node {node}")
+        raise RuntimeError(f"Serf is not running on node {node}")
 
     def told(self, since):
         times = []
@@ -117,15 +118,15 @@ def deaths(bench, cluster, rng, rows):
         cluster("kill-agent", node)
         time.sleep(2.5)
         who = cluster.address(node).replace(".", r"\.")
-        told = cluster.when(rf"at {who}:\d+ is daemon_down", begun, but=[node])
-        wrong += len(cluster.when(r"is host_down", begun, but=[node]))
+        told = cluster.when(rf"^gossip: .* {who}:\d+ .*\bdaemon_down$", begun, but=[node])
+        wrong += len(cluster.when(r"^gossip: .*\bhost_down$", begun, but=[node]))
         wrong += cluster.nodes - 1 - len(told)
         known.append(max(told.values(), default=9.9))
         cluster("start-agent", node)
         cluster.settle()
-        bench.note(f"daemon of node {node} killed: known to {len(told)} in {known[-1]:.3f} s")
+        bench.note(f"daemon of node {node} killed: detected by {len(told)} nodes in {known[-1]:.3f} s")
     worst = max(known) if wrong == 0 else 99.0
-    rows.append(Row("death.daemon", "daemon killed: known everywhere, median / worst",
+    rows.append(Row("death.daemon", "killed daemon detected everywhere, median / max",
                     f"{statistics.median(known):.3f} / {max(known):.3f} s", "-", worst, 0.8))
     out = []
     for _ in range(bench.rounds):
@@ -133,13 +134,13 @@ def deaths(bench, cluster, rng, rows):
         begun = time.time()
         cluster("cut", node)
         time.sleep(3)
-        told = cluster.when(r"lb: the kernel has every change", begun, but=[node])
+        told = cluster.when(sixty.KERNEL_UPDATED, begun, but=[node])
         out.append(max(told.values()) if len(told) == cluster.nodes - 1 else 9.9)
         cluster("heal", node)
         cluster.settle()
         time.sleep(1)
-        bench.note(f"host {node} cut off: out of {len(told)} kernels in {out[-1]:.3f} s")
-    rows.append(Row("death.host", "host cut off: its backends out of every kernel, median / worst",
+        bench.note(f"host {node} partitioned: removed from {len(told)} kernels in {out[-1]:.3f} s")
+    rows.append(Row("death.host", "partitioned host removed from every kernel, median / max",
                     f"{statistics.median(out):.3f} / {max(out):.3f} s", "-", max(out), 1.0))
     return statistics.median(known)
 
@@ -155,7 +156,7 @@ def serf(bench, cluster, rng, rows, ours):
         time.sleep(30)
         told = peer.told(begun)
         worst = max(told, default=99.0)
-        rows.append(Row("death.serf", f"the same for serf, one kill, known to {len(told)}",
+        rows.append(Row("death.serf", f"detection time compared with Serf (one kill, detected by {len(told)} nodes)",
                         f"{ours:.3f} s", f"{worst:.3f} s", ours / worst))
     finally:
         peer.close()
@@ -165,7 +166,7 @@ def stall(bench, cluster, rng, rows):
     pids = agents(cluster)
     stopped = rng.sample(pids, min(16, len(pids) // 3))
     nodes = {m["id"]: m for m in cluster.members(1)}
-    bench.note(f"{len(pids)} daemons, {len(nodes)} members: 16 stopped 8 s, run 20 ms, for 60 s")
+    bench.note(f"{len(pids)} daemons, {len(nodes)} members: 16 daemons alternate between 8 s stopped and 20 ms running, for 60 s")
     stalling = {pid_node(cluster, pid) for pid in stopped}
     begun = time.time()
     while time.time() - begun < 60:
@@ -177,23 +178,25 @@ def stall(bench, cluster, rng, rows):
         time.sleep(0.02)
     time.sleep(1)
     false = false_deaths(cluster, begun, stalling)
-    rows.append(Row("stall.false", "16 of 60 stalling: healthy nodes believed dead",
+    rows.append(Row("stall.false", "false positives with 16 of 60 nodes stalling",
                     str(false), "0", float(false), 0.0))
     cluster.settle()
 
 
 def false_deaths(cluster, since, unwell=()):
     """Deaths of nodes that are well, as the logs of nodes that are well tell them."""
-    wrong = re.compile(r"gossip: node \S+ at ([0-9.]+):\d+ is (daemon|host)_down")
     well = {cluster.address(n): n for n in range(1, cluster.nodes + 1) if n not in unwell}
-    false = 0
+    false = status_lines = 0
     for node in well.values():
         for line in cluster("logs", node).splitlines():
             match = sixty.LINE.match(line)
-            if not match or sixty.stamp(match[1]) < since:
+            status = STATUS_LINE.search(match[2]) if match else None
+            if not status:
                 continue
-            told = wrong.search(match[2])
-            false += bool(told) and told[1] in well
+            status_lines += 1
+            false += sixty.stamp(match[1]) >= since and status[2] != "alive" and status[1] in well
+    if not status_lines:
+        raise RuntimeError("cannot count false positives: no log line matches STATUS_LINE")
     return false
 
 
@@ -226,8 +229,8 @@ def loss(bench, cluster, rows, with_serf):
     finally:
         if peer:
             peer.close()
-    bench.note(f"30 % loss for {LOSS_SECONDS} s: {false} false deaths, serf {theirs}")
-    rows.append(Row("loss.false", f"30 % of datagrams lost for {LOSS_SECONDS} s: nodes believed dead",
+    bench.note(f"30 % loss for {LOSS_SECONDS} s: {false} false positives, Serf {theirs}")
+    rows.append(Row("loss.false", f"false positives with 30 % packet loss for {LOSS_SECONDS} s",
                     str(false), "-" if theirs is None else str(theirs), float(false), 0.0))
     cluster.settle()
 
@@ -247,10 +250,10 @@ def split(bench, cluster, rows):
     publishers = []
     while time.time() < end and len(publishers) != 1:
         publishers = [m for m in cluster.members(1) if m["publisher"] and m["status"] == "alive"]
-    bench.note(f"cut in half for {SPLIT_SECONDS} s: each half saw {seen} alive")
+    bench.note(f"network partition of {SPLIT_SECONDS} s: the halves saw {seen} alive nodes")
     good = met and len(publishers) == 1 and seen == [half, cluster.nodes - half]
-    rows.append(Row("split.heal", f"cut in half for {SPLIT_SECONDS} s: after the heal all alive in equal "
-                    "views, one publisher", f"{took:.2f} s", "5 s", took / 5 if good else 99.0, 1.0))
+    rows.append(Row("split.heal", f"convergence after a network partition of {SPLIT_SECONDS} s",
+                    f"{took:.2f} s", "5 s", took / 5 if good else 99.0, 1.0))
 
 
 def rolling(bench, cluster, rows):
@@ -281,10 +284,10 @@ def rolling(bench, cluster, rows):
         got = codes.read().split()
     false = false_deaths(cluster, begun)
     bad = sum(code != "200" for code in got)
-    bench.note(f"rolling restart in {time.time() - begun:.0f} s: {len(got)} connects, {bad} failed")
-    rows.append(Row("rolling.false", "every daemon stopped and started in turn: nodes believed dead",
+    bench.note(f"rolling restart in {time.time() - begun:.0f} s: {len(got)} connections, {bad} failed")
+    rows.append(Row("rolling.false", "false positives in a rolling restart",
                     str(false), "0", float(false), 0.0))
-    rows.append(Row("rolling.connects", f"failed connects through a VIP meanwhile, of {len(got)}", str(bad),
+    rows.append(Row("rolling.connects", f"failed VIP connections in a rolling restart, out of {len(got)}", str(bad),
                     "0", float(bad) if got else 99.0, 0.0))
 
 
@@ -302,10 +305,10 @@ def idle(bench, cluster, rows):
     time.sleep(20)
     share = [100 * (cpu_seconds(pid) - before[pid]) / 20 for pid in pids]
     memory = [pss_mb(pid) for pid in pids]
-    rows.append(Row("idle.cpu", "idle daemon, share of a core, median / worst",
+    rows.append(Row("idle.cpu", "idle CPU per daemon, median / max",
                     f"{statistics.median(share):.2f} / {max(share):.2f} %", "1 %",
                     statistics.median(share), 1.0))
-    rows.append(Row("idle.memory", "idle daemon, PSS, median / worst",
+    rows.append(Row("idle.memory", "idle memory per daemon (PSS), median / max",
                     f"{statistics.median(memory):.1f} / {max(memory):.1f} MB", "20 MB",
                     statistics.median(memory) / 20, 1.0))
 
@@ -320,7 +323,7 @@ def mass_restart(bench, cluster, rows):
     started = time.time()
     met = cluster.settle(30)
     took = time.time() - started
-    rows.append(Row("restart.views", "all killed and started again: all alive in equal views, after "
+    rows.append(Row("restart.views", "convergence after killing and restarting all daemons, from "
                     f"the last start (starting took {started - begun:.1f} s)",
                     f"{took:.2f} s", "3 s", took / 3 if met else 99.0, 1.0))
 

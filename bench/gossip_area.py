@@ -6,7 +6,7 @@ import subprocess
 import time
 
 PARTS = ["death", "third", "stalls", "idle", "change", "restart", "hour", "big"]
-LINE = re.compile(r"^(\S+)\s{2,}(\S.*?)\s{2,}(-?[0-9.]+) (\S*)\s+([0-9.]+)\s+(met|SHORT)$")
+LINE = re.compile(r"^(\S+)\s{2,}(\S.*?)\s{2,}(-?[0-9.]+) (\S*)\s+([0-9.]+)\s+(passed|FAILED)$")
 HOUR_SECONDS = 3600
 SIZES = (300, 1000)
 ROWS = ([f"gossip.{part}-{nodes}-{loss}" for part in ("death", "change") for nodes in SIZES
@@ -33,7 +33,7 @@ def run(bench):
         nodes = 10000
         if part == "big" and available() < BIG_OCTETS:
             nodes = 5000
-            bench.note("big: 10,000 nodes need 22 GB of free memory, which is not there: 5,000")
+            bench.note("big: simulating 5,000 nodes, because 10,000 need 22 GB of free memory")
         begun = time.time()
         out = subprocess.run([program, "--runs", str(bench.rounds), "--seconds", str(HOUR_SECONDS),
                               "--nodes", str(nodes), "--only",

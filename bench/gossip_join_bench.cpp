@@ -180,7 +180,7 @@ double rounds(std::size_t tasks, std::size_t agents, std::size_t count) {
     ::wait4(child, &status, 0, &spent);
     walls.push_back(joined.wall);
     std::printf(
-        "join: %.0f ms until %zu tasks are in the view; CPU %.0f ms, of it control %.0f ms "
+        "join: %.0f ms until %zu tasks are in the view; CPU %.0f ms, control thread %.0f ms "
         "(longest slice %.1f ms); heap +%.0f MB\n",
         joined.wall, tasks, joined.cpu, joined.control_cpu, joined.longest, joined.memory);
     std::fflush(stdout);

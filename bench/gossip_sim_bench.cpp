@@ -39,8 +39,8 @@ void row(const std::string& id, const std::string& figure, double value, const c
   ++rows;
   const bool ok = value <= bar;
   met += ok ? 1 : 0;
-  std::printf("%-22s %-46s %10.1f %-10s %8.0f  %s\n", id.c_str(), figure.c_str(), value, unit, bar,
-              ok ? "met" : "SHORT");
+  std::printf("%-22s  %-46s  %10.1f %-10s %8.0f  %s\n", id.c_str(), figure.c_str(), value, unit,
+              bar, ok ? "passed" : "FAILED");
   std::fflush(stdout);
 }
 
@@ -96,9 +96,9 @@ void death(const Settings& settings, std::size_t nodes, std::uint32_t loss) {
     cluster.run_for(700ms);
   }
   const auto id = name("death", nodes, loss);
-  row(id, "one death known to all, median", at(took, 0.5), "ms", 750);
-  row(id, "one death known to all, worst of runs", at(took, 1), "ms", 750);
-  row(id, "false failures meanwhile", static_cast<double>(cluster.false_deaths()), "", 0);
+  row(id, "failure detected everywhere, median", at(took, 0.5), "ms", 750);
+  row(id, "failure detected everywhere, max", at(took, 1), "ms", 750);
+  row(id, "false positives", static_cast<double>(cluster.false_deaths()), "", 0);
 }
 
 void third(const Settings& settings, std::size_t nodes, std::uint32_t loss) {
@@ -114,8 +114,8 @@ void third(const Settings& settings, std::size_t nodes, std::uint32_t loss) {
     false_failures += static_cast<double>(cluster.false_deaths());
   }
   const auto id = name("third", nodes, loss);
-  row(id, "a third dead at once, all known to all, worst", at(took, 1), "ms", 1500);
-  row(id, "false failures meanwhile", false_failures, "", 0);
+  row(id, "a third of the nodes fail: detection, max", at(took, 1), "ms", 1500);
+  row(id, "false positives", false_failures, "", 0);
 }
 
 void stalls(const Settings& settings) {
@@ -151,8 +151,8 @@ void idle(const Settings& settings, std::size_t nodes) {
     bytes = std::max(bytes, static_cast<double>(cluster.node(i).bytes) / 20);
   }
   const auto id = name("idle", nodes, 0);
-  row(id, "busiest idle node sends", packets, "packets/s", 110);
-  row(id, "busiest idle node sends, IPv4 headers counted", bytes, "bytes/s", 8000);
+  row(id, "sent by the busiest idle node", packets, "packets/s", 110);
+  row(id, "sent by the busiest idle node, with headers", bytes, "bytes/s", 8000);
 }
 
 // How long one small record takes to the last of all nodes.
@@ -180,8 +180,8 @@ void change(const Settings& settings, std::size_t nodes, std::uint32_t loss, dou
   const std::size_t changes = nodes >= 5000 ? settings.runs : settings.runs * 5;
   for (std::size_t n = 0; n < changes; ++n) took.push_back(disseminate(cluster, n));
   const auto id = name("change", nodes, loss);
-  row(id, "a change at the last node, median", at(took, 0.5), "ms", bar);
-  row(id, "a change at the last node, p99", at(took, 0.99), "ms", bar);
+  row(id, "update reaches every node, median", at(took, 0.5), "ms", bar);
+  row(id, "update reaches every node, p99", at(took, 0.99), "ms", bar);
 }
 
 void restart(const Settings& settings, std::size_t nodes) {
@@ -192,7 +192,7 @@ void restart(const Settings& settings, std::size_t nodes) {
   for (std::size_t i = 0; i < nodes; ++i) cluster.restart(i);
   const TimePoint begin = cluster.now();
   while (!cluster.views_equal() && cluster.now() - begin < 30s) cluster.run_for(20ms);
-  row(name("restart", nodes, 0), "all restart at once: equal views", ms(cluster.now() - begin),
+  row(name("restart", nodes, 0), "convergence after all nodes restart", ms(cluster.now() - begin),
       "ms", 3000);
 }
 
@@ -203,7 +203,7 @@ void hour(const Settings& settings, std::size_t nodes) {
     cluster.run_for(3s);
     cluster.reset_counters();
     for (std::uint64_t s = 0; s < settings.seconds; ++s) cluster.run_for(1s);
-    row(name("hour", nodes, loss), "false failures in " + std::to_string(settings.seconds) + " s",
+    row(name("hour", nodes, loss), "false positives in " + std::to_string(settings.seconds) + " s",
         static_cast<double>(cluster.false_deaths()), "", 0);
   }
 }
@@ -216,11 +216,11 @@ void big(const Settings& settings) {
   std::vector<double> took;
   for (std::size_t n = 0; n < settings.runs; ++n) took.push_back(disseminate(cluster, n));
   const auto id = name("big", settings.nodes, 0);
-  row(id, "a change at the last node, worst of runs", at(took, 1), "ms", 700);
+  row(id, "update reaches every node, max", at(took, 1), "ms", 700);
   took.clear();
   for (std::size_t run = 0; run < 3; ++run) took.push_back(deaths(cluster, {1 + run}, 5s));
-  row(id, "one death known to all, worst of 3", at(took, 1), "ms", 750);
-  row(id, "false failures meanwhile", static_cast<double>(cluster.false_deaths()), "", 0);
+  row(id, "failure detected everywhere, max of 3", at(took, 1), "ms", 750);
+  row(id, "false positives", static_cast<double>(cluster.false_deaths()), "", 0);
 }
 
 void run(const Settings& settings, std::string_view what) {
@@ -271,6 +271,6 @@ int main(int argc, char** argv) {
   if (what.empty()) what = {"death", "third", "stalls", "idle", "change", "restart"};
   std::printf("%-22s %-46s %10s %-10s %8s\n", "row", "figure", "value", "", "bar");
   for (const std::string_view each : what) run(settings, each);
-  std::printf("met %d of %d\n", met, rows);
+  std::printf("%d of %d benchmarks passed\n", met, rows);
   return settings.check && met < rows ? 1 : 0;
 }

@@ -59,7 +59,7 @@ class Lab:
              self.tool, "serve", str(PORT)], stdout=subprocess.PIPE, text=True)
         self.scope.callback(self.end_server)
         if self.server.stdout.readline() != "ready\n":
-            raise RuntimeError("the backends' server did not start")
+            raise RuntimeError("the backend server did not start")
         return self
 
     def __exit__(self, *what):
@@ -193,16 +193,16 @@ class Area:
 
         for driver in DRIVERS:
             ours = (f"{driver}{VIPS}", "vip")
-            row(f"lb.connect-{driver}", f"connect() p50, {VIPS:,} VIPs, past them: same rules", ours,
-                (f"{driver}{VIPS}", "past"), "past", {"nft": 1.3, "bpf": 1.15}[driver])
-            row(f"lb.slope-{driver}", f"connect() p50, {VIPS:,} VIPs against 10", ours,
-                (f"{driver}10", "vip"), "of 10", 1.05)
-            row(f"lb.bare-{driver}", "connect() p50 against no rules at all", ours, direct, "direct")
-            row(f"lb.cpu-{driver}", "CPU a connection against no rules at all", ours, direct,
+            row(f"lb.connect-{driver}", f"connect() p50, {VIPS:,} VIPs, versus the same node without a VIP", ours,
+                (f"{driver}{VIPS}", "past"), "without VIP", {"nft": 1.3, "bpf": 1.15}[driver])
+            row(f"lb.slope-{driver}", f"connect() p50, {VIPS:,} VIPs versus 10", ours,
+                (f"{driver}10", "vip"), "with 10", 1.05)
+            row(f"lb.bare-{driver}", "connect() p50, versus a node without rules", ours, direct, "direct")
+            row(f"lb.cpu-{driver}", "CPU per connection, versus a node without rules", ours, direct,
                 "direct", key="cpu_us")
         for count in IPTABLES:
-            row(f"lb.iptables-{count}", f"connect() p50, nft with {VIPS:,} against iptables",
-                (f"nft{VIPS}", "vip"), (f"iptables{count}", "vip"), f"of {count:,}")
+            row(f"lb.iptables-{count}", f"connect() p50, nft with {VIPS:,} VIPs versus iptables",
+                (f"nft{VIPS}", "vip"), (f"iptables{count}", "vip"), f"with {count:,}")
 
     # --- requests and streams
 
@@ -220,7 +220,7 @@ class Area:
                     raise RuntimeError(f"{verb} through {name}: requests failed: {legs}")
                 runs.append(((legs[0][key] + legs[2][key]) / 2, legs[1][key]))
             direct, muster = (statistics.median(run[i] for run in runs) for i in (0, 1))
-            what = {"http": "short HTTP requests, direct / VIP", "stream": "one stream, direct / VIP"}
+            what = {"http": "short HTTP requests, direct / VIP", "stream": "single-stream throughput, direct / VIP"}
             self.add(f"lb.{verb}-{driver}", what[verb], f"{muster:,.0f} {unit}"
                      if key == "rate" else f"{muster:.1f} {unit}",
                      f"{direct:,.0f} direct" if key == "rate" else f"{direct:.1f} direct",
@@ -241,14 +241,14 @@ class Area:
                 self.bench.note(f"programming: round {number + 1}: {runs[-1]}")
             mid = {key: statistics.median(run[key] for run in runs) for key in runs[0]}
             # Of the time that passed only the CPU's part is ours on a machine that others use.
-            self.add(f"lb.install-{driver}", f"{VIPS:,} VIPs x 4 from nothing, CPU (passed)",
+            self.add(f"lb.install-{driver}", f"installing {VIPS:,} VIPs with 4 backends each, CPU (elapsed)",
                      f"{mid['install_cpu_ms']:.0f} ms ({mid['install_ms']:.0f})", "200 ms",
                      mid["install_cpu_ms"] / 200, 1.0)
-            self.add(f"lb.change-{driver}", f"one backend changed among {VIPS:,}, p50 / p99",
+            self.add(f"lb.change-{driver}", f"one backend update with {VIPS:,} VIPs, p50 / p99",
                      f"{mid['change_p50_us']:.0f} / {mid['change_p99_us']:.0f} us", "1000 us",
                      mid["change_p99_us"] / 1000, 1.0)
             writes = max(run["reconcile_writes"] for run in runs)
-            self.add(f"lb.reconcile-{driver}", "writes of a steady reconcile (its CPU)",
+            self.add(f"lb.reconcile-{driver}", "reconciliation without changes, writes (CPU)",
                      f"{writes:.0f} ({mid['reconcile_cpu_ms']:.0f} ms)", "0", writes, 0)
 
     def port_rows(self):
@@ -262,16 +262,16 @@ class Area:
                            f"'{first} {first + SOURCE_PORTS - 1}'")
             opened = figures(self.lab.run(name, "exhaust", VIP, SOURCE_PORTS * 20))["opened"]
             per_second = opened / SOURCE_PORTS * 28_232 / TIME_WAIT_SECONDS
-            self.add(f"lb.ports-{driver}", "connections/s a client can open to one VIP of 4 backends"
+            self.add(f"lb.ports-{driver}", "sustained connections to one VIP with 4 backends, extrapolated"
                      f" ({opened:.0f} with {SOURCE_PORTS} ports)", f"{per_second:.0f}/s",
-                     "235/s Minuteman", 235 / per_second)
+                     "235/s Minuteman (not measured)", 235 / per_second)
 
 
 def vm_rows(bench, tool):
     wanted = [row for row in lb_vm.ROWS if bench.only in row]
     if not wanted:
         return []
-    bench.note("in a virtual machine: some two minutes")
+    bench.note("running in a virtual machine, which takes about two minutes")
     try:
         return lb_vm.rows(tool, bench.rounds, bench.seconds, Row)
     except lb_vm.Skipped as why:

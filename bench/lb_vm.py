@@ -14,7 +14,7 @@ import sys
 HERE = pathlib.Path(__file__).resolve().parent
 DRIVERS = ("ipvs", "nft")
 VIPS = 10
-FIGURES = {"connect": ("p50_us", "connect() p50"), "cpu": ("cpu_us", "CPU a connection")}
+FIGURES = {"connect": ("p50_us", "connect() p50"), "cpu": ("cpu_us", "CPU per connection")}
 ROWS = [f"lb.vm-{what}-{driver}" for driver in DRIVERS for what in FIGURES]
 BOOT_SECONDS = 150     # and all that is not measuring: emulated, and perhaps on a busy machine
 SECONDS_LIMIT = 280    # of the whole
@@ -52,7 +52,7 @@ def run_machine(tool, rounds, seconds):
             raise Skipped(line.removeprefix("SKIPPED: "))
         if line.startswith(MARK):
             return json.loads(line.removeprefix(MARK))
-    raise RuntimeError(f"the virtual machine ended with {done.returncode}:\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
+    raise RuntimeError(f"the virtual machine exited with status {done.returncode}:\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
 
 
 def rows(tool, rounds, seconds, make_row):
@@ -63,7 +63,7 @@ def rows(tool, rounds, seconds, make_row):
         for what, (key, figure) in FIGURES.items():
             ours, direct = (statistics.median(one[who][key] for one in seen) for who in (name, "direct"))
             ratio = statistics.median(one[name][key] / one["direct"][key] for one in seen)
-            made.append(make_row(f"lb.vm-{what}-{driver}", f"{figure}, {driver} in a virtual machine, against no rules there",
+            made.append(make_row(f"lb.vm-{what}-{driver}", f"{figure}, {driver} in a virtual machine, versus no rules",
                                  f"{ours:.0f} us", f"{direct:.0f} us direct", ratio))
     return made
 

@@ -77,7 +77,7 @@ int main(int argc, char** argv) {
   double before = cpu_seconds();
   auto read = parse_apps(all);
   if (!read || !read->problems.empty()) {
-    std::fprintf(stderr, "the synthetic apps were refused\n");
+    std::fprintf(stderr, "the synthetic apps were rejected\n");
     return 1;
   }
   const double parse = cpu_seconds() - before;

@@ -17,9 +17,9 @@ def run(bench: Any) -> list[Any]:
               for _ in range(bench.rounds)]
     one = {key: statistics.median(each[key] for each in rounds) for key in rounds[0]}
     return [
-        Row("marathon.apps", f"CPU to take in 1,000 apps of 4 ({one['octets'] / 1e6:.1f} MB)",
+        Row("marathon.apps", f"CPU to load 1,000 four-instance apps ({one['octets'] / 1e6:.1f} MB)",
             f"{one['cpu_s'] * 1000:.1f} ms", "100 ms", one["cpu_s"], 0.1),
-        Row("marathon.app", "CPU to take in one app that changed", f"{one['one_app_us']:.0f} us", "1 ms",
+        Row("marathon.app", "CPU per changed app", f"{one['one_app_us']:.0f} us", "1 ms",
             one["one_app_us"], 1000),
         Row("marathon.burst", "CPU for a burst of 100,000 events", f"{one['burst_cpu_s'] * 1000:.0f} ms", "1 s",
             one["burst_cpu_s"], 1),

@@ -54,7 +54,7 @@ def lasting(cluster: Any, events: pathlib.Path, task: pathlib.Path, well: bool) 
         time.sleep(0.05)
     at = verdict_times(events)[known]
     time.sleep(2)
-    seen = cluster.when(r"lb: the kernel has every change", at)
+    seen = cluster.when(sixty.KERNEL_UPDATED, at)
     return list(seen.values()) + [9.9] * (cluster.nodes - len(seen))
 
 
@@ -88,10 +88,10 @@ def run(bench: Any, row: Any) -> list[Any]:
     changes = 2 * bench.rounds
     failed, sent = (sum(report[key] for report in reports) for key in ("failed", "sent"))
     return [
-        row("marathon.verdict", "from Marathon's verdict to the kernels of sixty nodes, p50 / p99 / worst",
+        row("marathon.verdict", "Marathon health check result to the kernels of 60 nodes, p50 / p99 / max",
             f"{statistics.median(times):.3f} / {p99:.3f} / {times[-1]:.3f} s", "0.3 s", p99, 0.3),
-        row("marathon.asks", f"nodes that ask it, and questions for one changed app ({changes} changes)",
+        row("marathon.asks", f"nodes querying Marathon, requests per changed app ({changes} changes)",
             f"{len(asked)}, {sum(asked.values()) / changes:.1f}", "1", len(asked), 1),
-        row("marathon.faults", f"of {sent} connections in a minute of restarts, other leaders, 503, 401 and silence, failed",
+        row("marathon.faults", f"failed connections during a minute of Marathon restarts, failovers, errors and timeouts, out of {sent}",
             str(failed), "0", failed, 0),
     ]

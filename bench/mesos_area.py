@@ -41,8 +41,8 @@ def bytes_on_paper(state_octets):
     for nodes in (1, 10, 1000):
         ours = min(nodes, 2) * stream
         theirs = nodes * state_octets
-        yield Row(f"mesos.bytes.{nodes}", f"master's bytes a minute, {nodes} nodes, {PER_MINUTE} events "
-                  "(on paper; peer: Mesos-DNS on each)", amount(ours), amount(theirs), ours / theirs)
+        yield Row(f"mesos.bytes.{nodes}", f"master traffic per minute, {nodes} nodes, {PER_MINUTE} events "
+                  "(calculated; versus Mesos-DNS on every node)", amount(ours), amount(theirs), ours / theirs)
 
 
 def run(bench):
@@ -52,7 +52,7 @@ def run(bench):
     for tasks in SIZES:
         v0[tasks] = one = medians(program, tasks, "v0", bench.rounds)
         bench.note(f"/state of {tasks} tasks, {amount(one['octets'])}: parse {one['parse_s']:.4f} s "
-                   f"({one['parse_cpu_s']:.4f} s of CPU), take {one['take_s'] * 1000:.3f} ms, peak "
+                   f"({one['parse_cpu_s']:.4f} s of CPU), apply {one['take_s'] * 1000:.3f} ms, peak "
                    f"{one['peak_mb']:.0f} MB, event {one['event_us']:.1f} us, worst {one['worst_event_us']:.0f} us")
     large, small = v0[100_000], v0[1_000]
     stream = medians(program, 100_000, "v1", bench.rounds)
@@ -61,21 +61,21 @@ def run(bench):
     seconds = large["parse_s"] + large["take_s"]
     streamed = stream["parse_s"] + stream["take_s"]
     return [
-        Row("mesos.state.time", f"/state of 100,000 tasks ({size}) taken in", f"{seconds:.3f} s", "0.5 s",
+        Row("mesos.state.time", f"parsing /state, 100,000 tasks ({size})", f"{seconds:.3f} s", "0.5 s",
             seconds, 0.5),
-        Row("mesos.state.memory", "the process at its peak, the text included", f"{large['peak_mb']:.0f} MB",
+        Row("mesos.state.memory", "peak memory, including the JSON text", f"{large['peak_mb']:.0f} MB",
             "250 MB", large["peak_mb"], 250),
-        Row("mesos.pause", "of that on the control thread", f"{large['take_s'] * 1000:.2f} ms", "20 ms",
+        Row("mesos.pause", "time on the control thread", f"{large['take_s'] * 1000:.2f} ms", "20 ms",
             large["take_s"] * 1000, 20),
         Row("mesos.event", "one event at 100,000 tasks", f"{large['event_us']:.1f} us", "50 us",
             large["event_us"], 50),
-        Row("mesos.event.worst", "the slowest of 10,000 events (whatever else the machine does)",
+        Row("mesos.event.worst", "the slowest of 10,000 events (depends on machine load)",
             f"{large['worst_event_us']:.0f} us", "-", large["worst_event_us"]),
-        Row("mesos.floor", "CPU, against simdjson alone on the same text", f"{large['parse_cpu_s']:.3f} s",
+        Row("mesos.floor", "parsing CPU, versus simdjson alone", f"{large['parse_cpu_s']:.3f} s",
             f"{floor['parse_cpu_s']:.3f} s", large["parse_cpu_s"] / max(floor["parse_cpu_s"], 1e-9)),
-        Row("mesos.stream.time", f"SUBSCRIBED of 100,000 tasks ({amount(stream['octets'])}) taken in",
+        Row("mesos.stream.time", f"parsing SUBSCRIBED, 100,000 tasks ({amount(stream['octets'])})",
             f"{streamed:.3f} s", "0.5 s", streamed, 0.5),
-        Row("mesos.small", "/state of 1,000 tasks taken in", f"{(small['parse_s'] + small['take_s']) * 1000:.2f} ms",
+        Row("mesos.small", "parsing /state, 1,000 tasks", f"{(small['parse_s'] + small['take_s']) * 1000:.2f} ms",
             "-", small["parse_s"] + small["take_s"]),
         *bytes_on_paper(large["octets"]),
     ]

@@ -211,7 +211,7 @@ int run(std::string body, bool v1) {
   const double parse = seconds_since(start);
   const double cpu = cpu_seconds() - cpu_before;
   if (!snapshot || !snapshot->problems.empty()) {
-    std::fprintf(stderr, "the synthetic state was refused\n");
+    std::fprintf(stderr, "the synthetic state was rejected\n");
     return 1;
   }
   MasterState state;

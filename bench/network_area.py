@@ -45,8 +45,8 @@ def plugins(bench: Any) -> list[Any]:
         return Row(f"network.{name}", figure, f"{own:.1f} ms", f"{peer:.1f} ms", own / peer, bar)
 
     seconds = took["at once"]
-    return [row("add", "a container gets its address, p50", "ADD", 0.2), row("del", "and gives it back", "DEL", 0.45),
-            Row("network.at-once", "250 containers at once", f"{seconds:.2f} s", "3 s", seconds / 3, 1)]
+    return [row("add", "attaching a container, p50", "ADD", 0.2), row("del", "detaching a container, p50", "DEL", 0.45),
+            Row("network.at-once", "attaching 250 containers concurrently", f"{seconds:.2f} s", "3 s", seconds / 3, 1)]
 
 
 def kills(bench: Any) -> list[Any]:
@@ -54,8 +54,8 @@ def kills(bench: Any) -> list[Any]:
                           stdout=subprocess.PIPE, text=True, check=False)
     killed = re.search(r"(\d+) plugins killed", done.stdout)
     good = done.returncode == 0 and killed is not None
-    said = f"0 after {killed[1]} kills" if good and killed else "some"
-    return [Row("network.kills", f"addresses lost or given twice, {KILLED} containers", said, "-", 0 if good else 1, 0)]
+    said = f"0 after {killed[1]} kills" if good and killed else "test failed"
+    return [Row("network.kills", f"leaked or duplicate addresses, {KILLED} containers", said, "-", 0 if good else 1, 0)]
 
 
 def paths(bench: Any) -> list[Any]:
@@ -65,15 +65,15 @@ def paths(bench: Any) -> list[Any]:
         ours, theirs = ([turn[key] for turn in took[kind]] for kind in kinds)
         ratios = [one / other for one, other in zip(ours, theirs)]
         low, middle, high = statistics.quantiles(ratios, n=4)
-        return Row(f"network.{name}", f"{figure}; half of the pairs: {low:.3f} to {high:.3f}", f"{statistics.median(ours):.2f} {unit}",
+        return Row(f"network.{name}", f"{figure}; interquartile range {low:.3f} to {high:.3f}", f"{statistics.median(ours):.2f} {unit}",
                    f"{statistics.median(theirs):.2f} {unit}", middle, bar)
 
     kilobyte, asked, woken = "cpu_ns_per_kb", "p50_us", "woken_us"
-    return [row("cpu", "CPU per kB between containers of two nodes, beside flannel's kernel state", kilobyte, "ns", ("muster", "flannel"), 1.05),
-            row("latency", "request and answer, p50", asked, "µs", ("muster", "flannel"), 1.05),
-            row("cpu-many", "CPU per kB as one of 1,000 nodes, beside one of two", kilobyte, "ns", ("many", "muster"), 1.05),
-            row("latency-many", "request and answer there, p50", asked, "µs", ("many", "muster"), 1.05),
-            row("latency-routed", "request and answer of programs that wait for them, beside routes alone", woken, "µs", ("muster", "routed"), 1.35)]
+    return [row("cpu", "CPU per kB between containers of two nodes, versus flannel", kilobyte, "ns", ("muster", "flannel"), 1.05),
+            row("latency", "round trip, p50, versus flannel", asked, "µs", ("muster", "flannel"), 1.05),
+            row("cpu-many", "CPU per kB with 1,000 nodes, versus two nodes", kilobyte, "ns", ("many", "muster"), 1.05),
+            row("latency-many", "round trip with 1,000 nodes, p50, versus two nodes", asked, "µs", ("many", "muster"), 1.05),
+            row("latency-routed", "round trip between blocking processes, versus plain routing", woken, "µs", ("muster", "routed"), 1.35)]
 
 
 def programmed(bench: Any) -> list[Any]:
@@ -82,9 +82,9 @@ def programmed(bench: Any) -> list[Any]:
                               stdout=subprocess.PIPE, text=True)
     took = json.loads(done.stdout)
     bench.note(done.stdout.strip())
-    return [Row("network.install", f"{MANY} nodes into the kernel, from nothing (CPU)", f"{took['ms']:.1f} ms ({took['cpu_ms']:.1f})", "60 ms",
+    return [Row("network.install", f"installing routes for {MANY} nodes, elapsed (CPU)", f"{took['ms']:.1f} ms ({took['cpu_ms']:.1f})", "60 ms",
                 took["ms"] / 60, 1),
-            Row("network.change", f"one of them changes, {took['entries']} entries: p50, and CPU at p99",
+            Row("network.change", f"updating one node, {took['entries']} entries: p50, p99 CPU",
                 f"{took['change_p50_ms']:.2f}, {took['change_cpu_p99_ms']:.2f} ms", "1 ms", max(took["change_p50_ms"], took["change_cpu_p99_ms"]), 1)]
 
 
@@ -94,14 +94,14 @@ def sixty(bench: Any, what: str, count: int) -> Any:
 
 def reach(bench: Any) -> list[Any]:
     seen = sixty(bench, "reach", REACHED)
-    return [Row("network.reach", f"first connects from 60 nodes to a new container, failed or repeated, of {seen['connects']}", str(seen["failed"]), "0",
+    return [Row("network.reach", f"failed or retried first connections from 60 nodes to new containers, out of {seen['connects']}", str(seen["failed"]), "0",
                 seen["failed"], 0)]
 
 
 def join(bench: Any) -> list[Any]:
     seen = sixty(bench, "join", JOINING)
     worst = max(seen["reached"])
-    return [Row("network.join", "a new node: from its start until 60 others reach its first container, median / worst",
+    return [Row("network.join", "node start until 60 nodes reach its first container, median / max",
                 f"{statistics.median(seen['reached']):.2f} / {worst:.2f} s", "1 s", worst, 1)]
 
 
@@ -112,14 +112,14 @@ def faults(bench: Any, what: str) -> Any:
 def daemons(bench: Any) -> list[Any]:
     seen = faults(bench, "daemons")
     failed = seen["failed_connects"] + seen["failed_launches"]
-    return [Row("network.pause", "daemons killed and upgraded: longest pause of a stream", f"{seen['pause_ms']:.0f} ms", "200 ms",
+    return [Row("network.pause", "longest stream stall while daemons are killed and upgraded", f"{seen['pause_ms']:.0f} ms", "200 ms",
                 seen["pause_ms"] / 200, 1),
-            Row("network.daemons", f"failed of {seen['connects']} connects and {seen['launches']} launches meanwhile", str(failed), "0", failed, 0)]
+            Row("network.daemons", f"failures among {seen['connects']} connections and {seen['launches']} launches in that test", str(failed), "0", failed, 0)]
 
 
 def mtu(bench: Any) -> list[Any]:
     seen = faults(bench, "mtu")
-    return [Row("network.mtu", "a smaller MTU on the way is found; a transfer of 1 MB that it caught ends",
+    return [Row("network.mtu", "reduced path MTU detected; stalled 1 MB transfer completes",
                 f"{seen['found_s']:.1f}; {seen['transferred_s']:.1f} s", "30 s", seen["found_s"] / 30, 1)]
 
 
@@ -147,8 +147,8 @@ def memory(bench: Any) -> list[Any]:
         idle, busy = ((daemon.cpu_seconds() - used) / IDLE * 100 for daemon, used in zip(pair, before))
         without, known = map(resident_megabytes, pair)
     bench.note(f"without a network {without:.2f} MB, {idle:.2f} % of a core; with {MANY} nodes {known:.2f} MB, {busy:.2f} %")
-    return [Row("network.memory", f"memory of a daemon for {MANY} nodes", f"{known - without:.1f} MB", "2 MB", (known - without) / 2, 1),
-            Row("network.idle", "and CPU of a core while nothing happens", f"{busy:.2f} %", f"{idle:.2f} % without", busy - idle, 0.1)]
+    return [Row("network.memory", f"additional daemon memory for {MANY} nodes", f"{known - without:.1f} MB", "2 MB", (known - without) / 2, 1),
+            Row("network.idle", "idle CPU with an overlay network", f"{busy:.2f} %", f"{idle:.2f} % without", busy - idle, 0.1)]
 
 
 MEASURES: list[tuple[list[str], Callable[[Any], list[Any]]]] = [
@@ -171,6 +171,6 @@ def run(bench: Any) -> list[Any]:
     rows = []
     for names, measure in MEASURES:
         if any(bench.only in f"network.{name}" for name in names):
-            bench.note(f"network: measures {', '.join(names)}")  # some take minutes, and the table comes last
+            bench.note(f"network: measuring {', '.join(names)}")  # some take minutes, and the table comes last
             rows += measure(bench)
     return rows

@@ -149,7 +149,7 @@ def mtu(cluster: Any) -> dict[str, Any]:
         end.start()
     found = 0.0
     while found == 0:
-        if any("do not arrive" in problem for problem in one.get().get("problems", [])):
+        if any(node["full_sized"] is False for network in one.get().get("networks", []) for node in network["nodes"]):
             found = time.monotonic() - begun
         if time.monotonic() > begun + LIMIT:
             raise RuntimeError(json.dumps(one.get()))
@@ -157,7 +157,7 @@ def mtu(cluster: Any) -> dict[str, Any]:
     for end in transfer:
         end.join()
     if not whole:
-        raise RuntimeError("the transfer did not end")
+        raise RuntimeError("the transfer did not complete")
     return {"found_s": found, "transferred_s": whole[0]}
 
 

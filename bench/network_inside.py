@@ -73,7 +73,7 @@ def settled(cluster: Any, limit: float = 90) -> None:
     left = list(cluster.nodes)
     while left:
         if time.monotonic() > end:
-            raise RuntimeError(f"{len(left)} nodes do not know all others: {left[0].get()}"[:2000])
+            raise RuntimeError(f"{len(left)} nodes have not learned the subnets of all other nodes: {left[0].get()}"[:2000])
         left = [node for node in left if not knows_all(node, len(cluster.nodes))]
         time.sleep(0.1)
 

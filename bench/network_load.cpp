@@ -56,7 +56,7 @@ double cpu_micros() {
 
 void wait(int fd, short event) {
   pollfd one{.fd = fd, .events = event, .revents = 0};
-  if (::poll(&one, 1, kPatience) <= 0) die("nothing arrives");
+  if (::poll(&one, 1, kPatience) <= 0) die("timed out waiting for data");
 }
 
 struct Connection {

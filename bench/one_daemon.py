@@ -20,7 +20,7 @@ class Namespace:
         self.home = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
         self.libc = ctypes.CDLL(None, use_errno=True)
         if self.libc.unshare(CLONE_NEWNET) != 0:
-            raise OSError("unshare: is this root?")
+            raise OSError("cannot create a network namespace; run the benchmark as root")
         for command in (["link", "set", "lo", "up"], ["link", "add", "v0", "type", "veth", "peer", "name", "v1"],
                         ["addr", "add", "10.77.0.1/8", "dev", "v0"], ["link", "set", "v0", "up"], ["link", "set", "v1", "up"]):
             subprocess.run(["ip", *command], check=True)

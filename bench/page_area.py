@@ -123,7 +123,7 @@ def watched(bench: Any, daemon: Any) -> tuple[float, int]:
         viewer.ended.set()
         viewer.join()
     octets = sorted(size for viewer in viewers for size in viewer.octets)
-    bench.note(f"alone {alone / seconds * 100:.2f} %, with {VIEWERS} viewers {(cost + alone) / seconds * 100:.2f} %; {octets[-1]} octets at most")
+    bench.note(f"without viewers {alone / seconds * 100:.2f} %, with {VIEWERS} viewers {(cost + alone) / seconds * 100:.2f} %; largest refresh {octets[-1]} bytes")
     return cost / seconds * 100, octets[len(octets) // 2]
 
 
@@ -131,7 +131,7 @@ def first_shown(bench: Any) -> float | None:
     """Seconds until the page shows a VIP at 1 Mbit/s; None: there is no browser."""
     modules = HERE.parent / "build/page/node_modules"
     if not (modules / "playwright-core").is_dir():
-        bench.note("no browser: tests/page/run installs its driver")
+        bench.note("cannot measure page.first: playwright-core is not installed; tests/page/run installs it")
         return None
     times = []
     for _ in range(min(bench.rounds, 5)):
@@ -164,10 +164,10 @@ def run(bench: Any) -> list:
             backends.kill()
             backends.wait()
     rows = [
-        Row("page.refresh", "octets of a refresh, 3,000 VIPs, all of them busy", f"{octets / 1000:.1f} kB", "20 kB", octets / 1000, 20),
-        Row("page.quiet", "CPU of a core for five viewers, nothing happens", f"{quiet:.2f} %", "2 %", quiet, 2),
-        Row("page.busy", "the same, all VIPs get connections", f"{busy:.2f} %", "2 %", busy, 2),
+        Row("page.refresh", "refresh size with 3,000 busy VIPs", f"{octets / 1000:.1f} kB", "20 kB", octets / 1000, 20),
+        Row("page.quiet", "CPU with five viewers and no traffic", f"{quiet:.2f} %", "2 %", quiet, 2),
+        Row("page.busy", "CPU with five viewers and all VIPs busy", f"{busy:.2f} %", "2 %", busy, 2),
     ]
     if first is not None:
-        rows.insert(0, Row("page.first", "until the page shows a VIP, at 1 Mbit/s", f"{first:.2f} s", "3 s", first, 3))
+        rows.insert(0, Row("page.first", "time until the page shows the first VIP at 1 Mbit/s", f"{first:.2f} s", "3 s", first, 3))
     return rows

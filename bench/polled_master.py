@@ -70,7 +70,7 @@ def main() -> None:
             pass
 
     server = http.server.ThreadingHTTPServer(("127.0.0.1", port), Handler)
-    print(f"{len(body)} octets", flush=True)
+    print(f"{len(body)} bytes", flush=True)
     server.serve_forever()
 
 

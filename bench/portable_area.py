@@ -54,7 +54,7 @@ class Server:
                 urllib.request.urlopen(f"http://{self.http}/readyz", timeout=5).close()
                 return
             time.sleep(0.1)
-        raise RuntimeError(f"{self.at} does not become ready")
+        raise RuntimeError(f"{self.at} did not become ready")
 
     def cpu_seconds(self) -> float:
         """Of all threads, in nanoseconds by the scheduler: a turn is short."""
@@ -75,7 +75,7 @@ def run(bench: Any) -> list[Any]:
     bench.build("muster", "dns_bench_load")
     dynamic, static = bench.build_dir / "muster", bench.build_dir.parent / "portable/muster"
     if not static.exists():
-        bench.skip(ROWS, "there is no static program (deploy/portable)")
+        bench.skip(ROWS, "the static binary is not built; run deploy/portable")
         return []
     with tempfile.TemporaryDirectory(prefix="muster-portable.") as folder, Namespace():
         size = stripped_megabytes(static, folder)
@@ -96,9 +96,9 @@ def run(bench: Any) -> list[Any]:
                 server.end()
             master.close()
     theirs, ours = (statistics.median(server.costs) for server in servers)
-    bench.note(f"of {len(servers[0].costs)} turns the cheapest: dynamic {min(servers[0].costs):.2f}, static {min(servers[1].costs):.2f} µs")
+    bench.note(f"lowest CPU per query in {len(servers[0].costs)} runs: dynamic {min(servers[0].costs):.2f}, static {min(servers[1].costs):.2f} µs")
     return [
-        Row("portable.size", "the static program, stripped", f"{size:.1f} MB", "20 MB", size / 20, 1),
-        Row("portable.start", "CPU to start (--version)", f"{starts[static]:.1f} ms", f"{starts[dynamic]:.1f} ms", starts[static] / starts[dynamic]),
-        Row("portable.dns", "CPU for a DNS question, beside the dynamic program", f"{ours:.2f} µs", f"{theirs:.2f} µs", ours / theirs, 1.1),
+        Row("portable.size", "size of the stripped static binary", f"{size:.1f} MB", "20 MB", size / 20, 1),
+        Row("portable.start", "startup CPU (--version), static versus dynamic", f"{starts[static]:.1f} ms", f"{starts[dynamic]:.1f} ms", starts[static] / starts[dynamic]),
+        Row("portable.dns", "CPU per DNS query, static versus dynamic", f"{ours:.2f} µs", f"{theirs:.2f} µs", ours / theirs, 1.1),
     ]

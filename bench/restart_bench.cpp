@@ -101,7 +101,7 @@ int main(int argc, char** argv) {
     }
   }
   for (const auto& [what, took] :
-       {std::pair{"state into the view", &cluster_took}, std::pair{"names", &dns_took},
+       {std::pair{"cluster state", &cluster_took}, std::pair{"names", &dns_took},
         std::pair{"VIP table", &lb_took}}) {
     std::sort(took->begin(), took->end());
     std::printf("%-20s %6.1f ms\n", what, (*took)[took->size() / 2]);

@@ -28,8 +28,8 @@ BACKENDS = 10
 SETTLED = 3  # seconds without CPU time, after which all is programmed, saved and given back
 # Highest ratio to the previous release, for figures at SMALL and at LARGE tasks.
 BARS = {"cpu": (None, 0.48), "time": (None, 0.41), "memory": (0.68, 0.5), "disk": (None, 0.18)}
-WORDS = {"cpu": "CPU of a start until ready", "time": "start until ready", "memory": "memory, all settled",
-         "disk": "start from disk until a name is answered"}
+WORDS = {"cpu": "startup CPU", "time": "time to readiness", "memory": "steady-state memory",
+         "disk": "first DNS response from saved state"}
 GROWTH = 11  # what ten times the tasks may cost at most
 MILLION_ROWS = [f"scale.{figure}.million" for figure in BARS]
 ROWS = [f"scale.{figure}.{growth}" for figure in BARS for growth in (SMALL, LARGE, "growth")] + MILLION_ROWS + scale_limits.ROWS
@@ -55,7 +55,7 @@ def first_answer(begun: float, name: str, limit: float = 120) -> float:
                 if struct.unpack(">H", asker.recv(512)[6:8])[0] > 0:
                     return time.monotonic() - begun
                 time.sleep(0.005)
-    raise RuntimeError(f"{name} was not answered within {limit} s")
+    raise RuntimeError(f"{name} did not resolve within {limit} s")
 
 
 def settle(daemon: Daemon) -> None:
@@ -125,12 +125,12 @@ def run(bench: Any) -> list[Any]:
     bench.build("muster")
     if bench.only.startswith("scale.limit"):
         return scale_limits.run(bench, Row)
-    bench.skip(scale_limits.ROWS, "they take long: --only scale.limit")
+    bench.skip(scale_limits.ROWS, "slow; run with --only scale.limit")
     million = bench.only.endswith("million")
     if million:
         sizes = [LARGE, MILLION]
     else:
-        bench.skip(MILLION_ROWS, "they take long: --only million")
+        bench.skip(MILLION_ROWS, "slow; run with --only million")
         sizes = [size for size in (SMALL, LARGE) if not bench.only.endswith("0") or bench.only.endswith(f".{size}")]
     own: dict[int, list[Cost]] = collections.defaultdict(list)
     previous: dict[int, list[Cost]] = collections.defaultdict(list)
@@ -139,8 +139,8 @@ def run(bench: Any) -> list[Any]:
             own[tasks].append(cost(str(bench.build_dir / "muster"), tasks))
             if bench.previous and not million:
                 previous[tasks].append(cost(bench.previous, tasks))
-            bench.note(f"{tasks:,} tasks, round {round_ + 1}: {own[tasks][-1]}, before {previous[tasks][-1:]}")
+            bench.note(f"{tasks:,} tasks, round {round_ + 1}: {own[tasks][-1]}, previous release {previous[tasks][-1:]}")
     rows = [row for figure in BARS for row in rows_of(figure, own, previous)]
     if not bench.previous and not million:
-        bench.skip([f"scale.{figure}.{size}" for figure in BARS for size in sizes], "no --previous program")
+        bench.skip([f"scale.{figure}.{size}" for figure in BARS for size in sizes], "requires --previous")
     return [row for row in rows if bench.only in row.id]

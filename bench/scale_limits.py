@@ -16,6 +16,7 @@ from typing import Any
 from one_daemon import READY, Daemon, Namespace
 
 LIMIT, MORE_TASKS, MORE_OCTETS = 1_000_000, 1_100_000, 1_600_000
+MAX_STATE_BYTES = 1 << 30
 BACKENDS = 10
 ROWS = ["scale.limit.tasks", "scale.limit.octets"]
 BAR = 1.1
@@ -63,23 +64,23 @@ def run(bench: Any, row: Any) -> list[Any]:
             daemon = Daemon(program, folder, mesos='mode = "poll"\npoll_interval = "30s"')
             daemon.until(READY, PATIENCE)
             at_limit = peak(daemon)
-        bench.note(f"{LIMIT:,} tasks: {at_limit:.0f} MB at most, ready after {time.monotonic() - daemon.begun:.0f} s")
+        bench.note(f"{LIMIT:,} tasks: peak memory {at_limit:.0f} MB, ready after {time.monotonic() - daemon.begun:.0f} s")
         with master(MORE_OCTETS):
             forget_peak(daemon)
-            await_log(daemon, "is larger than")
+            await_log(daemon, str(MAX_STATE_BYTES))  # the error cites the limit
             time.sleep(5)
             octets = peak(daemon)
-        bench.note(f"above 1 GiB: {octets:.0f} MB at most")
+        bench.note(f"state over 1 GiB: peak memory {octets:.0f} MB")
         daemon.get(READY)  # the last good state is served
         daemon.end(signal.SIGKILL)
         subprocess.run([program, "cleanup"], check=True, stdout=subprocess.DEVNULL)  # the next one starts as the first did
-        rows.append(row(ROWS[1], "most memory while a state above 1 GiB is refused, beside that at 1,000,000 tasks", f"{octets:.0f} MB",
+        rows.append(row(ROWS[1], "peak memory while rejecting a state over 1 GiB, versus 1,000,000 tasks", f"{octets:.0f} MB",
                         f"{at_limit:.0f} MB", octets / at_limit, BAR))
         with master(MORE_TASKS), tempfile.TemporaryDirectory(prefix="muster-limits.") as another:
             daemon = Daemon(program, another, mesos='mode = "poll"\npoll_interval = "1h"')
             daemon.until(READY, PATIENCE)
             tasks = peak(daemon)
             daemon.end(signal.SIGKILL)
-        rows.append(row(ROWS[0], f"most memory of a start with {MORE_TASKS:,} tasks, beside that at 1,000,000", f"{tasks:.0f} MB",
+        rows.append(row(ROWS[0], f"peak startup memory with {MORE_TASKS:,} tasks, versus 1,000,000", f"{tasks:.0f} MB",
                         f"{at_limit:.0f} MB", tasks / at_limit, BAR))
     return rows

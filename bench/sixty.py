@@ -12,6 +12,7 @@ import time
 from typing import Any
 
 NODES = 60
+KERNEL_UPDATED = "lb: the kernel has every change"  # logged in lb/io/balancer.cpp; no metric has its timestamp
 LINE = re.compile(r"^(\S+Z) debug: (.*)$")
 
 

@@ -94,7 +94,7 @@ void clean() {
   auto rules = Rules::open();
   const bool gone =
       tunnel && tunnel->remove() && guard && guard->remove() && rules && rules->remove_all();
-  if (!gone) throw std::runtime_error{"the kernel does not let go"};
+  if (!gone) throw std::runtime_error{"the tunnel cannot be removed"};
 }
 
 std::size_t keep(OverlayKernel& kernel, const OverlayWish& wish, bool look) {
