@@ -205,16 +205,26 @@ bool is_vip_range(const std::string& text, Family family) {
          !range->address.is_loopback();
 }
 
+/// Throws ConfigError if `text`, the value of `key`, is in CIDR notation but has host bits set.
+void reject_range_host_bits(const Section& section, std::string_view key, const std::string& text,
+                            const std::string& example) {
+  if (is_prefix(text) && !Prefix::parse(text)) {
+    section.fail(key, "a network like \"" + example + "\" with no host bits set");
+  }
+}
+
 void read_lb(Section lb, Config::Lb& out) {
   lb.boolean("enabled", out.enabled,
              {"Enable load balancing. `false` is a dry run for [migration](migration.md)"});
   lb.text("vip_range_v4", out.vip_range_v4,
           {"Address range of named [VIPs](vips.md). Must be otherwise unused and match on all "
            "nodes, even with `enabled = false`"});
+  reject_range_host_bits(lb, "vip_range_v4", out.vip_range_v4, "11.0.0.0/8");
   if (!is_vip_range(out.vip_range_v4, Family::v4)) {
     lb.fail("vip_range_v4", "an IPv4 network from /8 to /28 like \"11.0.0.0/8\"");
   }
   lb.text("vip_range_v6", out.vip_range_v6, {"IPv6 address range of named VIPs"});
+  reject_range_host_bits(lb, "vip_range_v6", out.vip_range_v6, "fd01:c::/64");
   if (!is_vip_range(out.vip_range_v6, Family::v6)) {
     lb.fail("vip_range_v6", "an IPv6 network from /8 to /124 like \"fd01:c::/64\"");
   }

@@ -24,6 +24,12 @@ std::optional<Prefix> read_subnet(const std::string& text, Family family, std::u
   return good ? subnet : std::nullopt;
 }
 
+/// Rejects `text` with a specific reason if it has host bits set, and otherwise without a reason.
+Verdict reject_subnet(const std::string& text, const std::string& example) {
+  if (!is_prefix(text) || Prefix::parse(text)) return false;
+  return "expected a network like \"" + example + "\" with no host bits set, got \"" + text + '"';
+}
+
 bool is_overlay_state(std::string_view text) {
   if (!text.ends_with(network::kOverlayState)) return false;
   text.remove_suffix(network::kOverlayState.size());
@@ -42,14 +48,14 @@ void read_one(Section network, Section& items, const std::string& name, Config::
                    [&](const std::string& text) {
                      constexpr std::uint8_t kLargest = 8;
                      subnet = read_subnet(text, Family::v4, kLargest, kNodeSubnetLength - 1);
-                     return subnet.has_value();
+                     return subnet ? Verdict{true} : reject_subnet(text, "9.0.0.0/8");
                    });
   std::optional<Prefix> subnet6;
   network.one_text("subnet6", "an IPv6 /64 network, like \"fd01:b::/64\"", {""},
                    [&](const std::string& text) {
                      constexpr std::uint8_t kOnly = 64;
                      subnet6 = read_subnet(text, Family::v6, kOnly, kOnly);
-                     return subnet6.has_value();
+                     return subnet6 ? Verdict{true} : reject_subnet(text, "fd01:b::/64");
                    });
   bool docker = false;
   network.boolean("docker", docker, {""});

@@ -87,11 +87,14 @@ void apply_overrides(ConfigDocument& document, const Overrides& overrides,
   for (const std::string& text : overrides.set) {
     const std::size_t equals = text.find('=');
     const std::string path = text.substr(0, equals);
-    if (equals == std::string::npos || std::ranges::find(paths, path) == paths.end()) {
+    if (std::ranges::find(paths, path) == paths.end()) {
       const auto meant = nearest(path, paths);
       throw ConfigError{"--set " + text +
                         ": expected a known key and a value, like dns.ttl_seconds=10" +
                         (meant ? "; did you mean " + *meant + '?' : "")};
+    }
+    if (equals == std::string::npos) {
+      throw ConfigError{"--set " + path + ": the value is missing; use --set " + path + "=VALUE"};
     }
     put(document.table, path, text.substr(equals + 1));
     document.origins[path] = "--set";

@@ -49,19 +49,21 @@ ExternalVip read_vip(Section& vip) {
   read_name(vip, protocol == "udp" ? Protocol::udp : Protocol::tcp, label);
   ExternalVip out{{VipName{}, *Port::from(1)}, {}};
   read_backends(vip, out.backends);
+  vip.one_text("policy", "a policy like \"round_robin, affinity=10m\"", {""},
+               [&](const std::string& text) -> Verdict {
+                 std::vector<std::string> bad;
+                 const auto policy = mesos::parse_vip_policy(text, bad);
+                 if (label) label->policy = policy;
+                 if (bad.empty()) return true;
+                 return bad.front() + ": " + std::string{mesos::kPolicyWords};
+               });
+  vip.finish();  // Report a misspelled key as unknown before reporting the intended key as missing.
   if (!label || out.backends.empty()) {
     vip.refuse(
         "name or backends is missing; set both, like name = \"db:5432\" and backends = "
         "[\"10.0.0.9:5432\"]");
   }
   out.vip = *label;
-  vip.one_text("policy", "a policy like \"round_robin, affinity=10m\"", {""},
-               [&](const std::string& text) -> Verdict {
-                 std::vector<std::string> bad;
-                 out.vip.policy = mesos::parse_vip_policy(text, bad);
-                 if (bad.empty()) return true;
-                 return bad.front() + ": " + std::string{mesos::kPolicyWords};
-               });
   return out;
 }
 

@@ -63,8 +63,10 @@ const std::vector<InvalidConfig> kInvalidConfigs{
      "[[vip]]\nname = \"db:1\"\nbackends = [\"127.0.0.1:1\"]\n",
      "m.toml:3: vip.backends: ",
      {"127.0.0.1:1"}},
-    {"a VIP's key that does not exist", "[[vip]]\nname = \"db:1\"\nbackend = [\"10.0.0.9:1\"]\n",
-     "m.toml:1: vip: "},
+    {"a VIP's key that does not exist",
+     "[[vip]]\nname = \"db:1\"\nbackend = [\"10.0.0.9:1\"]\n",
+     "m.toml:3: vip.backend: ",
+     {"\"backends\""}},
     {"a VIP twice",
      "[[vip]]\nname = \"db:1\"\nbackends = \"10.0.0.9:1\"\n[[vip]]\nname = \"/db:1\"\n"
      "backends = \"10.0.0.8:1\"\n",
@@ -356,6 +358,29 @@ TEST_CASE("configuration errors and warnings match the golden file") {
     report += text + "=> warning: " + warnings.front() + '\n' + '\n';
   }
   testing::check_golden("config_errors", report);
+}
+
+TEST_CASE("--set with a known key and no value asks for the value") {
+  testing::check_mentions(override_error({.environment = {}, .set = {"dns.worker"}}),
+                          {"dns.workers?"});
+  const std::string error = override_error({.environment = {}, .set = {"dns.workers"}});
+  testing::check_mentions(error, {"dns.workers=VALUE"});
+  CHECK(error.find("dns.workers?") == std::string::npos);
+}
+
+TEST_CASE("host bits are reported only for a network that has them") {
+  for (const std::string text :
+       {"network.a.subnet = \"9.0.0.1/8\"", "network.a.subnet6 = \"fd01:b::1/64\"",
+        "lb.vip_range_v4 = \"12.1.0.0/8\"", "lb.vip_range_v6 = \"fd01:c::1/64\""}) {
+    testing::check_mentions(error_of(text), {text.substr(0, text.find(' ')), "host bits"});
+  }
+  for (const std::string text :
+       {"network.a.subnet = \"9.0.0.0/24\"", "network.a.subnet = \"9.0.0.0/33\"",
+        "lb.vip_range_v4 = \"12.0.0.0/30\""}) {
+    const std::string error = error_of(text);
+    testing::check_mentions(error, {text.substr(0, text.find(' ')), "/8 to /"});
+    CHECK(error.find("host bits") == std::string::npos);
+  }
 }
 
 TEST_CASE("log.level accepts both warn and warning") {
