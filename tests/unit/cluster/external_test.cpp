@@ -104,6 +104,18 @@ TEST_CASE("what others declare comes and goes between snapshots") {
   }
 }
 
+TEST_CASE("static VIPs from nodes above the limit are ignored") {
+  Publisher node;  // The publisher is the first declaring node.
+  for (std::size_t index = 2; index < External::kMaxNodes; ++index) {
+    node.hear("node" + std::to_string(index), {vip("cache", {kOne})});
+  }
+  node.hear("last", {vip("last", {kOne})});
+  node.hear("excess", {vip("excess", {kOne})});
+  node.look(kSettled);
+  CHECK(backends(node.cluster, "last").size() == 1);
+  CHECK(backends(node.cluster, "excess").empty());
+}
+
 TEST_CASE("nothing is left of what nobody declares any more") {
   Publisher node;
   CHECK(has_external(node.cluster.view()));

@@ -16,6 +16,7 @@
 #include <doctest/doctest.h>
 
 #include "cluster/core/cluster.hpp"
+#include "cluster/core/external.hpp"
 #include "cluster/core/records.hpp"
 #include "cluster/core/vip_allocator.hpp"
 #include "daemon/calls.hpp"
@@ -83,6 +84,8 @@ constexpr Line kLines[] = {
      "a task's record has 64 KB and not an octet more"},
     {"Backends per VIP", lb::VipTable::kMaxBackends, 0,
      "where there are more backends than a VIP can have, those that serve come first"},
+    {"Nodes that declare static VIPs", cluster::External::kMaxNodes, 0,
+     "static VIPs from nodes above the limit are ignored"},
     {"DNS names", 4'000'000, 330'000,
      "names beyond the bound are left out, which is said once for each time they come"},
     {"Records per DNS response", 4'000, 1'200,
