@@ -123,7 +123,9 @@ class DcosDnsImporter {
       for (const json::value& item : *pairs) {
         const json::array* pair = item.if_array();
         if (pair == nullptr || pair->size() != 2 || !pair->front().is_string()) {
-          in_.fail(kKey, "pairs of a zone and its servers");
+          in_.fail(
+              kKey,
+              R"(a list of [zone, servers] pairs, like [["corp.example", [["10.9.9.9", 53]]]])");
         }
         found[lower_case(pair->front().get_string())] = servers(kKey, pair->back());
       }

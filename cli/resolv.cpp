@@ -60,7 +60,7 @@ std::string without(const std::string& resolv_conf, const std::string& server) {
 std::string lease_hook(const std::string& server) {
   std::string out = std::string{kMark} +
                     "; `muster resolv remove` removes it.\n"
-                    "# What a lease makes of resolv.conf has muster first, too.\n"
+                    "# Keeps muster first in resolv.conf after each DHCP lease.\n"
                     "muster_server=" +
                     server + "\nif [ -e /" + kFormer + " ]; then\n";
   for (const std::string name :

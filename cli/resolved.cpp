@@ -74,13 +74,23 @@ std::set<std::string> anchored(const fs::path& root, std::string_view ending) {
   return out;
 }
 
+/// Returns a trust anchor file without its comment lines, which differ between releases.
+std::string without_anchor_comments(const std::string& contents) {
+  std::string entries;
+  std::istringstream lines{contents};
+  for (std::string line; std::getline(lines, line);) {
+    if (!line.starts_with(';')) entries += line + '\n';
+  }
+  return entries;
+}
+
 std::string anchors_for(const ResolvOptions& options) {
   std::string out = ';' + std::string{kInstalled} +
                     "; `muster resolv remove` removes it.\n"
-                    "; Nobody signs the cluster's names: DNSSEC must not be asked of them.\n";
+                    "; The cluster domains are unsigned, so DNSSEC validation is disabled.\n";
   for (const std::string& domain : clusters_domains(options)) out += domain + '\n';
   if (!anchored(options.root, ".negative").empty()) return out;
-  out += "; What systemd-resolved has built in, and leaves out where there is a file like this.\n";
+  out += "; Built-in DNSSEC exceptions, which systemd-resolved drops when this file exists.\n";
   const std::set<std::string> is_signed = anchored(options.root, ".positive");
   const auto add = [&](const std::string& domain) {
     if (!is_signed.contains(domain)) out += domain + '\n';
@@ -132,7 +142,8 @@ bool resolved_manages(const fs::path& root) {
 
 bool is_in_resolved(const ResolvOptions& options, const std::string& server) {
   return read_text_file(options.root / kDropIn) == drop_in_for(options, server) &&
-         read_text_file(options.root / kAnchors) == anchors_for(options);
+         without_anchor_comments(read_text_file(options.root / kAnchors).value_or("")) ==
+             without_anchor_comments(anchors_for(options));
 }
 
 int install_in_resolved(const ResolvOptions& options, const std::string& server) {

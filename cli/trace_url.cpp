@@ -162,7 +162,7 @@ void check_certificate(const value& edge, const WebRequest& request, const Recep
   }
   const std::string file = certificate_file(edge, got.hosts, got.ends);
   const std::string shown = file.empty() ? "a certificate for " + with_commas(got.hosts) +
-                                               " that matches no certificate file"
+                                               " (not among the files that `muster edge` lists)"
                                          : file;
   if (got.fits) {
     return steps.say(Verdict::good, "tls", "serves " + shown + ", which expires on " + got.ends);
@@ -183,7 +183,7 @@ void check_answer(const value& edge, const Reception& got, Steps& steps) {
   if (own.empty()) return;
   steps.say(Verdict::unknown, "edge.d",
             "custom HAProxy configuration in " + own +
-                " precedes this rule; only the answer step reflects it");
+                " precedes this rule and may change the routing; see the `answer` step");
 }
 
 /// What the port speaks, where else the client is sent, and what it gets there.

@@ -26,7 +26,7 @@ std::string_view to_string(DecodeError error) noexcept {
     case DecodeError::unsupported_version:
       return "this release of muster does not support the format version";
     case DecodeError::bad_kind:
-      return "the record kind is not valid here";
+      return "the cluster state record has an unknown or unexpected type";
     case DecodeError::bad_key:
       return "the record key is invalid";
     case DecodeError::bad_order:

@@ -193,9 +193,7 @@ void Catalog::note_agent(const Change<Agent>& change) {
   const auto complain = [&](const AgentId& agent) {
     note_problem("dns_loopback", "agent " + agent.str(),
                  "the Mesos agent and its tasks are omitted from DNS because the agent has a "
-                 "loopback address; start the agent with a routable --ip or --hostname"
-                 "tasks are left out of their names; start it with --ip or with a --hostname that "
-                 "has another");
+                 "loopback address; start the agent with a routable --ip or --hostname");
   };
   if (change.before && is_far(*change.before) && far_agents_ > 0) --far_agents_;
   if (change.before) local_agents_.erase(change.before->id);
@@ -234,8 +232,7 @@ void Catalog::note_left_out() {
   for (const std::string& name : draft_.take_outgrown()) {
     note_problem("dns_records", wire_text(name),
                  "the records do not fit in one DNS message, so responses are truncated (TC); use "
-                 "/v1/services, /v1/hosts or /v1/records for the full set"
-                 "TC; /v1/services, /v1/hosts and /v1/records have all");
+                 "/v1/services, /v1/hosts or /v1/records for the full set");
   }
 }
 

@@ -205,9 +205,7 @@ std::vector<prometheus::MetricFamily> Counters::Collect() const {
   add("muster_dns_forward_refused_total", "Queries not forwarded because of a forwarding limit",
       kCounter, &W::forward_refused);
   add("muster_dns_forward_given_up_total",
-      "Forwarded queries abandoned to make room for newer ones"
-      "SERVFAIL",
-      kCounter, &W::forward_given_up);
+      "Forwarded queries abandoned to make room for newer ones", kCounter, &W::forward_given_up);
   add("muster_dns_forward_tcp_retries_total", "Queries retried over TCP after a truncated response",
       kCounter, &W::forward_tcp_retries);
   add("muster_dns_forward_asked_again_total", "Queries retried because a TLS connection was lost",

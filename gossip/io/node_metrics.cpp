@@ -26,10 +26,9 @@ NodeMetrics::NodeMetrics(prometheus::Registry& registry)
     : registry_{registry},
       echo_{histogram(registry, "muster_gossip_round_trip_seconds",
                       "Round-trip time to monitored nodes, sampled every five seconds.")},
-      repair_{
-          histogram(registry, "muster_gossip_disagreement_seconds",
-                    "Time that this node and its peers took to converge after their state differed."
-                    "held the same again.")} {}
+      repair_{histogram(
+          registry, "muster_gossip_disagreement_seconds",
+          "Time that this node and its peers took to converge after their state differed.")} {}
 
 void NodeMetrics::observe_echo(std::chrono::nanoseconds took) {
   echo_.Observe(seconds(took));

@@ -146,8 +146,8 @@ void Namespaces::name_folders(const std::vector<netns::Answer>& found) {
   }
   if (folders != folders_) {
     shared_.log.warn(
-        "lb: the directories that muster-netns scans differ from lb.namespace_folders; only the "
-        "former are used (to change them, run `systemctl edit muster-netns.service`)");
+        "lb: the directories that muster-netns scans differ from lb.namespace_folders; the list "
+        "of muster-netns applies (to change it, run `systemctl edit muster-netns.service`)");
   }
   folders_ = std::move(folders);
 }
