@@ -95,6 +95,8 @@ json::object vip_json(const lb::Balancer::VipStatus& vip) {
       {"connections", vip.connections},
       {"quarantined", vip.quarantined},
       {"backend", std::move(backends)},
+      {"policy", to_string(vip.policy)},
+      {"affinity_seconds", vip.affinity_seconds},
   };
 }
 

@@ -46,6 +46,10 @@ std::vector<lb::Balancer::VipStatus> rehearse(const ClusterDelta& all,
         lb::Balancer::VipStatus{.name = table.name_of(vip), .vip = vip, .backends = {}});
     const auto standby = table.standby(vip);
     const auto service = table.desired(vip);
+    if (service) {
+      status.policy = service->policy;
+      status.affinity_seconds = service->affinity_seconds;
+    }
     for (const Backend& backend : service ? service->backends : std::vector<Backend>{}) {
       status.backends.push_back(
           {.endpoint = backend.endpoint,

@@ -16,7 +16,8 @@ bool is_same(const lb::Balancer::VipStatus& a, const lb::Balancer::VipStatus& b)
     return x.endpoint == y.endpoint && x.weight == y.weight && x.rests == y.rests &&
            x.starts == y.starts && x.stands_by == y.stands_by && x.pending == y.pending;
   };
-  return a.name == b.name && a.quarantined == b.quarantined &&
+  return a.name == b.name && a.quarantined == b.quarantined && a.policy == b.policy &&
+         a.affinity_seconds == b.affinity_seconds &&
          std::ranges::equal(a.backends, b.backends, same);
 }
 

@@ -120,6 +120,8 @@ class Balancer {
     /// With driver ipvs up to 10 s old; those of namespaces beside the node's own, too.
     std::uint64_t connections = 0;
     bool quarantined = false;  // the kernel refuses this Vip, and only this one
+    Policy policy = Policy::random;
+    std::uint32_t affinity_seconds = 0;  // 0: no session affinity
   };
   /// What is declared, beside what the kernel has of it as far as is known: it is never claimed
   /// of a backend that it takes connections before it can get one.

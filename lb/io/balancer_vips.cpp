@@ -62,6 +62,10 @@ Balancer::VipStatus Balancer::Impl::vip_status(const Vip& vip) const {
   const auto starting = table.slow_start().starting(vip);
   const auto standby = table.standby(vip);
   const auto service = table.warmed_up(vip);
+  if (service) {
+    status.policy = service->policy;
+    status.affinity_seconds = service->affinity_seconds;
+  }
   std::vector<Endpoint> in_kernel = taking(programmer.applied(), vip);
   for (const Backend& backend : service ? service->backends : std::vector<Backend>{}) {
     const auto found = std::lower_bound(in_kernel.begin(), in_kernel.end(), backend.endpoint);

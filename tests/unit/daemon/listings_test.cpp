@@ -62,6 +62,10 @@ class Node {
     std::ranges::sort(found);
     return found;
   }
+  std::vector<lb::Balancer::VipStatus> vips_after(const ClusterDelta& delta) {
+    balancer_.apply(delta);
+    return balancer_.vips();
+  }
 
  private:
   FakeKernel kernel_;
@@ -194,6 +198,22 @@ TEST_CASE("a node that does not balance shows what it would do, as one that does
   CHECK(backends[0].at("weight") == 1);
   CHECK(backends[1].at("weight") == 0);
   CHECK(cli::state_of(backends[0]) == "in");
+}
+
+TEST_CASE("a VIP reports its policy, whether or not the node balances") {
+  VipLabel label = named("web.marathon", 80);
+  label.policy = {.spread = VipPolicy::Spread::round_robin, .affinity_seconds = 600};
+  ClusterDelta all;
+  all.complete = true;
+  all.vips = {added(allocation("web.marathon", "11.0.0.1"))};
+  all.tasks = {added(task("web.1", {label}, {"10.0.0.1:31000"}))};
+
+  for (const auto& vips : {rehearse(all, {}), Node{}.vips_after(all)}) {
+    const auto web = std::ranges::find(vips, "web.marathon", &lb::Balancer::VipStatus::name);
+    REQUIRE(web != vips.end());
+    CHECK(vip_json(*web).at("policy") == "round_robin");
+    CHECK(vip_json(*web).at("affinity_seconds") == 600);
+  }
 }
 
 }  // namespace
