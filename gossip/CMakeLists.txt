@@ -7,10 +7,9 @@ muster_library(gossip::core
     core/shard_proof.cpp core/shard_store.cpp core/shard_types.cpp core/sync.cpp core/types.cpp
   DEPENDS muster::base)
 # Optimised in every build: simulations run it for hours of virtual time.
-# GCC 12 finds uninitialised members in moved variants there, under sanitizers only.
-target_compile_options(muster_gossip_core PRIVATE -O1 $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+muster_always_optimize(muster_gossip_core)
 # A thousand sums for each record: twice as fast in vectors.
-set_source_files_properties(core/notary.cpp PROPERTIES COMPILE_OPTIONS "-O2;-ftree-vectorize")
+set_source_files_properties(core/notary.cpp PROPERTIES COMPILE_OPTIONS "-O2;-ftree-vectorize" SKIP_PRECOMPILE_HEADERS ON)
 
 find_package(prometheus-cpp REQUIRED)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)

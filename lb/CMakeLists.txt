@@ -25,7 +25,7 @@ if(MUSTER_BPF_DRIVER AND MUSTER_BPF_CLANG AND libbpf_FOUND)
   set(bpf_sources io/bpf/driver.cpp io/bpf/kernel.cpp io/bpf/pins.cpp io/bpf/sockets.cpp io/bpf/table.cpp
     ${CMAKE_CURRENT_BINARY_DIR}/bpf_object.cpp)
   # libbpf wants the kernel's headers, which cannot stand beside the C library's in one source.
-  set_source_files_properties(${bpf_sources} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  set_source_files_properties(${bpf_sources} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
   set(bpf_libraries PkgConfig::libbpf)
   set(MUSTER_BPF ON PARENT_SCOPE)
 else()

@@ -65,7 +65,7 @@ install(FILES completion.zsh DESTINATION share/zsh/vendor-completions RENAME _mu
 install(FILES completion.fish DESTINATION share/fish/vendor_completions.d RENAME muster.fish COMPONENT server)
 # For whom an alert wakes: the manuals are where the trouble is, as text.
 file(GLOB manuals CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/docs/*.md)
-install(FILES ${manuals} DESTINATION share/doc/muster COMPONENT server)
+install(FILES ${manuals} ${PROJECT_SOURCE_DIR}/docs/openapi.yaml DESTINATION share/doc/muster COMPONENT server)
 install(FILES example.toml DESTINATION share/doc/muster/examples RENAME muster.toml COMPONENT server)
 install(FILES bpf.conf ../grafana-dashboard.json ../alerts.yml DESTINATION share/doc/muster/examples COMPONENT server)
 
@@ -83,6 +83,8 @@ set(programs muster muster-cni muster-netns muster-edge-certs)
 if(TARGET muster-ipset)
   list(APPEND programs muster-ipset)
 endif()
+add_custom_target(programs)
+add_dependencies(programs ${programs} muster-dev muster_manuals)
 set(pack ${CMAKE_CURRENT_SOURCE_DIR}/pack)
 add_custom_target(deb COMMAND ${pack} deb ${PROJECT_BINARY_DIR} VERBATIM)
 add_dependencies(deb ${programs} muster_manuals)
