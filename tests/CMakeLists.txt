@@ -1,23 +1,37 @@
+# Registers the tests with CTest. Each area has a file AREA.cmake, a label AREA and a build target AREA_tests.
+#
+# Further labels:
+#   unit, sim, scenario, e2e, fuzz       the kind of test
+#   asan, threads                        CI also runs the test under ASan and UBSan, or under TSan
+#   timing, bpf, vm, page, alerts, long  tests/run leaves the test to tests/stage
+#
+# A test skips by printing "SKIPPED: reason" and exiting with status 77 before its first check.
+set(areas base mesos marathon gossip cluster lb dns edge network metrics dev daemon cli package released chaos)
+
 include(doctest)
 set(tests_together ${CMAKE_UNITY_BUILD})
 set(CMAKE_UNITY_BUILD OFF)
 include(TestsTogether)
+find_package(Python3 REQUIRED COMPONENTS Interpreter)
 
 add_library(muster_test_main STATIC support/doctest_main.cpp support/golden.cpp support/source_dir.cpp)
 set_source_files_properties(support/source_dir.cpp PROPERTIES COMPILE_DEFINITIONS "MUSTER_SOURCE_DIR=\"${PROJECT_SOURCE_DIR}\"")
 target_link_libraries(muster_test_main PUBLIC doctest::doctest muster_options)
 target_include_directories(muster_test_main PUBLIC ${PROJECT_SOURCE_DIR})
 
-# muster_test(<name> LABEL <unit|sim|contract|scenario|e2e> [THREADS] SOURCES <cpp>... DEPENDS ...)
-# One binary for a group of test files; ctest sees each TEST_CASE. THREADS: run under TSan too. A
-# test that cannot run on this machine prints `SKIPPED: <reason>` and returns; ctest shows it so.
 add_custom_target(threaded_tests)
+add_custom_target(sanitizer_tests)
+add_dependencies(sanitizer_tests programs)
+
+# muster_test(<name> LABEL <unit|sim|scenario> [THREADS] SOURCES <cpp>... DEPENDS <target>...)
+#
+# Builds a doctest program and registers each of its test cases. THREADS also runs them under TSan.
 function(muster_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "THREADS" "LABEL" "SOURCES;DEPENDS")
-  foreach(source ${arg_SOURCES})  # CMake would take such a name for two, and neither would run
+  foreach(source ${arg_SOURCES})  # CMake would split such a name in two, and neither half would run
     file(STRINGS ${source} bad REGEX "TEST_CASE\\(\"[^\"]*;")
     if(bad)
-      message(FATAL_ERROR "${source}: no semicolon in a test's name: ${bad}")
+      message(FATAL_ERROR "${source}: the name of a test case must not contain a semicolon: ${bad}")
     endif()
   endforeach()
   if(tests_together)
@@ -25,17 +39,59 @@ function(muster_test name)
   endif()
   add_executable(${name} ${arg_SOURCES})
   target_link_libraries(${name} PRIVATE muster_test_main muster_options ${arg_DEPENDS})
-  set(label ${arg_LABEL})
+
+  # doctest's script cannot pass a list, but CTest accumulates repeated LABELS.
+  set(properties LABELS ${area} LABELS ${arg_LABEL} TIMEOUT 300 SKIP_RETURN_CODE 77)
+  if(arg_LABEL STREQUAL sim)
+    list(APPEND properties PROCESSORS 4)  # one whole core; see test_slots in common.sh
+  else()
+    list(APPEND properties LABELS asan)
+    add_dependencies(sanitizer_tests ${name})
+  endif()
   if(arg_THREADS)
-    set(label ${arg_LABEL}+threads)  # one word: doctest's script takes no list here
+    list(APPEND properties LABELS threads)
     add_dependencies(threaded_tests ${name})
   endif()
-  doctest_discover_tests(${name}
-    PROPERTIES LABELS ${label} TIMEOUT 300 SKIP_RETURN_CODE 77)
+  doctest_discover_tests(${name} PROPERTIES ${properties})
 endfunction()
 
-# muster_fuzzer(<name> <target>...) builds tests/fuzz/<name>.cpp. With MUSTER_FUZZ (Clang) it is a
-# libFuzzer program; without, a plain one that replays its corpus in ctest.
+# muster_script_test(<name> [LABELS <label>...] [TIMED] [TIMEOUT <seconds>] [PROCESSORS <slots>] COMMAND <script> <argument>...)
+#
+# Registers a script under tests/. The default label is e2e. TIMED registers the script a second time with the label
+# timing; tests/stage then sets MUSTER_TIMING=1, which makes the script enforce its time limits.
+function(muster_script_test name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "TIMED" "TIMEOUT;PROCESSORS" "LABELS;COMMAND")
+  set(defaults LABELS e2e TIMEOUT 300 PROCESSORS 1)
+  while(defaults)
+    list(POP_FRONT defaults key value)
+    if(NOT DEFINED arg_${key})
+      set(arg_${key} ${value})
+    endif()
+  endwhile()
+  list(POP_FRONT arg_COMMAND script)
+  set(command ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${arg_COMMAND})
+  if(script MATCHES "\\.py$")
+    list(PREPEND command Python3::Interpreter -B)
+  endif()
+
+  set(names "${name}")
+  if(arg_TIMED)
+    list(APPEND names "${name} (timed)")
+  endif()
+  foreach(test IN LISTS names)
+    add_test(NAME "${test}" COMMAND ${command})
+    # COST makes CTest start the tests with the longest timeouts first, so that none of them runs alone at the end.
+    set_tests_properties("${test}" PROPERTIES LABELS "${area};${arg_LABELS}" TIMEOUT ${arg_TIMEOUT} COST ${arg_TIMEOUT}
+      PROCESSORS ${arg_PROCESSORS} SKIP_RETURN_CODE 77)
+    list(APPEND arg_LABELS timing)
+  endforeach()
+endfunction()
+set(muster $<TARGET_FILE:muster>)
+set(dev_and_muster $<TARGET_FILE:muster-dev> ${muster})
+
+# muster_fuzzer(<name> <target>...)
+#
+# Builds fuzz/<name>.cpp: with MUSTER_FUZZ as a libFuzzer program, otherwise as a test that replays the corpus.
 if(MUSTER_FUZZ)
   add_custom_target(fuzzers)
 else()
@@ -50,17 +106,24 @@ function(muster_fuzzer name)
     add_dependencies(fuzzers ${name})
   else()
     target_link_libraries(${name} PRIVATE muster_fuzz_replay)
-    add_test(NAME "fuzz corpus: ${name}"
-      COMMAND ${name} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${name})
-    set_tests_properties("fuzz corpus: ${name}" PROPERTIES LABELS fuzz TIMEOUT 120)
+    add_dependencies(sanitizer_tests ${name})
+    add_test(NAME "fuzz corpus: ${name}" COMMAND ${name} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${name})
+    set_tests_properties("fuzz corpus: ${name}" PROPERTIES LABELS "${area};fuzz;asan" TIMEOUT 120)
   endif()
 endfunction()
 
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-add_test(NAME "layers: every include points the right way"
-  COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/tools/check_layers.py ${PROJECT_SOURCE_DIR})
-
-foreach(group base mesos marathon gossip cluster lb dns edge network metrics dev daemon ops chaos)
-  include(${CMAKE_CURRENT_SOURCE_DIR}/${group}.cmake OPTIONAL)
+foreach(area ${areas})
+  get_directory_property(earlier_targets BUILDSYSTEM_TARGETS)
+  include(${CMAKE_CURRENT_SOURCE_DIR}/${area}.cmake)
+  get_directory_property(area_targets BUILDSYSTEM_TARGETS)
+  list(REMOVE_ITEM area_targets ${earlier_targets})
+  add_custom_target(${area}_tests)
+  add_dependencies(${area}_tests programs)
+  foreach(target ${area_targets})
+    get_target_property(excluded ${target} EXCLUDE_FROM_ALL)
+    if(NOT excluded)
+      add_dependencies(${area}_tests ${target})
+    endif()
+  endforeach()
 endforeach()
 set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${CMAKE_CURRENT_SOURCE_DIR}/timing.cmake)

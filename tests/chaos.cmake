@@ -1,8 +1,5 @@
-# Faults done to real daemons: what takes some minutes at most. tests/run --all also runs the whole matrix.
-function(muster_chaos_test name)
-  add_test(NAME "${name}" COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/chaos/${ARGN} --build ${PROJECT_BINARY_DIR})
-  set_tests_properties("${name}" PROPERTIES LABELS long PROCESSORS 2 TIMEOUT 1500 SKIP_RETURN_CODE 77)
-endfunction()
-
-muster_chaos_test("faults: processes, a host, rules and a disk fail, and no connection does" run --quick)
-muster_chaos_test("soak: random churn for a minute, and every VIP is what the master says" soak --minutes 1)
+# Short versions of the fault matrix and the soak test. tests/stage faults runs the full ones.
+muster_script_test("faults: no connection fails when processes, a host, rules or a disk fail" LABELS long TIMEOUT 1500
+  COMMAND chaos/run --quick --build ${PROJECT_BINARY_DIR})
+muster_script_test("soak: every VIP matches the master after a minute of random churn" LABELS long TIMEOUT 1500
+  COMMAND chaos/soak --minutes 1 --build ${PROJECT_BINARY_DIR})

@@ -13,7 +13,10 @@ muster_test(cluster_sim_test LABEL sim
 
 muster_fuzzer(record_fuzz muster::cluster::core)
 
-add_executable(cluster_bench ${PROJECT_SOURCE_DIR}/bench/cluster_bench.cpp)
+muster_script_test("static VIPs: services outside Mesos are balanced" TIMEOUT 600 COMMAND e2e/external_test.py ${dev_and_muster})
+muster_script_test("static VIPs: conflicting and unauthorized declarations are reported" COMMAND e2e/declared_test.py ${dev_and_muster})
+
+add_executable(cluster_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/cluster_bench.cpp)
 target_link_libraries(cluster_bench PRIVATE muster_options muster::allocator muster::cluster::core)
 
 add_executable(restart_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/restart_bench.cpp)

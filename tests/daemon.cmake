@@ -22,11 +22,10 @@ muster_test(daemon_programs_test LABEL unit
 muster_test(limits_page_test LABEL unit
   SOURCES unit/daemon/limits_page_test.cpp
   DEPENDS muster::daemon::parts muster::lb::io muster::marathon::io muster::mesos::io muster::metrics)
-add_test(NAME "daemon: what it does not know, what a reload does, what check-config passes"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/daemon_test.py $<TARGET_FILE:muster>)
-set_tests_properties("daemon: what it does not know, what a reload does, what check-config passes" PROPERTIES
-  LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
-add_test(NAME "migration: the manual's steps on a node that DC/OS leaves"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/migration_test.py $<TARGET_FILE:muster>)
-set_tests_properties("migration: the manual's steps on a node that DC/OS leaves" PROPERTIES
-  LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
+
+muster_script_test("daemon: missing state, reloads and check-config" LABELS e2e asan COMMAND e2e/daemon_test.py ${muster})
+muster_script_test("daemon: the startup log reports version, driver, addresses and readiness" TIMEOUT 120
+  COMMAND e2e/startup_log_test.py ${muster})
+muster_script_test("api: blocking queries, deployments and the example programs" TIMED COMMAND e2e/programs_test.py ${dev_and_muster})
+muster_script_test("api: responses match openapi.yaml" COMMAND e2e/openapi_test.py ${dev_and_muster} ${PROJECT_SOURCE_DIR})
+muster_script_test("migration: the documented steps work on a former DC/OS node" COMMAND e2e/migration_test.py ${muster})

@@ -6,16 +6,12 @@ muster_test(dev_test LABEL unit
 
 # Whole clusters of muster-dev, with a stand-in for muster.
 function(muster_dev_case case name)
-  add_test(NAME "${name}"
-    COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/unit/dev/cluster_test.py
-      $<TARGET_FILE:muster-dev> ${case})
-  set_tests_properties("${name}" PROPERTIES LABELS e2e PROCESSORS 2 TIMEOUT 300
-    SKIP_RETURN_CODE 77)
+  muster_script_test("muster-dev: ${name}" COMMAND unit/dev/cluster_test.py $<TARGET_FILE:muster-dev> ${case})
 endfunction()
-muster_dev_case(life "muster-dev: tasks run, die, come back, and live as recorded ones do")
-muster_dev_case(nodes "muster-dev: nodes, containers, daemons and the master do as they are told")
-muster_dev_case(marathon "muster-dev: Marathon checks apps itself, tells, and forgets with its leader")
-muster_dev_case(terminal "muster-dev: exec gives a terminal to what it runs")
-muster_dev_case(read "muster-dev: definitions for images that are not here run with stand-ins")
-muster_dev_case(wrong "muster-dev: what is wrong is said, with exit status 2 or 1")
-muster_dev_case(nothing_left "muster-dev: however it ends, nothing is left")
+muster_dev_case(life "the task lifecycle matches recordings of Mesos")
+muster_dev_case(nodes "commands control nodes, containers, daemons and the master")
+muster_dev_case(marathon "Marathon runs health checks, sends events, and loses results on failover")
+muster_dev_case(terminal "exec provides a terminal")
+muster_dev_case(read "apps with unavailable images run with stand-ins")
+muster_dev_case(wrong "errors are reported with exit status 1 or 2")
+muster_dev_case(nothing_left "every way of exiting cleans up")

@@ -23,18 +23,14 @@ muster_test(dns_import_test LABEL unit
   SOURCES unit/dns/import_test.cpp
   DEPENDS muster::cli muster::daemon::config)
 
-# For bench/run dns; the server also stands before real clients.
+# For bench/run dns. The tests with real clients also use the server.
 foreach(program server load)
   add_executable(dns_bench_${program} ${PROJECT_SOURCE_DIR}/bench/dns_${program}.cpp)
   target_include_directories(dns_bench_${program} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(dns_bench_${program} PRIVATE muster::dns::io muster_options)
 endforeach()
-add_test(NAME "dns: dig, kdig and dnspython read what the server says"
-  COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/unit/dns/real_clients.py
-    $<TARGET_FILE:dns_bench_server>)
-set_tests_properties("dns: dig, kdig and dnspython read what the server says" PROPERTIES LABELS e2e TIMEOUT 120)
-add_test(NAME "dns: dnsdist is asked over TLS"
-  COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/unit/dns/real_upstream.py
-    $<TARGET_FILE:dns_bench_server>)
-set_tests_properties("dns: dnsdist is asked over TLS" PROPERTIES
-  LABELS e2e TIMEOUT 300 SKIP_RETURN_CODE 77)
+set_target_properties(dns_bench_load PROPERTIES EXCLUDE_FROM_ALL ON)
+muster_script_test("dns: dig, kdig and dnspython accept the responses" TIMEOUT 120
+  COMMAND unit/dns/real_clients.py $<TARGET_FILE:dns_bench_server>)
+muster_script_test("dns: queries are forwarded to dnsdist over TLS" LABELS long
+  COMMAND unit/dns/real_upstream.py $<TARGET_FILE:dns_bench_server>)

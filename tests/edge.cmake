@@ -12,29 +12,20 @@ muster_test(edge_io_test LABEL unit
 muster_fuzzer(edge_labels_fuzz muster::edge::core)
 muster_fuzzer(edge_old_config_fuzz muster::edge::core)
 
-add_test(NAME "edge: a HAProxy is driven while apps come and go, and no request fails"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/edge_test.py $<TARGET_FILE:muster-dev> $<TARGET_FILE:muster>)
-set_tests_properties("edge: a HAProxy is driven while apps come and go, and no request fails" PROPERTIES
-  LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
-
-add_test(NAME "edge: certificates, an authority's challenges, and a marathon-lb to compare with"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/edge_tls_test.py $<TARGET_FILE:muster-dev> $<TARGET_FILE:muster>
-    $<TARGET_FILE:muster-edge-certs>)
-set_tests_properties("edge: certificates, an authority's challenges, and a marathon-lb to compare with" PROPERTIES
-  LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
-
-add_test(NAME "edge: certbot and lego get and renew certificates as docs/edge.md says"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/edge_authority_test.py $<TARGET_FILE:muster-dev> $<TARGET_FILE:muster>
-    $<TARGET_FILE:muster-edge-certs>)
-set_tests_properties("edge: certbot and lego get and renew certificates as docs/edge.md says" PROPERTIES
-  LABELS long PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
-
-add_test(NAME "edge: a HAProxy that is too old is named, and what is needed"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/edge_old_test.py $<TARGET_FILE:muster> ${PROJECT_SOURCE_DIR})
-set_tests_properties("edge: a HAProxy that is too old is named, and what is needed" PROPERTIES
-  LABELS e2e TIMEOUT 120 SKIP_RETURN_CODE 77)
-
-add_test(NAME "edge: a health port that is taken is named and opened later, and HAProxy is not started where there is no edge any more"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/edge_end_test.py $<TARGET_FILE:muster> ${PROJECT_SOURCE_DIR})
-set_tests_properties("edge: a health port that is taken is named and opened later, and HAProxy is not started where there is no edge any more"
-  PROPERTIES LABELS e2e TIMEOUT 200 SKIP_RETURN_CODE 77)
+set(edge_certs $<TARGET_FILE:muster-edge-certs>)
+muster_script_test("edge: no request through HAProxy fails while apps change" LABELS e2e asan TIMEOUT 500
+  COMMAND e2e/edge_test.py ${dev_and_muster})
+muster_script_test("edge: TLS, ACME challenges, and the comparison with marathon-lb"
+  COMMAND e2e/edge_tls_test.py ${dev_and_muster} ${edge_certs})
+muster_script_test("edge: valid certificates are served in every format, and invalid ones are reported" LABELS e2e asan TIMEOUT 120
+  COMMAND e2e/certificates_test.py ${edge_certs})
+muster_script_test("edge: certbot and lego obtain and renew certificates as documented" LABELS long
+  COMMAND e2e/edge_authority_test.py ${dev_and_muster} ${edge_certs})
+muster_script_test("edge: an unsupported HAProxy version is reported" TIMEOUT 120
+  COMMAND e2e/edge_old_test.py ${muster} ${PROJECT_SOURCE_DIR})
+muster_script_test("edge: an occupied health port is retried, and a removed ingress does not start HAProxy" TIMEOUT 200
+  COMMAND e2e/edge_end_test.py ${muster} ${PROJECT_SOURCE_DIR})
+muster_script_test("external proxy: the documented HAProxy configuration exposes a VIP"
+  COMMAND e2e/proxy_test.py ${dev_and_muster} haproxy)
+muster_script_test("external proxy: the documented nginx configuration exposes a VIP" LABELS long
+  COMMAND e2e/proxy_test.py ${dev_and_muster} nginx)

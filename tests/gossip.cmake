@@ -2,7 +2,7 @@
 add_library(muster_gossip_sim STATIC sim/cluster.cpp)
 target_link_libraries(muster_gossip_sim PUBLIC muster::gossip::core muster_options)
 target_include_directories(muster_gossip_sim PUBLIC ${PROJECT_SOURCE_DIR})
-target_compile_options(muster_gossip_sim PRIVATE -O1 $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+muster_always_optimize(muster_gossip_sim)
 
 muster_test(gossip_test LABEL unit
   SOURCES unit/gossip/codec_test.cpp unit/gossip/link_test.cpp unit/gossip/shard_store_test.cpp
@@ -19,6 +19,11 @@ muster_test(gossip_sim_test LABEL sim
 muster_fuzzer(gossip_message_fuzz muster::gossip::core)
 muster_fuzzer(gossip_sync_fuzz muster::gossip::core)
 muster_fuzzer(gossip_link_fuzz muster_gossip_sim)
+
+muster_script_test("gossip: node failures, publisher takeovers and a node with the wrong key" LABELS e2e asan TIMEOUT 500
+  COMMAND e2e/gossip_test.py ${dev_and_muster} ${PROJECT_SOURCE_DIR})
+muster_script_test("gossip: cloned nodes, unset addresses, absent nodes and closed ports" TIMEOUT 500
+  COMMAND e2e/identity_test.py ${dev_and_muster})
 
 # Takes minutes at 1,000 nodes: built on demand, never by ctest.
 add_executable(gossip_sim_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/gossip_sim_bench.cpp)

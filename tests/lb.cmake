@@ -26,6 +26,10 @@ target_link_libraries(muster_test_netns PUBLIC muster::base Threads::Threads PRI
 muster_test(lb_netns_test LABEL unit THREADS
   SOURCES unit/lb/calls_io_test.cpp unit/lb/netns_opener_test.cpp
   DEPENDS muster::lb::calls muster::lb::io muster_test_netns)
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  muster_script_test("other systems: a kernel that cannot report the type of a namespace" LABELS unit TIMEOUT 60
+    COMMAND support/older_kernel.py 3.10 $<TARGET_FILE:lb_netns_test>)
+endif()
 
 # How rules are looked after is tried on kernels without IPVS, too: by muster-ipset without the match `ipvs`, and with
 # another type of set in the place of one that few but IPVS need.
@@ -47,58 +51,65 @@ if(TARGET muster-ipset)
   add_dependencies(lb_ipset_test muster_ipset_without_ipvs)
 endif()
 
-# Where namespaces cannot be made a scenario prints "SKIPPED: <reason>", and ctest shows it so.
-set(scenarios scenarios/lb_affinity_test.cpp scenarios/lb_bpf_test.cpp scenarios/lb_container_test.cpp scenarios/lb_driver_test.cpp scenarios/lb_flow_test.cpp scenarios/lb_forward_test.cpp scenarios/lb_iptables_test.cpp scenarios/lb_life_test.cpp scenarios/lb_namespace_size_test.cpp scenarios/lb_namespace_test.cpp scenarios/lb_node_test.cpp scenarios/lb_policy_test.cpp scenarios/lb_refusal_test.cpp scenarios/lb_route_test.cpp scenarios/lb_size_test.cpp scenarios/lb_traffic_test.cpp)
-set_source_files_properties(scenarios/lb_bpf_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # a header not all have
-if(tests_together)
-  tests_together(scenarios lb_scenarios ${scenarios})
+set(scenarios affinity container driver flow forward iptables life namespace namespace_size node policy refusal route size traffic)
+list(TRANSFORM scenarios REPLACE "(.+)" "scenarios/lb_\\1_test.cpp")
+if(MUSTER_BPF)
+  list(APPEND scenarios scenarios/lb_bpf_test.cpp)
+  set_source_files_properties(scenarios/lb_bpf_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # it includes libbpf
 endif()
-add_executable(lb_scenarios ${scenarios})
-target_link_libraries(lb_scenarios PRIVATE muster_test_main muster_options muster_test_netns muster::lb::io)
+muster_test(lb_scenarios LABEL scenario SOURCES ${scenarios} DEPENDS muster_test_netns muster::lb::io)
 if(TARGET muster-ipset)
   add_dependencies(lb_scenarios muster-ipset)
 endif()
-doctest_discover_tests(lb_scenarios
-  PROPERTIES LABELS scenario TIMEOUT 300 SKIP_RETURN_CODE 77)
 
-# The same list once more with the bpf driver; each in a cgroup and a BPF file system of its own.
+# The same scenarios with the bpf driver, each in a separate cgroup and BPF file system.
 if(MUSTER_BPF)
   target_compile_definitions(lb_scenarios PRIVATE MUSTER_HAS_BPF)
   doctest_discover_tests(lb_scenarios TEST_PREFIX "bpf:" TEST_LIST lb_scenarios_bpf
-    EXTRA_ARGS --no-version  # any: doctest's script names its file by the arguments
-    PROPERTIES LABELS scenario TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT MUSTER_LB_DRIVER=bpf)
+    EXTRA_ARGS --no-version  # any argument will do: doctest's script derives its file name from the arguments
+    PROPERTIES LABELS lb LABELS bpf TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT MUSTER_LB_DRIVER=bpf)
 endif()
 
-# The same list under a kernel that has IPVS, once for each driver. In a sanitized build, which a
-# virtual machine without hardware support runs slowly, only what tells most; elsewhere all of it.
-set(vm_list -tce=*ten*thousand*,from*a*file*,what*one*change*costs*,on*bpf*,bpf*and*nft*)
-set(vm_list_iptables ${vm_list},*driver*bpf*,*bpf*has*connected*)
-set(vm_connects 10000)
-set(vm_seconds 1500)
-if(MUSTER_SANITIZE)
-  set(vm_list "-tc=*contract*,a*forwarded*and*a*local*,what*has*no*backend*,udp*and*IPv6*,from*one*driver*")
-  set(vm_list_iptables "-tc=*contract*,a*forwarded*and*a*local*,what*has*no*backend*,udp*and*IPv6*")
-  set(vm_connects 500)
-  set(vm_seconds 900)  # of wall clock: on an idle machine it takes 75
+# muster_vm_test(<name> <environment> <doctest filter> <labels> [<option of vm/run>...]) runs scenarios on a kernel with IPVS.
+function(muster_vm_test name environment filter labels)
+  muster_script_test("vm: ${name}" LABELS ${labels} TIMEOUT 1600 PROCESSORS 4
+    COMMAND vm/run -t 1500 ${ARGN} "${environment} exec '$<TARGET_FILE:lb_scenarios>' -nc -d '${filter}'")
+endfunction()
+set(ipvs_iptables "MUSTER_LB_DRIVER=ipvs MUSTER_LB_GUARD=iptables")
+
+# CI runs the main scenarios, and every scenario that needs IPVS. The machine is emulated, and therefore slow.
+set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,udp*and*IPv6*")
+muster_vm_test("ipvs, main scenarios" "MUSTER_LB_DRIVER=ipvs MUSTER_CONNECTS=500"
+  "-tc=${main_scenarios},*ipvs*,*IPVS*,from*one*driver*,auto*takes*,what*the*kernel*refuses*,the*preflight*" vm)
+muster_vm_test("ipvs with ipset and iptables, main scenarios" "${ipvs_iptables} MUSTER_CONNECTS=500"
+  "-tc=${main_scenarios},by*iptables*" vm -x nf_tables)
+
+set(all_scenarios "-tce=*ten*thousand*,from*a*file*,what*one*change*costs*,on*bpf*,bpf*and*nft*")
+muster_vm_test("ipvs, all scenarios" MUSTER_LB_DRIVER=ipvs "${all_scenarios}" "vm;long")
+muster_vm_test("nft, all scenarios" MUSTER_LB_DRIVER=nft "${all_scenarios}" "vm;long")
+muster_vm_test("ipvs with ipset and iptables, all scenarios" "${ipvs_iptables} MUSTER_CONNECTS=10000"
+  "${all_scenarios},*driver*bpf*,*bpf*has*connected*" "vm;long" -x nf_tables)
+
+muster_script_test("namespaces: a daemon without CAP_SYS_ADMIN serves a container that bypasses the node" TIMED
+  COMMAND e2e/namespace_test.py ${muster} $<TARGET_FILE:muster-netns>)
+muster_script_test("lb: without a usable driver, DNS serves all names except those of VIPs" TIMEOUT 120
+  COMMAND e2e/unbalanced_test.py ${muster} ${PROJECT_SOURCE_DIR})
+muster_script_test("service map: callers on the host network and in containers are identified"
+  COMMAND e2e/calls_test.py ${dev_and_muster})
+if(TARGET muster-ipset)
+  muster_script_test("muster-ipset: accepts only numeric input for muster's sets" LABELS unit asan TIMEOUT 60
+    COMMAND e2e/ipset_test.py $<TARGET_FILE:muster-ipset>)
 endif()
-foreach(driver ipvs nft)
-  add_test(NAME "vm: scenarios of the load balancer on ${driver}"
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm/run -t ${vm_seconds}
-      "MUSTER_LB_DRIVER=${driver} exec '$<TARGET_FILE:lb_scenarios>' -nc '${vm_list}'")
-  set_tests_properties("vm: scenarios of the load balancer on ${driver}" PROPERTIES
-    LABELS vm PROCESSORS 2 TIMEOUT 1600 SKIP_RETURN_CODE 77)
-  if(MUSTER_SANITIZE)
-    break()
-  endif()
+
+foreach(client curl nginx postgresql redis iperf3 prometheus dig)
+  muster_script_test("clients: ${client} keeps working while backends change" LABELS long TIMEOUT 400
+    COMMAND clients/clients_test.py ${dev_and_muster} ${PROJECT_SOURCE_DIR} ${client})
 endforeach()
-
-# And once on a kernel that has no nf_tables: IPVS with ipset and iptables. The load is of 10,000 connections where
-# there is time for them.
-add_test(NAME "vm: scenarios of the load balancer on ipvs with iptables"
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/vm/run -x nf_tables -t ${vm_seconds}
-    "MUSTER_LB_DRIVER=ipvs MUSTER_LB_GUARD=iptables MUSTER_CONNECTS=${vm_connects} exec '$<TARGET_FILE:lb_scenarios>' -nc '${vm_list_iptables}'")
-set_tests_properties("vm: scenarios of the load balancer on ipvs with iptables" PROPERTIES
-  LABELS vm PROCESSORS 2 TIMEOUT 1600 SKIP_RETURN_CODE 77)
+# Docker and firewalld are unpacked into build/firewalls and run in namespaces. They are never installed.
+foreach(case docker docker-ipv6 docker-legacy docker-network firewalld firewalld-docker)
+  muster_script_test("firewalls: ${case} coexists with muster" LABELS long TIMEOUT 600
+    COMMAND firewalls/firewalls_test.py ${muster} ${PROJECT_SOURCE_DIR}/build/firewalls ${case})
+endforeach()
 
 # For bench/run lb.
 add_executable(lb_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/lb_bench.cpp)

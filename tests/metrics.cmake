@@ -1,4 +1,14 @@
 muster_test(metrics_test LABEL unit THREADS
   SOURCES unit/metrics/http_encoding_test.cpp unit/metrics/http_request_test.cpp unit/metrics/http_server_test.cpp
-    unit/metrics/exposition_test.cpp unit/metrics/state_file_test.cpp
+    unit/metrics/exposition_test.cpp unit/metrics/markdown_test.cpp unit/metrics/state_file_test.cpp
   DEPENDS muster::metrics)
+
+muster_script_test("status page: works in a browser" LABELS page TIMEOUT 600 COMMAND page/run ${dev_and_muster})
+muster_script_test("alerts: each rule links to a dashboard panel and a runbook section" LABELS unit TIMEOUT 60
+  COMMAND package/dashboard_test.py ${PROJECT_SOURCE_DIR})
+muster_script_test("alerts: promtool accepts the rules, and each rule fires on sample data" LABELS alerts TIMEOUT 60
+  COMMAND package/alerts)
+muster_script_test("alerts: faults in a cluster fire them, and deployments do not" LABELS alerts TIMEOUT 600
+  COMMAND e2e/alerts_test.py ${dev_and_muster} ${PROJECT_SOURCE_DIR})
+muster_script_test("metrics: promtool accepts the exposition" LABELS alerts
+  COMMAND e2e/client_test.py ${dev_and_muster} ${PROJECT_SOURCE_DIR} promtool)

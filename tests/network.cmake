@@ -4,30 +4,22 @@ muster_test(network_core_test LABEL unit
 muster_fuzzer(network_cni_fuzz muster::network::core)
 muster_fuzzer(network_files_fuzz muster::network::core)
 
-# The plugin as the Mesos agent runs it, on a node in namespaces of its own. More containers: bench/run network.
-foreach(case "traffic" "ports" "boot" "several" "refusals" "versions" "podman" "storm 40" "kills 160")
-  string(REPLACE " " ";" arguments "${case}")
-  list(GET arguments 0 name)
-  add_test(NAME "network: muster-cni on one node: ${name}"
-    COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/cni_test.py $<TARGET_FILE:muster-cni> ${arguments})
-  set_tests_properties("network: muster-cni on one node: ${name}" PROPERTIES
-    LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
+# The plugin as the Mesos agent runs it. bench/run network uses more containers.
+set(cni_test e2e/cni_test.py $<TARGET_FILE:muster-cni>)
+foreach(case traffic ports boot several refusals versions)
+  muster_script_test("network: muster-cni on one node: ${case}" LABELS e2e asan TIMEOUT 200 COMMAND ${cni_test} ${case})
 endforeach()
+muster_script_test("network: muster-cni on one node: storm" PROCESSORS 2 COMMAND ${cni_test} storm 40)
+muster_script_test("network: muster-cni on one node: kills" PROCESSORS 2 COMMAND ${cni_test} kills 160)
+muster_script_test("network: muster-cni on one node: podman" LABELS long COMMAND ${cni_test} podman)
 
-add_test(NAME "network: nodes of an earlier release take no part, and are named"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/network_older_test.py $<TARGET_FILE:muster>)
-set_tests_properties("network: nodes of an earlier release take no part, and are named" PROPERTIES
-  LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
-
-add_test(NAME "network: containers reach each other on every host, whatever happens to daemons and entries"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/network_test.py $<TARGET_FILE:muster>)
-set_tests_properties("network: containers reach each other on every host, whatever happens to daemons and entries" PROPERTIES
-  LABELS "e2e;timing" PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
-
-add_test(NAME "network: nodes leave DC/OS's overlay one at a time"
-  COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/e2e/network_adopt_test.py $<TARGET_FILE:muster>)
-set_tests_properties("network: nodes leave DC/OS's overlay one at a time" PROPERTIES
-  LABELS e2e PROCESSORS 2 TIMEOUT 300 SKIP_RETURN_CODE 77)
+muster_script_test("network: containers reach each other on every host, despite restarts and deleted routes" TIMED TIMEOUT 500
+  COMMAND e2e/network_test.py ${muster})
+muster_script_test("network: each container gets an IP address, and faults are reported"
+  COMMAND e2e/own_address_test.py ${dev_and_muster})
+muster_script_test("network: nodes of a release without the overlay are excluded and reported"
+  COMMAND e2e/network_older_test.py ${muster})
+muster_script_test("network: nodes migrate from the DC/OS overlay one at a time" COMMAND e2e/network_adopt_test.py ${muster})
 
 # For bench/run network.
 add_executable(network_load EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/network_load.cpp)

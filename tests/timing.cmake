@@ -1,7 +1,20 @@
-# Tests that need the machine's time at the right moment: one that stands still for a second spoils them. tests/run runs
-# them last, one at a time, and tries them once more. ctest reads this after all tests are known.
-set_tests_properties("a few foreign flushes in a row are each mended at once, and a stream of them is not"
-  PROPERTIES LABELS "unit;timing")
-set_tests_properties("rules around IPVS that somebody flushes are back within 2 s" PROPERTIES LABELS "unit;timing")
-set_tests_properties("100,000 records of one shard, as VIPs are, delay no heartbeat either" PROPERTIES LABELS "unit;threads;timing")
-set_tests_properties("other systems: kernels" PROPERTIES LABELS "e2e;timing")
+# Labels the C++ test cases that have a time limit, which a busy machine could miss. tests/run leaves them to
+# `tests/stage timing`. CTest reads this file after it has discovered all test cases.
+set_tests_properties(
+  # lb
+  "a few foreign flushes in a row are each mended at once, and a stream of them is not"
+  "rules around IPVS that somebody flushes are back within 2 s"
+  "a connection costs the same among ten thousand VIPs as among ten"
+  "backends that restart one after another refuse nobody, though they are slow to listen"
+  "a VIP's open connections, their bytes and the time to connect are shown"
+  # gossip
+  "100,000 records published and fetched by a newcomer delay no heartbeat"
+  "100,000 records of one shard, as VIPs are, delay no heartbeat either"
+  # dns
+  "nobody answers: SERVFAIL in less than three seconds"
+  "a batch of changes is published within five seconds"
+  # mesos
+  "the two families take turns"
+  "however many addresses there are, all have their turn within the limit"
+  "an unresponsive or refusing address does not use up the connect timeout"
+  PROPERTIES LABELS timing)

@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
-"""What a released version offered is still there, and means the same: promise_test.py BUILD [--record VERSION STATE]
+"""Checks that a build keeps everything that earlier releases offered: promise_test.py BUILD [--record VERSION STATE]
 
-Each folder beside this file is a released version: promise.json says what it offered, state/ is what one of its
-daemons had saved. BUILD, a build folder, is held against all of them. --record writes the folder of a new version from
-BUILD and the folder STATE of a daemon of it, once, when that version is released; it is never written again.
+Each directory next to this file records one release: promise.json lists its interfaces, and state/ is the state directory
+of one of its daemons. To record a new release, run --record once with the release's BUILD directory and the STATE
+directory of a daemon that has run with an overlay network and a container. A recording is never written again.
 
-Held are: subcommands and options; the keys of muster.toml and their defaults; exit statuses; HTTP routes, their JSON
-keys and types; metrics and their labels; the files of the package; the names and addresses that are served from the
-saved state alone. More of all that may come; a default that has to change is taken out of promise.json by hand, and
-docs/install.md says what an upgrade then needs.
+The test compares commands and options, configuration keys and their defaults, exit statuses, HTTP routes with their JSON
+keys and types, metrics and their labels, the files of the package, and the DNS records served from the saved state alone.
+Additions are allowed. If a default has to change, remove it from promise.json and describe the upgrade step in
+docs/operations.md.
 """
 import contextlib
 import json
@@ -26,14 +26,16 @@ LIMIT = 60  # seconds for a cluster to say all that it has to say, on a busy mac
 # Keys of these objects are names of the cluster's own.
 OWN_NAMES = re.compile(r"\.Records\.(As|AAAAs|SRVs|PTRs)\.[^.]+")
 PATHS = ("v1/status", "v1/vips", "v1/tasks", "v1/nodes", "v1/records", "v1/changes", "v1/version", "v1/config", "v1/enumerate",
-         "v1/axfr", "v1/hosts/web.marathon.mesos", "v1/services/_web._tcp.marathon.mesos", "healthz", "readyz")
+         "v1/axfr", "v1/hosts/web.marathon.mesos", "v1/services/_web._tcp.marathon.mesos", "healthz", "readyz",
+         "v1/networks", "v1/edge", "v1/calls", "v1/connectivity", "v1/connections?app=web", "v1/arrived?app=web")
 # In a namespace of its own, where no daemon answers.
 LONELY = ("--version", "--help", "", "nosuch", "--nosuch", "status", "vips", "tasks", "members", "changes", "records", "keys", "vip", "vip web:80",
           "trace web:80", "resolve", "agent --config /nonexistent", "check-config /nonexistent", "check-config {good}",
           "check-config {bad}", "import /nonexistent", "cleanup --nosuch")
 # With a daemon that serves.
 SERVED = ("status", "vips", "tasks", "members", "changes", "records", "keys", "vip web:80", "vip nosuch:80", "trace web:80",
-          "resolve web.marathon.mesos", "resolve nosuch.marathon.mesos", "status --json", "vips --json")
+          "resolve web.marathon.mesos", "resolve nosuch.marathon.mesos", "status --json", "vips --json", "networks", "edge", "calls",
+          "connectivity", "wait web")
 APPS = ({"id": "/web", "cmd": "exec muster-dev serve --http $PORT0", "instances": 2,
          "portDefinitions": [{"name": "web", "labels": {"VIP_0": "/web:80"}}],
          "healthChecks": [{"protocol": "MESOS_HTTP", "path": "/health", "delaySeconds": 0, "gracePeriodSeconds": 60, "intervalSeconds": 1, "timeoutSeconds": 20}]},
@@ -50,7 +52,7 @@ def words(text):
     for line in text.splitlines():
         if line and not line[0].isspace():
             section = line
-        elif section.startswith(("Subcommands", "Positionals")) and re.match(r"  \S", line):
+        elif section.endswith(":") and not section.startswith(("Options", "Usage", "Example")) and re.match(r"  [A-Za-z]", line):
             found.add(line.split()[0])
         found.update(value for list_ in re.findall(r"\{([a-z,-]+)\}", line) for value in list_.split(","))
     return sorted(found)
@@ -61,7 +63,7 @@ def help_pages(build):
     for program in ("muster", "muster-dev"):
         text = out(build / program, "--help").stdout
         pages[program] = words(text)
-        for command in re.findall(r"^  ([a-z-]+) +\S", text[text.index("Subcommands:"):], re.M):
+        for command in set(re.findall(r"^  ([a-z][a-z-]*) {2,}\S", text, re.M)) & set(pages[program]):
             pages[f"{program} {command}"] = words(out(build / program, command, "--help").stdout)
     return pages
 
@@ -241,7 +243,7 @@ def record(build, released, state):
 def main():
     if os.geteuid() != 0:
         print("SKIPPED: needs root, for network namespaces")
-        return 0
+        return 77
     build = pathlib.Path(sys.argv[1]).resolve()
     if len(sys.argv) == 5 and sys.argv[2] == "--record":
         record(build, HERE / sys.argv[3], pathlib.Path(sys.argv[4]))

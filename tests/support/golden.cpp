@@ -1,9 +1,10 @@
 #include "tests/support/golden.hpp"
 
 #include <cstdlib>
-#include <doctest/doctest.h>
 #include <fstream>
 #include <sstream>
+
+#include <doctest/doctest.h>
 
 #include "tests/support/source_dir.hpp"
 

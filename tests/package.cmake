@@ -1,0 +1,34 @@
+set(muster_and_source ${muster} ${PROJECT_SOURCE_DIR})
+muster_script_test("package: configuration, manuals and completions match the program" LABELS unit TIMEOUT 60
+  COMMAND package/files_test.py ${muster_and_source})
+muster_script_test("package: cmake --install writes only below its prefix" LABELS unit TIMEOUT 60
+  COMMAND package/prefix ${PROJECT_BINARY_DIR})
+muster_script_test("tooling: dependencies, skips and test reports" LABELS unit TIMEOUT 60
+  COMMAND package/tooling_test.py $<TARGET_FILE:skip_samples>)
+add_executable(skip_samples support/skip_samples.cpp)
+target_link_libraries(skip_samples PRIVATE muster_test_main)
+
+muster_script_test("other systems: no object file calls the C library's name services" LABELS unit TIMEOUT 60
+  COMMAND package/objects_test.py ${PROJECT_BINARY_DIR})
+muster_script_test("other systems: kernels" TIMED TIMEOUT 200 COMMAND package/systems_test.py ${muster_and_source} kernels)
+foreach(case certificates names)
+  muster_script_test("other systems: ${case}" TIMEOUT 120 COMMAND package/systems_test.py ${muster_and_source} ${case})
+endforeach()
+foreach(case model secrets sbom)
+  muster_script_test("security: ${case}" LABELS unit TIMEOUT 200 COMMAND package/security_test.py ${muster_and_source} ${case})
+endforeach()
+
+# These need the release build and many Debian packages: tests/stage release.
+muster_script_test("package: systemd accepts the units" LABELS long TIMEOUT 60 COMMAND package/files_test.py ${muster_and_source} units)
+muster_script_test("security: hardening" LABELS long TIMEOUT 60
+  COMMAND package/security_test.py ${muster_and_source} hardening $<$<BOOL:${MUSTER_HARDEN}>:all>)
+set(install_test "package: installed, run, upgraded, removed on a clean Debian")
+set(drivers_test "package: the unit permits every driver, and only the sysctls of IPVS")
+muster_script_test("${install_test}" LABELS long TIMEOUT 600 COMMAND package/built ${PROJECT_BINARY_DIR})
+muster_script_test("${drivers_test}" LABELS long TIMEOUT 600 COMMAND package/built ${PROJECT_BINARY_DIR} drivers)
+set_tests_properties("${drivers_test}" PROPERTIES DEPENDS "${install_test}")
+foreach(case bullseye bookworm trixie rpm exchange upgrade)
+  muster_script_test("portable packages: ${case}" LABELS long TIMEOUT 1800 COMMAND package/built ${PROJECT_BINARY_DIR} portable ${case})
+endforeach()
+muster_script_test("package: the container image builds and runs with two capabilities" LABELS long TIMEOUT 600
+  COMMAND package/built ${PROJECT_BINARY_DIR} image)

@@ -1,0 +1,81 @@
+#!/usr/bin/env python3
+"""Tests deploy/install-deps, tools/run-ctest and the skip statuses of C++ tests: tooling_test.py SKIP-SAMPLES"""
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SKIP_SAMPLES = sys.argv.pop(1)
+
+
+def run(*command, **environment):
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("MUSTER_")}
+    return subprocess.run(command, env=inherited | environment, capture_output=True, text=True, timeout=50, check=False)
+
+
+class InstallDeps(unittest.TestCase):
+    def install_deps(self, os_release, *arguments, **environment):
+        with tempfile.NamedTemporaryFile("w") as file:
+            file.write(os_release)
+            file.flush()
+            return run(ROOT / "deploy/install-deps", *arguments, MUSTER_OS_RELEASE=file.name, **environment)
+
+    def test_package_names_follow_the_debian_version(self):
+        for version, boost in (("12", "libboost1.81-dev"), ("13", "libboost1.83-dev")):
+            packages = self.install_deps(f'ID=debian\nVERSION_ID="{version}"\n', "--list", "build").stdout.split()
+            self.assertEqual([name for name in packages if name.startswith("libboost1.")], [boost])
+
+    def test_other_systems_get_a_list_of_libraries_and_versions(self):
+        for os_release in ('ID=ubuntu\nVERSION_ID="24.04"\n', 'ID=debian\nVERSION_ID="11"\n', "ID=debian\n", ""):
+            result = self.install_deps(os_release)
+            self.assertEqual(result.returncode, 1)
+            for expected in ("Boost 1.81", "GCC 12", "nftables 1.0.6", "MUSTER_SKIP_INSTALL=1"):
+                self.assertIn(expected, result.stderr)
+
+    def test_other_systems_can_skip_the_installation(self):
+        self.assertEqual(self.install_deps("ID=fedora\n", MUSTER_SKIP_INSTALL="1").returncode, 0)
+
+    def test_unknown_section_is_a_usage_error(self):
+        self.assertEqual(self.install_deps("ID=debian\nVERSION_ID=12\n", "--list", "build", "nosuch").returncode, 2)
+
+
+class SkipStatus(unittest.TestCase):
+    def test_exit_status_of_a_test_program(self):
+        for cases, status in (("passes", 0), ("skips", 77), ("passes,skips", 0), ("fails,skips", 1), ("skips after a check", 1)):
+            with self.subTest(cases):
+                self.assertEqual(run(SKIP_SAMPLES, f"--test-case={cases}").returncode, status)
+
+
+class RunCtest(unittest.TestCase):
+    def run_ctest(self, command, **environment):
+        with tempfile.TemporaryDirectory() as directory:
+            pathlib.Path(directory, "CTestTestfile.cmake").write_text(
+                f"add_test(sample {command})\nset_tests_properties(sample PROPERTIES SKIP_RETURN_CODE 77)\n")
+            result = run(ROOT / "tools/run-ctest", "tests", directory, MUSTER_LOG_DIR=directory, **environment)
+        return result.returncode, result.stdout.splitlines()[-1]
+
+    def skipping(self, reason, status, **environment):
+        return self.run_ctest(f'sh -c "echo SKIPPED: {reason}; exit {status}"', **environment)
+
+    def test_failure_after_a_skip_message_is_a_failure(self):
+        self.assertEqual(self.skipping("sample", 1), (1, "tests: 0 passed, 1 failed, 0 skipped"))
+
+    def test_missing_test_program_is_a_failure(self):
+        self.assertEqual(self.run_ctest("/nonexistent"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
+
+    def test_skip_is_counted(self):
+        self.assertEqual(self.skipping("sample", 77), (0, "tests: 0 passed, 0 failed, 1 skipped"))
+
+    def test_strict_mode_accepts_only_listed_skips(self):
+        self.assertEqual(self.skipping("requires a kernel without nf_tables", 77, MUSTER_STRICT="1")[0], 0)
+        self.assertEqual(self.skipping("sample", 77, MUSTER_STRICT="1")[0], 1)
+
+    def test_strict_mode_finds_a_skip_inside_a_passing_program(self):
+        self.assertEqual(self.skipping("sample", 0, MUSTER_STRICT="1")[0], 1)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,11 @@
+muster_script_test("released: every recorded interface still works" TIMEOUT 400 COMMAND released/promise_test.py ${PROJECT_BINARY_DIR})
+muster_script_test("released: overlay state and CNI files still open" TIMEOUT 120
+  COMMAND released/overlay_state_test.py ${muster} $<TARGET_FILE:muster-cni>)
+
+# These need the binaries of the earlier releases (MUSTER_RELEASED).
+muster_script_test("released: the releases' own compatibility check passes" TIMEOUT 400
+  COMMAND released/earlier compare ${PROJECT_BINARY_DIR})
+foreach(commit 3a66c00 54002c6)  # 0.1.0 and 0.2.0
+  muster_script_test("released: no connection fails during an upgrade from ${commit} and a rollback" TIMEOUT 600 PROCESSORS 2
+    COMMAND released/earlier upgrade ${PROJECT_BINARY_DIR} ${commit})
+endforeach()
