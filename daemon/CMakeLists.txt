@@ -44,7 +44,7 @@ muster_library(daemon::programs
 muster_library(daemon::judgement
   HEADERS judgement.hpp lost_nodes.hpp unserved_vips.hpp
   SOURCES judgement.cpp lost_nodes.cpp unserved_vips.cpp
-  DEPENDS muster::base)
+  DEPENDS muster::base::io)
 
 # By itself, so that a commit compiles nothing else anew.
 set(revision ${CMAKE_CURRENT_BINARY_DIR}/revision.cpp)

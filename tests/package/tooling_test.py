@@ -70,7 +70,7 @@ class RunCtest(unittest.TestCase):
         self.assertEqual(self.skipping("sample", 77), (0, "tests: 0 passed, 0 failed, 1 skipped"))
 
     def test_strict_mode_accepts_only_listed_skips(self):
-        self.assertEqual(self.skipping("requires a kernel without nf_tables", 77, MUSTER_STRICT="1")[0], 0)
+        self.assertEqual(self.skipping("this kernel has no IPVS", 77, MUSTER_STRICT="1")[0], 0)
         self.assertEqual(self.skipping("sample", 77, MUSTER_STRICT="1")[0], 1)
 
     def test_strict_mode_finds_a_skip_inside_a_passing_program(self):

@@ -27,7 +27,7 @@ Result<Url, std::string> Url::parse(std::string_view text) {
   if (text.starts_with("zk://")) {
     return given + " is a ZooKeeper URL" + wanted;
   }
-  const auto url = boost::urls::parse_uri(boost::urls::string_view{text.data(), text.size()});
+  const auto url = boost::urls::parse_uri(boost::core::string_view{text.data(), text.size()});
   if (!url) return given + " is not a URL" + wanted;
   const bool tls = url->scheme() == "https";
   if (!tls && url->scheme() != "http") return given + " has an unsupported scheme" + wanted;
