@@ -151,7 +151,8 @@ TEST_CASE("no number that somebody forges ends publishing for good") {
     REQUIRE(writer.take_over(kWriter, kNow, {""}) == own);
     writer.publish({put("s", 1)}, said);
     hear(reader, said.back());
-    const ShardDelta forged{"s", {row.term, row.version, 0}, said.back().head.content, {gone_op()}};
+    const ShardHead head{row.term, row.version, 0};
+    const ShardDelta forged{"s", head, said.back().head.content, {gone_op()}};
     for (ShardStore* store : {&writer, &reader}) hear(*store, forged);
     // It may have to begin anew; a second later at the latest it is heard again.
     for (ShardStore* store : {&writer, &reader}) store->set_clock(kNow + 1);
