@@ -296,7 +296,9 @@ int run(int argc, char** argv) {
 
 int main(int argc, char** argv) {
   try {
-    return run(argc, argv);
+    const int status = run(argc, argv);
+    if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return status;
+    return cli::complain("cannot write to stdout: the output is incomplete; check the disk space");
   } catch (const daemon::ConfigError& error) {
     return cli::complain(error.what(), cli::kUsage);
   } catch (const UsageError& error) {

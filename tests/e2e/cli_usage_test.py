@@ -196,6 +196,13 @@ class Output(CliTest):
             self.assertNotIn("404", error)
         self.assertIn("404", self.query(FAILURE, "changes").stderr)
 
+    def test_write_error_is_a_failure(self):
+        for arguments in (["keys", "new"], ["version"], ["vips", "--json", "--address", self.address]):
+            with self.subTest(arguments[0]), open("/dev/full", "w") as full:
+                done = subprocess.run([MUSTER, *arguments], stdout=full, stderr=subprocess.PIPE, text=True, timeout=60)
+                self.assertEqual(done.returncode, FAILURE)
+                self.assertIn("stdout", done.stderr)
+
     def test_top_prints_totals_as_integers(self):
         self.assertEqual(self.query(SUCCESS, "top", "--count", "1").stdout.splitlines()[-1].split()[1], "3")
 
