@@ -28,12 +28,24 @@ class InstallDeps(unittest.TestCase):
             packages = self.install_deps(f'ID=debian\nVERSION_ID="{version}"\n', "--list", "build").stdout.split()
             self.assertEqual([name for name in packages if name.startswith("libboost1.")], [boost])
 
+    def test_cdpath_is_ignored(self):
+        self.assertIn("cmake", run("env", "-C", ROOT, "deploy/install-deps", "--list", "build", CDPATH=".").stdout.split())
+
     def test_other_systems_get_a_list_of_libraries_and_versions(self):
         for os_release in ('ID=ubuntu\nVERSION_ID="24.04"\n', 'ID=debian\nVERSION_ID="11"\n', "ID=debian\n", ""):
             result = self.install_deps(os_release)
             self.assertEqual(result.returncode, 1)
             for expected in ("Boost 1.81", "GCC 12", "nftables 1.0.6", "MUSTER_SKIP_INSTALL=1"):
                 self.assertIn(expected, result.stderr)
+
+    def test_unpack_keeps_unrelated_files(self):
+        with tempfile.TemporaryDirectory() as directory, tempfile.TemporaryDirectory() as stubs:
+            pathlib.Path(stubs, "apt-get").symlink_to("/bin/false")
+            notes = pathlib.Path(directory, "notes")
+            notes.touch()
+            result = self.install_deps("ID=debian\nVERSION_ID=12\n", "--unpack", directory, "firewalls",
+                                       PATH=f"{stubs}:{os.environ['PATH']}")
+            self.assertEqual((result.returncode, notes.exists()), (2, True))
 
     def test_other_systems_can_skip_the_installation(self):
         self.assertEqual(self.install_deps("ID=fedora\n", MUSTER_SKIP_INSTALL="1").returncode, 0)
@@ -42,11 +54,34 @@ class InstallDeps(unittest.TestCase):
         self.assertEqual(self.install_deps("ID=debian\nVERSION_ID=12\n", "--list", "build", "nosuch").returncode, 2)
 
 
+class Help(unittest.TestCase):
+    def test_help_goes_to_stdout(self):
+        for script in ("deploy/install-deps", "tools/build", "tools/run-ctest", "tests/lint", "tests/run"):
+            with self.subTest(script):
+                result = run(ROOT / script, "--help")
+                self.assertEqual((result.returncode, result.stderr), (0, ""))
+                self.assertIn(script, result.stdout)
+
+
 class SkipStatus(unittest.TestCase):
     def test_exit_status_of_a_test_program(self):
         for cases, status in (("passes", 0), ("skips", 77), ("passes,skips", 0), ("fails,skips", 1), ("skips after a check", 1)):
             with self.subTest(cases):
                 self.assertEqual(run(SKIP_SAMPLES, f"--test-case={cases}").returncode, status)
+
+
+class Lint(unittest.TestCase):
+    def test_file_with_a_non_ascii_name_is_checked(self):
+        with tempfile.TemporaryDirectory() as directory:
+            root = pathlib.Path(directory)
+            for name in ("tests", "tools", "stubs"):
+                (root / name).mkdir()
+            (root / "tests/lint").symlink_to(ROOT / "tests/lint")
+            (root / "stubs/pyflakes3").symlink_to("/bin/echo")
+            (root / "tools/older-files.txt").write_text("tests/lint\n")
+            (root / "tests/café.py").touch()
+            run("git", "init", root)
+            self.assertIn("tests/café.py", run(root / "tests/lint", PATH=f"{root}/stubs:{os.environ['PATH']}").stdout)
 
 
 class RunCtest(unittest.TestCase):
