@@ -6,6 +6,8 @@ _muster() {
     mapfile -t COMPREPLY < <(compgen -W "$commands --help --version" -- "$current")
     return
   fi
+  # Bash splits --option=value into three words.
+  if [ "$current" = = ]; then current=''; elif [ "$previous" = = ]; then previous=${COMP_WORDS[COMP_CWORD-2]}; fi
   case $previous in
     --config | --output | --socket | --folder | import) mapfile -t COMPREPLY < <(compgen -f -- "$current"); return ;;
     --address | --server | --interval | --count | --rows | --set | --timeout | --time | --instances | --since) return ;;
@@ -34,8 +36,10 @@ _muster() {
     local names
     names=$(muster top --count 1 --json 2>/dev/null | grep -oE '"vip":"[^"]+"' | cut -d'"' -f4)
     # A colon ends a word for bash: what stands before the last one is not replaced.
-    mapfile -t COMPREPLY < <(compgen -W "$names" -- "$current")
-    declare -F __ltrim_colon_completions >/dev/null && __ltrim_colon_completions "$current"
+    local typed=${COMP_LINE:0:COMP_POINT}
+    typed=${typed##* }
+    mapfile -t COMPREPLY < <(compgen -W "$names" -- "$typed")
+    [[ $typed != *:* ]] || COMPREPLY=("${COMPREPLY[@]#"${typed%:*}:"}")
     return
   fi
   mapfile -t COMPREPLY < <(compgen -W "$options" -- "$current")

@@ -16,6 +16,14 @@ def run(*command, **environment):
     return subprocess.run(command, env=inherited | environment, capture_output=True, text=True, timeout=50, check=False)
 
 
+class OptionCompletion(unittest.TestCase):
+    def test_file_after_an_equals_sign(self):
+        script = """muster() { echo '{"vip":"web:80"}'; }; . deploy/package/completion.bash
+            COMP_LINE='muster agent --config=READ' COMP_POINT=26 COMP_WORDS=(muster agent --config = READ) COMP_CWORD=4
+            _muster; echo "${COMPREPLY[@]}" """
+        self.assertEqual(run("env", "-C", ROOT, "bash", "-c", script).stdout.split(), ["README.md"])
+
+
 class InstallDeps(unittest.TestCase):
     def install_deps(self, os_release, *arguments, **environment):
         with tempfile.NamedTemporaryFile("w") as file:
@@ -110,6 +118,14 @@ class RunCtest(unittest.TestCase):
 
     def test_strict_mode_finds_a_skip_inside_a_passing_program(self):
         self.assertEqual(self.skipping("sample", 0, MUSTER_STRICT="1")[0], 1)
+
+
+class VipCompletion(unittest.TestCase):
+    def test_port_after_a_colon(self):
+        script = """muster() { echo '{"vip":"web:80"}'; }; . deploy/package/completion.bash
+            COMP_LINE='muster vip web:8' COMP_POINT=16 COMP_WORDS=(muster vip web : 8) COMP_CWORD=4
+            _muster; echo "${COMPREPLY[@]}" """
+        self.assertEqual(run("env", "-C", ROOT, "bash", "-c", script).stdout.split(), ["80"])
 
 
 if __name__ == "__main__":
