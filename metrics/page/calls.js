@@ -12,7 +12,7 @@ const kRow = 12, kBend = 16;                        // px between boxes, and tha
 const kLeastGap = 56;                               // px between columns
 const kFewLines = 18;                               // each of which has its number written on it
 
-const style = make('link', {rel: 'stylesheet', href: '/page/calls.css'});
+const style = make('link', {rel: 'stylesheet', href: 'page/calls.css'});
 const styled = new Promise((done) => { style.onload = style.onerror = done; });
 document.head.append(style);
 

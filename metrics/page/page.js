@@ -36,7 +36,7 @@ async function get(path) {
   const name = path.split('?')[0];
   if (absent.has(name)) return null;
   // no-cache: the browser sends what it has for comparison, and gets a 304 if that is still the same.
-  const reply = await fetch(path, {signal: AbortSignal.timeout(kLimit), cache: 'no-cache'});
+  const reply = await fetch(`.${path}`, {signal: AbortSignal.timeout(kLimit), cache: 'no-cache'});
   if (reply.status === 404) {
     absent.add(name);
     return null;

@@ -47,7 +47,7 @@ const kPageSections = new Map(Object.entries({
   networks: {text: 'Overlay networks', href: '#networks'},
 }));
 
-export const runbookLink = (kind) => ({text: 'Runbook', href: `/runbook#${kRunbookSections.get(kind) ?? kOverviewSection}`});
+export const runbookLink = (kind) => ({text: 'Runbook', href: `runbook#${kRunbookSections.get(kind) ?? kOverviewSection}`});
 
 const vipLink = (label) => ({text: `VIP ${label}`, href: linkTo({vip: label})});
 const nodeLink = (host) => ({text: `Node ${host}`, href: linkTo({node: host})});

@@ -20,12 +20,12 @@ constexpr const char* kRunbookHeader = R"(<!doctype html>
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
 <title>Runbook · muster</title>
-<link rel="icon" href="/page/icon.svg" type="image/svg+xml">
-<link rel="stylesheet" href="/page/page.css">
-<link rel="stylesheet" href="/page/runbook.css">
+<link rel="icon" href="page/icon.svg" type="image/svg+xml">
+<link rel="stylesheet" href="page/page.css">
+<link rel="stylesheet" href="page/runbook.css">
 <header class="top">
-<p class="brand"><img src="/page/icon.svg" alt="" width="26" height="26"> muster</p>
-<nav><a href="/">Status page</a></nav>
+<p class="brand"><img src="page/icon.svg" alt="" width="26" height="26"> muster</p>
+<nav><a href="./">Status page</a></nav>
 </header>
 <main>
 )";

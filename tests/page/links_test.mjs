@@ -8,6 +8,21 @@ import {following, node, plain, task, vip} from './samples.mjs';
 
 const evil = '<img src=x onerror=alert(1)>';
 
+test('the page works behind a proxy that adds a path prefix', () =>
+  onPage(plain([vip('web.marathon', [1])]), {}, async (page) => {
+    const root = page.url();
+    await page.goto('about:blank');
+    await page.route('**/*', async (route) => {
+      const url = route.request().url();
+      if (!url.startsWith(`${root}prefix/`)) return route.abort();
+      return route.fulfill({response: await route.fetch({url: url.replace('/prefix/', '/')})});
+    });
+    await page.goto(`${root}prefix/`);
+    await page.locator('details[data-name^="web"]').waitFor();
+    assert.equal(await page.locator('[href^="/"], [src^="/"]').count(), 0);
+    await page.goto('about:blank');
+  }));
+
 test('the page asks for changes only, and for the connections of the backends in sight', () => {
   const feed = following([vip('web.marathon', [1, 1], {connections: 7}), vip('api.marathon', [1], {id: 2})]);
   return onPage(plain(feed.answer), {}, async (page, answers) => {

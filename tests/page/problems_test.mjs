@@ -23,11 +23,11 @@ test('each problem links to its VIPs or nodes and to its runbook section', () =>
   return onPage(answers, {}, async (page) => {
     await page.locator('#health-details li').nth(4).waitFor();
     assert.deepEqual(await linksPerProblem(page), [
-      ['#vip=web.marathon:80/tcp', '#vip=mail.marathon:80/tcp', '/runbook#a-vip-refuses-connections'],
-      ['#node=10.66.0.12', '#node=10.66.0.3', '/runbook#nodes-do-not-see-each-other'],
-      ['#node=10.66.0.2', '/runbook#the-state-is-not-saved'],
-      ['#nodes', '/runbook#many-backends-are-gone'],
-      ['#node=10.66.0.2', '/runbook#what-muster-status-says-first']]);
+      ['#vip=web.marathon:80/tcp', '#vip=mail.marathon:80/tcp', 'runbook#a-vip-refuses-connections'],
+      ['#node=10.66.0.12', '#node=10.66.0.3', 'runbook#nodes-do-not-see-each-other'],
+      ['#node=10.66.0.2', 'runbook#the-state-is-not-saved'],
+      ['#nodes', 'runbook#many-backends-are-gone'],
+      ['#node=10.66.0.2', 'runbook#what-muster-status-says-first']]);
     await page.click('#health-details a[href^="#vip=mail"]');
     await page.locator('details[data-name^="mail"][open]').waitFor();
   });
@@ -37,7 +37,7 @@ test('a focused problem link keeps the focus across polls', () => {
   let seconds = 10;
   const answers = plain(undefined, {'/v1/status': () => ({...status(), problems: [{...problem('dns', 'text'), since_seconds: ++seconds}]})});
   return onPage(answers, {}, async (page) => {
-    await page.focus('#health-details a[href^="/runbook"]');
+    await page.focus('#health-details a[href^="runbook"]');
     await page.locator('#health-details small', {hasText: String(seconds + 1)}).waitFor();
     assert.equal(await page.evaluate(() => document.activeElement.hash), '#a-name-is-not-found');
   });
