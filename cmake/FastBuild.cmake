@@ -37,7 +37,9 @@ function(muster_enable_fast_build)
   foreach(kind standard io)
     add_library(muster_pch_${kind} OBJECT ${PROJECT_BINARY_DIR}/empty.cpp)
     target_link_libraries(muster_pch_${kind} PRIVATE muster_options)
-    target_precompile_headers(muster_pch_${kind} PRIVATE ${sources}/${kind}.hpp)
+    # A relative name keeps the header identical in every clone, so that clones share the compiler cache.
+    target_include_directories(muster_pch_${kind} PRIVATE ${PROJECT_SOURCE_DIR})
+    target_precompile_headers(muster_pch_${kind} PRIVATE <cmake/fast_build/${kind}.hpp>)
   endforeach()
   # A precompiled header is only valid for units that have the same macro definitions.
   target_link_libraries(muster_pch_io PRIVATE muster_compiled_once)
