@@ -111,9 +111,10 @@ TEST_CASE("containers reach VIPs through a firewall that drops what is forwarded
       Node node{net.node, accepting()};
       apply(node);
       CHECK(eventually_reaches(net.client, "11.0.0.1:80"));
+      // The rules take effect before the balancer updates its status.
+      CHECK(eventually([&] { return node.metric("muster_lb_forward_chains_accepting") >= 1; }));
       CHECK(node.status().dropping.empty());
       CHECK(node.metric("muster_lb_forward_chains_dropping") == 0);
-      CHECK(node.metric("muster_lb_forward_chains_accepting") >= 1);
       CHECK(eventually_reaches(net.client, "[fd01:c::1]:80"));
       net.client.run([] { CHECK(ask_udp(at("11.0.0.2:53")) == "10.2.0.1:53"); });
       // Nothing else is let through: the backend itself, and whoever comes the other way.
