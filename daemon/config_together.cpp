@@ -76,6 +76,7 @@ void doubt_own_names(const Config& config, std::vector<std::string>& out) {
   }
   look("mesos.masters", masters);
   std::vector<std::string> members;
+  members.reserve(config.gossip.join.size());
   for (const std::string& where : config.gossip.join) {
     members.push_back(where.substr(0, where.rfind(':')));
   }

@@ -195,6 +195,7 @@ void judge_limits(const std::vector<lb::Limit>& limits, Findings& found) {
 void judge_namespaces(const lb::Balancer::NamespaceStatus& status, Findings& found) {
   if (status.error.empty() && status.trouble.empty()) return;
   std::vector<std::string> each;
+  each.reserve(status.trouble.size());
   for (const auto& [where, why] : status.trouble) each.push_back(where + ": " + why);
   add(found, "namespaces", Level::warn,
       "VIPs are unavailable in some container network namespaces: " +

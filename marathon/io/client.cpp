@@ -65,6 +65,7 @@ class Client::Impl {
     for (;;) {
       while (!shared_.active) co_await change_.async_wait(kToken);
       std::vector<std::unique_ptr<Follower>> followers;
+      followers.reserve(options_.urls.size());
       for (std::size_t i = 0; i < options_.urls.size(); ++i) {
         followers.push_back(std::make_unique<Follower>(shared_, i));
       }

@@ -15,7 +15,7 @@
 #include "base/time.hpp"
 
 namespace boost::asio {
-class thread_pool;
+class thread_pool;  // NOLINT(readability-identifier-naming)
 }
 namespace prometheus {
 class Registry;

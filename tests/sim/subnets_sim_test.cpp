@@ -125,6 +125,7 @@ class Sim {
     const OwnShards own = subnets.take_own();
     for (const auto& shard : own.take) net.own(i, to_octets(shard));
     std::vector<gossip::RecordWrite> writes;
+    writes.reserve(own.writes.size());
     for (const auto& write : own.writes) {
       writes.push_back({to_octets(write.shard), to_octets(write.key), write.value});
     }

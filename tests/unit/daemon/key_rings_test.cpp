@@ -46,6 +46,7 @@ TEST_CASE("keys are counted over the living, and who is away is named with those
 
 TEST_CASE("of very many that are away those with other keys are named first") {
   std::vector<Member> members;
+  members.reserve(300);
   for (unsigned i = 0; i < 300; ++i) {
     members.push_back(node(i % 250 + 1, MemberStatus::left, i == 299 ? "old" : "new"));
   }

@@ -21,6 +21,7 @@ using namespace edge::testing;
 
 std::vector<OwnPart> parts_of(std::size_t count) {
   std::vector<OwnPart> parts;
+  parts.reserve(count);
   for (std::size_t i = 0; i < count; ++i) {
     parts.push_back({{"/app" + std::to_string(i), 0}, "own_" + std::to_string(i), {}, {}});
   }

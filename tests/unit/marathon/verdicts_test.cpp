@@ -277,6 +277,7 @@ TEST_CASE("whatever is read, the news add up, and only failures take out what se
       const std::uint64_t name = rng.below(3);
       if (step == 0 || rng.below(4) == 0) {
         std::vector<App> all;
+        all.reserve(3);
         for (std::uint64_t i = 0; i < 3; ++i) all.push_back(random_app(i));
         hear(verdicts.take_all(all, rng.below(2) == 0), all);
       } else if (rng.below(6) == 0) {
