@@ -48,6 +48,7 @@ class DcosDnsImporter {
  private:
   void masters() {
     std::vector<std::string> urls;
+    urls.reserve(hints_.masters.size());
     for (const std::string& master : hints_.masters) urls.push_back("http://" + master);
     if (!urls.empty()) return out_.set("masters", list_of(urls));
     out_.line("# masters = [\"http://10.0.0.1:5050\"]   # the IP addresses of your Mesos masters");

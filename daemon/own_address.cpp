@@ -105,6 +105,7 @@ void add(std::vector<Peer>& peers, std::vector<std::string> hosts, const std::st
 std::vector<Peer> named_peers(const Config& config) {
   std::vector<Peer> peers;
   std::vector<std::string> others;
+  others.reserve(config.gossip.join.size());
   for (const std::string& at : config.gossip.join) others.push_back(host_of(at));
   if (config.gossip.enabled) add(peers, std::move(others), "gossip.join");
   std::vector<std::string> masters;

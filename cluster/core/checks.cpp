@@ -221,6 +221,7 @@ Checks::Changes Checks::observe(const MarathonNews& news, TimePoint now) {
   Marathon& marathon = entry.second;
   weigh(entry, now, changes);
   std::vector<TaskId> gone;
+  gone.reserve(news.tasks_gone.size());
   for (const TaskKey& key : news.tasks_gone) gone.push_back(key.task);
   if (news.snapshot) {
     std::set<TaskId> named;

@@ -155,6 +155,7 @@ void Owners::find(const std::set<std::uint64_t>& inodes) {
   }
   if (wanted.empty() || now < refused_until_) return;
   std::vector<int> callers;  // who had such sockets before has most of them
+  callers.reserve(processes_.size());
   for (const auto& [pid, process] : processes_) callers.push_back(pid);
   for (const int pid : callers) look_into(pid, wanted);
   const Folder folder{::opendir("/proc")};
