@@ -18,7 +18,7 @@ namespace muster::dev {
 ///     POST /dev/faults   one object, or an array of them, done in order
 ///     GET /dev/faults    those that wait for a request
 ///
-/// docs/development-cluster.md lists them. Faults of answers wait for requests of their path and
+/// dev/README.md lists them. Faults of answers wait for requests of their path and
 /// are used up by them; the others happen at once. Sans-io: what it cannot do itself it asks for.
 class MasterFaults {
  public:

@@ -237,5 +237,5 @@ class Room(sixty.Cluster):
             self.sh(node, "nft delete table ip chaos")
 
     def fault(self, *steps):
-        """The emulated master's own faults: docs/development-cluster.md."""
+        """The emulated master's own faults: dev/README.md."""
         self.try_on(1, "curl", "-s", "-m", "10", "-d", json.dumps(list(steps)), "http://10.66.0.250:5050/dev/faults")
