@@ -4,5 +4,9 @@ muster_test(base_test LABEL unit THREADS
     unit/base/nearest_test.cpp unit/base/prefix_test.cpp unit/base/shown_text_test.cpp unit/base/slab_test.cpp unit/base/snapshot_test.cpp
     unit/base/task_group_test.cpp unit/base/users_test.cpp unit/base/utf8_test.cpp
   DEPENDS muster::base::io)
+if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
+  # When it optimizes, GCC 12 reports an impossible overflow in std::string's move constructor for long constant strings.
+  target_compile_options(base_test PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds>)
+endif()
 
 muster_script_test("layers: includes follow the architecture" LABELS unit COMMAND ../tools/check_layers.py ${PROJECT_SOURCE_DIR})
