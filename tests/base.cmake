@@ -6,7 +6,7 @@ muster_test(base_test LABEL unit THREADS
   DEPENDS muster::base::io)
 if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
   # When it optimizes, GCC 12 reports an impossible overflow in std::string's move constructor for long constant strings.
-  target_compile_options(base_test PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds>)
+  target_compile_options(base_test PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread>)
 endif()
 
 muster_script_test("layers: includes follow the architecture" LABELS unit COMMAND ../tools/check_layers.py ${PROJECT_SOURCE_DIR})
