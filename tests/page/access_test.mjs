@@ -63,13 +63,15 @@ test('a screen reader hears what changes, and not that time passes', () => {
   const problem = {kind: 'state_old', level: 'warn', text: 'The last good state is served'};
   const answers = plain(undefined, {'/v1/status': () => ({...status(), uptime_seconds: age, problems: [{...problem, since_seconds: age += 7}]})});
   return onPage(answers, {}, async (page) => {
-    await page.locator('#health small', {hasText: '107 s'}).waitFor();
+    // The service map announces its first result, so listen only after that.
+    await page.locator('#calls-note', {hasText: 'VIP'}).waitFor({state: 'attached'});
     await page.evaluate(() => {
       window.heard = [];
       const live = document.querySelectorAll('[role=status], [aria-live], [role=alert]');
       for (const one of live) new MutationObserver(() => window.heard.push(one.textContent)).observe(one, {subtree: true, childList: true, characterData: true});
     });
-    await page.locator('#health small', {hasText: '114 s'}).waitFor();
+    const shown = await page.textContent('#health small');
+    await page.locator('#health small', {hasNotText: shown}).waitFor();
     assert.deepEqual(await page.evaluate(() => window.heard), []);
     problem.text = 'Nothing is known';
     await page.getByText('Nothing is known').first().waitFor();
