@@ -71,7 +71,7 @@ threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).st
 asked, failed = [0, 0], []
 def ask(kept):
     server = None
-    while not ended.is_set():
+    while not ended.is_set() or sum(asked) <= 100:
         server = server or http.client.HTTPConnection(sys.argv[1], 80, timeout=20)
         asked[kept] += 1
         try:

@@ -29,13 +29,13 @@ def asked_by():
     return [node for node in NODES if get("/v1/status", node).get("marathon", {}).get("asks")]
 
 
-# Asks until its standard input ends, then says how often in vain.
+# Sends requests until its standard input ends, and at least 101 of them. Prints the numbers of requests and failures.
 CLIENT = """
 import http.client, sys, threading, time
 ended = threading.Event()
 threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()
 asked, failed = 0, []
-while not ended.is_set():
+while not ended.is_set() or asked <= 100:
     server = http.client.HTTPConnection(sys.argv[1], timeout=20)
     asked += 1
     try:

@@ -302,6 +302,7 @@ def walk():
     until("and connections go on still", more())
     room.start_helper()
     until("muster-netns responds again", lambda: namespaces().get("error") == "")
+    until("the client has made over 200 connections", lambda: int(counted.read_text() or 0) > 200)
     driver.send_signal(signal.SIGTERM)
     result = json.loads(driver.communicate(timeout=60)[0])
     check("no connection failed", not result["bad"] and result["good"] > 200, result)

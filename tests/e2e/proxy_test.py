@@ -31,7 +31,7 @@ ended = threading.Event()
 threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()
 context = ssl.create_default_context(cafile=sys.argv[2])
 asked, failed = 0, []
-while not ended.is_set():
+while not ended.is_set() or asked <= 30:
     asked += 1
     try:
         with socket.create_connection((sys.argv[1], 443), timeout=20) as plain:

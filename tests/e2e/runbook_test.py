@@ -5,6 +5,7 @@ runbook_test.py MUSTER-DEV MUSTER: one cluster of three; prints what failed. Mos
 only once it has lasted. So all are made at the same time.
 """
 
+import functools
 import pathlib
 import re
 import tempfile
@@ -32,11 +33,17 @@ def first_command(anchor):
     return (found[1] or found[2]).replace("NAME:PORT", "web:80").replace("NAME", "web").split()
 
 
+@functools.cache
+def problem_kinds():
+    """Returns all problem kinds. They are read once, because a scrape can fail on a node that has run out of ports."""
+    kinds = set(re.findall(r'^muster_problem\{kind="(\w+)"', scrape(1), re.M))
+    assert kinds, "node 1 exports no muster_problem series"
+    return kinds
+
+
 def logged_problems(node):
     """Returns the problem kinds that the node's log reports."""
-    kinds = set(re.findall(r'^muster_problem\{kind="(\w+)"', scrape(node), re.M))
-    assert kinds, f"node {node} exports no muster_problem series"
-    return kinds & set(re.findall(r"(?i)problem[^:\n]*?[(\[=](\w+)", dev("logs", node).stdout))
+    return problem_kinds() & set(re.findall(r"(?i)problem[^:\n]*?[(\[=](\w+)", dev("logs", node).stdout))
 
 
 def reports_problem(anchor, node, kind, *identifiers):
@@ -44,7 +51,7 @@ def reports_problem(anchor, node, kind, *identifiers):
     command = first_command(anchor)
     until(f"{anchor}: muster {' '.join(command)} reports {kind}", lambda: has_problem(node, kind, *identifiers, command=command) or time.sleep(1))
     until(f"{anchor}: the metric reports {kind}", lambda: metric(node, f'muster_problem{{kind="{kind}"}}') == 1)
-    check(f"{anchor}: the log reports {kind}", kind in logged_problems(node), logged_problems(node))
+    until(f"{anchor}: the log reports {kind}", lambda: kind in logged_problems(node))
 
 
 def prints(anchor, node, what, pattern):
