@@ -11,6 +11,7 @@ import sys
 import tempfile
 
 import web_cluster
+from harness import line_mentions, mentions
 from web_cluster import DEV, MUSTER, NAME, NODES, URL, backends, check, dev, get, has_problem, lacks_problem, on, publisher, run, until
 
 FILES = tempfile.TemporaryDirectory(prefix="muster-health")  # a task is well while its file is there
@@ -88,7 +89,9 @@ def walk():
         until("an instance that fails Marathon's check is left out everywhere", everywhere(2))
         shown = on(2, MUSTER, "vip", "web:80")
         reasons = [task["health_reason"] for task in get("/v1/tasks?app=web", 2) if task["health"] == "unhealthy"]
-        check("muster vip shows that Marathon's check failed", len(reasons) == 1 and "Marathon" in reasons[0] and reasons[0] in shown, f"{reasons}\n{shown}")
+        # The reason includes the age of the result, which differs between the two queries.
+        check("muster vip shows that Marathon's check failed",
+              len(reasons) == 1 and mentions(reasons[0], "Marathon", 503) and line_mentions(shown, "Marathon", 503), f"{reasons}\n{shown}")
         dev("marathon", "failover")
         until("the new leader is followed", lambda: asked_by() != [])
         check("which has forgotten its results: what was ill stays out, the others serve on", everywhere(2)())
