@@ -35,7 +35,7 @@ std::string show_certificates(const json::value& edge) {
   return '\n' + table(rows);
 }
 
-std::string show_doubts(const json::value& edge) {
+std::string show_edge_problems(const json::value& edge) {
   std::string out;
   if (const json::value* const certificates = at(edge, "certificates")) {
     for (const json::value& one : list(*certificates, "refused")) {
@@ -75,9 +75,9 @@ int edge(const Target& target) {
   if (target.json) {
     print_json(*edge);
   } else {
-    const std::string doubts = show_doubts(*edge);
+    const std::string problems = show_edge_problems(*edge);
     print((error.empty() ? "" : printable(error) + "\n\n") + show_apps(*edge) +
-          show_certificates(*edge) + (doubts.empty() ? "" : '\n' + lines(doubts)));
+          show_certificates(*edge) + (problems.empty() ? "" : '\n' + lines(problems)));
   }
   return good && error.empty() ? kGood : kTrouble;
 }

@@ -1,7 +1,7 @@
 #pragma once
 
-// What `/v1/edge` says, for the commands that ask it. An `app` is one of its `apps`: a port of an
-// app with the instances behind it.
+// Reads the response of `/v1/edge`. An `app` parameter is an element of its `apps` array: one port
+// of an app with its instances.
 
 #include <cstddef>
 #include <string>
@@ -14,24 +14,25 @@
 
 namespace muster::cli {
 
-/// "a, b"
+/// Joins the parts: "a, b".
 std::string with_commas(const std::vector<std::string>& parts);
 
-/// Where people reach it: "www.example.org/api", ":10001".
+/// Returns the app's routes: "www.example.org/api", ":10001".
 std::vector<std::string> ways_to(const boost::json::value& app);
-/// Instances that get requests.
+/// Returns the number of instances that receive requests.
 std::size_t count_serving(const boost::json::value& app);
-/// "good", or why not all of it serves.
+/// Returns "good", or the reasons why some instances receive no requests.
 std::string state_of_app(const boost::json::value& app);
 
-/// The rules of all apps, or of those alone that HAProxy leads requests to: an instance can serve.
+/// Rebuilds the routes of all apps, or with `serving_only` of the apps that have a healthy
+/// instance.
 edge::Routes routes_of(const boost::json::value& edge, bool serving_only = false);
-/// Null: there is none.
+/// Returns null if the port is not listed.
 const boost::json::value* find_app(const boost::json::value& edge, const edge::AppPort& port);
 
-/// `*.example.org` for `www.example.org`.
+/// Returns `*.example.org` for `www.example.org`.
 std::string wildcard_for(const std::string& host);
-/// The file in /etc/muster/certs that holds such a certificate; empty: none does.
+/// Returns the name of the matching certificate file, or an empty string.
 std::string certificate_file(const boost::json::value& edge, const std::vector<std::string>& hosts,
                              const std::string& ends);
 

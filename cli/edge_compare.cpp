@@ -1,4 +1,4 @@
-// `muster edge compare`: whether this edge would lead requests where a running marathon-lb does.
+// `muster edge compare`: compares this node's routing with that of a running marathon-lb.
 
 #include <optional>
 
@@ -17,11 +17,11 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr Duration kBalancerPatience{30'000};  // for the configuration of a thousand apps
+constexpr Duration kFetchTimeout{30'000};  // enough for a thousand apps
 constexpr std::uint16_t kPort = 9090;
 
-/// "http://10.0.0.9:9090", with or without its scheme, its port and a path.
-std::optional<Endpoint> balancer_at(std::string url) {
+/// Parses "http://10.0.0.9:9090". The scheme, port and path are optional.
+std::optional<Endpoint> parse_balancer_url(std::string url) {
   if (const std::size_t scheme = url.find("://"); scheme != std::string::npos) {
     if (url.substr(0, scheme) != "http") return std::nullopt;
     url.erase(0, scheme + 3);
@@ -35,7 +35,7 @@ std::optional<Endpoint> balancer_at(std::string url) {
   return Endpoint{found.front(), *port};
 }
 
-std::string shown_way(const std::string& backend, bool https) {
+std::string describe_target(const std::string& backend, bool https) {
   if (backend.empty()) return "no app";
   return printable(backend) + (https ? ", HTTPS only" : "");
 }
@@ -51,8 +51,8 @@ int show_differences(const std::vector<edge::Difference>& found, const edge::Old
   }
   std::vector<std::vector<std::string>> rows{{"ROUTE", "MARATHON-LB", "MUSTER"}};
   for (const edge::Difference& one : found) {
-    rows.push_back({printable(one.place), shown_way(one.there, one.https_there),
-                    shown_way(one.here, one.https_here)});
+    rows.push_back({printable(one.place), describe_target(one.there, one.https_there),
+                    describe_target(one.here, one.https_here)});
   }
   print(table(rows));
   return kTrouble;
@@ -61,18 +61,18 @@ int show_differences(const std::vector<edge::Difference>& found, const edge::Old
 }  // namespace
 
 int compare_edge(const Target& target, const std::string& url) {
-  const auto at = balancer_at(url);
+  const auto at = parse_balancer_url(url);
   if (!at) return complain("expected marathon-lb's URL, like http://10.0.0.9:9090", kUsage);
   const auto here = ask_daemon(target, "/v1/edge");
   if (!here) return report_edge_error(target, here.error());
-  const auto config = http_get(*at, "/_haproxy_getconfig", kBalancerPatience);
+  const auto config = http_get(*at, "/_haproxy_getconfig", kFetchTimeout);
   if (!config || config->status != 200) {
     const std::string why =
         config ? "HTTP " + std::to_string(config->status) : config.error().message();
     return complain("cannot fetch the configuration from marathon-lb at " + to_string(*at) + ": " +
                     why);
   }
-  const auto hosts = http_get(*at, "/_haproxy_getvhostmap", kBalancerPatience);
+  const auto hosts = http_get(*at, "/_haproxy_getvhostmap", kFetchTimeout);
   const edge::OldConfig there = edge::read_old_config(
       config->body, hosts && hosts->status == 200 ? std::string_view{hosts->body} : "");
   return show_differences(edge::compare(there, routes_of(*here)), there);

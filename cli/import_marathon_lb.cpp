@@ -13,56 +13,56 @@ namespace {
 
 constexpr std::string_view kPasswordFile = "/etc/muster/marathon-password";
 
-enum class Takes : std::uint8_t { nothing, value, values };
+enum class Arity : std::uint8_t { nothing, value, values };
 
-/// marathon_lb.py's get_arg_parser(), and what its container's `run` adds.
+/// An option of marathon_lb.py's get_arg_parser(), or of its container's `run` script.
 struct Option {
   std::string_view name;
   char letter;  // 0: none
-  Takes takes;
-  std::string_view needless;  // why it has no counterpart; empty: it has one
+  Arity arity;
+  std::string_view obsolete_reason;  // empty if the option is imported
 };
 constexpr std::string_view kNoReloads = "not needed: muster manages HAProxy updates and reloads";
 constexpr std::string_view kNoFile = "not needed: muster manages the HAProxy configuration files";
 constexpr std::string_view kLog =
     "not needed: configure muster's logging in [log]; HAProxy logs to the journal";
 constexpr Option kOptions[] = {
-    {"marathon", 'm', Takes::values, {}},
-    {"group", 0, Takes::value, {}},
-    {"strict-mode", 0, Takes::nothing, {}},
-    {"health-check", 'H', Takes::nothing, {}},
-    {"dont-bind-http-https", 0, Takes::nothing, {}},
-    {"ssl-certs", 0, Takes::value, {}},
-    {"min-serv-port-ip-per-task", 0, Takes::value, {}},
-    {"max-serv-port-ip-per-task", 0, Takes::value, {}},
-    {"marathon-auth-credential-file", 0, Takes::value, {}},
-    {"auth-credentials", 0, Takes::value, {}},
-    {"dcos-auth-credentials", 0, Takes::value, {}},
-    {"marathon-ca-cert", 0, Takes::value, {}},
-    {"sse", 's', Takes::nothing, "not needed: muster always uses the event stream"},
-    {"haproxy-config", 0, Takes::value, kNoFile},
-    {"command", 'c', Takes::value, kNoReloads},
-    {"max-reload-retries", 0, Takes::value, kNoReloads},
-    {"reload-interval", 0, Takes::value, kNoReloads},
-    {"archive-versions", 0, Takes::value, kNoFile},
-    {"lru-cache-capacity", 0, Takes::value, "not needed: Mesos provides the agent addresses"},
-    {"haproxy-map", 0, Takes::nothing, "not needed: muster always uses an HAProxy map for routes"},
-    {"group-https-by-vhost", 0, Takes::nothing,
+    {"marathon", 'm', Arity::values, {}},
+    {"group", 0, Arity::value, {}},
+    {"strict-mode", 0, Arity::nothing, {}},
+    {"health-check", 'H', Arity::nothing, {}},
+    {"dont-bind-http-https", 0, Arity::nothing, {}},
+    {"ssl-certs", 0, Arity::value, {}},
+    {"min-serv-port-ip-per-task", 0, Arity::value, {}},
+    {"max-serv-port-ip-per-task", 0, Arity::value, {}},
+    {"marathon-auth-credential-file", 0, Arity::value, {}},
+    {"auth-credentials", 0, Arity::value, {}},
+    {"dcos-auth-credentials", 0, Arity::value, {}},
+    {"marathon-ca-cert", 0, Arity::value, {}},
+    {"sse", 's', Arity::nothing, "not needed: muster always uses the event stream"},
+    {"haproxy-config", 0, Arity::value, kNoFile},
+    {"command", 'c', Arity::value, kNoReloads},
+    {"max-reload-retries", 0, Arity::value, kNoReloads},
+    {"reload-interval", 0, Arity::value, kNoReloads},
+    {"archive-versions", 0, Arity::value, kNoFile},
+    {"lru-cache-capacity", 0, Arity::value, "not needed: Mesos provides the agent addresses"},
+    {"haproxy-map", 0, Arity::nothing, "not needed: muster always uses an HAProxy map for routes"},
+    {"group-https-by-vhost", 0, Arity::nothing,
      "not needed: certificates are selected by SNI, and requests are routed by the Host header"},
-    {"skip-validation", 0, Takes::nothing, kNoReloads},
-    {"skip-config-cleanup", 0, Takes::nothing,
+    {"skip-validation", 0, Arity::nothing, kNoReloads},
+    {"skip-config-cleanup", 0, Arity::nothing,
      "not needed: an invalid label affects only the app that has it"},
-    {"max-backoff", 0, Takes::value, "not needed"},
-    {"dry", 'd', Takes::nothing, "no equivalent: `muster edge` shows the active routes"},
-    {"longhelp", 0, Takes::nothing, "no equivalent: see docs/edge.md"},
-    {"syslog-socket", 0, Takes::value, kLog},
-    {"log-format", 0, Takes::value, kLog},
-    {"log-level", 0, Takes::value, kLog},
+    {"max-backoff", 0, Arity::value, "not needed"},
+    {"dry", 'd', Arity::nothing, "no equivalent: `muster edge` shows the active routes"},
+    {"longhelp", 0, Arity::nothing, "no equivalent: see docs/edge.md"},
+    {"syslog-socket", 0, Arity::value, kLog},
+    {"log-format", 0, Arity::value, kLog},
+    {"log-level", 0, Arity::value, kLog},
 };
 
 using Words = std::vector<std::string>;
 
-/// As a shell splits a line that has nothing to expand. Nothing: a quote is not closed.
+/// Splits a line as a shell does, without expansion. Returns nothing if a quote is not closed.
 std::optional<Words> split_line(std::string_view line) {
   Words words;
   std::string word;
@@ -71,7 +71,7 @@ std::optional<Words> split_line(std::string_view line) {
   for (std::size_t i = 0; i < line.size(); ++i) {
     const char c = line[i];
     if (c == '\\' && quote != '\'' && i + 1 < line.size()) {
-      if (line[++i] == '\n' || line[i] == '\r') continue;  // a line that goes on
+      if (line[++i] == '\n' || line[i] == '\r') continue;  // line continuation
       word += line[i];
       inside = true;
     } else if (quote != 0) {
@@ -95,7 +95,7 @@ std::optional<Words> split_line(std::string_view line) {
   return words;
 }
 
-/// Python takes any beginning that only one option has.
+/// Python's argparse accepts any unambiguous prefix.
 const Option* find_option(std::string_view name) {
   const Option* found = nullptr;
   for (const Option& option : kOptions) {
@@ -107,14 +107,14 @@ const Option* find_option(std::string_view name) {
   return found;
 }
 
-/// The values of each option that was given, by its name.
-using Given = std::map<std::string_view, Words>;
+/// The values of the given options, by name.
+using OptionValues = std::map<std::string_view, Words>;
 
 class LineReader {
  public:
   explicit LineReader(Words words) : words_{std::move(words)} {}
 
-  Result<Given, std::string> read(ImportDraft& out) {
+  Result<OptionValues, std::string> read(ImportDraft& out) {
     while (at_ < words_.size()) {
       const std::string word = words_[at_++];
       if (word.starts_with("--")) {
@@ -123,7 +123,7 @@ class LineReader {
         read_short(word.substr(1), out);
       } else if (const std::size_t equals = word.find('='); equals != std::string::npos) {
         out.note(word.substr(0, equals), "ignored: environment variables are not imported");
-      }  // else its program, `sse` or `poll`
+      }  // other words are the program name, `sse` or `poll`
       if (!problem_.empty()) return problem_;
     }
     return given_;
@@ -132,16 +132,16 @@ class LineReader {
  private:
   bool is_value(std::size_t at) const { return at < words_.size() && !words_[at].starts_with('-'); }
 
-  void take(const Option& option, std::optional<std::string> value) {
+  void read_values(const Option& option, std::optional<std::string> value) {
     Words& values = given_[option.name];
-    if (option.takes == Takes::nothing) return;
+    if (option.arity == Arity::nothing) return;
     if (value)
       values.push_back(*value);
     else if (is_value(at_))
       values.push_back(words_[at_++]);
     else
       problem_ = "--" + std::string{option.name} + ": missing value";
-    while (option.takes == Takes::values && is_value(at_)) values.push_back(words_[at_++]);
+    while (option.arity == Arity::values && is_value(at_)) values.push_back(words_[at_++]);
   }
 
   void read_long(const std::string& text, ImportDraft& out) {
@@ -149,34 +149,35 @@ class LineReader {
     const std::string name = text.substr(0, equals);
     const Option* const option = find_option(name);
     if (option == nullptr) return out.note("--" + name, "ignored: not a marathon-lb option");
-    take(*option, equals < text.size() ? std::optional{text.substr(equals + 1)} : std::nullopt);
+    read_values(*option,
+                equals < text.size() ? std::optional{text.substr(equals + 1)} : std::nullopt);
   }
 
-  /// `-sH`, `-mhttp://…`
+  /// Reads short options, such as `-sH` or `-mhttp://…`.
   void read_short(const std::string& letters, ImportDraft& out) {
     for (std::size_t i = 0; i < letters.size(); ++i) {
       const auto* const option = std::ranges::find(kOptions, letters[i], &Option::letter);
       if (option == std::end(kOptions)) {
         return out.note(std::string{'-'} + letters[i], "ignored: not a marathon-lb option");
       }
-      const bool rest = option->takes != Takes::nothing && i + 1 < letters.size();
-      take(*option, rest ? std::optional{letters.substr(i + 1)} : std::nullopt);
-      if (option->takes != Takes::nothing) return;
+      const bool rest = option->arity != Arity::nothing && i + 1 < letters.size();
+      read_values(*option, rest ? std::optional{letters.substr(i + 1)} : std::nullopt);
+      if (option->arity != Arity::nothing) return;
     }
   }
 
   Words words_;
   std::size_t at_ = 0;
-  Given given_;
+  OptionValues given_;
   std::string problem_;
 };
 
-std::string value_of(const Given& given, std::string_view name) {
+std::string value_of(const OptionValues& given, std::string_view name) {
   const auto found = given.find(name);
   return found == given.end() || found->second.empty() ? std::string{} : found->second.back();
 }
 
-void write_credentials(const Given& given, ImportDraft& out) {
+void write_credentials(const OptionValues& given, ImportDraft& out) {
   const std::string both = value_of(given, "auth-credentials");
   const std::string file = value_of(given, "marathon-auth-credential-file");
   if (!both.empty()) {
@@ -194,7 +195,7 @@ void write_credentials(const Given& given, ImportDraft& out) {
   }
 }
 
-void write_marathon(const Given& given, ImportDraft& out) {
+void write_marathon(const OptionValues& given, ImportDraft& out) {
   out.line("[marathon]");
   const auto found = given.find("marathon");
   const Words urls = found == given.end() ? Words{"http://master.mesos:8080"} : found->second;
@@ -210,7 +211,7 @@ void write_marathon(const Given& given, ImportDraft& out) {
   }
 }
 
-void write_edge(const Given& given, ImportDraft& out) {
+void write_edge(const OptionValues& given, ImportDraft& out) {
   out.line("\n[edge]");
   out.set("groups", list_of(given.at("group")));
   if (given.contains("strict-mode")) out.set("strict", "true");
@@ -252,7 +253,8 @@ Result<ImportedConfig, std::string> import_marathon_lb(std::string_view line) {
   write_edge(*given, out);
   for (const auto& [name, values] : *given) {
     const Option& option = *find_option(name);
-    if (!option.needless.empty()) out.note("--" + std::string{name}, std::string{option.needless});
+    if (!option.obsolete_reason.empty())
+      out.note("--" + std::string{name}, std::string{option.obsolete_reason});
   }
   ImportedConfig made = out.finish();
   judge(made, "\n[mesos]\nmasters = [\"http://127.0.0.1:5050\"]\n");

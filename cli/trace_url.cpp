@@ -20,17 +20,17 @@ namespace {
 
 using boost::json::value;
 
-constexpr Duration kAnswerLimit{5'000};
-constexpr std::size_t kMostAsked = 16;  // instances
+constexpr Duration kResponseTimeout{5'000};
+constexpr std::size_t kMaxProbedInstances = 16;  // instances
 
 constexpr unsigned kServerErrors = 500;
 
-/// Which app gets a request.
-struct Way {
-  bool by_host = false;  // or by the service port
-  bool tls = false;      // what the port speaks
+/// The route that a request matches.
+struct RouteMatch {
+  bool by_host = false;  // otherwise by service port
+  bool tls = false;      // the port expects TLS
   std::optional<edge::Route> now;
-  std::optional<edge::Route> wanted;  // if every app had an instance that can serve
+  std::optional<edge::Route> wanted;  // the route if every app were healthy
 };
 
 bool is_port(const value& edge, const char* key, Port port) {
@@ -50,17 +50,17 @@ std::optional<edge::Route> route_in(const edge::Routes& routes, const WebRequest
   return std::nullopt;
 }
 
-Way find_way(const value& edge, const WebRequest& request) {
-  Way way;
-  way.tls = is_port(edge, "https_port", request.port);
-  way.by_host = way.tls || is_port(edge, "http_port", request.port);
-  way.now = route_in(routes_of(edge, true), request, way.by_host);
-  way.wanted = route_in(routes_of(edge), request, way.by_host);
-  return way;
+RouteMatch match_route(const value& edge, const WebRequest& request) {
+  RouteMatch match;
+  match.tls = is_port(edge, "https_port", request.port);
+  match.by_host = match.tls || is_port(edge, "http_port", request.port);
+  match.now = route_in(routes_of(edge, true), request, match.by_host);
+  match.wanted = route_in(routes_of(edge), request, match.by_host);
+  return match;
 }
 
-/// The host that was probably meant; empty: none is like it.
-std::string host_like(const std::string& host, const std::vector<std::string>& hosts) {
+/// Returns a configured host that resembles `host`, or an empty string.
+std::string similar_host(const std::string& host, const std::vector<std::string>& hosts) {
   if (const auto meant = nearest(host, hosts)) return *meant;
   const auto part = std::ranges::find_if(hosts, [&host](const std::string& one) {
     return one.ends_with('.' + host) || host.ends_with('.' + one);
@@ -68,7 +68,7 @@ std::string host_like(const std::string& host, const std::vector<std::string>& h
   return part == hosts.end() ? std::string{} : *part;
 }
 
-std::string why_no_app(const value& edge, const WebRequest& request, bool by_host) {
+std::string explain_missing_route(const value& edge, const WebRequest& request, bool by_host) {
   if (!by_host) {
     return "no app uses port " + std::to_string(request.port.number()) +
            " on this edge node; run `muster edge` to list the routes";
@@ -88,7 +88,7 @@ std::string why_no_app(const value& edge, const WebRequest& request, bool by_hos
     return "no route matches " + request.host + request.path +
            "; routes for this host: " + with_commas(places);
   }
-  const std::string meant = host_like(request.host, hosts);
+  const std::string meant = similar_host(request.host, hosts);
   return "no route matches host " + request.host +
          (meant.empty() ? "; run `muster edge` to list the routes"
                         : "; did you mean " + meant + "?");
@@ -104,7 +104,7 @@ void check_haproxy(const value& edge, Steps& steps) {
       with_error(answers ? text(*haproxy, "version") + " is running" : "not responding", error));
 }
 
-/// The label that leads here, and what it says: "www.example.org/api (HAPROXY_0_VHOST)".
+/// Describes the matching rule and its labels: "www.example.org/api (HAPROXY_0_VHOST)".
 std::string rule_text(const value& app, const WebRequest& request, bool by_host) {
   if (!by_host) return "port " + std::to_string(request.port.number()) + " (service port)";
   const boost::json::array& hosts = list(app, "hosts");
@@ -123,13 +123,13 @@ std::string rule_text(const value& app, const WebRequest& request, bool by_host)
          (path.empty() ? "" : ", " + label + "_PATH") + ")";
 }
 
-void check_rule(const value& edge, const value& app, const WebRequest& request, const Way& way,
-                Steps& steps) {
+void check_rule(const value& edge, const value& app, const WebRequest& request,
+                const RouteMatch& match, Steps& steps) {
   steps.say(Verdict::good, "rule",
-            rule_text(app, request, way.by_host) + " routes to " + text(app, "app"));
-  if (way.now && way.wanted && way.wanted->to != way.now->to) {
+            rule_text(app, request, match.by_host) + " routes to " + text(app, "app"));
+  if (match.now && match.wanted && match.wanted->to != match.now->to) {
     steps.say(Verdict::unknown, "rule",
-              way.wanted->to.app + " would take precedence but has no healthy instance");
+              match.wanted->to.app + " would take precedence but has no healthy instance");
   }
   for (const value& problem : list(edge, "problems")) {
     if (text(problem, "app") != text(app, "app")) continue;
@@ -137,8 +137,8 @@ void check_rule(const value& edge, const value& app, const WebRequest& request, 
   }
 }
 
-/// Where this edge's HAProxy listens, as seen from here.
-Endpoint door_of(const value& edge, const Target& target, Port port) {
+/// Returns the address at which this command can reach HAProxy.
+Endpoint listen_endpoint(const value& edge, const Target& target, Port port) {
   const value* const haproxy = at(edge, "haproxy");
   for (const value& one : haproxy == nullptr ? boost::json::array{} : list(*haproxy, "addresses")) {
     const auto address = IpAddress::parse(std::string{one.get_string()});
@@ -147,10 +147,10 @@ Endpoint door_of(const value& edge, const Target& target, Port port) {
   return {target.daemon.address, port};
 }
 
-/// An app may have an address of its own for its service port.
-Endpoint door_of_port(const value& edge, const value& app, const Target& target, Port port) {
+/// Returns the address of the app's service port, which BIND_ADDR can override.
+Endpoint service_endpoint(const value& edge, const value& app, const Target& target, Port port) {
   const auto own = IpAddress::parse(text(app, "bind_address"));
-  return own && !own->is_unspecified() ? Endpoint{*own, port} : door_of(edge, target, port);
+  return own && !own->is_unspecified() ? Endpoint{*own, port} : listen_endpoint(edge, target, port);
 }
 
 void check_certificate(const value& edge, const WebRequest& request, const Reception& got,
@@ -172,8 +172,8 @@ void check_certificate(const value& edge, const WebRequest& request, const Recep
                 " and will reject it; add a certificate to /etc/muster/certs");
 }
 
-/// What HAProxy makes of the request, with all that it knows and muster does not.
-void check_answer(const value& edge, const Reception& got, Steps& steps) {
+/// Reports HAProxy's actual response, which includes the effect of custom configuration.
+void check_response(const value& edge, const Reception& got, Steps& steps) {
   const std::string sent = got.location.empty() ? "" : " with a redirect to " + got.location;
   steps.check(got.error.empty() && got.status < kServerErrors, "answer",
               got.error.empty() ? "HAProxy returned HTTP " + std::to_string(got.status) + sent +
@@ -186,21 +186,21 @@ void check_answer(const value& edge, const Reception& got, Steps& steps) {
                 " precedes this rule and may change the routing; see the `answer` step");
 }
 
-/// What the port speaks, where else the client is sent, and what it gets there.
+/// Checks the scheme, redirects, certificate and response.
 void check_scheme(const value& edge, const Target& target, const value& app,
-                  const WebRequest& request, const Way& way, const edge::Route& route,
+                  const WebRequest& request, const RouteMatch& match, const edge::Route& route,
                   Steps& steps) {
   const value* const haproxy = at(edge, "haproxy");
   const bool runs = haproxy != nullptr && is_true(*haproxy, "answers");
   const std::string own = text(app, "certificate");
-  const bool tls = way.by_host ? way.tls : !own.empty();
+  const bool tls = match.by_host ? match.tls : !own.empty();
   if (request.https != tls) {
     return steps.say(Verdict::bad, "tls",
                      "port " + std::to_string(request.port.number()) +
                          (tls ? " accepts only HTTPS" : " accepts only plain HTTP"));
   }
-  const bool sent_on = route.to_https && !tls;
-  if (sent_on) {
+  const bool redirected = route.to_https && !tls;
+  if (redirected) {
     steps.say(Verdict::good, "redirect",
               "clients are redirected to https://" + request.host + request.target);
   }
@@ -208,23 +208,23 @@ void check_scheme(const value& edge, const Target& target, const value& app,
     steps.say(Verdict::good, "redirect", "/ redirects to " + route.root_redirect);
   }
   if (!runs || text(app, "mode") != "http") return;
-  const Endpoint door = way.by_host ? door_of(edge, target, request.port)
-                                    : door_of_port(edge, app, target, request.port);
-  const Reception got = knock(door, request, kAnswerLimit);
-  if (sent_on) {
+  const Endpoint listener = match.by_host ? listen_endpoint(edge, target, request.port)
+                                          : service_endpoint(edge, app, target, request.port);
+  const Reception got = knock(listener, request, kResponseTimeout);
+  if (redirected) {
     WebRequest next = request;
     next.https = true;
     next.port = Port::parse(text(*haproxy, "https_port")).value_or(request.port);
-    check_certificate(edge, next, knock(door_of(edge, target, next.port), next, kAnswerLimit),
-                      steps);
+    check_certificate(
+        edge, next, knock(listen_endpoint(edge, target, next.port), next, kResponseTimeout), steps);
   } else if (tls) {
     check_certificate(edge, request, got, steps);
   }
-  check_answer(edge, got, steps);
+  check_response(edge, got, steps);
 }
 
-/// As the app sees it, which may know nothing of the path that it has outside.
-WebRequest seen_by_app(const value& app, WebRequest request) {
+/// Returns the request as the app receives it, after HTTP_BACKEND_PROXYPASS_PATH.
+WebRequest rewrite_for_app(const value& app, WebRequest request) {
   const std::string cut = edge::lower(text(app, "cut_path"));
   if (cut.empty()) return request;
   const boost::json::array& hosts = list(app, "hosts");
@@ -241,11 +241,11 @@ WebRequest seen_by_app(const value& app, WebRequest request) {
 std::vector<HttpTrial> try_instances(const value& app, const std::vector<Endpoint>& instances,
                                      const WebRequest& request) {
   if (text(app, "mode") == "http") {
-    const WebRequest inside = seen_by_app(app, request);
-    return http_try(instances, inside.host_header(), inside.target, kAnswerLimit);
+    const WebRequest inside = rewrite_for_app(app, request);
+    return http_try(instances, inside.host_header(), inside.target, kResponseTimeout);
   }
   std::vector<HttpTrial> out;
-  for (const Probe& probe : connect_to(instances, kAnswerLimit)) {
+  for (const Probe& probe : connect_to(instances, kResponseTimeout)) {
     out.push_back({0, probe.milliseconds, probe.error});
   }
   return out;
@@ -261,7 +261,7 @@ void check_instances(const value& app, const WebRequest& request, Steps& steps) 
   std::vector<std::string> states;
   for (const value& one : all) {
     const auto endpoint = Endpoint::parse(text(one, "endpoint"));
-    if (!endpoint || asked.size() == kMostAsked) continue;
+    if (!endpoint || asked.size() == kMaxProbedInstances) continue;
     asked.push_back(*endpoint);
     states.push_back(text(one, "state"));
   }
@@ -293,17 +293,18 @@ int trace_url(const Target& target, const std::string& url) {
   if (!request) return complain("expected a URL like https://www.example.org/api", kUsage);
   const auto edge = ask_daemon(target, "/v1/edge");
   if (!edge) return report_edge_error(target, edge.error());
-  const Way way = find_way(*edge, *request);
-  const auto& route = way.now ? way.now : way.wanted;
+  const RouteMatch match = match_route(*edge, *request);
+  const auto& route = match.now ? match.now : match.wanted;
   const value* const app = route ? find_app(*edge, route->to) : nullptr;
   if (app == nullptr) {
     const std::string unknown = not_known_yet(target);
-    return complain(unknown.empty() ? why_no_app(*edge, *request, way.by_host) : unknown);
+    return complain(unknown.empty() ? explain_missing_route(*edge, *request, match.by_host)
+                                    : unknown);
   }
   Steps steps{target.json};
   check_haproxy(*edge, steps);
-  check_rule(*edge, *app, *request, way, steps);
-  check_scheme(*edge, target, *app, *request, way, *route, steps);
+  check_rule(*edge, *app, *request, match, steps);
+  check_scheme(*edge, target, *app, *request, match, *route, steps);
   check_instances(*app, *request, steps);
   return steps.finish();
 }

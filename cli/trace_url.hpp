@@ -6,8 +6,8 @@
 
 namespace muster::cli {
 
-/// Follows a request from outside through this node's edge: to its rule, its certificate, its app
-/// and each instance. kTrouble: some step is not right.
+/// Traces a request through this node's ingress: the route, the certificate, the app and each
+/// instance. Returns kTrouble if any step fails.
 int trace_url(const Target&, const std::string& url);
 
 }  // namespace muster::cli

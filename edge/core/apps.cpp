@@ -6,10 +6,10 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::string_view kInstance = ".instance-";
-constexpr std::size_t kUuid = 36;
-constexpr std::string_view kUsual =
-    "marathon";  // a framework whose apps need no more than their id
+constexpr std::string_view kInstanceMarker = ".instance-";
+constexpr std::size_t kUuidLength = 36;
+constexpr std::string_view kDefaultFramework =
+    "marathon";  // its app names never get the framework name as a suffix
 
 const Labels& labels_of(const Task& task) {
   return task.app ? task.app->labels : *task.edge_labels;
@@ -19,13 +19,13 @@ bool can_serve(const Task& task) {
   return backend_weight(task).value_or(0) > 0;
 }
 
-/// Of a pod's task: the name of its container. Ids are `shop_pod.instance-<uuid>.web`, those of
-/// apps `shop_web.instance-<uuid>._app.1`.
+/// Returns the container name of a pod's task, or an empty string. Pod task IDs have the form
+/// `shop_pod.instance-<uuid>.web`, and app task IDs `shop_web.instance-<uuid>._app.1`.
 std::string_view container_of(const TaskId& task) {
   const std::string_view id = task.str();
-  const std::size_t mark = id.rfind(kInstance);
+  const std::size_t mark = id.rfind(kInstanceMarker);
   if (mark == std::string_view::npos) return {};
-  const std::size_t end = mark + kInstance.size() + kUuid;
+  const std::size_t end = mark + kInstanceMarker.size() + kUuidLength;
   if (id.size() <= end + 1 || id[end] != '.') return {};
   const std::string_view rest = id.substr(end + 1, id.find('.', end + 1) - end - 1);
   return rest.starts_with('_') ? std::string_view{} : rest;
@@ -35,15 +35,15 @@ std::string id_of(const Task& task) {
   if (task.app) return task.app->id;
   std::string id{task_prefix(task.id)};
   if (id.empty()) return '/' + task.name;
-  std::ranges::replace(id, '_', '/');  // an id of Marathon's has none of these
+  std::ranges::replace(id, '_', '/');  // Marathon app IDs contain no underscores
   if (const std::string_view container = container_of(task.id); !container.empty()) {
     id.append("/").append(container);
   }
   return '/' + id;
 }
 
-/// A loopback address leads each client to itself. It is meant so where the agent has no other:
-/// then all of the cluster is on one machine.
+/// Returns the address at which HAProxy reaches the port. A loopback address is accepted only if it
+/// is the agent's own address, as in a single-machine cluster.
 const Endpoint* endpoint_of(const Task& task, const TaskPort& port) {
   for (const Endpoint& at : port.endpoints) {
     if (!at.address.is_unicast()) continue;
@@ -55,7 +55,7 @@ const Endpoint* endpoint_of(const Task& task, const TaskPort& port) {
   return nullptr;
 }
 
-std::set<Endpoint> serving_of(const std::vector<Instance>& instances) {
+std::set<Endpoint> serving_endpoints(const std::vector<Instance>& instances) {
   std::set<Endpoint> up;
   std::set<Endpoint> any;
   for (const Instance& one : instances) {
@@ -90,33 +90,34 @@ void add_instances(const Tasks& tasks, const std::set<TaskId>& resting, ServedPo
 
 }  // namespace
 
-Apps::Key Apps::key_of_app(const Task& task) {
+Apps::Key Apps::app_key_of(const Task& task) {
   return {task.framework_id, id_of(task)};
 }
 
 // Two frameworks may have an app of the same id.
-std::string Apps::free_name(const Key& key, const Task& task) const {
+std::string Apps::unique_name(const Key& key, const Task& task) const {
   if (!names_.contains(key.id)) return key.id;
   std::string name = key.id + '@' + task.framework_name;
-  return names_.contains(name) || task.framework_name == kUsual ? key.id + '@' + key.framework.str()
-                                                                : name;
+  return names_.contains(name) || task.framework_name == kDefaultFramework
+             ? key.id + '@' + key.framework.str()
+             : name;
 }
 
-/// A task's labels never change. But a muster of before there were edges leaves them out when it
-/// tells what runs.
-std::shared_ptr<const Task> Apps::with_labels(std::shared_ptr<const Task> task) const {
+/// Restores a task's labels if a publisher that predates the ingress omitted them. This is safe
+/// because task labels never change.
+std::shared_ptr<const Task> Apps::with_known_labels(std::shared_ptr<const Task> task) const {
   if (task == nullptr || task->app || task->edge_labels) return task;
-  const auto app = apps_.find(key_of_app(*task));
+  const auto app = apps_.find(app_key_of(*task));
   if (app == apps_.end()) return task;
   const auto known = app->second.tasks.find(key_of(*task));
   if (known == app->second.tasks.end() || !known->second->edge_labels) return task;
-  Task whole = *task;
-  whole.edge_labels = known->second->edge_labels;
-  return std::make_shared<const Task>(std::move(whole));
+  Task labeled = *task;
+  labeled.edge_labels = known->second->edge_labels;
+  return std::make_shared<const Task>(std::move(labeled));
 }
 
-void Apps::forget(const Task& task, std::set<Key>& touched) {
-  const Key key = key_of_app(task);
+void Apps::remove_task(const Task& task, std::set<Key>& touched) {
+  const Key key = app_key_of(task);
   const auto app = apps_.find(key);
   if (app != apps_.end() && app->second.tasks.erase(key_of(task)) > 0) touched.insert(key);
 }
@@ -124,13 +125,13 @@ void Apps::forget(const Task& task, std::set<Key>& touched) {
 void Apps::apply(const ClusterDelta& delta) {
   std::set<Key> touched;
   for (const Change<Task>& change : delta.tasks) {
-    const std::shared_ptr<const Task> task = with_labels(change.after);
-    if (change.before) forget(*change.before, touched);
+    const std::shared_ptr<const Task> task = with_known_labels(change.after);
+    if (change.before) remove_task(*change.before, touched);
     if (task == nullptr || labels_of(*task).empty()) continue;
-    Key key = key_of_app(*task);
+    Key key = app_key_of(*task);
     App& app = apps_[key];
     if (app.name.empty()) {
-      app.name = free_name(key, *task);
+      app.name = unique_name(key, *task);
       names_.emplace(app.name, key);
     }
     app.tasks.insert_or_assign(key_of(*task), task);
@@ -142,21 +143,21 @@ void Apps::apply(const ClusterDelta& delta) {
     const std::string before = app->second.rules.name;
     if (!before.empty()) names.insert(before);
     if (app->second.tasks.empty()) {
-      together_[before].erase(key);
+      members_[before].erase(key);
       names_.erase(app->second.name);
       apps_.erase(app);
       continue;
     }
     read(app->second);
     const std::string& now = app->second.rules.name;
-    if (now != before && !before.empty()) together_[before].erase(key);
-    together_[now].insert(key);
+    if (now != before && !before.empty()) members_[before].erase(key);
+    members_[now].insert(key);
     names.insert(now);
   }
   for (const std::string& name : names) refresh(name);
 }
 
-// The labels that most of the serving instances have; of equally many the greater ones.
+// Uses the labels of the majority of healthy instances. Ties go to the greater label set.
 void Apps::read(App& app) const {
   const bool some =
       std::ranges::any_of(app.tasks, [](const auto& entry) { return can_serve(*entry.second); });
@@ -168,8 +169,8 @@ void Apps::read(App& app) const {
   std::map<const Labels*, Votes, decltype(less)> votes{less};
   for (const auto& [key, task] : app.tasks) {
     if (some && !can_serve(*task)) continue;
-    Votes& votes_of = votes[&labels_of(*task)];
-    if (votes_of.count++ == 0) votes_of.first = task.get();
+    Votes& tally = votes[&labels_of(*task)];
+    if (tally.count++ == 0) tally.first = task.get();
   }
   auto most = votes.begin();
   for (auto at = votes.begin(); at != votes.end(); ++at) {
@@ -179,7 +180,7 @@ void Apps::read(App& app) const {
   app.rules = read_rules(app.name, *most->first, task.app->service_ports, task.ports, scope_);
 }
 
-// Apps of one name are the versions of one: the oldest says what holds for all.
+// Apps with the same name are versions of one app, and the oldest version's rules apply to all.
 Apps::Merged Apps::merge(const std::set<Key>& keys) const {
   if (keys.empty()) return {};
   std::vector<Version> versions;
@@ -197,16 +198,16 @@ Apps::Merged Apps::merge(const std::set<Key>& keys) const {
   for (const PortRules& port : out.rules.ports) {
     ServedPort served{port, {}, {}};
     for (const Tasks* some : tasks) add_instances(*some, resting, served);
-    served.serving = serving_of(served.instances);
+    served.serving = serving_endpoints(served.instances);
     out.ports.emplace(AppPort{out.rules.name, port.index}, std::move(served));
   }
   return out;
 }
 
 void Apps::refresh(const std::string& name) {
-  const auto keys = together_.find(name);
+  const auto keys = members_.find(name);
   Merged now = merge(keys->second);
-  if (keys->second.empty()) together_.erase(keys);
+  if (keys->second.empty()) members_.erase(keys);
   for (auto at = ports_.lower_bound({name, 0}); at != ports_.end() && at->first.app == name;) {
     const bool stays = now.ports.contains(at->first);
     if (!stays) changed_.insert(at->first);

@@ -1,12 +1,11 @@
 #pragma once
 
-// From the cluster's tasks to what is reached from outside: ports of apps with the instances that
-// serve them, and the routes that lead there.
+// Groups the cluster's tasks into apps, and derives each app's exposed ports, instances and routes.
 //
-// Tasks belong to one app if framework and app id are the same. While they have different labels,
-// as in a deploy that Marathon has not told of, those of most of its serving instances hold: so all
-// edges agree without a word. An app has routes while an instance of it can serve, as marathon-lb
-// has it; its backend it keeps for as long as there are tasks.
+// Tasks with the same framework and app ID belong to one app. If their labels differ, as during a
+// deployment without Marathon data, the labels of most healthy instances apply, so all edge nodes
+// agree without coordination. As in marathon-lb, an app has routes only while it has a healthy
+// instance. It keeps its backend as long as it has tasks.
 
 #include <compare>
 #include <map>
@@ -26,17 +25,17 @@ namespace muster::edge {
 struct Instance {
   TaskKey task;
   Endpoint at;
-  bool fit = false;    // it runs, and no check speaks against it
-  bool down = false;   // its host does not answer
-  bool rests = false;  // a newer version's instance is in its place
+  bool fit = false;    // running, and not failing a health check
+  bool down = false;   // its host is unreachable
+  bool rests = false;  // drained in favor of a newer version's instance
   friend auto operator<=>(const Instance&, const Instance&) = default;
 };
 
 struct ServedPort {
   PortRules rules;
-  std::vector<Instance> instances;  // in the order of their tasks
-  /// Those that get requests. Hosts that are down count only where nobody else is left: then it is
-  /// more likely the look that is wrong.
+  std::vector<Instance> instances;  // sorted by task
+  /// The endpoints that receive requests. Unreachable hosts are included only if no other instance
+  /// remains, because failure detection is then more likely to be wrong.
   std::set<Endpoint> serving;
   friend bool operator==(const ServedPort&, const ServedPort&) = default;
 };
@@ -50,11 +49,11 @@ class Apps {
   const std::map<AppPort, ServedPort>& ports() const noexcept { return ports_; }
   const Routes& routes() const noexcept { return routes_; }
   Routes& routes() noexcept { return routes_; }
-  /// By name of the app.
+  /// Returns the label problems by app name.
   const std::map<std::string, std::vector<LabelProblem>>& problems() const noexcept {
     return problems_;
   }
-  /// Ports that are new, others or gone since the last call.
+  /// Returns the ports that were added, changed or removed since the last call.
   std::set<AppPort> take_changed() { return std::exchange(changed_, {}); }
 
  private:
@@ -65,21 +64,21 @@ class Apps {
   };
   using Tasks = std::map<TaskKey, std::shared_ptr<const Task>>;
   struct App {
-    std::string name;  // by which it is told from all others
+    std::string name;  // unique among all frameworks
     Tasks tasks;
     AppRules rules;
   };
 
-  /// What apps of one name have together.
+  /// The combined rules and instances of apps that share a name.
   struct Merged {
     AppRules rules;
     std::map<AppPort, ServedPort> ports;
   };
 
-  static Key key_of_app(const Task&);
-  std::string free_name(const Key&, const Task&) const;
-  std::shared_ptr<const Task> with_labels(std::shared_ptr<const Task>) const;
-  void forget(const Task&, std::set<Key>& touched);
+  static Key app_key_of(const Task&);
+  std::string unique_name(const Key&, const Task&) const;
+  std::shared_ptr<const Task> with_known_labels(std::shared_ptr<const Task>) const;
+  void remove_task(const Task&, std::set<Key>& touched);
   void read(App&) const;
   Merged merge(const std::set<Key>&) const;
   void refresh(const std::string& name);
@@ -87,8 +86,8 @@ class Apps {
 
   Scope scope_;
   std::map<Key, App> apps_;
-  std::map<std::string, Key> names_;               // App::name
-  std::map<std::string, std::set<Key>> together_;  // by AppRules::name
+  std::map<std::string, Key> names_;              // App::name
+  std::map<std::string, std::set<Key>> members_;  // by AppRules::name
   std::map<AppPort, ServedPort> ports_;
   std::map<std::string, std::vector<LabelProblem>> problems_;
   std::set<AppPort> changed_;

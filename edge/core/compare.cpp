@@ -11,12 +11,12 @@
 namespace muster::edge {
 namespace {
 
-using Places = std::map<std::string, std::set<std::string>>;  // paths by host
+using PathsByHost = std::map<std::string, std::set<std::string>>;  // paths by host
 
-/// Each path where something else may begin.
-void add_places(const Routes& routes, Places& out) {
+/// Adds every path prefix at which the routing can change.
+void add_route_prefixes(const Routes& routes, PathsByHost& out) {
   for (const auto& entry : routes.paths()) {
-    const auto parts = split(entry.first, ">");  // the host, perhaps with its path; a zone; a path
+    const auto parts = split(entry.first, ">");  // host with optional path, zone, path
     const std::string_view first = parts.front();
     const std::size_t slash = std::min(first.find('/'), first.size());
     auto& paths = out[std::string{first.substr(0, slash)}];
@@ -28,26 +28,26 @@ void add_places(const Routes& routes, Places& out) {
 
 class Comparer {
  public:
-  Comparer(const OldConfig& there, const Routes& here) : there_{there}, here_{here} {
+  Comparer(const OldConfig& there, const Routes& here) : marathon_lb_{there}, muster_{here} {
     for (const auto& [bind, port] : here.ports()) service_ports_.emplace(port, bind.port);
   }
 
   std::vector<Difference> compare() && {
-    Places places;
-    add_places(there_.routes, places);
-    add_places(here_, places);
+    PathsByHost places;
+    add_route_prefixes(marathon_lb_.routes, places);
+    add_route_prefixes(muster_, places);
     for (const auto& [host, paths] : places) {
       for (const std::string& path : paths) compare_request(host, path);
     }
     std::set<Bind> binds;
-    for (const auto& entry : there_.routes.ports()) binds.insert(entry.first);
-    for (const auto& entry : here_.ports()) binds.insert(entry.first);
+    for (const auto& entry : marathon_lb_.routes.ports()) binds.insert(entry.first);
+    for (const auto& entry : muster_.ports()) binds.insert(entry.first);
     for (const Bind& bind : binds) compare_bind(bind);
     return std::move(out_);
   }
 
  private:
-  /// Where nobody knows its service port here, it is taken for the one that is told there.
+  /// Returns marathon-lb's name for the port. An unknown service port is assumed to match `there`.
   std::string name_of(const AppPort& port, std::string_view there) const {
     const auto known = service_ports_.find(port);
     if (known != service_ports_.end()) return old_name(port.app, known->second);
@@ -57,8 +57,8 @@ class Comparer {
   }
 
   void compare_request(const std::string& host, const std::string& path) {
-    const Route* const there = there_.routes.find(host, path);
-    const Route* const here = here_.find(host, path);
+    const Route* const there = marathon_lb_.routes.find(host, path);
+    const Route* const here = muster_.find(host, path);
     Difference found{host + path, {}, {}, false, false};
     if (there != nullptr) {
       found.there = there->to.app;
@@ -76,8 +76,8 @@ class Comparer {
       const auto found = routes.ports().find(bind);
       return found == routes.ports().end() ? nullptr : &found->second;
     };
-    const AppPort* const there = look(there_.routes);
-    const AppPort* const here = look(here_);
+    const AppPort* const there = look(marathon_lb_.routes);
+    const AppPort* const here = look(muster_);
     const std::string name = there == nullptr ? std::string{} : there->app;
     const std::string address = bind.address ? bind.address->to_string() : std::string{};
     add({address + ':' + std::to_string(bind.port.number()), name,
@@ -90,8 +90,8 @@ class Comparer {
     }
   }
 
-  const OldConfig& there_;
-  const Routes& here_;
+  const OldConfig& marathon_lb_;
+  const Routes& muster_;
   std::map<AppPort, Port> service_ports_;
   std::vector<Difference> out_;
 };

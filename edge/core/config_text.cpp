@@ -10,28 +10,28 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::string_view kHead =
+constexpr std::string_view kFileHeader =
     "# Written by muster, and again with each change. What is yours goes into "
     "/etc/muster/edge.d.\n";
 constexpr std::string_view kDescription = "  description muster-";
 
-/// marathon-lb's limits, but for retries, and for keep-alive: balancers in front of it, like
-/// Amazon's, keep idle connections for 60 s.
-constexpr std::string_view kTimes =
+/// marathon-lb's timeouts. The keep-alive timeout in defaults() is longer than marathon-lb's,
+/// because external load balancers such as Amazon's keep idle connections for 60 s.
+constexpr std::string_view kTimeoutLines =
     "  timeout connect 3s\n"
     "  timeout client 30s\n"
     "  timeout server 30s\n"
     "  timeout tunnel 1h\n"
     "  timeout queue 30s\n"
     "  option redispatch 1\n"
-    // All of them may have ended but one before muster has heard of it: see backend_text().
+    // All instances but one may have terminated before muster notices; see backend_text().
     "  retries 10\n";
 
 std::string global_lines(const MainSettings& settings) {
   return "  stats socket " + settings.stats_socket +
-         // One thread is enough to wake for a command.
+         // Only one thread needs to wake up for a command.
          " mode 660 level admin expose-fd listeners thread 1\n"
-         // What is left of an old process's connections ends by then.
+         // Closes the remaining connections of an old process.
          "  hard-stop-after 30m\n"
          "  mworker-max-reloads 10\n"
          "  ssl-default-bind-options ssl-min-ver TLSv1.2\n"
@@ -42,12 +42,13 @@ std::string global_lines(const MainSettings& settings) {
          settings.additions.global;
 }
 
-/// Backends have their own: HAProxy takes no defaults with rules for frontends and backends alike.
+/// Backends have a separate section, because HAProxy rejects defaults with rules that both
+/// frontends and backends use.
 std::string defaults(const MainSettings& settings) {
   const std::string owners = settings.folder + '/' + std::string{kOwnersMap};
   const std::string app = "%[be_name,map_str(" + owners + ",-),field(1,|)]";
-  const std::string times = std::string{kTimes} + settings.additions.defaults;
-  // Without a place for the log HAProxy complains of its format.
+  const std::string times = std::string{kTimeoutLines} + settings.additions.defaults;
+  // HAProxy warns about a log format if there is no log target.
   const bool logs = settings.additions.defaults.find("log ") != std::string::npos;
   return "\ndefaults muster_http\n"
          "  mode http\n"
@@ -63,7 +64,7 @@ std::string defaults(const MainSettings& settings) {
          times +
          "  option forwardfor\n"
          "  http-request set-header X-Forwarded-Port %[dst_port]\n"
-         // What has not been sent, or may be sent twice, another instance gets.
+         // Another instance receives requests that were not sent or are safe to repeat.
          "  retry-on conn-failure empty-response\n"
          "  http-request disable-l7-retry unless METH_GET\n"
          "  dynamic-cookie-key muster\n"
@@ -75,7 +76,7 @@ std::string defaults(const MainSettings& settings) {
                : "");
 }
 
-/// Of requests that came by TLS, whichever app gets them.
+/// Returns the rules for all requests that arrive over TLS.
 std::string tls_lines(const MainSettings& settings) {
   return "  http-request set-header X-Forwarded-Proto https\n"
          "  http-response set-header Strict-Transport-Security max-age=15768000 if { "
@@ -83,9 +84,9 @@ std::string tls_lines(const MainSettings& settings) {
          settings.folder + '/' + std::string{kOwnersMap} + "),field(2,|) -m found }\n";
 }
 
-/// RFC 8555, 8.3: the answer is the token, a dot, and the account's thumbprint. So no edge has to
-/// be told of a challenge, and it does not matter which of them is asked. No regular expression:
-/// where memory cannot be written and executed, as in muster's unit, HAProxy refuses to read one.
+/// Responds to ACME challenges with the token, a dot and the account thumbprint (RFC 8555 §8.3), so
+/// any edge node can respond without knowing the challenge. The rule avoids regular expressions,
+/// which HAProxy cannot compile under the MemoryDenyWriteExecute of muster's unit.
 std::string acme_line(const std::string& thumbprint) {
   if (thumbprint.empty()) return {};
   return "  http-request return status 200 content-type text/plain hdr X-Content-Type-Options "
@@ -95,7 +96,7 @@ std::string acme_line(const std::string& thumbprint) {
          "!{ path,field(5,/) -m found }\n";
 }
 
-/// Ports 80 and 443 have a frontend each, so that no request pays for the question which it is.
+/// Ports 80 and 443 have separate frontends, so that no request needs a rule to test its scheme.
 std::string http_frontend(const MainSettings& settings, const ServicePorts& ports, bool tls,
                           const std::string& guards) {
   const auto port = Port::from(tls ? settings.https : settings.http);
@@ -122,8 +123,8 @@ std::string app_ids_frontend(const MainSettings& settings, const ServicePorts& p
          std::string{kAppsMap} + ")]\n";
 }
 
-/// "10000-10002" and "10004-10100": the range without what others open.
-std::vector<std::string> pieces_of(const PortRange& range, const std::set<Port>& without) {
+/// Splits the range around the excluded ports: "10000-10002" and "10004-10100".
+std::vector<std::string> split_range(const PortRange& range, const std::set<Port>& without) {
   std::vector<std::string> out;
   if (range.first == 0) return out;
   unsigned first = range.first;
@@ -137,7 +138,7 @@ std::vector<std::string> pieces_of(const PortRange& range, const std::set<Port>&
 }
 
 std::string tcp_frontend(const MainSettings& settings, const ServicePorts& open) {
-  std::vector<std::string> ports = pieces_of(settings.ports, open.apart);
+  std::vector<std::string> ports = split_range(settings.ports, open.apart);
   for (const Port port : open.more) ports.push_back(std::to_string(port.number()));
   std::string out;
   for (const Bind& bind : open.taken) {
@@ -153,7 +154,7 @@ std::string tcp_frontend(const MainSettings& settings, const ServicePorts& open)
          '/' + std::string{kPortsMap} + ")]\n";
 }
 
-/// HAProxy knows those maps alone that some line names. Nobody is led here.
+/// HAProxy loads only maps that a rule refers to. This backend receives no requests.
 std::string maps_section(const std::string& folder) {
   std::string out = "\nbackend muster_maps from muster_http\n";
   for (const std::string_view map :
@@ -164,14 +165,14 @@ std::string maps_section(const std::string& folder) {
   return out;
 }
 
-/// The operator's take the defaults that stand in front of them.
+/// The operator's sections inherit the defaults section that precedes them.
 std::string sections(const MainSettings& settings) {
   if (settings.additions.sections.empty()) return {};
-  return "\ndefaults muster_others\n  mode http\n" + std::string{kTimes} +
+  return "\ndefaults muster_others\n  mode http\n" + std::string{kTimeoutLines} +
          settings.additions.defaults + settings.additions.sections;
 }
 
-bool stands_as_it_is(char c) {
+bool is_unreserved(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
          std::string_view{"-._~/@"}.find(c) != std::string_view::npos;
 }
@@ -179,13 +180,13 @@ bool stands_as_it_is(char c) {
 std::string escaped_id(std::string_view app) {
   std::string out;
   for (const char c : app) {
-    if (stands_as_it_is(c)) {
+    if (is_unreserved(c)) {
       out += c;
       continue;
     }
     constexpr std::string_view kHex = "0123456789abcdef";
-    const auto octet = static_cast<unsigned char>(c);
-    out.append(1, '%').append(1, kHex[octet >> 4]).append(1, kHex[octet & 15]);
+    const auto byte = static_cast<unsigned char>(c);
+    out.append(1, '%').append(1, kHex[byte >> 4]).append(1, kHex[byte & 15]);
   }
   return out;
 }
@@ -198,11 +199,12 @@ std::string main_text(const MainSettings& settings, const ServicePorts& ports,
       global_lines(settings) + defaults(settings) + http_frontend(settings, ports, false, guards) +
       http_frontend(settings, ports, true, guards) + app_ids_frontend(settings, ports) +
       tcp_frontend(settings, ports) + maps_section(settings.folder) + sections(settings);
-  return std::string{kHead} + "global\n" + std::string{kDescription} + digest(rest) + '\n' + rest;
+  return std::string{kFileHeader} + "global\n" + std::string{kDescription} + digest(rest) + '\n' +
+         rest;
 }
 
 bool is_main_text(std::string_view text) {
-  return text.starts_with(kHead);
+  return text.starts_with(kFileHeader);
 }
 
 std::set<Bind> read_binds(std::string_view text) {
@@ -215,12 +217,13 @@ std::set<Bind> read_binds(std::string_view text) {
     where = where.substr(0, where.find_first_of(" \n"));
     const std::size_t colon = where.rfind(':');
     if (colon == std::string_view::npos) continue;
-    // In the main file a port is opened on all addresses of the edge. So it is in an app's own
-    // section, unless the app names one: both look alike.
+    // The main file binds each port on all edge addresses. An app's section does the same unless it
+    // sets BIND_ADDR, and the text does not show which case applies.
     const auto address = main ? std::nullopt : IpAddress::parse(where.substr(0, colon));
     const std::string_view ports = where.substr(colon + 1);
     const auto first = Port::parse(ports.substr(0, ports.find('-')));
-    const auto last = Port::parse(ports.substr(ports.find('-') + 1));  // without one: the same
+    const auto last =
+        Port::parse(ports.substr(ports.find('-') + 1));  // equals `first` for a single port
     if (!first || !last) continue;
     for (std::size_t number = first->number(); number <= last->number(); ++number) {
       binds.insert({*Port::from(number), {}});
@@ -247,7 +250,7 @@ std::string backend_text(const std::string& name, std::size_t slots,
   const Kind kind = ordinary ? ordinary->kind : Kind{rules->mode, rules->balance, rules->sticky};
   if (!ordinary) {
     own = section_text(*rules, name);
-    // Without the file HAProxy would not start.
+    // HAProxy does not start if the certificate file is missing.
     const std::string& file = rules->own.certificate;
     if (file.empty() || settings.certificate_files.contains(file)) {
       binds = own_bind_lines(*rules, settings.addresses, settings.certificates);
@@ -259,7 +262,7 @@ std::string backend_text(const std::string& name, std::size_t slots,
   if (ordinary && kind.balance == Balance::least_connections) out += "  balance leastconn\n";
   if (http && kind.sticky) out += "  cookie mesosphere_server_id insert indirect nocache dynamic\n";
   out += own.backend;
-  // A request may meet each instance before it fails.
+  // A connection may be attempted to every instance before the request fails.
   if (slots > kSpareSlots) out += "  retries " + std::to_string(slots) + '\n';
   std::size_t slot = 0;
   for (const Endpoint& at : instances) {
@@ -330,12 +333,12 @@ std::optional<AppPort> parse_owner(std::string_view text) {
       port.app += text[i];
       continue;
     }
-    unsigned octet = 0;
+    unsigned byte = 0;
     const char* const digits = text.data() + i + 1;
-    if (colon - i < 3 || std::from_chars(digits, digits + 2, octet, 16).ptr != digits + 2) {
+    if (colon - i < 3 || std::from_chars(digits, digits + 2, byte, 16).ptr != digits + 2) {
       return std::nullopt;
     }
-    port.app += static_cast<char>(static_cast<unsigned char>(octet));
+    port.app += static_cast<char>(static_cast<unsigned char>(byte));
     i += 2;
   }
   return port;

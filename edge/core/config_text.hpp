@@ -1,8 +1,6 @@
 #pragma once
 
-// HAProxy's configuration: one file for what all apps share, and one for each backend, so that a
-// change of an instance writes a few lines. All of it is made from values that have been parsed. No
-// label's text gets here as it is.
+// Generates HAProxy's configuration from parsed values. Label text is never copied verbatim.
 
 #include <cstdint>
 #include <map>
@@ -20,17 +18,17 @@ namespace muster::edge {
 
 inline constexpr std::string_view kMainFile = "haproxy.cfg";
 inline constexpr std::string_view kBackendsFolder = "backends";
-/// Service ports → backends, ids of apps → backends, and backends → the ports of apps that have
-/// them.
+/// The maps from service ports to backends, from app IDs to backends, and from backends to the app
+/// ports that own them.
 inline constexpr std::string_view kPortsMap = "ports.map";
 inline constexpr std::string_view kAppsMap = "apps.map";
 inline constexpr std::string_view kOwnersMap = "owners.map";
 
-/// What the operator adds: lines for sections that are muster's, and sections by themselves.
+/// The operator's configuration: lines for muster's sections, and complete sections.
 struct Additions {
   std::string global;
   std::string defaults;
-  std::string http;  // in front of the routes of the http frontend
+  std::string http;  // precedes the routes of the HTTP frontends
   std::string tcp;
   std::string sections;
   friend bool operator==(const Additions&, const Additions&) = default;
@@ -46,17 +44,17 @@ struct PortRange {
 };
 
 struct MainSettings {
-  std::string folder;                // where these files are
-  std::string stats_socket;          // where HAProxy shall listen for commands
-  std::vector<IpAddress> addresses;  // that are listened on
+  std::string folder;                // directory of the generated files
+  std::string stats_socket;          // path of HAProxy's runtime API
+  std::vector<IpAddress> addresses;  // listen addresses
   std::uint16_t http = 80;           // ports; 0: none
   std::uint16_t https = 443;
-  std::uint16_t app_ids = 0;                // where the header X-Marathon-App-Id chooses the app
+  std::uint16_t app_ids = 0;                // port that routes by X-Marathon-App-Id
   std::string crt_list;                     // empty: there are no certificates yet, and no https
-  std::string certificates;                 // the folder where apps' own ones are
-  std::set<std::string> certificate_files;  // that are there
-  std::string acme_thumbprint;  // of the account whose challenges are answered; empty: none are
-  PortRange ports;              // service ports that are always bound
+  std::string certificates;                 // directory of the SSL_CERT files
+  std::set<std::string> certificate_files;  // the files in that directory
+  std::string acme_thumbprint;              // ACME account; empty disables responses to challenges
+  PortRange ports;                          // service ports that are always bound
   Additions additions;
 
   /// The edge has that port for itself: it can be no app's.
@@ -66,21 +64,22 @@ struct MainSettings {
   friend bool operator==(const MainSettings&, const MainSettings&) = default;
 };
 
-/// Which service ports are opened, beside those of the range.
+/// The service ports to bind in addition to the range, and the ports to omit.
 struct ServicePorts {
-  std::set<Port> more;   // one by one
-  std::set<Port> apart;  // of the range, but opened by their apps' own sections, or taken
+  std::set<Port> more;   // outside the range
+  std::set<Port> apart;  // in the range, but bound by an app's section or in use
   std::set<Bind> taken;  // by other programs, so that HAProxy would not start with them
 };
 
-/// `guards`: of apps with passwords, the lines that they need where requests come in. Says of
-/// itself, as the description that HAProxy shows, which text it is.
+/// Returns the main configuration file. `guards` are the SectionText::frontend lines of all apps.
+/// The file's `description`, which HAProxy reports, is a digest of its content.
 std::string main_text(const MainSettings&, const ServicePorts&, const std::string& guards);
-/// Whether muster has written that text.
+/// Returns true if muster generated the text.
 bool is_main_text(std::string_view text);
-/// What such a text opens, or that of a backend which has a port of its own, and more: see there.
+/// Returns the ports that a generated file binds. The result may contain extra entries for an app's
+/// section.
 std::set<Bind> read_binds(std::string_view text);
-/// That description.
+/// Returns the description of a main configuration file.
 std::string mark_of(std::string_view main_text);
 
 /// The section of an ordinary backend, or of one of its own where `rules` say so. The instances are
@@ -89,16 +88,16 @@ std::string backend_text(const std::string& name, std::size_t slots,
                          const std::set<Endpoint>& instances, const PortRules* rules,
                          const MainSettings&);
 
-/// What a HAProxy has that starts with such sections.
+/// Returns the backends and slots that HAProxy has after loading the text.
 Backends read_backends(std::string_view text);
 
 std::string map_text(const std::map<std::string, std::string>&);
 std::map<std::string, std::string> read_map_text(std::string_view text);
 
-/// "/shop/web:0", and in kOwnersMap "|h" behind it for HSTS. Anything but letters, digits and
-/// "-._~/@" is escaped as in URLs.
+/// Returns the kOwnersMap value: "/shop/web:0", followed by "|h" for HSTS. Characters other than
+/// letters, digits and "-._~/@" are percent-encoded.
 std::string owner_text(const AppPort&, bool hsts);
-/// "/shop/web" as kAppsMap has it: in lower case, and escaped in the same way.
+/// Returns the kAppsMap key: the app ID in lower case, encoded in the same way.
 std::string app_key(std::string_view app);
 std::optional<AppPort> parse_owner(std::string_view text);
 

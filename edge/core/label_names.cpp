@@ -64,30 +64,30 @@ constexpr auto kTemplates =
                                      "TCP_BACKEND_NETWORK_ALLOWED_ACL",
                                      "USERLIST_HEAD"});
 
-struct Instead {
+struct Replacement {
   std::string_view line;
   std::string_view label;
 };
-constexpr auto kInstead =
-    std::to_array<Instead>({{"bind", "BIND_OPTIONS"},
-                            {"cookie", "STICKY"},
-                            {"http-request replace-", "HTTP_BACKEND_PROXYPASS_PATH"},
-                            {"http-request set-path", "HTTP_BACKEND_PROXYPASS_PATH"},
-                            {"http-request set-uri", "HTTP_BACKEND_PROXYPASS_PATH"},
-                            {"http-response replace-", "HTTP_BACKEND_REVPROXY_PATH"},
-                            {"mode", "MODE"},
-                            {"redirect", "HTTP_BACKEND_REDIR"},
-                            {"reqirep", "HTTP_BACKEND_PROXYPASS_PATH"},
-                            {"reqrep", "HTTP_BACKEND_PROXYPASS_PATH"},
-                            {"rspirep", "HTTP_BACKEND_REVPROXY_PATH"},
-                            {"rsprep", "HTTP_BACKEND_REVPROXY_PATH"}});
+constexpr auto kReplacements =
+    std::to_array<Replacement>({{"bind", "BIND_OPTIONS"},
+                                {"cookie", "STICKY"},
+                                {"http-request replace-", "HTTP_BACKEND_PROXYPASS_PATH"},
+                                {"http-request set-path", "HTTP_BACKEND_PROXYPASS_PATH"},
+                                {"http-request set-uri", "HTTP_BACKEND_PROXYPASS_PATH"},
+                                {"http-response replace-", "HTTP_BACKEND_REVPROXY_PATH"},
+                                {"mode", "MODE"},
+                                {"redirect", "HTTP_BACKEND_REDIR"},
+                                {"reqirep", "HTTP_BACKEND_PROXYPASS_PATH"},
+                                {"reqrep", "HTTP_BACKEND_PROXYPASS_PATH"},
+                                {"rspirep", "HTTP_BACKEND_REVPROXY_PATH"},
+                                {"rsprep", "HTTP_BACKEND_REVPROXY_PATH"}});
 
 }  // namespace
 
 std::string_view label_instead_of(std::string_view line) noexcept {
   const auto found = std::ranges::find_if(
-      kInstead, [line](const Instead& known) { return line.starts_with(known.line); });
-  return found == kInstead.end() ? std::string_view{} : found->label;
+      kReplacements, [line](const Replacement& known) { return line.starts_with(known.line); });
+  return found == kReplacements.end() ? std::string_view{} : found->label;
 }
 
 bool is_template(std::string_view name) noexcept {

@@ -4,12 +4,12 @@
 
 namespace muster::edge {
 
-/// Whether marathon-lb reads `HAPROXY_{n}_` with this behind it.
+/// Returns true if `HAPROXY_{n}_` followed by `name` is a known label.
 bool is_port_label(std::string_view name) noexcept;
-/// Whether its value is lines of HAProxy's configuration.
+/// Returns true if the label's value consists of HAProxy directives.
 bool is_template(std::string_view name) noexcept;
 
-/// The label for what a line of a template does, which begins so; empty: there is none.
+/// Returns the label that replaces a template directive, or an empty string.
 std::string_view label_instead_of(std::string_view line) noexcept;
 
 }  // namespace muster::edge

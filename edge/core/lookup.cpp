@@ -4,8 +4,8 @@
 
 namespace muster::edge {
 
-// A route's text has up to four fields between bars: the backend, `s` for https, the guard's
-// backend, and where "/" leads.
+// A route's map value has up to four fields, separated by bars: the backend, `s` for an HTTPS
+// redirect, the backend whose AUTH applies, and the redirect target for "/".
 
 std::string route_text(const Route& route, std::string_view backend, std::string_view guard) {
   std::string out{backend};
@@ -26,12 +26,11 @@ std::string_view whole_host(const std::map<std::string, Route>& paths,
   return key.substr(0, key.size() - 1);
 }
 
-// A Host header may hold anything. Cut at what a name cannot have, it reaches no key but those of
-// its own host. Most requests are found by the first look: it costs 1 µs of CPU. There is no
-// regular expression: HAProxy refuses them where no memory can be written and executed, as in
-// muster's unit, which tries the operator's lines together with these.
+// The Host header is untrusted. Truncating it at the first separator ensures that it matches only
+// keys of its own host. The first lookup resolves most requests, in 1 µs of CPU. The rules avoid
+// regular expressions, which HAProxy cannot compile when it validates them in muster's unit.
 std::string find_lines(std::string_view folder, bool tls) {
-  // Whole names need no cutting. Those that are found here have no use for what follows.
+  // An exact match needs no normalization, and skips the remaining rules.
   const auto whole = [folder](std::string_view map) {
     return "{ req.fhdr(host,1),map_str(" + std::string{folder} + '/' + std::string{map} +
            "),set-var(txn.route) -m found }";

@@ -8,32 +8,31 @@
 
 namespace muster::edge {
 
-// How HAProxy 2.6 finds a route. Routes::zones() and Routes::paths() are two maps in one folder,
-// kZonesMap and kPathsMap: a key and a value on each line. The value of a zone stands as it is.
+// Generates the HAProxy rules that look up a route. Routes::zones() and Routes::paths() are stored
+// as kZonesMap and kPathsMap, with one key and value per line.
 //
-// Most hosts lead to one app, whatever the path. They stand in kHostsMap, too, and those that send
-// plain http to https in kTlsHostsMap: one look there is all that such a request costs.
+// Most hosts route every path to one app. These hosts are also in kHostsMap, or in kTlsHostsMap if
+// they redirect to HTTPS, so their requests need a single lookup.
 
 inline constexpr std::string_view kZonesMap = "zones.map";
 inline constexpr std::string_view kPathsMap = "paths.map";
 inline constexpr std::string_view kHostsMap = "hosts.map";
 inline constexpr std::string_view kTlsHostsMap = "tls_hosts.map";
 
-/// The value of a route: `backend` is the name that Route::to has in HAProxy, `guard` that of
-/// Route::guard. Without anything special it is the backend's name alone.
+/// Returns a route's map value. `backend` and `guard` are the backend names of Route::to and
+/// Route::guard. The value of a simple route is only the backend name.
 std::string route_text(const Route&, std::string_view backend, std::string_view guard = {});
 
-/// The host, if `entry` of Routes::paths() is all there is of it: an app's backend, which may want
-/// https. Else empty.
+/// Returns the host if `entry` is its only route and needs nothing but a backend and an optional
+/// HTTPS redirect. Otherwise returns an empty string.
 std::string_view whole_host(const std::map<std::string, Route>& paths,
                             std::map<std::string, Route>::const_iterator entry);
 
-/// Lines for a frontend where apps are asked for by host. They put the route_text() of a request
-/// into the variable txn.route. Without `tls` they send it to https if that says so.
+/// Returns the frontend rules that store a request's route_text() in txn.route. Without `tls`, they
+/// also redirect to HTTPS if the route requires it.
 std::string find_lines(std::string_view folder, bool tls = false);
 
-/// Lines that go where txn.route says, wherever it was looked up. Those of SectionText::frontend
-/// stand before them.
+/// Returns the rules that apply txn.route. They must follow the SectionText::frontend lines.
 std::string follow_lines();
 
 }  // namespace muster::edge

@@ -10,18 +10,18 @@
 
 namespace muster::edge {
 
-/// Names by which the cluster finds its edges: `edge.mesos`, and `marathon-lb.marathon.mesos`,
-/// which marathon-lb had as an app. Each yields to a framework or an app that is called so.
+/// The DNS names of the edge nodes: `edge.mesos`, and marathon-lb's `marathon-lb.marathon.mesos`. A
+/// framework or app with the same name takes precedence.
 class Names {
  public:
   void note(const ClusterDelta& delta);
-  /// For DNS: what changes if these are the living edges. Like frameworks, they have addresses and
-  /// nothing else.
+  /// Returns the DNS changes for this set of live edge nodes. Each name is published as a framework
+  /// that has only addresses.
   ClusterDelta look(const std::set<IpAddress>& edges);
 
  private:
-  std::map<std::string, std::size_t> taken_;  // by how many others
-  std::map<std::string, std::shared_ptr<const Framework>> shown_;
+  std::map<std::string, std::size_t> conflicts_;  // number of other owners of each name
+  std::map<std::string, std::shared_ptr<const Framework>> published_;
 };
 
 }  // namespace muster::edge

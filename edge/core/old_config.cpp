@@ -14,15 +14,15 @@
 namespace muster::edge {
 namespace {
 
-/// What a rule asks of a request. Both lists mean any of them; an empty one asks nothing.
+/// A rule's condition. Any entry of a list matches, and an empty list matches everything.
 struct Condition {
   std::set<std::string> hosts;
   std::vector<PathPrefix> paths;
   bool known = true;
 };
 
-/// The frontends for hosts hold the same rules twice, for http and for https. Those for https are
-/// complete; what http has besides is where it sends browsers to https.
+/// marathon-lb repeats the host rules in its HTTP and HTTPS frontends. The HTTPS rules are
+/// complete, and the HTTP frontend adds only the redirects to HTTPS.
 class OldConfigReader {
  public:
   OldConfig read(std::string_view config, std::string_view hosts) && {
@@ -32,10 +32,10 @@ class OldConfigReader {
     }
     for (const std::string_view line : split(config, "\r\n")) {
       const auto words = config_words(line);
-      if (!words.empty()) take(words);
+      if (!words.empty()) read_directive(words);
     }
-    put_rules(https_.empty() ? http_ : https_);
-    put_redirects();
+    add_rules(https_.empty() ? http_ : https_);
+    add_redirects();
     for (const auto& [bind, backend] : ports_) {
       PortRules& rules = backends_[backend].emplace_back();
       rules.port = bind.port;
@@ -57,7 +57,7 @@ class OldConfigReader {
     Condition condition;
   };
 
-  void take(Words words) {
+  void read_directive(Words words) {
     static constexpr std::string_view kSections[]{"frontend", "backend",  "listen", "global",
                                                   "defaults", "userlist", "peers",  "resolvers"};
     if (std::ranges::find(kSections, words[0]) != std::end(kSections)) {
@@ -69,22 +69,22 @@ class OldConfigReader {
     } else if (words[0] == "acl" && words.size() > 3) {
       add_test(words.subspan(2), acls_[words[1]]);
     } else if (words[0] == "bind" && words.size() > 1) {
-      take_bind(words[1]);
+      read_bind(words[1]);
     } else if (words[0] == "redirect" && words.size() > 2 && words[2] == "https") {
       redirects_.push_back(condition_of(words));
     } else if (words[0] == "use_backend" && words.size() > 1) {
-      take_rule(words);
+      read_rule(words);
     }
   }
 
-  void take_bind(const std::string& where) {
+  void read_bind(const std::string& where) {
     const std::size_t colon = where.rfind(':');
     if (colon == std::string::npos) return;
     const auto port = Port::parse(std::string_view{where}.substr(colon + 1));
     if (port) bind_ = Bind{*port, IpAddress::parse(std::string_view{where}.substr(0, colon))};
   }
 
-  void take_rule(Words words) {
+  void read_rule(Words words) {
     auto& rules = frontend_ == "marathon_http_in" ? http_ : https_;
     if (words[1].starts_with("%[")) {  // looked up in the map of hosts
       for (const auto& [host, backend] : hosts_) rules.push_back({backend, {{host}, {}, true}});
@@ -121,7 +121,7 @@ class OldConfigReader {
     Condition out;
     auto at = std::ranges::find(words, "if");
     while (at != words.end() && ++at != words.end()) {
-      if (at->starts_with('!')) {  // whether it is https, or has a password
+      if (at->starts_with('!')) {  // tests for TLS or authentication
         if (*at == "!{") at = std::find(at, words.end(), "}");
         continue;
       }
@@ -151,15 +151,15 @@ class OldConfigReader {
     return out;
   }
 
-  void put_rules(const std::vector<Rule>& rules) {
+  void add_rules(const std::vector<Rule>& rules) {
     auto weight = static_cast<std::int64_t>(rules.size());
     for (const Rule& rule : rules) {
       backends_[rule.backend].push_back(rules_of(rule.condition, weight--));
     }
   }
 
-  /// As rules that come behind all others, and so get no request.
-  void put_redirects() {
+  /// Adds the redirects as rules of the lowest priority, so that they receive no requests.
+  void add_redirects() {
     for (const Condition& condition : redirects_) {
       if (!condition.known || condition.hosts.empty()) continue;
       PortRules rules = rules_of(condition, std::numeric_limits<std::int64_t>::min());
@@ -169,7 +169,7 @@ class OldConfigReader {
   }
 
   std::vector<std::pair<std::string, std::string>> hosts_;
-  std::string frontend_;  // where the reader is; empty: in none
+  std::string frontend_;  // the current frontend, or empty
   std::map<std::string, Condition> acls_;
   std::optional<Bind> bind_;
 

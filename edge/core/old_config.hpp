@@ -8,19 +8,18 @@
 
 namespace muster::edge {
 
-/// What a running marathon-lb does with requests. An AppPort's `app` is the name of its backend
-/// there: see old_name().
+/// The routing of a running marathon-lb. AppPort::app holds the backend name; see old_name().
 struct OldConfig {
   Routes routes;
-  /// Backends with rules that were written by a template and cannot be read.
+  /// Backends whose rules come from a custom template and cannot be parsed.
   std::vector<std::string> unread;
 };
 
-/// `config` is its answer to /_haproxy_getconfig, `hosts` that to /_haproxy_getvhostmap, which is
-/// empty unless it runs with --haproxy-map.
+/// Parses the responses to /_haproxy_getconfig (`config`) and /_haproxy_getvhostmap (`hosts`). The
+/// latter is empty unless marathon-lb runs with --haproxy-map.
 OldConfig read_old_config(std::string_view config, std::string_view hosts);
 
-/// `shop_web_10001`: what marathon-lb calls the backend of /shop/web at service port 10001.
+/// Returns marathon-lb's backend name: `shop_web_10001` for /shop/web on service port 10001.
 std::string old_name(std::string_view app, Port service_port);
 
 }  // namespace muster::edge

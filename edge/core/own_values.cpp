@@ -12,12 +12,13 @@
 namespace muster::edge {
 namespace {
 
-// HAProxy works a password out for each request, on a thread that all apps need: 10 ms at most.
+// HAProxy hashes the password for each request on a shared thread. This limit keeps that under 10
+// ms.
 constexpr std::uint32_t kMaxRounds = 20'000;
 
-constexpr std::string_view kCrypt = "./";  // beside letters and digits
+constexpr std::string_view kCryptCharacters = "./";  // in addition to letters and digits
 
-/// What shows as it is, and ends neither the quotes around it nor those of the header.
+/// Returns true for printable text that cannot end the quotes in the configuration or the header.
 bool is_realm(std::string_view text) {
   if (text.empty()) return false;
   while (!text.empty()) {
@@ -29,9 +30,9 @@ bool is_realm(std::string_view text) {
   return true;
 }
 
-/// Of the kinds that marathon-lb's HAProxy knew: DES, MD5, SHA-256 and SHA-512.
-bool is_crypted(std::string_view text) {
-  if (!text.starts_with('$')) return text.size() == 13 && consists_of(text, kCrypt);
+/// Accepts the hashes that marathon-lb's HAProxy supported: DES, MD5, SHA-256 and SHA-512.
+bool is_password_hash(std::string_view text) {
+  if (!text.starts_with('$')) return text.size() == 13 && consists_of(text, kCryptCharacters);
   auto parts = split(text, "$");
   const std::size_t dollars = static_cast<std::size_t>(std::ranges::count(text, '$'));
   if (dollars != parts.size() || parts.size() < 3) return false;
@@ -43,17 +44,17 @@ bool is_crypted(std::string_view text) {
     if (!rounds || *rounds > kMaxRounds) return false;
     parts.erase(parts.begin() + 1);
   }
-  return parts.size() == 3 && consists_of(parts[1], kCrypt) && parts[1].size() <= 16 &&
-         parts[2].size() == length && consists_of(parts[2], kCrypt);
+  return parts.size() == 3 && consists_of(parts[1], kCryptCharacters) && parts[1].size() <= 16 &&
+         parts[2].size() == length && consists_of(parts[2], kCryptCharacters);
 }
 
-/// `8`, or `255.0.0.0` as HAProxy takes it, too.
-std::optional<std::size_t> read_length(std::string_view text, std::size_t bits_in_all) {
+/// Parses a prefix length (`8`) or a netmask (`255.0.0.0`).
+std::optional<std::size_t> read_length(std::string_view text, std::size_t address_bits) {
   if (const auto length = parse_number<std::size_t>(text)) {
-    return *length <= bits_in_all ? length : std::nullopt;
+    return *length <= address_bits ? length : std::nullopt;
   }
   const auto mask = IpAddress::parse(text);
-  if (!mask || !mask->is_v4() || bits_in_all != 32) return std::nullopt;
+  if (!mask || !mask->is_v4() || address_bits != 32) return std::nullopt;
   std::uint32_t bits = 0;
   for (const std::uint8_t octet : mask->octets()) bits = bits << 8U | octet;
   const int length = std::countl_one(bits);
@@ -61,7 +62,7 @@ std::optional<std::size_t> read_length(std::string_view text, std::size_t bits_i
   return static_cast<std::size_t>(length);
 }
 
-/// `10.0.0.7/8` is all of `10.0.0.0/8`.
+/// Parses a network and clears its host bits: `10.0.0.7/8` means `10.0.0.0/8`.
 std::optional<Prefix> read_network(std::string_view word) {
   const std::size_t slash = word.find('/');
   const auto address = IpAddress::parse(word.substr(0, slash));
@@ -87,13 +88,13 @@ bool is_count(std::string_view text) {
   return parse_number<std::uint16_t>(text).value_or(0) > 0;
 }
 
-/// What may stand in brackets behind an algorithm.
-bool is_in_brackets(std::string_view algorithm, std::string_view text) {
+/// Validates the parameter in parentheses after an algorithm.
+bool is_algorithm_parameter(std::string_view algorithm, std::string_view text) {
   if (algorithm == "random") return parse_number<std::uint8_t>(text).value_or(0) > 0;
   return (algorithm == "hdr" || algorithm == "rdp-cookie") && consists_of(text, "-_");
 }
 
-bool are_arguments(std::string_view algorithm, std::span<const std::string_view> words) {
+bool are_algorithm_arguments(std::string_view algorithm, std::span<const std::string_view> words) {
   if (algorithm == "url_param") {
     return !words.empty() && consists_of(words[0], "-_.") &&
            (words.size() == 1 || (words.size() == 2 && words[1] == "check_post"));
@@ -108,7 +109,7 @@ bool are_arguments(std::string_view algorithm, std::span<const std::string_view>
   return true;
 }
 
-/// Options of `bind`, and how many words follow each.
+/// A supported `bind` option and its number of arguments.
 struct BindOption {
   std::string_view name;
   std::size_t arguments = 0;
@@ -156,7 +157,7 @@ std::optional<BasicAuth> read_auth(std::string_view value) {
   BasicAuth out{std::string{trim(value.substr(0, first))},
                 std::string{value.substr(first + 1, second - first - 1)},
                 std::string{value.substr(second + 1)}};
-  if (!is_realm(out.realm) || !consists_of(out.user, "-_.@+") || !is_crypted(out.password)) {
+  if (!is_realm(out.realm) || !consists_of(out.user, "-_.@+") || !is_password_hash(out.password)) {
     return std::nullopt;
   }
   return out;
@@ -184,12 +185,12 @@ std::optional<std::string> read_balance(std::string_view value) {
     std::string_view inner = words.front().substr(bracket + 1);
     if (!inner.ends_with(')')) return std::nullopt;
     inner.remove_suffix(1);
-    if (!is_in_brackets(name, inner)) return std::nullopt;
+    if (!is_algorithm_parameter(name, inner)) return std::nullopt;
     out += '(' + std::string{inner} + ')';
   } else if (name == "hdr") {
     return std::nullopt;
   }
-  if (!are_arguments(name, std::span{words}.subspan(1))) return std::nullopt;
+  if (!are_algorithm_arguments(name, std::span{words}.subspan(1))) return std::nullopt;
   for (const std::string_view word : std::span{words}.subspan(1)) out += ' ' + std::string{word};
   return out;
 }
@@ -203,7 +204,7 @@ std::optional<std::string> read_certificate(std::string_view value) {
 bool read_bind_options(std::string_view value, OwnSection& own) {
   const auto words = split(value);
   for (std::size_t i = 0; i < words.size(); ++i) {
-    if (words[i] == "ssl") continue;  // a certificate says so
+    if (words[i] == "ssl") continue;  // implied by the certificate
     if (words[i] == "crt" && i + 1 < words.size()) {
       const auto certificate = read_certificate(words[++i]);
       if (!certificate || !own.certificate.empty()) return false;

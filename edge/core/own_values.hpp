@@ -1,6 +1,6 @@
 #pragma once
 
-// The values of labels that need a section of their own: text → what it says, or nothing.
+// Parsers for the labels that need a dedicated section. Each returns nothing for an invalid value.
 
 #include <optional>
 #include <string>
@@ -11,24 +11,23 @@
 
 namespace muster::edge {
 
-/// `realm:user:password`, the password as crypt(3) has it.
+/// Parses `realm:user:hash`, with a crypt(3) hash.
 std::optional<BasicAuth> read_auth(std::string_view value);
 
-/// Addresses and networks (`10.0.0.0/8`, `10.0.0.0/255.0.0.0`). None if one of them is anything
-/// else: the list then means something that nobody knows.
+/// Parses addresses and networks (`10.0.0.0/8`, `10.0.0.0/255.0.0.0`). One invalid entry
+/// invalidates the list, because the intended access rule is then unknown.
 std::optional<std::vector<Prefix>> read_networks(std::string_view value);
 
-/// An algorithm with its arguments, as `balance` takes it.
+/// Parses the arguments of HAProxy's `balance` directive.
 std::optional<std::string> read_balance(std::string_view value);
 
-/// The file's name, without the folder where marathon-lb had it.
+/// Returns the certificate's file name without its directory.
 std::optional<std::string> read_certificate(std::string_view value);
 
-/// Takes what stands behind `bind` into `own`. False if there is an option that it does not know:
-/// it may be what keeps strangers away.
+/// Adds `bind` options to `own`. Returns false for an unknown option, which may restrict access.
 bool read_bind_options(std::string_view value, OwnSection& own);
 
-/// `30s`, `1500`: as HAProxy has times.
+/// Returns true for a duration in HAProxy's format, such as `30s` or `1500`.
 bool is_duration(std::string_view text) noexcept;
 
 }  // namespace muster::edge

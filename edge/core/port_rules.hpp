@@ -10,10 +10,10 @@
 
 namespace muster::edge {
 
-/// The labels of one port, by what stands behind `HAPROXY_{n}_`.
+/// The labels of one port, keyed by the name after `HAPROXY_{n}_`.
 using PortLabels = std::map<std::string_view, std::string_view>;
 
-/// What port `index` wants, or nothing if it is not to be served.
+/// Parses the labels of port `index`. Returns nothing if the port must not be served.
 std::optional<PortRules> read_port(std::size_t index, const PortLabels&,
                                    std::optional<Port> service_port, bool strict,
                                    std::vector<LabelProblem>& problems);

@@ -11,43 +11,45 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::string_view kSpace = " \t\r\v\f";  // as isspace(), which HAProxy asks
-constexpr auto kOfRoot = std::to_array<std::string_view>({"chroot", "gid", "group", "uid", "user"});
+constexpr std::string_view kSpace = " \t\r\v\f";  // the characters of isspace(), which HAProxy uses
+constexpr auto kRootOnlyDirectives =
+    std::to_array<std::string_view>({"chroot", "gid", "group", "uid", "user"});
 
-/// What a backslash and that which follows it stand for. Takes away what it has read.
+/// Decodes and consumes the escape sequence that follows a backslash.
 char read_escaped(std::string_view& text) {
-  constexpr std::string_view kTyped = "nrt \\#\"'";
-  constexpr std::string_view kMeant = "\n\r\t \\#\"'";
+  constexpr std::string_view kEscapes = "nrt \\#\"'";
+  constexpr std::string_view kCharacters = "\n\r\t \\#\"'";
   if (text.size() > 2 && text.front() == 'x') {
-    unsigned octet = 0;
+    unsigned byte = 0;
     const char* const end = text.data() + 3;
-    if (std::from_chars(text.data() + 1, end, octet, 16).ptr == end) {
+    if (std::from_chars(text.data() + 1, end, byte, 16).ptr == end) {
       text.remove_prefix(3);
-      return static_cast<char>(octet);
+      return static_cast<char>(byte);
     }
   }
-  const std::size_t known = text.empty() ? std::string_view::npos : kTyped.find(text.front());
+  const std::size_t known = text.empty() ? std::string_view::npos : kEscapes.find(text.front());
   if (known == std::string_view::npos) return '\\';
   text.remove_prefix(1);
-  return kMeant[known];
+  return kCharacters[known];
 }
 
-/// Of `unix@/run/x.sock` and `/run/x.sock`; empty: it is no path.
+/// Returns the path in `unix@/run/x.sock` or `/run/x.sock`, or an empty string.
 std::string_view path_in(std::string_view word) {
   constexpr std::string_view kUnix = "unix@";
   if (word.starts_with(kUnix)) word.remove_prefix(kUnix.size());
   return word.starts_with('/') ? word : std::string_view{};
 }
 
-/// What the line has HAProxy make; empty: nothing.
-std::string_view made_by(const std::vector<std::string>& words) {
+/// Returns the file or socket that the directive creates, or an empty string.
+std::string_view created_path(const std::vector<std::string>& words) {
   if (words.size() > 1 && words[0] == "pidfile") return path_in(words[1]);
   if (words.size() > 2 && words[0] == "stats" && words[1] == "socket") return path_in(words[2]);
   return {};
 }
 
-/// Also those within a word, such as `%[src,map_ip(/etc/muster/x.map)]`.
-std::string unread(const std::vector<std::string>& words, const Reach& reach) {
+/// Returns the first path that HAProxy cannot read, including paths inside a word such as
+/// `%[src,map_ip(/etc/muster/x.map)]`.
+std::string unreadable_path(const std::vector<std::string>& words, const Reach& reach) {
   for (const std::string& word : words) {
     for (const std::string_view part : split(word, "(),=@[]")) {
       if (part.starts_with('/') && !reach.reads(std::string{part})) return std::string{part};
@@ -56,12 +58,12 @@ std::string unread(const std::vector<std::string>& words, const Reach& reach) {
   return {};
 }
 
-std::string complaint_of_files(const std::vector<std::string>& words, const Reach& reach) {
-  if (const std::string made{made_by(words)}; !made.empty() && !reach.makes(made)) {
+std::string file_access_error(const std::vector<std::string>& words, const Reach& reach) {
+  if (const std::string made{created_path(words)}; !made.empty() && !reach.makes(made)) {
     return "HAProxy would fail to start because it has no permission to create " + made +
            "; remove that line, or use a path in /run/muster-edge";
   }
-  const std::string path = unread(words, reach);
+  const std::string path = unreadable_path(words, reach);
   if (path.empty()) return {};
   return "HAProxy would fail to start because it has no permission to read " + path +
          "; move the file to a world-readable location, such as /etc/haproxy";
@@ -94,22 +96,22 @@ std::vector<std::string> line_words(std::string_view line) {
 }
 
 std::string beyond_reach(std::string_view text, const Reach& reach) {
-  std::string of_root;
-  std::string of_files;
-  bool in_userlist = false;  // where `user` and `group` are those of a password list
+  std::string root_directives;
+  std::string file_error;
+  bool in_userlist = false;  // there, `user` and `group` define accounts
   for (const std::string_view line : split(without_mark(text), "\n")) {
     const std::vector<std::string> words = line_words(line);
     if (words.empty()) continue;
     const std::string first = lower(words.front());
-    if (std::ranges::find(kOfRoot, first) == kOfRoot.end()) {
+    if (std::ranges::find(kRootOnlyDirectives, first) == kRootOnlyDirectives.end()) {
       in_userlist = first == "userlist";
     } else if (!in_userlist && !reach.changes_user) {
-      of_root += (of_root.empty() ? "`" : ", `") + first + '`';
+      root_directives += (root_directives.empty() ? "`" : ", `") + first + '`';
     }
-    if (of_files.empty()) of_files = complaint_of_files(words, reach);
+    if (file_error.empty()) file_error = file_access_error(words, reach);
   }
-  if (of_root.empty()) return of_files;
-  return "HAProxy would fail to start because it does not run as root; remove " + of_root;
+  if (root_directives.empty()) return file_error;
+  return "HAProxy would fail to start because it does not run as root; remove " + root_directives;
 }
 
 }  // namespace muster::edge

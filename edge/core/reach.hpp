@@ -7,22 +7,22 @@
 
 namespace muster::edge {
 
-/// What HAProxy may do where it runs. `haproxy -c` does not find that out: muster asks it, as
-/// another user, and in another unit.
+/// The permissions of the HAProxy service. `haproxy -c` cannot check them, because muster runs that
+/// command as a different user in a different unit.
 struct Reach {
-  bool changes_user = false;  // or its root folder
-  /// Whether HAProxy reads that file or folder, if muster does.
+  bool changes_user = false;  // can change its user or root directory
+  /// Returns false if muster can read the path but HAProxy cannot.
   std::function<bool(const std::string& path)> reads;
-  /// Whether HAProxy can make that file or socket.
+  /// Returns true if HAProxy can create the file or socket.
   std::function<bool(const std::string& path)> makes;
 };
 
-/// Why HAProxy would end at its start with the operator's lines, though `haproxy -c` takes them,
-/// and what to do instead. Empty: nothing is known against them.
+/// Returns why HAProxy would fail to start with directives that pass `haproxy -c`, and the fix.
+/// Returns an empty string if no problem is found.
 std::string beyond_reach(std::string_view text, const Reach& reach);
 
-/// A line's words as HAProxy reads them, without quotes, backslashes and a comment. Variables stay
-/// as they are typed.
+/// Splits a line into words as HAProxy does, removing quotes, escapes and comments. Variables are
+/// not expanded.
 std::vector<std::string> line_words(std::string_view line);
 
 }  // namespace muster::edge

@@ -13,7 +13,7 @@ namespace muster::edge {
 namespace {
 
 constexpr std::string_view kPrefix = "HAPROXY_";
-constexpr auto kOfApps = std::to_array<std::string_view>(
+constexpr auto kAppLabels = std::to_array<std::string_view>(
     {"APP_ID", "DEPLOYMENT_ALT_PORT", "DEPLOYMENT_COLOUR", "DEPLOYMENT_GROUP",
      "DEPLOYMENT_NEW_INSTANCES", "DEPLOYMENT_SCALED_AT", "DEPLOYMENT_STARTED_AT",
      "DEPLOYMENT_TARGET_INSTANCES", "GROUP"});
@@ -42,11 +42,12 @@ PortLabels labels_of(const Labels& labels, std::size_t index) {
   return out;
 }
 
-/// Labels that nothing reads: misspelled, or of a port that the app does not have.
-void note_strays(const Labels& labels, std::size_t ports, std::vector<LabelProblem>& problems) {
+/// Reports labels that are misspelled or refer to a port that the app does not have.
+void report_unknown_labels(const Labels& labels, std::size_t ports,
+                           std::vector<LabelProblem>& problems) {
   for (const auto& [label, value] : labels) {
     const std::string_view name = std::string_view{label}.substr(kPrefix.size());
-    if (std::ranges::find(kOfApps, name) != kOfApps.end()) continue;
+    if (std::ranges::find(kAppLabels, name) != kAppLabels.end()) continue;
     const std::size_t end = std::min(name.find('_'), name.size());
     const auto index = parse_number<std::size_t>(name.substr(0, end));
     if (!index || end == name.size()) {
@@ -95,12 +96,12 @@ AppRules read_rules(std::string_view app, const Labels& labels,
   const auto counted = count_ports(ports);
   const std::size_t count = std::max(counted.size(), service_ports.size());
   const auto group_of_app = value_of(labels, "HAPROXY_GROUP");
-  bool concerned = is_served(scope, group_of_app);
+  bool in_scope = is_served(scope, group_of_app);
   for (std::size_t index = 0; index < count; ++index) {
     const PortLabels own = labels_of(labels, index);
     const auto group = own.find("GROUP");
     if (!is_served(scope, group == own.end() ? group_of_app : group->second)) continue;
-    concerned = true;
+    in_scope = true;
     if (index < counted.size() && counted[index]->protocol == "udp") {
       if (own.empty()) continue;
       out.problems.push_back({"HAPROXY_" + std::to_string(index) + "_…",
@@ -112,8 +113,8 @@ AppRules read_rules(std::string_view app, const Labels& labels,
     auto rules = read_port(index, own, service_port, scope.strict, out.problems);
     if (rules) out.ports.push_back(std::move(*rules));
   }
-  if (!concerned) return out;
-  note_strays(labels, count, out.problems);
+  if (!in_scope) return out;
+  report_unknown_labels(labels, count, out.problems);
   read_deployment(labels, out);
   return out;
 }

@@ -1,11 +1,10 @@
 #pragma once
 
-// What marathon-lb's labels (HAPROXY_…) say of an app. {n} in a label's name counts the app's
-// ports from 0.
+// Parses an app's marathon-lb labels (HAPROXY_…). {n} in a label name is a port index from 0.
 //
-// A label that cannot be read costs its port, and is named in AppRules::problems: it may be what
-// keeps strangers away, or what keeps the app from taking others' requests. Of lists of hosts and
-// paths only what is wrong is left out.
+// An invalid label disables its port and is reported in AppRules::problems, because the label may
+// restrict access or limit the app's routes. In lists of hosts and paths, only the invalid entries
+// are skipped.
 
 #include <compare>
 #include <cstddef>
@@ -24,77 +23,78 @@ namespace muster::edge {
 
 enum class Mode : std::uint8_t { tcp, http };
 
-/// The algorithms that need no section of its own. For others see OwnSection::balance.
+/// The algorithms that spare backends support. For the others, see OwnSection::balance.
 enum class Balance : std::uint8_t { round_robin, least_connections };
 
-/// Which apps an edge serves.
+/// Selects the apps that an edge node serves.
 struct Scope {
   std::vector<std::string> groups;  // `*`: all
   bool strict = false;              // only ports with HAPROXY_{n}_ENABLED
 };
 
-/// The beginning of a path: `/ap` takes `/apple`, too.
+/// A path prefix: `/ap` also matches `/apple`.
 struct PathPrefix {
   std::string text;
-  bool any_case = false;  // the text is in lower case then
+  bool any_case = false;  // if true, `text` is in lower case
   friend auto operator<=>(const PathPrefix&, const PathPrefix&) = default;
 };
 
-/// Of one port, hosts × paths: a label of some KB could ask for a million, and each is a route that
-/// the control thread makes.
+/// The limit on hosts × paths for one port. A few kilobytes of labels could otherwise make the
+/// control thread build a million routes.
 inline constexpr std::size_t kMaxPortRoutes = 4'096;
 
-/// What one port of an app wants.
+/// The configuration that labels request for one port of an app.
 struct PortRules {
   std::size_t index = 0;     // {n}
-  std::optional<Port> port;  // the service port; none: nobody has told of one yet
+  std::optional<Port> port;  // the service port, if it is known
   Mode mode = Mode::tcp;
-  std::vector<std::string> hosts;  // lower-case; `*.example.org`: any one label in front
+  std::vector<std::string> hosts;  // lower case; `*.example.org` matches one level
   std::vector<PathPrefix> paths;   // on each host; empty: all
-  std::int64_t weight = 0;         // of its rule: larger ones come first
+  std::int64_t weight = 0;         // route priority; higher values match first
   Balance balance = Balance::round_robin;
   bool sticky = false;
   bool redirect_to_https = false;
   bool hsts = false;
-  std::string root_redirect;  // where `/` of a host leads; empty: nowhere else
+  std::string root_redirect;  // redirect target for `/`, or empty
   OwnSection own;
 
   bool needs_own_section() const noexcept { return own != OwnSection{}; }
   friend auto operator<=>(const PortRules&, const PortRules&) = default;
 };
 
-/// Two apps of one HAPROXY_DEPLOYMENT_GROUP are an app and its next version: see share().
+/// Apps with the same HAPROXY_DEPLOYMENT_GROUP are versions of one app; see share().
 struct Deployment {
-  std::string started_at;  // ISO time; empty: not said
-  /// So many instances both have together at least; others of the old app rest.
+  std::string started_at;  // ISO timestamp, or empty
+  /// The minimum number of old and new instances in service. Further old instances are drained.
   std::uint32_t target = 1;
-  bool stays = false;  // both go on together, and neither replaces the other
-  /// ISO time when its number of instances was last changed; may be empty.
+  bool stays = false;  // both versions keep running, and neither replaces the other
+  /// ISO timestamp of the last scaling, or empty.
   std::string scaled_at = {};
   friend auto operator<=>(const Deployment&, const Deployment&) = default;
 };
 
 struct LabelProblem {
   std::string label;
-  std::string what;  // a sentence behind the label's name: "is "x": expected a port"
+  std::string what;  // follows the label name: "is "x": expected a port"
   friend auto operator<=>(const LabelProblem&, const LabelProblem&) = default;
 };
 
 struct AppRules {
-  /// The app's id, "/shop/web"; with a deployment group "/" and its name.
+  /// The app ID ("/shop/web"), or a slash and the name of the deployment group.
   std::string name;
   std::optional<Deployment> deployment;
-  std::vector<PortRules> ports;  // those that this edge serves, by index
+  std::vector<PortRules> ports;  // the ports that this edge node serves, by index
   std::vector<LabelProblem> problems;
   friend bool operator==(const AppRules&, const AppRules&) = default;
 };
 
-/// The labels are those of MarathonApp where there is one: it says what Marathon's checks speak.
-/// `service_ports` are Marathon's, and may be empty; `ports` are those of one of the app's tasks.
+/// Parses an app's labels. Pass MarathonApp's labels if available, because they include the mode
+/// that health checks imply. `service_ports` come from Marathon and may be empty; `ports` come from
+/// one of the app's tasks.
 AppRules read_rules(std::string_view app, const Labels&, const std::vector<Port>& service_ports,
                     const std::vector<TaskPort>& ports, const Scope&);
 
-/// The task's ports as {n} counts them: a port that is declared for two protocols is one.
+/// Returns the task's ports in {n} order. A port that is declared for two protocols counts once.
 std::vector<const TaskPort*> count_ports(const std::vector<TaskPort>&);
 
 }  // namespace muster::edge

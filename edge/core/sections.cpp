@@ -6,10 +6,10 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::size_t kNetworksInLine = 32;  // HAProxy takes 64 words
+constexpr std::size_t kNetworksPerLine = 32;  // HAProxy allows 64 words per line
 
-/// `text` as a regular expression that means just that. The path's characters are known.
-std::string literally(std::string_view text) {
+/// Escapes a validated path or host for use in a regular expression.
+std::string escape_regex(std::string_view text) {
   std::string out;
   for (const char c : text) {
     if (std::string_view{".+*()$"}.find(c) != std::string_view::npos) out += '\\';
@@ -18,19 +18,20 @@ std::string literally(std::string_view text) {
   return out;
 }
 
-/// `text` in a format, where `%` begins something else.
-std::string in_format(std::string_view text) {
+/// Escapes `%` for use in a log format.
+std::string escape_log_format(std::string_view text) {
   std::string out;
   for (const char c : text) out.append(c == '%' ? 2 : 1, c);
   return out;
 }
 
-std::string any_of_hosts(const std::vector<std::string>& hosts) {
+std::string hosts_regex(const std::vector<std::string>& hosts) {
   std::string out;
   for (const std::string& host : hosts) {
     if (!out.empty()) out += '|';
     const bool wildcard = host.starts_with("*");
-    out += (wildcard ? "[^./:]*" : "") + literally(std::string_view{host}.substr(wildcard ? 1 : 0));
+    out +=
+        (wildcard ? "[^./:]*" : "") + escape_regex(std::string_view{host}.substr(wildcard ? 1 : 0));
   }
   return out;
 }
@@ -40,11 +41,11 @@ std::string balance_of(const PortRules& rules) {
   return rules.balance == Balance::least_connections ? "leastconn" : "roundrobin";
 }
 
-std::string clients(const PortRules& rules) {
+std::string access_lines(const PortRules& rules) {
   std::string out;
   const auto& allowed = rules.own.allowed;
   for (std::size_t i = 0; i < allowed.size(); ++i) {
-    if (i % kNetworksInLine == 0)
+    if (i % kNetworksPerLine == 0)
       out += (i == 0 ? "  acl" : "\n  acl") + std::string{" allowed src"};
     out += ' ' + allowed[i].to_string();
   }
@@ -53,22 +54,21 @@ std::string clients(const PortRules& rules) {
                                          : "\n  tcp-request content reject unless allowed\n");
 }
 
-/// The app sees its own paths and names, whatever they are outside.
-std::string rewriting(const PortRules& rules) {
+/// Returns the rules that translate between external paths and the app's own paths.
+std::string rewrite_lines(const PortRules& rules) {
   std::string out;
   if (const std::string& cut = rules.own.cut_path; !cut.empty()) {
     if (rules.hosts.size() == 1 && !rules.hosts.front().starts_with('*')) {
       out += "  http-request set-header Host " + rules.hosts.front() + '\n';
     }
-    out += "  http-request replace-path '(?i)^" + literally(cut) + "/?(.*)' '/\\1'\n";
+    out += "  http-request replace-path '(?i)^" + escape_regex(cut) + "/?(.*)' '/\\1'\n";
   }
   if (const std::string& path = rules.own.location_path; !path.empty()) {
     const std::string host =
-        rules.hosts.empty() ? ""
-                            : "(?:https?://(?:" + any_of_hosts(rules.hosts) + ")(?::[0-9]+)?)?";
-    // Neither what is beneath the path already, nor another host without its scheme.
-    out += "  http-response replace-header Location '^" + host + "(?!" + literally(path) +
-           "(?:[/?]|$))(/(?!/).*)' '" + in_format(path) + "\\1'\n";
+        rules.hosts.empty() ? "" : "(?:https?://(?:" + hosts_regex(rules.hosts) + ")(?::[0-9]+)?)?";
+    // Skips locations that already have the prefix, and scheme-relative URLs.
+    out += "  http-response replace-header Location '^" + host + "(?!" + escape_regex(path) +
+           "(?:[/?]|$))(/(?!/).*)' '" + escape_log_format(path) + "\\1'\n";
   }
   return out;
 }
@@ -91,7 +91,7 @@ std::string own_bind_lines(const PortRules& rules, const std::vector<IpAddress>&
     words += " ssl crt " + std::string{certificates} + '/' + rules.own.certificate;
   }
   for (const std::string& option : rules.own.bind_options) {
-    // The edge's IPv4 addresses have lines of their own.
+    // The edge node's IPv4 addresses have separate bind lines.
     if (named || option != "v4v6") words += ' ' + option;
   }
   words += '\n';
@@ -105,17 +105,17 @@ SectionText section_text(const PortRules& rules, std::string_view backend) {
   SectionText out;
   out.backend = "  balance " + balance_of(rules) + '\n';
   for (const std::string& line : rules.own.settings) out.backend += "  " + line + '\n';
-  out.backend += clients(rules);
+  out.backend += access_lines(rules);
   if (const auto& auth = rules.own.auth) {
     const std::string name{backend};
     const std::string ask = "  http-request auth realm '" + auth->realm + "' if ";
-    const std::string stranger = "!{ http_auth(" + name + ") }\n";
+    const std::string unauthenticated = "!{ http_auth(" + name + ") }\n";
     out.userlist =
         "userlist " + name + "\n  user " + auth->user + " password " + auth->password + '\n';
-    out.frontend = ask + "{ var(txn.route),field(3,|) -m str " + name + " } " + stranger;
-    out.backend += ask + stranger;
+    out.frontend = ask + "{ var(txn.route),field(3,|) -m str " + name + " } " + unauthenticated;
+    out.backend += ask + unauthenticated;
   }
-  out.backend += rewriting(rules);
+  out.backend += rewrite_lines(rules);
   return out;
 }
 

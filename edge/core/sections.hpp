@@ -8,21 +8,21 @@
 
 namespace muster::edge {
 
-/// What an OwnSection is in HAProxy's configuration. Each part ends its lines.
+/// The HAProxy configuration for an OwnSection. Each non-empty part ends with a newline.
 struct SectionText {
-  std::string userlist;  // a section to stand by itself; empty: no AUTH
+  std::string userlist;  // a separate section; empty without AUTH
   std::string frontend;  // lines for each http frontend: see Route::guard
-  std::string backend;   // lines of the backend, before those of its servers
+  std::string backend;   // backend lines that precede the servers
 };
 
 /// `backend` is the name of the app's backend.
 SectionText section_text(const PortRules&, std::string_view backend);
 
-/// "  bind 10.0.0.1:80", without an end, as more words may follow.
+/// Returns "  bind 10.0.0.1:80" without a newline, so that options can follow.
 std::string listen_line(const IpAddress& address, const std::string& ports);
 
-/// The lines that open the service port; empty: see has_own_bind(). `addresses`: the edge's, for an
-/// app that names none; `certificates`: the folder where those are.
+/// Returns the lines that bind the service port, or nothing unless has_own_bind(). `addresses` are
+/// the default listen addresses, and `certificates` is the certificate directory.
 std::string own_bind_lines(const PortRules&, const std::vector<IpAddress>& addresses,
                            std::string_view certificates);
 

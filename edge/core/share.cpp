@@ -8,8 +8,8 @@
 namespace muster::edge {
 namespace {
 
-/// Versions that have been taken together so far.
-struct Side {
+/// The versions that have been merged so far.
+struct MergedVersions {
   std::size_t leader = 0;
   std::set<TaskId> tasks;
   std::size_t fit = 0;
@@ -28,23 +28,23 @@ Sharing share(std::span<const Version> versions) {
     return std::tie(versions[i].deployment.started_at, versions[i].app);
   });
 
-  const auto side_of = [&versions](std::size_t i) {
+  const auto start_with = [&versions](std::size_t i) {
     const Version& one = versions[i];
-    return Side{i, {one.tasks.begin(), one.tasks.end()}, one.fit};
+    return MergedVersions{i, {one.tasks.begin(), one.tasks.end()}, one.fit};
   };
-  const auto deployment_of = [&versions](const Side& side) -> const Deployment& {
+  const auto deployment_of = [&versions](const MergedVersions& side) -> const Deployment& {
     return versions[side.leader].deployment;
   };
   Sharing out;
-  Side old = side_of(order.front());
+  MergedVersions old = start_with(order.front());
   for (const std::size_t i : std::span{order}.subspan(1)) {
-    Side next = side_of(i);
+    MergedVersions next = start_with(i);
     if (was_scaled_later(deployment_of(old), deployment_of(next))) std::swap(old, next);
     const std::size_t all = old.tasks.size() + next.fit;
     const std::size_t target = deployment_of(next).target;
-    std::size_t spare = std::min({old.tasks.size(), next.fit, all > target ? all - target : 0});
+    std::size_t surplus = std::min({old.tasks.size(), next.fit, all > target ? all - target : 0});
     for (const TaskId& task : old.tasks) {
-      if (spare-- == 0) break;
+      if (surplus-- == 0) break;
       out.resting.push_back(task);
     }
     old.tasks.merge(next.tasks);

@@ -12,20 +12,20 @@ namespace muster::edge {
 
 /// One of the apps that have the same HAPROXY_DEPLOYMENT_GROUP.
 struct Version {
-  std::string app;  // its own id
+  std::string app;  // app ID
   Deployment deployment;
-  std::vector<TaskId> tasks;  // those that run
-  std::size_t fit = 0;        // so many of them can serve
+  std::vector<TaskId> tasks;  // running tasks
+  std::size_t fit = 0;        // number of healthy tasks
 };
 
 struct Sharing {
-  std::size_t leader = 0;       // of the versions: the one whose rules hold for all
-  std::vector<TaskId> resting;  // get no new requests, as others have come in their place
+  std::size_t leader = 0;       // index of the version whose rules apply to all
+  std::vector<TaskId> resting;  // drained in favor of newer instances
 };
 
-/// How apps of one deployment group share a backend: the oldest leads, and its tasks rest one by
-/// one, in the order of their ids, as those of newer ones become fit. Where both are to stay, the
-/// one that was scaled last counts as the newer one. `versions` is not empty.
+/// Decides how the apps of a deployment group share a backend. The oldest version leads, and its
+/// tasks are drained in ID order as newer tasks become healthy. If both versions are permanent, the
+/// most recently scaled one is the newer. `versions` must not be empty.
 Sharing share(std::span<const Version> versions);
 
 }  // namespace muster::edge

@@ -17,11 +17,11 @@ bool is_one_of(const std::array<std::string_view, N>& names, std::string_view na
   return std::ranges::find(names, name) != names.end();
 }
 
-// Lines that need nothing here: muster knows which instances are fit, writes the servers, and tells
-// apps of their clients, each by itself.
-constexpr auto kNeedless = std::to_array<std::string_view>(
+// Directives that need no translation, because muster tracks health, generates the sections and
+// sets the forwarding headers.
+constexpr auto kRedundantDirectives = std::to_array<std::string_view>(
     {"backend", "description", "frontend", "http-check", "log", "tcp-check", "userlist"});
-constexpr auto kNeedlessOptions = std::to_array<std::string_view>(
+constexpr auto kRedundantOptions = std::to_array<std::string_view>(
     {"dontlog-normal", "dontlognull", "forwardfor", "http-keep-alive", "httpchk", "httplog",
      "log-health-checks", "log-separate-errors", "redispatch", "tcp-check", "tcplog"});
 constexpr auto kOptions = std::to_array<std::string_view>(
@@ -29,12 +29,12 @@ constexpr auto kOptions = std::to_array<std::string_view>(
      "prefer-last-server", "srvtcpka"});
 constexpr auto kTimeouts =
     std::to_array<std::string_view>({"connect", "queue", "server", "server-fin", "tunnel"});
-constexpr auto kNeedlessHeaders =
+constexpr auto kForwardingHeaders =
     std::to_array<std::string_view>({"x-forwarded-for", "x-forwarded-port", "x-forwarded-proto"});
 constexpr auto kServerFlags =
     std::to_array<std::string_view>({"send-proxy", "send-proxy-v2", "ssl"});
 
-// Lines that keep no client away: without them none gets in that did not before.
+// Directives that do not restrict access, so ignoring them admits no additional client.
 constexpr auto kHarmless = std::to_array<std::string_view>({"capture",
                                                             "compression",
                                                             "cookie",
@@ -68,14 +68,13 @@ constexpr auto kHarmlessActions = std::to_array<std::string_view>(
      "replace-pathq", "replace-uri", "replace-value", "set-header", "set-log-level", "set-method",
      "set-path", "set-pathq", "set-query", "set-status", "set-timeout", "set-uri", "set-var"});
 
-// Conditions of marathon-lb's own templates. What they ask is what a route asks.
-constexpr auto kOwnConditions = std::to_array<std::string_view>(
+// The words of marathon-lb's default conditions, which routes already implement.
+constexpr auto kRouteConditionWords = std::to_array<std::string_view>(
     {"if", "{", "{{", "}", "}}", "-i", "-m", "end", "ssl_fc_sni", "{hostname}", ".{hostname}",
      "host_{cleanedUpHostname}", "path_{backend}", "app_{cleanedUpAppId}",
      "!auth_{cleanedUpHostname}"});
-// What these names stand for is asked by routes and labels; others mean something to a template
-// only.
-constexpr auto kOwnNames =
+// Prefixes of marathon-lb's default ACL names, which routes and labels already implement.
+constexpr auto kBuiltinAclPrefixes =
     std::to_array<std::string_view>({"app_", "auth_", "host_", "network_allowed", "path_"});
 constexpr auto kPlainHttp = std::to_array<std::string_view>({"!{", "ssl_fc", "!{{"});
 
@@ -84,12 +83,13 @@ bool has_condition(Words words) {
                              [](const auto& word) { return word == "if" || word == "unless"; });
 }
 
-bool asks_as_routes_do(Words words) {
-  return std::ranges::all_of(words,
-                             [](const auto& word) { return is_one_of(kOwnConditions, word); });
+bool is_route_condition(Words words) {
+  return std::ranges::all_of(
+      words, [](const auto& word) { return is_one_of(kRouteConditionWords, word); });
 }
 
-/// The same for every request, and can stand between single quotes. In a format `%%` is a `%`.
+/// Returns true if the text is a constant log format (`%%` is a percent sign) that is safe between
+/// single quotes.
 bool is_constant(std::string_view text) {
   for (std::size_t i = 0; i < text.size(); ++i) {
     if (text[i] < ' ' || text[i] > '~') return false;
@@ -99,7 +99,7 @@ bool is_constant(std::string_view text) {
   return !text.empty();
 }
 
-std::string one_word(std::string_view text) {
+std::string quoted_word(std::string_view text) {
   return '\'' + std::string{text} + '\'';
 }
 
@@ -108,7 +108,7 @@ class TemplateReader {
   Template read(std::string_view text) && {
     for (const std::string_view line : split(text, "\r\n")) {
       const auto words = config_words(line);
-      if (!words.empty() && !take(words)) leave_out(words);
+      if (!words.empty() && !translate(words)) report_unsupported(words);
     }
     return std::move(out_);
   }
@@ -116,7 +116,7 @@ class TemplateReader {
  private:
   void set(std::string line) { out_.settings.push_back(std::move(line)); }
 
-  void leave_out(Words words) {
+  void report_unsupported(Words words) {
     const bool header = words[0] == "http-request" || words[0] == "http-response";
     const bool own_server =
         words[0] == "server" && words.size() > 2 && words[2].starts_with("{host");
@@ -127,61 +127,62 @@ class TemplateReader {
     (harmless ? out_.left_out : out_.guards).push_back(std::move(beginning));
   }
 
-  /// False: it has no counterpart here.
-  bool take(Words words) {
+  /// Returns false if the directive is unsupported.
+  bool translate(Words words) {
     const std::string& first = words[0];
     const auto is = [&words](auto... expected) {
       return std::ranges::equal(words,
                                 std::array<std::string_view, sizeof...(expected)>{expected...});
     };
-    if (is_one_of(kNeedless, first) || is("mode", "{mode}") || is("balance", "{balance}"))
+    if (is_one_of(kRedundantDirectives, first) || is("mode", "{mode}") ||
+        is("balance", "{balance}"))
       return true;
-    if (first == "balance") return take_balance(words);
-    if (first == "option") return take_option(words);
+    if (first == "balance") return translate_balance(words);
+    if (first == "option") return translate_option(words);
     if (first == "no") return words.size() == 3 && words[1] == "option" && has_option(words[2]);
-    if (first == "timeout") return take_timeout(words);
-    if (first == "compression") return take_compression(words);
-    if (first == "http-request" || first == "http-response") return take_header(words);
-    if (first == "rspadd" || first == "reqadd") return take_old_header(words);
-    if (first == "server") return take_server(words);
-    if (first == "acl") return take_acl(words);
-    if (first == "redirect") return take_redirect(words);
+    if (first == "timeout") return translate_timeout(words);
+    if (first == "compression") return translate_compression(words);
+    if (first == "http-request" || first == "http-response") return translate_header(words);
+    if (first == "rspadd" || first == "reqadd") return translate_legacy_header(words);
+    if (first == "server") return translate_server(words);
+    if (first == "acl") return translate_acl(words);
+    if (first == "redirect") return translate_redirect(words);
     if (first == "use_backend") {
-      return words.size() > 1 && words[1] == "{backend}" && asks_as_routes_do(words.subspan(2));
+      return words.size() > 1 && words[1] == "{backend}" && is_route_condition(words.subspan(2));
     }
     return is("bind", "{bindAddr}:{servicePort}{sslCert}{bindOptions}") ||
            is("user", "{user}", "password", "{passwd}") ||
            is("cookie", "mesosphere_server_id", "insert", "indirect", "nocache");
   }
 
-  bool take_balance(Words words) {
+  bool translate_balance(Words words) {
     for (const std::string& word : words.subspan(1)) out_.balance += word + ' ';
     return true;
   }
 
   static bool has_option(std::string_view name) {
-    return is_one_of(kOptions, name) || is_one_of(kNeedlessOptions, name);
+    return is_one_of(kOptions, name) || is_one_of(kRedundantOptions, name);
   }
 
-  bool take_option(Words words) {
+  bool translate_option(Words words) {
     if (words.size() < 2) return true;
     const std::string& name = words[1];
-    if (name == "httpchk" || (words.size() == 2 && is_one_of(kNeedlessOptions, name))) return true;
+    if (name == "httpchk" || (words.size() == 2 && is_one_of(kRedundantOptions, name))) return true;
     if (words.size() != 2 || !is_one_of(kOptions, name)) return false;
     set("option " + name);
     return true;
   }
 
-  bool take_timeout(Words words) {
+  bool translate_timeout(Words words) {
     if (words.size() != 3 || !is_duration(words[2])) return false;
-    // HAProxy itself passes over what is a client's in a backend, where people write it.
+    // HAProxy also ignores a client timeout in a backend, where many recipes put it.
     if (words[1] == "check" || words[1] == "client") return true;
     if (!is_one_of(kTimeouts, words[1])) return false;
     set("timeout " + words[1] + ' ' + words[2]);
     return true;
   }
 
-  bool take_compression(Words words) {
+  bool translate_compression(Words words) {
     if (words.size() < 3 || (words[1] != "algo" && words[1] != "type")) return false;
     std::string line = "compression " + words[1];
     for (const std::string& word : words.subspan(2)) {
@@ -193,14 +194,14 @@ class TemplateReader {
     return true;
   }
 
-  bool take_header(Words words) {
+  bool translate_header(Words words) {
     if (words.size() < 3 || !consists_of(words[2], "-_")) return false;
     const std::string& action = words[1];
-    if (action == "auth") {  // as the label AUTH has it done
-      return words.size() > 3 && words[3] == "{realm}" && asks_as_routes_do(words.subspan(4));
+    if (action == "auth") {  // the default directive, which the AUTH label implements
+      return words.size() > 3 && words[3] == "{realm}" && is_route_condition(words.subspan(4));
     }
     const bool writes = action == "set-header" || action == "add-header";
-    if (writes && words[0] == "http-request" && is_one_of(kNeedlessHeaders, lower(words[2]))) {
+    if (writes && words[0] == "http-request" && is_one_of(kForwardingHeaders, lower(words[2]))) {
       return true;
     }
     if (has_condition(words)) return false;
@@ -210,12 +211,12 @@ class TemplateReader {
       return true;
     }
     if (!writes || words.size() != 4 || !is_constant(words[3])) return false;
-    set(line + ' ' + one_word(words[3]));
+    set(line + ' ' + quoted_word(words[3]));
     return true;
   }
 
-  /// `rspadd Name:\ value`, as it was to HAProxy 2.0.
-  bool take_old_header(Words words) {
+  /// Translates `rspadd Name:\ value`, which HAProxy 2.1 removed.
+  bool translate_legacy_header(Words words) {
     if (words.size() != 2) return false;
     const std::size_t colon = words[1].find(':');
     if (colon == std::string::npos) return false;
@@ -223,12 +224,12 @@ class TemplateReader {
     const std::string_view value = trim(std::string_view{words[1]}.substr(colon + 1));
     if (!consists_of(name, "-_") || !is_constant(value)) return false;
     set((words[0] == "rspadd" ? "http-response add-header " : "http-request add-header ") + name +
-        ' ' + one_word(value));
+        ' ' + quoted_word(value));
     return true;
   }
 
-  /// What the template adds to the servers, which are written here: `ssl verify none`.
-  bool take_server(Words words) {
+  /// Translates the options of a server line, such as `ssl verify none`.
+  bool translate_server(Words words) {
     if (words.size() < 3 || words[2] != "{host_ipv4}:{port}") return false;
     std::string line = "default-server";
     for (std::size_t i = 3; i < words.size(); ++i) {
@@ -251,8 +252,8 @@ class TemplateReader {
     return true;
   }
 
-  bool take_acl(Words words) {
-    if (words.size() < 3 || std::ranges::none_of(kOwnNames, [&](std::string_view name) {
+  bool translate_acl(Words words) {
+    if (words.size() < 3 || std::ranges::none_of(kBuiltinAclPrefixes, [&](std::string_view name) {
           return words[1].starts_with(name);
         })) {
       return true;
@@ -269,11 +270,11 @@ class TemplateReader {
            (test == "src" && last == "{network_allowed}") || test == "http_auth(user_{backend})";
   }
 
-  bool take_redirect(Words words) {
+  bool translate_redirect(Words words) {
     if (words.size() < 3 || words[1] != "scheme" || words[2] != "https") return false;
     for (const std::string& word : words.subspan(3)) {
       if (word != "code" && word != "301" && word != "302" && !is_one_of(kPlainHttp, word) &&
-          !is_one_of(kOwnConditions, word)) {
+          !is_one_of(kRouteConditionWords, word)) {
         return false;
       }
     }

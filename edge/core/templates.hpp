@@ -1,8 +1,8 @@
 #pragma once
 
-// marathon-lb's templates: lines of HAProxy's configuration as a label's value. None of them is
-// taken as it is. A line that is well known has a setting here that means the same. One that is not
-// is left out, and named. Where it may be what keeps strangers away, the port is left out instead.
+// Translates marathon-lb templates, which are labels that contain HAProxy directives. No directive
+// is copied verbatim: a known one is regenerated, and an unknown one is ignored and reported. If it
+// may restrict access, the port is disabled instead.
 
 #include <string>
 #include <string_view>
@@ -12,18 +12,18 @@ namespace muster::edge {
 
 struct Template {
   std::vector<std::string> settings;  // for OwnSection::settings
-  std::string balance;                // as the template has it, to be read yet
+  std::string balance;                // not yet validated
   bool redirect_to_https = false;
-  bool subdomains = false;  // the hosts' names stand for those below them, too
+  bool subdomains = false;  // the hosts also match their subdomains
 
-  // Beginnings of lines, for people. What follows may be a secret.
+  // The first words of unsupported directives, for messages. The arguments may contain secrets.
   std::vector<std::string> left_out;
-  std::vector<std::string> guards;  // may keep clients away
+  std::vector<std::string> guards;  // directives that may restrict access
 };
 
 Template read_template(std::string_view value);
 
-/// A line's words as HAProxy reads them: without quotes, escapes and comments.
+/// Splits a line into words as HAProxy does, removing quotes, escapes and comments.
 std::vector<std::string> config_words(std::string_view line);
 
 }  // namespace muster::edge

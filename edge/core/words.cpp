@@ -6,7 +6,7 @@ namespace muster::edge {
 namespace {
 
 constexpr std::size_t kMaxHost = 253;  // RFC 1035 §2.3.4, without the root's dot
-constexpr std::string_view kInPath = "-._~!$&()*+,=:@%/";
+constexpr std::string_view kPathCharacters = "-._~!$&()*+,=:@%/";
 
 bool is_letter_or_digit(char c) noexcept {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
@@ -51,12 +51,12 @@ bool is_host(std::string_view text) noexcept {
 }
 
 bool is_path(std::string_view text) noexcept {
-  return text.starts_with('/') && consists_of(text, kInPath);
+  return text.starts_with('/') && consists_of(text, kPathCharacters);
 }
 
 bool is_target(std::string_view text) noexcept {
-  const bool whole = text.starts_with("http://") || text.starts_with("https://");
-  return (whole || text.starts_with('/')) && consists_of(text, "-._~!$&()*+,=:@%/?#");
+  const bool absolute = text.starts_with("http://") || text.starts_with("https://");
+  return (absolute || text.starts_with('/')) && consists_of(text, "-._~!$&()*+,=:@%/?#");
 }
 
 }  // namespace muster::edge

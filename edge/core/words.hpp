@@ -1,7 +1,7 @@
 #pragma once
 
-// What a label's value is made of. Whatever gets into HAProxy's configuration or its maps has been
-// through one of these: they leave no quote, no backslash, no semicolon and no end of line.
+// Tokenizers and validators for label values. Text is validated here before it reaches HAProxy's
+// configuration or maps, which excludes quotes, backslashes, semicolons and line breaks.
 
 #include <charconv>
 #include <optional>
@@ -14,23 +14,23 @@ namespace muster::edge {
 
 inline constexpr std::string_view kBlank = " \t\r\n";
 
-/// The parts between any of `separators`; empty ones are left out.
+/// Splits the text at any of `separators`, and omits empty parts.
 std::vector<std::string_view> split(std::string_view text, std::string_view separators = kBlank);
-/// Without blanks at both ends.
+/// Removes leading and trailing whitespace.
 std::string_view trim(std::string_view text) noexcept;
 std::string lower(std::string_view text);
 
-/// ASCII letters, digits and those of `others` alone. False if there are none.
+/// Returns true if the text is non-empty and has only ASCII letters, digits and `others`.
 bool consists_of(std::string_view text, std::string_view others) noexcept;
 
-/// In lower case, `*.` may stand before it.
+/// Returns true for a lower-case host name with an optional `*.` prefix.
 bool is_host(std::string_view text) noexcept;
-/// Of a URL, with a slash in front (RFC 3986 §3.3). Quotes and semicolons are left to nobody.
+/// Returns true for an absolute URL path (RFC 3986 §3.3) without quotes or semicolons.
 bool is_path(std::string_view text) noexcept;
-/// A path, or a whole URL of http, with what may stand behind a path.
+/// Returns true for a path or an HTTP URL, with an optional query and fragment.
 bool is_target(std::string_view text) noexcept;
 
-/// Digits, and a minus where the type can have one. A plus may stand before them.
+/// Parses a decimal integer with an optional sign.
 template <class Number>
 std::optional<Number> parse_number(std::string_view text) noexcept {
   if (text.starts_with('+')) text.remove_prefix(1);
