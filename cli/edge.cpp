@@ -17,7 +17,9 @@ std::string show_apps(const json::value& edge) {
   for (const json::value& app : list(edge, "apps")) {
     const json::value* responses = at(app, "responses");
     const std::string failed = responses == nullptr ? "" : text(*responses, "5xx");
-    rows.push_back({with_commas(ways_to(app)), text(app, "app"),
+    const std::string percent = text(app, "canary_percent");
+    const std::string canary = percent.empty() ? "" : " (" + percent + "% canary)";
+    rows.push_back({with_commas(ways_to(app)), text(app, "app") + canary,
                     std::to_string(count_serving(app)) + " of " +
                         std::to_string(list(app, "instances").size()),
                     text(app, "sessions"), failed, state_of_app(app)});
@@ -35,31 +37,22 @@ std::string show_certificates(const json::value& edge) {
   return '\n' + table(rows);
 }
 
+/// Any part of a message may come from a label, so each line is made printable as a whole.
 std::string show_edge_problems(const json::value& edge) {
   std::string out;
+  const auto add = [&out](const std::string& line) { out += printable(line) + '\n'; };
   if (const json::value* const certificates = at(edge, "certificates")) {
     for (const json::value& one : list(*certificates, "refused")) {
-      out += text(one, "file") + " is ignored: " + text(one, "why") + '\n';
+      add(text(one, "file") + " is ignored: " + text(one, "why"));
     }
   }
   for (const json::value& one : list(edge, "shadowed")) {
-    out += text(one, "app") + " receives no requests for " + text(one, "what") + ": " +
-           text(one, "goes_to") + " takes precedence\n";
+    add(text(one, "app") + " receives no requests for " + text(one, "what") + ": " +
+        text(one, "goes_to") + " takes precedence");
   }
   for (const json::value& one : list(edge, "problems")) {
     const std::string app = text(one, "app");
-    out += (app.empty() ? "" : app + ": ") + text(one, "label") + ' ' + text(one, "what") + '\n';
-  }
-  return out;
-}
-
-/// One line; a doubt's text has line ends of ours only.
-std::string lines(const std::string& text) {
-  std::string out;
-  for (std::size_t at = 0; at < text.size();) {
-    const std::size_t end = text.find('\n', at);
-    out += printable(text.substr(at, end - at)) + '\n';
-    at = end + 1;
+    add((app.empty() ? "" : app + ": ") + text(one, "label") + ' ' + text(one, "what"));
   }
   return out;
 }
@@ -77,7 +70,7 @@ int edge(const Target& target) {
   } else {
     const std::string problems = show_edge_problems(*edge);
     print((error.empty() ? "" : printable(error) + "\n\n") + show_apps(*edge) +
-          show_certificates(*edge) + (problems.empty() ? "" : '\n' + lines(problems)));
+          show_certificates(*edge) + (problems.empty() ? "" : '\n' + problems));
   }
   return good && error.empty() ? kGood : kTrouble;
 }
