@@ -7,6 +7,7 @@
 #include <boost/json.hpp>
 
 #include "cli/ask.hpp"
+#include "edge/core/words.hpp"
 
 namespace muster::cli {
 namespace {
@@ -32,6 +33,7 @@ edge::PortRules rules_of(const boost::json::value& app) {
   rules.weight = static_cast<std::int64_t>(number(app, "weight"));
   rules.redirect_to_https = is_true(app, "redirect_to_https");
   rules.root_redirect = text(app, "root_redirect");
+  rules.canary_percent = edge::parse_number<unsigned>(text(app, "canary_percent"));
   rules.own.bind_address = IpAddress::parse(text(app, "bind_address"));
   return rules;
 }

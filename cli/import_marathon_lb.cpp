@@ -214,6 +214,12 @@ void write_marathon(const OptionValues& given, ImportDraft& out) {
 void write_edge(const OptionValues& given, ImportDraft& out) {
   out.line("\n[edge]");
   out.set("groups", list_of(given.at("group")));
+  if (std::ranges::count(given.at("group"), "*") > 0) {
+    out.set("unlabeled_apps", "true");
+    out.note("--group",
+             "`*` also exposes apps without labels; remove edge.unlabeled_apps to expose only "
+             "labeled apps");
+  }
   if (given.contains("strict-mode")) out.set("strict", "true");
   if (given.contains("dont-bind-http-https")) {
     out.set("http_port", "0");

@@ -6,9 +6,9 @@
 
 namespace muster::cli {
 
-/// marathon-lb's command line as the sections [marathon] and [edge]: "sse --group external
-/// --marathon http://10.0.0.1:8080", with its program or without, quoted as for a shell. The error
-/// says which word is wrong.
+/// Converts a marathon-lb command line, such as "sse --group external --marathon
+/// http://10.0.0.1:8080", to [marathon] and [edge] sections. The program name is optional, and
+/// shell quoting applies. An error identifies the invalid argument.
 Result<ImportedConfig, std::string> import_marathon_lb(std::string_view line);
 
 /// `muster import marathon-lb LINE`: as import_file().

@@ -12,7 +12,9 @@
 #include "cli/http_client.hpp"
 #include "cli/probe.hpp"
 #include "cli/steps.hpp"
+#include "cli/table.hpp"
 #include "cli/web_request.hpp"
+#include "edge/core/host_patterns.hpp"
 #include "edge/core/words.hpp"
 
 namespace muster::cli {
@@ -68,10 +70,35 @@ std::string similar_host(const std::string& host, const std::vector<std::string>
   return part == hosts.end() ? std::string{} : *part;
 }
 
+/// Returns the most specific of the object's `hosts` that matches the name, or an empty string.
+std::string matched_host(const value& object, std::string name) {
+  if (name.ends_with('.')) name.pop_back();
+  const boost::json::array& hosts = list(object, "hosts");
+  for (const std::string& candidate : edge::matching_hosts(name)) {
+    if (std::ranges::find(hosts, value(candidate)) != hosts.end()) return candidate;
+  }
+  return {};
+}
+
+/// Returns the label problems that disabled a port with the request's host.
+std::string explain_disabled_host(const value& edge, const WebRequest& request) {
+  std::string out;
+  for (const value& problem : list(edge, "problems")) {
+    if (matched_host(problem, request.host).empty()) continue;
+    out +=
+        (out.empty() ? "" : "; ") + printable(text(problem, "app") + ": " + text(problem, "label") +
+                                              ' ' + text(problem, "what"));
+  }
+  return out;
+}
+
 std::string explain_missing_route(const value& edge, const WebRequest& request, bool by_host) {
   if (!by_host) {
     return "no app uses port " + std::to_string(request.port.number()) +
            " on this edge node; run `muster edge` to list the routes";
+  }
+  if (const std::string reason = explain_disabled_host(edge, request); !reason.empty()) {
+    return "no route matches " + request.host + request.path + ": " + reason;
   }
   std::vector<std::string> hosts;
   std::vector<std::string> places;
@@ -107,8 +134,7 @@ void check_haproxy(const value& edge, Steps& steps) {
 /// Describes the matching rule and its labels: "www.example.org/api (HAPROXY_0_VHOST)".
 std::string rule_text(const value& app, const WebRequest& request, bool by_host) {
   if (!by_host) return "port " + std::to_string(request.port.number()) + " (service port)";
-  const boost::json::array& hosts = list(app, "hosts");
-  const bool exact = std::ranges::find(hosts, value(request.host)) != hosts.end();
+  const std::string host = matched_host(app, request.host);
   std::string path;
   const auto look = [&](const char* key, const std::string& asked) {
     for (const value& one : list(app, key)) {
@@ -119,14 +145,19 @@ std::string rule_text(const value& app, const WebRequest& request, bool by_host)
   look("paths", request.path);
   look("any_case_paths", edge::lower(request.path));
   const std::string label = "HAPROXY_" + text(app, "port");
-  return (exact ? request.host : wildcard_for(request.host)) + path + " (" + label + "_VHOST" +
-         (path.empty() ? "" : ", " + label + "_PATH") + ")";
+  if (host == edge::kAnyHost && !path.empty()) return path + " on any host (" + label + "_PATH)";
+  return host + path + " (" + label + "_VHOST" + (path.empty() ? "" : ", " + label + "_PATH") + ")";
 }
 
 void check_rule(const value& edge, const value& app, const WebRequest& request,
                 const RouteMatch& match, Steps& steps) {
   steps.say(Verdict::good, "rule",
             rule_text(app, request, match.by_host) + " routes to " + text(app, "app"));
+  if (match.now && match.now->canary) {
+    steps.say(Verdict::good, "rule",
+              std::to_string(match.now->canary->percent) + "% of the requests go to the canary " +
+                  match.now->canary->to.app);
+  }
   if (match.now && match.wanted && match.wanted->to != match.now->to) {
     steps.say(Verdict::unknown, "rule",
               match.wanted->to.app + " would take precedence but has no healthy instance");
@@ -193,7 +224,7 @@ void check_scheme(const value& edge, const Target& target, const value& app,
   const value* const haproxy = at(edge, "haproxy");
   const bool runs = haproxy != nullptr && is_true(*haproxy, "answers");
   const std::string own = text(app, "certificate");
-  const bool tls = match.by_host ? match.tls : !own.empty();
+  const bool tls = match.by_host ? match.tls : !own.empty() || is_true(app, "tls_passthrough");
   if (request.https != tls) {
     return steps.say(Verdict::bad, "tls",
                      "port " + std::to_string(request.port.number()) +
@@ -206,6 +237,9 @@ void check_scheme(const value& edge, const Target& target, const value& app,
   }
   if (request.path == "/" && !route.root_redirect.empty()) {
     steps.say(Verdict::good, "redirect", "/ redirects to " + route.root_redirect);
+  }
+  if (is_true(app, "tls_passthrough") && match.by_host) {
+    steps.say(Verdict::good, "tls", "passed through; the app presents its own certificate");
   }
   if (!runs || text(app, "mode") != "http") return;
   const Endpoint listener = match.by_host ? listen_endpoint(edge, target, request.port)
@@ -238,9 +272,19 @@ WebRequest rewrite_for_app(const value& app, WebRequest request) {
   return request;
 }
 
+/// Returns false if the instances expect TLS, HTTP/2 or the PROXY protocol.
+bool accepts_plain_http(const value& app) {
+  return text(app, "mode") == "http" &&
+         std::ranges::none_of(list(app, "server_options"), [](const value& one) {
+           const std::string_view option = one.get_string();
+           return option == "ssl" || option.starts_with("proto ") ||
+                  option.starts_with("send-proxy");
+         });
+}
+
 std::vector<HttpTrial> try_instances(const value& app, const std::vector<Endpoint>& instances,
                                      const WebRequest& request) {
-  if (text(app, "mode") == "http") {
+  if (accepts_plain_http(app)) {
     const WebRequest inside = rewrite_for_app(app, request);
     return http_try(instances, inside.host_header(), inside.target, kResponseTimeout);
   }

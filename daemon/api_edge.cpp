@@ -60,6 +60,10 @@ json::object port_json(const AppPort& port, const ServedPort& served,
       {"cut_path", rules.own.cut_path},
       {"certificate", rules.own.certificate},
       {"bind_address", rules.own.bind_address ? rules.own.bind_address->to_string() : ""},
+      {"canary_percent",
+       rules.canary_percent ? json::value(*rules.canary_percent) : json::value(nullptr)},
+      {"tls_passthrough", rules.own.tls_passthrough},
+      {"server_options", json::value_from(rules.own.server_options)},
       {"backend", place.backend},
       {"waits_for_reload", place.waiting},
       {"without_slot", place.missing},
@@ -176,7 +180,10 @@ json::array problems_part(const edge::Edge& edge, const std::string& health_erro
   add_missing_certificates(edge, out);
   for (const auto& [app, problems] : edge.apps().problems()) {
     for (const edge::LabelProblem& one : problems) {
-      out.push_back(json::object{{"app", app}, {"label", one.label}, {"what", one.what}});
+      out.push_back(json::object{{"app", app},
+                                 {"label", one.label},
+                                 {"what", one.what},
+                                 {"hosts", json::value_from(one.hosts)}});
     }
   }
   return out;

@@ -128,6 +128,7 @@ struct Config {
     bool enabled = false;  // there is an [edge] section
     std::vector<std::string> groups;
     bool strict = false;
+    bool unlabeled_apps = false;
     std::vector<IpAddress> addresses;
     std::uint16_t http_port = 80;  // 0: none, and so with the others
     std::uint16_t https_port = 443;

@@ -72,6 +72,9 @@ void read_edge(Section edge, bool there, Config::Edge& out) {
                  });
   edge.boolean("strict", out.strict,
                {"Serve only ports with `HAPROXY_{n}_ENABLED`, like marathon-lb's `--strict-mode`"});
+  edge.boolean(
+      "unlabeled_apps", out.unlabeled_apps,
+      {"With the group `\"*\"`, also open the service ports of Marathon apps without labels"});
   read_ports(edge, out);
   edge.path("directory", out.directory, {"Directory of the generated HAProxy configuration"});
   edge.path("sockets", out.sockets, {"Directory of HAProxy's `stats.sock` and `master.sock`"});

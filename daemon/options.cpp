@@ -193,7 +193,7 @@ lb::DriverConfig driver_config(const Config::Lb& config) {
 edge::EdgeOptions edge_options(const Config& config) {
   const Config::Edge& from = config.edge;
   edge::EdgeOptions out;
-  out.scope = {from.groups, from.strict};
+  out.scope = {from.groups, from.strict, from.unlabeled_apps};
   out.settings.folder = from.directory.string();
   out.settings.stats_socket = (from.sockets / "stats.sock").string();
   out.master_socket = (from.sockets / "master.sock").string();

@@ -1645,6 +1645,10 @@ components:
               what:
                 description: Description, worded to follow the value of `label`.
                 type: string
+              hosts:
+                description: For a label problem, the hosts of its port if that port is disabled.
+                type: array
+                items: {type: string}
         apps:
           description: One entry for each exposed port of an app.
           type: array
@@ -1655,10 +1659,10 @@ components:
       type: object
       required: [app, port, service_port, mode, hosts, paths, any_case_paths, weight, redirect_to_https, root_redirect,
         cut_path, certificate, bind_address, backend, waits_for_reload, without_slot, left_out, instances, sessions,
-        open_sessions, responses, connect_errors, retries]
+        open_sessions, responses, connect_errors, retries, canary_percent, tls_passthrough, server_options]
       properties:
         app:
-          description: App ID, or a slash and the name of the deployment group.
+          description: App ID, or a slash and the name of the deployment group. A suffix in parentheses resolves a conflict.
           type: string
         port:
           description: "Index of the port: `{n}` in `HAPROXY_{n}_` labels."
@@ -1671,7 +1675,7 @@ components:
           type: string
           enum: [http, tcp]
         hosts:
-          description: Virtual hosts.
+          description: Virtual hosts. `*` matches any host, `*.` one subdomain level, and `**.` deeper levels.
           type: array
           items: {type: string}
         paths:
@@ -1700,6 +1704,16 @@ components:
         bind_address:
           description: Listen address of the service port; empty for the default.
           type: string
+        canary_percent:
+          description: Share of another app's requests that this port receives; null unless it is a canary.
+          type: [integer, "null"]
+        tls_passthrough:
+          description: True if TLS connections are forwarded to the app undecrypted.
+          type: boolean
+        server_options:
+          description: HAProxy options for connections to the instances, such as `ssl` or `proto h2`.
+          type: array
+          items: {type: string}
         backend:
           description: Name of the HAProxy backend section; empty if none is assigned yet.
           type: string

@@ -6,11 +6,13 @@ muster_library(edge::core
     core/label_names.hpp core/layout.hpp core/lookup.hpp core/names.hpp core/old_config.hpp core/own_section.hpp core/own_values.hpp
     core/port_rules.hpp core/proxy.hpp core/reach.hpp core/refused.hpp core/routes.hpp core/rules.hpp core/sections.hpp core/share.hpp core/slots.hpp
     core/stats_csv.hpp core/templates.hpp core/words.hpp
+    core/access_rules.hpp core/app_id.hpp core/canaries.hpp core/conditions.hpp core/host_patterns.hpp core/passthrough.hpp core/server_options.hpp
   SOURCES
     core/additions.cpp core/answers.cpp core/apps.cpp core/backends.cpp core/commands.cpp core/compare.cpp core/config_text.cpp core/host_table.cpp
     core/label_names.cpp core/layout.cpp core/lookup.cpp core/names.cpp core/old_config.cpp core/own_values.cpp core/port_rules.cpp
     core/proxy.cpp core/proxy_files.cpp core/reach.cpp core/refused.cpp core/routes.cpp core/rules.cpp core/sections.cpp core/share.cpp core/slots.cpp
     core/stats_csv.cpp core/templates.cpp core/words.cpp
+    core/access_rules.cpp core/app_id.cpp core/canaries.cpp core/conditions.cpp core/host_patterns.cpp core/passthrough.cpp core/server_options.cpp
   DEPENDS muster::base)
 
 muster_library(edge::io

@@ -2,7 +2,7 @@ find_package(OpenSSL REQUIRED)
 muster_test(edge_core_test LABEL unit
   SOURCES unit/edge/answers_test.cpp unit/edge/apps_test.cpp unit/edge/compare_test.cpp unit/edge/haproxy_test.cpp
     unit/edge/proxy_test.cpp unit/edge/reach_test.cpp unit/edge/refused_test.cpp unit/edge/routes_property_test.cpp unit/edge/routes_test.cpp unit/edge/rules_test.cpp
-    unit/edge/templates_test.cpp
+    unit/edge/templates_test.cpp unit/edge/grouping_test.cpp unit/edge/recipes_test.cpp
   DEPENDS muster::edge::core OpenSSL::Crypto)
 
 muster_test(edge_io_test LABEL unit
@@ -17,6 +17,8 @@ muster_script_test("edge: no request through HAProxy fails while apps change" LA
   COMMAND e2e/edge_test.py ${dev_and_muster})
 muster_script_test("edge: TLS, ACME challenges, and the comparison with marathon-lb"
   COMMAND e2e/edge_tls_test.py ${dev_and_muster} ${edge_certs})
+muster_script_test("edge: retries, marathon-lb recipes, gRPC, TLS passthrough and canaries work in HAProxy" TIMEOUT 400
+  COMMAND e2e/edge_labels_test.py ${muster} ${edge_certs})
 muster_script_test("edge: valid certificates are served in every format, and invalid ones are reported" LABELS e2e asan TIMEOUT 120
   COMMAND e2e/certificates_test.py ${edge_certs})
 muster_script_test("edge: certbot and lego obtain and renew certificates as documented" LABELS long

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "edge/core/app_id.hpp"
+
 namespace muster::edge {
 namespace {
 
-constexpr std::string_view kInstanceMarker = ".instance-";
-constexpr std::size_t kUuidLength = 36;
 constexpr std::string_view kDefaultFramework =
     "marathon";  // its app names never get the framework name as a suffix
 
@@ -17,29 +17,6 @@ const Labels& labels_of(const Task& task) {
 
 bool can_serve(const Task& task) {
   return backend_weight(task).value_or(0) > 0;
-}
-
-/// Returns the container name of a pod's task, or an empty string. Pod task IDs have the form
-/// `shop_pod.instance-<uuid>.web`, and app task IDs `shop_web.instance-<uuid>._app.1`.
-std::string_view container_of(const TaskId& task) {
-  const std::string_view id = task.str();
-  const std::size_t mark = id.rfind(kInstanceMarker);
-  if (mark == std::string_view::npos) return {};
-  const std::size_t end = mark + kInstanceMarker.size() + kUuidLength;
-  if (id.size() <= end + 1 || id[end] != '.') return {};
-  const std::string_view rest = id.substr(end + 1, id.find('.', end + 1) - end - 1);
-  return rest.starts_with('_') ? std::string_view{} : rest;
-}
-
-std::string id_of(const Task& task) {
-  if (task.app) return task.app->id;
-  std::string id{task_prefix(task.id)};
-  if (id.empty()) return '/' + task.name;
-  std::ranges::replace(id, '_', '/');  // Marathon app IDs contain no underscores
-  if (const std::string_view container = container_of(task.id); !container.empty()) {
-    id.append("/").append(container);
-  }
-  return '/' + id;
 }
 
 /// Returns the address at which HAProxy reaches the port. A loopback address is accepted only if it
@@ -68,6 +45,11 @@ std::set<Endpoint> serving_endpoints(const std::vector<Instance>& instances) {
 
 using Tasks = std::map<TaskKey, std::shared_ptr<const Task>>;
 
+const PortRules* find_port(const AppRules& rules, std::size_t index) {
+  const auto found = std::ranges::find(rules.ports, index, &PortRules::index);
+  return found == rules.ports.end() ? nullptr : &*found;
+}
+
 Version version_of(const std::string& app, const AppRules& rules, const Tasks& tasks) {
   Version version{app, rules.deployment.value_or(Deployment{}), {}, 0};
   for (const auto& [key, task] : tasks) {
@@ -79,7 +61,7 @@ Version version_of(const std::string& app, const AppRules& rules, const Tasks& t
 
 void add_instances(const Tasks& tasks, const std::set<TaskId>& resting, ServedPort& served) {
   for (const auto& [key, task] : tasks) {
-    const auto ports = count_ports(task->ports);
+    const auto ports = count_ports(task->ports, task->app->service_ports.size());
     if (served.rules.index >= ports.size()) continue;
     const Endpoint* const at = endpoint_of(*task, *ports[served.rules.index]);
     if (at == nullptr) continue;
@@ -91,7 +73,7 @@ void add_instances(const Tasks& tasks, const std::set<TaskId>& resting, ServedPo
 }  // namespace
 
 Apps::Key Apps::app_key_of(const Task& task) {
-  return {task.framework_id, id_of(task)};
+  return {task.framework_id, app_id_of(task)};
 }
 
 // Two frameworks may have an app of the same id.
@@ -127,7 +109,8 @@ void Apps::apply(const ClusterDelta& delta) {
   for (const Change<Task>& change : delta.tasks) {
     const std::shared_ptr<const Task> task = with_known_labels(change.after);
     if (change.before) remove_task(*change.before, touched);
-    if (task == nullptr || labels_of(*task).empty()) continue;
+    if (task == nullptr) continue;
+    if (labels_of(*task).empty() && !(scope_.unlabeled && task->app)) continue;
     Key key = app_key_of(*task);
     App& app = apps_[key];
     if (app.name.empty()) {
@@ -137,28 +120,68 @@ void Apps::apply(const ClusterDelta& delta) {
     app.tasks.insert_or_assign(key_of(*task), task);
     touched.insert(std::move(key));
   }
-  std::set<std::string> names;
-  for (const Key& key : touched) {
-    const auto app = apps_.find(key);
-    const std::string before = app->second.rules.name;
-    if (!before.empty()) names.insert(before);
-    if (app->second.tasks.empty()) {
-      members_[before].erase(key);
-      names_.erase(app->second.name);
-      apps_.erase(app);
-      continue;
-    }
-    read(app->second);
-    const std::string& now = app->second.rules.name;
-    if (now != before && !before.empty()) members_[before].erase(key);
-    members_[now].insert(key);
-    names.insert(now);
+  std::set<std::string> stale;
+  apply_vips(delta, stale);
+  for (const Key& key : touched) update_app(key, stale);
+  for (const std::string& name : stale) refresh(name);
+}
+
+void Apps::apply_vips(const ClusterDelta& delta, std::set<std::string>& stale) {
+  for (const auto& [before, after] : delta.vips) {
+    const VipName& name = after ? after->name : before->name;
+    vip_addresses_.erase(name);
+    if (after && (after->v4 || after->v6))
+      vip_addresses_.emplace(name, after->v4 ? *after->v4 : *after->v6);
+    add_vip_users(name, stale);
   }
-  for (const std::string& name : names) refresh(name);
+}
+
+void Apps::add_vip_users(const VipName& vip, std::set<std::string>& stale) const {
+  const auto users = vip_users_.find(vip);
+  if (users != vip_users_.end()) stale.insert(users->second.begin(), users->second.end());
+}
+
+void Apps::update_app(const Key& key, std::set<std::string>& stale) {
+  App& app = apps_.at(key);
+  if (!app.rules.name.empty()) {
+    members_[app.rules.name].erase(key);
+    stale.insert(app.rules.name);
+  }
+  if (app.tasks.empty()) {
+    index_protected_vips(key, app, nullptr, stale);
+    names_.erase(app.name);
+    apps_.erase(key);
+    return;
+  }
+  index_protected_vips(key, app, &read(app), stale);
+  members_[app.rules.name].insert(key);
+  stale.insert(app.rules.name);
+}
+
+void Apps::index_protected_vips(const Key& key, App& app, const Task* task,
+                                std::set<std::string>& stale) {
+  for (const VipTarget& vip : std::exchange(app.protected_vips, {})) {
+    const auto owners = protected_vips_.find(vip);
+    owners->second.erase(key);
+    if (owners->second.empty()) protected_vips_.erase(owners);
+    add_vip_users(vip.name, stale);
+  }
+  if (task == nullptr) return;
+  for (const auto& [index, access] : access_rules_of(app.rules)) {
+    const auto ports = count_ports(task->ports, task->app->service_ports.size());
+    if (index >= ports.size()) continue;
+    for (const VipLabel& label : ports[index]->vips) {
+      const auto* const name = std::get_if<VipName>(&label.host);
+      if (name == nullptr || !protected_vips_[{*name, label.port}].emplace(key, access).second)
+        continue;
+      app.protected_vips.push_back({*name, label.port});
+      add_vip_users(*name, stale);
+    }
+  }
 }
 
 // Uses the labels of the majority of healthy instances. Ties go to the greater label set.
-void Apps::read(App& app) const {
+const Task& Apps::read(App& app) const {
   const bool some =
       std::ranges::any_of(app.tasks, [](const auto& entry) { return can_serve(*entry.second); });
   struct Votes {
@@ -178,36 +201,135 @@ void Apps::read(App& app) const {
   }
   const Task& task = *most->second.first;
   app.rules = read_rules(app.name, *most->first, task.app->service_ports, task.ports, scope_);
+  return task;
 }
 
-// Apps with the same name are versions of one app, and the oldest version's rules apply to all.
-Apps::Merged Apps::merge(const std::set<Key>& keys) const {
-  if (keys.empty()) return {};
-  std::vector<Version> versions;
-  std::vector<const Tasks*> tasks;
-  std::vector<const AppRules*> rules;
-  for (const Key& key : keys) {
-    const App& app = apps_.at(key);
-    versions.push_back(version_of(app.name, app.rules, app.tasks));
-    tasks.push_back(&app.tasks);
-    rules.push_back(&app.rules);
+// Each VIP is one instance, which is healthy while any of the app's own tasks is.
+void Apps::add_vip_instances(const App& app, const PortRules& rules, ServedPort& served,
+                             AppRules& out) const {
+  const bool healthy =
+      std::ranges::any_of(app.tasks, [](const auto& entry) { return can_serve(*entry.second); });
+  for (const VipTarget& vip : rules.vips) {
+    const auto report = [&](const std::string& reason) {
+      out.problems.push_back({"HAPROXY_" + std::to_string(rules.index) + "_BACKEND_SERVER_OPTIONS",
+                              "refers to the VIP " + vip.name.str() + ':' +
+                                  std::to_string(vip.port.number()) + ", which " + reason});
+    };
+    const auto address = vip_addresses_.find(vip.name);
+    const auto owners = protected_vips_.find(vip);
+    const auto differs = [&rules](const auto& owner) {
+      return owner.second != access_rules_of(rules);
+    };
+    if (address == vip_addresses_.end()) {
+      report("does not exist; run `muster vips` to list the VIPs");
+    } else if (owners != protected_vips_.end() && std::ranges::any_of(owners->second, differs)) {
+      report(
+          "belongs to an app with different access rules; use the same AUTH, "
+          "BACKEND_NETWORK_ALLOWED_ACL and BIND_ADDR");
+    } else {
+      served.instances.push_back(
+          {app.tasks.begin()->first, {address->second, vip.port}, healthy, false, false});
+    }
   }
-  const Sharing sharing = versions.size() == 1 ? Sharing{} : share(versions);
-  const std::set<TaskId> resting{sharing.resting.begin(), sharing.resting.end()};
-  Merged out{*rules[sharing.leader], {}};
-  for (const PortRules& port : out.rules.ports) {
+}
+
+std::vector<Version> Apps::versions_of(const Members& members) {
+  std::vector<Version> versions;
+  versions.reserve(members.size());
+  for (const App* app : members) versions.push_back(version_of(app->name, app->rules, app->tasks));
+  return versions;
+}
+
+// The oldest version's rules apply to all. Each port gets only the members that expose it.
+Apps::Merged Apps::merge(const Members& members, const std::string& name) const {
+  const App* const leader =
+      members.size() == 1 ? members.front() : members[share(versions_of(members)).leader];
+  Merged out{leader->rules, {}};
+  out.rules.name = name;
+  for (const App* app : members) {
+    if (app == leader) continue;
+    for (LabelProblem problem : app->rules.problems) {
+      problem.what += " (in " + app->name + ')';
+      out.rules.problems.push_back(std::move(problem));
+    }
+  }
+  for (const PortRules& port : leader->rules.ports) {
+    Members exposing = members;
+    std::erase_if(exposing,
+                  [&port](const App* app) { return find_port(app->rules, port.index) == nullptr; });
+    const Sharing sharing = exposing.size() == 1 ? Sharing{} : share(versions_of(exposing));
+    const std::set<TaskId> resting{sharing.resting.begin(), sharing.resting.end()};
     ServedPort served{port, {}, {}};
-    for (const Tasks* some : tasks) add_instances(*some, resting, served);
+    for (const App* app : exposing) {
+      const PortRules& own = *find_port(app->rules, port.index);
+      if (own.vips.empty()) add_instances(app->tasks, resting, served);
+      add_vip_instances(*app, own, served, out.rules);
+    }
     served.serving = serving_endpoints(served.instances);
-    out.ports.emplace(AppPort{out.rules.name, port.index}, std::move(served));
+    out.ports.emplace(AppPort{name, port.index}, std::move(served));
+  }
+  return out;
+}
+
+// Apps share a backend only if they all carry the deployment group label and have the same access
+// rules. The other apps with this name are served separately, under a qualified name.
+std::vector<Apps::Merged> Apps::merge_all(const std::string& name) const {
+  std::vector<Merged> out;
+  Members group;
+  for (const Key& key : members_.at(name)) {
+    const App& app = apps_.at(key);
+    if (app.rules.deployment) {
+      group.push_back(&app);
+    } else if (!app.rules.ports.empty() || !app.rules.problems.empty()) {
+      out.push_back(merge({&app}, name));
+    }
+  }
+  if (group.empty()) return out;
+  const bool name_in_use = !out.empty();
+  const App& leader = *group[share(versions_of(group)).leader];
+  std::map<std::map<std::size_t, AccessRules>, Members> by_access;
+  for (const App* app : group) by_access[access_rules_of(app->rules)].push_back(app);
+  for (const auto& [access, members] : by_access) {
+    const bool leads = access == access_rules_of(leader.rules);
+    const std::string qualifier = " (" + (leads ? "group" : members.front()->name) + ')';
+    out.push_back(merge(members, leads && !name_in_use ? name : name + qualifier));
+    if (leads && !name_in_use) continue;
+    out.back().rules.problems.push_back(
+        {"HAPROXY_DEPLOYMENT_GROUP",
+         leads ? "matches the ID of an app without this label; that app is served separately"
+               : "is shared with " + leader.name +
+                     ", which has different access rules; the apps are served separately"});
   }
   return out;
 }
 
 void Apps::refresh(const std::string& name) {
-  const auto keys = members_.find(name);
-  Merged now = merge(keys->second);
-  if (keys->second.empty()) members_.erase(keys);
+  Published now;
+  for (Merged& merged : merge_all(name)) {
+    now.names.insert(merged.rules.name);
+    publish(std::move(merged));
+  }
+  for (const Key& key : members_.at(name)) {
+    for (const PortRules& port : apps_.at(key).rules.ports) {
+      for (const VipTarget& vip : port.vips) now.vips.insert(vip.name);
+    }
+  }
+  const Published before = std::exchange(published_[name], now);
+  for (const std::string& old_name : before.names) {
+    if (!now.names.contains(old_name)) publish({{old_name, {}, {}, {}}, {}});
+  }
+  for (const VipName& vip : before.vips) {
+    vip_users_[vip].erase(name);
+    if (vip_users_[vip].empty()) vip_users_.erase(vip);
+  }
+  for (const VipName& vip : now.vips) vip_users_[vip].insert(name);
+  if (!members_.at(name).empty()) return;
+  members_.erase(name);
+  published_.erase(name);
+}
+
+void Apps::publish(Merged now) {
+  const std::string name = now.rules.name;
   for (auto at = ports_.lower_bound({name, 0}); at != ports_.end() && at->first.app == name;) {
     const bool stays = now.ports.contains(at->first);
     if (!stays) changed_.insert(at->first);

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "base/cluster_delta.hpp"
+#include "edge/core/access_rules.hpp"
 #include "edge/core/routes.hpp"
 #include "edge/core/rules.hpp"
 #include "edge/core/share.hpp"
@@ -67,6 +68,7 @@ class Apps {
     std::string name;  // unique among all frameworks
     Tasks tasks;
     AppRules rules;
+    std::vector<VipTarget> protected_vips;  // its entries in protected_vips_
   };
 
   /// The combined rules and instances of apps that share a name.
@@ -75,19 +77,40 @@ class Apps {
     std::map<AppPort, ServedPort> ports;
   };
 
+  /// The entries that the apps with one AppRules::name have produced.
+  struct Published {
+    std::set<std::string> names;
+    std::set<VipName> vips;
+  };
+  using Members = std::vector<const App*>;
+
   static Key app_key_of(const Task&);
   std::string unique_name(const Key&, const Task&) const;
   std::shared_ptr<const Task> with_known_labels(std::shared_ptr<const Task>) const;
   void remove_task(const Task&, std::set<Key>& touched);
-  void read(App&) const;
-  Merged merge(const std::set<Key>&) const;
+  void apply_vips(const ClusterDelta&, std::set<std::string>& stale);
+  void add_vip_users(const VipName&, std::set<std::string>& stale) const;
+  void update_app(const Key&, std::set<std::string>& stale);
+  /// Parses the app's labels, and returns the task that they came from.
+  const Task& read(App&) const;
+  void index_protected_vips(const Key&, App&, const Task*, std::set<std::string>& stale);
+  void add_vip_instances(const App&, const PortRules&, ServedPort&, AppRules& out) const;
+  static std::vector<Version> versions_of(const Members&);
+  Merged merge(const Members&, const std::string& name) const;
+  std::vector<Merged> merge_all(const std::string& name) const;
   void refresh(const std::string& name);
+  void publish(Merged);
   void put(const AppPort&, ServedPort);
 
   Scope scope_;
   std::map<Key, App> apps_;
   std::map<std::string, Key> names_;              // App::name
   std::map<std::string, std::set<Key>> members_;  // by AppRules::name
+  std::map<std::string, Published> published_;    // by AppRules::name
+  std::map<VipName, IpAddress> vip_addresses_;
+  std::map<VipName, std::set<std::string>> vip_users_;  // values are AppRules::name
+  /// The access rules of the exposed ports that back each VIP.
+  std::map<VipTarget, std::map<Key, AccessRules>> protected_vips_;
   std::map<AppPort, ServedPort> ports_;
   std::map<std::string, std::vector<LabelProblem>> problems_;
   std::set<AppPort> changed_;

@@ -50,7 +50,7 @@ Definition definition_of(const AppPort& port, const PortRules& rules) {
   for (const std::string* part : {&text.userlist, &text.frontend, &text.backend, &binds}) {
     all += '\n' + *part;
   }
-  return {{}, std::string{kOwn} + digest(all)};
+  return {{}, std::string{kOwn} + digest(all), rules.own.auth || !rules.own.allowed.empty()};
 }
 
 std::string backend_name(const Kind& kind, std::size_t number) {

@@ -45,6 +45,7 @@ inline constexpr std::size_t kSpareSlots = 10;
 struct Definition {
   std::optional<Kind> kind;  // none: one of its own
   std::string own;           // the name of that
+  bool restricted = false;   // has access rules, so an ordinary backend must not serve it
   friend auto operator<=>(const Definition&, const Definition&) = default;
 };
 Definition definition_of(const AppPort&, const PortRules&);

@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "edge/core/lookup.hpp"
+#include "edge/core/passthrough.hpp"
 #include "edge/core/sections.hpp"
 #include "edge/core/words.hpp"
 
@@ -24,6 +25,11 @@ constexpr std::string_view kTimeoutLines =
     "  timeout tunnel 1h\n"
     "  timeout queue 30s\n"
     "  option redispatch 1\n"
+    // HAProxy has one counter for all retries, so retrying unanswered requests would let a request
+    // that crashes an instance reach every instance. Only failed connections are retried.
+    "  retry-on conn-failure\n"
+    // The default changed to `random` in HAProxy 3.3.
+    "  balance roundrobin\n"
     // All instances but one may have terminated before muster notices; see backend_text().
     "  retries 10\n";
 
@@ -64,8 +70,7 @@ std::string defaults(const MainSettings& settings) {
          times +
          "  option forwardfor\n"
          "  http-request set-header X-Forwarded-Port %[dst_port]\n"
-         // Another instance receives requests that were not sent or are safe to repeat.
-         "  retry-on conn-failure empty-response\n"
+         // Applies if the operator enables further retries in defaults.cfg.
          "  http-request disable-l7-retry unless METH_GET\n"
          "  dynamic-cookie-key muster\n"
          "\ndefaults muster_tcp\n"
@@ -76,12 +81,23 @@ std::string defaults(const MainSettings& settings) {
                : "");
 }
 
+/// Returns the rule that adds the HSTS header of USE_HSTS, unless the app or its template set one.
+std::string hsts_line(const MainSettings& settings, const std::string& condition) {
+  return "  http-response set-header Strict-Transport-Security max-age=15768000 if " + condition +
+         "{ be_name,map_str(" + settings.folder + '/' + std::string{kOwnersMap} +
+         "),field(2,|) -m found } !{ res.hdr(strict-transport-security) -m found }\n";
+}
+
 /// Returns the rules for all requests that arrive over TLS.
 std::string tls_lines(const MainSettings& settings) {
-  return "  http-request set-header X-Forwarded-Proto https\n"
-         "  http-response set-header Strict-Transport-Security max-age=15768000 if { "
-         "be_name,map_str(" +
-         settings.folder + '/' + std::string{kOwnersMap} + "),field(2,|) -m found }\n";
+  return "  http-request set-header X-Forwarded-Proto https\n" + hsts_line(settings, {});
+}
+
+/// Returns the rules for plain HTTP, which may come from a load balancer that terminated TLS.
+std::string plain_http_lines(const MainSettings& settings) {
+  return "  http-request set-var(txn.offloaded) bool(1) if { req.hdr(x-forwarded-proto) -i https "
+         "}\n" +
+         hsts_line(settings, "{ var(txn.offloaded) -m found } ");
 }
 
 /// Responds to ACME challenges with the token, a dot and the account thumbprint (RFC 8555 §8.3), so
@@ -100,21 +116,33 @@ std::string acme_line(const std::string& thumbprint) {
 std::string http_frontend(const MainSettings& settings, const ServicePorts& ports, bool tls,
                           const std::string& guards) {
   const auto port = Port::from(tls ? settings.https : settings.http);
-  if (!port || (tls && settings.crt_list.empty()) || ports.taken.contains({*port, {}})) return {};
-  std::string out =
-      std::string{"\nfrontend muster_http"} + (tls ? "s" : "") + " from muster_http\n";
-  for (const IpAddress& address : settings.addresses) {
-    out += listen_line(address, std::to_string(port->number())) +
-           (tls ? " ssl crt-list " + settings.crt_list + " alpn h2,http/1.1\n" : "\n");
+  if (!port || ports.taken.contains({*port, {}})) return {};
+  const std::string acls = tls ? passthrough_acls(guards) : std::string{};
+  const bool passthrough = !acls.empty();
+  std::string out = passthrough ? passthrough_sections(settings, acls) : std::string{};
+  if (tls && settings.crt_list.empty()) return out;
+  out += "\nfrontend " + std::string{tls ? kHttpsFrontend : kHttpFrontend} + " from muster_http\n";
+  const std::string options =
+      tls ? " ssl crt-list " + settings.crt_list + " alpn h2,http/1.1\n" : "\n";
+  if (passthrough) {
+    out += "  bind " + termination_bind(settings) + options;
+  } else {
+    for (const IpAddress& address : settings.addresses) {
+      out += listen_line(address, std::to_string(port->number())) + options;
+    }
   }
-  return out + (tls ? tls_lines(settings) : "") + acme_line(settings.acme_thumbprint) +
-         settings.additions.http + find_lines(settings.folder, tls) + guards + follow_lines();
+  const std::string& custom = settings.additions.http;
+  return out + (tls ? tls_lines(settings) : plain_http_lines(settings)) +
+         acme_line(settings.acme_thumbprint) +
+         (passthrough ? without_connection_rules(custom) : custom) +
+         find_lines(settings.folder, tls) + guards +
+         follow_lines(passthrough ? kMisdirectedRule : "");
 }
 
 std::string app_ids_frontend(const MainSettings& settings, const ServicePorts& ports) {
   const auto port = Port::from(settings.app_ids);
   if (!port || ports.taken.contains({*port, {}})) return {};
-  std::string out = "\nfrontend muster_apps from muster_http\n";
+  std::string out = "\nfrontend " + std::string{kAppIdFrontend} + " from muster_http\n";
   for (const IpAddress& address : settings.addresses) {
     out += listen_line(address, std::to_string(settings.app_ids)) + '\n';
   }

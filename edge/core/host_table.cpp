@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "edge/core/canaries.hpp"
 #include "edge/core/words.hpp"
 
 namespace muster::edge {
@@ -52,6 +53,7 @@ class HostTableMaker {
 
   HostTable make(std::size_t own) && {
     if (claims_.empty()) return {};
+    canaries_ = Canaries{claims_, own};
     out_.zones.emplace(host_ + '/', base());
     for (const auto& [path, match] : exact_) add(zone_of(path), path, match);
     add_zones();
@@ -84,6 +86,7 @@ class HostTableMaker {
     Route route{first.to, match.to_https, std::nullopt, {}};
     if (!first.rules->own.auth && match.guard != kNobody) route.guard = claims_[match.guard]->to;
     if (path == "/" && zone == any_case_.end()) route.root_redirect = first.rules->root_redirect;
+    canaries_.attach(match.first, route);
     out_.paths.emplace(key + path, std::move(route));
   }
 
@@ -113,7 +116,7 @@ class HostTableMaker {
       const bool any_case = &matches_of(path) == &any_case_;
       const auto other = any_case ? exact_.find("/") : zone_of(path.text);
       if (other != (any_case ? exact_.end() : any_case_.end())) match |= other->second;
-      if (match.first == index) return;
+      if (match.first == index || canaries_.find(match.first) == &claim) return;
       out_.shadowed.push_back({claim.to, claims_[match.first]->to, host_ + path.text});
     };
     if (claim.rules->paths.empty()) look({"/", false});
@@ -124,6 +127,7 @@ class HostTableMaker {
   const std::vector<const Claim*>& claims_;
   Matches exact_;
   Matches any_case_;  // in lower case
+  Canaries canaries_;
   HostTable out_;
 };
 

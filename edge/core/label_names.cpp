@@ -9,10 +9,12 @@ namespace {
 constexpr auto kSettings = std::to_array<std::string_view>({"AUTH",
                                                             "BACKEND_HEALTHCHECK_PORT_INDEX",
                                                             "BACKEND_NETWORK_ALLOWED_ACL",
+                                                            "BACKEND_PROTOCOL",
                                                             "BACKEND_WEIGHT",
                                                             "BALANCE",
                                                             "BIND_ADDR",
                                                             "BIND_OPTIONS",
+                                                            "CANARY_PERCENT",
                                                             "ENABLED",
                                                             "GROUP",
                                                             "HTTP_BACKEND_PROXYPASS_PATH",
@@ -23,6 +25,7 @@ constexpr auto kSettings = std::to_array<std::string_view>({"AUTH",
                                                             "PORT",
                                                             "REDIRECT_TO_HTTPS",
                                                             "SSL_CERT",
+                                                            "SSL_PASSTHROUGH",
                                                             "STICKY",
                                                             "USE_HSTS",
                                                             "VHOST"});
@@ -82,12 +85,46 @@ constexpr auto kReplacements =
                                 {"rspirep", "HTTP_BACKEND_REVPROXY_PATH"},
                                 {"rsprep", "HTTP_BACKEND_REVPROXY_PATH"}});
 
+struct Requirement {
+  std::string_view name_part;
+  std::string_view label;
+};
+constexpr auto kRequirements =
+    std::to_array<Requirement>({{"_AUTH", "AUTH"},
+                                {"USERLIST", "AUTH"},
+                                {"_PATH", "PATH"},
+                                {"HSTS", "USE_HSTS"},
+                                {"STICKY", "STICKY"},
+                                {"REDIRECT", "REDIRECT_TO_HTTPS"},
+                                {"PROXYPASS", "HTTP_BACKEND_PROXYPASS_PATH"},
+                                {"REVPROXY", "HTTP_BACKEND_REVPROXY_PATH"},
+                                {"NETWORK_ALLOWED", "BACKEND_NETWORK_ALLOWED_ACL"}});
+
 }  // namespace
 
 std::string_view label_instead_of(std::string_view line) noexcept {
   const auto found = std::ranges::find_if(
       kReplacements, [line](const Replacement& known) { return line.starts_with(known.line); });
   return found == kReplacements.end() ? std::string_view{} : found->label;
+}
+
+TemplateScope scope_of_template(std::string_view name) noexcept {
+  if (name.starts_with("FRONTEND_")) return TemplateScope::service_port;
+  if (name == "HTTP_FRONTEND_APPID_ACL") return TemplateScope::app_id_routes;
+  if (name.starts_with("HTTPS_FRONTEND_")) return TemplateScope::https_routes;
+  if (name.starts_with("HTTP_FRONTEND_") || name.starts_with("BACKEND_REDIRECT_")) {
+    return TemplateScope::http_routes;
+  }
+  const bool options = name.starts_with("BACKEND_SERVER_") && name.ends_with("HEALTHCHECK_OPTIONS");
+  return options ? TemplateScope::server_options : TemplateScope::backend;
+}
+
+std::vector<std::string_view> labels_required_by(std::string_view name) {
+  std::vector<std::string_view> labels;
+  for (const Requirement& one : kRequirements) {
+    if (name.find(one.name_part) != std::string_view::npos) labels.push_back(one.label);
+  }
+  return labels;
 }
 
 bool is_template(std::string_view name) noexcept {

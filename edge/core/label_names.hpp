@@ -1,6 +1,8 @@
 #pragma once
 
+#include <cstdint>
 #include <string_view>
+#include <vector>
 
 namespace muster::edge {
 
@@ -8,6 +10,20 @@ namespace muster::edge {
 bool is_port_label(std::string_view name) noexcept;
 /// Returns true if the label's value consists of HAProxy directives.
 bool is_template(std::string_view name) noexcept;
+
+/// The part of marathon-lb's configuration that a template belongs to.
+enum class TemplateScope : std::uint8_t {
+  backend,
+  server_options,  // the end of a `server` line
+  service_port,
+  http_routes,
+  https_routes,
+  app_id_routes,
+};
+TemplateScope scope_of_template(std::string_view name) noexcept;
+
+/// Returns the labels without which marathon-lb does not use the template.
+std::vector<std::string_view> labels_required_by(std::string_view name);
 
 /// Returns the label that replaces a template directive, or an empty string.
 std::string_view label_instead_of(std::string_view line) noexcept;

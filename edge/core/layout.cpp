@@ -27,7 +27,9 @@ class Planner {
           const std::map<AppPort, Need>& needs)
       : running_{running}, needs_{needs} {
     for (const auto& [backend, port] : owners) {
-      if (running.contains(backend) && needs.contains(port)) layout_.now.emplace(port, backend);
+      if (!running.contains(backend) || !needs.contains(port)) continue;
+      if (needs.at(port).definition.restricted && !is_own_name(backend)) continue;
+      layout_.now.emplace(port, backend);
     }
     for (const auto& [port, backend] : layout_.now) taken_.insert(backend);
   }

@@ -2,15 +2,57 @@
 
 #include <iterator>
 
+#include "edge/core/host_patterns.hpp"
+
 namespace muster::edge {
+namespace {
 
-// A route's map value has up to four fields, separated by bars: the backend, `s` for an HTTPS
-// redirect, the backend whose AUTH applies, and the redirect target for "/".
+std::string map_path(std::string_view folder, std::string_view map) {
+  return std::string{folder} + '/' + std::string{map};
+}
 
-std::string route_text(const Route& route, std::string_view backend, std::string_view guard) {
+/// Returns the rules that look up `host` and txn.path in the order of matching_hosts(). The host is
+/// untrusted. Truncating it at the first separator ensures that it matches only its own keys.
+std::string host_lookup_lines(const std::string& rule, std::string_view host,
+                              std::string_view folder) {
+  const std::string name = std::string{host} + ",field(1,:/>),rtrim(.)";
+  const std::string set_route = rule + " set-var(txn.route) ";
+  const std::string in_paths = ",concat(,txn.path),map_beg(" + map_path(folder, kPathsMap) + ')';
+  const std::string if_missing = " if !{ var(txn.route) -m found }\n";
+  const std::string in_zones = ",concat(,txn.path),lower,map_beg(" + map_path(folder, kZonesMap) +
+                               ')' + in_paths + if_missing;
+  std::string out = set_route + name + in_paths + '\n' + set_route + name + in_zones;
+  for (std::size_t depth = 1; depth <= kMaxSubdomainDepth; ++depth) {
+    out += rule + " set-var(txn.rest) " + (depth == 1 ? name : "var(txn.rest)") + ",field(2,.,0)" +
+           if_missing;
+    out += set_route + (depth == 1 ? "str(*.)" : "str(**.)") + ",concat(,txn.rest)" + in_zones;
+  }
+  return out + set_route + "str(*)" + in_zones;
+}
+
+/// Returns the rule that gives the kAcmePath route of kAnyHost precedence. Its key contains a `>`
+/// if kAnyHost has zones.
+std::string acme_lookup_line(std::string_view folder) {
+  const std::string path{kAcmePath};
+  const auto found = [&](const char* host) {
+    return "{ path_beg " + path + " } { str(" + host + path + "),map_str(" +
+           map_path(folder, kPathsMap) + "),field(1,|),set-var(txn.route) -m found }";
+  };
+  return "  http-request allow if " + found("*") + " || " + found("*>") + '\n';
+}
+
+}  // namespace
+
+// A route's map value has up to six fields, separated by bars: the backend, `s` for an HTTPS
+// redirect, the backend whose AUTH applies, the redirect target for "/", the canary's backend, and
+// the canary's percentage.
+
+std::string route_text(const Route& route, std::string_view backend, std::string_view guard,
+                       std::string_view canary) {
   std::string out{backend};
   out += route.to_https ? "|s|" : "||";
   out.append(guard).append(1, '|').append(route.root_redirect);
+  if (route.canary) out += '|' + std::string{canary} + '|' + std::to_string(route.canary->percent);
   while (out.ends_with('|')) out.pop_back();
   return out;
 }
@@ -22,42 +64,43 @@ std::string_view whole_host(const std::map<std::string, Route>& paths,
   const bool whole = key.find_first_of("/>") + 1 == key.size() && key.ends_with('/') &&
                      (next == paths.end() || !next->first.starts_with(key));
   const Route& route = entry->second;
-  if (!whole || key.starts_with('*') || route.guard || !route.root_redirect.empty()) return {};
+  if (!whole || key.starts_with('*') || route.guard || route.canary || !route.root_redirect.empty())
+    return {};
   return key.substr(0, key.size() - 1);
 }
 
-// The Host header is untrusted. Truncating it at the first separator ensures that it matches only
-// keys of its own host. The first lookup resolves most requests, in 1 µs of CPU. The rules avoid
-// regular expressions, which HAProxy cannot compile when it validates them in muster's unit.
+// The first lookup resolves most requests, in 1 µs of CPU. The rules avoid regular expressions,
+// which HAProxy cannot compile when it validates them in muster's unit.
 std::string find_lines(std::string_view folder, bool tls) {
   // An exact match needs no normalization, and skips the remaining rules.
-  const auto whole = [folder](std::string_view map) {
-    return "{ req.fhdr(host,1),map_str(" + std::string{folder} + '/' + std::string{map} +
+  const auto exact = [folder](std::string_view map) {
+    return "{ req.fhdr(host,1),map_str(" + map_path(folder, map) +
            "),set-var(txn.route) -m found }";
   };
-  const auto look = [folder](std::string_view map) {
-    return ",map_beg(" + std::string{folder} + '/' + std::string{map} + ')';
-  };
-  const std::string with_path = ",concat(,txn.path)";
-  const std::string host = "  http-request set-var(txn.route) req.hdr(host),field(1,:/>)";
-  const std::string missing = " if !{ var(txn.route) -m found }\n";
-  const std::string zoned =
-      with_path + ",lower" + look(kZonesMap) + with_path + look(kPathsMap) + missing;
-  return "  http-request allow if " + whole(kHostsMap) +
-         (tls ? " || " + whole(kTlsHostsMap) : std::string{}) +
-         "\n  http-request set-var(txn.path) path\n" + host + with_path + look(kPathsMap) + '\n' +
-         host + zoned + "  http-request set-var(txn.rest) req.hdr(host),field(1,:/>),field(2,.,0)" +
-         missing + "  http-request set-var(txn.route) str(*.),concat(,txn.rest)" + zoned +
+  return acme_lookup_line(folder) + "  http-request allow if " + exact(kHostsMap) +
+         (tls ? " || " + exact(kTlsHostsMap) : std::string{}) +
+         "\n  http-request set-var(txn.path) path\n" +
+         host_lookup_lines("  http-request", "req.hdr(host)", folder) +
          (tls ? ""
               : "  http-request redirect scheme https code 301 if"
                 " { var(txn.route),field(2,|) -m str s }\n");
 }
 
-std::string follow_lines() {
+// The condition of the first rule waits for the complete ClientHello.
+std::string sni_lookup_lines(std::string_view folder) {
+  return "  tcp-request content set-var(txn.sni) req.ssl_sni if { req.ssl_hello_type 1 }\n"
+         "  tcp-request content set-var(txn.path) str(/)\n" +
+         host_lookup_lines("  tcp-request content", "var(txn.sni)", folder);
+}
+
+std::string follow_lines(std::string_view backend_rules) {
   return "  http-request redirect location %[var(txn.route),field(4,|)] code 301"
-         " if { path / } { var(txn.route),field(4,|) -m found }\n"
-         "  http-request set-var(txn.route) var(txn.route),field(1,|)\n"
-         "  use_backend %[var(txn.route)]\n";
+         " if { path / } { var(txn.route),field(4,|) -m len gt 0 }\n"
+         "  http-request set-var(txn.route) var(txn.route),field(5,|) if"
+         " { var(txn.route),field(6,|),set-var(txn.percent) -m found }"
+         " { rand(100),sub(txn.percent) -m int lt 0 }\n"
+         "  http-request set-var(txn.route) var(txn.route),field(1,|)\n" +
+         std::string{backend_rules} + "  use_backend %[var(txn.route)]\n";
 }
 
 }  // namespace muster::edge

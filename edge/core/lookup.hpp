@@ -19,9 +19,10 @@ inline constexpr std::string_view kPathsMap = "paths.map";
 inline constexpr std::string_view kHostsMap = "hosts.map";
 inline constexpr std::string_view kTlsHostsMap = "tls_hosts.map";
 
-/// Returns a route's map value. `backend` and `guard` are the backend names of Route::to and
-/// Route::guard. The value of a simple route is only the backend name.
-std::string route_text(const Route&, std::string_view backend, std::string_view guard = {});
+/// Returns a route's map value. `backend`, `guard` and `canary` are the backend names of Route::to,
+/// Route::guard and Route::canary. The value of a simple route is only the backend name.
+std::string route_text(const Route&, std::string_view backend, std::string_view guard = {},
+                       std::string_view canary = {});
 
 /// Returns the host if `entry` is its only route and needs nothing but a backend and an optional
 /// HTTPS redirect. Otherwise returns an empty string.
@@ -32,7 +33,11 @@ std::string_view whole_host(const std::map<std::string, Route>& paths,
 /// also redirect to HTTPS if the route requires it.
 std::string find_lines(std::string_view folder, bool tls = false);
 
+/// Returns the TCP rules that store the route of the TLS server name and the path "/" in txn.route.
+std::string sni_lookup_lines(std::string_view folder);
+
 /// Returns the rules that apply txn.route. They must follow the SectionText::frontend lines.
-std::string follow_lines();
+/// `backend_rules` are `use_backend` rules that take precedence.
+std::string follow_lines(std::string_view backend_rules = {});
 
 }  // namespace muster::edge

@@ -8,6 +8,7 @@
 #include <set>
 #include <span>
 
+#include "edge/core/host_patterns.hpp"
 #include "edge/core/templates.hpp"
 #include "edge/core/words.hpp"
 
@@ -90,7 +91,8 @@ class OldConfigReader {
       for (const auto& [host, backend] : hosts_) rules.push_back({backend, {{host}, {}, true}});
       return;
     }
-    const Condition condition = condition_of(words);
+    Condition condition = condition_of(words);
+    if (condition.hosts.empty() && !condition.paths.empty()) condition.hosts.emplace(kAnyHost);
     if (!condition.known) {
       out_.unread.push_back(words[1]);
     } else if (!condition.hosts.empty()) {
@@ -102,19 +104,16 @@ class OldConfigReader {
 
   /// `hdr(host) -i a.org b.org`, `path_beg -i /a`, `ssl_fc_sni a.org`.
   static void add_test(Words test, Condition& out) {
-    const bool host = test[0] == "hdr(host)" || test[0] == "ssl_fc_sni" || test[0] == "req_ssl_sni";
-    if (!host && test[0] != "path_beg") {
-      out.known = false;
+    if (const auto hosts = hosts_of_test(test)) {
+      out.hosts.insert(hosts->begin(), hosts->end());
       return;
     }
     const bool any_case = test.size() > 1 && test[1] == "-i";
     for (const std::string& value : test.subspan(any_case ? 2 : 1)) {
-      if (host) {
-        out.hosts.insert(lower(value));
-      } else {
-        out.paths.push_back({any_case ? lower(value) : value, any_case});
-      }
+      out.known = out.known && !value.starts_with('-');
+      out.paths.push_back({any_case ? lower(value) : value, any_case});
     }
+    out.known = out.known && test[0] == "path_beg";
   }
 
   Condition condition_of(Words words) const {

@@ -3,12 +3,19 @@
 #include <compare>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/endpoint.hpp"
 #include "base/prefix.hpp"
 
 namespace muster::edge {
+
+/// The frontends that all apps share. Since HAProxy 3.3, no `defaults` section may have the name of
+/// a frontend or backend.
+inline constexpr std::string_view kHttpFrontend = "muster_http_in";
+inline constexpr std::string_view kHttpsFrontend = "muster_https";
+inline constexpr std::string_view kAppIdFrontend = "muster_apps";
 
 struct BasicAuth {
   std::string realm;
@@ -26,16 +33,21 @@ struct OwnSection {
   std::string location_path;          // prefix to add to Location headers
   std::string balance;                // "source", "hdr(X-User)"; empty: see PortRules::balance
   std::vector<std::string> settings;  // backend directives translated from templates
+  std::vector<std::string> server_options;    // "ssl", "proto h2", "send-proxy"
+  std::vector<std::string> closed_frontends;  // shared frontends that must not serve the app
+  bool tls_passthrough = false;  // the HTTPS port forwards the hosts' connections undecrypted
 
   // These settings apply only to the service port.
   std::optional<IpAddress> bind_address;
   /// A file in the certificate directory, or empty for no TLS.
   std::string certificate;
-  std::vector<std::string> bind_options;  // "accept-proxy", "alpn h2,http/1.1"
+  std::vector<std::string> bind_options;       // "accept-proxy", "alpn h2,http/1.1"
+  std::vector<std::string> frontend_settings;  // "timeout client 1h"
 
   /// Returns true if the service port needs a dedicated frontend.
   bool has_own_bind() const noexcept {
-    return bind_address || !certificate.empty() || !bind_options.empty();
+    return bind_address || !certificate.empty() || !bind_options.empty() ||
+           !frontend_settings.empty();
   }
   friend auto operator<=>(const OwnSection&, const OwnSection&) = default;
 };

@@ -1,11 +1,16 @@
 #include "edge/core/port_rules.hpp"
 
 #include <algorithm>
+#include <iterator>
+#include <set>
+#include <span>
 #include <utility>
 
 #include "base/problems.hpp"
+#include "edge/core/host_patterns.hpp"
 #include "edge/core/label_names.hpp"
 #include "edge/core/own_values.hpp"
+#include "edge/core/server_options.hpp"
 #include "edge/core/templates.hpp"
 #include "edge/core/words.hpp"
 
@@ -13,6 +18,28 @@ namespace muster::edge {
 namespace {
 
 constexpr std::string_view kTruncationMark = "…";  // see keep_edge_label()
+
+/// gRPC streams stay silent for much longer than HTTP responses.
+constexpr std::string_view kGrpcTimeout = "timeout server 1h";
+
+bool is_true_label(std::string_view value) {
+  return value == "true" || value == "t" || value == "yes" || value == "y";
+}
+
+/// Removes a port and a trailing dot, as HAProxy does with the Host header.
+std::string normalize_host(std::string_view text) {
+  const std::size_t colon = text.rfind(':');
+  if (colon != std::string_view::npos && Port::parse(text.substr(colon + 1))) {
+    text = text.substr(0, colon);
+  }
+  if (text.ends_with('.')) text.remove_suffix(1);
+  return lower(text);
+}
+
+bool needs_http_mode(std::string_view directive) {
+  return directive.starts_with("http-") || directive.starts_with("compression ") ||
+         directive.starts_with("option http") || directive.starts_with("option forwardfor");
+}
 
 class PortReader {
  public:
@@ -24,24 +51,26 @@ class PortReader {
   std::optional<PortRules> read(std::optional<Port> service_port, bool strict) && {
     if (!flag("ENABLED", !strict)) return std::nullopt;
     rules_.port = service_port;
+    const std::size_t first_problem = problems_.size();
     read_hosts();
     read_paths();
     read_mode();
+    read_protocol();
     read_numbers();
-    rules_.sticky = flag("STICKY", false);
-    rules_.redirect_to_https = flag("REDIRECT_TO_HTTPS", false);
-    rules_.hsts = flag("USE_HSTS", false);
+    read_canary();
+    read_flags();
     read_balance_of(text("BALANCE"));
     read_access_rules();
     read_rewriting();
     read_bind();
-    for (const auto& [name, value] : labels_) {
-      if (is_template(name) && name.find("HEALTHCHECK") == std::string_view::npos) {
-        apply_template(name, value);
-      }
+    read_templates();
+    finish_routes();
+    finish_own_section();
+    if (disabled_) {
+      for (std::size_t i = first_problem; i < problems_.size(); ++i)
+        problems_[i].hosts = rules_.hosts;
+      return std::nullopt;
     }
-    check_route_limit();
-    if (disabled_) return std::nullopt;
     return std::move(rules_);
   }
 
@@ -59,6 +88,11 @@ class PortReader {
   }
 
   bool has(std::string_view name) const { return labels_.contains(name); }
+
+  std::string_view raw_value(std::string_view name) const {
+    return has(name) ? trim(labels_.at(name)) : std::string_view{};
+  }
+  bool has_hosts_label() const { return !raw_value("VHOST").empty(); }
 
   /// Returns the trimmed value, or an empty string if the label is missing. A truncated value
   /// disables the port.
@@ -88,7 +122,7 @@ class PortReader {
   bool flag(std::string_view name, bool fallback) {
     const std::string value = lower(text(name));
     if (value.empty()) return fallback;
-    if (value == "true" || value == "t" || value == "yes" || value == "y") return true;
+    if (is_true_label(value)) return true;
     if (value != "false" && value != "f" && value != "no" && value != "n" && value != "0") {
       report(name,
              "is " + in_quotes(value) + ", which is treated as false: expected true or false");
@@ -96,16 +130,30 @@ class PortReader {
     return false;
   }
 
+  void add_host(std::string host) {
+    if (known_hosts_.insert(host).second) rules_.hosts.push_back(std::move(host));
+  }
+
+  /// Returns true if a template matches the VHOST label as a regular expression.
+  bool hosts_are_regexes() const {
+    return std::ranges::any_of(labels_, [](const auto& label) {
+      return label.second.find("hdr_reg(host)") != std::string_view::npos;
+    });
+  }
+
   void read_hosts() {
+    const bool regexes = hosts_are_regexes();
     for (const std::string_view item : items("VHOST", " \t\r\n,")) {
-      std::string host = lower(item);
-      if (host.ends_with('.')) host.pop_back();
-      if (!is_host(host)) {
+      std::string host = normalize_host(item);
+      const auto expanded = regexes ? hosts_of_regex(item) : std::nullopt;
+      if (is_host(host) || host == kAnyHost) {
+        add_host(std::move(host));
+      } else if (expanded && !expanded->front().ends_with(kHostPlaceholder)) {
+        for (const std::string& one : *expanded) add_host(one);
+      } else {
         report("VHOST", "contains the invalid host " + in_quotes(item) +
-                            ", which is ignored: expected a host name without a port, such as "
-                            "www.example.org or *.example.org");
-      } else if (std::ranges::find(rules_.hosts, host) == rules_.hosts.end()) {
-        rules_.hosts.push_back(std::move(host));
+                            ", which is ignored: expected a host name, such as www.example.org or "
+                            "*.example.org");
       }
     }
   }
@@ -133,7 +181,7 @@ class PortReader {
     }
     if (words.empty()) return;
     if (rules_.paths.empty()) return disable("PATH", "contains no valid path");
-    if (!has("VHOST")) report("PATH", "has no effect without a VHOST label");
+    if (!has_hosts_label()) add_host(std::string{kAnyHost});
   }
 
   void read_mode() {
@@ -141,11 +189,77 @@ class PortReader {
     if (!mode.empty() && mode != "http" && mode != "tcp") {
       return reject_value("MODE", mode, "http or tcp");
     }
-    const bool http = mode.empty() ? !text("VHOST").empty() : mode == "http";
+    if (flag("SSL_PASSTHROUGH", false)) return read_passthrough();
+    const bool implies_http =
+        !text("VHOST").empty() || !rules_.paths.empty() || !text("BACKEND_PROTOCOL").empty();
+    const bool http = mode.empty() ? implies_http : mode == "http";
     rules_.mode = http ? Mode::http : Mode::tcp;
     if (http || rules_.hosts.empty()) return;
     rules_.hosts.clear();
-    report("MODE", "is tcp, which cannot route by host name: VHOST has no effect");
+    report("MODE", has_hosts_label() ? "is tcp, so VHOST has no effect: use http, or "
+                                       "SSL_PASSTHROUGH to route TLS by host name"
+                                     : "is tcp, so PATH has no effect: use http");
+  }
+
+  /// Passthrough overrides MODE, which a Marathon HTTP health check sets implicitly.
+  void read_passthrough() {
+    rules_.mode = Mode::tcp;
+    rules_.own.tls_passthrough = true;
+    if (!rules_.paths.empty()) {
+      disable("SSL_PASSTHROUGH", "cannot be combined with PATH, because the path is encrypted");
+    } else if (rules_.hosts.empty()) {
+      disable("SSL_PASSTHROUGH", "requires a VHOST label");
+    }
+    for (const std::string_view name : {"SSL_CERT", "AUTH"}) {
+      if (raw_value(name).empty()) continue;
+      disable("SSL_PASSTHROUGH",
+              "cannot be combined with " + std::string{name} + ", because the app terminates TLS");
+    }
+  }
+
+  /// Returns true in HTTP mode, and otherwise reports that the label has no effect.
+  bool require_http(std::string_view name) {
+    if (rules_.mode != Mode::http) report(name, "has no effect in TCP mode");
+    return rules_.mode == Mode::http;
+  }
+
+  /// Returns true if the port has a route, and otherwise reports that the label has no effect.
+  bool require_route(std::string_view name) {
+    if (!require_http(name)) return false;
+    if (rules_.hosts.empty()) report(name, "has no effect without VHOST or PATH");
+    return !rules_.hosts.empty();
+  }
+
+  void read_protocol() {
+    const std::string protocol = lower(text("BACKEND_PROTOCOL"));
+    if (protocol.empty()) return;
+    auto options = options_of_protocol(protocol);
+    if (!options)
+      return reject_value("BACKEND_PROTOCOL", protocol, "http, https, h2c, h2, grpc or grpcs");
+    if (!require_http("BACKEND_PROTOCOL")) return;
+    rules_.own.server_options = std::move(*options);
+    if (protocol.starts_with("grpc")) rules_.own.settings.emplace_back(kGrpcTimeout);
+  }
+
+  void read_canary() {
+    std::string_view value = text("CANARY_PERCENT");
+    if (value.empty()) return;
+    if (value.ends_with('%')) value = trim(value.substr(0, value.size() - 1));
+    const auto percent = parse_number<unsigned>(value);
+    if (!percent || *percent > 100)
+      return reject_value("CANARY_PERCENT", value, "an integer from 0 to 100");
+    // Without the share, the canary could take over the whole route.
+    if (rules_.own.tls_passthrough)
+      return disable("CANARY_PERCENT", "cannot be combined with SSL_PASSTHROUGH");
+    if (require_route("CANARY_PERCENT")) rules_.canary_percent = percent;
+  }
+
+  void read_flags() {
+    rules_.sticky = flag("STICKY", false) && require_http("STICKY");
+    rules_.hsts = flag("USE_HSTS", false) && require_http("USE_HSTS");
+    const bool redirect = flag("REDIRECT_TO_HTTPS", false);
+    rules_.redirect_to_https =
+        rules_.own.tls_passthrough || (redirect && require_route("REDIRECT_TO_HTTPS"));
   }
 
   void read_numbers() {
@@ -201,16 +315,19 @@ class PortReader {
 
   void read_rewriting() {
     const auto path = [this](std::string_view name, std::string& out) {
-      const auto value = text(name);
-      if (value.empty() || rules_.mode != Mode::http) return;
-      if (!is_path(value)) return reject_value(name, value, "a path, such as /api");
+      auto value = text(name);
+      if (value.empty() || !require_http(name)) return;
+      // In marathon-lb, this back reference appends the original path, as muster always does.
+      if (name == "HTTP_BACKEND_REVPROXY_PATH" && value.ends_with("\\3")) value.remove_suffix(2);
+      if (!value.empty() && !is_path(value))
+        return reject_value(name, value, "a path, such as /api");
       out = value;
     };
     path("HTTP_BACKEND_PROXYPASS_PATH", rules_.own.cut_path);
     path("HTTP_BACKEND_REVPROXY_PATH", rules_.own.location_path);
     while (rules_.own.location_path.ends_with('/')) rules_.own.location_path.pop_back();
     const auto value = text("HTTP_BACKEND_REDIR");
-    if (value.empty() || rules_.hosts.empty()) return;
+    if (value.empty() || !require_route("HTTP_BACKEND_REDIR")) return;
     if (!is_target(value))
       return reject_value("HTTP_BACKEND_REDIR", value, "a path, such as /start");
     rules_.root_redirect = value;
@@ -234,16 +351,124 @@ class PortReader {
     }
   }
 
-  void apply_template(std::string_view name, std::string_view value) {
-    if (value.ends_with(kTruncationMark)) {
-      return disable(name, "is longer than " + std::to_string(kMaxEdgeLabel) + " bytes");
+  /// Returns true if marathon-lb would use the template, and otherwise reports why not.
+  bool is_template_active(std::string_view name) {
+    for (const std::string_view label : labels_required_by(name)) {
+      const bool is_flag = label == "USE_HSTS" || label == "STICKY" || label == "REDIRECT_TO_HTTPS";
+      if (is_flag ? is_true_label(lower(raw_value(label))) : !raw_value(label).empty()) continue;
+      report(name, "has no effect without " + std::string{label} + (is_flag ? "=true" : ""));
+      return false;
     }
-    Template parsed = read_template(value);
-    auto& settings = rules_.own.settings;
-    std::ranges::move(parsed.settings, std::back_inserter(settings));
-    rules_.redirect_to_https = rules_.redirect_to_https || parsed.redirect_to_https;
+    return true;
+  }
+
+  void read_templates() {
+    Acls acls;
+    std::vector<std::string_view> active;
+    for (const auto& [name, value] : labels_) {
+      if (!is_template(name) || !is_template_active(name)) continue;
+      collect_acls(text(name), acls);
+      if (!value.ends_with(kTruncationMark)) active.push_back(name);
+    }
+    vhosts_ = rules_.hosts;
+    // A redirect template replaces the default redirect.
+    if (std::ranges::any_of(active,
+                            [](auto name) { return name.starts_with("BACKEND_REDIRECT_"); })) {
+      rules_.redirect_to_https = rules_.own.tls_passthrough;
+    }
+    for (const std::string_view name : active) {
+      Template parsed = read_template(labels_.at(name), scope_of_template(name), acls);
+      if (parsed.empty) apply_empty_template(name);
+      apply_settings(name, parsed);
+      apply_routes(name, parsed);
+      if (parsed.has_frontend && !parsed.has_bind && name == "FRONTEND_HEAD")
+        service_port_closed_ = true;
+      if (!parsed.bind.empty()) apply_bind(name, parsed.bind);
+      report_directives(name, parsed);
+    }
+  }
+
+  /// An empty template removes the corresponding part of marathon-lb's configuration.
+  void apply_empty_template(std::string_view name) {
+    const TemplateScope scope = scope_of_template(name);
+    if (scope == TemplateScope::service_port) {
+      service_port_closed_ = true;
+    } else if (name.starts_with("BACKEND_REDIRECT_") || name.ends_with("HEALTHCHECK_OPTIONS")) {
+      return;
+    } else if (scope == TemplateScope::backend) {
+      report(name, "is empty, which has no effect: muster's defaults apply");
+    } else if (require_http(name)) {
+      const std::string_view frontend = scope == TemplateScope::http_routes    ? kHttpFrontend
+                                        : scope == TemplateScope::https_routes ? kHttpsFrontend
+                                                                               : kAppIdFrontend;
+      auto& closed = rules_.own.closed_frontends;
+      if (!is_one_of(closed, frontend)) closed.emplace_back(frontend);
+    }
+  }
+
+  void apply_settings(std::string_view name, Template& parsed) {
+    OwnSection& own = rules_.own;
+    if (std::ranges::any_of(parsed.settings, needs_http_mode) && rules_.mode != Mode::http) {
+      report(name, "contains HTTP directives, which have no effect in TCP mode");
+      std::erase_if(parsed.settings, [](const std::string& line) {
+        return needs_http_mode(line) || line.starts_with("acl ");
+      });
+    }
+    std::ranges::move(parsed.settings, std::back_inserter(own.settings));
+    std::ranges::move(parsed.frontend_settings, std::back_inserter(own.frontend_settings));
+    std::ranges::move(parsed.server_options, std::back_inserter(own.server_options));
+    std::ranges::move(parsed.vips, std::back_inserter(rules_.vips));
     read_balance_of(trim(parsed.balance));
-    if (parsed.subdomains) add_subdomains();
+  }
+
+  void apply_routes(std::string_view name, const Template& parsed) {
+    const bool changes_routes =
+        parsed.redirect_to_https || parsed.any_host || !parsed.hosts.empty();
+    if (!changes_routes || (!rules_.own.tls_passthrough && !require_route(name))) return;
+    rules_.redirect_to_https = rules_.redirect_to_https || parsed.redirect_to_https;
+    for (const std::string& pattern : parsed.hosts) add_template_host(pattern);
+    if (!parsed.any_host) return;
+    add_host(std::string{kAnyHost});
+    if (rules_.paths.empty() || std::ranges::any_of(rules_.paths, is_acme_path)) return;
+    report(name,
+           "matches every host, but apps that have a route for the request's host take precedence");
+  }
+
+  void add_template_host(const std::string& pattern) {
+    if (!pattern.ends_with(kHostPlaceholder)) return add_host(pattern);
+    const std::string prefix = pattern.substr(0, pattern.size() - kHostPlaceholder.size());
+    for (const std::string& host : vhosts_) {
+      if (!host.starts_with('*')) add_host(prefix + host);
+    }
+  }
+
+  /// Applies `bind ADDRESS:PORT OPTIONS` like the labels BIND_ADDR, PORT and BIND_OPTIONS.
+  void apply_bind(std::string_view name, const std::vector<std::string>& words) {
+    OwnSection& own = rules_.own;
+    const std::size_t colon = words[0].rfind(':');
+    const std::string address = words[0].substr(0, colon);
+    const std::string port = colon == std::string::npos ? "" : words[0].substr(colon + 1);
+    bool valid = true;
+    if (!address.empty() && address != "*" && address != "{bindAddr}") {
+      own.bind_address = IpAddress::parse(address);
+      valid = own.bind_address.has_value();
+    }
+    if (port != "{servicePort}") {
+      rules_.port = Port::parse(port);
+      valid = valid && rules_.port;
+    }
+    std::string options;
+    for (const std::string& word : std::span{words}.subspan(1)) options += word + ' ';
+    if (is_one_of(words, "crt")) own.certificate.clear();
+    if (valid && read_bind_options(options, own) &&
+        !(is_one_of(words, "ssl") && own.certificate.empty()))
+      return;
+    disable(name,
+            "contains an unsupported `bind` directive: expected one address and port, at most one "
+            "`ssl crt FILE`, and options that BIND_OPTIONS supports");
+  }
+
+  void report_directives(std::string_view name, const Template& parsed) {
     for (const std::string& line : parsed.left_out) {
       const std::string label{label_instead_of(line)};
       report(name, "contains the unsupported directive `" + line + "`, which is ignored: " +
@@ -255,16 +480,29 @@ class PortReader {
   }
 
   static std::string advice(std::string_view line) {
+    if (line.starts_with("server …")) {
+      return "`: client certificates are unsupported, and CA files must be in /etc/ssl/certs or "
+             "/etc/haproxy";
+    }
     if (line.starts_with("server")) {
-      return "`, which routes traffic to another server: define such a route in a file in "
-             "/etc/muster/edge.d";
+      return "`, whose address is not a named VIP: use NAME.l4lb.thisdcos.directory:PORT, or "
+             "define "
+             "the route in a file in /etc/muster/edge.d";
     }
     const std::string label{label_instead_of(line)};
     return "`, which may restrict access: see the labels AUTH and BACKEND_NETWORK_ALLOWED_ACL" +
            (label.empty() ? label : ", and " + label);
   }
 
-  void check_route_limit() {
+  static bool is_acme_path(const PathPrefix& path) {
+    return path.text == kAcmePath || path.text + '/' == kAcmePath;
+  }
+
+  void finish_routes() {
+    for (PathPrefix& path : rules_.paths) {
+      if (known_hosts_.contains(std::string{kAnyHost}) && is_acme_path(path))
+        path = {std::string{kAcmePath}, false};
+    }
     const std::size_t hosts = rules_.hosts.size();
     const std::size_t paths = std::max<std::size_t>(rules_.paths.size(), 1);
     if (hosts * paths <= kMaxPortRoutes) return;
@@ -273,20 +511,26 @@ class PortReader {
                          std::to_string(kMaxPortRoutes));
   }
 
-  void add_subdomains() {
-    const auto hosts = rules_.hosts;
-    for (const std::string& host : hosts) {
-      const std::string below = "*." + host;
-      if (host.starts_with('*') || std::ranges::find(hosts, below) != hosts.end()) continue;
-      if (std::ranges::find(rules_.hosts, below) == rules_.hosts.end()) {
-        rules_.hosts.push_back(below);
-      }
+  void finish_own_section() {
+    OwnSection& own = rules_.own;
+    if (is_one_of(own.server_options, "proto h2") && rules_.mode != Mode::http) {
+      std::erase(own.server_options, "proto h2");  // TCP mode forwards HTTP/2 unchanged
     }
+    own.server_options = merge_server_options(own.server_options);
+    const bool has_alpn = std::ranges::any_of(
+        own.bind_options, [](const std::string& option) { return option.starts_with("alpn "); });
+    if (is_one_of(own.server_options, "proto h2") && !own.certificate.empty() && !has_alpn) {
+      own.bind_options.emplace_back("alpn h2,http/1.1");  // gRPC clients require ALPN
+    }
+    if (service_port_closed_) rules_.port.reset();
   }
 
   const PortLabels& labels_;
   std::vector<LabelProblem>& problems_;
   PortRules rules_;
+  std::set<std::string> known_hosts_;  // index of rules_.hosts
+  std::vector<std::string> vhosts_;    // rules_.hosts before templates add to them
+  bool service_port_closed_ = false;
   bool disabled_ = false;
 };
 

@@ -208,7 +208,8 @@ std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
     const auto& [key, route] = *entry;
     const std::string& backend = places.at(route.to);
     const std::string guard = route.guard ? places.at(*route.guard) : std::string{};
-    paths.emplace(key, route_text(route, backend, guard));
+    const std::string canary = route.canary ? places.at(route.canary->to) : std::string{};
+    paths.emplace(key, route_text(route, backend, guard, canary));
     const std::string_view host = whole_host(routes.paths, entry);
     if (!host.empty()) (route.to_https ? tls_hosts : hosts).emplace(host, backend);
   }

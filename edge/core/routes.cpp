@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "edge/core/host_patterns.hpp"
 #include "edge/core/host_table.hpp"
 #include "edge/core/words.hpp"
 
@@ -53,6 +54,9 @@ Bind bind_of(const PortRules& rules) {
 }  // namespace
 
 bool operator<(const Claim& a, const Claim& b) {
+  // A canary takes over a route only if no other app has it.
+  const bool canary = a.rules->canary_percent.has_value();
+  if (canary != b.rules->canary_percent.has_value()) return !canary;
   if (a.rules->weight != b.rules->weight) return a.rules->weight > b.rules->weight;
   return std::tie(a.to.app, a.rules->port, a.to.index) <
          std::tie(b.to.app, b.rules->port, b.to.index);
@@ -177,13 +181,21 @@ void Routes::rebuild(const Bind& bind) {
 }
 
 const Route* Routes::find(std::string_view host, std::string_view path) const {
-  const std::string name = lower(host.substr(0, host.find_first_of(":/>")));
-  const std::string low = lower(path);
-  auto zone = find_longest(zones(), name + low);
-  if (zone == zones().end()) zone = find_longest(zones(), wildcard_of(name) + low);
-  if (zone == zones().end()) return nullptr;
-  const auto route = find_longest(paths(), zone->second + std::string{path});
-  return route == paths().end() ? nullptr : &route->second;
+  if (path.starts_with(kAcmePath)) {
+    for (const char* any_host : {"*", "*>"}) {
+      const auto route = paths().find(any_host + std::string{kAcmePath});
+      if (route != paths().end()) return &route->second;
+    }
+  }
+  std::string name = lower(host.substr(0, host.find_first_of(":/>")));
+  while (name.ends_with('.')) name.pop_back();
+  for (const std::string& candidate : matching_hosts(name)) {
+    const auto zone = find_longest(zones(), candidate + lower(path));
+    if (zone == zones().end()) continue;
+    const auto route = find_longest(paths(), zone->second + std::string{path});
+    if (route != paths().end()) return &route->second;
+  }
+  return nullptr;
 }
 
 std::vector<Shadowed> Routes::shadowed() const {

@@ -42,6 +42,13 @@ struct AppPort {
   friend auto operator<=>(const AppPort&, const AppPort&) = default;
 };
 
+/// A second app that receives a share of a route's requests.
+struct Canary {
+  AppPort to;
+  unsigned percent = 0;
+  friend auto operator<=>(const Canary&, const Canary&) = default;
+};
+
 struct Route {
   AppPort to;
   /// Asked by plain http it answers with https. Any rule that matches can say so, as marathon-lb
@@ -50,6 +57,7 @@ struct Route {
   /// The same with passwords: where `to` has no AUTH, that of the first rule which has one.
   std::optional<AppPort> guard;
   std::string root_redirect;  // where exactly "/" leads instead; empty: nowhere else
+  std::optional<Canary> canary = {};
   friend auto operator<=>(const Route&, const Route&) = default;
 };
 

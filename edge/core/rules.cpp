@@ -32,6 +32,12 @@ bool is_served(const Scope& scope, std::string_view groups) {
   return has("*") || std::ranges::any_of(split(groups, ", \t\r\n"), has);
 }
 
+bool has_group_label(const Labels& labels) {
+  return std::ranges::any_of(labels, [](const auto& label) {
+    return label.first.ends_with("_GROUP") && label.first != "HAPROXY_DEPLOYMENT_GROUP";
+  });
+}
+
 PortLabels labels_of(const Labels& labels, std::size_t index) {
   const std::string prefix = std::string{kPrefix} + std::to_string(index) + '_';
   PortLabels out;
@@ -50,7 +56,7 @@ void report_unknown_labels(const Labels& labels, std::size_t ports,
     if (std::ranges::find(kAppLabels, name) != kAppLabels.end()) continue;
     const std::size_t end = std::min(name.find('_'), name.size());
     const auto index = parse_number<std::size_t>(name.substr(0, end));
-    if (!index || end == name.size()) {
+    if (!index || end == name.size() || std::to_string(*index) != name.substr(0, end)) {
       problems.push_back(
           {label,
            "is not a known marathon-lb label; per-port labels have the form HAPROXY_0_VHOST"});
@@ -66,7 +72,13 @@ void report_unknown_labels(const Labels& labels, std::size_t ports,
 
 void read_deployment(const Labels& labels, AppRules& out) {
   const auto group = value_of(labels, "HAPROXY_DEPLOYMENT_GROUP");
-  if (group.empty()) return;
+  if (group.empty()) {
+    for (const auto& [label, value] : labels) {
+      if (!label.starts_with("HAPROXY_DEPLOYMENT_") || trim(value).empty()) continue;
+      out.problems.push_back({label, "has no effect without HAPROXY_DEPLOYMENT_GROUP"});
+    }
+    return;
+  }
   out.name = (group.starts_with('/') ? "" : "/") + std::string{group};
   out.deployment.emplace().started_at = value_of(labels, "HAPROXY_DEPLOYMENT_STARTED_AT");
   out.deployment->scaled_at = value_of(labels, "HAPROXY_DEPLOYMENT_SCALED_AT");
@@ -81,6 +93,14 @@ void read_deployment(const Labels& labels, AppRules& out) {
   }
 }
 
+/// Ranks how likely two adjacent entries describe one port; 0 means that they do not. Port names
+/// are unique, and the usual spelling of two protocols is "udp,tcp".
+int repetition_rank(const TaskPort& first, const TaskPort& second) {
+  if (first.number != second.number || first.name != second.name) return 0;
+  if (!first.name.empty() || first.endpoints != second.endpoints) return 3;
+  return first.protocol == "udp" && second.protocol != "udp" ? 2 : 1;
+}
+
 }  // namespace
 
 AppRules read_rules(std::string_view app, const Labels& labels,
@@ -93,7 +113,7 @@ AppRules read_rules(std::string_view app, const Labels& labels,
                                              " bytes in total; the app is not exposed"});
     return out;
   }
-  const auto counted = count_ports(ports);
+  const auto counted = count_ports(ports, service_ports.size());
   const std::size_t count = std::max(counted.size(), service_ports.size());
   const auto group_of_app = value_of(labels, "HAPROXY_GROUP");
   bool in_scope = is_served(scope, group_of_app);
@@ -113,24 +133,38 @@ AppRules read_rules(std::string_view app, const Labels& labels,
     auto rules = read_port(index, own, service_port, scope.strict, out.problems);
     if (rules) out.ports.push_back(std::move(*rules));
   }
+  if (!in_scope && !has_group_label(labels) && !labels.empty()) {
+    out.problems.push_back(
+        {"HAPROXY_GROUP", "is missing, so no label has an effect: set it to one of edge.groups"});
+  }
   if (!in_scope) return out;
   report_unknown_labels(labels, count, out.problems);
   read_deployment(labels, out);
   return out;
 }
 
-std::vector<const TaskPort*> count_ports(const std::vector<TaskPort>& ports) {
-  const bool declared = std::ranges::any_of(ports, &TaskPort::discovery);
-  std::vector<const TaskPort*> out;
-  const TaskPort* before = nullptr;
+std::vector<const TaskPort*> count_ports(const std::vector<TaskPort>& ports, std::size_t declared) {
+  const bool from_discovery = std::ranges::any_of(ports, &TaskPort::discovery);
+  std::vector<const TaskPort*> entries;
   for (const TaskPort& port : ports) {
-    if (port.discovery != declared) continue;
-    if (before != nullptr && before->number == port.number && before->name == port.name) {
-      if (out.back()->protocol == "udp") out.back() = &port;
-    } else {
-      out.push_back(&port);
+    if (port.discovery == from_discovery) entries.push_back(&port);
+  }
+  std::size_t surplus = entries.size() - std::min(declared, entries.size());
+  std::vector<bool> repeats(entries.size());
+  for (const int rank : {3, 2, 1}) {
+    for (std::size_t i = 1; i < entries.size() && surplus > 0; ++i) {
+      if (repetition_rank(*entries[i - 1], *entries[i]) != rank) continue;
+      repeats[i] = true;
+      --surplus;
     }
-    before = &port;
+  }
+  std::vector<const TaskPort*> out;
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    if (!repeats[i]) {
+      out.push_back(entries[i]);
+    } else if (out.back()->protocol == "udp") {
+      out.back() = entries[i];
+    }
   }
   return out;
 }

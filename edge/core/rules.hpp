@@ -30,6 +30,7 @@ enum class Balance : std::uint8_t { round_robin, least_connections };
 struct Scope {
   std::vector<std::string> groups;  // `*`: all
   bool strict = false;              // only ports with HAPROXY_{n}_ENABLED
+  bool unlabeled = false;           // with `*`, also Marathon apps that have no HAPROXY_ label
 };
 
 /// A path prefix: `/ap` also matches `/apple`.
@@ -43,12 +44,19 @@ struct PathPrefix {
 /// control thread build a million routes.
 inline constexpr std::size_t kMaxPortRoutes = 4'096;
 
+/// A named VIP that receives an app's traffic instead of the app's own tasks.
+struct VipTarget {
+  VipName name;
+  Port port;
+  friend auto operator<=>(const VipTarget&, const VipTarget&) = default;
+};
+
 /// The configuration that labels request for one port of an app.
 struct PortRules {
   std::size_t index = 0;     // {n}
   std::optional<Port> port;  // the service port, if it is known
   Mode mode = Mode::tcp;
-  std::vector<std::string> hosts;  // lower case; `*.example.org` matches one level
+  std::vector<std::string> hosts;  // lower case; see host_patterns.hpp
   std::vector<PathPrefix> paths;   // on each host; empty: all
   std::int64_t weight = 0;         // route priority; higher values match first
   Balance balance = Balance::round_robin;
@@ -56,6 +64,9 @@ struct PortRules {
   bool redirect_to_https = false;
   bool hsts = false;
   std::string root_redirect;  // redirect target for `/`, or empty
+  /// If set, the port receives this share of the requests of another app with the same route.
+  std::optional<unsigned> canary_percent;
+  std::vector<VipTarget> vips;
   OwnSection own;
 
   bool needs_own_section() const noexcept { return own != OwnSection{}; }
@@ -75,7 +86,8 @@ struct Deployment {
 
 struct LabelProblem {
   std::string label;
-  std::string what;  // follows the label name: "is "x": expected a port"
+  std::string what;                     // follows the label name: "is "x": expected a port"
+  std::vector<std::string> hosts = {};  // the VHOST entries, if the problem disables a port
   friend auto operator<=>(const LabelProblem&, const LabelProblem&) = default;
 };
 
@@ -94,7 +106,9 @@ struct AppRules {
 AppRules read_rules(std::string_view app, const Labels&, const std::vector<Port>& service_ports,
                     const std::vector<TaskPort>& ports, const Scope&);
 
-/// Returns the task's ports in {n} order. A port that is declared for two protocols counts once.
-std::vector<const TaskPort*> count_ports(const std::vector<TaskPort>&);
+/// Returns the task's ports in {n} order. Mesos lists a port once for each protocol and network.
+/// `declared` is the number of ports in the Marathon app, or 0 if unknown; it distinguishes such
+/// repetitions from separate ports with the same number.
+std::vector<const TaskPort*> count_ports(const std::vector<TaskPort>&, std::size_t declared = 0);
 
 }  // namespace muster::edge

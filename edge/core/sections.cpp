@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "edge/core/passthrough.hpp"
+
 namespace muster::edge {
 namespace {
 
@@ -29,9 +31,9 @@ std::string hosts_regex(const std::vector<std::string>& hosts) {
   std::string out;
   for (const std::string& host : hosts) {
     if (!out.empty()) out += '|';
-    const bool wildcard = host.starts_with("*");
-    out +=
-        (wildcard ? "[^./:]*" : "") + escape_regex(std::string_view{host}.substr(wildcard ? 1 : 0));
+    const std::size_t stars = std::min(host.find_first_not_of('*'), host.size());
+    const std::string prefix = stars == 0 ? "" : stars == 1 ? "[^./:]*" : "[^/:]*";
+    out += prefix + escape_regex(std::string_view{host}.substr(stars));
   }
   return out;
 }
@@ -95,16 +97,27 @@ std::string own_bind_lines(const PortRules& rules, const std::vector<IpAddress>&
     if (named || option != "v4v6") words += ' ' + option;
   }
   words += '\n';
-  if (named) return "  bind " + named->to_string() + ':' + port + words;
+  std::string settings;
+  for (const std::string& line : rules.own.frontend_settings) settings += "  " + line + '\n';
+  if (named) return "  bind " + named->to_string() + ':' + port + words + settings;
   std::string out;
   for (const IpAddress& address : addresses) out += listen_line(address, port) + words;
-  return out;
+  return out + settings;
 }
 
 SectionText section_text(const PortRules& rules, std::string_view backend) {
   SectionText out;
   out.backend = "  balance " + balance_of(rules) + '\n';
   for (const std::string& line : rules.own.settings) out.backend += "  " + line + '\n';
+  if (!rules.own.server_options.empty()) {
+    out.backend += "  default-server";
+    for (const std::string& option : rules.own.server_options) out.backend += ' ' + option;
+    out.backend += '\n';
+  }
+  for (const std::string& frontend : rules.own.closed_frontends) {
+    out.backend += "  http-request deny deny_status 503 if { fe_name -m str " + frontend + " }\n";
+  }
+  if (rules.own.tls_passthrough) out.frontend = passthrough_acl_line(backend);
   out.backend += access_lines(rules);
   if (const auto& auth = rules.own.auth) {
     const std::string name{backend};

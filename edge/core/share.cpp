@@ -40,11 +40,13 @@ Sharing share(std::span<const Version> versions) {
   for (const std::size_t i : std::span{order}.subspan(1)) {
     MergedVersions next = start_with(i);
     if (was_scaled_later(deployment_of(old), deployment_of(next))) std::swap(old, next);
+    const bool peers = !deployment_of(next).stays &&
+                       deployment_of(old).started_at == deployment_of(next).started_at;
     const std::size_t all = old.tasks.size() + next.fit;
     const std::size_t target = deployment_of(next).target;
     std::size_t surplus = std::min({old.tasks.size(), next.fit, all > target ? all - target : 0});
     for (const TaskId& task : old.tasks) {
-      if (surplus-- == 0) break;
+      if (peers || surplus-- == 0) break;
       out.resting.push_back(task);
     }
     old.tasks.merge(next.tasks);

@@ -25,7 +25,8 @@ struct Sharing {
 
 /// Decides how the apps of a deployment group share a backend. The oldest version leads, and its
 /// tasks are drained in ID order as newer tasks become healthy. If both versions are permanent, the
-/// most recently scaled one is the newer. `versions` must not be empty.
+/// most recently scaled one is the newer. Apps with the same start time are peers, and drain
+/// nothing. `versions` must not be empty.
 Sharing share(std::span<const Version> versions);
 
 }  // namespace muster::edge

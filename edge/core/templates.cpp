@@ -2,9 +2,14 @@
 
 #include <algorithm>
 #include <array>
+#include <initializer_list>
+#include <iterator>
 #include <span>
+#include <utility>
 
+#include "edge/core/host_patterns.hpp"
 #include "edge/core/own_values.hpp"
+#include "edge/core/server_options.hpp"
 #include "edge/core/words.hpp"
 
 namespace muster::edge {
@@ -12,27 +17,24 @@ namespace {
 
 using Words = std::span<const std::string>;
 
-template <std::size_t N>
-bool is_one_of(const std::array<std::string_view, N>& names, std::string_view name) {
-  return std::ranges::find(names, name) != names.end();
-}
-
 // Directives that need no translation, because muster tracks health, generates the sections and
 // sets the forwarding headers.
 constexpr auto kRedundantDirectives = std::to_array<std::string_view>(
-    {"backend", "description", "frontend", "http-check", "log", "tcp-check", "userlist"});
+    {"backend", "description", "frontend", "http-check", "tcp-check", "userlist"});
 constexpr auto kRedundantOptions = std::to_array<std::string_view>(
     {"dontlog-normal", "dontlognull", "forwardfor", "http-keep-alive", "httpchk", "httplog",
      "log-health-checks", "log-separate-errors", "redispatch", "tcp-check", "tcplog"});
 constexpr auto kOptions = std::to_array<std::string_view>(
     {"abortonclose", "http-no-delay", "http-pretend-keepalive", "http-server-close", "httpclose",
      "prefer-last-server", "srvtcpka"});
-constexpr auto kTimeouts =
-    std::to_array<std::string_view>({"connect", "queue", "server", "server-fin", "tunnel"});
-constexpr auto kForwardingHeaders =
-    std::to_array<std::string_view>({"x-forwarded-for", "x-forwarded-port", "x-forwarded-proto"});
-constexpr auto kServerFlags =
-    std::to_array<std::string_view>({"send-proxy", "send-proxy-v2", "ssl"});
+constexpr auto kTimeouts = std::to_array<std::string_view>(
+    {"connect", "http-keep-alive", "http-request", "queue", "server", "server-fin", "tunnel"});
+constexpr auto kFrontendTimeouts = std::to_array<std::string_view>({"client", "client-fin"});
+// Log format variables that reveal nothing but the client's own connection and request.
+constexpr auto kFormatVariables = std::to_array<std::string_view>(
+    {"%%", "%ci", "%cp", "%Ts", "%[dst]", "%[dst_port]", "%[src]", "%[src_port]", "%[ssl_fc]"});
+constexpr auto kRedirectCodes =
+    std::to_array<std::string_view>({"301", "302", "303", "307", "308"});
 
 // Directives that do not restrict access, so ignoring them admits no additional client.
 constexpr auto kHarmless = std::to_array<std::string_view>({"capture",
@@ -48,6 +50,8 @@ constexpr auto kHarmless = std::to_array<std::string_view>({"capture",
                                                             "hash-type",
                                                             "http-reuse",
                                                             "http-send-name-header",
+                                                            "log",
+                                                            "log-format",
                                                             "maxconn",
                                                             "mode",
                                                             "no",
@@ -68,35 +72,49 @@ constexpr auto kHarmlessActions = std::to_array<std::string_view>(
      "replace-pathq", "replace-uri", "replace-value", "set-header", "set-log-level", "set-method",
      "set-path", "set-pathq", "set-query", "set-status", "set-timeout", "set-uri", "set-var"});
 
-// The words of marathon-lb's default conditions, which routes already implement.
-constexpr auto kRouteConditionWords = std::to_array<std::string_view>(
+// The words of the condition in marathon-lb's default `http-request auth` directives.
+constexpr auto kAuthConditionWords = std::to_array<std::string_view>(
     {"if", "{", "{{", "}", "}}", "-i", "-m", "end", "ssl_fc_sni", "{hostname}", ".{hostname}",
-     "host_{cleanedUpHostname}", "path_{backend}", "app_{cleanedUpAppId}",
-     "!auth_{cleanedUpHostname}"});
-// Prefixes of marathon-lb's default ACL names, which routes and labels already implement.
-constexpr auto kBuiltinAclPrefixes =
-    std::to_array<std::string_view>({"app_", "auth_", "host_", "network_allowed", "path_"});
-constexpr auto kPlainHttp = std::to_array<std::string_view>({"!{", "ssl_fc", "!{{"});
+     "host_{cleanedUpHostname}", "path_{backend}", "!auth_{cleanedUpHostname}"});
 
-bool has_condition(Words words) {
-  return std::ranges::any_of(words,
-                             [](const auto& word) { return word == "if" || word == "unless"; });
+/// Returns the length of the supported log format variable at the start of the text, or 0.
+std::size_t variable_length(std::string_view text, bool in_request) {
+  for (const std::string_view variable : kFormatVariables) {
+    if (text.starts_with(variable)) return variable.size();
+  }
+  const std::size_t end = text.find(")]");
+  if (!in_request || end == std::string_view::npos) return 0;
+  for (const std::string_view start : {"%[hdr(", "%[req.hdr(", "%[req.fhdr("}) {
+    if (text.starts_with(start) &&
+        consists_of(text.substr(start.size(), end - start.size()), "-_")) {
+      return end + 2;
+    }
+  }
+  return 0;
 }
 
-bool is_route_condition(Words words) {
-  return std::ranges::all_of(
-      words, [](const auto& word) { return is_one_of(kRouteConditionWords, word); });
-}
-
-/// Returns true if the text is a constant log format (`%%` is a percent sign) that is safe between
-/// single quotes.
-bool is_constant(std::string_view text) {
+/// Returns true if the text is a supported log format that is safe between single quotes.
+bool is_header_value(std::string_view text, bool in_request) {
   for (std::size_t i = 0; i < text.size(); ++i) {
     if (text[i] < ' ' || text[i] > '~') return false;
     if (std::string_view{"'\\{}$"}.find(text[i]) != std::string_view::npos) return false;
-    if (text[i] == '%' && !text.substr(++i).starts_with('%')) return false;
+    if (text[i] != '%') continue;
+    const std::size_t length = variable_length(text.substr(i), in_request);
+    if (length == 0) return false;
+    i += length - 1;
   }
   return !text.empty();
+}
+
+bool has_words(Words words, std::initializer_list<std::string_view> expected) {
+  return std::ranges::equal(words, expected);
+}
+
+/// Returns true for marathon-acme's directive that redirects the path of every other host to the
+/// app. Routing those requests to the app has the same result.
+bool redirects_other_hosts(Words words) {
+  return has_words(words, {"redirect", "prefix", "http://{hostname}", "code", "302", "if",
+                           "!host_{cleanedUpHostname}", "path_{backend}"});
 }
 
 std::string quoted_word(std::string_view text) {
@@ -105,10 +123,17 @@ std::string quoted_word(std::string_view text) {
 
 class TemplateReader {
  public:
+  TemplateReader(TemplateScope scope, const Acls& acls) : scope_{scope}, acls_{acls} {}
+
   Template read(std::string_view text) && {
     for (const std::string_view line : split(text, "\r\n")) {
-      const auto words = config_words(line);
-      if (!words.empty() && !translate(words)) report_unsupported(words);
+      const auto words = config_words(without_option_placeholders(line));
+      if (words.empty()) continue;
+      if (std::exchange(out_.empty, false) && scope_ == TemplateScope::server_options) {
+        add_server_options(words);
+      } else if (!translate(words)) {
+        report_unsupported(words);
+      }
     }
     return std::move(out_);
   }
@@ -116,11 +141,15 @@ class TemplateReader {
  private:
   void set(std::string line) { out_.settings.push_back(std::move(line)); }
 
+  void define_acls(const RuleCondition& condition) {
+    for (const std::string& line : condition.acl_lines) {
+      if (!is_one_of(out_.settings, line)) set(line);
+    }
+  }
+
   void report_unsupported(Words words) {
     const bool header = words[0] == "http-request" || words[0] == "http-response";
-    const bool own_server =
-        words[0] == "server" && words.size() > 2 && words[2].starts_with("{host");
-    const bool harmless = own_server || is_one_of(kHarmless, words[0]) ||
+    const bool harmless = is_one_of(kHarmless, words[0]) ||
                           (header && words.size() > 1 && is_one_of(kHarmlessActions, words[1]));
     std::string beginning = words[0];
     if (words.size() > 1 && consists_of(words[1], "-_")) beginning += ' ' + words[1];
@@ -130,29 +159,32 @@ class TemplateReader {
   /// Returns false if the directive is unsupported.
   bool translate(Words words) {
     const std::string& first = words[0];
-    const auto is = [&words](auto... expected) {
-      return std::ranges::equal(words,
-                                std::array<std::string_view, sizeof...(expected)>{expected...});
-    };
-    if (is_one_of(kRedundantDirectives, first) || is("mode", "{mode}") ||
-        is("balance", "{balance}"))
+    out_.has_frontend = out_.has_frontend || first == "frontend";
+    if (is_one_of(kRedundantDirectives, first) || has_words(words, {"balance", "{balance}"})) {
       return true;
+    }
     if (first == "balance") return translate_balance(words);
     if (first == "option") return translate_option(words);
-    if (first == "no") return words.size() == 3 && words[1] == "option" && has_option(words[2]);
+    if (first == "no") return translate_negated_option(words);
     if (first == "timeout") return translate_timeout(words);
     if (first == "compression") return translate_compression(words);
+    if (first == "redirect") return translate_redirect(words);
+    if (first == "http-request" && words.size() > 1 && words[1] == "redirect") {
+      return translate_redirect(words.subspan(1));
+    }
     if (first == "http-request" || first == "http-response") return translate_header(words);
     if (first == "rspadd" || first == "reqadd") return translate_legacy_header(words);
     if (first == "server") return translate_server(words);
-    if (first == "acl") return translate_acl(words);
-    if (first == "redirect") return translate_redirect(words);
-    if (first == "use_backend") {
-      return words.size() > 1 && words[1] == "{backend}" && is_route_condition(words.subspan(2));
+    if (first == "default-server") {
+      add_server_options(words.subspan(1));
+      return true;
     }
-    return is("bind", "{bindAddr}:{servicePort}{sslCert}{bindOptions}") ||
-           is("user", "{user}", "password", "{passwd}") ||
-           is("cookie", "mesosphere_server_id", "insert", "indirect", "nocache");
+    if (first == "acl") return translate_acl(words);
+    if (first == "bind") return translate_bind(words);
+    if (first == "use_backend" || first == "default_backend") return translate_use_backend(words);
+    return has_words(words, {"mode", "{mode}"}) || has_words(words, {"log", "global"}) ||
+           has_words(words, {"user", "{user}", "password", "{passwd}"}) ||
+           has_words(words, {"cookie", "mesosphere_server_id", "insert", "indirect", "nocache"});
   }
 
   bool translate_balance(Words words) {
@@ -160,8 +192,15 @@ class TemplateReader {
     return true;
   }
 
-  static bool has_option(std::string_view name) {
-    return is_one_of(kOptions, name) || is_one_of(kRedundantOptions, name);
+  bool translate_negated_option(Words words) {
+    if (words.size() != 3 || words[1] != "option") return false;
+    if (words[2] == "http-keep-alive") {
+      set("option http-server-close");
+      return true;
+    }
+    // The other options are already off.
+    return words[2] != "forwardfor" && words[2] != "redispatch" &&
+           (is_one_of(kOptions, words[2]) || is_one_of(kRedundantOptions, words[2]));
   }
 
   bool translate_option(Words words) {
@@ -175,6 +214,10 @@ class TemplateReader {
 
   bool translate_timeout(Words words) {
     if (words.size() != 3 || !is_duration(words[2])) return false;
+    if (scope_ == TemplateScope::service_port && is_one_of(kFrontendTimeouts, words[1])) {
+      out_.frontend_settings.push_back("timeout " + words[1] + ' ' + words[2]);
+      return true;
+    }
     // HAProxy also ignores a client timeout in a backend, where many recipes put it.
     if (words[1] == "check" || words[1] == "client") return true;
     if (!is_one_of(kTimeouts, words[1])) return false;
@@ -198,97 +241,168 @@ class TemplateReader {
     if (words.size() < 3 || !consists_of(words[2], "-_")) return false;
     const std::string& action = words[1];
     if (action == "auth") {  // the default directive, which the AUTH label implements
-      return words.size() > 3 && words[3] == "{realm}" && is_route_condition(words.subspan(4));
+      return words.size() > 3 && words[3] == "{realm}" &&
+             std::ranges::all_of(words.subspan(4), [](const auto& word) {
+               return is_one_of(kAuthConditionWords, word);
+             });
     }
+    const bool request = words[0] == "http-request";
     const bool writes = action == "set-header" || action == "add-header";
-    if (writes && words[0] == "http-request" && is_one_of(kForwardingHeaders, lower(words[2]))) {
+    if (writes ? words.size() < 4 || !is_header_value(words[3], request) : action != "del-header") {
+      return false;
+    }
+    const auto condition = translate_condition(words.subspan(writes ? 4 : 3), acls_);
+    if (!condition || (condition->reads_request && !request)) return false;
+    define_acls(*condition);
+    if (request && writes && translate_forwarding_header(words, condition->text)) return true;
+    set(words[0] + ' ' + action + ' ' + words[2] + (writes ? ' ' + quoted_word(words[3]) : "") +
+        condition->text);
+    // muster appends this header after all rules.
+    return writes || !request || lower(words[2]) != "x-forwarded-for";
+  }
+
+  /// Handles the headers that muster also sets, so that the app receives only one value. Returns
+  /// false if the directive is to be translated like any other.
+  bool translate_forwarding_header(Words words, const std::string& condition) {
+    const std::string header = lower(words[2]);
+    const std::string& value = words[3];
+    if (header == "x-forwarded-for") {
+      if (value != "%[src]" && value != "%ci") {
+        set("option forwardfor if-none");
+        return false;
+      }
+      // `option forwardfor` then adds the client address.
+      if (words[1] == "set-header") set("http-request del-header " + words[2] + condition);
       return true;
     }
-    if (has_condition(words)) return false;
-    std::string line = words[0] + ' ' + action + ' ' + words[2];
-    if (action == "del-header" && words.size() == 3) {
-      set(std::move(line));
-      return true;
-    }
-    if (!writes || words.size() != 4 || !is_constant(words[3])) return false;
-    set(line + ' ' + quoted_word(words[3]));
+    if (header != "x-forwarded-port" && header != "x-forwarded-proto") return false;
+    const bool is_default = header == "x-forwarded-port"
+                                ? value == "%[dst_port]"
+                                : value == "https" && condition == " if { ssl_fc }";
+    if (!is_default)
+      set("http-request set-header " + words[2] + ' ' + quoted_word(value) + condition);
     return true;
   }
 
   /// Translates `rspadd Name:\ value`, which HAProxy 2.1 removed.
   bool translate_legacy_header(Words words) {
-    if (words.size() != 2) return false;
-    const std::size_t colon = words[1].find(':');
+    const std::size_t colon = words.size() < 2 ? std::string::npos : words[1].find(':');
     if (colon == std::string::npos) return false;
-    const std::string name = words[1].substr(0, colon);
-    const std::string_view value = trim(std::string_view{words[1]}.substr(colon + 1));
-    if (!consists_of(name, "-_") || !is_constant(value)) return false;
-    set((words[0] == "rspadd" ? "http-response add-header " : "http-request add-header ") + name +
-        ' ' + quoted_word(value));
-    return true;
+    std::vector<std::string> modern{
+        words[0] == "rspadd" ? "http-response" : "http-request", "add-header",
+        words[1].substr(0, colon), std::string{trim(std::string_view{words[1]}.substr(colon + 1))}};
+    modern.insert(modern.end(), words.begin() + 2, words.end());
+    return translate_header(modern);
   }
 
-  /// Translates the options of a server line, such as `ssl verify none`.
   bool translate_server(Words words) {
-    if (words.size() < 3 || words[2] != "{host_ipv4}:{port}") return false;
-    std::string line = "default-server";
-    for (std::size_t i = 3; i < words.size(); ++i) {
-      const std::string& word = words[i];
-      if (word.starts_with('{') || word == "check" || word == "check-ssl") continue;
-      if (word == "id" && i + 1 < words.size() && words[i + 1].starts_with('{')) continue;
-      if (is_one_of(kServerFlags, word)) {
-        line += ' ' + word;
-      } else if (word == "verify" && i + 1 < words.size() && words[i + 1] == "none") {
-        line += " verify none";
-        ++i;
-      } else if (word == "maxconn" && i + 1 < words.size() &&
-                 parse_number<unsigned short>(words[i + 1])) {
-        line += " maxconn " + words[++i];
-      } else {
-        return false;
-      }
+    if (words.size() < 3) return false;
+    const std::string& address = words[2];
+    if (const auto vip = read_vip_target(address)) {
+      out_.vips.push_back(*vip);
+    } else if (!address.starts_with("{host")) {
+      return false;
+    } else if (address != "{host_ipv4}:{port}" && address != "{host}:{port}") {
+      out_.left_out.emplace_back("server ADDRESS");
     }
-    if (line != "default-server") set(std::move(line));
+    add_server_options(words.subspan(3));
     return true;
   }
 
-  bool translate_acl(Words words) {
-    if (words.size() < 3 || std::ranges::none_of(kBuiltinAclPrefixes, [&](std::string_view name) {
-          return words[1].starts_with(name);
-        })) {
-      return true;
+  void add_server_options(Words words) {
+    ServerOptions found = read_server_options(words);
+    std::ranges::move(found.options, std::back_inserter(out_.server_options));
+    if (found.unsupported.empty()) return;
+    (found.breaks_tls ? out_.guards : out_.left_out).push_back("server … " + found.unsupported);
+  }
+
+  bool translate_bind(Words words) {
+    if (scope_ != TemplateScope::service_port || words.size() < 2) return false;
+    if (std::exchange(out_.has_bind, true)) return false;
+    std::string arguments;
+    for (const std::string& word : words.subspan(1)) arguments += word + ' ';
+    // The labels SSL_CERT and BIND_OPTIONS apply in any case.
+    for (const std::string_view label : {"{sslCert}", "{bindOptions}"}) {
+      const std::size_t at = arguments.find(label);
+      if (at != std::string::npos) arguments.replace(at, label.size(), " ");
     }
+    for (const std::string_view word : split(arguments)) out_.bind.emplace_back(word);
+    return true;
+  }
+
+  /// Checks a redefinition of marathon-lb's default ACLs, which its other templates refer to. Other
+  /// ACLs are translated where they are used.
+  bool translate_acl(Words words) {
+    if (words.size() < 3) return false;
+    const std::string& name = words[1];
     const std::string_view test = words[2];
     const std::string_view last = words.back();
-    if (test == "hdr_end(host)" && (last == "{hostname}" || last == ".{hostname}")) {
-      out_.subdomains = true;
-      return true;
+    if (name.starts_with("host_")) {
+      auto hosts = hosts_of_test(words.subspan(2));
+      if (hosts) std::ranges::move(*hosts, std::back_inserter(out_.hosts));
+      return hosts.has_value();
     }
-    return (test == "hdr(host)" && last == "{hostname}") ||
-           (test == "path_beg" && last == "{path}") ||
+    if (name == "network_allowed") return test == "src" && last == "{network_allowed}";
+    return name.find('{') == std::string::npos || (test == "path_beg" && last == "{path}") ||
            (test == "hdr(x-marathon-app-id)" && last == "{appId}") ||
-           (test == "src" && last == "{network_allowed}") || test == "http_auth(user_{backend})";
+           test == "http_auth(user_{backend})";
+  }
+
+  bool translate_use_backend(Words words) {
+    if (words.size() < 2 || words[1] != "{backend}") return false;
+    auto route = translate_route(words.subspan(2), acls_);
+    if (!route) return false;
+    std::ranges::move(route->hosts, std::back_inserter(out_.hosts));
+    const bool by_host =
+        scope_ == TemplateScope::http_routes || scope_ == TemplateScope::https_routes;
+    out_.any_host = out_.any_host || (by_host && !route->tests_host);
+    return true;
   }
 
   bool translate_redirect(Words words) {
-    if (words.size() < 3 || words[1] != "scheme" || words[2] != "https") return false;
-    for (const std::string& word : words.subspan(3)) {
-      if (word != "code" && word != "301" && word != "302" && !is_one_of(kPlainHttp, word) &&
-          !is_one_of(kRouteConditionWords, word)) {
-        return false;
+    if (redirects_other_hosts(words)) {
+      out_.any_host = true;
+      return true;
+    }
+    std::string code;
+    bool to_https = false;
+    for (words = words.subspan(1); words.size() > 1; words = words.subspan(2)) {
+      if (words[0] == "code" && is_one_of(kRedirectCodes, words[1])) {
+        code = " code " + words[1];
+      } else if (words[0] == "scheme" && words[1] == "https") {
+        to_https = true;
+      } else {
+        break;
       }
     }
-    out_.redirect_to_https = true;
+    const auto condition = translate_condition(words, acls_);
+    if (!to_https || !condition) return false;
+    const std::string& when = condition->text;
+    const bool all_plain_http =
+        when.empty() || when == " if !{ ssl_fc }" || when == " unless { ssl_fc }";
+    if (all_plain_http && (code.empty() || code == " code 301")) {
+      out_.redirect_to_https = true;
+      return true;
+    }
+    define_acls(*condition);
+    const std::string rule = "http-request redirect scheme https" + code;
+    if (scope_ == TemplateScope::http_routes) {
+      set(rule + condition->within_frontend(kHttpFrontend));
+    } else {
+      set(rule + (all_plain_http ? " if !{ ssl_fc }" : when));
+    }
     return true;
   }
 
+  TemplateScope scope_;
+  const Acls& acls_;
   Template out_;
 };
 
 }  // namespace
 
-Template read_template(std::string_view value) {
-  return TemplateReader{}.read(value);
+Template read_template(std::string_view value, TemplateScope scope, const Acls& acls) {
+  return TemplateReader{scope, acls}.read(value);
 }
 
 std::vector<std::string> config_words(std::string_view line) {

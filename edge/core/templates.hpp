@@ -8,20 +8,33 @@
 #include <string_view>
 #include <vector>
 
+#include "edge/core/conditions.hpp"
+#include "edge/core/label_names.hpp"
+#include "edge/core/rules.hpp"
+
 namespace muster::edge {
 
 struct Template {
-  std::vector<std::string> settings;  // for OwnSection::settings
-  std::string balance;                // not yet validated
-  bool redirect_to_https = false;
-  bool subdomains = false;  // the hosts also match their subdomains
+  std::vector<std::string> settings;           // for OwnSection::settings
+  std::vector<std::string> frontend_settings;  // for OwnSection::frontend_settings
+  std::vector<std::string> server_options;     // for merge_server_options()
+  std::vector<VipTarget> vips;
+  std::vector<std::string> bind;   // the arguments of a custom `bind`; not yet validated
+  std::string balance;             // not yet validated
+  std::vector<std::string> hosts;  // see hosts_of_test()
+  bool any_host = false;           // the route does not test the host
+  bool redirect_to_https = false;  // same as REDIRECT_TO_HTTPS; other redirects are in `settings`
+  bool empty = true;               // there is no directive
+  bool has_frontend = false;
+  bool has_bind = false;
 
   // The first words of unsupported directives, for messages. The arguments may contain secrets.
   std::vector<std::string> left_out;
   std::vector<std::string> guards;  // directives that may restrict access
 };
 
-Template read_template(std::string_view value);
+/// `acls` are those of all the port's templates, because one template may use another's ACL.
+Template read_template(std::string_view value, TemplateScope scope, const Acls& acls);
 
 /// Splits a line into words as HAProxy does, removing quotes, escapes and comments.
 std::vector<std::string> config_words(std::string_view line);

@@ -3,6 +3,7 @@
 // Tokenizers and validators for label values. Text is validated here before it reaches HAProxy's
 // configuration or maps, which excludes quotes, backslashes, semicolons and line breaks.
 
+#include <algorithm>
 #include <charconv>
 #include <optional>
 #include <string>
@@ -29,6 +30,11 @@ bool is_host(std::string_view text) noexcept;
 bool is_path(std::string_view text) noexcept;
 /// Returns true for a path or an HTTP URL, with an optional query and fragment.
 bool is_target(std::string_view text) noexcept;
+
+template <class Words>
+bool is_one_of(const Words& words, std::string_view word) {
+  return std::ranges::find(words, word) != words.end();
+}
 
 /// Parses a decimal integer with an optional sign.
 template <class Number>

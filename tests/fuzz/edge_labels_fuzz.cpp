@@ -71,8 +71,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     for (const PortRules& found : rules.ports) {
       const SectionText text = section_text(found, "app");
       check_lines(text.userlist, "userlist user");
-      check_lines(text.frontend, "http-request");
-      check_lines(own_bind_lines(found, {IpAddress{IpAddress::V4{}}}, "/certs"), "bind");
+      check_lines(text.frontend, "acl http-request");
+      check_lines(own_bind_lines(found, {IpAddress{IpAddress::V4{}}}, "/certs"), "bind timeout");
       check_lines(text.backend,
                   "acl balance compression default-server http-request http-response option "
                   "tcp-request timeout");
@@ -84,7 +84,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   }
   for (const auto& [key, route] : routes.paths()) {
     check_word(key);
-    check_word(route_text(route, "app", route.guard ? "guard" : ""));
+    check_word(route_text(route, "app", route.guard ? "guard" : "", "canary"));
   }
   return 0;
 }

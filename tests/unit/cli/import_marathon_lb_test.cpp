@@ -48,7 +48,8 @@ TEST_CASE("each of marathon-lb's settings that muster has is taken") {
   CHECK(toml ==
         "[marathon]\nurls = [\"https://10.0.0.1:8443\"]\nusername = \"me\"\n"
         "password_file = \"/etc/muster/marathon-password\"\nca_file = \"/ca.pem\"\n\n"
-        "[edge]\ngroups = [\"a\", \"*\"]\nstrict = true\nhttp_port = 0\nhttps_port = 0\n"
+        "[edge]\ngroups = [\"a\", \"*\"]\nunlabeled_apps = true\nstrict = true\nhttp_port = "
+        "0\nhttps_port = 0\n"
         "ports = \"10000-10100\"\n");
 }
 

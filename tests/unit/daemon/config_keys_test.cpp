@@ -66,6 +66,7 @@ const std::vector<Key>& keys() {
       {"marathon.key_file", "/other", marathon},
       {"edge.groups", "internal", edge},
       {"edge.strict", "true", edge},
+      {"edge.unlabeled_apps", "true", edge},
       {"edge.http_port", "81", edge},
       {"edge.https_port", "444", edge},
       {"edge.health_port", "9092", edge},

@@ -46,8 +46,16 @@ void put_maps(const Haproxy& haproxy, const Routes& routes) {
   haproxy.put(std::string{kTlsHostsMap}, hosts[true]);
 }
 
+std::string path_test(const PlainRule& rule) {
+  if (rule.paths.empty()) return {};
+  std::string test = std::string{" { path_beg"} + (rule.any_case ? " -i" : "");
+  for (const std::string& path : rule.paths) test += ' ' + path;
+  return test + " }";
+}
+
 /// marathon-lb's own way: a rule for each port that has hosts.
 std::string old_rules(const std::vector<PlainRule>& rules) {
+  std::string marks = "  acl matched var(txn.matched) -m found\n";
   std::string redirects;
   std::string routes;
   for (const bool wildcards : {false, true}) {
@@ -60,16 +68,20 @@ std::string old_rules(const std::vector<PlainRule>& rules) {
       if (hosts.empty()) continue;
       std::string when =
           " if { hdr" + std::string{wildcards ? "_reg" : ""} + "(host) -i" + hosts + " }";
-      if (!rule.paths.empty()) {
-        when += std::string{" { path_beg"} + (rule.any_case ? " -i" : "");
-        for (const std::string& path : rule.paths) when += ' ' + path;
-        when += " }";
-      }
+      when += path_test(rule);
+      marks += "  http-request set-var(txn.matched) bool(1)" + when + '\n';
       if (rule.to_https) redirects += "  http-request redirect scheme https code 301" + when + '\n';
       routes += "  use_backend " + name_of({rule.app, rule.index}) + when + '\n';
     }
   }
-  return redirects + routes;
+  // Paths without a host apply only to requests that no rule above matches.
+  for (const PlainRule& rule : rules) {
+    if (!rule.hosts.empty() || rule.paths.empty()) continue;
+    const std::string when = " if !matched" + path_test(rule) + '\n';
+    if (rule.to_https) redirects += "  http-request redirect scheme https code 301" + when;
+    routes += "  use_backend " + name_of({rule.app, rule.index}) + when;
+  }
+  return marks + redirects + routes;
 }
 
 TEST_CASE("edge in HAProxy: maps send requests where marathon-lb's own rules do") {

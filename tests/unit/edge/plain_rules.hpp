@@ -36,7 +36,8 @@ struct PlainRule {
   bool auth = false;
 
   bool matches(const std::string& host, std::string path) const {
-    if (std::ranges::find(hosts, host) == hosts.end()) return false;
+    const bool any_host = host == "*" && hosts.empty() && !paths.empty();
+    if (!any_host && std::ranges::find(hosts, host) == hosts.end()) return false;
     if (any_case) path = in_lower_case(path);
     return paths.empty() || std::ranges::any_of(paths, [&](const std::string& prefix) {
              return path.starts_with(any_case ? in_lower_case(prefix) : prefix);
@@ -56,7 +57,9 @@ inline std::optional<Answer> first_match(const std::vector<PlainRule>& rules,
                                          const std::string& host, const std::string& path) {
   std::optional<Answer> answer;
   bool asks = false;
-  for (const std::string& name : {host, "*" + host.substr(std::min(host.find('.'), host.size()))}) {
+  const std::string wildcard = "*" + host.substr(std::min(host.find('.'), host.size()));
+  for (const std::string& name : {host, wildcard, std::string{"*"}}) {
+    if (name == "*" && answer) break;  // paths without a host are only a fallback
     for (const PlainRule& rule : rules) {
       if (!rule.matches(name, path)) continue;
       const AppPort port{rule.app, rule.index};

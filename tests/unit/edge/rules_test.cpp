@@ -107,7 +107,7 @@ TEST_CASE("edge rules: what is wrong is named, and costs what is safe") {
   };
   const std::string port = "HAPROXY_0_";
   const std::vector<Row> rows{
-      {{{port + "VHOST", "a.org b.org:80 münchen.de"}}, "http :10000 a.org", "\"b.org:80\""},
+      {{{port + "VHOST", "a.org b.org:http münchen.de"}}, "http :10000 a.org", "\"b.org:http\""},
       {{{port + "VHOST", "a.org}\n  http-request"}}, "http :10000 http-request", "\"a.org}\""},
       {{{port + "VHOST", "a.org"}, {port + "PATH", "/a b?c"}},
        "http :10000 a.org /a weight=1",
@@ -115,7 +115,7 @@ TEST_CASE("edge rules: what is wrong is named, and costs what is safe") {
       {{{port + "VHOST", "a.org"}, {port + "PATH", "api"}}, "none", "HAPROXY_0_PATH"},
       {{{port + "VHOST", "a.org"}, {port + "PATH", "/a;x"}}, "none", "\"/a;x\""},
       {{{port + "VHOST", "a.org"}, {port + "PATH", "-m reg ^/a"}}, "none", "\"-m\""},
-      {{{port + "PATH", "/a"}}, "tcp :10000 /a weight=1", "VHOST"},
+      {{{port + "PATH", "/a"}, {port + "MODE", "tcp"}}, "tcp :10000 /a weight=1", "PATH"},
       {{{port + "MODE", "https"}}, "none", "\"https\""},
       {{{port + "MODE", "tcp"}, {port + "VHOST", "a.org"}}, "tcp :10000", "VHOST"},
       {{{port + "PORT", "99999"}}, "none", "65535"},
@@ -203,7 +203,9 @@ TEST_CASE("edge rules: ports are counted as the app declares them") {
       read_rules("/app", {{"HAPROXY_1_ENABLED", "true"}}, {}, ports, {{"*"}, true});
   REQUIRE(strict.ports.size() == 1);
   CHECK(strict.ports.front().index == 1);
-  CHECK(read_rules("/app", labels, {}, ports, {{"external"}}) == AppRules{"/app", {}, {}, {}});
+  const AppRules ungrouped = read_rules("/app", labels, {}, ports, {{"external"}});
+  CHECK(ungrouped.ports.empty());
+  CHECK(ungrouped.problems.at(0).label == "HAPROXY_GROUP");
 }
 
 TEST_CASE("edge rules: a deployment group names the app") {

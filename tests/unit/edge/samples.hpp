@@ -32,7 +32,7 @@ inline AppRules rules_of(std::string app, Labels labels, std::size_t ports = 1) 
 /// All problems, one a line.
 inline std::string problems(const AppRules& rules) {
   std::string out;
-  for (const auto& [label, what] : rules.problems) out += label + ' ' + what + '\n';
+  for (const LabelProblem& one : rules.problems) out += one.label + ' ' + one.what + '\n';
   return out;
 }
 

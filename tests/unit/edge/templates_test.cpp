@@ -13,27 +13,37 @@ std::string shown(const Template& found) {
   for (const auto& line : found.settings) out += line + '\n';
   if (!found.balance.empty()) out += "balance: " + found.balance + '\n';
   if (found.redirect_to_https) out += "https\n";
-  if (found.subdomains) out += "subdomains\n";
+  for (const auto& option : found.server_options) out += "server: " + option + '\n';
+  for (const auto& host : found.hosts) out += "host: " + host + '\n';
   for (const auto& line : found.left_out) out += "left out: " + line + '\n';
   for (const auto& line : found.guards) out += "guards: " + line + '\n';
   return out;
 }
 
-TEST_CASE("edge templates: lines are meant, left out, or cost the port") {
-  struct Row {
-    std::string text;
-    std::string expected;
-  };
+struct Row {
+  std::string text;
+  std::string expected;
+};
+
+void check_templates(const std::vector<Row>& rows) {
+  for (const Row& row : rows) {
+    CAPTURE(row.text);
+    Acls acls;
+    collect_acls(row.text, acls);
+    CHECK(shown(read_template(row.text, TemplateScope::backend, acls)) == row.expected);
+  }
+}
+
+TEST_CASE("edge templates: known directives are translated") {
   const std::vector<Row> rows{
-      // marathon-lb's own need nothing.
+      // marathon-lb's defaults.
       {"\r\nbackend {backend}\r\n  balance {balance}\r\n  mode {mode}\r\n", ""},
-      {"frontend {backend}\n  bind {bindAddr}:{servicePort}{sslCert}{bindOptions}\n  mode {mode}\n",
-       ""},
+
       {"  acl host_{cleanedUpHostname} hdr(host) -i {hostname}\n  acl path_{backend} path_beg "
        "{path}\n"
        "  use_backend {backend} if host_{cleanedUpHostname} path_{backend}\n",
-       ""},
-      {"  use_backend {backend} if {{ ssl_fc_sni {hostname} }}\n", ""},
+       "host: {hostname}\n"},
+      {"  use_backend {backend} if {{ ssl_fc_sni {hostname} }}\n", "host: {hostname}\n"},
       {"  http-request auth realm \"{realm}\" if host_{cleanedUpHostname} "
        "!auth_{cleanedUpHostname}",
        ""},
@@ -45,7 +55,7 @@ TEST_CASE("edge templates: lines are meant, left out, or cost the port") {
        ""},
       {"  cookie mesosphere_server_id insert indirect nocache\n", ""},
       {"  # http-request deny\n", ""},
-      // What people put there.
+      // Common customizations.
       {"timeout server 30m\ntimeout client 30m\n", "timeout server 30m\n"},
       {"compression algo gzip\n", "compression algo gzip\n"},
       {"  option  httpchk GET {healthCheckPath} HTTP/1.1\\r\\nHost:\\ www\n", ""},
@@ -53,19 +63,33 @@ TEST_CASE("edge templates: lines are meant, left out, or cost the port") {
       {"  balance source", "balance: source \n"},
       {"  acl host_{cleanedUpHostname} hdr_end(host) -i {hostname}\n"
        "  use_backend {backend} if host_{cleanedUpHostname}\n",
-       "subdomains\n"},
+       "host: {hostname}\nhost: *.{hostname}\nhost: **.{hostname}\n"},
       {"  redirect scheme https code 301 if !{ ssl_fc } host_{cleanedUpHostname}", "https\n"},
-      {"  server s {host_ipv4}:{port} ssl verify none", "default-server ssl verify none\n"},
-      // Nobody gets in for want of these.
+      {"  server s {host_ipv4}:{port} ssl verify none", "server: ssl\nserver: verify none\n"},
+      {"  http-response add-header X-A b if { ssl_fc }",
+       "http-response add-header X-A 'b' if { ssl_fc }\n"},
+      {"  http-request set-header X-Real-IP %[src]",
+       "http-request set-header X-Real-IP '%[src]'\n"},
+      {"acl plain hdr(X-Forwarded-Proto) -i http\nhttp-request redirect code 308 scheme https if "
+       "plain",
+       "acl template_plain hdr(X-Forwarded-Proto) -i http\nhttp-request redirect scheme https code "
+       "308 if template_plain\n"},
+  };
+  check_templates(rows);
+}
+
+TEST_CASE("edge templates: other directives are reported, and may disable the port") {
+  const std::vector<Row> rows{
+      // Ignoring these directives admits no additional client.
       {"  errorfile 503 /x", "left out: errorfile 503\n"},
       {"  mode http", "left out: mode http\n"},
       {"  timeout server soon", "left out: timeout server\n"},
       {"  http-request set-header Authorization %[env(TOKEN)]",
        "left out: http-request set-header\n"},
       {"  http-response set-header X-A \"b' c\"", "left out: http-response set-header\n"},
-      {"  http-response add-header X-A b if { ssl_fc }", "left out: http-response add-header\n"},
-      {"  server {serverName} {host_ipv4}:80 {cookieOptions}", "left out: server\n"},
-      // These may have been what kept strangers away.
+      {"  http-response add-header X-A b if { path /a }", "left out: http-response add-header\n"},
+      {"  server {serverName} {host_ipv4}:80 {cookieOptions}", "left out: server ADDRESS\n"},
+      // These directives may restrict access.
       {"  http-request deny if { path_beg /admin }", "guards: http-request deny\n"},
       {"  http-request auth realm x unless { http_auth(y) }", "guards: http-request auth\n"},
       {"  http-request set-src hdr(x-client)", "guards: http-request set-src\n"},
@@ -77,10 +101,7 @@ TEST_CASE("edge templates: lines are meant, left out, or cost the port") {
       {"  redirect location /login unless logged_in", "guards: redirect location\n"},
       {"  something new", "guards: something new\n"},
   };
-  for (const Row& row : rows) {
-    CAPTURE(row.text);
-    CHECK(shown(read_template(row.text)) == row.expected);
-  }
+  check_templates(rows);
 }
 
 TEST_CASE("edge templates: words are HAProxy's") {

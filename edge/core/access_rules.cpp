@@ -1,0 +1,29 @@
+#include "edge/core/access_rules.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "edge/core/words.hpp"
+
+namespace muster::edge {
+
+AccessRules access_rules_of(const PortRules& port) {
+  const OwnSection& own = port.own;
+  const bool trusts_proxy_header =
+      !own.allowed.empty() && is_one_of(own.bind_options, "accept-proxy");
+  AccessRules rules{own.auth, own.allowed, trusts_proxy_header, own.bind_address,
+                    own.closed_frontends};
+  std::ranges::sort(rules.allowed);
+  return rules;
+}
+
+std::map<std::size_t, AccessRules> access_rules_of(const AppRules& app) {
+  std::map<std::size_t, AccessRules> ports;
+  for (const PortRules& port : app.ports) {
+    AccessRules rules = access_rules_of(port);
+    if (rules != AccessRules{}) ports.emplace(port.index, std::move(rules));
+  }
+  return ports;
+}
+
+}  // namespace muster::edge

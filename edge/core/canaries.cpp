@@ -1,0 +1,36 @@
+#include "edge/core/canaries.hpp"
+
+#include <algorithm>
+
+namespace muster::edge {
+
+Canaries::Canaries(std::span<const Claim* const> claims, std::size_t own)
+    : claims_{claims}, own_{own} {
+  for (std::size_t i = 0; i < claims.size(); ++i) {
+    if (claims[i]->rules->canary_percent) canaries_.emplace(key_of_claim(i), claims[i]);
+  }
+}
+
+Canaries::Key Canaries::key_of_claim(std::size_t index) const {
+  std::vector<PathPrefix> paths = claims_[index]->rules->paths;
+  if (paths.size() == 1 && paths.front().text == "/") paths.clear();
+  std::ranges::sort(paths);
+  return {index < own_, std::move(paths)};
+}
+
+const Claim* Canaries::find(std::size_t primary) const {
+  const PortRules& rules = *claims_[primary]->rules;
+  if (canaries_.empty() || rules.canary_percent || rules.mode != Mode::http) return nullptr;
+  const auto found = canaries_.find(key_of_claim(primary));
+  return found == canaries_.end() ? nullptr : found->second;
+}
+
+void Canaries::attach(std::size_t primary, Route& route) const {
+  const Claim* const canary = find(primary);
+  if (canary == nullptr) return;
+  route.canary = Canary{canary->to, *canary->rules->canary_percent};
+  // The primary's password protects the whole route, including the canary's share.
+  if (claims_[primary]->rules->own.auth) route.guard = route.to;
+}
+
+}  // namespace muster::edge

@@ -1,0 +1,34 @@
+#pragma once
+
+// TLS passthrough. While an app requests it, a TCP frontend owns the HTTPS port and looks up the
+// route for the SNI name. It forwards the connections of all other hosts to the HTTPS frontend over
+// a Unix socket. Without such an app, HTTPS connections do not pay for this hop.
+
+#include <string>
+#include <string_view>
+
+#include "edge/core/config_text.hpp"
+
+namespace muster::edge {
+
+/// Returns the SectionText::frontend line that marks a backend as a passthrough target.
+std::string passthrough_acl_line(std::string_view backend);
+
+/// Returns the passthrough_acl_line() lines among the frontend lines of all apps.
+std::string passthrough_acls(std::string_view frontend_lines);
+
+/// Returns the TCP frontend for the HTTPS port, and the backends that passthrough needs.
+std::string passthrough_sections(const MainSettings& settings, const std::string& acls);
+
+/// Returns the address and options of the HTTPS frontend's `bind` line during passthrough.
+std::string termination_bind(const MainSettings& settings);
+
+/// Returns the operator's HTTP rules without the connection rules, which move to the TCP frontend.
+std::string without_connection_rules(std::string_view rules);
+
+/// The HTTPS frontend's rule for a request whose Host header, but not its SNI name, belongs to a
+/// passthrough app. Browsers respond to status 421 by opening a new connection.
+inline constexpr std::string_view kMisdirectedRule =
+    "  use_backend muster_misdirected if passthrough\n";
+
+}  // namespace muster::edge
