@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
-#include <deque>
 #include <map>
 #include <optional>
 #include <sys/ioctl.h>
@@ -12,6 +11,7 @@
 
 #include "base/time.hpp"
 #include "cli/ask.hpp"
+#include "cli/connection_rate.hpp"
 #include "cli/find_vip.hpp"
 #include "cli/table.hpp"
 
@@ -19,35 +19,6 @@ namespace muster::cli {
 namespace {
 
 namespace json = boost::json;
-
-constexpr double kStep = 10;    // s; the daemon reads the kernel's counters at most so often
-constexpr double kWindow = 25;  // s a rate is taken over
-
-// Totals stand still and then jump: what counts is the time between two jumps. The status page
-// does the same (metrics/page/model.js).
-class Rate {
- public:
-  /// None: the counter has not had the time to move since the first look.
-  std::optional<double> take(double now, double total) {
-    if (jumps_.empty()) since_ = now;
-    if (jumps_.empty() || total < last_)
-      jumps_.assign(1, {now - kStep, total});
-    else if (total != last_)
-      jumps_.emplace_back(now, total);
-    last_ = total;
-    while (jumps_.size() > 1 && now - jumps_[1].first >= kWindow) jumps_.pop_front();
-    if (jumps_.size() == 1 && now - since_ <= kStep + 2) return std::nullopt;
-    const double ended = jumps_.back().first;
-    const double until = now - ended > kStep + 2 ? now : ended;
-    const double took = until - jumps_.front().first;
-    return took > 0 ? (total - jumps_.front().second) / took : 0;
-  }
-
- private:
-  std::deque<std::pair<double, double>> jumps_;
-  double last_ = 0;
-  double since_ = 0;
-};
 
 struct Row {
   std::string label;
@@ -85,8 +56,8 @@ std::string frame(const std::string& text, const TopOptions& options) {
 
 class Top {
  public:
-  std::vector<Row> sample(const json::value& vips, double now) {
-    std::map<std::string, Rate> seen;
+  std::vector<Row> sample(const json::value& vips, double now, bool stepped) {
+    std::map<std::string, ConnectionRate> seen;
     std::vector<Row> rows;
     for (const json::value& vip : items(vips)) {
       Row row{.label = label_of(vip),
@@ -99,8 +70,8 @@ class Top {
       }
       // One VIP may have several addresses.
       const std::string key = row.label + ' ' + row.address;
-      Rate rate = std::move(rates_[key]);
-      row.rate = rate.take(now, row.total);
+      ConnectionRate rate = std::move(rates_[key]);
+      row.rate = rate.update(now, row.total, stepped);
       seen.emplace(key, std::move(rate));
       rows.push_back(std::move(row));
     }
@@ -110,7 +81,7 @@ class Top {
   }
 
  private:
-  std::map<std::string, Rate> rates_;
+  std::map<std::string, ConnectionRate> rates_;
 };
 
 std::string head(const json::value& status, const std::vector<Row>& rows) {
@@ -183,7 +154,9 @@ int top(const Target& target, const TopOptions& options) {
       vips = json::value(json::array{});  // the first line says why
     if (!vips) return complain(vips.error().line);
     const std::chrono::duration<double> now = Clock::now().time_since_epoch();
-    const auto rows = samples.sample(*vips, now.count());
+    const json::value* lb = at(*status, "lb");
+    const bool stepped = lb != nullptr && text(*lb, "driver") == "ipvs";
+    const auto rows = samples.sample(*vips, now.count(), stepped);
     const std::size_t most = options.rows > 0 ? options.rows
                              : screen         ? terminal_size().ws_row
                                               : rows.size();

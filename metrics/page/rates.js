@@ -20,10 +20,18 @@ export class Rates {
     for (const [key, total] of totals) {
       let series = this.#series.get(key);
       if (!series || total < series.last) {  // new, or the daemon began anew
-        series = {last: total, since: time, jumps: [[time - kStep, total]], points: series?.points ?? []};
+        series = {last: total, since: time, jumps: [[time, total]], changed: false, points: series?.points ?? []};
       }
       const {jumps, points} = series;
-      if (total !== series.last) jumps.push([time, total]);
+      if (total !== series.last) {
+        // The age of the first total is unknown, so the measurement starts at the first change.
+        if (!series.changed) {
+          jumps.length = 0;
+          series.since = time;
+          series.changed = true;
+        }
+        jumps.push([time, total]);
+      }
       series.last = total;
       while (jumps.length > 1 && time - jumps[1][0] >= kWindow) jumps.shift();
       const [began, base] = jumps[0];

@@ -48,6 +48,14 @@ test('rates are those of the kernel, though the daemon reads its counters only n
   assert.deepEqual(rates.points('web'), []);
 });
 
+test('a steady rate is never understated after the page is opened', () => {
+  const rates = new Rates();
+  for (let time = 0; time < 40; time += 2) {
+    rates.take(time, [['web', 5000 + 100 * time]]);
+    assert.equal(rates.of('web'), time < 4 ? NaN : 100, `at ${time} s`);
+  }
+});
+
 test('the VIPs are kept from answer to answer, and only changes are told', () => {
   const feed = new VipFeed();
   const all = {since: 70, all: true, gone: [], connections: [1, 5, 1, 6, 2, 7], open: [],
