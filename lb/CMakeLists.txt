@@ -1,8 +1,8 @@
 find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 
 muster_library(lb::core
-  HEADERS core/address_book.hpp core/calls.hpp core/cut_off.hpp core/forward.hpp core/ipset_text.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/trials.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
-  SOURCES core/address_book.cpp core/calls.cpp core/cut_off.cpp core/forward.cpp core/ipset_text.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/trials.cpp core/vip_table.cpp core/vip_table_fitness.cpp core/vip_table_owners.cpp core/vip_table_tasks.cpp core/weights.cpp
+  HEADERS core/address_book.hpp core/calls.hpp core/cut_off.hpp core/forward.hpp core/ipset_text.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/trials.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
+  SOURCES core/address_book.cpp core/calls.cpp core/cut_off.cpp core/forward.cpp core/ipset_text.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/trials.cpp core/vip_outages.cpp core/vip_table.cpp core/vip_table_fitness.cpp core/vip_table_owners.cpp core/vip_table_tasks.cpp core/weights.cpp
   DEPENDS muster::base)
 
 # The bpf driver is there if its programs can be compiled: deploy/install-deps bpf.
@@ -71,6 +71,7 @@ muster_library(lb::io
     io/netns/client.hpp io/netns/folder_watch.hpp io/netns/namespace_metrics.hpp io/netns/namespaces.hpp
     io/nft/affinity.hpp io/nft/driver.hpp io/nft/elements.hpp io/nft/link.hpp io/nft/notes.hpp
     io/nft/rules.hpp io/nft/schema.hpp io/nft/schema_parts.hpp
+    io/kernel/removed_slots.hpp io/kernel/route_table.hpp io/nft/address_vips.hpp io/nft/final_counts.hpp
   SOURCES
     io/balancer.cpp io/balancer_cleanup.cpp io/balancer_forward.cpp io/balancer_kernel.cpp io/balancer_trials.cpp
     io/balancer_vips.cpp io/connections.cpp io/driver_check.cpp io/driver_choice.cpp io/kernel.cpp io/programmer.cpp
@@ -86,6 +87,7 @@ muster_library(lb::io
     io/netns/namespaces_counts.cpp io/netns/namespaces_turns.cpp
     io/nft/affinity.cpp io/nft/classes.cpp io/nft/driver.cpp io/nft/elements.cpp io/nft/link.cpp io/nft/notes.cpp
     io/nft/schema.cpp io/nft/udp.cpp
+    io/kernel/route_table.cpp io/nft/address_vips.cpp io/nft/final_counts.cpp
     io/connections_metrics.cpp io/connections_traffic.cpp io/kernel/inet_sockets.cpp
   DEPENDS muster::lb::core muster::lb::netns muster::base::io prometheus-cpp::core ${bpf_libraries})
 

@@ -1,9 +1,11 @@
 muster_test(lb_core_test LABEL unit
   SOURCES unit/lb/calls_test.cpp unit/lb/cut_off_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_text_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/trials_test.cpp unit/lb/vip_table_test.cpp
+    unit/lb/vip_outages_test.cpp
   DEPENDS muster::lb::core)
 set_source_files_properties(unit/lb/netlink_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # its nft hides another
 muster_test(lb_io_test LABEL unit
   SOURCES unit/lb/balancer_test.cpp unit/lb/connections_test.cpp unit/lb/fake_driver_test.cpp unit/lb/ipset_client_test.cpp unit/lb/ipvs_plan_test.cpp unit/lb/limits_test.cpp unit/lb/netlink_test.cpp unit/lb/programmer_test.cpp unit/lb/trier_test.cpp
+    unit/lb/removed_slots_test.cpp
   DEPENDS muster::lb::io)
 
 muster_fuzzer(netns_fuzz muster::lb::core)
@@ -52,6 +54,7 @@ if(TARGET muster-ipset)
 endif()
 
 set(scenarios affinity container driver flow forward iptables life namespace namespace_size node policy refusal route size traffic)
+list(APPEND scenarios counter route_change)
 list(TRANSFORM scenarios REPLACE "(.+)" "scenarios/lb_\\1_test.cpp")
 if(MUSTER_BPF)
   list(APPEND scenarios scenarios/lb_bpf_test.cpp)
@@ -94,6 +97,8 @@ muster_script_test("namespaces: a daemon without CAP_SYS_ADMIN serves a containe
   COMMAND e2e/namespace_test.py ${muster} $<TARGET_FILE:muster-netns>)
 muster_script_test("lb: without a usable driver, DNS serves all names except those of VIPs" TIMEOUT 120
   COMMAND e2e/unbalanced_test.py ${muster} ${PROJECT_SOURCE_DIR})
+muster_script_test("lb: a VIP whose backends all fail is a problem until one recovers"
+  COMMAND e2e/vip_outage_test.py ${dev_and_muster})
 muster_script_test("service map: callers on the host network and in containers are identified"
   COMMAND e2e/calls_test.py ${dev_and_muster})
 if(TARGET muster-ipset)

@@ -48,6 +48,12 @@ bool Trials::want(const Vip& vip, const Endpoint& backend) {
   return true;
 }
 
+void Trials::expedite(const Vip& vip, const Endpoint& backend) {
+  if (want(vip, backend)) return;
+  const Known* const known = find(vip, backend);
+  if (known != nullptr && known->due) set_due(vip, *vips_.at(vip).find(backend), kAtOnce);
+}
+
 bool Trials::hold(const Vip& vip, const Endpoint& backend, TimePoint since) {
   want(vip, backend);
   Known* const known = find(vip, backend);

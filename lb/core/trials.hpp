@@ -42,6 +42,8 @@ class Trials {
 
   /// `backend` is to be tried at once. False: it is known already, or there is no room.
   bool want(const Vip& vip, const Endpoint& backend);
+  /// Like want(), but also ends the pause of a backend that is already known.
+  void expedite(const Vip& vip, const Endpoint& backend);
   /// `backend` leaves connections unanswered, and has been out `since`: it stays so until it
   /// answers. False: there is no room.
   bool hold(const Vip& vip, const Endpoint& backend, TimePoint since);

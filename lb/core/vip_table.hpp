@@ -47,6 +47,7 @@
 #include "lb/core/service.hpp"
 #include "lb/core/slow_start.hpp"
 #include "lb/core/trials.hpp"
+#include "lb/core/vip_outages.hpp"
 
 namespace muster::lb {
 
@@ -91,6 +92,9 @@ class VipTable {
   std::vector<std::pair<Vip, Endpoint>> take_trials(TimePoint now) { return trials_.take(now); }
   /// What came of such a connection; the Service may differ now if that is news.
   Trials::Outcome tried(const Vip& vip, const Endpoint& backend, Answer answer, TimePoint now);
+  /// Returns the VIPs whose backends all fail, with the start of each outage, and schedules the
+  /// probes that detect outages and recoveries. Call every second.
+  std::map<Vip, TimePoint> check_outages(TimePoint now);
   /// Those that start slowly get more, and backends whose rest is over by `now` are tried; returns
   /// the Vips whose Service may differ now.
   std::vector<Vip> advance(TimePoint now);
@@ -205,6 +209,8 @@ class VipTable {
   void note_sizes(const std::set<Vip>& touched);
   /// Those that may take tcp connections of `vip`, sorted; with `bypasses` none of this node's own.
   std::vector<Endpoint> usable_of(const Vip& vip, bool bypasses) const;
+  /// The usable backends, or the last resort backends if there are none; sorted.
+  std::vector<Endpoint> serving_backends(const Vip& vip) const;
   void try_neighbours(const Vip& vip, const Endpoint& backend);
   /// Whoever comes to where another's backend was has no past.
   void forget_pasts(const std::set<Vip>& touched, const ClusterDelta& delta);
@@ -252,6 +258,7 @@ class VipTable {
   Places places_;
   Outliers outliers_;
   Trials trials_;
+  VipOutages outages_;
   SlowStart slow_start_;
   bool complete_ = false;  // the first whole state has been taken in
   /// Vip -> the declarations that resolve to it; never none. First those whose address it is

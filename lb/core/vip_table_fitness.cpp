@@ -156,9 +156,20 @@ std::vector<Endpoint> VipTable::usable_of(const Vip& vip, bool bypasses) const {
   return usable;
 }
 
+std::vector<Endpoint> VipTable::serving_backends(const Vip& vip) const {
+  std::vector<Endpoint> backends = usable_of(vip, false);
+  if (!backends.empty() || vip.protocol != Protocol::tcp || !owners_.contains(vip)) return backends;
+  for (const auto& [endpoint, candidate] : candidates_of(vip, offers_to(vip))) {
+    if (candidate.weight > 0) backends.push_back(endpoint);
+  }
+  return backends;
+}
+
 bool VipTable::failed(const Vip& vip, const Endpoint& backend, TimePoint now, bool bypasses) {
   const std::vector<Endpoint> usable = usable_of(vip, bypasses);
-  if (!std::binary_search(usable.begin(), usable.end(), backend)) return false;
+  const bool is_usable = std::binary_search(usable.begin(), usable.end(), backend);
+  if (is_usable || (usable.empty() && !bypasses)) outages_.record_client_failure(vip, now);
+  if (!is_usable) return false;
   if (trials_.out(vip).contains(backend)) return false;  // known, and left as the last one
   trials_.want(vip, backend);  // if it refused, that is no want of an answer
   return policy_of(offers_to(vip)).eject && outliers_.failed(vip, backend, usable, now);
@@ -178,12 +189,19 @@ void VipTable::try_neighbours(const Vip& vip, const Endpoint& backend) {
 
 Trials::Outcome VipTable::tried(const Vip& vip, const Endpoint& backend, Answer answer,
                                 TimePoint now) {
+  outages_.record_probe(vip, backend, answer, now);
   const Trials::Outcome outcome = trials_.tried(vip, backend, answer, now);
   if (outcome == Trials::Outcome::refuses) {
     outliers_.forget(vip, backend);
     try_neighbours(vip, backend);
   }
   return outcome;
+}
+
+std::map<Vip, TimePoint> VipTable::check_outages(TimePoint now) {
+  auto result = outages_.check([this](const Vip& vip) { return serving_backends(vip); }, now);
+  for (const auto& [vip, backend] : result.probes) trials_.expedite(vip, backend);
+  return std::move(result.outages);
 }
 
 }  // namespace muster::lb

@@ -117,6 +117,7 @@ Result<void> Balancer::Impl::start() {
     return opened.error();
   }
   capabilities_ = std::move(*opened);
+  if (has_separate_counters()) count_on_scrape();
   host_->find_sources();
   if (auto first = host_->read_first(shared_.options.first_read)) {
     Result<KernelState>& state = *first;
@@ -295,6 +296,9 @@ std::vector<Balancer::VipStatus> Balancer::vips() const {
 }
 std::function<void(std::vector<Balancer::VipStatus>&)> Balancer::recount() const {
   return impl_->recount();
+}
+std::map<std::string, TimePoint> Balancer::check_outages() {
+  return impl_->check_outages();
 }
 Balancer::Status Balancer::status() const {
   return impl_->status();

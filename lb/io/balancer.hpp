@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -129,6 +130,11 @@ class Balancer {
   /// Brings the counts of connections in what vips() has just given up to date. For any other
   /// thread: it waits until the kernel has been read, some milliseconds, and not for long.
   std::function<void(std::vector<VipStatus>&)> recount() const;
+
+  /// Returns the VIPs (`web.marathon:80`) whose backends all refuse connections or time out, with
+  /// the start of each outage. Starts the probes that keep the result current (VipOutages), so call
+  /// it every second.
+  std::map<std::string, TimePoint> check_outages();
 
   /// Network namespaces beside the node's own.
   struct NamespaceStatus {

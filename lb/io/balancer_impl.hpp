@@ -41,7 +41,10 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
  public:
   Impl(asio::any_io_executor control, std::unique_ptr<Driver> driver,
        const BalancerOptions& options, prometheus::Registry& registry);
-  ~Impl() { worker_.join(); }
+  ~Impl() {
+    connections_->on_scrape({});  // it may outlive the control executor
+    worker_.join();
+  }
 
   Result<void> start();
   void restore(const ClusterDelta& delta);
@@ -50,6 +53,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   std::vector<VipStatus> vips();
   VipStatus vip_status(const Vip& vip) const;
   std::function<void(std::vector<VipStatus>&)> recount() const;
+  std::map<std::string, TimePoint> check_outages();
   Status status() const;
   bool is_settled() const noexcept { return !change_began_; }
   std::shared_ptr<ConnectionMetrics> connections() const { return connections_; }
@@ -81,7 +85,12 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   void keep_forward(bool anyway);
   void forward_later();
   void forward_kept(const Result<ForwardOutcome>& outcome);
+  /// Returns true if the driver can read its counters without the rest of its state.
+  bool has_separate_counters() const {
+    return capabilities_.driver == "nft" || capabilities_.driver == "bpf";
+  }
   void count();
+  void count_on_scrape();
   void publish_counts(std::shared_ptr<const ConnectionTotals> totals);
   void export_state();
   asio::awaitable<void> watch();

@@ -81,9 +81,11 @@ void Balancer::Impl::Host::read_beside(ReadResult& result) {
   result.limits = read_limits();
   owner_.connections_->read_traffic(owner_.counter_);
   if (!result.untouched) {
-    if (result.state) result.totals = owner_.counter_.update(*result.state);
+    if (!result.state) return;
+    result.totals = owner_.counter_.update(*result.state, driver().take_removed_counts());
   } else if (owner_.connections_->is_watched()) {
-    if (const auto counts = driver().read_counts()) result.totals = owner_.counter_.update(*counts);
+    const auto counts = driver().read_counts();
+    if (counts) result.totals = owner_.counter_.update(*counts, driver().take_removed_counts());
   }
 }
 

@@ -85,6 +85,16 @@ void Balancer::Impl::tried(const Vip& vip, const Endpoint& backend, Answer answe
   wake_.cancel();  // for the next trial
 }
 
+std::map<std::string, TimePoint> Balancer::Impl::check_outages() {
+  std::map<std::string, TimePoint> outages;
+  for (const auto& [vip, start] : shared_.table.check_outages(Clock::now())) {
+    const std::string label = text_of(vip);
+    outages.emplace(label.substr(0, label.rfind('/')), start);
+  }
+  try_backends();
+  return outages;
+}
+
 asio::awaitable<void> Balancer::Impl::watch_unanswered() {
   Driver& driver = host_->driver();
   asio::posix::stream_descriptor descriptor{control_, ::dup(driver.unanswered_fd())};

@@ -105,10 +105,17 @@ std::vector<Balancer::VipStatus> Balancer::Impl::vips() {
   return all;
 }
 
+void Balancer::Impl::count_on_scrape() {
+  connections_->on_scrape([weak = weak_from_this(), control = control_] {
+    asio::post(control, [weak] {
+      if (const auto self = weak.lock()) self->count();
+    });
+  });
+}
+
 /// Somebody looks. The counters alone cost little; IPVS has them among all the rest.
 void Balancer::Impl::count() {
-  const std::string& driver_name = capabilities_.driver;
-  if (driver_name != "nft" && driver_name != "bpf") {
+  if (!has_separate_counters()) {
     if (!std::exchange(counters_wanted_, true)) wake_.cancel();
     return;
   }
@@ -118,7 +125,8 @@ void Balancer::Impl::count() {
                        &driver = host_->driver()] {
     const TimePoint began = Clock::now();
     std::shared_ptr<const ConnectionTotals> totals;
-    if (const auto counts = driver.read_counts()) totals = counter_.update(*counts);
+    const auto counts = driver.read_counts();
+    if (counts) totals = counter_.update(*counts, driver.take_removed_counts());
     const auto took = std::chrono::ceil<Duration>(Clock::now() - began);
     {
       const std::scoped_lock lock{reading->mutex};

@@ -58,11 +58,34 @@ std::vector<SlotCount> counts_of(const KernelState& state) {
   return counts;
 }
 
-NewConnections ConnectionGrowth::update(std::vector<SlotCount> counts, std::uint8_t patience) {
+/// Returns what the removed slots counted after they were last read, and forgets them. Their
+/// entries in `counts` may predate the removal, so they are dropped; if a slot exists again, the
+/// next read counts it from 0.
+NewConnections ConnectionGrowth::settle_removed(std::vector<SlotCount> removed,
+                                                std::vector<SlotCount>& counts) {
+  NewConnections growth;
+  if (removed.empty()) return growth;
+  std::ranges::sort(removed, ahead);
+  for (const SlotCount& slot : removed) {
+    const auto last = std::ranges::lower_bound(seen_, slot, ahead, &Seen::slot);
+    const bool was_read = last != seen_.end() && !ahead(slot, last->slot);
+    const std::uint64_t more = grown(was_read ? last->slot.connections : 0, slot.connections);
+    if (more > 0) growth[slot.vip][slot.backend] += more;
+  }
+  const auto is_removed = [&removed](const SlotCount& slot) {
+    return std::ranges::binary_search(removed, slot, ahead);
+  };
+  std::erase_if(counts, is_removed);
+  std::erase_if(seen_, [&is_removed](const Seen& seen) { return is_removed(seen.slot); });
+  return growth;
+}
+
+NewConnections ConnectionGrowth::update(std::vector<SlotCount> counts, std::uint8_t patience,
+                                        std::vector<SlotCount> removed) {
+  NewConnections growth = settle_removed(std::move(removed), counts);
   std::sort(counts.begin(), counts.end(), [](const SlotCount& a, const SlotCount& b) {
     return ahead(a, b) || (!ahead(b, a) && a.connections > b.connections);
   });
-  NewConnections growth;
   std::vector<Seen> seen;
   auto before = seen_.begin();
   const auto pass = [&](const SlotCount* until) {
@@ -163,6 +186,15 @@ void ConnectionCounter::use_place(ConnectionTotals::OfVip& total) {
   });
 }
 
+ConnectionTotals::OfVip& ConnectionCounter::total_of(const Vip& vip) {
+  const auto [entry, is_new] = totals_.vips.try_emplace(vip);
+  if (is_new) {
+    if (const auto earlier = removed_vips_.extract(vip))
+      entry->second.connections = earlier.mapped();
+  }
+  return entry->second;
+}
+
 void ConnectionCounter::add(const NewConnections& growth) {
   const auto grow = [](ConnectionTotals::Count& count, std::uint64_t more, std::uint64_t& other) {
     count.connections += more;
@@ -174,7 +206,7 @@ void ConnectionCounter::add(const NewConnections& growth) {
     }
   };
   for (const auto& [vip, backends] : growth) {
-    ConnectionTotals::OfVip& total = totals_.vips[vip];
+    ConnectionTotals::OfVip& total = total_of(vip);
     use_place(total);
     for (const auto& [backend, more] : backends) {
       ConnectionTotals::Count& count = total.backends[backend];
@@ -198,10 +230,14 @@ void ConnectionCounter::keep(const KernelState& state) {
       return left;
     });
     if (gone) vip_places_.leave(total);
+    if (gone && total.connections > 0) {
+      if (removed_vips_.size() >= kMaxRemovedVips) removed_vips_.erase(removed_vips_.begin());
+      removed_vips_.emplace(each->first, total.connections);
+    }
     each = gone ? totals_.vips.erase(each) : std::next(each);
   }
   for (const auto& [vip, backends] : present) {
-    ConnectionTotals::OfVip& total = totals_.vips[vip];
+    ConnectionTotals::OfVip& total = total_of(vip);
     vip_places_.come(total);
     for (const Endpoint& backend : backends) backend_places_.come(total.backends[backend]);
   }
@@ -219,18 +255,21 @@ std::shared_ptr<const ConnectionTotals> ConnectionCounter::begin(const KernelSta
   return std::make_shared<const ConnectionTotals>(totals_);
 }
 
-std::shared_ptr<const ConnectionTotals> ConnectionCounter::update(const KernelState& state) {
+std::shared_ptr<const ConnectionTotals> ConnectionCounter::update(const KernelState& state,
+                                                                  std::vector<SlotCount> removed) {
   if (!begun_) return begin(state);
   next_reading();
   const bool by_backend = !state.backend_connections.empty();
-  add(growth_.update(counts_of(state), by_backend ? kBackendPatience : std::uint8_t{1}));
+  add(growth_.update(counts_of(state), by_backend ? kBackendPatience : std::uint8_t{1},
+                     std::move(removed)));
   keep(state);
   return std::make_shared<const ConnectionTotals>(totals_);
 }
 
-std::shared_ptr<const ConnectionTotals> ConnectionCounter::update(std::vector<SlotCount> counts) {
+std::shared_ptr<const ConnectionTotals> ConnectionCounter::update(std::vector<SlotCount> counts,
+                                                                  std::vector<SlotCount> removed) {
   next_reading();
-  add(growth_.update(std::move(counts)));
+  add(growth_.update(std::move(counts), 1, std::move(removed)));
   return std::make_shared<const ConnectionTotals>(totals_);
 }
 

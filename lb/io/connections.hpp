@@ -3,10 +3,12 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <prometheus/collectable.h>
@@ -47,13 +49,17 @@ std::vector<SlotCount> counts_of(const KernelState& state);
 class ConnectionGrowth {
  public:
   /// A slot that more than `patience` readings in a row have missed was gone, and begins at 0.
-  NewConnections update(std::vector<SlotCount> counts, std::uint8_t patience = 1);
+  /// `removed` is the result of Driver::take_removed_counts(), called after `counts` were read.
+  NewConnections update(std::vector<SlotCount> counts, std::uint8_t patience = 1,
+                        std::vector<SlotCount> removed = {});
 
  private:
   struct Seen {
     SlotCount slot;
     std::uint8_t missed = 0;  // readings, which may have been torn
   };
+  NewConnections settle_removed(std::vector<SlotCount> removed, std::vector<SlotCount>& counts);
+
   std::vector<Seen> seen_;  // by Vip, backend and index
 };
 
@@ -90,17 +96,23 @@ class SeriesPlaces {
   std::vector<Count*> unused_;  // found by that, the longest unused last
 };
 
-/// Adds up what the slots count. A slot's counter goes with it, so what it counted after it was
-/// last read is lost when it changes hands. One thread at a time.
+/// Adds up what the slots count, including the final values of `removed` slots. One thread at a
+/// time.
 class ConnectionCounter {
  public:
+  /// The totals of up to this many removed VIPs are kept, because a VIP disappears for a moment
+  /// while its only task is replaced.
+  static constexpr std::size_t kMaxRemovedVips = 10'000;
+
   ConnectionCounter() noexcept;
   /// The first reading: what was counted before this process is no news.
   std::shared_ptr<const ConnectionTotals> begin(const KernelState& state);
   /// With what add() was given: of Vips and backends that `state` has. The first is begin().
-  std::shared_ptr<const ConnectionTotals> update(const KernelState& state);
+  std::shared_ptr<const ConnectionTotals> update(const KernelState& state,
+                                                 std::vector<SlotCount> removed = {});
   /// The same of a kernel that has no Vips and backends but those of the last `state`, and newer.
-  std::shared_ptr<const ConnectionTotals> update(std::vector<SlotCount> counts);
+  std::shared_ptr<const ConnectionTotals> update(std::vector<SlotCount> counts,
+                                                 std::vector<SlotCount> removed = {});
   /// What was counted elsewhere.
   void add(const NewConnections& growth);
   /// Vips whose connections were opened long ago have traffic, too.
@@ -111,10 +123,12 @@ class ConnectionCounter {
   void next_reading() noexcept;
   void use_place(ConnectionTotals::OfVip& total);
   void keep(const KernelState& state);
+  ConnectionTotals::OfVip& total_of(const Vip& vip);
 
   ConnectionGrowth growth_;
   bool begun_ = false;
   ConnectionTotals totals_;
+  std::map<Vip, std::uint64_t> removed_vips_;
   SeriesPlaces vip_places_;
   SeriesPlaces backend_places_;
 };
@@ -132,6 +146,12 @@ class ConnectionMetrics final : public prometheus::Collectable {
   void show(std::shared_ptr<const ConnectionTotals> totals,
             std::shared_ptr<const std::map<Vip, std::string>> names);
   std::vector<prometheus::MetricFamily> Collect() const override;
+
+  /// Sets a function that each Collect() calls, to request newer totals for the next one.
+  void on_scrape(std::function<void()> callback) {
+    const std::scoped_lock lock{mutex_};
+    on_scrape_ = std::move(callback);
+  }
 
   /// On the thread of `counter`, before that reads: more than new connections, if somebody looks.
   void read_traffic(ConnectionCounter& counter);
@@ -151,6 +171,7 @@ class ConnectionMetrics final : public prometheus::Collectable {
   std::shared_ptr<const std::map<Vip, std::string>> names_;
   std::shared_ptr<const Traffic> traffic_;
   std::map<Vip, std::uint64_t> failed_;
+  std::function<void()> on_scrape_;
   TrafficReader reader_;  // the counter's thread's
 };
 

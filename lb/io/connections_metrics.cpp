@@ -134,6 +134,7 @@ std::vector<prometheus::MetricFamily> ConnectionMetrics::Collect() const {
   const auto names = names_;
   const auto traffic = traffic_;
   const auto failed = failed_;
+  if (on_scrape_) on_scrape_();
   lock.unlock();
   ShownFamilies shown;
   if (!totals) return shown.take();

@@ -84,6 +84,7 @@ class Succession final : public Driver {
   }
 
   Result<std::vector<SlotCount>> read_counts() override { return driver_->read_counts(); }
+  std::vector<SlotCount> take_removed_counts() override { return driver_->take_removed_counts(); }
   void adopt(const KernelState& state) override { driver_->adopt(state); }
   bool untouched() override { return driver_->untouched(); }
   Result<void> apply(const Transaction& transaction) override {
@@ -92,6 +93,7 @@ class Succession final : public Driver {
   Result<std::size_t> publish_routes(const RouteSources& sources) override {
     return driver_->publish_routes(sources);
   }
+  bool routes_outdated() const override { return driver_->routes_outdated(); }
   RouteSources find_sources() override { return driver_->find_sources(); }
   Result<std::size_t> flush_udp(const StaleJudge& judge) override {
     return driver_->flush_udp(judge);

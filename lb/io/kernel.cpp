@@ -141,7 +141,7 @@ Kernel::Turn Kernel::step() {
 
 void Kernel::settle() {
   backoff_ = kFirstBackoff;
-  if (!routes_published_) publish_routes();
+  if (!routes_published_ || driver_->routes_outdated()) publish_routes();
   on_settled();
   flush();
 }
@@ -190,6 +190,7 @@ std::string Kernel::why_unreachable() const {
 }
 
 void Kernel::publish_routes() {
+  const bool is_repair = routes_published_ && !driver_->routes_outdated();
   const auto changed = driver_->publish_routes(sources_);
   route_error_ = changed ? why_unreachable() : why_refused(changed.error());
   if (!route_error_.empty()) shared_.log.warn(line(route_error_));
@@ -202,7 +203,7 @@ void Kernel::publish_routes() {
   }
   routes_due_.reset();
   route_backoff_ = kFirstRouteRetry;
-  if (routes_published_) shared_.metrics.repairs.Increment(static_cast<double>(*changed));
+  if (is_repair) shared_.metrics.repairs.Increment(static_cast<double>(*changed));
   routes_published_ = true;
 }
 

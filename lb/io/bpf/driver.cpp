@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <mutex>
 #include <optional>
 #include <tuple>
 #include <utility>
@@ -70,8 +71,11 @@ class BpfDriver final : public Driver {
     for (const auto& [vip, counts] : content->connections) {
       const auto sums = state->connections.find(vip);
       if (sums == state->connections.end()) continue;
+      const FoundSlots& in_nft = state->vips.at(vip).slots;
+      const FoundSlots& in_maps = content->slots.at(vip);
       for (std::size_t i = 0; i < counts.size() && i < sums->second.size(); ++i) {
-        sums->second[i] += counts[i];
+        // The slot may have been given to another backend between the two reads.
+        if (in_nft[i] == in_maps[i]) sums->second[i] += counts[i];
       }
     }
     auto own = std::make_shared<Own>();
@@ -103,6 +107,12 @@ class BpfDriver final : public Driver {
     return counts;
   }
 
+  std::vector<SlotCount> take_removed_counts() override {
+    const std::scoped_lock lock{removed_mutex_};
+    for (const SlotCount& slot : nft_->take_removed_counts()) removed_.add(slot);
+    return removed_.take();
+  }
+
   void adopt(const KernelState& state) override {
     nft_->adopt(state);
     record_ = state.vips;
@@ -115,6 +125,7 @@ class BpfDriver final : public Driver {
   }
 
   Result<void> apply(const Transaction& transaction) override {
+    const std::scoped_lock lock{removed_mutex_};
     auto done = nft_->apply(transaction);
     if (!done) return done;
     if (transaction.reset) record_.clear();
@@ -133,6 +144,7 @@ class BpfDriver final : public Driver {
         writes.leave.push_back(vip);
       }
     }
+    bpf::save_final_counts(*maps_, transaction.commands, removed_);
     bpf::write(*maps_, writes);
     if (transaction.reset) sweep();
     return done;
@@ -141,6 +153,7 @@ class BpfDriver final : public Driver {
   Result<std::size_t> publish_routes(const RouteSources& sources) override {
     return nft_->publish_routes(sources);
   }
+  bool routes_outdated() const override { return nft_->routes_outdated(); }
   RouteSources find_sources() override { return nft_->find_sources(); }
 
   Result<std::size_t> flush_udp(const StaleJudge& judge) override {
@@ -192,6 +205,10 @@ class BpfDriver final : public Driver {
   std::unique_ptr<Driver> nft_;
   std::optional<bpf::Maps> maps_;
   AppliedTable record_;  // of nftables
+  /// Held during apply(), so that a slot's final values in nftables and the maps are taken
+  /// together.
+  std::mutex removed_mutex_;
+  RemovedSlots removed_;
   bool adopted_ = false;
   std::string detail_;
 };

@@ -184,6 +184,22 @@ Writes difference(const AppliedTable& wanted, const Content& found, std::size_t 
   return writes;
 }
 
+void save_final_counts(const Maps& maps, const std::vector<Command>& commands,
+                       RemovedSlots& removed) {
+  const auto save = [&](const Vip& vip, std::uint32_t index) {
+    const muster_bpf_slot_key key{encode(vip), index};
+    muster_bpf_slot slot{};
+    if (::bpf_map_lookup_elem(maps.slots.get(), &key, &slot) != 0) return;
+    if (const auto backend = decode(slot.backend)) {
+      removed.add({vip, index, backend->endpoint, slot.connections});
+    }
+  };
+  for (const Command& command : commands) {
+    if (const auto* slot = std::get_if<ReplaceSlot>(&command)) save(slot->vip, slot->index);
+    if (const auto* slot = std::get_if<DropSlot>(&command)) save(slot->vip, slot->index);
+  }
+}
+
 std::set<Vip> write(const Maps& maps, const Writes& writes) {
   std::set<Vip> failed;
   std::vector<muster_bpf_slot_key> slot_keys;

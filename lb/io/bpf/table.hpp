@@ -13,6 +13,7 @@
 #include "lb/bpf/layout.h"
 #include "lb/core/plan.hpp"
 #include "lb/io/bpf/kernel.hpp"
+#include "lb/io/kernel/removed_slots.hpp"
 
 /// What the programs' maps hold, and how it is brought to what nftables holds.
 namespace muster::lb::bpf {
@@ -54,6 +55,10 @@ struct Writes {
 /// What brings the maps from `found` to `wanted`: at most `most` slots and Vips of it, the rest of
 /// which is left to nftables till the next time.
 Writes difference(const AppliedTable& wanted, const Content& found, std::size_t most);
+
+/// Adds the counters of the slots that `commands` will replace or drop to `removed`.
+void save_final_counts(const Maps& maps, const std::vector<Command>& commands,
+                       RemovedSlots& removed);
 
 /// Carries out `writes`. What does not fit is left to nftables: those Vips are returned.
 std::set<Vip> write(const Maps& maps, const Writes& writes);

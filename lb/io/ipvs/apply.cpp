@@ -1,5 +1,6 @@
 // The part of the ipvs driver that carries out transactions.
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <utility>
@@ -111,6 +112,33 @@ Edits IpvsDriver::after(const Wish& wish) const {
   return edits;
 }
 
+/// A TCP backend drains until a read has seen it idle, but a UDP backend is removed immediately.
+void IpvsDriver::save_final_counts(const std::vector<ipvs::Change>& changes) {
+  std::map<Vip, std::set<Endpoint>> dropped;
+  for (const ipvs::Change& change : changes) {
+    if (change.kind == Kind::drop_backend) dropped[change.vip].insert(*change.backend);
+  }
+  for (const auto& [vip, backends] : dropped) {
+    const auto destinations = ipvs_->destinations(vip);
+    if (!destinations) continue;  // the update matters more than the counters
+    const std::scoped_lock lock{final_counts_mutex_};
+    for (const ipvs::Destination& destination : *destinations) {
+      if (destination.connections == 0 || !backends.contains(destination.endpoint)) continue;
+      final_counts_[{vip, destination.endpoint}] = destination.connections;
+    }
+  }
+}
+
+/// Reports removed backends in one more read. They are not passed to take_removed_counts(), because
+/// IPVS resumes the counter of a backend that returns.
+void IpvsDriver::merge_final_counts(KernelState& state) {
+  const std::scoped_lock lock{final_counts_mutex_};
+  for (const auto& [key, connections] : std::exchange(final_counts_, {})) {
+    std::uint64_t& count = state.backend_connections[key.first][key.second];
+    count = std::max(count, connections);
+  }
+}
+
 void IpvsDriver::note_drains(const std::vector<ipvs::Change>& changes) {
   for (const ipvs::Change& change : changes) {
     if (change.kind == Kind::put_service || change.kind == Kind::set_service) {
@@ -153,6 +181,7 @@ Result<void> IpvsDriver::balance(const Wish& wish, bool reset) {
     }
   }
   if (changes.empty()) return {};
+  save_final_counts(changes);
   const auto done = ipvs_->commit(changes);
   if (!done) {
     detail_ = ipvs_->detail();

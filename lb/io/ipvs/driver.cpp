@@ -145,6 +145,7 @@ Result<KernelState> IpvsDriver::read() {
     for (const Vip& vip : known->sets.refused) state.vips[vip].refuses = true;
     state.hairpin = known->sets.hairpin;
     state.backend_connections = std::move(known->connections);
+    merge_final_counts(state);
   }
   state.own = std::make_shared<Known>(std::move(*known));
   return state;

@@ -5,6 +5,7 @@
 #include <array>
 #include <cstddef>
 #include <map>
+#include <mutex>
 #include <optional>
 #include <random>
 #include <set>
@@ -75,6 +76,8 @@ class IpvsDriver final : public Driver {
   ipvs::Edits before(const ipvs::Wish& wish, bool reset) const;
   ipvs::Edits after(const ipvs::Wish& wish) const;
   Result<void> balance(const ipvs::Wish& wish, bool reset);
+  void save_final_counts(const std::vector<ipvs::Change>& changes);
+  void merge_final_counts(KernelState& state);
   void note_drains(const std::vector<ipvs::Change>& changes);
   Result<void> route_addresses(const std::vector<IpAddress>& addresses);
   bool is_claimed(const ipvs::Kept& kept) const;
@@ -101,6 +104,10 @@ class IpvsDriver final : public Driver {
   ipvs::Known known_;    // what that has become in the kernel
   /// Until when a backend of weight 0 may keep its connections.
   std::map<std::pair<Vip, Endpoint>, TimePoint> drains_;
+
+  std::mutex final_counts_mutex_;
+  /// Counters of the backends that were removed since the last read().
+  std::map<std::pair<Vip, Endpoint>, std::uint64_t> final_counts_;
 };
 
 }  // namespace muster::lb

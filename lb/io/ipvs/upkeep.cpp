@@ -147,19 +147,22 @@ Result<std::size_t> IpvsDriver::publish_routes(const RouteSources& sources) {
   if (const auto swept = sweep(); !swept) tally.add(swept);  // what has drained is no repair
   std::vector<routes::Route> wanted;
   std::set<std::uint32_t> uplinks;
+  WatchedRoutes watched;
   for (const Family family : kFamilies) {
     const auto& range = layout_.range(family);
     const auto source = source_of(family);
     if (!source) continue;
     uplinks_[family] = routes::find_uplink(*routes_, *source);
-    uplinks.insert(uplinks_[family].interface);
+    uplinks.insert({uplinks_[family].interface, uplinks_[family].tunnel});
     if (!range) continue;
+    watched.ranges.push_back(*range);
     wanted.push_back(route_to(*range, *source));
     const auto taken = routes::taken_by_others(*routes_, *range);
     if (!taken) return taken.error();
     for (const Prefix& destination : *taken) wanted.push_back(route_to(destination, *source));
   }
   monitor_->watch_uplinks(std::move(uplinks));
+  monitor_->watch_routes(std::move(watched));
   for (const IpAddress& address : known_.sets.addresses) {
     const auto source = source_of(address.family());
     if (!source) continue;

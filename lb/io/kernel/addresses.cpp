@@ -11,6 +11,7 @@
 #include <linux/if_addr.h>
 #include <linux/rtnetlink.h>
 
+#include "lb/io/kernel/route_table.hpp"
 #include "lb/io/kernel/routes.hpp"
 #include "lb/io/kernel/routes_message.hpp"
 
@@ -152,6 +153,12 @@ Uplink find_uplink(netlink::Socket& socket, const IpAddress& source) {
   if (uplink.interface == 0) return uplink;
   const std::uint32_t most = mtu_of(socket, uplink.interface);
   uplink.mtu = uplink.mtu == 0 ? most : std::min(uplink.mtu, most);
+  if (const Uplink tunnel = find_tunnel(socket, source.family()); tunnel.interface != 0) {
+    uplink.tunnel = tunnel.interface;
+    for (const std::uint32_t limit : {tunnel.mtu, mtu_of(socket, tunnel.interface)}) {
+      if (limit != 0) uplink.mtu = std::min(uplink.mtu, limit);
+    }
+  }
   // The kernel keeps no more, and what it keeps is compared with what is wanted.
   constexpr std::uint32_t kMost = 65'535 - 15;
   uplink.mtu = std::min(uplink.mtu, kMost);

@@ -206,6 +206,10 @@ class Driver {
   /// third of its price. One may be missing, or come twice, while the table changes.
   virtual Result<std::vector<SlotCount>> read_counts() { return std::vector<SlotCount>{}; }
 
+  /// Returns the final counter values of the slots that apply() has replaced or dropped since the
+  /// last call. Call it after each read, on the reading thread.
+  virtual std::vector<SlotCount> take_removed_counts() { return {}; }
+
   /// Takes what read() brought for what is there, as the caller does from now on; may empty `own`.
   virtual void adopt(const KernelState& state) = 0;
 
@@ -222,6 +226,9 @@ class Driver {
   /// Makes our routes, and what else depends on this node's addresses and bridges, exactly this;
   /// returns how many things had to be changed.
   virtual Result<std::size_t> publish_routes(const RouteSources& sources) = 0;
+
+  /// Returns true if apply() has changed the set of needed routes since publish_routes().
+  virtual bool routes_outdated() const { return false; }
 
   /// The address this node talks to others with, by its routing table; none: no such family.
   virtual RouteSources find_sources() = 0;

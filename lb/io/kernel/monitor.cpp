@@ -1,5 +1,6 @@
 #include "lb/io/kernel/monitor.hpp"
 
+#include <algorithm>
 #include <arpa/inet.h>
 #include <array>
 #include <cerrno>
@@ -14,13 +15,13 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/rtnetlink.h>
 
+#include "lb/io/kernel/route_table.hpp"
 #include "lb/io/kernel/routes.hpp"
 
 namespace muster::lb {
 namespace {
 
 constexpr std::uint32_t kPidOffset = offsetof(nlmsghdr, nlmsg_pid);
-constexpr std::uint32_t kRouteProtocolOffset = sizeof(nlmsghdr) + offsetof(rtmsg, rtm_protocol);
 constexpr std::uint32_t kTypeOffset = offsetof(nlmsghdr, nlmsg_type);
 constexpr std::uint32_t kScopeOffset = sizeof(nlmsghdr) + offsetof(ifaddrmsg, ifa_scope);
 constexpr std::uint32_t kAll = 0xFFFFFFFF;
@@ -43,21 +44,18 @@ Result<void> ignore_own(int fd, std::uint32_t own, std::uint32_t worker) {
                          {BPF_RET | BPF_K, 0, 0, kAll}}});
 }
 
-/// And interfaces, and addresses that others reach: when either goes, the kernel forgets the routes
-/// by it in silence.
-Result<void> only_our_routes(int fd, std::uint32_t own, std::uint32_t mark) {
-  return attach<12>(fd, {{{BPF_LD | BPF_W | BPF_ABS, 0, 0, kPidOffset},
-                          {BPF_JMP | BPF_JEQ | BPF_K, 8, 0, htonl(own)},
-                          {BPF_LD | BPF_H | BPF_ABS, 0, 0, kTypeOffset},
-                          {BPF_JMP | BPF_JEQ | BPF_K, 7, 0, htons(RTM_NEWLINK)},
-                          {BPF_JMP | BPF_JEQ | BPF_K, 1, 0, htons(RTM_NEWADDR)},
-                          {BPF_JMP | BPF_JEQ | BPF_K, 0, 2, htons(RTM_DELADDR)},
-                          {BPF_LD | BPF_B | BPF_ABS, 0, 0, kScopeOffset},
-                          {BPF_JMP | BPF_JEQ | BPF_K, 3, 2, RT_SCOPE_UNIVERSE},
-                          {BPF_LD | BPF_B | BPF_ABS, 0, 0, kRouteProtocolOffset},
-                          {BPF_JMP | BPF_JEQ | BPF_K, 1, 0, mark},
-                          {BPF_RET | BPF_K, 0, 0, 0},
-                          {BPF_RET | BPF_K, 0, 0, kAll}}});
+/// Passes others' changes of routes, interfaces, and addresses that others reach: when an interface
+/// or an address goes, the kernel forgets the routes by it in silence.
+Result<void> ignore_own_routes(int fd, std::uint32_t own) {
+  return attach<9>(fd, {{{BPF_LD | BPF_W | BPF_ABS, 0, 0, kPidOffset},
+                         {BPF_JMP | BPF_JEQ | BPF_K, 5, 0, htonl(own)},
+                         {BPF_LD | BPF_H | BPF_ABS, 0, 0, kTypeOffset},
+                         {BPF_JMP | BPF_JEQ | BPF_K, 1, 0, htons(RTM_NEWADDR)},
+                         {BPF_JMP | BPF_JEQ | BPF_K, 0, 3, htons(RTM_DELADDR)},
+                         {BPF_LD | BPF_B | BPF_ABS, 0, 0, kScopeOffset},
+                         {BPF_JMP | BPF_JEQ | BPF_K, 1, 0, RT_SCOPE_UNIVERSE},
+                         {BPF_RET | BPF_K, 0, 0, 0},
+                         {BPF_RET | BPF_K, 0, 0, kAll}}});
 }
 
 bool is_of_chains(int message) {
@@ -67,13 +65,23 @@ bool is_of_chains(int message) {
 
 }  // namespace
 
+bool WatchedRoutes::overlaps(const Prefix& destination) const {
+  const auto first = addresses.lower_bound(destination.address);
+  if (first != addresses.end() && destination.contains(*first)) return true;
+  return std::ranges::any_of(ranges, [&destination](const Prefix& range) {
+    return range.contains(destination.address) || destination.contains(range.address);
+  });
+}
+
 Monitor::Monitor(Monitor&& other) noexcept
     : nft_{std::move(other.nft_)},
       routes_{std::move(other.routes_)},
       table_{std::move(other.table_)},
       epoll_{std::exchange(other.epoll_, -1)},
       suspicion_{std::exchange(other.suspicion_, -1)},
-      uplinks_{std::move(other.uplinks_)} {}
+      uplinks_{std::move(other.uplinks_)},
+      watched_{std::move(other.watched_)},
+      route_mark_{other.route_mark_} {}
 
 Monitor::~Monitor() {
   if (epoll_ >= 0) ::close(epoll_);
@@ -86,14 +94,15 @@ Result<Monitor> Monitor::open(std::string table, const Own& own, std::uint8_t ro
   if (!nft) return nft.error();
   auto routes = netlink::open_from(source, NETLINK_ROUTE);
   if (!routes) return routes.error();
-  for (const auto& done : {ignore_own(nft->fd(), own.nft, own.worker_nft),
-                           only_our_routes(routes->fd(), own.routes, route_mark),
-                           nft->join(NFNLGRP_NFTABLES), routes->join(RTNLGRP_IPV4_ROUTE),
-                           routes->join(RTNLGRP_IPV6_ROUTE), routes->join(RTNLGRP_LINK),
-                           routes->join(RTNLGRP_IPV4_IFADDR), routes->join(RTNLGRP_IPV6_IFADDR)}) {
+  for (const auto& done :
+       {ignore_own(nft->fd(), own.nft, own.worker_nft), ignore_own_routes(routes->fd(), own.routes),
+        nft->join(NFNLGRP_NFTABLES), routes->join(RTNLGRP_IPV4_ROUTE),
+        routes->join(RTNLGRP_IPV6_ROUTE), routes->join(RTNLGRP_LINK),
+        routes->join(RTNLGRP_IPV4_IFADDR), routes->join(RTNLGRP_IPV6_IFADDR)}) {
     if (!done) return done.error();
   }
   Monitor monitor{std::move(*nft), std::move(*routes), std::move(table)};
+  monitor.route_mark_ = route_mark;
   monitor.epoll_ = ::epoll_create1(EPOLL_CLOEXEC);
   monitor.suspicion_ = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   if (monitor.epoll_ < 0 || monitor.suspicion_ < 0) return netlink::errno_code(errno);
@@ -132,20 +141,27 @@ bool Monitor::drain_routes() {
   bool ours = false;
   for (std::size_t i = 0; i < kMaxDatagrams; ++i) {
     const auto got = routes_.receive_ready();
-    if (!got) return addresses_ = true;
+    if (!got) {  // A routing daemon can overflow the socket. Publishing repairs any lost change.
+      addresses_ = true;
+      break;
+    }
     if (got->empty()) break;
     netlink::Messages all{*got};
     while (const auto message = all.next()) {
       const int type = message->header.nlmsg_type;
       if (type == RTM_NEWADDR || type == RTM_DELADDR) {
         addresses_ = true;
-      } else if (type == RTM_NEWLINK) {
+      } else if (type == RTM_NEWLINK || type == RTM_DELLINK) {
         const auto link = message->fixed<ifinfomsg>();
         const std::uint32_t index = link ? static_cast<std::uint32_t>(link->ifi_index) : 0;
         ours = ours || index == routes::kLoopback;
         addresses_ = addresses_ || uplinks_.contains(index);
-      } else {
-        ours = true;
+      } else if (const auto route = routes::parse_route_entry(*message)) {
+        if (route->protocol == route_mark_) {
+          ours = true;
+        } else if (route->protocol == routes::kOverlay || watched_.overlaps(route->destination)) {
+          addresses_ = true;
+        }
       }
     }
   }

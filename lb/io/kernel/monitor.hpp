@@ -7,9 +7,18 @@
 #include <vector>
 
 #include "base/io/netlink.hpp"
+#include "base/prefix.hpp"
 #include "base/result.hpp"
 
 namespace muster::lb {
+
+/// The destinations for which muster's routes depend on the routes of other programs.
+struct WatchedRoutes {
+  std::vector<Prefix> ranges;
+  std::set<IpAddress> addresses;
+
+  bool overlaps(const Prefix& destination) const;
+};
 
 /// Hears of changes to our tables and routes that others make, of the loopback interface, which our
 /// routes go by, and of the addresses of this node and the interfaces they are reached by.
@@ -47,6 +56,9 @@ class Monitor {
   /// The numbers of the interfaces whose MTU our routes have.
   void watch_uplinks(std::set<std::uint32_t> uplinks) { uplinks_ = std::move(uplinks); }
 
+  /// A change to an overlapping route or an overlay route counts as an address change.
+  void watch_routes(WatchedRoutes watched) { watched_ = std::move(watched); }
+
   /// Stops listening to changes of tables, and begins again. For a large change of our own: the
   /// kernel writes a notice of each element while anyone listens, which takes as long as the
   /// change.
@@ -70,6 +82,8 @@ class Monitor {
   bool others_ = false;
   bool addresses_ = false;
   std::set<std::uint32_t> uplinks_;
+  WatchedRoutes watched_;
+  std::uint8_t route_mark_ = 0;
 };
 
 }  // namespace muster::lb

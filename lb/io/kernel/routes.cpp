@@ -6,6 +6,7 @@
 
 #include <linux/rtnetlink.h>
 
+#include "lb/io/kernel/route_table.hpp"
 #include "lb/io/kernel/routes_message.hpp"
 
 namespace muster::lb::routes {
@@ -18,6 +19,9 @@ constexpr std::size_t kMaxRoutes = 100'000;
 /// In table `local` ours come first. By IPv6 the number says so, which is 1024 where none is given;
 /// by IPv4 the newest is the first of its kind, unless the kernel is asked to refuse a second.
 constexpr std::uint32_t kFirst = 1;
+
+/// The metric of fallback_routes(), so that a route to the same address can still be added.
+constexpr std::uint32_t kLast = 0xFFFF'FF00;
 
 std::optional<Route> read_route(const netlink::Message& message, Family family, std::uint8_t mark) {
   const auto header = message.fixed<rtmsg>();
@@ -102,6 +106,7 @@ Result<std::size_t> change(netlink::Socket& socket, std::uint8_t mark, const Rou
   out.u32(RTA_TABLE, route.table);
   if (route.interface != 0) out.u32(RTA_OIF, route.interface);
   if (add && first && route.destination.address.is_v6()) out.u32(RTA_PRIORITY, kFirst);
+  if (add && !first && route.interface > kLoopback) out.u32(RTA_PRIORITY, kLast);
   if (add && route.source) out.attribute(RTA_PREFSRC, route.source->octets());
   if (add && (route.mtu != 0 || route.advmss != 0)) {
     out.nest(RTA_METRICS, [&] {
@@ -162,6 +167,9 @@ Result<std::vector<Prefix>> taken_by_others(netlink::Socket& socket, const Prefi
     }
   });
   if (!done) return done.error();
+  const auto rejected = rejected_prefixes(socket, range);
+  if (!rejected) return rejected.error();
+  found.insert(rejected->begin(), rejected->end());
   return std::vector<Prefix>{found.begin(), found.end()};
 }
 

@@ -68,7 +68,8 @@ Result<std::size_t> put(netlink::Socket& socket, std::uint8_t mark,
 /// to Vips have to say it: by themselves they would have what fits `lo`. 0: not known.
 struct Uplink {
   std::uint32_t interface = 0;
-  std::uint32_t mtu = 0;
+  std::uint32_t mtu = 0;  // at most the overlay network's, because backends may be containers in it
+  std::uint32_t tunnel = 0;  // the overlay network's interface; 0: there is none
 };
 Uplink find_uplink(netlink::Socket& socket, const IpAddress& source);
 
@@ -79,7 +80,7 @@ std::uint32_t segment_size(const Uplink& uplink, Family family);
 /// What within `range` other programs' routes lead to this node itself, as those that DC/OS leaves
 /// behind do (`local 11.1.2.3 dev lo`). They go before a route to the range, and give a connection
 /// the Vip as its source, which no backend elsewhere can answer: a route of ours to each goes
-/// before them.
+/// before them. The result also includes rejected_prefixes().
 Result<std::vector<Prefix>> taken_by_others(netlink::Socket& socket, const Prefix& range);
 
 /// `replace` is for one that differs from ours by its source and metrics only. In table `local`

@@ -53,7 +53,7 @@ void Namespaces::count(TimePoint now) {
 void Namespaces::read_counts(Served& served, Driver& driver) const {
   const auto counts = driver.read_counts();
   if (!counts) return;
-  const NewConnections growth = served.growth.update(*counts);
+  const NewConnections growth = served.growth.update(*counts, 1, driver.take_removed_counts());
   if (!growth.empty()) hooks_.counted(growth);
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <mutex>
 #include <sys/socket.h>
 #include <utility>
 
@@ -15,10 +16,13 @@
 #include "lb/core/kinds.hpp"
 #include "lb/io/kernel/conntrack.hpp"
 #include "lb/io/kernel/monitor.hpp"
+#include "lb/io/kernel/route_table.hpp"
 #include "lb/io/kernel/routes.hpp"
 #include "lb/io/kernel/unanswered.hpp"
+#include "lb/io/nft/address_vips.hpp"
 #include "lb/io/nft/affinity.hpp"
 #include "lb/io/nft/elements.hpp"
+#include "lb/io/nft/final_counts.hpp"
 #include "lb/io/nft/link.hpp"
 #include "lb/io/nft/schema.hpp"
 
@@ -51,13 +55,19 @@ class NftDriver final : public Driver {
   Result<Capabilities> open(const DriverConfig& config) override;
   Result<KernelState> read() override;
   Result<std::vector<SlotCount>> read_counts() override;
+  std::vector<SlotCount> take_removed_counts() override {
+    const std::scoped_lock lock{removed_mutex_};
+    return removed_.take();
+  }
   void adopt(const KernelState& state) override {
+    for (auto& [family, vips] : address_vips_) vips.reset(state.vips);
     classes_ = state.classes;
     generation_ = state.generation;
   }
   bool untouched() override { return generation_ != 0 && nft::generation(*nft_) == generation_; }
   Result<void> apply(const Transaction& transaction) override;
   Result<std::size_t> publish_routes(const RouteSources& sources) override;
+  bool routes_outdated() const override { return routes_outdated_; }
   RouteSources find_sources() override;
   Result<std::size_t> flush_udp(const StaleJudge& judge) override {
     return source_ ? flush_stale_udp(*worker_nft_, judge) : flush_stale_udp(judge);
@@ -80,6 +90,10 @@ class NftDriver final : public Driver {
  private:
   nft::SchemaOptions schema_of(Family family) const;
   Result<void> commit(netlink::Writer& out);
+  Result<void> commit_commands(netlink::Writer& out, std::span<const Command> commands);
+  void track_address_vips(const Transaction& transaction);
+  Result<void> add_fallback_routes(const IpAddress& source, const routes::Uplink& uplink,
+                                   std::vector<routes::Route>& wanted, WatchedRoutes& watched);
   Result<void> probe(bool syn_failover);
   Result<KernelState> read_tables(netlink::Socket& socket) const;
   Result<Dump> dump();
@@ -110,6 +124,12 @@ class NftDriver final : public Driver {
   std::optional<Monitor> monitor_;
   std::optional<UnansweredWatch> unanswered_;
   std::string detail_;
+  std::map<Family, nft::AddressVips> address_vips_;
+  std::set<Family> without_default_route_;  // as of the last publish_routes()
+  bool routes_outdated_ = false;
+  /// Held during a commit, so that a reader never sees a slot disappear without its final value.
+  std::mutex removed_mutex_;
+  RemovedSlots removed_;
   RouteSources found_;            // by find_sources()
   Agreed agreed_;                 // the reading thread's
   bool was_read_ = false;         // its, too
@@ -155,6 +175,9 @@ Result<void> NftDriver::probe(bool syn_failover) {
 
 Result<Capabilities> NftDriver::open(const DriverConfig& config) {
   config_ = config;
+  for (const Family family : kFamilies) {
+    if (range(family)) address_vips_.insert_or_assign(family, nft::AddressVips{*range(family)});
+  }
   auto nft = netlink::open_from(source_.get(), NETLINK_NETFILTER);
   if (!nft) return nft.error();
   nft_.emplace(std::move(*nft));
@@ -363,6 +386,25 @@ Result<KernelState::Schema> NftDriver::read_family(netlink::Socket& socket, Fami
   return intact ? KernelState::Schema::current : KernelState::Schema::other;
 }
 
+/// Appends `commands` to the open batch and commits it.
+Result<void> NftDriver::commit_commands(netlink::Writer& out, std::span<const Command> commands) {
+  const bool echo = nft::should_echo_removals(*nft_, commands);
+  nft::write_commands(out, *nft_, config_.table, commands, echo);
+  const std::scoped_lock lock{removed_mutex_};
+  if (commands.size() >= nft::kNoticedCommands) {
+    return nft::commit_unnoticed(*nft_, out, *monitor_, echo ? &removed_ : nullptr);
+  }
+  return echo ? nft::commit_with_echo(*nft_, out, removed_) : nft::commit(*nft_, out);
+}
+
+void NftDriver::track_address_vips(const Transaction& transaction) {
+  for (auto& [family, vips] : address_vips_) {
+    if (transaction.reset) vips.reset({});
+    const bool changed = vips.apply(transaction.commands);
+    if (changed && without_default_route_.contains(family)) routes_outdated_ = true;
+  }
+}
+
 Result<void> NftDriver::apply(const Transaction& transaction) {
   MUSTER_ASSERT(nft_);
   if (!transaction.reset && transaction.commands.empty()) return {};
@@ -380,18 +422,32 @@ Result<void> NftDriver::apply(const Transaction& transaction) {
     if (!classes.insert(size_class).second) continue;
     nft::write_class(out, *nft_, schema_of(size_class.family), size_class, first);
   }
-  nft::write_commands(out, *nft_, config_.table, transaction.commands);
-  auto done = transaction.commands.size() < nft::kNoticedCommands
-                  ? nft::commit(*nft_, out)
-                  : nft::commit_unnoticed(*nft_, out, *monitor_);
+  auto done = commit_commands(out, transaction.commands);
   detail_ = nft_->detail();
   if (!done) return done;
   classes_ = std::move(classes);
+  track_address_vips(transaction);
   if (generation_ != 0) ++generation_;
   return done;
 }
 
+Result<void> NftDriver::add_fallback_routes(const IpAddress& source, const routes::Uplink& uplink,
+                                            std::vector<routes::Route>& wanted,
+                                            WatchedRoutes& watched) {
+  if (routes::has_default_route(*routes_, source.family())) return {};
+  without_default_route_.insert(source.family());
+  const std::set<IpAddress> addresses = address_vips_.at(source.family()).addresses();
+  watched.addresses.insert(addresses.begin(), addresses.end());
+  const auto fallback = routes::fallback_routes(*routes_, addresses, source, uplink);
+  if (!fallback) return fallback.error();
+  wanted.insert(wanted.end(), fallback->begin(), fallback->end());
+  return {};
+}
+
 Result<std::size_t> NftDriver::publish_routes(const RouteSources& sources) {
+  routes_outdated_ = false;
+  without_default_route_.clear();
+  WatchedRoutes watched;
   routes::Tally tally;
   std::vector<routes::Route> wanted;
   std::set<std::uint32_t> uplinks;
@@ -399,7 +455,10 @@ Result<std::size_t> NftDriver::publish_routes(const RouteSources& sources) {
        {std::pair{Family::v4, sources.v4}, std::pair{Family::v6, sources.v6}}) {
     if (!source || !range(family)) continue;
     const routes::Uplink uplink = routes::find_uplink(*routes_, *source);
-    uplinks.insert(uplink.interface);
+    uplinks.insert({uplink.interface, uplink.tunnel});
+    watched.ranges.push_back(*range(family));
+    const auto added = add_fallback_routes(*source, uplink, wanted, watched);
+    if (!added) return added.error();
     routes::Route route{.destination = *range(family),
                         .source = *source,
                         .table = RT_TABLE_MAIN,
@@ -416,6 +475,7 @@ Result<std::size_t> NftDriver::publish_routes(const RouteSources& sources) {
     }
   }
   monitor_->watch_uplinks(std::move(uplinks));
+  monitor_->watch_routes(std::move(watched));
   tally.add(routes::put(*routes_, routes::kNft, wanted));
   for (const Family family : kFamilies) {
     const auto bridges =

@@ -94,6 +94,18 @@ void write_changes(netlink::Writer& out, netlink::Socket& socket, const Where& w
   write_elements(out, socket, where, false, changes.added);
 }
 
+void write_changes_with_echo(netlink::Writer& out, netlink::Socket& socket, const Where& where,
+                             const SetChanges& changes) {
+  constexpr std::size_t kPerMessage = 256;  // so few that write_elements() needs only one message
+  for (std::span<const Element> rest = changes.removed; !rest.empty();) {
+    const std::size_t count = std::min(rest.size(), kPerMessage);
+    write_elements(out, socket, where, true, rest.first(count));
+    out.flag_last(NLM_F_ECHO);
+    rest = rest.subspan(count);
+  }
+  write_elements(out, socket, where, false, changes.added);
+}
+
 std::uint64_t packets_of(netlink::Bytes element) {
   const netlink::Bytes counter =
       netlink::find(netlink::find(element, NFTA_SET_ELEM_EXPR).value, NFTA_EXPR_DATA).value;
@@ -112,15 +124,17 @@ std::optional<SlotCount> read_slot(netlink::Bytes element, const Vip& vip, netli
 }  // namespace
 
 void write_commands(netlink::Writer& out, netlink::Socket& socket, std::string_view table,
-                    std::span<const Command> commands) {
+                    std::span<const Command> commands, bool echo_removed_slots) {
   Changes changes;
   Sorter sorter{changes};
   for (const Command& command : commands) std::visit(sorter, command);
   for (const Family family : kFamilies) {
     for (const Protocol protocol : kProtocols) {
       for (const Set set : Changes::kSets) {
-        write_changes(out, socket, {table, family, set_name(set, protocol)},
-                      changes.of(family, protocol, set));
+        const auto write =
+            echo_removed_slots && set == Set::slots ? write_changes_with_echo : write_changes;
+        write(out, socket, {table, family, set_name(set, protocol)},
+              changes.of(family, protocol, set));
       }
     }
     write_changes(out, socket, {table, family, std::string{kHairpinSet}}, changes.hairpin(family));

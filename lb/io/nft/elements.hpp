@@ -27,9 +27,10 @@ using muster::nft::Where;
 using muster::nft::write_elements;
 
 /// Appends the messages for `commands`: removals before additions in each set, so that one
-/// transaction can put an element in another's place. The caller has opened the batch.
+/// transaction can put an element in another's place. The caller has opened the batch. For
+/// `echo_removed_slots`, see final_counts.hpp.
 void write_commands(netlink::Writer& out, netlink::Socket& socket, std::string_view table,
-                    std::span<const Command> commands);
+                    std::span<const Command> commands, bool echo_removed_slots = false);
 
 /// The size classes that `commands` let Vips use.
 std::set<SizeClass> classes_of(std::span<const Command> commands);

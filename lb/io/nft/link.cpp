@@ -12,6 +12,7 @@
 
 #include "lb/io/kernel/routes.hpp"
 #include "lb/io/nft/elements.hpp"
+#include "lb/io/nft/final_counts.hpp"
 #include "lb/io/nft/schema.hpp"
 
 namespace muster::lb::nft {
@@ -27,10 +28,11 @@ bool bridges_call_us(Family family) {
 
 }  // namespace
 
-Result<void> commit_unnoticed(netlink::Socket& socket, netlink::Writer& out, Monitor& monitor) {
+Result<void> commit_unnoticed(netlink::Socket& socket, netlink::Writer& out, Monitor& monitor,
+                              RemovedSlots* removed) {
   const std::uint32_t before = generation(socket);
   monitor.pause();
-  auto done = commit(socket, out);
+  auto done = removed != nullptr ? commit_with_echo(socket, out, *removed) : commit(socket, out);
   const std::string detail = socket.detail();
   monitor.resume();
   if (before == 0 || generation(socket) != before + (done ? 1U : 0U)) monitor.suspect();

@@ -8,6 +8,7 @@
 #include "base/io/nft/tables.hpp"
 #include "base/result.hpp"
 #include "lb/io/kernel/monitor.hpp"
+#include "lb/io/kernel/removed_slots.hpp"
 #include "lb/io/nft/rules.hpp"
 
 /// How a driver has batches carried out while it listens for other programs' changes.
@@ -26,8 +27,9 @@ using muster::nft::write_flush;
 using muster::nft::write_removal;
 
 /// commit() for a large batch: `monitor` does not listen meanwhile, and is told if somebody else
-/// changed something in that time.
-Result<void> commit_unnoticed(netlink::Socket& socket, netlink::Writer& out, Monitor& monitor);
+/// changed something in that time. With `removed`, it uses commit_with_echo().
+Result<void> commit_unnoticed(netlink::Socket& socket, netlink::Writer& out, Monitor& monitor,
+                              RemovedSlots* removed = nullptr);
 /// From here on that pays.
 inline constexpr std::size_t kNoticedCommands = 200;
 
