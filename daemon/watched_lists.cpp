@@ -4,6 +4,7 @@
 #include <array>
 #include <charconv>
 #include <cmath>
+#include <ctime>
 #include <random>
 #include <utility>
 
@@ -25,8 +26,10 @@ using metrics::Work;
 constexpr Duration kLook{100};
 /// A list is made anew after so long, too: a backend's slow start, say, ends without a word.
 constexpr Duration kLookAgain{5'000};
-/// After a list was made, the next one has to wait for so many times as long as that took.
-constexpr int kPause = 20;
+/// In the long run, rebuilding lists may use one part in kCpuShare of a core.
+constexpr int kCpuShare = 10;
+/// The CPU time that a burst of changes may use without delay.
+constexpr Duration kCpuBurst{2'000};
 /// Consul's: clients that began to wait together do not all come back together.
 constexpr int kJitterPart = 16;
 constexpr unsigned kGood = 200;
@@ -63,6 +66,13 @@ std::uint64_t unix_milliseconds() {
   return static_cast<std::uint64_t>(std::chrono::duration_cast<Duration>(now).count());
 }
 
+/// Unlike elapsed time, this excludes waiting for a busy machine or for the kernel's counters.
+std::chrono::nanoseconds thread_cpu_time() {
+  timespec used{};
+  ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+  return std::chrono::seconds{used.tv_sec} + std::chrono::nanoseconds{used.tv_nsec};
+}
+
 /// Takes a unit off the front, and says how many milliseconds it has; 0: there is none.
 double take_unit(std::string_view& text) {
   constexpr std::array<std::pair<std::string_view, double>, 4> kUnits{
@@ -94,15 +104,44 @@ std::optional<Duration> parse_wait(std::string_view text) {
   return Duration{static_cast<Duration::rep>(std::min(sum, most))};
 }
 
-/// Keeps what was made last while somebody waits, and no longer.
+/// One blocked request. Its destructor releases its turn, also when the request is canceled.
 struct WatchedLists::Waiter {
-  explicit Waiter(WatchedLists& lists) : all{lists} { ++all.waiters_; }
+  Waiter(WatchedLists& lists, std::string name, const asio::any_io_executor& executor)
+      : all{lists}, list{std::move(name)}, timer{executor} {
+    ++all.waiters_;
+  }
   ~Waiter() {
+    leave_queue();
     if (--all.waiters_ == 0) all.last_.reset();
   }
   Waiter(const Waiter&) = delete;
   Waiter& operator=(const Waiter&) = delete;
+
+  /// Joins the queue, and returns true if this waiter may rebuild its list now. A request that has
+  /// timed out (`late`) does not wait for its turn or for the CPU budget.
+  bool try_take_turn(bool late) {
+    if (!std::exchange(queued, true)) all.queue_.push_back(this);
+    const bool is_next = all.queue_.front() == this && Clock::now() >= all.next_rebuild_;
+    if (all.builder_ != nullptr || !(late || is_next)) return false;
+    all.builder_ = this;
+    return true;
+  }
+
+  /// Wakes the next waiter, and those that can share the list that this waiter has built.
+  void leave_queue() {
+    if (!std::exchange(queued, false)) return;
+    std::erase(all.queue_, this);
+    const bool has_built = all.builder_ == this;
+    if (has_built) all.builder_ = nullptr;
+    for (Waiter* other : all.queue_) {
+      if (other == all.queue_.front() || (has_built && other->list == list)) other->timer.cancel();
+    }
+  }
+
   WatchedLists& all;
+  std::string list;
+  asio::steady_timer timer;
+  bool queued = false;
 };
 
 WatchedLists::WatchedLists(asio::thread_pool& pool, std::function<std::uint64_t()> pulse)
@@ -127,6 +166,7 @@ std::uint64_t WatchedLists::note(const std::string& list, HttpResponse& response
     last_index_ = std::max(last_index_ + 1, unix_milliseconds());
     known.index = last_index_;
     known.content = content;
+    known.body.reset();
   }
   known.used = Clock::now();
   response.headers.emplace_back("Muster-Index", std::to_string(known.index));
@@ -166,35 +206,51 @@ Work WatchedLists::answer(const HttpRequest& request, Make make) {
 asio::awaitable<Work> WatchedLists::wait(std::string list, std::uint64_t index, TimePoint until,
                                          Make make) {
   const auto self = shared_from_this();
-  const Waiter waiter{*this};
-  asio::steady_timer timer{co_await asio::this_coro::executor};
+  const asio::any_io_executor executor = co_await asio::this_coro::executor;
+  Waiter waiter{*this, list, executor};
   for (;;) {
-    if (Work found = co_await look(list, index, Clock::now() >= until, make)) co_return found;
-    timer.expires_after(kLook);
-    co_await timer.async_wait(kToken);
+    const bool late = Clock::now() >= until;
+    std::optional<Work> result = find_current(list, index, late);
+    if (!result && waiter.try_take_turn(late)) result = co_await rebuild(list, index, late, make);
+    if (result && *result) co_return std::move(*result);
+    if (result) waiter.leave_queue();
+    waiter.timer.expires_after(kLook);
+    co_await waiter.timer.async_wait(kToken);
   }
 }
 
-/// The answer, if it is another than that of `index`, or if it is `late` for waiting on.
-asio::awaitable<Work> WatchedLists::look(const std::string& list, std::uint64_t index, bool late,
-                                         const Make& make) {
+/// Returns the response if one is ready, empty work if the request has to keep waiting, and nothing
+/// if the list must be rebuilt first. `late` means that the request has timed out.
+std::optional<Work> WatchedLists::find_current(const std::string& list, std::uint64_t index,
+                                               bool late) {
+  const std::uint64_t pulse = pulse_();
+  const std::scoped_lock lock{mutex_};
+  const List& known = lists_[list];
+  const bool fresh = known.pulse == pulse && Clock::now() - known.made < kLookAgain;
+  if (fresh && known.index == index && !late) return Work{};
+  const auto body = known.body.lock();
+  if (body == nullptr || (!fresh && known.index == index)) return std::nullopt;
+  return Work{[body] { return *body; }};
+}
+
+void WatchedLists::charge(std::chrono::nanoseconds cpu_time) {
+  const TimePoint full_bucket = Clock::now() - kCpuBurst * kCpuShare;
+  next_rebuild_ = std::max(next_rebuild_, full_bucket) + cpu_time * kCpuShare;
+}
+
+/// Returns the response if its index differs from `index` or the request is `late`, and otherwise
+/// empty work.
+asio::awaitable<Work> WatchedLists::rebuild(std::string list, std::uint64_t index, bool late,
+                                            Make make) {
   const std::uint64_t pulse = pulse_();
   const TimePoint now = Clock::now();
-  {
-    const std::scoped_lock lock{mutex_};
-    const List& known = lists_[list];
-    const bool fresh = known.pulse == pulse && now - known.made < kLookAgain;
-    if (fresh && known.index == index && !late) co_return Work{};
-    if (const auto body = known.body.lock(); body != nullptr && fresh) {
-      co_return Work{[body] { return *body; }};
-    }
-  }
-  if (making_ || (now < due_ && !late)) co_return Work{};
+  const auto control_start = thread_cpu_time();
   Work work = make();
+  auto cpu_time = thread_cpu_time() - control_start;
   if (!work.make) co_return work;
-  making_ = true;
   std::uint64_t made = 0;
-  const std::function<HttpResponse()> job = [this, &list, &made, index, late, &work] {
+  const std::function<HttpResponse()> job = [this, &list, &made, &cpu_time, index, late, &work] {
+    const auto worker_start = thread_cpu_time();
     HttpResponse response;
     try {
       response = work.make();
@@ -204,18 +260,19 @@ asio::awaitable<Work> WatchedLists::look(const std::string& list, std::uint64_t 
     }
     if (response.status == kGood) made = note(list, response);
     if (made != index || late) metrics::compress(response);  // once for all that wait
+    cpu_time += thread_cpu_time() - worker_start;
     return response;
   };
   auto body = std::make_shared<const HttpResponse>(co_await on_pool(pool_, job));
-  making_ = false;
-  due_ = Clock::now() + std::chrono::ceil<Duration>(Clock::now() - now) * kPause;
-  const bool told = made != index || late;
+  charge(cpu_time);
   const std::scoped_lock lock{mutex_};
   List& known = lists_[list];
   known.pulse = pulse;
   known.made = now;
-  if (!told) co_return Work{};
-  known.body = last_ = body;
+  if (made == index && !late) co_return Work{};
+  last_ = body;
+  // Another request may have built a newer version in the meantime.
+  if (made == known.index || made == 0) known.body = body;
   co_return Work{[body] { return *body; }};
 }
 

@@ -8,14 +8,16 @@
 // - No part of the daemon has to say which list a change is of. While somebody waits, a few numbers
 //   are looked at (`pulse`) ten times a second. When they have moved, the list is made anew, and
 //   its content is compared by a hash.
-// - However many wait, for whatever lists, one is made at a time, and for a small part of a core.
-//   Those that wait for the same list share what was made.
+// - Lists are rebuilt one at a time, in the order in which they became outdated. A token bucket
+//   limits the CPU time. Clients that wait for the same list share the result.
 // - An index that is not the present one is answered at once: it may be of an earlier start, of
 //   another node, or forgotten. Indexes begin with the time, so they go backwards only where a
 //   clock does.
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -68,15 +70,19 @@ class WatchedLists : public std::enable_shared_from_this<WatchedLists> {
   metrics::Work with_index(std::string list, metrics::Work work);
   boost::asio::awaitable<metrics::Work> wait(std::string list, std::uint64_t index, TimePoint until,
                                              Make make);
-  boost::asio::awaitable<metrics::Work> look(const std::string& list, std::uint64_t index,
-                                             bool late, const Make& make);
+  std::optional<metrics::Work> find_current(const std::string& list, std::uint64_t index,
+                                            bool late);
+  boost::asio::awaitable<metrics::Work> rebuild(std::string list, std::uint64_t index, bool late,
+                                                Make make);
+  void charge(std::chrono::nanoseconds cpu_time);
   std::uint64_t note(const std::string& list, metrics::HttpResponse& response);
   std::uint64_t index_of(const std::string& list) const;
 
   boost::asio::thread_pool& pool_;
   std::function<std::uint64_t()> pulse_;
-  bool making_ = false;
-  TimePoint due_{};
+  std::deque<Waiter*> queue_;        // waiters whose list is outdated
+  const Waiter* builder_ = nullptr;  // the waiter whose list is being rebuilt
+  TimePoint next_rebuild_{};         // in the future while the CPU budget is exhausted
   std::size_t waiters_ = 0;
   std::shared_ptr<const metrics::HttpResponse> last_;  // made, for others that wait for it
 
