@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "daemon/api_parts.hpp"
+#include "daemon/failed_checks.hpp"
 #include "daemon/mesh.hpp"
 #include "daemon/questions.hpp"
 #include "daemon/reach.hpp"
@@ -99,38 +100,19 @@ void hear_others(const ApiSources& from, Reached done) {
                  });
 }
 
-struct Path {
-  std::string from;
-  std::string what;  // "tcp", "udp", "vip" or "name"
-  std::string to;
-  std::string why;
-};
-
-/// What a firewall should let through, or what else there is to do.
-std::string remedy(const Path& path) {
-  const bool refused = path.why.find("refused") != std::string::npos;
-  if (path.what == "tcp" && refused) return "start muster on " + path.to;
-  if (path.what == "tcp") return "allow TCP from " + path.from + " to " + path.to;
-  if (path.what == "udp") {
-    return "allow UDP port 61420 (gossip.listen) between " + path.from + " and " + path.to +
-           " in both directions";
-  }
-  return "run `muster trace " + path.to + "` on " + path.from +
-         (path.what == "vip" ? "" : "; see docs/runbook.md#a-name-is-not-found");
-}
-
-void add_paths(const NodeSaid& node, const std::string& vip, std::vector<Path>& out) {
+void add_paths(const NodeSaid& node, const std::string& vip, std::vector<FailedCheck>& out) {
   std::istringstream lines{node.text};
   for (std::string what; lines >> what;) {
-    Path path{.from = node.at, .what = what, .to = vip, .why = {}};
+    FailedCheck path{.from = node.at, .what = what, .to = vip, .why = {}};
     if (what == "tcp" || what == "udp") lines >> path.to;
     std::getline(lines >> std::ws, path.why);
     out.push_back(std::move(path));
   }
 }
 
-Answer shown(const std::string& vip, const std::vector<NodeSaid>& said) {
-  std::vector<Path> paths;
+Answer shown(const std::string& vip, const std::vector<NodeSaid>& said,
+             const std::vector<Member>& members) {
+  std::vector<FailedCheck> paths;
   std::size_t tried = 0;
   std::string self = "this node";
   for (const NodeSaid& node : said) {
@@ -145,12 +127,12 @@ Answer shown(const std::string& vip, const std::vector<NodeSaid>& said) {
     }
   }
   json::array failed;
-  for (const Path& path : paths) {
+  for (const FailedCheck& path : explain_failures(paths, members)) {
     failed.push_back(json::object{{"from", path.from},
                                   {"to", path.to},
                                   {"what", path.what},
                                   {"why", path.why},
-                                  {"remedy", path.what == "answer" ? "" : remedy(path)}});
+                                  {"remedy", path.remedy}});
   }
   return [out = json::object{{"good", paths.empty()},
                              {"nodes", tried},
@@ -159,14 +141,16 @@ Answer shown(const std::string& vip, const std::vector<NodeSaid>& said) {
                              {"failed", std::move(failed)}}] { return as_json(out); };
 }
 
-boost::asio::awaitable<Answer> ask_connectivity(Questions& questions, std::string vip) {
+boost::asio::awaitable<Answer> ask_connectivity(Questions& questions, const Mesh* mesh,
+                                                std::string vip) {
   Questions::Question question{.topic = kReach,
                                .about = vip,
                                .most = kMaxPaths,
                                .patience = kReachPatience,
                                .fresh = ReachTester::kFresh};
   const Questions::Outcome said = co_await questions.ask(std::move(question));
-  co_return shown(vip, *said);
+  if (mesh == nullptr) co_return shown(vip, *said, {});
+  co_return shown(vip, *said, *mesh->members());
 }
 
 }  // namespace
@@ -186,9 +170,10 @@ void answer_reach(const ApiSources& from) {
 }
 
 Answer connectivity_answer(const ApiSources& from) {
-  return metrics::work_after([&questions = from.questions, vip = sound_vip(from)] {
-    return ask_connectivity(questions, vip);
-  });
+  return metrics::work_after(
+      [&questions = from.questions, mesh = from.mesh, vip = sound_vip(from)] {
+        return ask_connectivity(questions, mesh, vip);
+      });
 }
 
 }  // namespace muster::daemon

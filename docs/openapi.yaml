@@ -2044,7 +2044,7 @@ components:
                 description: "Destination: an address, an address and port, or the VIP."
                 type: string
               what:
-                description: "Failed check: gossip over TCP or UDP, a connection to the VIP, resolution of its name, or `answer` if a node returned no result."
+                description: "Failed check: gossip over TCP or UDP, a connection to the VIP, resolution of its name, or `answer` if a node returned no result. A node that is down has only this entry."
                 type: string
                 enum: [tcp, udp, vip, name, answer]
               why:

@@ -1,0 +1,24 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/member.hpp"
+
+/// Turns the failures that the nodes report to `muster connectivity` into a list with remedies.
+namespace muster::daemon {
+
+struct FailedCheck {
+  std::string from;
+  std::string what;  // "tcp", "udp", "vip", "name", or "answer" if a node returned no result
+  std::string to;
+  std::string why;
+  std::string remedy = {};
+};
+
+/// Adds a remedy to each check. The failures toward a node that is down are merged into that node's
+/// "answer" entry, because they have one cause and do not indicate a firewall.
+std::vector<FailedCheck> explain_failures(std::vector<FailedCheck> checks,
+                                          const std::vector<Member>& members);
+
+}  // namespace muster::daemon
