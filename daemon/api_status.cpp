@@ -26,10 +26,10 @@ json::object observation(const ApiSources& from, TimePoint now) {
                                             : "node " + mesh.publisher_at},
         {"reason", !own && mesh.publisher.empty() ? "no publisher has been elected yet"
                    : !own && mesh.deaf
-                       ? "the publisher cannot reach a Mesos master; serving the last known state"
+                       ? "the publisher receives no tasks from Mesos; serving the last known state"
                        : "elected publisher for the cluster"}};
     if (!own && mesh.deaf)
-      relayed_error = "publisher " + mesh.publisher_at + " cannot reach a Mesos master";
+      relayed_error = "publisher " + mesh.publisher_at + std::string{kPublisherHasNoTasks};
   }
   mesos::Observer::Status status;
   if (from.observer != nullptr) status = from.observer->status();
@@ -93,9 +93,10 @@ json::object cluster_part(const ApiSources& from, TimePoint now) {
   const std::size_t external = cluster::has_external(view) ? 1 : 0;
   std::vector<std::string> silent;
   if (from.mesh != nullptr) silent = from.mesh->silent_agents();
+  const auto* master = from.observer != nullptr ? &from.observer->status() : nullptr;
   return {
       {"complete", status.complete},
-      {"recovering", status.recovering},
+      {"recovering", is_recovering(status, master)},
       {"age_seconds", seconds_since(from.known_at, now)},
       {"held_tasks", status.held_tasks},
       {"held_seconds", seconds_since(status.held_since.value_or(TimePoint{}), now)},

@@ -3,6 +3,7 @@
 #include <chrono>
 #include <fcntl.h>
 #include <map>
+#include <set>
 #include <spdlog/spdlog.h>
 #include <string_view>
 #include <sys/resource.h>
@@ -64,6 +65,16 @@ std::vector<std::string> untold_agents(const cluster::Table& view, const Mesh& m
   return at;
 }
 
+std::set<AgentId> lost_agents_on_live_hosts(const cluster::Cluster& cluster) {
+  std::set<AgentId> lost = cluster.view().unseen();
+  const cluster::DownHosts& down = cluster.liveness().down();
+  std::erase_if(lost, [&](const AgentId& id) {
+    const auto agent = cluster.view().agent(id);
+    return agent != nullptr && down.covers(*agent);
+  });
+  return lost;
+}
+
 void add_certificates(const std::map<std::string, http::Validity>& from, const std::string& peer,
                       const std::string& option, std::vector<Certificate>& all) {
   for (const auto& [whose, validity] : from) {
@@ -123,7 +134,9 @@ Parts Daemon::Impl::parts() {
                     .hangs = saver_->hangs(parts.now)};
   }
   parts.descriptors_used = descriptors_used();
-  parts.unserved = unserved_.look(parts.now);
+  const auto outages =
+      balancer_ != nullptr ? balancer_->check_outages() : UnservedVips::ConnectionOutages{};
+  parts.unserved = unserved_.look(parts.now, outages, lost_agents_on_live_hosts(cluster_));
   parts.edge = edge_state();
   if (edge_certificates_ != nullptr && edge_certificates_->report()) {
     for (const auto& one : edge_certificates_->report()->certificates) {

@@ -121,7 +121,7 @@ std::string no_news(const Parts& parts) {
   }
   if (own || !parts.others || parts.others->publishes) return {};
   if (parts.others->deaf) {
-    return "publisher " + parts.others->publisher + " cannot reach a Mesos master";
+    return "publisher " + parts.others->publisher + std::string{kPublisherHasNoTasks};
   }
   return parts.others->publisher.empty() ? "no publisher is elected" : std::string{};
 }
@@ -130,10 +130,10 @@ void judge_state(const Parts& parts, bool cut, Findings& found) {
   const std::string silent = no_news(parts);
   if (!parts.cluster.complete) {
     const std::string trouble = parts.others ? parts.others->trouble : std::string{};
+    const bool recovering = is_recovering(parts.cluster, parts.master ? &*parts.master : nullptr);
     add(found, "no_state", Level::bad,
         "This node has no cluster state yet" + because(silent) + because(trouble) +
-            (parts.cluster.recovering ? ": the Mesos master is waiting for its agents to reregister"
-                                      : ""));
+            (recovering ? ": the Mesos master is waiting for its agents to reregister" : ""));
   } else if (!silent.empty() && !cut) {
     add(found, "state_old", Level::warn,
         "The cluster state is stale, and this node is serving the last known state" +
@@ -323,6 +323,10 @@ bool asks(const mesos::Observer::Status& master) {
   return !master.state.empty() && master.state != "idle";
 }
 
+bool is_recovering(const cluster::Cluster::Status& cluster, const mesos::Observer::Status* master) {
+  return cluster.recovering && (master == nullptr || !master->blind);
+}
+
 std::vector<Finding> judge(const Parts& parts) {
   std::vector<Finding> found;
   if (parts.others) judge_others(parts, found);
@@ -349,7 +353,7 @@ std::vector<Finding> judge(const Parts& parts) {
   if (const auto& [names, count] = parts.unserved; count > 0) {
     add(found, "vips_empty", Level::warn,
         plural_of(count, "VIP has", "VIPs have") +
-            " no usable backend, so connections are refused: " + some_of(names, count));
+            " no usable backend, so connections fail: " + some_of(names, count));
   }
   std::ranges::sort(found, {}, [](const Finding& one) { return place_of(one.kind); });
   return found;

@@ -166,6 +166,15 @@ class ForeignChanges {
 /// Whether this node asks a master, and not another one for it.
 bool asks(const mesos::Observer::Status&);
 
+/// Returns true if the master is waiting for its agents. The cluster also holds its state while
+/// credentials hide all tasks, but that does not end by itself. `master` may be null.
+bool is_recovering(const cluster::Cluster::Status& cluster, const mesos::Observer::Status* master);
+
+/// Follows "publisher ADDRESS". A follower cannot distinguish the two causes.
+inline constexpr std::string_view kPublisherHasNoTasks =
+    " receives no tasks from Mesos, because the master is unreachable or the credentials lack "
+    "permissions; run `muster status` on that node";
+
 /// Everything that is wrong at this moment, at most one of a kind, in the order of kKinds.
 std::vector<Finding> judge(const Parts&);
 

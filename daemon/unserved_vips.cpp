@@ -1,5 +1,7 @@
 #include "daemon/unserved_vips.hpp"
 
+#include <algorithm>
+#include <set>
 #include <utility>
 #include <variant>
 
@@ -25,7 +27,11 @@ void UnservedVips::count(const Task& task, int more, std::vector<Vips::value_typ
       }
       Instances& instances = vip->second;
       instances.declare += more;
-      if (fit && !port.endpoints.empty()) instances.fit += more;
+      if (fit && !port.endpoints.empty()) {
+        int& count = task.host_down ? instances.last_resort[task.agent_id] : instances.fit;
+        count += more;
+        if (task.host_down && count == 0) instances.last_resort.erase(task.agent_id);
+      }
       if (!std::exchange(instances.touched, true)) touched.push_back(vip);
     }
   }
@@ -43,8 +49,8 @@ void UnservedVips::note(const ClusterDelta& delta, TimePoint now) {
 void UnservedVips::judge(Vips::value_type& vip, TimePoint now) {
   auto& [label, instances] = vip;
   instances.touched = false;
+  if (instances.fit > 0 || !instances.last_resort.empty()) instances.served = true;
   if (instances.fit > 0) {
-    instances.served = true;
     unserved_.erase(label);
     return;
   }
@@ -57,19 +63,37 @@ void UnservedVips::judge(Vips::value_type& vip, TimePoint now) {
   }
 }
 
-UnservedVips::Found UnservedVips::look(TimePoint now) {
-  Found found;
+Duration UnservedVips::delay_for(const Instances& instances) {
+  if (!instances.last_resort.empty()) return kUnreachable;
+  return instances.served ? Duration{kServed} : Duration{kNew};
+}
+
+UnservedVips::Found UnservedVips::look(TimePoint now, const ConnectionOutages& connection_outages,
+                                       const std::set<AgentId>& lost_agents) {
+  std::set<std::string> names;
+  for (const auto& [name, start] : connection_outages) {
+    if (now - start >= kUnreachable) names.insert(name);
+  }
+  const auto may_serve = [&lost_agents](const auto& one) {
+    return lost_agents.contains(one.first);
+  };
+  for (auto& [label, outage] : unserved_) {
+    if (std::ranges::any_of(vips_.at(label).last_resort, may_serve)) outage.since = now;
+  }
   std::erase_if(unserved_, [&](const auto& one) {
     const auto& [label, outage] = one;
     if (outage.gone && now - *outage.gone >= kRemoved) {
       vips_.erase(label);
       return true;
     }
-    const Duration patience = vips_.at(label).served ? Duration{kServed} : Duration{kNew};
-    if (outage.gone.value_or(now) - outage.since < patience) return false;
-    if (++found.count <= kNamed) found.names.push_back(name_of(label));
+    const auto lasted = outage.gone.value_or(now) - outage.since;
+    if (lasted >= delay_for(vips_.at(label))) names.insert(name_of(label));
     return false;
   });
+  Found found{.names = {}, .count = names.size()};
+  for (const std::string& name : names) {
+    if (found.names.size() < kNamed) found.names.push_back(name);
+  }
   return found;
 }
 

@@ -193,8 +193,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "VIP {{ $labels.name }} has no healthy backends"
-          description: "Connections to this VIP are refused or routed to failing backends. Run `muster vip {{ $labels.name }}` to see the state of each backend. Each node reports at most three such VIPs."
+          summary: "VIP {{ $labels.name }} has no usable backends"
+          description: "All backends of this VIP are unhealthy, refuse connections or are unreachable. On a node that reports it, run `muster vip {{ $labels.name }}` to see the state of each backend. Each node reports at most three such VIPs."
           runbook: "runbook.md#a-vip-refuses-connections"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#a-vip-refuses-connections'
           __dashboardUid__: muster
@@ -297,7 +297,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is partitioned from the other nodes"
-          description: "The node uses its last known state. Check its network, and check that UDP and TCP port 61420 is open between the nodes."
+          description: "The node uses its last known state. Check its network, and check that the gossip port (61420 by default) is open for UDP and TCP between the nodes."
           runbook: "runbook.md#nodes-do-not-see-each-other"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#nodes-do-not-see-each-other'
           __dashboardUid__: muster
@@ -327,7 +327,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not receiving state from the other nodes"
-          description: "The node may route connections to backends that no longer exist. Check that TCP port 61420 is open on the node. Restarting its daemon fetches the state again and does not interrupt VIP connections."
+          description: "The node may route connections to backends that no longer exist. Check that the gossip port (61420 by default) is open for TCP on the node. Restarting its daemon fetches the state again and does not interrupt VIP connections."
           runbook: "runbook.md#nodes-do-not-see-each-other"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#nodes-do-not-see-each-other'
           __dashboardUid__: muster

@@ -11,13 +11,13 @@ muster_test(daemon_system_test LABEL unit
   SOURCES unit/daemon/system_test.cpp
   DEPENDS muster::daemon::system)
 muster_test(daemon_judgement_test LABEL unit
-  SOURCES unit/daemon/judgement_test.cpp
+  SOURCES unit/daemon/judgement_test.cpp unit/daemon/vip_outage_problem_test.cpp
   DEPENDS muster::daemon::judgement)
 muster_test(daemon_listings_test LABEL unit
   SOURCES unit/daemon/calls_test.cpp unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp
   DEPENDS muster::daemon::listings muster::cli)
 muster_test(daemon_programs_test LABEL unit
-  SOURCES unit/daemon/connection_sums_test.cpp unit/daemon/programs_test.cpp
+  SOURCES unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp unit/daemon/programs_test.cpp
   DEPENDS muster::daemon::programs)
 muster_test(limits_page_test LABEL unit
   SOURCES unit/daemon/limits_page_test.cpp
@@ -27,5 +27,6 @@ muster_script_test("daemon: missing state, reloads and check-config" LABELS e2e 
 muster_script_test("daemon: the startup log reports version, driver, addresses and readiness" TIMEOUT 120
   COMMAND e2e/startup_log_test.py ${muster})
 muster_script_test("api: blocking queries, deployments and the example programs" TIMED COMMAND e2e/programs_test.py ${dev_and_muster})
+muster_script_test("api: 200 blocking queries return together" TIMED COMMAND e2e/many_waiters_test.py ${muster})
 muster_script_test("api: responses match openapi.yaml" COMMAND e2e/openapi_test.py ${dev_and_muster} ${PROJECT_SOURCE_DIR})
 muster_script_test("migration: the documented steps work on a former DC/OS node" COMMAND e2e/migration_test.py ${muster})
