@@ -16,22 +16,23 @@ namespace {
 
 namespace files = std::filesystem;
 
-/// The first that drops what goes to a container past its published ports, whatever the firewall's
-/// rules say, unless the network is told not to.
+/// From this version on, Docker by default drops traffic to unpublished container ports.
 constexpr int kGuardedEngine = 28;
 
-/// 0: Docker does not answer.
-int engine_here() {
-  constexpr const char* kAsk =
+/// Returns Docker's major version, or 0 if Docker is unreachable.
+int docker_version() {
+  constexpr const char* kVersionCommand =
       "timeout 10 docker version --format '{{.Server.Version}}' 2>/dev/null </dev/null";
-  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> pipe{::popen(kAsk, "re"), ::pclose};
-  std::array<char, 32> said{};
-  if (pipe == nullptr || std::fgets(said.data(), said.size(), pipe.get()) == nullptr) return 0;
-  return static_cast<int>(std::strtol(said.data(), nullptr, 10));
+  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> pipe{::popen(kVersionCommand, "re"),
+                                                             ::pclose};
+  std::array<char, 32> output{};
+  if (pipe == nullptr || std::fgets(output.data(), output.size(), pipe.get()) == nullptr) return 0;
+  return static_cast<int>(std::strtol(output.data(), nullptr, 10));
 }
 
-/// Containers that were started before Docker had its half, and have addresses of it.
-std::string in_the_way(const network::Folder& folder, const files::path& root, const Prefix& half) {
+/// Lists the addresses in Docker's half that running muster-cni containers still use.
+std::string conflicting_addresses(const network::Folder& folder, const files::path& root,
+                                  const Prefix& half) {
   std::string found;
   for (const network::ContainerFile& file : folder.containers()) {
     std::error_code ignored;
@@ -51,7 +52,7 @@ std::string docker_command(const network::NodeNetwork& network, int engine) {
   if (network.subnet6) {
     out += " --ipv6 --subnet " + network::docker_half6(*network.subnet6, half).to_string();
   }
-  // muster masquerades what leaves, and nothing else: containers see who calls them.
+  // muster masquerades only egress traffic, so containers see their clients' addresses.
   for (const std::string& option :
        {"bridge.name=d-" + network.name, std::string{"bridge.enable_ip_masquerade=false"},
         "driver.mtu=" + std::to_string(network.mtu)}) {
@@ -92,12 +93,12 @@ int network_docker(const NetworkOptions& options, const std::string& name) {
     return complain("this node has no subnet in network " + name + " yet; try again shortly");
   }
   const std::string taken =
-      in_the_way(*folder, options.root, network::docker_half(network->subnets.front()));
+      conflicting_addresses(*folder, options.root, network::docker_half(network->subnets.front()));
   if (!taken.empty()) {
     return complain("Docker's half of the subnet is in use by other containers: " + taken +
                     "; restart those containers first");
   }
-  print(docker_command(*network, engine_here()) + '\n');
+  print(docker_command(*network, docker_version()) + '\n');
   return kGood;
 }
 

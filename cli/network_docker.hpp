@@ -7,13 +7,12 @@
 
 namespace muster::cli {
 
-/// What makes Docker's half of this node's subnet a network of Docker's: one command for a shell.
-/// `network` has a subnet. `engine`: the major version of Docker; 0: not known, taken for an old
-/// one.
+/// Returns the shell command that creates a Docker network on Docker's half of this node's subnet.
+/// `network` must have a subnet. `engine` is Docker's major version, or 0 if unknown.
 std::string docker_command(const network::NodeNetwork& network, int engine);
 
-/// Prints it for the network `name`. kFailed, and why: the network has no half for Docker, or no
-/// subnet yet, or containers of Mesos still have addresses there.
+/// Prints that command for the network `name`. Returns kFailed if the network has no range for
+/// Docker, has no subnet yet, or other containers use the range.
 int network_docker(const NetworkOptions& options, const std::string& name);
 
 }  // namespace muster::cli

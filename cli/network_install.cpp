@@ -17,11 +17,11 @@ namespace {
 namespace files = std::filesystem;
 
 constexpr std::string_view kType = R"("type": "muster-cni")";
-constexpr const char* kSettings = "etc/sysctl.d/60-muster-network.conf";
+constexpr const char* kSysctlFile = "etc/sysctl.d/60-muster-network.conf";
 constexpr const char* kForward4 = "net/ipv4/ip_forward";
 constexpr const char* kForward6 = "net/ipv6/conf/all/forwarding";
 
-files::path below(const files::path& root, const files::path& path) {
+files::path under_root(const files::path& root, const files::path& path) {
   return root / path.relative_path();
 }
 
@@ -37,7 +37,7 @@ std::string cni_file(const NetworkOptions& options, const std::string& name) {
   return out + "}\n";
 }
 
-/// The folder of the package that this program is of, or of its build.
+/// Returns the plugin directory of this binary's package or build tree.
 files::path find_plugins() {
   std::error_code ignored;
   const files::path own = files::read_symlink("/proc/self/exe", ignored).parent_path();
@@ -47,10 +47,11 @@ files::path find_plugins() {
   return "/usr/libexec/cni";
 }
 
-/// Files of ours in the CNI folder, but for those of `kept`.
+/// Removes muster's CNI configuration files, except for the networks in `kept`.
 int remove_files(const NetworkOptions& options, const std::vector<std::string>& kept) {
   std::error_code error;
-  for (const auto& entry : files::directory_iterator{below(options.root, options.folder), error}) {
+  for (const auto& entry :
+       files::directory_iterator{under_root(options.root, options.folder), error}) {
     const bool ours = read_text_file(entry.path()).value_or("").find(kType) != std::string::npos;
     const bool keep = std::find(kept.begin(), kept.end(), entry.path().stem()) != kept.end();
     if (!ours || keep) continue;
@@ -62,9 +63,9 @@ int remove_files(const NetworkOptions& options, const std::vector<std::string>& 
   return kGood;
 }
 
-/// An interface that learns its way out from routers stops doing so on a node that forwards, unless
-/// it is told to go on.
-std::vector<std::string> learning(const files::path& root) {
+/// Returns the interfaces that accept router advertisements. Enabling forwarding makes them stop,
+/// unless `accept_ra` is 2.
+std::vector<std::string> router_advertisement_interfaces(const files::path& root) {
   std::vector<std::string> names;
   std::error_code ignored;
   for (const auto& entry : files::directory_iterator{root / "proc/sys/net/ipv6/conf", ignored}) {
@@ -77,29 +78,29 @@ std::vector<std::string> learning(const files::path& root) {
   return names;
 }
 
-bool set(const files::path& root, const std::string& name, const char* value) {
+bool write_sysctl(const files::path& root, const std::string& name, const char* value) {
   std::ofstream out{root / "proc/sys" / name};
   out << value << '\n';
   out.close();
   return !out.fail();
 }
 
-int switch_on(const NetworkOptions& options) {
+int enable_forwarding(const NetworkOptions& options) {
   std::string text =
       "# Written by `muster network install`; `muster network remove` removes it.\n"
       "net.ipv4.ip_forward = 1\n";
-  bool done = set(options.root, kForward4, "1");
+  bool done = write_sysctl(options.root, kForward4, "1");
   if (options.v6) {
-    for (const std::string& name : learning(options.root)) {
-      done = set(options.root, "net/ipv6/conf/" + name + "/accept_ra", "2") && done;
-      // With slashes a name may have dots: eth0.5
+    for (const std::string& name : router_advertisement_interfaces(options.root)) {
+      done = write_sysctl(options.root, "net/ipv6/conf/" + name + "/accept_ra", "2") && done;
+      // The slash form allows dots in the interface name, as in eth0.5.
       text += "-net/ipv6/conf/" + name + "/accept_ra = 2\n";
     }
     text += "net.ipv6.conf.all.forwarding = 1\n";
-    done = set(options.root, kForward6, "1") && done;
+    done = write_sysctl(options.root, kForward6, "1") && done;
   }
   if (!done) return complain("cannot enable IP forwarding; run this command as root");
-  const files::path path = options.root / kSettings;
+  const files::path path = options.root / kSysctlFile;
   if (read_text_file(path) == text) return kGood;
   if (!place_text_file(path, text)) return not_written(path);
   print("wrote " + path.string() + ": IP forwarding is enabled and persists across reboots\n");
@@ -126,13 +127,13 @@ int network_install(const NetworkOptions& options) {
   }
   if (const int done = remove_files(options, options.names); done != kGood) return done;
   for (const std::string& name : options.names) {
-    const files::path path = below(options.root, options.folder) / (name + ".json");
+    const files::path path = under_root(options.root, options.folder) / (name + ".json");
     const std::string text = cni_file(options, name);
     if (read_text_file(path) == text) continue;
     if (!place_text_file(path, text)) return not_written(path);
     print("wrote " + path.string() + '\n');
   }
-  if (const int done = switch_on(options); done != kGood) return done;
+  if (const int done = enable_forwarding(options); done != kGood) return done;
   const files::path plugins = options.plugins.empty() ? find_plugins() : options.plugins;
   print(
       "Restart the Mesos agent with these options to use the networks:\n  "
@@ -149,7 +150,7 @@ std::vector<std::string> network_gaps(const NetworkOptions& options) {
   if (is_off(kForward4) || (options.v6 && is_off(kForward6))) {
     gaps.emplace_back("IP forwarding is disabled, so containers on this node are unreachable");
   }
-  const files::path folder = below(options.root, options.folder);
+  const files::path folder = under_root(options.root, options.folder);
   std::error_code ignored;
   if (!files::is_directory(folder, ignored)) {
     gaps.push_back("the CNI configuration directory " + options.folder.string() +
@@ -168,7 +169,7 @@ std::vector<std::string> network_gaps(const NetworkOptions& options) {
 int network_remove(const NetworkOptions& options) {
   if (const int done = remove_files(options, {}); done != kGood) return done;
   std::error_code error;
-  const files::path path = options.root / kSettings;
+  const files::path path = options.root / kSysctlFile;
   if (files::remove(path, error)) {
     print("removed " + path.string() +
           ": IP forwarding stays enabled until the next reboot, because other software may need "

@@ -8,26 +8,25 @@ namespace muster::cli {
 
 struct NetworkOptions {
   std::vector<std::string> names;  // of the configured networks
-  bool v6 = false;                 // one of them has IPv6, too
+  bool v6 = false;                 // at least one network has IPv6
   /// The daemon's `state.directory`.
   std::filesystem::path state = "/var/lib/muster";
-  /// For one file a network, in which the Mesos agent finds them.
+  /// The Mesos agent's CNI configuration directory.
   std::filesystem::path folder = "/etc/muster/cni";
-  /// Where muster-cni is; empty: beside this program.
+  /// The directory of muster-cni. If empty, it is derived from this binary's path.
   std::filesystem::path plugins = {};
   std::filesystem::path root = "/";  // for tests
 };
 
-/// Makes this node one whose Mesos agent can start containers in muster's networks: writes the CNI
-/// file of each network, has the kernel forward packets, now and after each boot, and names the
-/// agent's options. Each says what it did, and returns kGood or kFailed; kUsage if no network is
-/// configured. Doing it again changes what another configuration needs, and nothing else.
+/// Writes each network's CNI configuration, enables IP forwarding persistently, and prints the
+/// Mesos agent's options. Idempotent. Returns kGood, kFailed, or kUsage if no network is
+/// configured.
 int network_install(const NetworkOptions& options);
 
-/// What of that is not done, a sentence each.
+/// Returns a message for each step of network_install() that is missing.
 std::vector<std::string> network_gaps(const NetworkOptions& options);
 
-/// Undoes that. Containers that run keep their network, and the daemon what it has made for them.
+/// Reverts network_install(). Running containers stay connected.
 int network_remove(const NetworkOptions& options);
 
 }  // namespace muster::cli

@@ -15,13 +15,13 @@ Said Cni::run(const char* command, const Node& node, const Container& container)
 }
 
 CniAnswer Cni::add(const Node& node, const Container& container) const {
-  const Said said = run("ADD", node, container);
-  return read_cni_answer(said.text);
+  const Said output = run("ADD", node, container);
+  return read_cni_answer(output.text);
 }
 
 std::string Cni::remove(const Node& node, const Container& container) const {
-  const Said said = run("DEL", node, container);
-  return said.status == 0 ? std::string{} : read_cni_answer(said.text).error;
+  const Said output = run("DEL", node, container);
+  return output.status == 0 ? std::string{} : read_cni_answer(output.text).error;
 }
 
 }  // namespace muster::dev

@@ -8,7 +8,7 @@
 
 namespace muster::dev {
 
-/// muster-cni, run on a node as the Mesos agent runs it: this environment and no more.
+/// Runs muster-cni on a node, with the same environment and input as the Mesos agent.
 class Cni {
  public:
   struct Container {
@@ -18,7 +18,7 @@ class Cni {
     std::string sandbox;  // path of its network namespace
   };
 
-  /// `program`: empty if there is none; then no network is its.
+  /// If `program` is empty, there is no plugin and therefore no overlay network.
   Cni(std::string program, const std::vector<App>& apps)
       : program_{std::move(program)},
         networks_{program_.empty() ? std::vector<std::string>{} : own_networks(apps)} {}
@@ -27,7 +27,7 @@ class Cni {
   bool attaches(const App& app) const { return is_in(app, networks_); }
 
   CniAnswer add(const Node& node, const Container& container) const;
-  /// What is wrong; empty: nothing.
+  /// Returns an error message, or an empty string on success.
   std::string remove(const Node& node, const Container& container) const;
 
  private:

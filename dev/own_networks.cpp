@@ -19,8 +19,8 @@ bool is_in_container_network(const App& app) {
   return app.network == NetworkMode::container && !(app.container && app.container->docker);
 }
 
-/// One that is a key of TOML as it stands, and that nobody has.
-bool is_good_name(std::string_view name) {
+/// Accepts names that are bare TOML keys and are not reserved.
+bool is_valid_name(std::string_view name) {
   const bool taken =
       name == "host" || name == "bridge" || name == "default" || name == "none" || name == "port";
   return !name.empty() && name.size() <= kMaxName && !taken &&
@@ -48,7 +48,7 @@ std::vector<std::string> own_networks(const std::vector<App>& apps) {
   std::vector<std::string> names;
   for (const App& app : apps) {
     const bool known = std::ranges::find(names, app.network_name) != names.end();
-    if (known || !is_in_container_network(app) || !is_good_name(app.network_name)) continue;
+    if (known || !is_in_container_network(app) || !is_valid_name(app.network_name)) continue;
     if (names.size() < kMaxNetworks) names.push_back(app.network_name);
   }
   return names;

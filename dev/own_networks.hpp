@@ -7,29 +7,29 @@
 #include "dev/app.hpp"
 #include "dev/master_model.hpp"
 
-/// Networks in which containers have addresses of their own, as muster makes them: what the nodes'
-/// configuration says of them, and what a Mesos agent and a CNI plugin say to each other.
+/// Overlay networks in a development cluster: their configuration, and the messages between the
+/// Mesos agent and the CNI plugin.
 namespace muster::dev {
 
-/// Those that apps of the Mesos containerizer name, as far as a node can have them: four, with
-/// names that muster takes. Containers of all others are on their node's bridge.
+/// Returns the first four valid network names that apps of the Mesos containerizer use. Containers
+/// on other networks use their node's bridge.
 std::vector<std::string> own_networks(const std::vector<App>& apps);
 
-/// Whether `app` has its containers in one of these.
+/// Returns true if the containers of `app` run on these overlay networks.
 bool is_in(const App& app, const std::vector<std::string>& networks);
 
-/// `[network.NAME]` for each.
+/// Returns a `[network.NAME]` section for each network.
 std::string network_sections(const std::vector<std::string>& networks, bool ipv6);
 
-/// What the agent writes to a plugin. `folder`: in which the node's muster tells of its networks.
+/// Returns the plugin's standard input. `folder` is the directory of the node's node.json.
 std::string cni_input(const std::string& network, const std::string& folder,
                       const std::vector<PortForward>& forwards);
 
-/// What a plugin answers.
+/// The plugin's result or error.
 struct CniAnswer {
   std::string v4;
   std::string v6;     // with its prefix length, as Mesos keeps it; empty: none
-  std::string error;  // empty: the container has its addresses
+  std::string error;  // empty on success
 };
 CniAnswer read_cni_answer(std::string_view text);
 

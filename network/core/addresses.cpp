@@ -6,15 +6,15 @@
 namespace muster::network {
 namespace {
 
-constexpr std::string_view kStart = "mu";
+constexpr std::string_view kNamePrefix = "mu";
 constexpr std::string_view kDigits = "0123456789abcdef";
-constexpr std::size_t kNameSize = kStart.size() + 8;
+constexpr std::size_t kNameSize = kNamePrefix.size() + 8;
 
 }  // namespace
 
 std::uint32_t number_of(const IpAddress& v4) noexcept {
   std::uint32_t number = 0;
-  for (const std::uint8_t octet : v4.v4()) number = number << 8 | octet;
+  for (const std::uint8_t byte : v4.v4()) number = number << 8 | byte;
   return number;
 }
 
@@ -36,7 +36,7 @@ IpAddress node_address(const Prefix& subnet) noexcept {
 AddressRange for_containers(const Prefix& subnet, bool docker) noexcept {
   const std::uint32_t start = number_of(subnet.address);
   const std::uint32_t size = 1U << (32U - subnet.length - (docker ? 1U : 0U));
-  // Not the subnet's own address, nor the node's, nor the one that bridges take for broadcasts.
+  // Excludes the network address, the node's address and the broadcast address.
   return {start + 2, start + size - 2};
 }
 
@@ -46,8 +46,8 @@ Prefix docker_half(const Prefix& subnet) noexcept {
 }
 
 Prefix docker_half6(const Prefix& subnet6, const Prefix& half) noexcept {
-  constexpr std::uint8_t kInFront = 128 - 32;
-  return {address6_of(subnet6, half.address), static_cast<std::uint8_t>(kInFront + half.length)};
+  constexpr std::uint8_t kPrefixBits = 128 - 32;
+  return {address6_of(subnet6, half.address), static_cast<std::uint8_t>(kPrefixBits + half.length)};
 }
 
 IpAddress address6_of(const Prefix& subnet6, const IpAddress& v4) noexcept {
@@ -65,18 +65,18 @@ IpAddress v4_behind(const IpAddress& address) noexcept {
 }
 
 std::string interface_of(const IpAddress& v4) {
-  std::string name{kStart};
-  for (const std::uint8_t octet : v4.v4()) {
-    name += kDigits[octet >> 4];
-    name += kDigits[octet & 15];
+  std::string name{kNamePrefix};
+  for (const std::uint8_t byte : v4.v4()) {
+    name += kDigits[byte >> 4];
+    name += kDigits[byte & 15];
   }
   return name;
 }
 
 std::optional<IpAddress> address_behind(std::string_view interface) noexcept {
-  if (interface.size() != kNameSize || !interface.starts_with(kStart)) return std::nullopt;
+  if (interface.size() != kNameSize || !interface.starts_with(kNamePrefix)) return std::nullopt;
   std::uint32_t number = 0;
-  for (const char c : interface.substr(kStart.size())) {
+  for (const char c : interface.substr(kNamePrefix.size())) {
     const std::size_t digit = kDigits.find(c);
     if (digit == std::string_view::npos) return std::nullopt;
     number = number << 4 | static_cast<std::uint32_t>(digit);

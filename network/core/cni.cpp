@@ -14,21 +14,21 @@ namespace {
 
 constexpr std::size_t kMaxPath = 4096;
 constexpr std::size_t kMaxInterfaceName = 15;
-/// From here on `ips` stand for `ip4` and `ip6`, and from the other on they do not say their
+/// The first version with `ips` instead of `ip4` and `ip6`, and the first in which `ips` omit the
 /// family.
 constexpr std::string_view kListsAddresses = "0.3.0";
 constexpr std::string_view kOmitsFamily = "1.0.0";
 
-/// How one runtime calls the members of a port mapping.
-struct PortWords {
+/// The JSON keys of a port mapping, which depend on the runtime.
+struct PortKeys {
   std::string_view host;
   std::string_view container;
   std::string_view address;
 };
-constexpr PortWords kMesosWords{"host_port", "container_port", ""};
-constexpr PortWords kRuntimeWords{"hostPort", "containerPort", "hostIP"};
+constexpr PortKeys kMesosKeys{"host_port", "container_port", ""};
+constexpr PortKeys kRuntimeKeys{"hostPort", "containerPort", "hostIP"};
 
-bool is_one_of(std::string_view version) {
+bool is_supported(std::string_view version) {
   return std::find(std::begin(kVersions), std::end(kVersions), version) != std::end(kVersions);
 }
 
@@ -40,7 +40,7 @@ std::string known_versions() {
   return out;
 }
 
-/// `tcp`, `UDP`, and `udp,tcp` as Marathon has it for both.
+/// Parses `tcp`, `UDP`, or Marathon's `udp,tcp`.
 std::vector<Protocol> protocols_of(std::string text, Members& members) {
   std::transform(text.begin(), text.end(), text.begin(),
                  [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; });
@@ -51,7 +51,7 @@ std::vector<Protocol> protocols_of(std::string text, Members& members) {
   return {};
 }
 
-void decode_ports(const json::array& list, const std::string& name, const PortWords& words,
+void decode_ports(const json::array& list, const std::string& name, const PortKeys& keys,
                   std::vector<HostPort>& ports, std::string& problem) {
   static const json::object none;
   constexpr std::size_t kMaxProtocol = 16;
@@ -60,9 +60,9 @@ void decode_ports(const json::array& list, const std::string& name, const PortWo
     Members members{list[i].is_object() ? list[i].get_object() : none, where, problem};
     HostPort port{.protocol = Protocol::tcp,
                   .address = {},
-                  .port = members.port(words.host),
-                  .container_port = members.port(words.container)};
-    if (!words.address.empty()) port.address = members.maybe_address(words.address);
+                  .port = members.port(keys.host),
+                  .container_port = members.port(keys.container)};
+    if (!keys.address.empty()) port.address = members.maybe_address(keys.address);
     if (port.address && port.address->is_unspecified()) port.address.reset();
     for (const Protocol protocol :
          protocols_of(members.maybe_text("protocol", kMaxProtocol), members)) {
@@ -72,7 +72,7 @@ void decode_ports(const json::array& list, const std::string& name, const PortWo
   }
 }
 
-/// `path`, a member of a member; each may be absent.
+/// Returns the nested object at `path`, or null.
 const json::object* object_at(const json::object& from, std::initializer_list<const char*> path) {
   const json::object* at = &from;
   for (const char* name : path) {
@@ -87,17 +87,17 @@ void decode_all_ports(const json::object& object, Config& config, std::string& p
   if (const auto* info = object_at(object, {"args", "org.apache.mesos", "network_info"})) {
     const std::string where = "args.org.apache.mesos.network_info.";
     const auto& list = Members{*info, where, problem}.maybe_list("port_mappings", kMaxPorts);
-    decode_ports(list, where + "port_mappings", kMesosWords, config.ports, problem);
+    decode_ports(list, where + "port_mappings", kMesosKeys, config.ports, problem);
   }
   if (const auto* runtime = object_at(object, {"runtimeConfig"})) {
     const auto& list =
         Members{*runtime, "runtimeConfig.", problem}.maybe_list("portMappings", kMaxPorts);
-    decode_ports(list, "runtimeConfig.portMappings", kRuntimeWords, config.ports, problem);
+    decode_ports(list, "runtimeConfig.portMappings", kRuntimeKeys, config.ports, problem);
   }
 }
 
-/// Of `prevResult`, whose addresses have prefix lengths. A runtime may also say none.
-std::vector<IpAddress> former_addresses(const json::object& object) {
+/// Returns the addresses in `prevResult`, without their prefix lengths.
+std::vector<IpAddress> previous_addresses(const json::object& object) {
   std::vector<IpAddress> out;
   const auto* result = object_at(object, {"prevResult"});
   const auto* list = result == nullptr ? nullptr : result->if_contains("ips");
@@ -113,21 +113,23 @@ std::vector<IpAddress> former_addresses(const json::object& object) {
   return out;
 }
 
-std::string whole_of(const IpAddress& address) {
+std::string host_prefix(const IpAddress& address) {
   return Prefix::whole(address).to_string();
 }
 
-std::string_view all_of(const IpAddress& address) {
+std::string_view default_destination(const IpAddress& address) {
   return address.is_v4() ? "0.0.0.0/0" : "::/0";
 }
 
-json::object old_address(const IpAddress& address, const IpAddress& gateway) {
-  json::array routes{json::object{{"dst", all_of(address)}, {"gw", gateway.to_string()}}};
-  return json::object{
-      {"ip", whole_of(address)}, {"gateway", gateway.to_string()}, {"routes", std::move(routes)}};
+json::object legacy_ip_config(const IpAddress& address, const IpAddress& gateway) {
+  json::array routes{
+      json::object{{"dst", default_destination(address)}, {"gw", gateway.to_string()}}};
+  return json::object{{"ip", host_prefix(address)},
+                      {"gateway", gateway.to_string()},
+                      {"routes", std::move(routes)}};
 }
 
-/// All addresses of an attachment, with the way out of each.
+/// Returns each address of an attachment with its gateway.
 std::vector<std::pair<IpAddress, IpAddress>> addresses_of(const Attachment& from) {
   std::vector<std::pair<IpAddress, IpAddress>> out{{from.address, from.gateway}};
   if (from.address6 && from.gateway6) out.emplace_back(*from.address6, *from.gateway6);
@@ -142,10 +144,11 @@ void list_addresses(const Attachment& from, std::string_view version, json::obje
   json::array routes;
   for (const auto& [address, gateway] : addresses_of(from)) {
     json::object ip{
-        {"interface", 1}, {"address", whole_of(address)}, {"gateway", gateway.to_string()}};
+        {"interface", 1}, {"address", host_prefix(address)}, {"gateway", gateway.to_string()}};
     if (version < kOmitsFamily) ip["version"] = address.is_v4() ? "4" : "6";
     ips.push_back(std::move(ip));
-    routes.push_back(json::object{{"dst", all_of(address)}, {"gw", gateway.to_string()}});
+    routes.push_back(
+        json::object{{"dst", default_destination(address)}, {"gw", gateway.to_string()}});
   }
   out["ips"] = std::move(ips);
   out["routes"] = std::move(routes);
@@ -163,7 +166,7 @@ Result<Config, Error> decode_config(std::string_view text) {
   if (auto version = members.maybe_text("cniVersion", kMaxVersion); !version.empty()) {
     config.version = std::move(version);
   }
-  if (problem.empty() && !is_one_of(config.version)) {
+  if (problem.empty() && !is_supported(config.version)) {
     return Error{Code::version, "cniVersion " + config.version + " is not supported; expected " +
                                     known_versions()};
   }
@@ -173,7 +176,7 @@ Result<Config, Error> decode_config(std::string_view text) {
   }
   if (!config.folder.starts_with('/')) members.fail("folder", "an absolute path");
   decode_all_ports(*object, config, problem);
-  config.addresses = former_addresses(*object);
+  config.addresses = previous_addresses(*object);
   if (!problem.empty()) {
     return Error{Code::config, "invalid network configuration: " + problem};
   }
@@ -198,9 +201,9 @@ bool is_interface_name(std::string_view text) noexcept {
 std::string encode(const Attachment& attachment, std::string_view version) {
   json::object out{{"cniVersion", version}};
   if (version < kListsAddresses) {
-    out["ip4"] = old_address(attachment.address, attachment.gateway);
+    out["ip4"] = legacy_ip_config(attachment.address, attachment.gateway);
     if (attachment.address6 && attachment.gateway6) {
-      out["ip6"] = old_address(*attachment.address6, *attachment.gateway6);
+      out["ip6"] = legacy_ip_config(*attachment.address6, *attachment.gateway6);
     }
   } else {
     list_addresses(attachment, version, out);

@@ -13,19 +13,18 @@
 #include "network/core/container_file.hpp"
 #include "network/core/node_file.hpp"
 
-/// What a container runtime says to a CNI plugin on its standard input, and what that answers
-/// (github.com/containernetworking/cni, SPEC.md).
+/// The input and output of a CNI plugin (github.com/containernetworking/cni, SPEC.md).
 ///
-/// Mesos names no version, and of answers understands the oldest form only. It says which host
-/// ports the container has in `args`, others say it in `runtimeConfig`.
+/// Mesos specifies no version and understands only the oldest result format. It passes host ports
+/// in `args`; other runtimes use `runtimeConfig`.
 namespace muster::network::cni {
 
-/// The oldest first.
+/// The supported versions, oldest first.
 inline constexpr std::string_view kVersions[] = {"0.1.0", "0.2.0", "0.3.0",
                                                  "0.3.1", "0.4.0", "1.0.0"};
 inline constexpr std::size_t kMaxConfig = std::size_t{1} << 20;
 
-/// The specification's numbers for errors.
+/// The specification's error codes.
 enum class Code : std::uint8_t {
   version = 1,
   unsupported_field = 2,
@@ -35,35 +34,35 @@ enum class Code : std::uint8_t {
   decoding = 6,
   config = 7,
   try_again = 11,
-  refused = 100,  // from here on a plugin's own
+  refused = 100,  // the first plugin-specific code
 };
 
 struct Error {
   Code code = Code::refused;
-  std::string message;  // for people
+  std::string message;  // for the user
 };
 
 struct Config {
   std::string version{kVersions[0]};
   std::string name = {};               // of the network
-  std::string folder{kDefaultFolder};  // where the daemon has kNodeFile
-  std::vector<HostPort> ports = {};    // each once
-  /// Addresses that the container was given, as CHECK says them.
+  std::string folder{kDefaultFolder};  // the directory of kNodeFile
+  std::vector<HostPort> ports = {};    // without duplicates
+  /// The addresses in `prevResult`, which CHECK verifies.
   std::vector<IpAddress> addresses = {};
 };
 
 Result<Config, Error> decode_config(std::string_view json);
 
-/// Whether a runtime may call a container or an interface so.
+/// Validate CNI_CONTAINERID and CNI_IFNAME.
 bool is_container_id(std::string_view text) noexcept;
 bool is_interface_name(std::string_view text) noexcept;
 
-/// What a container was given.
+/// The result of ADD.
 struct Attachment {
   std::string interface;       // eth0
   std::string node_interface;  // mu09000105
   std::string mac;
-  std::string sandbox;  // its namespace
+  std::string sandbox;  // path of the network namespace
   IpAddress address;
   IpAddress gateway;
   std::optional<IpAddress> address6;

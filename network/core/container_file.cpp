@@ -10,8 +10,8 @@ namespace muster::network {
 namespace {
 
 constexpr std::int64_t kContainerFileVersion = 1;
-constexpr std::size_t kMaxInterface = 15;                   // IFNAMSIZ
-constexpr std::int64_t kEndOfTime = std::int64_t{1} << 40;  // fits any clock of C++
+constexpr std::size_t kMaxInterface = 15;                      // IFNAMSIZ
+constexpr std::int64_t kMaxTimestamp = std::int64_t{1} << 40;  // fits every std::chrono clock
 
 json::object encode_port(const HostPort& port) {
   json::object out{{"protocol", to_string(port.protocol)},
@@ -67,7 +67,7 @@ Result<ContainerFile, std::string> decode_container_file(std::string_view text) 
                      .address6 = members.maybe_address("address6"),
                      .ports = {},
                      .since = std::chrono::sys_seconds{
-                         std::chrono::seconds{members.number("since", 0, kEndOfTime)}}};
+                         std::chrono::seconds{members.number("since", 0, kMaxTimestamp)}}};
   if (file.address6 && file.address6->is_v4()) members.fail("address6", "an IPv6 address");
   for (const json::value& value : members.maybe_list("ports", kMaxPorts)) {
     const std::string where = "ports[" + std::to_string(file.ports.size()) + "].";

@@ -10,20 +10,19 @@
 #include "base/endpoint.hpp"
 #include "base/result.hpp"
 
-/// What muster-cni leaves behind for the daemon, one file for each container in each network:
-/// `containers/mu09000105`, named as interface_of() its address. It holds while that interface
-/// exists; without one it is left over, and whoever meets it may take it away.
+/// The record that muster-cni writes for each attachment, named after its interface:
+/// `containers/mu09000105`. A file without that interface is stale, and any process may remove it.
 namespace muster::network {
 
 inline constexpr std::string_view kContainersFolder = "containers";  // in kFolder
 inline constexpr std::size_t kMaxContainerFile = std::size_t{64} << 10;
 inline constexpr std::size_t kMaxPorts = 256;
-inline constexpr std::size_t kMaxContainerId = 1024;  // of containers in containers
+inline constexpr std::size_t kMaxContainerId = 1024;  // nested containers have long IDs
 
-/// A port of the node that leads into the container.
+/// A port of the node that is forwarded to the container.
 struct HostPort {
   Protocol protocol = Protocol::tcp;
-  std::optional<IpAddress> address;  // of the node; none: any
+  std::optional<IpAddress> address;  // of the node; if empty, every address
   Port port;
   Port container_port;
   friend auto operator<=>(const HostPort&, const HostPort&) = default;
@@ -33,7 +32,7 @@ std::string to_string(const HostPort& port);
 
 struct ContainerFile {
   std::string network;
-  std::string container;  // as the runtime calls it
+  std::string container;  // the runtime's container ID
   std::string interface;  // inside the container: eth0
   IpAddress address;      // IPv4
   std::optional<IpAddress> address6;
@@ -43,7 +42,7 @@ struct ContainerFile {
 };
 
 std::string encode(const ContainerFile& file);
-/// Error: for people.
+/// The error is a message for the user.
 Result<ContainerFile, std::string> decode_container_file(std::string_view json);
 
 }  // namespace muster::network

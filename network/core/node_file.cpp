@@ -16,8 +16,8 @@ bool overlap(const Prefix& left, const Prefix& right) {
   return left.contains(right.address) || right.contains(left.address);
 }
 
-/// Whether `part` is one of a whole, and large enough for containers.
-bool is_part(const Prefix& part, const std::optional<Prefix>& whole, std::uint8_t longest) {
+/// Returns true if `part` is inside `whole` and its prefix is no longer than `longest`.
+bool is_valid_subnet(const Prefix& part, const std::optional<Prefix>& whole, std::uint8_t longest) {
   return whole && part.length >= whole->length && part.length <= longest &&
          whole->contains(part.address);
 }
@@ -29,14 +29,14 @@ std::string problem_of(const NodeNetwork& network) {
   }
   if (network.cluster.address.is_v6()) return "cluster: expected a subnet like 9.0.0.0/8";
   for (const Prefix& subnet : network.subnets) {
-    if (is_part(subnet, network.cluster, kLongestSubnet)) continue;
+    if (is_valid_subnet(subnet, network.cluster, kLongestSubnet)) continue;
     return "subnets: expected subnets of " + network.cluster.to_string() +
            " with at least 8 addresses, got " + subnet.to_string();
   }
   if (network.cluster6 && network.cluster6->address.is_v4()) {
     return "cluster6: expected a subnet like fd01:b::/64";
   }
-  if (network.subnet6 && !is_part(*network.subnet6, network.cluster6, kLongestSubnet6)) {
+  if (network.subnet6 && !is_valid_subnet(*network.subnet6, network.cluster6, kLongestSubnet6)) {
     return "subnet6: expected a subnet of cluster6 of size /" + std::to_string(kLongestSubnet6) +
            " or larger, got " + network.subnet6->to_string();
   }
@@ -53,8 +53,8 @@ std::string overlap_of(const NodeNetwork& left, const NodeNetwork& right) {
   return "the subnets of " + left.name + " and " + right.name + " overlap";
 }
 
-/// What only two of them together show.
-std::string problem_between(const NodeFile& file) {
+/// Returns a message if two networks or subnets conflict, or an empty string.
+std::string find_overlap(const NodeFile& file) {
   for (auto at = file.networks.begin(); at != file.networks.end(); ++at) {
     for (auto other = file.networks.begin(); other != at; ++other) {
       if (std::string problem = overlap_of(*other, *at); !problem.empty()) return problem;
@@ -118,11 +118,12 @@ const NodeNetwork* NodeFile::find(std::string_view name) const noexcept {
 }
 
 bool is_network_name(std::string_view name) noexcept {
-  const auto fits = [](char c) {
+  const auto is_allowed = [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
            c == '_' || c == '.';
   };
-  return !name.empty() && name.size() <= kMaxName && std::all_of(name.begin(), name.end(), fits);
+  return !name.empty() && name.size() <= kMaxName &&
+         std::all_of(name.begin(), name.end(), is_allowed);
 }
 
 std::string problem_of(const NodeFile& file) {
@@ -133,7 +134,7 @@ std::string problem_of(const NodeFile& file) {
     const std::string problem = problem_of(file.networks[i]);
     if (!problem.empty()) return "networks[" + std::to_string(i) + "]." + problem;
   }
-  return problem_between(file);
+  return find_overlap(file);
 }
 
 std::string encode(const NodeFile& file) {

@@ -11,16 +11,15 @@
 #include "base/prefix.hpp"
 #include "base/result.hpp"
 
-/// `node.json`: all that muster-cni is told of this node's networks. The daemon writes it as one
-/// (replace_file()) whenever something of it changes, and never takes it away: containers start
-/// from it while the daemon is down, and before it has started after a boot. It names no commands
-/// and no paths, as the plugin is root and the daemon is not.
+/// `node.json` describes this node's networks to muster-cni. The daemon replaces it atomically on
+/// every change and keeps it on exit, so containers can start while the daemon is stopped. It
+/// contains no commands or paths, because the plugin runs as root and the daemon does not.
 namespace muster::network {
 
 /// Below the daemon's `state.directory`.
 inline constexpr std::string_view kFolder = "network";
 inline constexpr std::string_view kNodeFile = "node.json";
-/// Where muster-cni looks, unless its CNI file names another folder.
+/// The plugin's directory, unless the CNI configuration sets `folder`.
 inline constexpr std::string_view kDefaultFolder = "/var/lib/muster/network";
 
 inline constexpr std::size_t kMaxNodeFile = std::size_t{64} << 10;
@@ -30,21 +29,19 @@ inline constexpr std::size_t kMaxName = 64;
 inline constexpr std::uint16_t kLeastMtu = 576;
 inline constexpr std::uint16_t kLeastMtu6 = 1280;
 
-/// One network as this node has it.
+/// This node's view of one network.
 struct NodeNetwork {
   std::string name;  // as in the CNI file, and in an app's `networks`
-  /// The whole cluster's: what goes there keeps its source, all else leaves under the node's
-  /// address.
+  /// The cluster-wide range. Traffic to other destinations is masqueraded.
   Prefix cluster;
   std::optional<Prefix> cluster6;
-  /// This node's, IPv4: containers get addresses of the first that has a free one. None: it has not
-  /// been given any yet, and containers are told to try again. One that is taken away stays in use
-  /// by its containers. The first one's node_address() is the node's own.
+  /// This node's IPv4 subnets, in allocation order. While there are none, ADD fails with a
+  /// retryable error. The node's address is the node_address() of the first.
   std::vector<Prefix> subnets;
   std::optional<Prefix> subnet6;         // for the containers of all of `subnets`
   bool docker = false;                   // the upper half of each subnet is for Docker's containers
   std::uint16_t mtu = 0;                 // of the containers' interfaces
-  std::optional<IpAddress> name_server;  // what containers ask for names; none: as Mesos is set up
+  std::optional<IpAddress> name_server;  // the local daemon; empty if DNS is disabled
 
   friend bool operator==(const NodeNetwork&, const NodeNetwork&) = default;
 };
@@ -56,16 +53,16 @@ struct NodeFile {
   friend bool operator==(const NodeFile&, const NodeFile&) = default;
 };
 
-/// Letters, digits, `-`, `_` and `.`, and at most kMaxName: what Mesos, Docker and a TOML key take.
+/// Accepts up to kMaxName letters, digits, `-`, `_` and `.`, which are valid in Mesos, Docker and
+/// TOML.
 bool is_network_name(std::string_view name) noexcept;
 
-/// What is wrong, with the member's name: "networks[0].mtu: expected …". Subnets that overlap are:
-/// one address would be given twice. Empty: nothing.
+/// Returns the first validation error, such as "networks[0].mtu: expected …", or an empty string.
 std::string problem_of(const NodeFile& file);
 
-/// `file` has no problem_of().
+/// Requires a file without validation errors.
 std::string encode(const NodeFile& file);
-/// Error: for people. Members that it does not know are of a later version and ignored.
+/// Ignores unknown keys, which later versions may add. The error is a message for the user.
 Result<NodeFile, std::string> decode_node_file(std::string_view json);
 
 }  // namespace muster::network

@@ -36,7 +36,7 @@ class File {
   int fd_;
 };
 
-/// Between who writes a container's file and who takes one away.
+/// Serializes the writing and removal of container files.
 class Lock {
  public:
   explicit Lock(int folder) noexcept : folder_{folder} { (void)::flock(folder_, LOCK_EX); }
@@ -48,13 +48,13 @@ class Lock {
   int folder_;
 };
 
-Result<std::string> read_at(int folder, const std::string& name, std::size_t most) {
+Result<std::string> read_at(int folder, const std::string& name, std::size_t max_bytes) {
   const File file{::openat(folder, name.c_str(), kReadFlags)};
   if (file.get() < 0) return last_error();
   struct stat info {};
   if (::fstat(file.get(), &info) != 0) return last_error();
   if (!S_ISREG(info.st_mode)) return ErrorCode{EINVAL, boost::system::system_category()};
-  if (static_cast<std::uintmax_t>(info.st_size) > most) {
+  if (static_cast<std::uintmax_t>(info.st_size) > max_bytes) {
     return ErrorCode{EFBIG, boost::system::system_category()};
   }
   std::string text(static_cast<std::size_t>(info.st_size), '\0');
@@ -71,15 +71,15 @@ Result<Folder> Folder::open(const std::string& path) {
   const int fd = ::open(path.c_str(), kFlags);
   if (fd < 0) return last_error();
   Folder folder{fd, -1};
-  const std::string inside{kContainersFolder};
-  // The daemon makes it, too; there may have been none yet.
-  if (::mkdirat(fd, inside.c_str(), 0750) == 0) {
+  const std::string subdirectory{kContainersFolder};
+  // The plugin may run before the daemon has created the subdirectory.
+  if (::mkdirat(fd, subdirectory.c_str(), 0750) == 0) {
     struct stat info {};
     if (::fstat(fd, &info) == 0) {
-      (void)::fchownat(fd, inside.c_str(), info.st_uid, info.st_gid, AT_SYMLINK_NOFOLLOW);
+      (void)::fchownat(fd, subdirectory.c_str(), info.st_uid, info.st_gid, AT_SYMLINK_NOFOLLOW);
     }
   }
-  folder.containers_ = ::openat(fd, inside.c_str(), kFlags);
+  folder.containers_ = ::openat(fd, subdirectory.c_str(), kFlags);
   if (folder.containers_ < 0) return last_error();
   return folder;
 }
@@ -97,10 +97,10 @@ Result<NodeFile, std::string> Folder::node() const {
 
 std::vector<std::string> Folder::names() const {
   std::vector<std::string> names;
-  const int again = ::openat(containers_, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  DIR* folder = again < 0 ? nullptr : ::fdopendir(again);
+  const int listing_fd = ::openat(containers_, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  DIR* folder = listing_fd < 0 ? nullptr : ::fdopendir(listing_fd);
   if (folder == nullptr) return names;
-  while (const dirent* entry = ::readdir(folder)) {  // NOLINT(concurrency-mt-unsafe): its own
+  while (const dirent* entry = ::readdir(folder)) {  // NOLINT(concurrency-mt-unsafe): unshared
     if (address_behind(entry->d_name)) names.emplace_back(entry->d_name);
   }
   ::closedir(folder);
@@ -143,13 +143,13 @@ Result<void> Folder::write(const ContainerFile& file) const {
   return {};
 }
 
-void Folder::remove(const ContainerFile& file, const std::function<bool()>& may) const {
+void Folder::remove(const ContainerFile& file, const std::function<bool()>& confirm) const {
   const std::string name = interface_of(file.address);
   const Lock lock{containers_};
-  const auto there = container(name);
+  const auto current = container(name);
   const bool same =
-      there && there->container == file.container && there->interface == file.interface;
-  if (same && (!may || may())) (void)::unlinkat(containers_, name.c_str(), 0);
+      current && current->container == file.container && current->interface == file.interface;
+  if (same && (!confirm || confirm())) (void)::unlinkat(containers_, name.c_str(), 0);
 }
 
 std::uint32_t Folder::last(const std::string& network) const {
@@ -164,7 +164,7 @@ std::uint32_t Folder::last(const std::string& network) const {
 void Folder::set_last(const std::string& network, std::uint32_t address) const {
   const File file{::openat(fd_, ("last-" + network).c_str(),
                            O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0644)};
-  // What fails costs a longer search.
+  // A failure only lengthens the next search.
   if (file.get() >= 0) (void)!::pwrite(file.get(), &address, sizeof address, 0);
 }
 

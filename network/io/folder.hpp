@@ -13,34 +13,35 @@
 
 namespace muster::network {
 
-/// The folder that the daemon and muster-cni share. The daemon's user owns it and the plugin is
-/// root: so no link in it is followed, and what is read is bounded.
+/// The directory that the daemon and muster-cni share. The daemon's user owns it and the plugin
+/// runs as root, so symbolic links are not followed and file sizes are limited.
 ///
-/// Nothing here waits for the disk: what a power cut takes was about containers that it ended.
+/// Writes are not synced, because a power failure also terminates the containers that they
+/// describe.
 class Folder {
  public:
-  /// Errors: errno's; ELOOP, ENOTDIR: a link, or no folder.
+  /// Fails with ELOOP or ENOTDIR if the path is a symbolic link or not a directory.
   static Result<Folder> open(const std::string& path);
   Folder(Folder&& other) noexcept
       : fd_{std::exchange(other.fd_, -1)}, containers_{std::exchange(other.containers_, -1)} {}
   Folder& operator=(Folder&&) = delete;
   ~Folder();
 
-  /// Error: for people.
+  /// The error is a message for the user.
   Result<NodeFile, std::string> node() const;
 
-  /// Files that cannot be read are left out: a later version wrote them, or nobody.
+  /// Skips unreadable files, which a later version may have written.
   std::vector<ContainerFile> containers() const;
-  /// In no order: names of files in the containers' folder.
+  /// Returns the names of the container files, unordered.
   std::vector<std::string> names() const;
   Result<ContainerFile, std::string> container(const std::string& name) const;
   Result<void> write(const ContainerFile& file) const;
-  /// Only if it still is of this container: its address may have gone on to another. And if it
-  /// `may`, which is asked while nobody else writes or removes one.
-  void remove(const ContainerFile& file, const std::function<bool()>& may = {}) const;
+  /// Removes the file unless another container has reused the address. `confirm` is called with the
+  /// directory locked, and can cancel the removal.
+  void remove(const ContainerFile& file, const std::function<bool()>& confirm = {}) const;
 
-  /// The address given last in a network, from which the search for the next one starts. A hint:
-  /// 0 if there is none.
+  /// Returns the most recently allocated address of a network, or 0. It is only a hint for the next
+  /// search.
   std::uint32_t last(const std::string& network) const;
   void set_last(const std::string& network, std::uint32_t address) const;
 

@@ -20,12 +20,12 @@ namespace {
 
 using Mac = std::array<std::uint8_t, 6>;
 
-constexpr std::size_t kMaxAlias = 255;  // IFALIASZ with its zero
-constexpr std::uint8_t kOperates = 6;   // IF_OPER_UP, whose header and net/if.h exclude each other
-constexpr std::uint32_t kLoopback = 1;  // the index of `lo` in each namespace
+constexpr std::size_t kMaxAlias = 255;    // IFALIASZ without the terminator
+constexpr std::uint8_t kOperStateUp = 6;  // IF_OPER_UP; its header conflicts with net/if.h
+constexpr std::uint32_t kLoopback = 1;    // the index of `lo` in each namespace
 
-/// Locally administered, and given as the link is made: systemd changes others (MACAddressPolicy).
-/// All nodes' ends are alike, as nobody else is on a container's link.
+/// A locally administered address, set at creation because systemd otherwise replaces it
+/// (MACAddressPolicy). Links are point-to-point, so all of them can use the same address.
 constexpr Mac kNodeMac{0x02, 'm', 'u', 's', 't', 'r'};
 
 Mac mac_for(const IpAddress& container) {
@@ -46,7 +46,7 @@ Link read_link(const netlink::Message& message) {
   link.name = netlink::find(attributes, IFLA_IFNAME).text();
   link.alias = netlink::find(attributes, IFLA_IFALIAS).text();
   link.peer = netlink::find(attributes, IFLA_LINK).u32().value_or(0);
-  link.is_up = netlink::find(attributes, IFLA_OPERSTATE).u8() == kOperates;
+  link.is_up = netlink::find(attributes, IFLA_OPERSTATE).u8() == kOperStateUp;
   link.kind = netlink::find(netlink::find(attributes, IFLA_LINKINFO).value, IFLA_INFO_KIND).text();
   return link;
 }
@@ -65,13 +65,13 @@ void write_up(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index
   out.end();
 }
 
-/// Just this address, without a subnet around it.
+/// Adds a host address (/32 or /128).
 void write_address(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
                    const IpAddress& address) {
   ifaddrmsg header{};
   header.ifa_family = number_of(address.family());
   header.ifa_prefixlen = Prefix::whole(address).length;
-  header.ifa_flags = IFA_F_NODAD;  // a link has two ends, and both are ours
+  header.ifa_flags = IFA_F_NODAD;  // the link is point-to-point
   header.ifa_index = index;
   out.begin(RTM_NEWADDR, NLM_F_REQUEST | NLM_F_CREATE, socket.next_sequence(), header);
   out.attribute(IFA_LOCAL, address.octets());
@@ -79,8 +79,8 @@ void write_address(netlink::Writer& out, netlink::Socket& socket, std::uint32_t 
   out.end();
 }
 
-void write_neighbour(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
-                     const IpAddress& address, const Mac& mac) {
+void write_neighbor(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
+                    const IpAddress& address, const Mac& mac) {
   ndmsg header{};
   header.ndm_family = number_of(address.family());
   header.ndm_ifindex = static_cast<int>(index);
@@ -94,8 +94,8 @@ void write_neighbour(netlink::Writer& out, netlink::Socket& socket, std::uint32_
 
 struct Route {
   Prefix to;
-  std::optional<IpAddress> by = {};      // none: it is on the link itself
-  std::optional<IpAddress> source = {};  // that the kernel chooses
+  std::optional<IpAddress> by = {};      // gateway; empty for an on-link route
+  std::optional<IpAddress> source = {};  // preferred source address
 };
 
 void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
@@ -116,7 +116,7 @@ void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t in
   out.end();
 }
 
-/// Settings of a link for one family, without which it works as well: `fill` writes them.
+/// Changes a link's settings for one address family; `fill` writes the attributes.
 template <class Fill>
 void write_settings(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
                     std::uint16_t family, Fill fill) {
@@ -125,8 +125,8 @@ void write_settings(netlink::Writer& out, netlink::Socket& socket, std::uint32_t
   out.end();
 }
 
-/// The kernel makes no address of its own for the node's end, and looks for no routers there.
-void write_no_own_address(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index) {
+/// Disables automatic IPv6 addresses, and thereby router solicitations.
+void write_no_link_local(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index) {
   write_settings(out, socket, index, AF_INET6,
                  [&out] { out.u8(IFLA_INET6_ADDR_GEN_MODE, IN6_ADDR_GEN_MODE_NONE); });
 }
@@ -137,10 +137,10 @@ void write_loopback_route(netlink::Writer& out, netlink::Socket& socket, std::ui
   });
 }
 
-/// Carries out messages that build on each other. `optional`: the sequence numbers of those that
-/// may fail; `any_failed`: whether one did.
-Result<void> run(netlink::Socket& socket, netlink::Writer& out,
-                 const std::vector<std::uint32_t>& optional, bool* any_failed = nullptr) {
+/// Sends dependent messages in order. Errors of the sequence numbers in `optional` only set
+/// `any_failed`.
+Result<void> run_batch(netlink::Socket& socket, netlink::Writer& out,
+                       const std::vector<std::uint32_t>& optional, bool* any_failed = nullptr) {
   out.flag_last(NLM_F_ACK);
   ErrorCode first;
   const auto done =
@@ -154,7 +154,7 @@ Result<void> run(netlink::Socket& socket, netlink::Writer& out,
   return done;
 }
 
-Prefix everything(Family family) {
+Prefix default_prefix(Family family) {
   return family == Family::v4 ? Prefix{IpAddress{IpAddress::V4{}}, 0}
                               : Prefix{IpAddress{IpAddress::V6{}}, 0};
 }
@@ -175,10 +175,10 @@ Result<std::optional<Link>> find(netlink::Socket& socket, std::string_view name)
 }
 
 Result<std::vector<Link>> veths(netlink::Socket& socket) {
-  constexpr int kTries = 5;  // of a list that changes meanwhile
+  constexpr int kMaxAttempts = 5;  // concurrent changes interrupt a dump
   std::vector<Link> all;
   Result<void> done;
-  for (int i = 0; i < kTries; ++i) {
+  for (int i = 0; i < kMaxAttempts; ++i) {
     netlink::Writer out;
     out.begin(RTM_GETLINK, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), ifinfomsg{});
     out.u32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
@@ -203,13 +203,13 @@ Result<std::vector<Address>> addresses(netlink::Socket& socket, Family family) {
   const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
     const netlink::Bytes attributes = message.attributes(sizeof(ifaddrmsg));
     const netlink::Attribute local = netlink::find(attributes, IFA_LOCAL);
-    netlink::Bytes octets =
+    netlink::Bytes bytes =
         local.type != 0 ? local.value : netlink::find(attributes, IFA_ADDRESS).value;
-    const auto about = message.fixed<ifaddrmsg>();
-    const auto address = nft::read_address(octets, family);
-    if (about && address) all.push_back({*address, about->ifa_index});
+    const auto info = message.fixed<ifaddrmsg>();
+    const auto address = nft::read_address(bytes, family);
+    if (info && address) all.push_back({*address, info->ifa_index});
   });
-  // Whose list changes meanwhile has at least those that stay.
+  // An interrupted dump still contains the addresses that did not change.
   if (!done && done.error().value() != EINTR) return done.error();
   return all;
 }
@@ -235,11 +235,11 @@ Result<void> create(netlink::Socket& socket, const Pair& pair) {
     out.text(IFLA_IFNAME, name);
     out.u32(IFLA_MTU, pair.mtu);
     out.attribute(IFLA_ADDRESS, mac);
-    // The kernel's default is one for each processor there could be.
+    // The kernel's default is one queue per possible CPU.
     out.u32(IFLA_NUM_TX_QUEUES, 1);
     out.u32(IFLA_NUM_RX_QUEUES, 1);
   };
-  netlink::Writer other;  // what goes into the peer's attribute: a message without its header
+  netlink::Writer other;  // the peer attribute is a message without its header
   other.begin(RTM_NEWLINK, 0, 0, ifinfomsg{});
   write_end(other, pair.other, mac_for(pair.address));
   other.u32(IFLA_NET_NS_FD, static_cast<std::uint32_t>(pair.other_namespace));
@@ -271,10 +271,10 @@ Result<void> remove(netlink::Socket& socket, std::uint32_t index) {
 std::string mac_of(const IpAddress& container) {
   constexpr std::string_view kDigits = "0123456789abcdef";
   std::string text;
-  for (const std::uint8_t octet : mac_for(container)) {
+  for (const std::uint8_t byte : mac_for(container)) {
     if (!text.empty()) text += ':';
-    text += kDigits[octet >> 4];
-    text += kDigits[octet & 15];
+    text += kDigits[byte >> 4];
+    text += kDigits[byte & 15];
   }
   return text;
 }
@@ -284,23 +284,23 @@ Result<void> set_alias(netlink::Socket& socket, std::uint32_t index, std::string
   begin_link(out, socket, index);
   out.text(IFLA_IFALIAS, text.substr(0, kMaxAlias));
   out.end();
-  return run(socket, out, {});
+  return run_batch(socket, out, {});
 }
 
 Result<void> set_up_node(netlink::Socket& socket, std::uint32_t index,
                          const std::vector<Ends>& families, bool reached_by_loopback) {
   netlink::Writer out;
   std::vector<std::uint32_t> optional;
-  write_no_own_address(out, socket, index);
+  write_no_link_local(out, socket, index);
   optional.push_back(socket.sequence());
   if (reached_by_loopback) write_loopback_route(out, socket, index);
   for (const Ends& ends : families) write_address(out, socket, index, ends.node);
   write_up(out, socket, index);
   for (const Ends& ends : families) {
-    write_neighbour(out, socket, index, ends.container, mac_for(families.front().container));
+    write_neighbor(out, socket, index, ends.container, mac_for(families.front().container));
     write_route(out, socket, index, {.to = Prefix::whole(ends.container), .source = ends.node});
   }
-  return run(socket, out, optional);
+  return run_batch(socket, out, optional);
 }
 
 Result<void> set_up_container(netlink::Socket& socket, std::uint32_t index,
@@ -311,16 +311,16 @@ Result<void> set_up_container(netlink::Socket& socket, std::uint32_t index,
   for (const Ends& ends : families) write_address(out, socket, index, ends.container);
   write_up(out, socket, index);
   for (const Ends& ends : families) {
-    write_neighbour(out, socket, index, ends.node, kNodeMac);
+    write_neighbor(out, socket, index, ends.node, kNodeMac);
     write_route(out, socket, index, {.to = Prefix::whole(ends.node)});
     write_route(out, socket, index, {.to = ends.cluster, .by = ends.node});
-    write_route(out, socket, index, {.to = everything(ends.node.family()), .by = ends.node});
+    write_route(out, socket, index, {.to = default_prefix(ends.node.family()), .by = ends.node});
     optional.push_back(socket.sequence());
   }
-  bool is_further = false;  // another network has made the default route
-  const auto done = run(socket, out, optional, &is_further);
-  // A kernel that cannot do it has the container reached by its first network alone.
-  if (done && is_further) (void)keep_apart(socket);
+  bool has_other_default = false;  // another network has made the default route
+  const auto done = run_batch(socket, out, optional, &has_other_default);
+  // Without policy routing in the kernel, only the first network is reachable.
+  if (done && has_other_default) (void)keep_apart(socket);
   return done;
 }
 

@@ -14,8 +14,8 @@
 #include "base/prefix.hpp"
 #include "base/result.hpp"
 
-/// What muster-cni asks of rtnetlink. Each socket is of one namespace, and so are the interfaces
-/// that it names. Errors: what the kernel said.
+/// The rtnetlink operations of muster-cni. Interface names and indexes refer to the socket's
+/// network namespace. Errors are the kernel's error codes.
 namespace muster::network::links {
 
 struct Link {
@@ -23,67 +23,65 @@ struct Link {
   std::string name;
   std::string kind;        // veth
   std::string alias;       // ifalias: free text
-  std::uint32_t peer = 0;  // the other end of a veth, in its own namespace
-  bool is_up = false;      // it takes packets
+  std::uint32_t peer = 0;  // index of the veth peer, in the peer's namespace
+  bool is_up = false;      // operational state
 };
 
-/// The alias of an interface that muster-cni has given up: the kernel takes some 25 ms to remove
-/// it, for which no container waits. A plugin that needs its name, or the container's, removes it
-/// first.
+/// The alias of an interface that is being deleted. Deletion takes about 25 ms and runs in the
+/// background; a plugin that needs the name of either end completes it first.
 inline constexpr std::string_view kLeaving = "leaving";
 
-/// Nothing: there is none of that name.
+/// Returns the link with this name, if any.
 Result<std::optional<Link>> find(netlink::Socket& socket, std::string_view name);
-/// All ends of veths here.
+/// Returns all veth interfaces.
 Result<std::vector<Link>> veths(netlink::Socket& socket);
 
 struct Address {
   IpAddress address;
   std::uint32_t link = 0;  // its index
 };
-/// All of one family here.
+/// Returns all addresses of one family.
 Result<std::vector<Address>> addresses(netlink::Socket& socket, Family family);
 
-/// Hands each route of one family to `each`, with the attributes behind its rtmsg.
+/// Calls `each` for every route of one family, with the attributes that follow its rtmsg.
 Result<void> each_route(netlink::Socket& socket, Family family,
                         const std::function<void(const rtmsg&, netlink::Bytes attributes)>& each);
 
 struct Pair {
-  std::string name;   // of this end
-  std::string other;  // of the other
+  std::string name;   // of the node's end
+  std::string other;  // of the container's end
   int other_namespace = -1;
   std::uint16_t mtu = 0;
-  IpAddress address;  // the container's, for MAC addresses
+  IpAddress address;  // the container's; determines its MAC address
 };
-/// Makes a veth pair, both ends at once. Errors: EEXIST if either name is taken.
+/// Creates a veth pair. Fails with EEXIST if either name is in use.
 Result<void> create(netlink::Socket& socket, const Pair& pair);
-/// Success if there is none.
+/// Succeeds if the link does not exist.
 Result<void> remove(netlink::Socket& socket, std::uint32_t index);
 
-/// What the other end of a link that create() made is called on the wire, and this one.
+/// Returns the MAC address that create() derives from the container's address.
 std::string mac_of(const IpAddress& container);
 
-/// `text` is cut to what the kernel holds.
+/// Truncates `text` to the kernel's limit.
 Result<void> set_alias(netlink::Socket& socket, std::uint32_t index, std::string_view text);
 
-/// One container and its node, as each end of the link has to know them.
+/// The addresses of a container's link in one family.
 struct Ends {
   IpAddress container;
   IpAddress node;
   Prefix cluster;
 };
-/// The node's end: its own address, the container's neighbour entry and route; up.
-/// `reached_by_loopback`: who calls 127.0.0.1 may be sent there.
+/// Configures the node's end: its address, and the neighbor entry and route for the container.
+/// `reached_by_loopback` allows connections to 127.0.0.1 to be translated to the container.
 Result<void> set_up_node(netlink::Socket& socket, std::uint32_t index,
                          const std::vector<Ends>& families, bool reached_by_loopback);
-/// The container's end, with the way out: the default route, unless another network has made one,
-/// and one to the network's own range. `lo` comes up, too. With several networks each address
-/// answers by its own link.
+/// Configures the container's end and `lo`: the address, a route to the network, and the default
+/// route unless another network provides it.
 Result<void> set_up_container(netlink::Socket& socket, std::uint32_t index,
                               const std::vector<Ends>& families);
 
-/// Has each address of a container send by its own link, whatever the routes say that all of them
-/// share: the node drops what comes by another's.
+/// Adds source-based routing, so that each address of a container with several networks sends
+/// through its own interface. Otherwise the node's reverse path check would drop the packets.
 Result<void> keep_apart(netlink::Socket& socket);
 
 }  // namespace muster::network::links

@@ -10,14 +10,14 @@
 #include "base/prefix.hpp"
 #include "network/io/links.hpp"
 
-// Of containers that are in several networks.
+// Source-based routing for containers with several networks.
 namespace muster::network::links {
 namespace {
 
-/// Each link has a table of this number and its index; the kernel's own are below 256.
-constexpr std::uint32_t kTables = 1000;
+/// A link's routing table is this number plus its index. The kernel's tables are below 256.
+constexpr std::uint32_t kFirstTable = 1000;
 
-/// The node at the other end of each link, as its routes say.
+/// The gateway of each link, by interface index.
 using Gateways = std::map<std::uint32_t, IpAddress>;
 
 Gateways read_gateways(netlink::Socket& socket, Family family) {
@@ -44,8 +44,8 @@ void write_rule(netlink::Writer& out, netlink::Socket& socket, std::uint8_t numb
   out.end();
 }
 
-void write_way_out(netlink::Writer& out, netlink::Socket& socket, std::uint8_t number,
-                   std::uint32_t link, const IpAddress& gateway) {
+void write_default_route(netlink::Writer& out, netlink::Socket& socket, std::uint8_t number,
+                         std::uint32_t link, const IpAddress& gateway) {
   rtmsg header{};
   header.rtm_family = number;
   header.rtm_protocol = RTPROT_STATIC;
@@ -55,7 +55,7 @@ void write_way_out(netlink::Writer& out, netlink::Socket& socket, std::uint8_t n
             header);
   out.attribute(RTA_GATEWAY, gateway.octets());
   out.u32(RTA_OIF, link);
-  out.u32(RTA_TABLE, kTables + link);
+  out.u32(RTA_TABLE, kFirstTable + link);
   out.end();
 }
 
@@ -69,10 +69,10 @@ Result<void> keep_apart(netlink::Socket& socket) {
     const auto own = addresses(socket, family);
     if (!own) return own.error();
     for (const auto& [link, gateway] : gateways) {
-      write_way_out(out, socket, number, link, gateway);
+      write_default_route(out, socket, number, link, gateway);
       for (const Address& address : *own) {
         if (address.link != link || address.address.is_link_local()) continue;
-        write_rule(out, socket, number, address.address, kTables + link);
+        write_rule(out, socket, number, address.address, kFirstTable + link);
       }
     }
   }
@@ -80,7 +80,7 @@ Result<void> keep_apart(netlink::Socket& socket) {
   out.flag_last(NLM_F_ACK);
   ErrorCode first;
   const auto done = socket.pipeline(out.bytes(), [&](std::uint32_t, const ErrorCode& error) {
-    // The plugin of another network may have been faster.
+    // The plugin of another network may have added the same entry.
     if (error.value() != EEXIST && !first) first = error;
   });
   if (first) return first;

@@ -19,11 +19,11 @@
 namespace muster::network {
 namespace {
 
-/// Others may write tables of theirs at the same time, hundreds of plugins among them.
-constexpr int kTries = 50;
+/// A batch is rejected if another process, such as a concurrent plugin, changes any table first.
+constexpr int kMaxAttempts = 50;
 
-/// A batch that is carried out only if nobody has changed any table since `generation`.
-void begin_batch_of(netlink::Writer& out, netlink::Socket& socket, std::uint32_t generation) {
+/// Begins a batch that the kernel applies only if the ruleset is still at `generation`.
+void begin_batch_at(netlink::Writer& out, netlink::Socket& socket, std::uint32_t generation) {
   const nfgenmsg header{
       .nfgen_family = AF_UNSPEC, .version = NFNETLINK_V0, .res_id = htons(NFNL_SUBSYS_NFTABLES)};
   out.begin(NFNL_MSG_BATCH_BEGIN, NLM_F_REQUEST, socket.next_sequence(), header);
@@ -42,34 +42,36 @@ void write_entries(netlink::Writer& out, netlink::Socket& socket, bool removal,
   }
 }
 
-bool same(netlink::Bytes left, netlink::Bytes right) {
+bool equal_bytes(netlink::Bytes left, netlink::Bytes right) {
   return std::equal(left.begin(), left.end(), right.begin(), right.end());
 }
 
-/// What is in an entry's place, if anything: as it is, or with another value.
-struct Found {
-  bool there = false;
+/// The kernel's element for the key of an entry.
+struct ElementState {
+  bool exists = false;
   bool same_value = false;
-  std::optional<IpAddress> leads_to;
+  std::optional<IpAddress> target;
 };
 
-Result<Found> find(netlink::Socket& socket, const Entry& entry) {
-  Found found;
+Result<ElementState> find(netlink::Socket& socket, const Entry& entry) {
+  ElementState found;
   const auto done =
       nft::dump_set(socket, entry.family, kTable, entry.set, [&](const netlink::Message& message) {
         nft::each_element(message, [&](netlink::Bytes element) {
-          if (!same(nft::data_of(element, NFTA_SET_ELEM_KEY), entry.element.key.bytes())) return;
-          found.there = true;
+          if (!equal_bytes(nft::data_of(element, NFTA_SET_ELEM_KEY), entry.element.key.bytes()))
+            return;
+          found.exists = true;
           netlink::Bytes value = nft::data_of(element, NFTA_SET_ELEM_DATA);
-          found.same_value = !entry.element.value || same(value, entry.element.value->bytes());
-          found.leads_to = nft::read_address(value, entry.family);
+          found.same_value =
+              !entry.element.value || equal_bytes(value, entry.element.value->bytes());
+          found.target = nft::read_address(value, entry.family);
         });
       });
   if (!done) return done.error();
   return found;
 }
 
-/// A batch is open; nothing to do is well done.
+/// Adds or removes the entries in one transaction.
 Result<void> commit_entries(netlink::Socket& socket, bool removal,
                             const std::vector<Entry>& entries) {
   if (entries.empty()) return {};
@@ -105,7 +107,7 @@ Result<Rules> Rules::open() {
   return Rules{std::move(*socket), std::move(*routes)};
 }
 
-Result<std::size_t> Rules::broken(const NodeFile& node) {
+Result<std::size_t> Rules::count_outdated(const NodeFile& node) {
   std::size_t count = 0;
   for (const Family family : families_of(node)) {
     const auto table = nft::read_table(socket_, family, kTable);
@@ -113,19 +115,19 @@ Result<std::size_t> Rules::broken(const NodeFile& node) {
     const auto rules = nft::count_rules(socket_, family, kTable);
     if (!rules) return rules.error();
     const nft::SchemaCounts expected = count_table(socket_, node, family);
-    const bool whole = table->there && table->flags == 0 && table->comment == comment_of(node) &&
-                       table->objects == expected.objects && *rules == expected.rules;
-    if (!whole) ++count;
+    const bool intact = table->there && table->flags == 0 && table->comment == comment_of(node) &&
+                        table->objects == expected.objects && *rules == expected.rules;
+    if (!intact) ++count;
   }
   return count;
 }
 
 Result<void> Rules::replace(const NodeFile& node, const Containers& containers) {
   const std::uint32_t generation = nft::generation(socket_);
-  // Looked at again: another plugin may have been faster.
-  if (const auto count = broken(node); count && *count == 0) return {};
+  // Another plugin may have rebuilt the tables since the first check.
+  if (const auto count = count_outdated(node); count && *count == 0) return {};
   netlink::Writer out;
-  begin_batch_of(out, socket_, generation);
+  begin_batch_at(out, socket_, generation);
   for (const Family family : {Family::v4, Family::v6}) {
     nft::write_removal(out, socket_, kTable, family);
   }
@@ -133,7 +135,8 @@ Result<void> Rules::replace(const NodeFile& node, const Containers& containers) 
   for (const Family family : families) write_table(out, socket_, node, family);
   std::map<std::pair<std::pair<Family, std::string>, std::vector<std::uint8_t>>, Entry> entries;
   std::vector<ContainerFile> with_ports = containers();
-  // After the files were read: the next container with such an address has a file of its own.
+  // Interfaces are checked after the files are read, because a new container that reuses an address
+  // replaces the file.
   std::erase_if(with_ports, [this](const ContainerFile& container) {
     if (container.ports.empty()) return true;
     const auto link = links::find(routes_, interface_of(container.address));
@@ -151,15 +154,15 @@ Result<void> Rules::replace(const NodeFile& node, const Containers& containers) 
   for (const auto& [key, entry] : entries) all.push_back(entry);
   write_entries(out, socket_, false, all);
   auto done = nft::commit(socket_, out);
-  if (done) turn_udp(with_ports);
+  if (done) redirect_udp_flows(with_ports);
   return done;
 }
 
 Result<std::size_t> Rules::keep(const NodeFile& node, const Containers& containers) {
-  const auto count = broken(node);
+  const auto count = count_outdated(node);
   if (!count || *count == 0) return count;
   Result<void> done;
-  for (int i = 0; i < kTries; ++i) {
+  for (int i = 0; i < kMaxAttempts; ++i) {
     done = replace(node, containers);
     if (done || done.error().value() != ERESTART) break;
   }
@@ -174,40 +177,41 @@ Result<std::size_t> Rules::remove_all() {
 Result<void> Rules::open_ports(const ContainerFile& container,
                                const std::function<bool(const IpAddress&)>& is_alive) {
   auto done = write_ports(container, is_alive);
-  if (done) turn_udp({container});
+  if (done) redirect_udp_flows({container});
   return done;
 }
 
-void Rules::turn_udp(const std::vector<ContainerFile>& containers) {
-  struct Way {
-    std::optional<IpAddress> at;  // none: each address of the node
+void Rules::redirect_udp_flows(const std::vector<ContainerFile>& containers) {
+  struct Mapping {
+    std::optional<IpAddress> at;  // if empty, every address of the node
     Endpoint to;
   };
   for (const Family family : {Family::v4, Family::v6}) {
-    std::multimap<std::uint16_t, Way> ways;  // by host port
+    std::multimap<std::uint16_t, Mapping> mappings;  // by host port
     for (const ContainerFile& container : containers) {
       const auto own = family == Family::v4 ? std::optional{container.address} : container.address6;
       for (const HostPort& port : container.ports) {
         if (!own || port.protocol != Protocol::udp) continue;
         if (port.address && port.address->family() != family) continue;
-        ways.emplace(port.port.number(), Way{port.address, {*own, port.container_port}});
+        mappings.emplace(port.port.number(), Mapping{port.address, {*own, port.container_port}});
       }
     }
-    if (ways.empty()) continue;
-    const auto here = links::addresses(routes_, family);
-    if (!here) continue;
-    const auto is_here = [&here](const IpAddress& address) {
+    if (mappings.empty()) continue;
+    const auto local_addresses = links::addresses(routes_, family);
+    if (!local_addresses) continue;
+    const auto is_local = [&local_addresses](const IpAddress& address) {
       return address.is_loopback() ||
-             std::ranges::find(*here, address, &links::Address::address) != here->end();
+             std::ranges::find(*local_addresses, address, &links::Address::address) !=
+                 local_addresses->end();
     };
-    // Where it cannot be done, clients are heard once they have been silent for some time.
+    // If this fails, a client recovers when its conntrack entry expires.
     (void)conntrack::forget_udp(
-        socket_, family, [&](const Endpoint& dialled, const std::optional<Endpoint>& server) {
-          const auto [from, to] = ways.equal_range(dialled.port.number());
+        socket_, family, [&](const Endpoint& destination, const std::optional<Endpoint>& server) {
+          const auto [from, to] = mappings.equal_range(destination.port.number());
           return std::any_of(from, to, [&](const auto& entry) {
-            const Way& way = entry.second;
-            return server != way.to &&
-                   (way.at ? *way.at == dialled.address : is_here(dialled.address));
+            const Mapping& mapping = entry.second;
+            return server != mapping.to && (mapping.at ? *mapping.at == destination.address
+                                                       : is_local(destination.address));
           });
         });
   }
@@ -223,11 +227,11 @@ Result<void> Rules::write_ports(const ContainerFile& container,
   for (const Entry& entry : wanted) {
     const auto found = find(socket_, entry);
     if (!found) return found.error();
-    if (found->there && found->same_value) continue;
+    if (found->exists && found->same_value) continue;
     missing.push_back(entry);
-    if (!found->there) continue;
-    if (found->leads_to && is_alive(*found->leads_to)) {
-      taken_ = {entry.port, found->leads_to->to_string()};
+    if (!found->exists) continue;
+    if (found->target && is_alive(*found->target)) {
+      taken_ = {entry.port, found->target->to_string()};
       return ErrorCode{EADDRINUSE, boost::system::system_category()};
     }
     stale.push_back(entry);
@@ -240,14 +244,14 @@ Result<void> Rules::write_ports(const ContainerFile& container,
 }
 
 Result<void> Rules::close_ports(const ContainerFile& container) {
-  std::vector<Entry> there;
+  std::vector<Entry> present;
   for (const Entry& entry : entries_of(container)) {
     const auto found = find(socket_, entry);
     if (!found && found.error().value() == ENOENT) continue;  // no table, no ports
     if (!found) return found.error();
-    if (found->there && found->same_value) there.push_back(entry);
+    if (found->exists && found->same_value) present.push_back(entry);
   }
-  return commit_entries(socket_, true, there);
+  return commit_entries(socket_, true, present);
 }
 
 }  // namespace muster::network

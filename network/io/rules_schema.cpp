@@ -17,21 +17,21 @@
 namespace muster::network {
 namespace {
 
-/// Goes up with every change of what is written here.
+/// Increment this with every change to the rules, so that existing tables are replaced.
 constexpr int kSchema = 2;
 
-constexpr std::int32_t kSpoofPriority = -300;  // ahead of conntrack (-200)
+constexpr std::int32_t kSpoofPriority = -300;  // before conntrack (-200)
 constexpr std::int32_t kClampPriority = -150;
-constexpr std::int32_t kDnatPriority = -100;  // behind VIPs' (-110), in one place with Docker's
+constexpr std::int32_t kDnatPriority = -100;  // after VIPs (-110), same as Docker
 constexpr std::int32_t kMasqueradePriority = 100;
 
-constexpr std::string_view kOwnStart = "mu";        // of a container's interface
-constexpr std::array<char, 16> kTunnel{"muster0"};  // which begins so, too, and is none
+constexpr std::string_view kInterfacePrefix = "mu";  // of container interfaces
+constexpr std::array<char, 16> kTunnel{"muster0"};   // has the same prefix
 constexpr std::array<std::string_view, 2> kPorts{"tcp_ports", "udp_ports"};
 constexpr std::array<std::string_view, 2> kAddressPorts{"tcp_address_ports", "udp_address_ports"};
-constexpr std::string_view kItself = "itself";
+constexpr std::string_view kHairpinSet = "itself";
 
-netlink::Bytes octets_of(std::string_view text) {
+netlink::Bytes bytes_of(std::string_view text) {
   return {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()};
 }
 
@@ -39,7 +39,7 @@ std::string name_of(const std::array<std::string_view, 2>& names, Protocol proto
   return std::string{names[protocol == Protocol::tcp ? 0 : 1]};
 }
 
-/// The networks of the whole cluster, of one family.
+/// Returns the cluster-wide ranges of all networks in one family.
 std::vector<Prefix> clusters_of(const NodeFile& node, Family family) {
   std::vector<Prefix> out;
   for (const NodeNetwork& network : node.networks) {
@@ -50,13 +50,13 @@ std::vector<Prefix> clusters_of(const NodeFile& node, Family family) {
   return out;
 }
 
-/// A network as this node's own processes see it.
-struct Inside {
+/// A network in which this node has a subnet.
+struct LocalNetwork {
   Prefix cluster;
-  IpAddress node;  // this node's own address there
+  IpAddress node;  // the node's address in the network
 };
-std::vector<Inside> inside_of(const NodeFile& node, Family family) {
-  std::vector<Inside> out;
+std::vector<LocalNetwork> local_networks(const NodeFile& node, Family family) {
+  std::vector<LocalNetwork> out;
   for (const NodeNetwork& network : node.networks) {
     if (family == Family::v4 && !network.subnets.empty()) {
       out.push_back({network.cluster, node_address(network.subnets.front())});
@@ -71,7 +71,9 @@ std::vector<Inside> inside_of(const NodeFile& node, Family family) {
 class NetworkTable : private nft::TableWriter {
  public:
   NetworkTable(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node, Family family)
-      : TableWriter{out, socket, kTable, family}, node_{node}, all_{clusters_of(node, family)} {}
+      : TableWriter{out, socket, kTable, family},
+        node_{node},
+        clusters_{clusters_of(node, family)} {}
 
   nft::SchemaCounts write() {
     table(comment_of(node_));
@@ -98,14 +100,14 @@ class NetworkTable : private nft::TableWriter {
                  .data_type = service.key_type,
                  .data_size = service.key_size});
     }
-    set(kItself,
+    set(kHairpinSet,
         {.key_type = nft::concat(address_type(), address_type()), .key_size = 2 * address_size()});
   }
 
   /// iifname "mu*", oifname "mu*"
-  void match_own(std::uint32_t key) {
+  void match_overlay_interface(std::uint32_t key) {
     meta_load(key, nft::kReg);
-    compare(NFT_CMP_EQ, octets_of(kOwnStart));
+    compare(NFT_CMP_EQ, bytes_of(kInterfacePrefix));
   }
 
   void match_source(const Prefix& range) {
@@ -128,9 +130,8 @@ class NetworkTable : private nft::TableWriter {
     compare(NFT_CMP_EQ, expected);
   }
 
-  /// Where no route leads back to the sender through the interface that it sent by, the address is
-  /// another's. Packets to 127.0.0.1 are let in by `route_localnet`, for answers alone, and
-  /// conntrack has not made any of those yet.
+  /// Drops packets that fail a reverse path check. Also drops packets to 127.0.0.0/8, which
+  /// `route_localnet` would admit; responses are not affected, because they are translated later.
   void sources() {
     chain("from_container");
     if (v4_) {
@@ -147,9 +148,9 @@ class NetworkTable : private nft::TableWriter {
     });
     hook("sources", NF_INET_PRE_ROUTING, "filter", kSpoofPriority);
     rule("sources", [this] {
-      match_own(NFT_META_IIFNAME);
+      match_overlay_interface(NFT_META_IIFNAME);
       meta_load(NFT_META_IIFNAME, nft::kReg);
-      compare(NFT_CMP_NEQ, octets_of(std::string_view{kTunnel.data(), kTunnel.size()}));
+      compare(NFT_CMP_NEQ, bytes_of(std::string_view{kTunnel.data(), kTunnel.size()}));
       jump(NFT_JUMP, "from_container");
     });
   }
@@ -182,7 +183,7 @@ class NetworkTable : private nft::TableWriter {
 
   void leaving() {
     chain("leaving");
-    for (const Prefix& cluster : all_) {
+    for (const Prefix& cluster : clusters_) {
       rule("leaving", [&] {
         match_range(cluster);
         end(NF_ACCEPT);
@@ -193,31 +194,30 @@ class NetworkTable : private nft::TableWriter {
     rule("postrouting", [this] {
       load_source(nft::kReg);
       load_destination(after_address());
-      must_be_in(kItself);
+      must_be_in(kHairpinSet);
       masquerade();
     });
     if (v4_) {
       rule("postrouting", [this] {
-        match_own(NFT_META_OIFNAME);
+        match_overlay_interface(NFT_META_OIFNAME);
         match_source(*Prefix::parse("127.0.0.0/8"));
         masquerade();
       });
     }
-    for (const Prefix& cluster : all_) {
+    for (const Prefix& cluster : clusters_) {
       rule("postrouting", [&] {
         match_source(cluster);
         jump(NFT_GOTO, "leaving");
       });
     }
-    // From outside of the networks into one: by a VIP, a process of this node comes here with the
-    // address that it has for all others. The answer to that would go past the tunnel, where
-    // rp_filter drops it, or a cloud that checks source addresses.
-    for (const Inside& inside : inside_of(node_, v4_ ? Family::v4 : Family::v6)) {
+    // A local client of a VIP enters the tunnel with the node's underlay address. The response
+    // would bypass the tunnel and be dropped by rp_filter or by a cloud's source address check.
+    for (const LocalNetwork& local : local_networks(node_, v4_ ? Family::v4 : Family::v6)) {
       rule("postrouting", [&] {
         meta_load(NFT_META_OIFNAME, nft::kReg);
-        compare(NFT_CMP_EQ, octets_of(std::string_view{kTunnel.data(), kTunnel.size()}));
-        match_range(inside.cluster);
-        load(inside.node);
+        compare(NFT_CMP_EQ, bytes_of(std::string_view{kTunnel.data(), kTunnel.size()}));
+        match_range(local.cluster);
+        load(local.node);
         snat(nft::kReg);
       });
     }
@@ -235,7 +235,7 @@ class NetworkTable : private nft::TableWriter {
     constexpr std::uint32_t kFlagsOffset = 13;
     constexpr std::uint8_t kSyn = 0x02;
     constexpr std::uint8_t kSynRst = 0x06;
-    constexpr std::uint8_t kMaxSegment = 2;  // TCPOPT_MAXSEG, and where its number is
+    constexpr std::uint8_t kMaxSegment = 2;  // TCPOPT_MAXSEG, and the offset of its value
     chain("clamp");
     rule("clamp", [&] {
       match_protocol(Protocol::tcp);
@@ -264,14 +264,14 @@ class NetworkTable : private nft::TableWriter {
     hook("forward", NF_INET_FORWARD, "filter", kClampPriority);
     for (const std::uint32_t key : {NFT_META_IIFNAME, NFT_META_OIFNAME}) {
       rule("forward", [&] {
-        match_own(key);
+        match_overlay_interface(key);
         jump(NFT_JUMP, "clamp");
       });
     }
   }
 
   const NodeFile& node_;
-  std::vector<Prefix> all_;
+  std::vector<Prefix> clusters_;
 };
 
 }  // namespace
@@ -286,12 +286,13 @@ std::string comment_of(const NodeFile& node) {
   std::string ranges;
   for (const Family family : families_of(node)) {
     for (const Prefix& cluster : clusters_of(node, family)) ranges += cluster.to_string() + ' ';
-    for (const Inside& inside : inside_of(node, family)) ranges += inside.node.to_string() + ' ';
+    for (const LocalNetwork& local : local_networks(node, family))
+      ranges += local.node.to_string() + ' ';
   }
-  constexpr std::size_t kShown = 8;  // octets
+  constexpr std::size_t kDigestBytes = 8;  // octets
   std::string comment = "muster networks, schema " + std::to_string(kSchema) + ", ";
   const auto digest = sha1(ranges);
-  for (std::size_t i = 0; i < kShown; ++i) comment += std::to_string(digest[i]) + '.';
+  for (std::size_t i = 0; i < kDigestBytes; ++i) comment += std::to_string(digest[i]) + '.';
   return comment;
 }
 
@@ -323,7 +324,7 @@ std::vector<Entry> entries_of(const ContainerFile& container) {
     }
     if (entries.empty() || entries.back().family != family) continue;
     entries.push_back({.family = family,
-                       .set = std::string{kItself},
+                       .set = std::string{kHairpinSet},
                        .element = {nft::Fields{}.address(*own).address(*own), std::nullopt},
                        .port = {}});
   }

@@ -1,6 +1,6 @@
 #pragma once
 
-// Private to rules.cpp, which keeps the tables, and rules_schema.cpp, which writes them.
+// The contents of the `muster_net` tables. Only rules.cpp uses this header.
 
 #include <string>
 #include <vector>
@@ -14,24 +14,24 @@
 
 namespace muster::network {
 
-/// The families that any network has.
+/// Returns the address families that at least one network uses.
 std::vector<Family> families_of(const NodeFile& node);
 
-/// Which rules a table has, so that others are recognised.
+/// Returns the table comment, which identifies the schema and the settings of the rules.
 std::string comment_of(const NodeFile& node);
 
 /// Appends the messages that create the table of one family, without elements.
 nft::SchemaCounts write_table(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node,
                               Family family);
-/// What write_table() would write.
+/// Returns the numbers of objects and rules that write_table() creates.
 nft::SchemaCounts count_table(netlink::Socket& socket, const NodeFile& node, Family family);
 
-/// An element that a container has in one of our sets.
+/// A set or map element that belongs to a container.
 struct Entry {
   Family family;
   std::string set;
   nft::Element element;
-  std::string port;  // it stands for, for people
+  std::string port;  // the host port, for error messages
 };
 std::vector<Entry> entries_of(const ContainerFile& container);
 

@@ -8,7 +8,7 @@
 #include "network/io/tunnel.hpp"
 #include "network/io/tunnel_messages.hpp"
 
-// The device itself.
+// Creation and configuration of the VXLAN device.
 namespace muster::network::tunnel {
 namespace {
 
@@ -16,7 +16,7 @@ std::uint16_t local_attribute(const IpAddress& self) {
   return self.is_v4() ? IFLA_VXLAN_LOCAL : IFLA_VXLAN_LOCAL6;
 }
 
-bool is_as_planned(netlink::Bytes info, const TunnelPlan& plan) {
+bool matches_plan(netlink::Bytes info, const TunnelPlan& plan) {
   const netlink::Bytes data = netlink::find(info, IFLA_INFO_DATA).value;
   return netlink::find(info, IFLA_INFO_KIND).text() == "vxlan" &&
          netlink::find(data, IFLA_VXLAN_ID).u32() == kTunnelId &&
@@ -63,7 +63,7 @@ Result<std::optional<Device>> find_device(netlink::Socket& socket, const TunnelP
     const netlink::Bytes link = message.attributes(sizeof(ifinfomsg));
     const netlink::Bytes mac = netlink::find(link, IFLA_ADDRESS).value;
     device = {.index = static_cast<std::uint32_t>(info->ifi_index),
-              .fits = is_as_planned(netlink::find(link, IFLA_LINKINFO).value, plan),
+              .fits = matches_plan(netlink::find(link, IFLA_LINKINFO).value, plan),
               .is_set = (info->ifi_flags & IFF_UP) != 0 &&
                         netlink::find(link, IFLA_MTU).u32() == plan.mtu &&
                         std::equal(mac.begin(), mac.end(), plan.mac.begin(), plan.mac.end())};
@@ -75,7 +75,7 @@ Result<std::optional<Device>> find_device(netlink::Socket& socket, const TunnelP
 Result<void> make_device(netlink::Socket& socket, const TunnelPlan& plan) {
   netlink::Writer out;
   begin_named(out, socket, NLM_F_CREATE | NLM_F_EXCL);
-  // Given at once: systemd changes the address of a device that was made without one.
+  // systemd replaces the MAC address of a device that was created without one.
   out.attribute(IFLA_ADDRESS, plan.mac);
   out.u32(IFLA_MTU, plan.mtu);
   out.nest(IFLA_LINKINFO, [&] {
@@ -85,23 +85,25 @@ Result<void> make_device(netlink::Socket& socket, const TunnelPlan& plan) {
       out.attribute(local_attribute(plan.self), plan.self.octets());
       out.u8(IFLA_VXLAN_LEARNING, 0);
       out.u16_be(IFLA_VXLAN_PORT, plan.port);
-      // Nobody on the way cuts packets in pieces: whoever sends is told the size that fits.
+      // Routers report the path MTU instead of fragmenting the packets.
       if (plan.self.is_v4()) out.u8(IFLA_VXLAN_DF, VXLAN_DF_SET);
-      // Room for who is calling, without which a standing device could never learn it. A packet
-      // without a mark looks as any other VXLAN packet.
+      // Group-based policy carries the packet mark in the VXLAN header. The option cannot be
+      // changed on an existing device, and released versions require it. Unmarked packets are plain
+      // VXLAN.
       out.attribute(IFLA_VXLAN_GBP, {});
     });
   });
   out.end();
   if (const auto done = socket.transact(out.bytes()); !done) return done;
-  // No address of the kernel's own making, where IPv6 is there: nobody would use it.
-  netlink::Writer quiet;
-  begin_named(quiet, socket, 0);
-  quiet.nest(IFLA_AF_SPEC, [&] {
-    quiet.nest(AF_INET6, [&] { quiet.u8(IFLA_INET6_ADDR_GEN_MODE, IN6_ADDR_GEN_MODE_NONE); });
+  // The device needs no IPv6 link-local address. This fails harmlessly without IPv6.
+  netlink::Writer no_link_local;
+  begin_named(no_link_local, socket, 0);
+  no_link_local.nest(IFLA_AF_SPEC, [&] {
+    no_link_local.nest(AF_INET6,
+                       [&] { no_link_local.u8(IFLA_INET6_ADDR_GEN_MODE, IN6_ADDR_GEN_MODE_NONE); });
   });
-  quiet.end();
-  (void)socket.transact(quiet.bytes());
+  no_link_local.end();
+  (void)socket.transact(no_link_local.bytes());
   return set_device(socket, plan);
 }
 

@@ -15,9 +15,9 @@
 namespace muster::network {
 namespace {
 
-constexpr const char* kGuard = "muster_tunnel";
+constexpr const char* kGuardTable = "muster_tunnel";
 constexpr const char* kMembers = "members";
-constexpr std::int32_t kAhead = -300;  // of conntrack (-200)
+constexpr std::int32_t kGuardPriority = -300;  // before conntrack (-200)
 
 std::string guard_comment(const TunnelPlan& plan) {
   return "muster tunnel, schema 1, " + plan.self.to_string() + ' ' + std::to_string(plan.port);
@@ -26,7 +26,7 @@ std::string guard_comment(const TunnelPlan& plan) {
 class GuardTable : private nft::TableWriter {
  public:
   GuardTable(netlink::Writer& out, netlink::Socket& socket, const TunnelPlan& plan)
-      : TableWriter{out, socket, kGuard, plan.self.family()}, plan_{plan} {}
+      : TableWriter{out, socket, kGuardTable, plan.self.family()}, plan_{plan} {}
 
   nft::SchemaCounts write() {
     table(guard_comment(plan_));
@@ -38,14 +38,14 @@ class GuardTable : private nft::TableWriter {
       end(NF_DROP);
     });
     rule("arriving", [this] { expression("notrack", [] {}); });
-    hook("prerouting", NF_INET_PRE_ROUTING, "filter", kAhead);
+    hook("prerouting", NF_INET_PRE_ROUTING, "filter", kGuardPriority);
     rule("prerouting", [this] {
       match_tunnel();
       load_destination(nft::kReg);
       compare(NFT_CMP_EQ, plan_.self.octets());
       jump(NFT_JUMP, "arriving");
     });
-    hook("output", NF_INET_LOCAL_OUT, "filter", kAhead);
+    hook("output", NF_INET_LOCAL_OUT, "filter", kGuardPriority);
     rule("output", [this] {
       match_tunnel();
       expression("notrack", [] {});
@@ -75,8 +75,8 @@ std::vector<nft::Element> elements_of(const std::vector<IpAddress>& members) {
   return out;
 }
 
-std::vector<IpAddress> beyond(const std::vector<IpAddress>& one,
-                              const std::vector<IpAddress>& other) {
+std::vector<IpAddress> set_minus(const std::vector<IpAddress>& one,
+                                 const std::vector<IpAddress>& other) {
   std::vector<IpAddress> out;
   std::ranges::set_difference(one, other, std::back_inserter(out));
   return out;
@@ -85,7 +85,7 @@ std::vector<IpAddress> beyond(const std::vector<IpAddress>& one,
 void write_members(netlink::Writer& out, netlink::Socket& socket, Family family, bool removal,
                    const std::vector<IpAddress>& members) {
   if (members.empty()) return;
-  nft::write_elements(out, socket, {kGuard, family, kMembers}, removal, elements_of(members));
+  nft::write_elements(out, socket, {kGuardTable, family, kMembers}, removal, elements_of(members));
 }
 
 }  // namespace
@@ -97,11 +97,11 @@ Result<TunnelGuard> TunnelGuard::open() {
 }
 
 Result<void> TunnelGuard::read(const TunnelPlan& plan) {
-  there_.reset();
+  applied_.reset();
   const Family family = plan.self.family();
-  const auto table = nft::read_table(socket_, family, kGuard);
+  const auto table = nft::read_table(socket_, family, kGuardTable);
   if (!table) return table.error();
-  const auto rules = nft::count_rules(socket_, family, kGuard);
+  const auto rules = nft::count_rules(socket_, family, kGuardTable);
   if (!rules) return rules.error();
   netlink::Writer unused;
   const nft::SchemaCounts expected = GuardTable{unused, socket_, plan}.write();
@@ -111,7 +111,7 @@ Result<void> TunnelGuard::read(const TunnelPlan& plan) {
   }
   std::vector<IpAddress> members;
   const auto listed =
-      nft::dump_set(socket_, family, kGuard, kMembers, [&](const netlink::Message& message) {
+      nft::dump_set(socket_, family, kGuardTable, kMembers, [&](const netlink::Message& message) {
         nft::each_element(message, [&](netlink::Bytes element) {
           netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
           if (const auto member = nft::read_address(key, family)) members.push_back(*member);
@@ -119,7 +119,7 @@ Result<void> TunnelGuard::read(const TunnelPlan& plan) {
       });
   if (!listed) return listed.error();
   std::ranges::sort(members);
-  there_ = Known{guard_comment(plan), std::move(members)};
+  applied_ = Applied{guard_comment(plan), std::move(members)};
   return {};
 }
 
@@ -127,41 +127,41 @@ Result<void> TunnelGuard::replace(const TunnelPlan& plan) {
   netlink::Writer out;
   nft::begin_batch(out, socket_.next_sequence());
   for (const Family family : {Family::v4, Family::v6}) {
-    nft::write_removal(out, socket_, kGuard, family);
+    nft::write_removal(out, socket_, kGuardTable, family);
   }
   GuardTable{out, socket_, plan}.write();
   write_members(out, socket_, plan.self.family(), false, plan.members);
   return nft::commit(socket_, out);
 }
 
-Result<std::size_t> TunnelGuard::keep(const TunnelPlan& plan, bool look) {
-  const bool same = there_ && there_->comment == guard_comment(plan);
-  if (look || !same) {
+Result<std::size_t> TunnelGuard::keep(const TunnelPlan& plan, bool verify) {
+  const bool same = applied_ && applied_->comment == guard_comment(plan);
+  if (verify || !same) {
     if (const auto done = read(plan); !done) return done.error();
-    if (!there_) {
+    if (!applied_) {
       if (const auto done = replace(plan); !done) return done.error();
-      there_ = Known{guard_comment(plan), plan.members};
+      applied_ = Applied{guard_comment(plan), plan.members};
       return std::size_t{1};
     }
   }
-  const auto come = beyond(plan.members, there_->members);
-  const auto go = beyond(there_->members, plan.members);
-  if (come.empty() && go.empty()) return std::size_t{0};
+  const auto added = set_minus(plan.members, applied_->members);
+  const auto removed = set_minus(applied_->members, plan.members);
+  if (added.empty() && removed.empty()) return std::size_t{0};
   netlink::Writer out;
   nft::begin_batch(out, socket_.next_sequence());
-  write_members(out, socket_, plan.self.family(), true, go);
-  write_members(out, socket_, plan.self.family(), false, come);
+  write_members(out, socket_, plan.self.family(), true, removed);
+  write_members(out, socket_, plan.self.family(), false, added);
   if (const auto done = nft::commit(socket_, out); !done) {
-    there_.reset();
+    applied_.reset();
     return done.error();
   }
-  there_ = Known{guard_comment(plan), plan.members};
-  return come.size() + go.size();
+  applied_ = Applied{guard_comment(plan), plan.members};
+  return added.size() + removed.size();
 }
 
 Result<std::size_t> TunnelGuard::remove() {
-  there_.reset();
-  return remove_tables(socket_, kGuard);
+  applied_.reset();
+  return remove_tables(socket_, kGuardTable);
 }
 
 }  // namespace muster::network

@@ -12,31 +12,33 @@
 
 namespace muster::network {
 
-/// Lets only members' packets into the tunnel: VXLAN itself proves nothing. A table of nftables of
-/// our own, `muster_tunnel`, which also keeps these packets out of conntrack.
+/// Accepts VXLAN packets only from cluster members, because VXLAN has no authentication. The rules
+/// are in the nftables table `muster_tunnel`, and also exempt these packets from conntrack.
 ///
-/// One thread at a time. Errors: what the kernel said.
+/// Not thread-safe. Errors are the kernel's error codes.
 class TunnelGuard {
  public:
   static Result<TunnelGuard> open();
 
-  /// `look`: whether it still is as it was left. Returns how many things were changed.
-  Result<std::size_t> keep(const TunnelPlan& plan, bool look);
-  /// Returns how many tables there were.
+  /// Applies `plan`, and returns the number of changes. With `verify`, rereads the kernel's table
+  /// first.
+  Result<std::size_t> keep(const TunnelPlan& plan, bool verify);
+  /// Deletes the table. Returns the number of tables deleted.
   Result<std::size_t> remove();
 
  private:
-  struct Known {
-    std::string comment;  // what the rest of the table follows from
+  struct Applied {
+    std::string comment;  // identifies the rules
     std::vector<IpAddress> members;
   };
   explicit TunnelGuard(netlink::Socket socket) : socket_{std::move(socket)} {}
-  /// Leaves `there_` empty where the table is not as it should be.
+  /// Reads the kernel's table into `applied_`, which stays empty if the table is missing or
+  /// outdated.
   Result<void> read(const TunnelPlan& plan);
   Result<void> replace(const TunnelPlan& plan);
 
   netlink::Socket socket_;
-  std::optional<Known> there_;  // nothing: not known
+  std::optional<Applied> applied_;  // empty if unknown
 };
 
 }  // namespace muster::network

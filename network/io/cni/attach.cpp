@@ -14,11 +14,11 @@
 namespace muster::network::cni {
 namespace {
 
-/// What attach() has to have, or there is nothing to begin with.
-struct Given {
+/// The daemon's files, which attach() requires.
+struct NodeState {
   Folder folder;
   NodeFile node;
-  const NodeNetwork* network;  // in `node`, whose list stays where it is
+  const NodeNetwork* network;  // points into `node`; remains valid after a move
 };
 
 std::string names_of(const NodeFile& node) {
@@ -29,7 +29,7 @@ std::string names_of(const NodeFile& node) {
   return names.empty() ? "none" : names;
 }
 
-Error not_told(const Config& config, const std::string& why) {
+Error node_file_error(const Config& config, const std::string& why) {
   return {Code::try_again, "cannot read " + config.folder + "/" + std::string{kNodeFile} + ": " +
                                why +
                                "; check that the muster daemon is running on this node and that "
@@ -37,34 +37,34 @@ Error not_told(const Config& config, const std::string& why) {
                                config.name + "]"};
 }
 
-Result<Given, Error> look(const Config& config) {
+Result<NodeState, Error> load_node_state(const Config& config) {
   auto folder = Folder::open(config.folder);
-  if (!folder) return not_told(config, folder.error().message());
+  if (!folder) return node_file_error(config, folder.error().message());
   auto node = folder->node();
-  if (!node) return not_told(config, node.error());
-  Given given{std::move(*folder), std::move(*node), nullptr};
-  given.network = given.node.find(config.name);
-  if (given.network == nullptr) {
+  if (!node) return node_file_error(config, node.error());
+  NodeState state{std::move(*folder), std::move(*node), nullptr};
+  state.network = state.node.find(config.name);
+  if (state.network == nullptr) {
     return Error{Code::config, "overlay network '" + config.name +
                                    "' is not configured on this node; configured networks: " +
-                                   names_of(given.node)};
+                                   names_of(state.node)};
   }
-  if (given.network->subnets.empty()) {
+  if (state.network->subnets.empty()) {
     return Error{Code::try_again, "this node has no subnet in overlay network '" + config.name +
                                       "' yet; try again later"};
   }
-  return given;
+  return state;
 }
 
-/// A container being attached: takes back what it has done unless it comes to its end.
-class Attaching {
+/// Attaches one container, and rolls back its changes if a step fails.
+class AttachOperation {
  public:
-  Attaching(const Call& call, const Config& config, Given& given, netlink::Socket routes,
-            Rules rules)
+  AttachOperation(const Call& call, const Config& config, NodeState& state, netlink::Socket routes,
+                  Rules rules)
       : call_{call},
         config_{config},
-        given_{given},
-        network_{*given.network},
+        state_{state},
+        network_{*state.network},
         routes_{std::move(routes)},
         rules_{std::move(rules)} {}
 
@@ -73,11 +73,11 @@ class Attaching {
     if (!inside) return failure(Code::unknown_container, call_.sandbox, inside.error());
     const auto own = links::find(*inside, call_.interface);
     if (!own) return failure(Code::io, call_.interface, own.error());
-    const auto leads_there = [&own](const links::Link& link) {
+    const auto is_peer = [&own](const links::Link& link) {
       return link.index == (*own)->peer && link.peer == (*own)->index;
     };
-    if (*own && !finish_removal(leads_there)) {
-      // It may just have gone by itself.
+    if (*own && !finish_removal(is_peer)) {
+      // The interface may have been deleted in the meantime.
       const auto still = links::find(*inside, call_.interface);
       if (!still) return failure(Code::io, call_.interface, still.error());
       if (*still) {
@@ -91,34 +91,36 @@ class Attaching {
     }
     if (!reserved) return reserved.error();
     auto done = finish(*inside);
-    if (!done) undo();
+    if (!done) roll_back();
     return done;
   }
 
  private:
-  /// Removes what detach() has given up, of what `fits`. False: there is none.
-  template <class Fits>
-  bool finish_removal(Fits fits) {
+  /// Deletes the matching interfaces that detach() marked for removal. Returns true if there were
+  /// any.
+  template <class Predicate>
+  bool finish_removal(Predicate matches) {
     const auto all = links::veths(routes_);
     bool any = false;
     for (const links::Link& link : all ? *all : std::vector<links::Link>{}) {
-      if (link.alias != links::kLeaving || !address_behind(link.name) || !fits(link)) continue;
+      if (link.alias != links::kLeaving || !address_behind(link.name) || !matches(link)) continue;
       any = links::remove(routes_, link.index).has_value() || any;
     }
     return any;
   }
 
-  /// Makes the interface whose name is the first free address after the one given last.
+  /// Reserves the first free address after the most recently allocated one by creating its
+  /// interface.
   Result<void, Error> reserve(const Sandbox& sandbox) {
-    const std::uint32_t last = given_.folder.last(config_.name);
+    const std::uint32_t last = state_.folder.last(config_.name);
     std::uint32_t taken = 0;
     for (const Prefix& subnet : network_.subnets) {
       const AddressRange range = for_containers(subnet, network_.docker);
-      const bool goes_on = last >= range.first && last < range.last;
-      const std::uint32_t start = goes_on ? last + 1 - range.first : 0;
+      const bool resumes = last >= range.first && last < range.last;
+      const std::uint32_t start = resumes ? last + 1 - range.first : 0;
       for (std::uint32_t i = 0; i < range.size(); ++i) {
         const std::uint32_t number = range.first + (start + i) % range.size();
-        const auto made = make(number, sandbox);
+        const auto made = create_link(number, sandbox);
         if (made) return {};
         if (made.error().value() != EEXIST) {
           return failure(Code::io, "cannot create the container's interface", made.error(),
@@ -132,7 +134,7 @@ class Attaching {
                                       config_.name + "' are in use"};
   }
 
-  Result<void> make(std::uint32_t number, const Sandbox& sandbox) {
+  Result<void> create_link(std::uint32_t number, const Sandbox& sandbox) {
     const IpAddress address = v4_of(number);
     auto done = links::create(routes_, {.name = interface_of(address),
                                         .other = call_.interface,
@@ -140,7 +142,7 @@ class Attaching {
                                         .mtu = network_.mtu,
                                         .address = address});
     if (!done) return done;
-    given_.folder.set_last(config_.name, number);
+    state_.folder.set_last(config_.name, number);
     file_ = {.network = config_.name,
              .container = call_.container,
              .interface = call_.interface,
@@ -163,27 +165,27 @@ class Attaching {
       return failure(Code::io, "cannot set the alias of the container's interface", done.error());
     }
     if (auto done = open_ports(); !done) return done.error();
-    const std::vector<links::Ends> ends = ends_of();
+    const std::vector<links::Ends> ends = link_ends();
     const bool by_loopback = !file_.ports.empty();
     auto done = links::set_up_node(routes_, link_, ends, by_loopback);
     if (done) done = links::set_up_container(inside, (*own)->index, ends);
     if (!done) return failure(Code::io, "cannot set up the container's interface", done.error());
     wait_for_link();
-    // Being asked about it makes a newer kernel notice that this end is up, for programs that look.
+    // On recent kernels, a query makes the interface report its new operational state immediately.
     (void)links::find(inside, call_.interface);
-    return answer();
+    return attachment();
   }
 
   Result<void, Error> open_ports() {
-    const auto former = given_.folder.container(interface_of(file_.address));
-    if (auto done = given_.folder.write(file_); !done) {
+    const auto previous = state_.folder.container(interface_of(file_.address));
+    if (auto done = state_.folder.write(file_); !done) {
       return failure(Code::io, config_.folder, done.error());
     }
-    const auto kept = rules_.keep(given_.node, [this] { return given_.folder.containers(); });
+    const auto kept = rules_.keep(state_.node, [this] { return state_.folder.containers(); });
     if (!kept) return failure(Code::io, "nftables", kept.error(), rules_.detail());
-    // The address may have been that of a container whose end nobody told. Only now: another plugin
-    // may have made the tables, and taken that container for this one.
-    if (former) (void)rules_.close_ports(*former);
+    // The address's previous container may have exited without a DEL. Its ports are closed after
+    // keep(), because a concurrent rebuild of the tables may have restored them.
+    if (previous) (void)rules_.close_ports(*previous);
     if (file_.ports.empty()) return {};
     const auto done = rules_.open_ports(file_, [this](const IpAddress& address) {
       const auto link = links::find(routes_, interface_of(v4_behind(address)));
@@ -198,7 +200,7 @@ class Attaching {
     return Error{Code::refused, "host port " + port + " is already mapped to container " + holder};
   }
 
-  std::vector<links::Ends> ends_of() const {
+  std::vector<links::Ends> link_ends() const {
     std::vector<links::Ends> ends{
         {file_.address, node_address(network_.subnets.front()), network_.cluster}};
     if (file_.address6) {
@@ -207,9 +209,8 @@ class Attaching {
     return ends;
   }
 
-  /// The end that came up first takes no packets until the kernel has noticed, some time later,
-  /// that the other one has come up, too. Without waiting the first connection would be a second
-  /// late.
+  /// The end that came up first drops packets until the kernel detects the carrier. Without this
+  /// wait, the first connection would be delayed by a one-second retransmission.
   void wait_for_link() {
     constexpr std::chrono::microseconds kPause{200};
     constexpr int kPauses = 2500;
@@ -220,7 +221,7 @@ class Attaching {
     }
   }
 
-  Attachment answer() const {
+  Attachment attachment() const {
     Attachment out{.interface = call_.interface,
                    .node_interface = interface_of(file_.address),
                    .mac = links::mac_of(file_.address),
@@ -234,15 +235,15 @@ class Attaching {
     return out;
   }
 
-  void undo() {
+  void roll_back() {
     (void)rules_.close_ports(file_);
-    given_.folder.remove(file_);
+    state_.folder.remove(file_);
     if (link_ != 0) (void)links::remove(routes_, link_);
   }
 
   const Call& call_;
   const Config& config_;
-  Given& given_;
+  NodeState& state_;
   const NodeNetwork& network_;
   netlink::Socket routes_;
   Rules rules_;
@@ -259,8 +260,8 @@ class Attaching {
 }  // namespace
 
 Result<Attachment, Error> attach(const Call& call, const Config& config) {
-  auto given = look(config);
-  if (!given) return given.error();
+  auto state = load_node_state(config);
+  if (!state) return state.error();
   const auto sandbox = Sandbox::open(call.sandbox);
   if (!sandbox) {
     return Error{Code::unknown_container, "cannot use the container's network namespace " +
@@ -275,7 +276,7 @@ Result<Attachment, Error> attach(const Call& call, const Config& config) {
   if (!routes) return failure(Code::io, "netlink", routes.error());
   auto rules = Rules::open();
   if (!rules) return failure(Code::io, "netlink", rules.error());
-  return Attaching{call, config, *given, std::move(*routes), std::move(*rules)}.run(*sandbox);
+  return AttachOperation{call, config, *state, std::move(*routes), std::move(*rules)}.run(*sandbox);
 }
 
 }  // namespace muster::network::cni

@@ -10,40 +10,40 @@
 namespace muster::network::cni {
 namespace {
 
-bool is_of(const ContainerFile& file, const Call& call) {
+bool belongs_to(const ContainerFile& file, const Call& call) {
   return file.container == call.container && file.interface == call.interface;
 }
 
-/// The file that the container has left. Without its interface, which says the address, all have to
-/// be read.
-Result<ContainerFile, std::string> file_of(const Folder& folder, const Call& call,
-                                           const std::optional<links::Link>& link) {
+/// Finds the container's file. Without the interface, whose name contains the address, this reads
+/// all files.
+Result<ContainerFile, std::string> find_container_file(const Folder& folder, const Call& call,
+                                                       const std::optional<links::Link>& link) {
   if (link) {
     auto file = folder.container(link->name);
-    if (file && is_of(*file, call)) return file;
+    if (file && belongs_to(*file, call)) return file;
     return std::string{"none"};
   }
   for (const std::string& name : folder.names()) {
     auto file = folder.container(name);
-    if (file && is_of(*file, call)) return file;
+    if (file && belongs_to(*file, call)) return file;
   }
   return std::string{"none"};
 }
 
-/// Has a process of its own remove the link, for which the kernel lets its caller wait.
+/// Deletes the link in a child process, because the deletion blocks for about 25 ms.
 Result<void, Error> remove_link(netlink::Socket& routes, const links::Link& link) {
   const bool marked = links::set_alias(routes, link.index, links::kLeaving).has_value();
   const pid_t child = marked ? ::fork() : -1;
   if (child > 0) return {};
   if (child == 0) {
-    // The runtime reads until nobody can write any more, and ends what is of its session.
+    // The runtime waits for the pipes to close, and may kill the plugin's session.
     for (const int fd : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) ::close(fd);
     (void)::setsid();
   }
-  const auto gone = links::remove(routes, link.index);
+  const auto removed = links::remove(routes, link.index);
   if (child == 0) ::_exit(0);
-  if (gone) return {};
-  return failure(Code::io, "cannot remove " + link.name, gone.error(), routes.detail());
+  if (removed) return {};
+  return failure(Code::io, "cannot remove " + link.name, removed.error(), routes.detail());
 }
 
 }  // namespace
@@ -55,8 +55,8 @@ Result<void, Error> detach(const Call& call, const Config& config) {
   const auto link = find_link(*routes, call);
   if (!link) return failure(Code::io, "cannot read this node's interfaces", link.error());
   if (const auto folder = Folder::open(config.folder)) {
-    if (const auto file = file_of(*folder, call, *link)) {
-      if (rules) (void)rules->close_ports(*file);  // who gets the address takes them away as well
+    if (const auto file = find_container_file(*folder, call, *link)) {
+      if (rules) (void)rules->close_ports(*file);  // on failure, the next ADD closes them
       folder->remove(*file);
     }
   }
@@ -74,8 +74,8 @@ Result<void, Error> check(const Call& call, const Config& config) {
                                               call.container + ", interface " + call.interface};
   }
   const auto address = address_behind((*link)->name);
-  const auto& told = config.addresses;
-  if (!told.empty() && std::find(told.begin(), told.end(), address) == told.end()) {
+  const auto& expected = config.addresses;
+  if (!expected.empty() && std::find(expected.begin(), expected.end(), address) == expected.end()) {
     return Error{Code::refused, "the container's address has changed to " + address->to_string()};
   }
   return {};

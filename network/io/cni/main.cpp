@@ -1,6 +1,6 @@
-// muster-cni: attaches containers to muster's networks, for runtimes that speak CNI. It is started
-// once for each container, as root, and reads all that it has to know from files (node_file.hpp):
-// the daemon may be down. It answers on its standard output, errors too.
+// muster-cni, the CNI plugin for overlay networks. The runtime runs it as root for each container.
+// It reads its settings from files (node_file.hpp), so it works while the daemon is stopped, and
+// writes results and errors to standard output.
 
 #include <array>
 #include <cerrno>
@@ -29,7 +29,7 @@ std::string read_input() {
   }
 }
 
-void say(const std::string& text) {
+void write_output(const std::string& text) {
   std::size_t written = 0;
   while (written < text.size()) {
     const ssize_t size = ::write(STDOUT_FILENO, text.data() + written, text.size() - written);
@@ -39,8 +39,8 @@ void say(const std::string& text) {
   }
 }
 
-int refuse(const Error& error, std::string_view version) {
-  say(encode(error, version));
+int report_error(const Error& error, std::string_view version) {
+  write_output(encode(error, version));
   return 1;
 }
 
@@ -64,31 +64,32 @@ int run() {
   auto config = decode_config(input);
   const std::string version{config ? config->version : *std::rbegin(kVersions)};
   if (command == "VERSION") {
-    say(encode_versions(version));
+    write_output(encode_versions(version));
     return 0;
   }
   if (command != "ADD" && command != "DEL" && command != "CHECK") {
-    return refuse({Code::environment,
-                   "CNI_COMMAND: expected ADD, DEL, CHECK or VERSION; muster-cni is a CNI plugin "
-                   "and is run by the container runtime (see docs/networks.md)"},
-                  version);
+    return report_error(
+        {Code::environment,
+         "CNI_COMMAND: expected ADD, DEL, CHECK or VERSION; muster-cni is a CNI plugin "
+         "and is run by the container runtime (see docs/networks.md)"},
+        version);
   }
   const auto call = read_call(command);
-  if (!call) return refuse(call.error(), version);
+  if (!call) return report_error(call.error(), version);
   if (command == "DEL") {
-    // A container that cannot be detached is never cleaned up: what can be done is done, whatever
-    // has become of its configuration.
+    // A failed DEL keeps the runtime from destroying the container, so an invalid configuration is
+    // tolerated.
     const auto done = detach(*call, config ? *config : Config{});
-    return done ? 0 : refuse(done.error(), version);
+    return done ? 0 : report_error(done.error(), version);
   }
-  if (!config) return refuse(config.error(), version);
+  if (!config) return report_error(config.error(), version);
   if (command == "CHECK") {
     const auto done = check(*call, *config);
-    return done ? 0 : refuse(done.error(), version);
+    return done ? 0 : report_error(done.error(), version);
   }
   const auto attached = attach(*call, *config);
-  if (!attached) return refuse(attached.error(), version);
-  say(encode(*attached, version));
+  if (!attached) return report_error(attached.error(), version);
+  write_output(encode(*attached, version));
   return 0;
 }
 
@@ -97,5 +98,5 @@ int run() {
 
 int main() {
   const int status = muster::network::cni::run();
-  ::_exit(status);  // the kernel frees all that there is, and faster
+  ::_exit(status);  // skips destructors, which only add latency
 }

@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::size_t kMaxAliasText = 255;
 
-std::string why() {
+std::string errno_message() {
   return ErrorCode{errno, boost::system::system_category()}.message();
 }
 
@@ -31,26 +31,26 @@ Error failure(Code code, std::string what, const ErrorCode& error, const std::st
 std::string alias_of(const Call& call) {
   std::string alias = call.container + ' ' + call.interface;
   if (alias.size() <= kMaxAliasText) return alias;
-  // Containers in containers in containers.
+  // The IDs of deeply nested containers exceed the kernel's limit.
   constexpr std::string_view kDigits = "0123456789abcdef";
   std::string digest = "sha1 ";
-  for (const std::uint8_t octet : sha1(alias)) {
-    digest += kDigits[octet >> 4];
-    digest += kDigits[octet & 15];
+  for (const std::uint8_t byte : sha1(alias)) {
+    digest += kDigits[byte >> 4];
+    digest += kDigits[byte & 15];
   }
   return digest;
 }
 
 Result<Sandbox, std::string> Sandbox::open(const std::string& path) {
-  // Not blocking: a path can name anything.
+  // O_NONBLOCK, because the path could be a FIFO or a device.
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-  if (fd < 0) return why();
+  if (fd < 0) return errno_message();
   Sandbox sandbox{fd};
-  struct stat theirs {};
+  struct stat target {};
   struct stat own {};
-  if (::fstat(fd, &theirs) != 0 || ::stat("/proc/self/ns/net", &own) != 0) return why();
-  if (theirs.st_dev != own.st_dev) return std::string{"the path no longer refers to a namespace"};
-  if (theirs.st_ino == own.st_ino)
+  if (::fstat(fd, &target) != 0 || ::stat("/proc/self/ns/net", &own) != 0) return errno_message();
+  if (target.st_dev != own.st_dev) return std::string{"the path no longer refers to a namespace"};
+  if (target.st_ino == own.st_ino)
     return std::string{"the path refers to the host's network namespace"};
   return sandbox;
 }
@@ -68,9 +68,9 @@ Result<std::optional<links::Link>> find_link(netlink::Socket& routes, const Call
   using Found = std::optional<links::Link>;
   auto all = links::veths(routes);
   if (!all) return all.error();
-  const auto pick = [&all](auto fits) {
+  const auto pick = [&all](auto matches) {
     const auto at = std::find_if(all->begin(), all->end(), [&](const links::Link& link) {
-      return address_behind(link.name) && fits(link);
+      return address_behind(link.name) && matches(link);
     });
     return at == all->end() ? Found{} : Found{std::move(*at)};
   };

@@ -1,6 +1,6 @@
 #pragma once
 
-// What all commands of muster-cni begin with.
+// Helpers shared by the CNI operations.
 
 #include <optional>
 #include <string>
@@ -17,20 +17,21 @@ namespace muster::network::cni {
 
 Error failure(Code code, std::string what, const ErrorCode& error, const std::string& detail = {});
 
-/// By which an interface's container is found again: it stands in `ip link` as the alias.
+/// Returns the interface alias that identifies the attachment, as shown by `ip link`.
 std::string alias_of(const Call& call);
 
 /// The network namespace of a container.
 class Sandbox {
  public:
-  /// Error: for people; it may be gone.
+  /// The error is a message for the user.
   static Result<Sandbox, std::string> open(const std::string& path);
   Sandbox(Sandbox&& other) noexcept : fd_{std::exchange(other.fd_, -1)} {}
   Sandbox& operator=(Sandbox&&) = delete;
   ~Sandbox();
 
   int fd() const noexcept { return fd_; }
-  /// A socket inside. The process stays there, which does not touch sockets it already has.
+  /// Moves the process into the namespace and opens a socket there. Existing sockets are
+  /// unaffected.
   Result<netlink::Socket> enter() const;
 
  private:
@@ -38,8 +39,8 @@ class Sandbox {
   int fd_;
 };
 
-/// The node's interface of an attachment. Looks inside the container, too, where a plugin was
-/// killed before it could give the interface its alias. Nothing: there is none.
+/// Returns the node's interface of an attachment, if any. Also looks inside the container, in case
+/// the plugin was killed before it set the alias.
 Result<std::optional<links::Link>> find_link(netlink::Socket& routes, const Call& call);
 
 }  // namespace muster::network::cni
