@@ -4,11 +4,14 @@
 #include <fstream>
 #include <system_error>
 
+#include <boost/json/serialize.hpp>
+
 #include "base/json_text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/system_files.hpp"
 #include "network/core/addresses.hpp"
+#include "network/core/members.hpp"
 #include "network/core/node_file.hpp"
 
 namespace muster::cli {
@@ -16,7 +19,7 @@ namespace {
 
 namespace files = std::filesystem;
 
-constexpr std::string_view kType = R"("type": "muster-cni")";
+constexpr const char* kPluginType = "muster-cni";
 constexpr const char* kSysctlFile = "etc/sysctl.d/60-muster-network.conf";
 constexpr const char* kForward4 = "net/ipv4/ip_forward";
 constexpr const char* kForward6 = "net/ipv6/conf/all/forwarding";
@@ -25,16 +28,80 @@ files::path under_root(const files::path& root, const files::path& path) {
   return root / path.relative_path();
 }
 
-std::string cni_file(const NetworkOptions& options, const std::string& name) {
+std::string node_file_directory(const NetworkOptions& options) {
+  return options.state / network::kFolder;
+}
+
+/// Returns the text that network_install() writes for a network whose node.json is in `folder`.
+std::string cni_file(const std::string& name, const std::string& folder) {
   std::string out = "{\"name\": ";
   append_json_string(out, name);
-  out.append(", ").append(kType);
-  const std::string folder = options.state / network::kFolder;
+  out += ", \"type\": ";
+  append_json_string(out, kPluginType);
   if (folder != network::kDefaultFolder) {
     out += ", \"folder\": ";
     append_json_string(out, folder);
   }
   return out + "}\n";
+}
+
+/// A file that configures muster-cni in the form that Mesos reads, as opposed to a plugin list.
+struct CniFile {
+  files::path path;
+  std::string name;
+  std::string folder;
+  boost::json::object content;
+  bool is_generated = false;  // exactly as network_install() wrote it
+};
+
+std::optional<CniFile> read_cni_file(const files::path& path) {
+  std::error_code ignored;
+  if (!files::is_regular_file(path, ignored)) return std::nullopt;
+  const std::string text = read_text_file(path).value_or("");
+  const auto object = network::parse_object(text);
+  if (!object) return std::nullopt;
+  const auto string_at = [&object](std::string_view key, std::string_view fallback) {
+    const boost::json::value* value = object->if_contains(key);
+    const bool is_set = value != nullptr && value->is_string();
+    return std::string{is_set ? std::string_view{value->get_string()} : fallback};
+  };
+  if (string_at("type", "") != kPluginType) return std::nullopt;
+  CniFile file{path, string_at("name", ""), string_at("folder", network::kDefaultFolder), *object};
+  file.is_generated =
+      path.filename() == file.name + ".json" && text == cni_file(file.name, file.folder);
+  return file;
+}
+
+std::vector<CniFile> read_cni_files(const NetworkOptions& options) {
+  std::vector<CniFile> all;
+  std::error_code ignored;
+  for (const auto& entry :
+       files::directory_iterator{under_root(options.root, options.folder), ignored}) {
+    if (auto file = read_cni_file(entry.path())) all.push_back(*std::move(file));
+  }
+  std::ranges::sort(all, {}, &CniFile::path);
+  return all;
+}
+
+/// Writes a network's configuration. An operator's file for the network keeps its other keys.
+int write_cni_file(const NetworkOptions& options, const std::string& name) {
+  const std::string folder = node_file_directory(options);
+  files::path path = under_root(options.root, options.folder) / (name + ".json");
+  std::string text = cni_file(name, folder);
+  std::vector<CniFile> all = read_cni_files(options);
+  if (const auto existing = std::ranges::find(all, name, &CniFile::name); existing != all.end()) {
+    if (existing->folder == folder) return kGood;
+    path = existing->path;
+    existing->content["folder"] = folder;
+    if (!existing->is_generated) text = boost::json::serialize(existing->content) + '\n';
+  } else if (!read_text_file(path).value_or("").empty()) {
+    return complain("cannot write " + path.string() +
+                    ": the file exists and is not a valid muster-cni configuration for network " +
+                    name + "; correct or delete it");
+  }
+  if (!place_text_file(path, text)) return not_written(path);
+  print("wrote " + path.string() + '\n');
+  return kGood;
 }
 
 /// Returns the plugin directory of this binary's package or build tree.
@@ -47,18 +114,19 @@ files::path find_plugins() {
   return "/usr/libexec/cni";
 }
 
-/// Removes muster's CNI configuration files, except for the networks in `kept`.
+/// Removes the files that network_install() generated, except for the networks in `kept`.
 int remove_files(const NetworkOptions& options, const std::vector<std::string>& kept) {
-  std::error_code error;
-  for (const auto& entry :
-       files::directory_iterator{under_root(options.root, options.folder), error}) {
-    const bool ours = read_text_file(entry.path()).value_or("").find(kType) != std::string::npos;
-    const bool keep = std::find(kept.begin(), kept.end(), entry.path().stem()) != kept.end();
-    if (!ours || keep) continue;
-    if (!files::remove(entry.path(), error)) {
-      return complain("cannot remove " + entry.path().string() + ": " + error.message());
+  for (const CniFile& file : read_cni_files(options)) {
+    if (std::ranges::find(kept, file.name) != kept.end()) continue;
+    if (!file.is_generated) {
+      print("kept " + file.path.string() +
+            " because it was written or edited manually; delete it if you no longer need it\n");
+      continue;
     }
-    print("removed " + entry.path().string() + '\n');
+    if (std::error_code error; !files::remove(file.path, error)) {
+      return complain("cannot remove " + file.path.string() + ": " + error.message());
+    }
+    print("removed " + file.path.string() + '\n');
   }
   return kGood;
 }
@@ -127,11 +195,7 @@ int network_install(const NetworkOptions& options) {
   }
   if (const int done = remove_files(options, options.names); done != kGood) return done;
   for (const std::string& name : options.names) {
-    const files::path path = under_root(options.root, options.folder) / (name + ".json");
-    const std::string text = cni_file(options, name);
-    if (read_text_file(path) == text) continue;
-    if (!place_text_file(path, text)) return not_written(path);
-    print("wrote " + path.string() + '\n');
+    if (const int done = write_cni_file(options, name); done != kGood) return done;
   }
   if (const int done = enable_forwarding(options); done != kGood) return done;
   const files::path plugins = options.plugins.empty() ? find_plugins() : options.plugins;
@@ -157,8 +221,10 @@ std::vector<std::string> network_gaps(const NetworkOptions& options) {
                    " does not exist (ignore this if the Mesos agent uses another directory)");
     return gaps;
   }
+  const std::vector<CniFile> all = read_cni_files(options);
   for (const std::string& name : options.names) {
-    if (read_text_file(folder / (name + ".json")) == cni_file(options, name)) continue;
+    const auto file = std::ranges::find(all, name, &CniFile::name);
+    if (file != all.end() && file->folder == node_file_directory(options)) continue;
     gaps.push_back("no current CNI configuration for network " + name + " in " +
                    options.folder.string() +
                    " (ignore this if the Mesos agent uses another directory)");

@@ -63,5 +63,33 @@ TEST_CASE(
   CHECK(fs::exists(root / "etc/muster/cni/other.json"));
 }
 
+TEST_CASE("network install: files that an operator wrote or edited are preserved") {
+  const testing::TestFolder folder;
+  const fs::path directory = folder.path() / "etc/muster/cni";
+  place_text_file(folder.path() / "proc/sys/net/ipv4/ip_forward", "1\n");
+  const std::string list = R"({"name": "dcos", "plugins": [{"type": "muster-cni"}]})";
+  const std::string edited = R"({"name": "dcos", "type": "muster-cni", "dns": {"search": ["a"]}})";
+  place_text_file(directory / "87-dcos.conflist", list);
+  place_text_file(directory / "dcos.json", edited);
+  NetworkOptions options{.names = {"dcos"}, .root = folder.path()};
+  CHECK(network_gaps(options).empty());
+  CHECK(network_install(options) == kGood);
+  CHECK(read_text_file(directory / "dcos.json") == edited);
+
+  options.state = "/srv/muster";
+  CHECK(network_install(options) == kGood);
+  CHECK(network_remove(options) == kGood);
+  CHECK(read_text_file(directory / "87-dcos.conflist") == list);
+  CHECK(read_text_file(directory / "dcos.json") ==
+        R"({"name":"dcos","type":"muster-cni","dns":{"search":["a"]},)"
+        R"("folder":"/srv/muster/network"})"
+        "\n");
+
+  const std::string foreign = R"({"name": "dcos", "type": "bridge"})";
+  place_text_file(directory / "dcos.json", foreign);
+  CHECK(network_install(options) == kFailed);
+  CHECK(read_text_file(directory / "dcos.json") == foreign);
+}
+
 }  // namespace
 }  // namespace muster::cli
