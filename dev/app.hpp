@@ -32,6 +32,7 @@ struct AppPort {
   std::optional<std::string> name;
   std::vector<std::string> protocols{"tcp"};  // "udp,tcp" is two
   std::vector<Label> labels;
+  std::string network_name = {};  // the first of `networkNames`; empty: the app's first network
   friend bool operator==(const AppPort&, const AppPort&) = default;
 };
 
@@ -76,6 +77,7 @@ struct App {
   unsigned gpus = 0;
   NetworkMode network = NetworkMode::host;
   std::string network_name;
+  std::vector<std::string> further_networks;  // for eth1, eth2 and so on
   std::vector<AppPort> ports;
   std::vector<Label> labels;
   std::optional<AppContainer> container;

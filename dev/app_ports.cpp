@@ -14,14 +14,27 @@ std::optional<JsonPlace> inner(const std::optional<JsonPlace>& outer, std::strin
   return outer ? outer->find_filled(key) : std::nullopt;
 }
 
+void read_further_network(const JsonPlace& app, const JsonPlace& item, App& into) {
+  item.only({"mode", "name"}, {"labels"});
+  const auto mode = item.find_filled("mode");
+  const auto name = item.find_filled("name");
+  if (into.network != NetworkMode::container || (mode && mode->text() != "container") || !name) {
+    item.fail("several networks require the mode \"container\" and a name for each");
+  }
+  const auto type = inner(app.find("container"), "type");
+  if (type && type->text() == "DOCKER") item.fail("a Docker container can join only one network");
+  const std::string text{name->text()};
+  if (text == into.network_name || std::ranges::count(into.further_networks, text) > 0) {
+    item.fail("the network is listed twice");
+  }
+  into.further_networks.push_back(text);
+}
+
 /// The form since Marathon 1.5. True if there is one.
 bool read_networks(const JsonPlace& app, App& into) {
   const auto networks = app.find_filled("networks");
   if (!networks) return false;
   const std::vector<JsonPlace> items = networks->items();
-  if (items.size() > 1) {
-    items[1].fail("more than one network per app is not supported by muster-dev");
-  }
   items[0].only({"mode", "name"}, {"labels"});
   const auto mode = items[0].find_filled("mode");
   const std::string_view word =
@@ -30,6 +43,7 @@ bool read_networks(const JsonPlace& app, App& into) {
                  : word == "container" ? NetworkMode::container
                                        : NetworkMode::bridge;
   if (const auto name = items[0].find_filled("name")) into.network_name = name->text();
+  for (std::size_t i = 1; i < items.size(); ++i) read_further_network(app, items[i], into);
   return true;
 }
 
@@ -73,7 +87,7 @@ AppPort port_definition(const JsonPlace& place, bool require_ports) {
 
 /// `number` is the container port's key.
 AppPort port_mapping(const JsonPlace& place, NetworkMode network, std::string_view number) {
-  place.only({number, "hostPort", "servicePort", "protocol", "name", "labels"}, {"networkNames"});
+  place.only({number, "hostPort", "servicePort", "protocol", "name", "labels", "networkNames"});
   AppPort out;
   out.container_port = std::uint16_t{0};
   if (const auto port = place.find(number)) out.container_port = port->port();
@@ -84,6 +98,9 @@ AppPort port_mapping(const JsonPlace& place, NetworkMode network, std::string_vi
     if (const std::uint16_t fixed = port->port(); fixed != 0) out.fixed_host_port = fixed;
   }
   if (const auto port = place.find("servicePort")) out.service_port = port->port();
+  if (const auto names = place.find_filled("networkNames")) {
+    out.network_name = names->items().front().text();
+  }
   read_port(place, out);
   return out;
 }

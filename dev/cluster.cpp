@@ -94,6 +94,7 @@ int Cluster::run() {
                        .marathon_credentials = options_.marathon_credentials,
                        .source = options_.source,
                        .networks = cni_->networks(),
+                       .allow_marathon = has_marathon_checks(options_.apps, cni_->networks()),
                        .path = options_.path,
                        .report = report});
   launcher_ = std::make_unique<Launcher>(Launcher::Context{.executor = io_.get_executor(),

@@ -3,6 +3,7 @@
 #include <string>
 #include <vector>
 
+#include "base/result.hpp"
 #include "dev/node.hpp"
 #include "dev/own_networks.hpp"
 
@@ -13,9 +14,8 @@ class Cni {
  public:
   struct Container {
     std::string id;
-    std::string network;
-    std::vector<PortForward> forwards;
-    std::string sandbox;  // path of its network namespace
+    std::vector<MesosNetwork> networks;  // for eth0, eth1 and so on
+    std::string sandbox;                 // path of its network namespace
   };
 
   /// If `program` is empty, there is no plugin and therefore no overlay network.
@@ -26,12 +26,15 @@ class Cni {
   const std::vector<std::string>& networks() const noexcept { return networks_; }
   bool attaches(const App& app) const { return is_in(app, networks_); }
 
-  CniAnswer add(const Node& node, const Container& container) const;
+  /// Returns the result for each network, or the plugin's message after detaching all networks.
+  Result<std::vector<CniAnswer>, std::string> add(const Node& node,
+                                                  const Container& container) const;
   /// Returns an error message, or an empty string on success.
   std::string remove(const Node& node, const Container& container) const;
 
  private:
-  Said run(const char* command, const Node& node, const Container& container) const;
+  Said run(const char* command, const Node& node, const Container& container,
+           std::size_t network) const;
 
   std::string program_;
   std::vector<std::string> networks_;

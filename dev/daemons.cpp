@@ -58,7 +58,8 @@ std::string daemon_config(unsigned node, const Daemons::Context& context) {
                            "[gossip]\nkey_file = \"/run/muster-dev/gossip.key\"\n" +
                            join + "[state]\ndirectory = \"/run/muster-dev/state\"\n" +
                            (context.marathon ? marathon_section(context.marathon_credentials) : "");
-  return merge_toml(ours + network_sections(context.networks, has_ipv6()), context.extra_config);
+  return merge_toml(ours + network_sections(context.networks, has_ipv6(), context.allow_marathon),
+                    context.extra_config);
 }
 
 void Daemons::start_all() {

@@ -22,6 +22,7 @@ class Daemons {
     std::string marathon_credentials;
     std::string source;                 // `mesos.source`
     std::vector<std::string> networks;  // of containers
+    bool allow_marathon = false;        // see network_sections()
     std::string path;
     std::function<void(std::string)> report;
   };

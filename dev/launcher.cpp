@@ -153,10 +153,11 @@ std::optional<Placement> Launcher::place(const Slot& slot) {
 }
 
 Cni::Container Launcher::container_of(const App& app, const Task& task) {
-  return {.id = task.container_id,
-          .network = app.network_name,
-          .forwards = mesos_task(app, task.at, "", "").container->forwards,
-          .sandbox = path_of(task.container)};
+  MesosContainer info = *mesos_task(app, task.at, "", "").container;
+  std::vector<MesosNetwork> networks = std::move(info.further_networks);
+  networks.insert(networks.begin(), {{}, app.network_name, std::move(info.forwards)});
+  return {
+      .id = task.container_id, .networks = std::move(networks), .sandbox = path_of(task.container)};
 }
 
 std::string Launcher::attach(const App& app, Task& task) {
@@ -164,11 +165,16 @@ std::string Launcher::attach(const App& app, Task& task) {
   const Node& node = node_of(task);
   try {
     task.container = make_network_namespace();
-    CniAnswer answer = context_.cni.add(node, container_of(app, task));
-    if (!answer.error.empty()) return answer.error;
-    task.at.v4 = std::move(answer.v4);
-    task.at.v6 = std::move(answer.v6);
-    // As if a muster ran where Marathon does, which checks apps from there.
+    const auto results = context_.cni.add(node, container_of(app, task));
+    if (!results) return results.error();
+    task.at.v4 = results->front().v4;
+    task.at.v6 = results->front().v6;
+    for (auto result = results->begin() + 1; result != results->end(); ++result) {
+      auto& addresses = task.at.further_addresses.emplace_back(1, result->v4);
+      if (!result->v6.empty()) addresses.push_back(result->v6);
+    }
+    task.resolv_conf = container_resolv_conf(*results);
+    // For Marathon's health checks, which network_sections() allows.
     run_tool({"ip", "route", "replace", task.at.v4, "via", node_address(node.number)}, "",
              {.net = context_.master_net});
   } catch (const std::exception& error) {
@@ -199,6 +205,8 @@ void Launcher::prepare(Slot& slot, Task made) {
   context_.marathon.launch(slot.app->id, task.id, node.agent_id, task.at, wall_now());
   context_.master.add_task(mesos_task(*slot.app, task.at, task.id, node.agent_id));
   context_.publish();
+  if (!task.resolv_conf.empty())
+    task.mounts = node.mount_resolv_conf(task.sandbox, task.resolv_conf);
   if (task.at.container_host == 0) return;
   task.container = node.add_container(task.at.container_host);
   const MesosNetwork network = mesos_networks(*slot.app, task.at, true).front();
@@ -352,6 +360,7 @@ int Launcher::net_of(const Task& task) {
 Entry Launcher::entry_of(const Task& task) {
   Entry entry = node_of(task).spaces.entry();
   entry.net = net_of(task);
+  if (task.mounts) entry.mount = task.mounts.get();
   return entry;
 }
 

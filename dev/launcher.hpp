@@ -89,7 +89,9 @@ class Launcher {
     std::string sandbox;
     std::string container_id;
     std::vector<std::string> environment;
-    Fd container;  // its own network namespace, if any
+    Fd container;             // its own network namespace, if any
+    std::string resolv_conf;  // from the CNI results; empty: the node's
+    Fd mounts;                // its own mount namespace, if it has a resolv_conf
     int pid = 0;
     MesosState state = MesosState::staging;
     std::optional<bool> healthy;  // by Mesos' own check

@@ -16,6 +16,9 @@ void networks(JsonWriter& out, const App& app) {
   out.text("mode", app.network == NetworkMode::host     ? "host"
                    : app.network == NetworkMode::bridge ? "container/bridge"
                                                         : "container");
+  for (const std::string& name : app.further_networks) {
+    out.end_object().begin_object().text("name", name).text("mode", "container");
+  }
   out.end_object().end_array();
 }
 
@@ -30,6 +33,9 @@ void app_mappings(JsonWriter& out, const App& app) {
     if (port.wants_host_port) out.integer("hostPort", port.fixed_host_port.value_or(0));
     label_object(out, "labels", port.labels);
     if (port.name) out.text("name", *port.name);
+    if (!port.network_name.empty()) {
+      out.begin_array("networkNames").text(port.network_name).end_array();
+    }
     out.text("protocol", protocol_of(port)).integer("servicePort", port.service_port).end_object();
   }
   out.end_array();

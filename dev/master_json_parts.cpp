@@ -135,6 +135,10 @@ void container(JsonWriter& out, const MesosContainer& has) {
   } else if (!has.network_name.empty()) {
     out.begin_array("network_infos").begin_object().text("name", has.network_name);
     port_mappings(out, has.forwards);
+    for (const MesosNetwork& network : has.further_networks) {
+      out.end_object().begin_object().text("name", network.name);
+      port_mappings(out, network.forwards);
+    }
     out.end_object().end_array();
   }
   out.end_object();

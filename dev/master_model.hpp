@@ -47,6 +47,7 @@ struct MesosContainer {
   std::string image;         // of a Docker container
   std::string network_name;  // of a Mesos container; for Docker "BRIDGE" or "USER"
   std::vector<PortForward> forwards;
+  std::vector<MesosNetwork> further_networks = {};  // without addresses
 };
 
 struct MesosPort {

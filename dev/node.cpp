@@ -110,6 +110,19 @@ Fd Node::add_container(unsigned host) const {
   return net;
 }
 
+Fd Node::mount_resolv_conf(const std::string& directory, const std::string& text) const {
+  const auto prepare = [&] {
+    if (::setns(spaces.mount.get(), CLONE_NEWNS) != 0 || ::unshare(CLONE_NEWNS) != 0) {
+      throw std::system_error{errno, std::generic_category(), "cannot copy the node's mounts"};
+    }
+    if (!fs::exists("/etc/resolv.conf")) return;  // creating it would change the host's /etc
+    const std::string file = directory + "/.resolv.conf";
+    write_file(file, text);
+    mount_or_throw(file.c_str(), "/etc/resolv.conf", nullptr, MS_BIND, nullptr);
+  };
+  return make_namespaces(prepare).mount;
+}
+
 std::optional<unsigned> Node::take_container() {
   for (unsigned host = kFirstContainer; host <= kLastContainer; ++host) {
     if (containers.insert(host).second) return host;

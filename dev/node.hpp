@@ -33,6 +33,9 @@ struct Node {
 
   /// A network namespace behind this node, addressed and connected.
   Fd add_container(unsigned host) const;
+  /// Returns a copy of the node's mount namespace in which /etc/resolv.conf contains `text`. The
+  /// file is stored in `directory`, a path on the node.
+  Fd mount_resolv_conf(const std::string& directory, const std::string& text) const;
   /// The lowest free address for a container, or nothing.
   std::optional<unsigned> take_container();
   /// Makes the kernel's forwarding what host_ports says.

@@ -14,11 +14,18 @@ namespace {
 // Marathon draws any that nothing else in the container uses; each container has its own.
 constexpr std::uint16_t kFirstChosenPort = 20000;
 
-std::vector<PortForward> forwards(const App& app, const Placement& at) {
+const std::string& network_of(const App& app, const AppPort& port) {
+  const auto further = std::ranges::find(app.further_networks, port.network_name);
+  return further == app.further_networks.end() ? app.network_name : *further;
+}
+
+std::vector<PortForward> forwards(const App& app, const Placement& at, const std::string& network) {
   const std::vector<std::uint16_t> inner = inner_ports(app, at);
   std::vector<PortForward> out;
   for (std::size_t i = 0; i < app.ports.size(); ++i) {
-    if (!at.host_ports[i]) continue;
+    // On the node's bridge, the first network stands in for all of them.
+    const bool elsewhere = at.container_host == 0 && network_of(app, app.ports[i]) != network;
+    if (!at.host_ports[i] || elsewhere) continue;
     for (const std::string& protocol : app.ports[i].protocols) {
       out.push_back(
           {.host_port = *at.host_ports[i], .container_port = inner[i], .protocol = protocol});
@@ -35,7 +42,7 @@ std::vector<MesosPort> discovery_ports(const App& app, const Placement& at) {
     if (app.network != NetworkMode::host) {
       labels.push_back({.key = "network-scope", .value = at.host_ports[i] ? "host" : "container"});
       if (!at.host_ports[i] && app.network == NetworkMode::container) {
-        labels.push_back({.key = "network-name", .value = app.network_name});
+        labels.push_back({.key = "network-name", .value = network_of(app, port)});
       }
     }
     for (const std::string& protocol : port.protocols) {
@@ -133,7 +140,11 @@ MesosTask mesos_task(const App& app, const Placement& at, std::string task_id,
       box.network_name = !box.docker                          ? app.network_name
                          : app.network == NetworkMode::bridge ? "BRIDGE"
                                                               : "USER";
-      box.forwards = forwards(app, at);
+      box.forwards = forwards(app, at, app.network_name);
+      for (const std::string& name : app.further_networks) {
+        if (at.container_host != 0) break;
+        box.further_networks.push_back({{}, name, forwards(app, at, name)});
+      }
     }
     out.container = std::move(box);
   }
@@ -169,8 +180,13 @@ std::vector<MesosNetwork> mesos_networks(const App& app, const Placement& at, bo
   } else if (!at.v6.empty()) {
     addresses.push_back(at.v6);
   }
-  return {
-      {.addresses = std::move(addresses), .name = app.network_name, .forwards = forwards(app, at)}};
+  std::vector<MesosNetwork> networks{
+      {std::move(addresses), app.network_name, forwards(app, at, app.network_name)}};
+  for (std::size_t i = 0; i < at.further_addresses.size(); ++i) {
+    const std::string& name = app.further_networks[i];
+    networks.push_back({at.further_addresses[i], name, forwards(app, at, name)});
+  }
+  return networks;
 }
 
 std::vector<std::string> task_argv(const App& app, const Placement& at) {

@@ -20,6 +20,8 @@ struct Placement {
   /// What muster-cni gave the container, IPv6 with its prefix length; empty: nothing.
   std::string v4 = {};
   std::string v6 = {};
+  /// The addresses in each of App::further_networks, in the same form.
+  std::vector<std::vector<std::string>> further_addresses = {};
 };
 
 /// The container's own IPv4 address; empty with host networking.

@@ -197,8 +197,7 @@ TEST_CASE("every field without effect is named") {
   muster::testing::check_golden("dev-app-notices", notices);
   const AppFile bridged = app(R"("networks": [{"mode": "container/bridge", "labels": {"a": "b"}}],
     "container": {"portMappings": [{"servicePort": 80, "networkNames": ["a"]}]})");
-  CHECK(notice_paths(bridged) ==
-        Notices{"/networks/0/labels", "/container/portMappings/0/networkNames"});
+  CHECK(notice_paths(bridged) == Notices{"/networks/0/labels"});
 }
 
 TEST_CASE("notices of many apps that say the same are one") {

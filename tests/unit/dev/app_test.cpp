@@ -55,7 +55,7 @@ TEST_CASE("what is wrong in an app definition is named with its place") {
        "/portDefinitions/0/labels/VIP_0"},
       {"a label without one", R"({"id":"/a","cmd":"x","labels":{"k":null}})", "/labels"},
       {"a slash in a key", R"({"id":"/a","cmd":"x","labels":{"a/b":1}})", "/labels/a~1b"},
-      {"two networks", R"({"id":"/a","cmd":"x","networks":[{"name":"a"},{"name":"b"}]})",
+      {"two networks", R"({"id":"/a","cmd":"x","networks":[{"name":"a"},{"mode":"host"}]})",
        "/networks/1"},
       {"no network", R"({"id":"/a","container":{"docker":{"image":"i","network":"NONE"}}})",
        "/container/docker/network"},
