@@ -148,6 +148,14 @@ struct Config {
     std::uint16_t port = 64000;  // UDP, between nodes
     std::string adopt;           // where DC/OS's masters tell of their overlay; empty: nowhere
     std::vector<ContainerNetwork> all;
+    /// The settings of a network that may differ between nodes.
+    struct Local {
+      std::vector<Prefix> allow_from;
+      std::vector<Prefix> no_masquerade;
+      std::optional<std::vector<std::string>> dns_search;  // unset: the node's search domains
+      friend bool operator==(const Local&, const Local&) = default;
+    };
+    std::map<std::string, Local> local;  // by network name
     friend bool operator==(const Networks&, const Networks&) = default;
   };
   struct Metrics {

@@ -36,6 +36,38 @@ bool is_overlay_state(std::string_view text) {
   return http::Url::parse(text).has_value();
 }
 
+std::vector<Prefix> read_ranges(Section& network, std::string_view key) {
+  std::vector<Prefix> ranges;
+  network.each_text(key, "addresses or networks like \"10.0.0.0/8\"", {""},
+                    [&](const std::string& text) {
+                      const auto range = Prefix::parse(text);
+                      if (range) ranges.push_back(*range);
+                      return range ? Verdict{true} : reject_subnet(text, "10.0.0.0/8");
+                    });
+  if (ranges.size() > network::kMaxRanges) {
+    network.refuse(key, "expected at most " + std::to_string(network::kMaxRanges) + " ranges");
+  }
+  return ranges;
+}
+
+Config::Networks::Local read_local_settings(Section& network) {
+  Config::Networks::Local out{.allow_from = read_ranges(network, "allow_from"),
+                              .no_masquerade = read_ranges(network, "no_masquerade"),
+                              .dns_search = {}};
+  std::vector<std::string> search;
+  network.each_text("dns_search", "domain names like \"marathon.mesos\"", {""},
+                    [&search](const std::string& text) {
+                      search.push_back(text);
+                      return is_zone_name(text);
+                    });
+  if (search.size() > network::kMaxResolverWords) {
+    network.refuse("dns_search",
+                   "expected at most " + std::to_string(network::kMaxResolverWords) + " domains");
+  }
+  if (network.has("dns_search")) out.dns_search = std::move(search);
+  return out;
+}
+
 void read_one(Section network, Section& items, const std::string& name, Config::Networks& out) {
   if (!network::is_network_name(name) || name.size() > cluster::kMaxNetworkName ||
       std::ranges::find(kTaken, name) != kTaken.end()) {
@@ -59,6 +91,7 @@ void read_one(Section network, Section& items, const std::string& name, Config::
                    });
   bool docker = false;
   network.boolean("docker", docker, {""});
+  out.local[name] = read_local_settings(network);
   network.finish();
   if (!subnet) network.refuse("subnet is missing; add one like subnet = \"9.0.0.0/8\"");
   if (out.all.size() >= cluster::kMaxNetworks)
@@ -109,7 +142,8 @@ std::vector<Used> used_ranges(const Config& config) {
 void read_networks(Section& root, Config::Networks& out) {
   root.map("network",
            {"[Overlay networks](networks.md): one `[network.NAME]` each, with `subnet` and "
-            "optional `subnet6` and `docker`. `port` (64000) is the tunnel's UDP port; `adopt` is "
+            "optional `subnet6`, `docker`, `allow_from`, `no_masquerade` and `dns_search`. "
+            "`port` (64000) is the tunnel's UDP port; `adopt` is "
             "the DC/OS overlay state URL",
             {},
             true},

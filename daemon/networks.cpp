@@ -226,7 +226,8 @@ const std::map<std::string, std::string>& Networks::decide(
     known_ = subnets_.all();
     saved_ = false;
   }
-  if (told || given || link_mtu_ != mtu_before || !disk_trouble_.empty()) {
+  const bool bridges_changed = container_settings_.refresh(*own);
+  if (told || given || bridges_changed || link_mtu_ != mtu_before || !disk_trouble_.empty()) {
     apply();
   } else {
     serve_names();  // the server may have started, or been able to listen, only now
@@ -368,6 +369,7 @@ void Networks::apply() {
                             .folder = {}};
   note_paths(input, wish.plan);
   wish.node = node_file(wish.plan.mtu);
+  container_settings_.add_to(wish.node, config_, subnets_.all(), parts_);
   for (const network::NodeNetwork& network : wish.node.networks) {
     wish.own.insert(wish.own.end(), network.subnets.begin(), network.subnets.end());
     if (network.subnet6) wish.own.push_back(*network.subnet6);

@@ -21,6 +21,7 @@
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/subnets.hpp"
 #include "daemon/config.hpp"
+#include "daemon/container_settings.hpp"
 #include "daemon/network_adoption.hpp"
 #include "daemon/path_watch.hpp"
 #include "network/io/overlay.hpp"
@@ -130,6 +131,7 @@ class Networks {
   prometheus::Registry& registry_;
   ServeNames serve_names_;
   cluster::Subnets subnets_;
+  ContainerSettings container_settings_;
   std::unique_ptr<network::Overlay> overlay_;  // null: nothing was ever wanted
   MemberList members_;
   std::map<IpAddress, cluster::NetworkPart> parts_;  // what living members tell, by address

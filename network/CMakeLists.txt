@@ -1,16 +1,16 @@
 muster_library(network::core
-  HEADERS core/addresses.hpp core/cni.hpp core/container_file.hpp core/dcos_overlay.hpp core/members.hpp core/node_file.hpp core/tunnel_plan.hpp
-  SOURCES core/addresses.cpp core/cni.cpp core/container_file.cpp core/dcos_overlay.cpp core/members.cpp core/node_file.cpp core/tunnel_plan.cpp
+  HEADERS core/address_request.hpp core/addresses.hpp core/cni.hpp core/container_dns.hpp core/container_file.hpp core/dcos_overlay.hpp core/members.hpp core/node_file.hpp core/tunnel_plan.hpp
+  SOURCES core/address_request.cpp core/addresses.cpp core/cni.cpp core/container_dns.cpp core/container_file.cpp core/dcos_overlay.cpp core/members.cpp core/node_file.cpp core/tunnel_plan.cpp
   DEPENDS muster::base Boost::json)
 
 muster_library(network::io
-  HEADERS io/folder.hpp io/links.hpp io/listeners.hpp io/rules.hpp io/rules_schema.hpp
-  SOURCES io/folder.cpp io/links.cpp io/links_apart.cpp io/listeners.cpp io/rules.cpp io/rules_schema.cpp
+  HEADERS io/folder.hpp io/links.hpp io/listeners.hpp io/rule_writer.hpp io/rules.hpp io/rules_schema.hpp io/uplinks.hpp
+  SOURCES io/folder.cpp io/links.cpp io/links_apart.cpp io/listeners.cpp io/rules.cpp io/rules_ports.cpp io/rules_schema.cpp io/uplinks.cpp
   DEPENDS muster::network::core muster::base::netlink)
 
 # Started for each container, so a launch waits for all that it loads: with every library in it, the C library too, it
 # takes half of the time.
-add_executable(muster-cni io/cni/attach.cpp io/cni/detach.cpp io/cni/main.cpp io/cni/node.cpp)
+add_executable(muster-cni io/cni/attach.cpp io/cni/check.cpp io/cni/detach.cpp io/cni/main.cpp io/cni/node.cpp io/cni/resolver.cpp)
 target_include_directories(muster-cni PRIVATE ${PROJECT_SOURCE_DIR})
 set_target_properties(muster-cni PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
 target_link_libraries(muster-cni PRIVATE muster_options)

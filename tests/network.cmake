@@ -1,5 +1,6 @@
 muster_test(network_core_test LABEL unit
-  SOURCES unit/network/cni_test.cpp unit/network/dcos_overlay_test.cpp unit/network/files_test.cpp unit/network/tunnel_plan_test.cpp
+  SOURCES unit/network/address_request_test.cpp unit/network/container_dns_test.cpp
+    unit/network/cni_test.cpp unit/network/dcos_overlay_test.cpp unit/network/files_test.cpp unit/network/tunnel_plan_test.cpp
   DEPENDS muster::network::core)
 muster_fuzzer(network_cni_fuzz muster::network::core)
 muster_fuzzer(network_files_fuzz muster::network::core)
@@ -12,6 +13,15 @@ endforeach()
 muster_script_test("network: muster-cni on one node: storm" PROCESSORS 2 COMMAND ${cni_test} storm 40)
 muster_script_test("network: muster-cni on one node: kills" PROCESSORS 2 COMMAND ${cni_test} kills 160)
 muster_script_test("network: muster-cni on one node: podman" LABELS long COMMAND ${cni_test} podman)
+foreach(case check requests chaining host_ip shared_ports default_route udp_flows dns)
+  muster_script_test("network: CNI specification: ${case}" LABELS e2e asan COMMAND e2e/cni_spec_test.py $<TARGET_FILE:muster-cni> ${case})
+endforeach()
+muster_script_test("network: the previous release's plugin shares files and tables with this one"
+  COMMAND e2e/cni_spec_test.py $<TARGET_FILE:muster-cni> rollback)
+muster_script_test("network: packet rules stop spoofing, leaks and outside hosts" COMMAND e2e/network_guard_test.py ${muster})
+muster_script_test("network: containers with two networks resolve names while their daemon is stopped"
+  COMMAND e2e/container_dns_test.py ${dev_and_muster})
+muster_script_test("network: a saved nftables ruleset loads and carries traffic" COMMAND e2e/saved_ruleset_test.py ${dev_and_muster})
 
 muster_script_test("network: containers reach each other on every host, despite restarts and deleted routes" TIMED TIMEOUT 500
   COMMAND e2e/network_test.py ${muster})

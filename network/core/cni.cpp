@@ -14,6 +14,9 @@ namespace {
 
 constexpr std::size_t kMaxPath = 4096;
 constexpr std::size_t kMaxInterfaceName = 15;
+constexpr std::size_t kMaxRequestedIps = 16;
+constexpr std::size_t kMaxAddressText = 49;  // an IPv6 address with a prefix length
+constexpr std::size_t kMaxDomain = 254;
 /// The first version with `ips` instead of `ip4` and `ip6`, and the first in which `ips` omit the
 /// family.
 constexpr std::string_view kListsAddresses = "0.3.0";
@@ -63,7 +66,10 @@ void decode_ports(const json::array& list, const std::string& name, const PortKe
                   .port = members.port(keys.host),
                   .container_port = members.port(keys.container)};
     if (!keys.address.empty()) port.address = members.maybe_address(keys.address);
-    if (port.address && port.address->is_unspecified()) port.address.reset();
+    if (port.address && port.address->is_unspecified()) {
+      port.family = port.address->family();
+      port.address.reset();
+    }
     for (const Protocol protocol :
          protocols_of(members.maybe_text("protocol", kMaxProtocol), members)) {
       port.protocol = protocol;
@@ -93,6 +99,73 @@ void decode_all_ports(const json::object& object, Config& config, std::string& p
     const auto& list =
         Members{*runtime, "runtimeConfig.", problem}.maybe_list("portMappings", kMaxPorts);
     decode_ports(list, "runtimeConfig.portMappings", kRuntimeKeys, config.ports, problem);
+  }
+}
+
+void decode_request(const json::object& object, const std::string& where, AddressRequest& request,
+                    std::string& problem) {
+  Members members{object, where, problem};
+  for (const json::value& value : members.maybe_list("ips", kMaxRequestedIps)) {
+    if (value.is_string() && request.add_ip(value.get_string())) continue;
+    members.fail("ips", "a list of IP addresses");
+  }
+  const std::string mac = members.maybe_text("mac", kMaxAddressText);
+  if (mac.empty()) return;
+  request.mac = parse_mac_address(mac);
+  if (!request.mac) members.fail("mac", "a unicast MAC address like 02:42:ac:11:00:02");
+}
+
+void decode_all_requests(const json::object& object, AddressRequest& request,
+                         std::string& problem) {
+  if (const auto* info = object_at(object, {"args", "org.apache.mesos", "network_info"})) {
+    Members members{*info, "args.org.apache.mesos.network_info.", problem};
+    for (const json::value& entry : members.maybe_list("ip_addresses", kMaxRequestedIps)) {
+      if (!entry.is_object()) continue;
+      // An entry without `ip_address` accepts any address.
+      Members fields{entry.get_object(), members.where("ip_addresses[]."), problem};
+      const std::string text = fields.maybe_text("ip_address", kMaxAddressText);
+      if (!text.empty() && !request.add_ip(text)) fields.fail("ip_address", "an IP address");
+    }
+  }
+  if (const auto* args = object_at(object, {"args", "cni"})) {
+    decode_request(*args, "args.cni.", request, problem);
+  }
+  if (const auto* runtime = object_at(object, {"runtimeConfig"})) {
+    decode_request(*runtime, "runtimeConfig.", request, problem);
+  }
+}
+
+/// Overwrites the fields of `dns` that the section sets. The `dns` capability uses other keys than
+/// the configuration's `dns` section.
+void decode_dns(Members members, std::string_view servers_key, std::string_view search_key,
+                DnsSettings& dns) {
+  std::vector<IpAddress> servers;
+  for (const json::value& value : members.maybe_list(servers_key, kMaxResolverWords)) {
+    const auto server = value.is_string() ? IpAddress::parse(value.get_string()) : std::nullopt;
+    if (server) servers.push_back(*server);
+    if (!server) members.fail(servers_key, "a list of IP addresses");
+  }
+  if (!servers.empty()) dns.servers = std::move(servers);
+  if (auto search = decode_resolver_words(members, search_key); !search.empty()) {
+    dns.search = std::move(search);
+  }
+  if (auto options = decode_resolver_words(members, "options"); !options.empty()) {
+    dns.options = std::move(options);
+  }
+}
+
+void decode_all_dns(const json::object& object, DnsSettings& dns, std::string& problem) {
+  if (const json::value* section = Members{object, "", problem}.find("dns")) {
+    if (!section->is_object()) return Members{object, "", problem}.fail("dns", "an object");
+    Members members{section->get_object(), "dns.", problem};
+    decode_dns(members, "nameservers", "search", dns);
+    dns.domain = members.maybe_text("domain", kMaxDomain);
+    if (std::ranges::any_of(dns.domain, [](char c) { return c <= ' '; })) {
+      members.fail("domain", "a domain name");
+    }
+  }
+  if (const auto* runtime = object_at(object, {"runtimeConfig", "dns"})) {
+    decode_dns(Members{*runtime, "runtimeConfig.dns.", problem}, "servers", "searches", dns);
   }
 }
 
@@ -136,25 +209,49 @@ std::vector<std::pair<IpAddress, IpAddress>> addresses_of(const Attachment& from
   return out;
 }
 
+/// Returns the list at `key`, and creates it if the previous result has none.
+json::array& list_at(json::object& result, std::string_view key) {
+  json::value& value = result[key];
+  return value.is_array() ? value.get_array() : value.emplace_array();
+}
+
 void list_addresses(const Attachment& from, std::string_view version, json::object& out) {
-  out["interfaces"] = json::array{
-      json::object{{"name", from.node_interface}},
-      json::object{{"name", from.interface}, {"mac", from.mac}, {"sandbox", from.sandbox}}};
-  json::array ips;
-  json::array routes;
+  json::array& interfaces = list_at(out, "interfaces");
+  interfaces.push_back(json::object{{"name", from.node_interface}});
+  interfaces.push_back(
+      json::object{{"name", from.interface}, {"mac", from.mac}, {"sandbox", from.sandbox}});
+  const std::size_t index = interfaces.size() - 1;
   for (const auto& [address, gateway] : addresses_of(from)) {
     json::object ip{
-        {"interface", 1}, {"address", host_prefix(address)}, {"gateway", gateway.to_string()}};
+        {"interface", index}, {"address", host_prefix(address)}, {"gateway", gateway.to_string()}};
     if (version < kOmitsFamily) ip["version"] = address.is_v4() ? "4" : "6";
-    ips.push_back(std::move(ip));
-    routes.push_back(
-        json::object{{"dst", default_destination(address)}, {"gw", gateway.to_string()}});
+    list_at(out, "ips").push_back(std::move(ip));
+    list_at(out, "routes")
+        .push_back(
+            json::object{{"dst", default_destination(address)}, {"gw", gateway.to_string()}});
   }
-  out["ips"] = std::move(ips);
-  out["routes"] = std::move(routes);
+}
+
+/// Appends the settings to those of the previous result, without duplicates.
+void add_dns(const DnsSettings& settings, json::object& out) {
+  json::value& section = out["dns"];
+  json::object& dns = section.is_object() ? section.get_object() : section.emplace_object();
+  const auto append = [&dns](std::string_view key, const std::string& text) {
+    json::array& list = list_at(dns, key);
+    const json::value value(text);
+    if (std::find(list.begin(), list.end(), value) == list.end()) list.push_back(value);
+  };
+  for (const IpAddress& server : settings.servers) append("nameservers", server.to_string());
+  if (!settings.domain.empty()) dns["domain"] = settings.domain;
+  for (const std::string& domain : settings.search) append("search", domain);
+  for (const std::string& option : settings.options) append("options", option);
 }
 
 }  // namespace
+
+bool Config::supports_chaining() const {
+  return version >= kListsAddresses;
+}
 
 Result<Config, Error> decode_config(std::string_view text) {
   const auto object = parse_object(text);
@@ -176,7 +273,12 @@ Result<Config, Error> decode_config(std::string_view text) {
   }
   if (!config.folder.starts_with('/')) members.fail("folder", "an absolute path");
   decode_all_ports(*object, config, problem);
+  decode_all_requests(*object, config.request, problem);
+  decode_all_dns(*object, config.dns, problem);
   config.addresses = previous_addresses(*object);
+  if (const auto* previous = object_at(*object, {"prevResult"})) {
+    config.previous_result = json::serialize(*previous);
+  }
   if (!problem.empty()) {
     return Error{Code::config, "invalid network configuration: " + problem};
   }
@@ -198,8 +300,13 @@ bool is_interface_name(std::string_view text) noexcept {
                       [](char c) { return c == '/' || c == ':' || c <= ' ' || c == '\x7f'; });
 }
 
-std::string encode(const Attachment& attachment, std::string_view version) {
-  json::object out{{"cniVersion", version}};
+std::string encode(const Attachment& attachment, std::string_view version,
+                   std::string_view previous_result) {
+  json::object out;
+  if (!previous_result.empty()) {
+    if (auto previous = parse_object(previous_result)) out = *std::move(previous);
+  }
+  out["cniVersion"] = version;
   if (version < kListsAddresses) {
     out["ip4"] = legacy_ip_config(attachment.address, attachment.gateway);
     if (attachment.address6 && attachment.gateway6) {
@@ -208,9 +315,7 @@ std::string encode(const Attachment& attachment, std::string_view version) {
   } else {
     list_addresses(attachment, version, out);
   }
-  json::object dns;
-  if (attachment.name_server) dns["nameservers"] = json::array{attachment.name_server->to_string()};
-  out["dns"] = std::move(dns);
+  add_dns(attachment.dns, out);
   return json::serialize(out) + '\n';
 }
 

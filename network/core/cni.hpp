@@ -10,6 +10,8 @@
 #include "base/endpoint.hpp"
 #include "base/prefix.hpp"
 #include "base/result.hpp"
+#include "network/core/address_request.hpp"
+#include "network/core/container_dns.hpp"
 #include "network/core/container_file.hpp"
 #include "network/core/node_file.hpp"
 
@@ -49,6 +51,13 @@ struct Config {
   std::vector<HostPort> ports = {};    // without duplicates
   /// The addresses in `prevResult`, which CHECK verifies.
   std::vector<IpAddress> addresses = {};
+  /// `prevResult` as JSON, which ADD extends. Empty if no plugin precedes this one.
+  std::string previous_result = {};
+  AddressRequest request = {};
+  DnsSettings dns = {};  // the `dns` section, overridden by `runtimeConfig.dns`
+
+  /// Returns true if the version has plugin lists, in which other plugins may follow this one.
+  bool supports_chaining() const;
 };
 
 Result<Config, Error> decode_config(std::string_view json);
@@ -67,10 +76,12 @@ struct Attachment {
   IpAddress gateway;
   std::optional<IpAddress> address6;
   std::optional<IpAddress> gateway6;
-  std::optional<IpAddress> name_server;
+  DnsSettings dns;
 };
 
-std::string encode(const Attachment& attachment, std::string_view version);
+/// Returns the result of ADD, appended to Config::previous_result.
+std::string encode(const Attachment& attachment, std::string_view version,
+                   std::string_view previous_result = {});
 std::string encode(const Error& error, std::string_view version);
 std::string encode_versions(std::string_view version);
 

@@ -18,6 +18,8 @@ json::object encode_port(const HostPort& port) {
                    {"port", port.port.number()},
                    {"container_port", port.container_port.number()}};
   if (port.address) out["address"] = port.address->to_string();
+  // A separate key, because earlier versions would take `0.0.0.0` for a literal address.
+  if (port.family) out["family"] = *port.family == Family::v4 ? "ipv4" : "ipv6";
   return out;
 }
 
@@ -26,10 +28,16 @@ HostPort decode_port(const json::value& value, const std::string& where, std::st
   Members members{value.is_object() ? value.get_object() : none, where, problem};
   const std::string protocol = members.text("protocol", 3);
   if (protocol != "tcp" && protocol != "udp") members.fail("protocol", "tcp or udp");
-  return {.protocol = protocol == "udp" ? Protocol::udp : Protocol::tcp,
-          .address = members.maybe_address("address"),
-          .port = members.port("port"),
-          .container_port = members.port("container_port")};
+  const std::string family = members.maybe_text("family", 4);
+  if (!family.empty() && family != "ipv4" && family != "ipv6") {
+    members.fail("family", "ipv4 or ipv6");
+  }
+  HostPort port{.protocol = protocol == "udp" ? Protocol::udp : Protocol::tcp,
+                .address = members.maybe_address("address"),
+                .port = members.port("port"),
+                .container_port = members.port("container_port")};
+  if (!family.empty()) port.family = family == "ipv4" ? Family::v4 : Family::v6;
+  return port;
 }
 
 }  // namespace

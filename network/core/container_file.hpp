@@ -25,6 +25,12 @@ struct HostPort {
   std::optional<IpAddress> address;  // of the node; if empty, every address
   Port port;
   Port container_port;
+  /// Restricts a mapping without `address` to one family, as `0.0.0.0` and `::` request.
+  std::optional<Family> family = {};
+
+  bool applies_to(Family wanted) const noexcept {
+    return address ? address->family() == wanted : family.value_or(wanted) == wanted;
+  }
   friend auto operator<=>(const HostPort&, const HostPort&) = default;
 };
 /// `8080/tcp`, `10.0.0.1:8080/tcp`.

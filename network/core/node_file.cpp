@@ -5,12 +5,14 @@
 #include <boost/json/serialize.hpp>
 
 #include "network/core/addresses.hpp"
+#include "network/core/container_dns.hpp"
 #include "network/core/members.hpp"
 
 namespace muster::network {
 namespace {
 
 constexpr std::int64_t kNodeFileVersion = 1;
+constexpr std::size_t kMaxBridgeName = 15;  // IFNAMSIZ without the terminator
 
 bool overlap(const Prefix& left, const Prefix& right) {
   return left.contains(right.address) || right.contains(left.address);
@@ -70,6 +72,34 @@ std::string find_overlap(const NodeFile& file) {
   return {};
 }
 
+std::vector<Prefix> decode_ranges(Members& members, std::string_view key) {
+  std::vector<Prefix> ranges;
+  for (const json::value& value : members.maybe_list(key, kMaxRanges)) {
+    const auto range = value.is_string() ? Prefix::parse(value.get_string()) : std::nullopt;
+    if (range) ranges.push_back(*range);
+    if (!range) members.fail(key, "ranges like 10.0.0.0/8");
+  }
+  return ranges;
+}
+
+std::vector<std::string> decode_bridges(Members& members) {
+  std::vector<std::string> names;
+  for (const json::value& value : members.maybe_list("uplink_bridges", kMaxUplinkBridges)) {
+    const std::string_view name = value.is_string() ? std::string_view{value.get_string()} : "";
+    if (name.empty() || name.size() > kMaxBridgeName) {
+      members.fail("uplink_bridges", "interface names");
+    }
+    names.emplace_back(name);
+  }
+  return names;
+}
+
+void encode_ranges(std::string_view key, const std::vector<Prefix>& ranges, json::object& out) {
+  if (ranges.empty()) return;
+  json::array& list = out[key].emplace_array();
+  for (const Prefix& range : ranges) list.emplace_back(range.to_string());
+}
+
 NodeNetwork decode_network(const json::object& object, const std::string& where,
                            std::string& problem) {
   Members members{object, where, problem};
@@ -92,6 +122,12 @@ NodeNetwork decode_network(const json::object& object, const std::string& where,
       members.fail("subnets", "subnets like 9.0.1.0/24");
     }
   }
+  network.second_name_server = members.maybe_address("second_name_server");
+  if (members.find("dns_search") != nullptr) {
+    network.dns_search = decode_resolver_words(members, "dns_search");
+  }
+  network.allow_from = decode_ranges(members, "allow_from");
+  network.no_masquerade = decode_ranges(members, "no_masquerade");
   return network;
 }
 
@@ -106,6 +142,14 @@ json::object encode_network(const NodeNetwork& network) {
   if (network.cluster6) out["cluster6"] = network.cluster6->to_string();
   if (network.subnet6) out["subnet6"] = network.subnet6->to_string();
   if (network.name_server) out["name_server"] = network.name_server->to_string();
+  if (network.second_name_server) {
+    out["second_name_server"] = network.second_name_server->to_string();
+  }
+  if (const auto& search = network.dns_search) {
+    out["dns_search"] = json::array(search->begin(), search->end());
+  }
+  encode_ranges("allow_from", network.allow_from, out);
+  encode_ranges("no_masquerade", network.no_masquerade, out);
   return out;
 }
 
@@ -140,7 +184,10 @@ std::string problem_of(const NodeFile& file) {
 std::string encode(const NodeFile& file) {
   json::array networks;
   for (const NodeNetwork& network : file.networks) networks.push_back(encode_network(network));
-  const json::object out{{"version", kNodeFileVersion}, {"networks", std::move(networks)}};
+  json::object out{{"version", kNodeFileVersion}, {"networks", std::move(networks)}};
+  if (const auto& bridges = file.uplink_bridges; !bridges.empty()) {
+    out["uplink_bridges"] = json::array(bridges.begin(), bridges.end());
+  }
   return json::serialize(out) + '\n';
 }
 
@@ -157,6 +204,7 @@ Result<NodeFile, std::string> decode_node_file(std::string_view text) {
     if (!list[i].is_object()) return where + ": expected an object";
     file.networks.push_back(decode_network(list[i].get_object(), where + ".", problem));
   }
+  file.uplink_bridges = decode_bridges(members);
   if (problem.empty()) problem = problem_of(file);
   if (!problem.empty()) return problem;
   return file;

@@ -26,6 +26,9 @@ inline constexpr std::size_t kMaxNodeFile = std::size_t{64} << 10;
 inline constexpr std::size_t kMaxNetworks = 16;
 inline constexpr std::size_t kMaxSubnets = 8;  // of one node in one network
 inline constexpr std::size_t kMaxName = 64;
+inline constexpr std::size_t kMaxRanges = 64;         // in `allow_from` and in `no_masquerade`
+inline constexpr std::size_t kMaxResolverWords = 32;  // search domains, options or name servers
+inline constexpr std::size_t kMaxUplinkBridges = 64;
 inline constexpr std::uint16_t kLeastMtu = 576;
 inline constexpr std::uint16_t kLeastMtu6 = 1280;
 
@@ -42,12 +45,23 @@ struct NodeNetwork {
   bool docker = false;                   // the upper half of each subnet is for Docker's containers
   std::uint16_t mtu = 0;                 // of the containers' interfaces
   std::optional<IpAddress> name_server;  // the local daemon; empty if DNS is disabled
+  /// Another node's daemon, which responds while the local one is stopped.
+  std::optional<IpAddress> second_name_server = {};
+  /// The containers' search domains. If unset, they use the node's.
+  std::optional<std::vector<std::string>> dns_search = {};
+  /// Sources outside the cluster that may open connections to container addresses.
+  std::vector<Prefix> allow_from = {};
+  /// Destinations outside the cluster that see the containers' own addresses.
+  std::vector<Prefix> no_masquerade = {};
 
   friend bool operator==(const NodeNetwork&, const NodeNetwork&) = default;
 };
 
 struct NodeFile {
   std::vector<NodeNetwork> networks;
+  /// The bridges that connect this node to other hosts. All other bridges have only local
+  /// containers and virtual machines behind them, which may connect to the networks.
+  std::vector<std::string> uplink_bridges = {};
 
   const NodeNetwork* find(std::string_view name) const noexcept;
   friend bool operator==(const NodeFile&, const NodeFile&) = default;

@@ -66,6 +66,19 @@ Result<std::string> read_at(int folder, const std::string& name, std::size_t max
 
 }  // namespace
 
+std::string read_system_file(const std::string& path) {
+  constexpr std::size_t kMaxBytes = std::size_t{64} << 10;
+  const File file{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
+  std::string text;
+  std::array<char, 4096> part{};
+  while (file.get() >= 0 && text.size() < kMaxBytes) {
+    const ssize_t got = ::read(file.get(), part.data(), part.size());
+    if (got <= 0) break;
+    text.append(part.data(), static_cast<std::size_t>(got));
+  }
+  return text;
+}
+
 Result<Folder> Folder::open(const std::string& path) {
   constexpr int kFlags = O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW;
   const int fd = ::open(path.c_str(), kFlags);

@@ -13,6 +13,10 @@
 
 namespace muster::network {
 
+/// Returns the first 64 KiB of a file that only root can change, following symbolic links. Returns
+/// an empty string if the file is unreadable.
+std::string read_system_file(const std::string& path);
+
 /// The directory that the daemon and muster-cni share. The daemon's user owns it and the plugin
 /// runs as root, so symbolic links are not followed and file sizes are limited.
 ///

@@ -18,7 +18,7 @@
 namespace muster::network::links {
 namespace {
 
-using Mac = std::array<std::uint8_t, 6>;
+using Mac = MacAddress;
 
 constexpr std::size_t kMaxAlias = 255;    // IFALIASZ without the terminator
 constexpr std::uint8_t kOperStateUp = 6;  // IF_OPER_UP; its header conflicts with net/if.h
@@ -28,10 +28,11 @@ constexpr std::uint32_t kLoopback = 1;    // the index of `lo` in each namespace
 /// (MACAddressPolicy). Links are point-to-point, so all of them can use the same address.
 constexpr Mac kNodeMac{0x02, 'm', 'u', 's', 't', 'r'};
 
-Mac mac_for(const IpAddress& container) {
-  const IpAddress::V4 low = container.v4();
-  return {0x02, 0x6d, low[0], low[1], low[2], low[3]};
-}
+constexpr std::string_view kPrimaryInterface = "eth0";
+/// Default routes have these metrics. The kernel's own default is 0 for IPv4 and 1024 for IPv6;
+/// IPv6 routes with equal metrics would share the traffic.
+constexpr std::uint32_t kPrimaryMetric6 = 1023;
+constexpr std::uint32_t kFirstSecondaryMetric = 2048;
 
 std::uint8_t number_of(Family family) {
   return family == Family::v4 ? AF_INET : AF_INET6;
@@ -65,12 +66,14 @@ void write_up(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index
   out.end();
 }
 
-/// Adds a host address (/32 or /128).
+/// Adds a host address (/32 or /128), or a link-local address with its /64.
 void write_address(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
                    const IpAddress& address) {
+  constexpr std::uint8_t kLinkLocalLength = 64;
+  const bool link_local = address.is_v6() && address.is_link_local();
   ifaddrmsg header{};
   header.ifa_family = number_of(address.family());
-  header.ifa_prefixlen = Prefix::whole(address).length;
+  header.ifa_prefixlen = link_local ? kLinkLocalLength : Prefix::whole(address).length;
   header.ifa_flags = IFA_F_NODAD;  // the link is point-to-point
   header.ifa_index = index;
   out.begin(RTM_NEWADDR, NLM_F_REQUEST | NLM_F_CREATE, socket.next_sequence(), header);
@@ -96,6 +99,7 @@ struct Route {
   Prefix to;
   std::optional<IpAddress> by = {};      // gateway; empty for an on-link route
   std::optional<IpAddress> source = {};  // preferred source address
+  std::uint32_t metric = 0;
 };
 
 void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
@@ -107,8 +111,9 @@ void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t in
   header.rtm_protocol = RTPROT_STATIC;
   header.rtm_scope = route.by ? RT_SCOPE_UNIVERSE : RT_SCOPE_LINK;
   header.rtm_type = RTN_UNICAST;
-  out.begin(RTM_NEWROUTE, NLM_F_REQUEST | NLM_F_CREATE | NLM_F_EXCL, socket.next_sequence(),
-            header);
+  // Without NLM_F_EXCL, the route precedes another link's route with the same metric.
+  out.begin(RTM_NEWROUTE, NLM_F_REQUEST | NLM_F_CREATE, socket.next_sequence(), header);
+  if (route.metric != 0) out.u32(RTA_PRIORITY, route.metric);
   if (route.to.length > 0) out.attribute(RTA_DST, route.to.address.octets());
   if (route.by) out.attribute(RTA_GATEWAY, route.by->octets());
   if (route.source) out.attribute(RTA_PREFSRC, route.source->octets());
@@ -137,17 +142,15 @@ void write_loopback_route(netlink::Writer& out, netlink::Socket& socket, std::ui
   });
 }
 
-/// Sends dependent messages in order. Errors of the sequence numbers in `optional` only set
-/// `any_failed`.
+/// Sends dependent messages in order, ignoring errors of the sequence numbers in `optional`.
 Result<void> run_batch(netlink::Socket& socket, netlink::Writer& out,
-                       const std::vector<std::uint32_t>& optional, bool* any_failed = nullptr) {
+                       const std::vector<std::uint32_t>& optional) {
   out.flag_last(NLM_F_ACK);
   ErrorCode first;
   const auto done =
       socket.pipeline(out.bytes(), [&](std::uint32_t sequence, const ErrorCode& error) {
         const bool may_fail =
             std::find(optional.begin(), optional.end(), sequence) != optional.end();
-        if (may_fail && any_failed != nullptr) *any_failed = true;
         if (!may_fail && !first) first = error;
       });
   if (first) return first;
@@ -157,6 +160,48 @@ Result<void> run_batch(netlink::Socket& socket, netlink::Writer& out,
 Prefix default_prefix(Family family) {
   return family == Family::v4 ? Prefix{IpAddress{IpAddress::V4{}}, 0}
                               : Prefix{IpAddress{IpAddress::V6{}}, 0};
+}
+
+/// Returns the links that match the attributes that `write_filter` appends.
+template <class WriteFilter>
+Result<std::vector<Link>> dump_links(netlink::Socket& socket, WriteFilter write_filter) {
+  constexpr int kMaxAttempts = 5;  // concurrent changes interrupt a dump
+  std::vector<Link> all;
+  Result<void> done;
+  for (int i = 0; i < kMaxAttempts; ++i) {
+    netlink::Writer out;
+    out.begin(RTM_GETLINK, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), ifinfomsg{});
+    out.u32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
+    write_filter(out);
+    out.end();
+    all.clear();
+    done = socket.request(
+        out.bytes(), [&](const netlink::Message& message) { all.push_back(read_link(message)); });
+    if (done || done.error().value() != EINTR) break;
+  }
+  if (!done && done.error().value() != EINTR) return done.error();
+  return all;
+}
+
+Result<std::vector<Link>> links_of_kind(netlink::Socket& socket, std::string_view kind) {
+  auto all = dump_links(socket, [kind](netlink::Writer& out) {
+    out.nest(IFLA_LINKINFO, [&] { out.text(IFLA_INFO_KIND, kind); });
+  });
+  // The kernel ignores the filter if the kind's module is not loaded.
+  if (all) std::erase_if(*all, [kind](const Link& link) { return link.kind != kind; });
+  return all;
+}
+
+std::uint32_t default_route_metric(const Link& link, Family family) {
+  if (link.name != kPrimaryInterface) return kFirstSecondaryMetric + link.index;
+  return family == Family::v4 ? 0 : kPrimaryMetric6;
+}
+
+bool has_other_gateway(netlink::Socket& socket, std::uint32_t index) {
+  const auto routes = unicast_routes(socket, Family::v4);
+  return routes && std::ranges::any_of(*routes, [index](const UnicastRoute& route) {
+           return route.gateway && route.link != index;
+         });
 }
 
 }  // namespace
@@ -175,21 +220,31 @@ Result<std::optional<Link>> find(netlink::Socket& socket, std::string_view name)
 }
 
 Result<std::vector<Link>> veths(netlink::Socket& socket) {
-  constexpr int kMaxAttempts = 5;  // concurrent changes interrupt a dump
-  std::vector<Link> all;
-  Result<void> done;
-  for (int i = 0; i < kMaxAttempts; ++i) {
-    netlink::Writer out;
-    out.begin(RTM_GETLINK, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), ifinfomsg{});
-    out.u32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
-    out.nest(IFLA_LINKINFO, [&out] { out.text(IFLA_INFO_KIND, "veth"); });
-    out.end();
-    all.clear();
-    done = socket.request(
-        out.bytes(), [&](const netlink::Message& message) { all.push_back(read_link(message)); });
-    if (done || done.error().value() != EINTR) break;
-  }
-  if (!done && done.error().value() != EINTR) return done.error();
+  return links_of_kind(socket, "veth");
+}
+
+Result<std::vector<Link>> bridges(netlink::Socket& socket) {
+  return links_of_kind(socket, "bridge");
+}
+
+Result<std::vector<Link>> bridge_ports(netlink::Socket& socket, std::uint32_t bridge) {
+  return dump_links(socket, [bridge](netlink::Writer& out) { out.u32(IFLA_MASTER, bridge); });
+}
+
+Result<std::vector<UnicastRoute>> unicast_routes(netlink::Socket& socket, Family family) {
+  std::vector<UnicastRoute> all;
+  const auto done = each_route(socket, family, [&](const rtmsg& route, netlink::Bytes attributes) {
+    if (route.rtm_type != RTN_UNICAST) return;
+    netlink::Bytes destination = netlink::find(attributes, RTA_DST).value;
+    netlink::Bytes gateway = netlink::find(attributes, RTA_GATEWAY).value;
+    const auto address = nft::read_address(destination, family);
+    all.push_back(
+        {.destination = address ? Prefix{*address, route.rtm_dst_len} : default_prefix(family),
+         .gateway = nft::read_address(gateway, family),
+         .link = netlink::find(attributes, RTA_OIF).u32().value_or(0),
+         .table = netlink::find(attributes, RTA_TABLE).u32().value_or(route.rtm_table)});
+  });
+  if (!done) return done.error();
   return all;
 }
 
@@ -241,7 +296,7 @@ Result<void> create(netlink::Socket& socket, const Pair& pair) {
   };
   netlink::Writer other;  // the peer attribute is a message without its header
   other.begin(RTM_NEWLINK, 0, 0, ifinfomsg{});
-  write_end(other, pair.other, mac_for(pair.address));
+  write_end(other, pair.other, pair.other_mac);
   other.u32(IFLA_NET_NS_FD, static_cast<std::uint32_t>(pair.other_namespace));
   other.end();
   netlink::Writer out;
@@ -268,15 +323,9 @@ Result<void> remove(netlink::Socket& socket, std::uint32_t index) {
   return done;
 }
 
-std::string mac_of(const IpAddress& container) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  for (const std::uint8_t byte : mac_for(container)) {
-    if (!text.empty()) text += ':';
-    text += kDigits[byte >> 4];
-    text += kDigits[byte & 15];
-  }
-  return text;
+MacAddress mac_for(const IpAddress& container) {
+  const IpAddress::V4 low = container.v4();
+  return {0x02, 0x6d, low[0], low[1], low[2], low[3]};
 }
 
 Result<void> set_alias(netlink::Socket& socket, std::uint32_t index, std::string_view text) {
@@ -297,30 +346,38 @@ Result<void> set_up_node(netlink::Socket& socket, std::uint32_t index,
   for (const Ends& ends : families) write_address(out, socket, index, ends.node);
   write_up(out, socket, index);
   for (const Ends& ends : families) {
-    write_neighbor(out, socket, index, ends.container, mac_for(families.front().container));
+    if (ends.has_fixed_mac) {
+      write_neighbor(out, socket, index, ends.container, mac_for(families.front().container));
+    } else if (ends.node.is_v6()) {
+      // The kernel solicits neighbors for forwarded packets only from a link-local address.
+      write_address(out, socket, index, *IpAddress::parse("fe80::1"));
+    }
     write_route(out, socket, index, {.to = Prefix::whole(ends.container), .source = ends.node});
   }
   return run_batch(socket, out, optional);
 }
 
-Result<void> set_up_container(netlink::Socket& socket, std::uint32_t index,
+Result<void> set_up_container(netlink::Socket& socket, const Link& link,
                               const std::vector<Ends>& families) {
   netlink::Writer out;
-  std::vector<std::uint32_t> optional;
   write_up(out, socket, kLoopback);
-  for (const Ends& ends : families) write_address(out, socket, index, ends.container);
-  write_up(out, socket, index);
+  for (const Ends& ends : families) write_address(out, socket, link.index, ends.container);
+  write_up(out, socket, link.index);
   for (const Ends& ends : families) {
-    write_neighbor(out, socket, index, ends.node, kNodeMac);
-    write_route(out, socket, index, {.to = Prefix::whole(ends.node)});
-    write_route(out, socket, index, {.to = ends.cluster, .by = ends.node});
-    write_route(out, socket, index, {.to = default_prefix(ends.node.family()), .by = ends.node});
-    optional.push_back(socket.sequence());
+    const Family family = ends.node.family();
+    write_neighbor(out, socket, link.index, ends.node, kNodeMac);
+    write_route(out, socket, link.index, {.to = Prefix::whole(ends.node)});
+    // A second link to the same network must not share the first link's route.
+    const std::uint32_t metric = default_route_metric(link, family);
+    write_route(out, socket, link.index, {.to = ends.cluster, .by = ends.node, .metric = metric});
+    write_route(out, socket, link.index,
+                {.to = default_prefix(family), .by = ends.node, .metric = metric});
   }
-  bool has_other_default = false;  // another network has made the default route
-  const auto done = run_batch(socket, out, optional, &has_other_default);
-  // Without policy routing in the kernel, only the first network is reachable.
-  if (done && has_other_default) (void)keep_apart(socket);
+  const auto done = run_batch(socket, out, {});
+  // Without policy routing in the kernel, only the network with the default route is reachable.
+  if (done && (link.name != kPrimaryInterface || has_other_gateway(socket, link.index))) {
+    (void)keep_apart(socket);
+  }
   return done;
 }
 

@@ -14,9 +14,6 @@
 namespace muster::network::links {
 namespace {
 
-/// A link's routing table is this number plus its index. The kernel's tables are below 256.
-constexpr std::uint32_t kFirstTable = 1000;
-
 /// The gateway of each link, by interface index.
 using Gateways = std::map<std::uint32_t, IpAddress>;
 

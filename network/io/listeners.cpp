@@ -1,16 +1,22 @@
 #include "network/io/listeners.hpp"
 
+#include <algorithm>
 #include <arpa/inet.h>
 #include <cerrno>
 #include <cstring>
+#include <dirent.h>
+#include <memory>
 #include <netinet/in.h>
+#include <string>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <linux/inet_diag.h>
 #include <linux/sock_diag.h>
 
 #include "base/io/netlink.hpp"
+#include "network/io/folder.hpp"
 
 namespace muster::network {
 namespace {
@@ -45,9 +51,38 @@ bool covers(const inet_diag_msg& socket, const std::optional<IpAddress>& at) {
   return std::memcmp(octets, wanted.data(), wanted.size()) == 0;
 }
 
+/// Returns the paths of a directory's entries that begin with a digit.
+std::vector<std::string> numbered_entries(const std::string& path) {
+  std::vector<std::string> paths;
+  const std::unique_ptr<DIR, int (*)(DIR*)> directory{::opendir(path.c_str()), ::closedir};
+  if (directory == nullptr) return paths;
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is not shared
+  while (const dirent* entry = ::readdir(directory.get())) {
+    if (entry->d_name[0] >= '0' && entry->d_name[0] <= '9') {
+      paths.push_back(path + '/' + entry->d_name);
+    }
+  }
+  return paths;
+}
+
 }  // namespace
 
-bool has_listener(const HostPort& port) {
+std::vector<std::uint64_t> runtime_sockets(std::string_view container_id) {
+  const std::string argument = '\0' + std::string{container_id} + '\0';
+  std::vector<std::uint64_t> inodes;
+  for (const std::string& process : numbered_entries("/proc")) {
+    if (read_system_file(process + "/cmdline").find(argument) == std::string::npos) continue;
+    for (const std::string& descriptor : numbered_entries(process + "/fd")) {
+      struct stat info {};
+      if (::stat(descriptor.c_str(), &info) == 0 && S_ISSOCK(info.st_mode)) {
+        inodes.push_back(info.st_ino);
+      }
+    }
+  }
+  return inodes;
+}
+
+bool has_listener(const HostPort& port, const std::vector<std::uint64_t>& ignored) {
   if (is_free(port)) return false;
   auto diagnosis = netlink::Socket::open(NETLINK_SOCK_DIAG);
   if (!diagnosis) return false;
@@ -64,7 +99,8 @@ bool has_listener(const HostPort& port) {
     const auto done = diagnosis->request(out.bytes(), [&](const netlink::Message& message) {
       const auto one = message.fixed<inet_diag_msg>();
       const bool same = one && ntohs(one->id.idiag_sport) == port.port.number();
-      if (same && covers(*one, port.address)) found = true;
+      if (!same || std::ranges::find(ignored, one->idiag_inode) != ignored.end()) return;
+      if (covers(*one, port.address)) found = true;
     });
     if (!done) return found;
   }

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -19,7 +21,11 @@
 /// - A container may send only from its own address, and not to the node's loopback addresses.
 /// - Host ports are translated to containers. Hairpin connections and connections to 127.0.0.1
 ///   are masqueraded.
-/// - Traffic that leaves the overlay networks is masqueraded.
+/// - Traffic that leaves the overlay networks is masqueraded, except to `no_masquerade`. Packets
+///   that conntrack considers invalid cannot be masqueraded, and are dropped.
+/// - Other hosts can open connections to containers only through the tunnel, through a translated
+///   address such as a host port, or from `allow_from`.
+/// - Packet marks are cleared on both sides of the tunnel.
 /// - Other traffic that enters the tunnel, for example through a VIP, gets the node's overlay
 ///   address as its source, so that responses return through the tunnel.
 /// - The TCP MSS is clamped to the route's MTU.
@@ -27,6 +33,8 @@
 /// The rules depend only on the node file; containers add only map elements. The tables are
 /// replaced as a whole, so other software must not add anything to them.
 namespace muster::network {
+
+struct Entry;
 
 inline constexpr const char* kTable = "muster_net";
 
@@ -37,6 +45,9 @@ Result<std::size_t> remove_tables(netlink::Socket& socket, std::string_view name
 class Rules {
  public:
   using Containers = std::function<std::vector<ContainerFile>()>;
+  /// The container that has an address, relative to the container whose ports are being changed.
+  enum class Owner : std::uint8_t { none, same_container, other_container };
+  using OwnerOf = std::function<Owner(const IpAddress&)>;
 
   /// Opens sockets in the calling thread's network namespace.
   static Result<Rules> open();
@@ -49,12 +60,15 @@ class Rules {
   /// Deletes the tables. Returns the number of tables deleted.
   Result<std::size_t> remove_all();
 
-  /// Opens the container's host ports, replacing the mappings of containers for which `is_alive`
-  /// returns false. After the error address_in_use, taken() returns the port and its container.
-  Result<void> open_ports(const ContainerFile& container,
-                          const std::function<bool(const IpAddress&)>& is_alive);
-  /// Closes the host ports that are still mapped to this container.
+  /// Opens the container's host ports, replacing the mappings of containers that no longer exist.
+  /// After the error address_in_use, taken() returns the port and its container. After any error,
+  /// the caller must call close_ports().
+  Result<void> open_ports(const ContainerFile& container, const OwnerOf& owner_of);
+  /// Closes the host ports that are still mapped to this container, and deletes their UDP flows.
   Result<void> close_ports(const ContainerFile& container);
+  /// Returns a host port that is not mapped to the container, if there is one.
+  Result<std::optional<HostPort>> find_closed_port(const ContainerFile& container,
+                                                   const OwnerOf& owner_of);
 
   const std::pair<std::string, std::string>& taken() const noexcept { return taken_; }
   const std::string& detail() const noexcept { return socket_.detail(); }
@@ -65,8 +79,12 @@ class Rules {
   /// Returns the number of tables that are missing, incomplete or outdated.
   Result<std::size_t> count_outdated(const NodeFile& node);
   Result<void> replace(const NodeFile& node, const Containers& containers);
-  Result<void> write_ports(const ContainerFile& container,
-                           const std::function<bool(const IpAddress&)>& is_alive);
+  Result<void> write_ports(const std::vector<Entry>& wanted, const OwnerOf& owner_of);
+  /// Fails if another container has a wanted port on some of the same addresses, and removes such
+  /// mappings of containers that no longer exist.
+  Result<void> resolve_overlaps(const std::vector<Entry>& wanted, const OwnerOf& owner_of);
+  /// Records the conflict for taken(), and returns address_in_use.
+  ErrorCode conflict(const HostPort& port, const IpAddress& container);
   /// Deletes the conntrack entries that keep existing UDP clients from reaching these containers.
   void redirect_udp_flows(const std::vector<ContainerFile>& containers);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -12,41 +13,46 @@
 
 #include "base/sha1.hpp"
 #include "network/core/addresses.hpp"
+#include "network/io/rule_writer.hpp"
 #include "network/io/rules.hpp"
 
 namespace muster::network {
 namespace {
 
 /// Increment this with every change to the rules, so that existing tables are replaced.
-constexpr int kSchema = 2;
+constexpr int kSchema = 3;
 
 constexpr std::int32_t kSpoofPriority = -300;  // before conntrack (-200)
-constexpr std::int32_t kClampPriority = -150;
+constexpr std::int32_t kForwardPriority = -150;
 constexpr std::int32_t kDnatPriority = -100;  // after VIPs (-110), same as Docker
 constexpr std::int32_t kMasqueradePriority = 100;
+constexpr std::int32_t kUnmarkPriority = 400;  // after all rules that may use the mark
 
-constexpr std::string_view kInterfacePrefix = "mu";  // of container interfaces
-constexpr std::array<char, 16> kTunnel{"muster0"};   // has the same prefix
+constexpr std::string_view kTunnelName = "muster0";
 constexpr std::array<std::string_view, 2> kPorts{"tcp_ports", "udp_ports"};
 constexpr std::array<std::string_view, 2> kAddressPorts{"tcp_address_ports", "udp_address_ports"};
 constexpr std::string_view kHairpinSet = "itself";
 
-netlink::Bytes bytes_of(std::string_view text) {
-  return {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()};
-}
+/// A network's ranges in one address family.
+struct Ranges {
+  Prefix cluster;
+  std::vector<Prefix> allow_from;
+  std::vector<Prefix> no_masquerade;
+};
 
-std::string name_of(const std::array<std::string_view, 2>& names, Protocol protocol) {
-  return std::string{names[protocol == Protocol::tcp ? 0 : 1]};
-}
-
-/// Returns the cluster-wide ranges of all networks in one family.
-std::vector<Prefix> clusters_of(const NodeFile& node, Family family) {
-  std::vector<Prefix> out;
+/// Returns the ranges of the networks that use `family`, sorted by address.
+std::vector<Ranges> ranges_of(const NodeFile& node, Family family) {
+  const auto in_family = [family](std::vector<Prefix> ranges) {
+    std::erase_if(ranges, [family](const Prefix& one) { return one.address.family() != family; });
+    return ranges;
+  };
+  std::vector<Ranges> out;
   for (const NodeNetwork& network : node.networks) {
-    if (family == Family::v4) out.push_back(network.cluster);
-    if (family == Family::v6 && network.cluster6) out.push_back(*network.cluster6);
+    const auto cluster = family == Family::v4 ? std::optional{network.cluster} : network.cluster6;
+    if (!cluster) continue;
+    out.push_back({*cluster, in_family(network.allow_from), in_family(network.no_masquerade)});
   }
-  std::sort(out.begin(), out.end());
+  std::ranges::sort(out, {}, &Ranges::cluster);
   return out;
 }
 
@@ -68,12 +74,12 @@ std::vector<LocalNetwork> local_networks(const NodeFile& node, Family family) {
   return out;
 }
 
-class NetworkTable : private nft::TableWriter {
+class NetworkTable : private OverlayRuleWriter {
  public:
   NetworkTable(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node, Family family)
-      : TableWriter{out, socket, kTable, family},
+      : OverlayRuleWriter{out, socket, kTable, family},
         node_{node},
-        clusters_{clusters_of(node, family)} {}
+        networks_{ranges_of(node, family)} {}
 
   nft::SchemaCounts write() {
     table(comment_of(node_));
@@ -81,7 +87,10 @@ class NetworkTable : private nft::TableWriter {
     sources();
     ports();
     leaving();
+    postrouting();
     clamp();
+    forward();
+    unmark();
     return counts_;
   }
 
@@ -104,30 +113,13 @@ class NetworkTable : private nft::TableWriter {
         {.key_type = nft::concat(address_type(), address_type()), .key_size = 2 * address_size()});
   }
 
-  /// iifname "mu*", oifname "mu*"
-  void match_overlay_interface(std::uint32_t key) {
-    meta_load(key, nft::kReg);
-    compare(NFT_CMP_EQ, bytes_of(kInterfacePrefix));
-  }
-
-  void match_source(const Prefix& range) {
-    const auto octets = range.address.octets();
-    std::vector<std::uint8_t> bits(octets.size());
-    for (std::size_t bit = 0; bit < range.length; ++bit) {
-      bits[bit / 8] = static_cast<std::uint8_t>(bits[bit / 8] | (0x80U >> (bit % 8)));
-    }
-    load_source(nft::kReg);
-    mask(bits);
-    compare(NFT_CMP_EQ, octets);
-  }
-
-  void fib(std::uint32_t result, std::uint32_t flags, netlink::Bytes expected) {
-    expression("fib", [&] {
-      out_.u32_be(NFTA_FIB_DREG, nft::kReg);
-      out_.u32_be(NFTA_FIB_RESULT, result);
-      out_.u32_be(NFTA_FIB_FLAGS, flags);
+  /// meta mark set 0
+  void clear_mark() {
+    load_zero();
+    expression("meta", [this] {
+      out_.u32_be(NFTA_META_KEY, NFT_META_MARK);
+      out_.u32_be(NFTA_META_SREG, nft::kReg);
     });
-    compare(NFT_CMP_EQ, expected);
   }
 
   /// Drops packets that fail a reverse path check. Also drops packets to 127.0.0.0/8, which
@@ -141,18 +133,38 @@ class NetworkTable : private nft::TableWriter {
       });
     }
     rule("from_container", [this] {
-      constexpr std::uint8_t kMissing = 0;
-      fib(NFT_FIB_RESULT_OIF, NFTA_FIB_F_SADDR | NFTA_FIB_F_IIF | NFTA_FIB_F_PRESENT,
-          {&kMissing, 1});
+      match_forged_source();
       end(NF_DROP);
     });
     hook("sources", NF_INET_PRE_ROUTING, "filter", kSpoofPriority);
+    // Nodes of earlier versions still send their marks.
     rule("sources", [this] {
-      match_overlay_interface(NFT_META_IIFNAME);
-      meta_load(NFT_META_IIFNAME, nft::kReg);
-      compare(NFT_CMP_NEQ, bytes_of(std::string_view{kTunnel.data(), kTunnel.size()}));
-      jump(NFT_JUMP, "from_container");
+      match_name(NFT_META_IIFNAME, kTunnelName);
+      clear_mark();
+      end(NF_ACCEPT);
     });
+    rule("sources", [this] {
+      match_name_prefix(NFT_META_IIFNAME, kInterfacePrefix);
+      jump(NFT_GOTO, "from_container");
+    });
+    // Docker containers and other hosts must not impersonate containers either. With
+    // `no_masquerade`, other nodes' containers may legitimately arrive on an uplink.
+    for (const Ranges& network : networks_) {
+      rule("sources", [&] {
+        match_source(network.cluster);
+        if (!network.no_masquerade.empty()) match_local_bridge();
+        match_forged_source();
+        end(NF_DROP);
+      });
+    }
+  }
+
+  /// Matches packets from a bridge that has only local containers or virtual machines behind it.
+  void match_local_bridge() {
+    match_name(NFT_META_IIFKIND, "bridge");
+    for (const std::string& uplink : node_.uplink_bridges) {
+      match_name(NFT_META_IIFNAME, uplink, NFT_CMP_NEQ);
+    }
   }
 
   void ports() {
@@ -160,13 +172,13 @@ class NetworkTable : private nft::TableWriter {
     for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
       rule("host_ports", [&] {
         load_service(protocol);
-        lookup(name_of(kAddressPorts, protocol), nft::kReg);
+        lookup(port_map_name(protocol, true), nft::kReg);
         dnat(nft::kReg);
       });
       rule("host_ports", [&] {
         match_protocol(protocol);
         payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, nft::kReg);
-        lookup(name_of(kPorts, protocol), nft::kReg);
+        lookup(port_map_name(protocol, false), nft::kReg);
         dnat(nft::kReg);
       });
     }
@@ -174,8 +186,7 @@ class NetworkTable : private nft::TableWriter {
          {std::pair{"prerouting", NF_INET_PRE_ROUTING}, std::pair{"output", NF_INET_LOCAL_OUT}}) {
       hook(name, number, "nat", kDnatPriority);
       rule(name, [this] {
-        constexpr std::uint32_t kLocal = RTN_LOCAL;
-        fib(NFT_FIB_RESULT_ADDRTYPE, NFTA_FIB_F_DADDR, nft::octets_of(kLocal));
+        match_fib(NFT_FIB_RESULT_ADDRTYPE, NFTA_FIB_F_DADDR, RTN_LOCAL);
         jump(NFT_JUMP, "host_ports");
       });
     }
@@ -183,13 +194,23 @@ class NetworkTable : private nft::TableWriter {
 
   void leaving() {
     chain("leaving");
-    for (const Prefix& cluster : clusters_) {
+    for (const Ranges& network : networks_) {
       rule("leaving", [&] {
-        match_range(cluster);
+        match_range(network.cluster);
         end(NF_ACCEPT);
       });
+      for (const Prefix& range : network.no_masquerade) {
+        rule("leaving", [&] {
+          match_source(network.cluster);
+          match_destination(range);
+          end(NF_ACCEPT);
+        });
+      }
     }
     rule("leaving", [this] { masquerade(); });
+  }
+
+  void postrouting() {
     hook("postrouting", NF_INET_POST_ROUTING, "nat", kMasqueradePriority);
     rule("postrouting", [this] {
       load_source(nft::kReg);
@@ -199,14 +220,14 @@ class NetworkTable : private nft::TableWriter {
     });
     if (v4_) {
       rule("postrouting", [this] {
-        match_overlay_interface(NFT_META_OIFNAME);
+        match_name_prefix(NFT_META_OIFNAME, kInterfacePrefix);
         match_source(*Prefix::parse("127.0.0.0/8"));
         masquerade();
       });
     }
-    for (const Prefix& cluster : clusters_) {
+    for (const Ranges& network : networks_) {
       rule("postrouting", [&] {
-        match_source(cluster);
+        match_source(network.cluster);
         jump(NFT_GOTO, "leaving");
       });
     }
@@ -214,8 +235,7 @@ class NetworkTable : private nft::TableWriter {
     // would bypass the tunnel and be dropped by rp_filter or by a cloud's source address check.
     for (const LocalNetwork& local : local_networks(node_, v4_ ? Family::v4 : Family::v6)) {
       rule("postrouting", [&] {
-        meta_load(NFT_META_OIFNAME, nft::kReg);
-        compare(NFT_CMP_EQ, bytes_of(std::string_view{kTunnel.data(), kTunnel.size()}));
+        match_name(NFT_META_OIFNAME, kTunnelName);
         match_range(local.cluster);
         load(local.node);
         snat(nft::kReg);
@@ -261,35 +281,95 @@ class NetworkTable : private nft::TableWriter {
         out_.u32_be(NFTA_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
       });
     });
-    hook("forward", NF_INET_FORWARD, "filter", kClampPriority);
+  }
+
+  /// Writes the chain for packets that are forwarded into a network.
+  void inbound(const std::string& name, const Ranges& network) {
+    chain(name);
+    const auto accept_if = [&](auto match) {
+      rule(name, [&] {
+        match();
+        end(NF_ACCEPT);
+      });
+    };
+    accept_if([this] { match_name_prefix(NFT_META_IIFNAME, kInterfacePrefix); });
+    accept_if([this] {
+      match_conntrack(NFT_CT_STATE,
+                      NF_CT_STATE_BIT(IP_CT_ESTABLISHED) | NF_CT_STATE_BIT(IP_CT_RELATED));
+    });
+    accept_if([this] { match_conntrack(NFT_CT_STATUS, IPS_DST_NAT); });
+    accept_if([this] { match_local_bridge(); });
+    for (const Prefix& range : network.allow_from) accept_if([&] { match_source(range); });
+    rule(name, [this] { end(NF_DROP); });
+  }
+
+  void forward() {
+    const auto inbound_chain = [](std::size_t i) { return "to_network_" + std::to_string(i); };
+    for (std::size_t i = 0; i < networks_.size(); ++i) inbound(inbound_chain(i), networks_[i]);
+    hook("forward", NF_INET_FORWARD, "filter", kForwardPriority);
+    // Traffic between containers, the common case, evaluates no further rule.
+    rule("forward", [this] {
+      match_name_prefix(NFT_META_IIFNAME, kInterfacePrefix);
+      match_name_prefix(NFT_META_OIFNAME, kInterfacePrefix);
+      jump(NFT_GOTO, "clamp");
+    });
     for (const std::uint32_t key : {NFT_META_IIFNAME, NFT_META_OIFNAME}) {
       rule("forward", [&] {
-        match_overlay_interface(key);
+        match_name_prefix(key, kInterfacePrefix);
         jump(NFT_JUMP, "clamp");
+      });
+    }
+    for (std::size_t i = 0; i < networks_.size(); ++i) {
+      rule("forward", [&] {
+        match_range(networks_[i].cluster);
+        jump(NFT_GOTO, inbound_chain(i));
+      });
+    }
+    // NAT skips invalid packets, such as a late FIN, so they would leave with their own source.
+    for (const Ranges& network : networks_) {
+      rule("forward", [&] {
+        match_source(network.cluster);
+        match_conntrack(NFT_CT_STATE, NF_CT_STATE_INVALID_BIT);
+        end(NF_DROP);
       });
     }
   }
 
+  /// The tunnel would carry the mark to the other node, where it has a different meaning. A device
+  /// without group-based policy, such as that of dcos-net, would even drop the packet.
+  void unmark() {
+    hook("unmark", NF_INET_POST_ROUTING, "filter", kUnmarkPriority);
+    rule("unmark", [this] {
+      match_name(NFT_META_OIFNAME, kTunnelName);
+      clear_mark();
+    });
+  }
+
   const NodeFile& node_;
-  std::vector<Prefix> clusters_;
+  std::vector<Ranges> networks_;
 };
 
 }  // namespace
 
 std::vector<Family> families_of(const NodeFile& node) {
   std::vector<Family> families{Family::v4};
-  if (!clusters_of(node, Family::v6).empty()) families.push_back(Family::v6);
+  if (!ranges_of(node, Family::v6).empty()) families.push_back(Family::v6);
   return families;
 }
 
 std::string comment_of(const NodeFile& node) {
   std::string ranges;
   for (const Family family : families_of(node)) {
-    for (const Prefix& cluster : clusters_of(node, family)) ranges += cluster.to_string() + ' ';
+    for (const Ranges& network : ranges_of(node, family)) {
+      ranges += network.cluster.to_string() + ' ';
+      for (const Prefix& range : network.allow_from) ranges += '<' + range.to_string() + ' ';
+      for (const Prefix& range : network.no_masquerade) ranges += '>' + range.to_string() + ' ';
+    }
     for (const LocalNetwork& local : local_networks(node, family))
       ranges += local.node.to_string() + ' ';
   }
-  constexpr std::size_t kDigestBytes = 8;  // octets
+  for (const std::string& bridge : node.uplink_bridges) ranges += bridge + ' ';
+  constexpr std::size_t kDigestBytes = 8;
   std::string comment = "muster networks, schema " + std::to_string(kSchema) + ", ";
   const auto digest = sha1(ranges);
   for (std::size_t i = 0; i < kDigestBytes; ++i) comment += std::to_string(digest[i]) + '.';
@@ -306,24 +386,32 @@ nft::SchemaCounts count_table(netlink::Socket& socket, const NodeFile& node, Fam
   return write_table(unused, socket, node, family);
 }
 
+std::string port_map_name(Protocol protocol, bool by_address) {
+  return std::string{(by_address ? kAddressPorts : kPorts)[protocol == Protocol::tcp ? 0 : 1]};
+}
+
+Entry port_entry(const HostPort& port, const IpAddress& container) {
+  const auto key = port.address ? nft::Fields{}.address(*port.address).port(port.port)
+                                : nft::Fields{}.port_alone(port.port);
+  return {.family = container.family(),
+          .set = port_map_name(port.protocol, port.address.has_value()),
+          .element = {key, nft::Fields{}.address(container).port(port.container_port)},
+          .port = port};
+}
+
 std::vector<Entry> entries_of(const ContainerFile& container) {
   std::vector<Entry> entries;
   for (const std::optional<IpAddress>& own :
        {std::optional{container.address}, container.address6}) {
     if (!own) continue;
-    const Family family = own->family();
-    for (const HostPort& port : container.ports) {
-      if (port.address && port.address->family() != family) continue;
-      const auto to = nft::Fields{}.address(*own).port(port.container_port);
-      const auto key = port.address ? nft::Fields{}.address(*port.address).port(port.port)
-                                    : nft::Fields{}.port_alone(port.port);
-      entries.push_back({.family = family,
-                         .set = name_of(port.address ? kAddressPorts : kPorts, port.protocol),
-                         .element = {key, to},
-                         .port = to_string(port)});
+    std::set<HostPort> ports;
+    for (HostPort port : container.ports) {
+      if (!port.applies_to(own->family())) continue;
+      port.family.reset();  // within one family, `0.0.0.0` and no address are the same mapping
+      if (ports.insert(port).second) entries.push_back(port_entry(port, *own));
     }
-    if (entries.empty() || entries.back().family != family) continue;
-    entries.push_back({.family = family,
+    if (ports.empty()) continue;
+    entries.push_back({.family = own->family(),
                        .set = std::string{kHairpinSet},
                        .element = {nft::Fields{}.address(*own).address(*own), std::nullopt},
                        .port = {}});

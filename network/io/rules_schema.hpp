@@ -1,7 +1,8 @@
 #pragma once
 
-// The contents of the `muster_net` tables. Only rules.cpp uses this header.
+// The contents of the `muster_net` tables. Only the class Rules uses this header.
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -31,8 +32,16 @@ struct Entry {
   Family family;
   std::string set;
   nft::Element element;
-  std::string port;  // the host port, for error messages
+  std::optional<HostPort> port;  // empty for the hairpin set
 };
 std::vector<Entry> entries_of(const ContainerFile& container);
+/// Returns the map element that forwards `port` to the address `container`.
+Entry port_entry(const HostPort& port, const IpAddress& container);
+/// Returns the name of the map for ports of one node address, or of all addresses.
+std::string port_map_name(Protocol protocol, bool by_address);
+
+/// Appends the messages that add or remove the entries to an open batch.
+void write_entries(netlink::Writer& out, netlink::Socket& socket, bool removal,
+                   const std::vector<Entry>& entries);
 
 }  // namespace muster::network

@@ -87,9 +87,9 @@ Result<void> make_device(netlink::Socket& socket, const TunnelPlan& plan) {
       out.u16_be(IFLA_VXLAN_PORT, plan.port);
       // Routers report the path MTU instead of fragmenting the packets.
       if (plan.self.is_v4()) out.u8(IFLA_VXLAN_DF, VXLAN_DF_SET);
-      // Group-based policy carries the packet mark in the VXLAN header. The option cannot be
-      // changed on an existing device, and released versions require it. Unmarked packets are plain
-      // VXLAN.
+      // Group-based policy carries the packet mark in the VXLAN header. The rules clear all marks,
+      // so packets are plain VXLAN. The option remains because earlier versions send marks, and
+      // recreate a device that lacks it.
       out.attribute(IFLA_VXLAN_GBP, {});
     });
   });

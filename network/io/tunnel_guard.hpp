@@ -12,8 +12,9 @@
 
 namespace muster::network {
 
-/// Accepts VXLAN packets only from cluster members, because VXLAN has no authentication. The rules
-/// are in the nftables table `muster_tunnel`, and also exempt these packets from conntrack.
+/// Accepts VXLAN packets only from cluster members, because VXLAN has no authentication, and keeps
+/// containers from sending any under this node's address. The rules are in the nftables table
+/// `muster_tunnel`, and also exempt the tunnel's packets from conntrack.
 ///
 /// Not thread-safe. Errors are the kernel's error codes.
 class TunnelGuard {

@@ -147,7 +147,7 @@ def case_traffic():
         status, said, _ = node.plugin.call("ADD", one)
         assert status == 0, said
         assert said["ip4"]["ip"] == "9.0.5.2/32" and said["ip6"]["ip"] == "fd01:b::5:0:900:502/128", said
-        assert said["dns"] == {"nameservers": ["9.0.5.1"]}, said
+        assert said["dns"]["nameservers"][0] == "9.0.5.1", said
         assert "ips" not in said, said  # Mesos would read no address at all
         assert node.plugin.add(two) == "9.0.5.3"
         with server(one), server(outside):

@@ -11,6 +11,13 @@ using namespace muster::network;
 // NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text{reinterpret_cast<const char*>(data), size};
+  for (const std::string& domain : parse_resolver_file(text).search) {
+    MUSTER_ASSERT(!domain.empty() && domain.find_first_of(" \n") == std::string::npos);
+  }
+  (void)AddressRequest{}.add_cni_args(text);
+  if (const auto mac = parse_mac_address(text)) {
+    MUSTER_ASSERT(parse_mac_address(format_mac_address(*mac)) == mac);
+  }
   const auto config = cni::decode_config(text);
   if (!config) {
     MUSTER_ASSERT(!config.error().message.empty());

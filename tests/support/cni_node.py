@@ -1,10 +1,12 @@
 """A node of a cluster in namespaces of its own, in which a CNI plugin is run as the Mesos agent runs it."""
 
+import concurrent.futures
 import contextlib
 import ctypes
 import json
 import os
 import pathlib
+import socket
 import subprocess
 import tempfile
 import threading
@@ -31,6 +33,18 @@ def enter_node():
     os.close(groups)
     for command in ("ip link set lo up", "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1"):
         subprocess.run(command.split(), check=True)
+
+
+def socket_in(path, family=socket.AF_INET, kind=socket.SOCK_STREAM, protocol=0):
+    """Returns a socket in the network namespace at `path`, or in the caller's if `path` is None."""
+    def create():
+        if path is not None:
+            with open(path) as namespace:
+                call("setns", namespace.fileno(), NEWNET)
+        return socket.socket(family, kind, protocol)
+
+    with concurrent.futures.ThreadPoolExecutor(1) as thread:  # only this thread enters the namespace
+        return thread.submit(create).result()
 
 
 class Container:

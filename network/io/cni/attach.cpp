@@ -1,12 +1,15 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <fcntl.h>
 #include <thread>
+#include <unistd.h>
 #include <vector>
 
 #include "network/core/addresses.hpp"
 #include "network/io/cni/attachments.hpp"
 #include "network/io/cni/node.hpp"
+#include "network/io/cni/resolver.hpp"
 #include "network/io/folder.hpp"
 #include "network/io/listeners.hpp"
 #include "network/io/rules.hpp"
@@ -54,6 +57,41 @@ Result<NodeState, Error> load_node_state(const Config& config) {
                                       "' yet; try again later"};
   }
   return state;
+}
+
+/// Rejects a mapping that no traffic could use, or that would take over a process's port.
+Result<void, Error> check_host_port(const HostPort& port, const Call& call, const Config& config,
+                                    const NodeState& state) {
+  // Some runtimes request each port on both `0.0.0.0` and `::`.
+  const bool has_v4 = std::ranges::any_of(config.ports, [&port](const HostPort& other) {
+    return other.port == port.port && other.protocol == port.protocol &&
+           other.applies_to(Family::v4);
+  });
+  if (!has_v4 && !state.network->subnet6) {
+    return Error{Code::refused, "cannot map host port " + to_string(port) +
+                                    " on an IPv6 address: overlay network '" + config.name +
+                                    "' has no subnet6"};
+  }
+  // The listener may be the runtime's reservation of the port for this same container.
+  if (!has_listener(port) || !has_listener(port, runtime_sockets(call.container))) return {};
+  const bool already_mapped =
+      std::ranges::any_of(state.folder.containers(), [&](const ContainerFile& file) {
+        return file.container == call.container &&
+               std::ranges::find(file.ports, port) != file.ports.end();
+      });
+  if (already_mapped) return {};
+  return Error{Code::refused,
+               "host port " + to_string(port) + " is in use by a process on this node"};
+}
+
+/// Enables IPv6 on an interface of the process's current namespace. Runtimes often disable it by
+/// default. If this fails, adding the address reports the error.
+void enable_ipv6(const std::string& interface) {
+  const std::string path = "/proc/sys/net/ipv6/conf/" + interface + "/disable_ipv6";
+  const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC);
+  if (fd < 0) return;
+  (void)!::write(fd, "0", 1);
+  ::close(fd);
 }
 
 /// Attaches one container, and rolls back its changes if a step fails.
@@ -109,9 +147,29 @@ class AttachOperation {
     return any;
   }
 
+  Result<void, Error> reserve(const Sandbox& sandbox) {
+    if (config_.request.ips.empty()) return reserve_next(sandbox);
+    const auto address = address_to_reserve(network_, config_.request.ips);
+    if (!address) return Error{Code::refused, address.error()};
+    const auto made = create_link(number_of(*address), sandbox);
+    if (made) return {};
+    if (made.error().value() != EEXIST) return creation_error(made.error());
+    return Error{Code::refused, "cannot assign the requested address " +
+                                    config_.request.ips.front().to_string() +
+                                    ": another container uses it"};
+  }
+
+  Error creation_error(const ErrorCode& error) const {
+    return failure(Code::io, "cannot create the container's interface", error, routes_.detail());
+  }
+
+  MacAddress mac_for(const IpAddress& address) const {
+    return config_.request.mac.value_or(links::mac_for(address));
+  }
+
   /// Reserves the first free address after the most recently allocated one by creating its
   /// interface.
-  Result<void, Error> reserve(const Sandbox& sandbox) {
+  Result<void, Error> reserve_next(const Sandbox& sandbox) {
     const std::uint32_t last = state_.folder.last(config_.name);
     std::uint32_t taken = 0;
     for (const Prefix& subnet : network_.subnets) {
@@ -121,11 +179,11 @@ class AttachOperation {
       for (std::uint32_t i = 0; i < range.size(); ++i) {
         const std::uint32_t number = range.first + (start + i) % range.size();
         const auto made = create_link(number, sandbox);
-        if (made) return {};
-        if (made.error().value() != EEXIST) {
-          return failure(Code::io, "cannot create the container's interface", made.error(),
-                         routes_.detail());
+        if (made) {
+          state_.folder.set_last(config_.name, number);
+          return {};
         }
+        if (made.error().value() != EEXIST) return creation_error(made.error());
       }
       taken += range.size();
     }
@@ -140,9 +198,8 @@ class AttachOperation {
                                         .other = call_.interface,
                                         .other_namespace = sandbox.fd(),
                                         .mtu = network_.mtu,
-                                        .address = address});
+                                        .other_mac = mac_for(address)});
     if (!done) return done;
-    state_.folder.set_last(config_.name, number);
     file_ = {.network = config_.name,
              .container = call_.container,
              .interface = call_.interface,
@@ -168,7 +225,8 @@ class AttachOperation {
     const std::vector<links::Ends> ends = link_ends();
     const bool by_loopback = !file_.ports.empty();
     auto done = links::set_up_node(routes_, link_, ends, by_loopback);
-    if (done) done = links::set_up_container(inside, (*own)->index, ends);
+    if (file_.address6) enable_ipv6(call_.interface);
+    if (done) done = links::set_up_container(inside, **own, ends);
     if (!done) return failure(Code::io, "cannot set up the container's interface", done.error());
     wait_for_link();
     // On recent kernels, a query makes the interface report its new operational state immediately.
@@ -187,10 +245,7 @@ class AttachOperation {
     // keep(), because a concurrent rebuild of the tables may have restored them.
     if (previous) (void)rules_.close_ports(*previous);
     if (file_.ports.empty()) return {};
-    const auto done = rules_.open_ports(file_, [this](const IpAddress& address) {
-      const auto link = links::find(routes_, interface_of(v4_behind(address)));
-      return !link || link->has_value();
-    });
+    const auto done = rules_.open_ports(file_, owner_lookup(routes_, state_.folder, call_));
     if (done) return {};
     if (done.error().value() != EADDRINUSE) {
       return failure(Code::io, "cannot create the host port mappings", done.error(),
@@ -201,10 +256,13 @@ class AttachOperation {
   }
 
   std::vector<links::Ends> link_ends() const {
+    // A later plugin in a list, such as `tuning`, may change the MAC address.
+    const bool fixed_mac = !config_.request.mac && !config_.supports_chaining();
     std::vector<links::Ends> ends{
-        {file_.address, node_address(network_.subnets.front()), network_.cluster}};
+        {file_.address, node_address(network_.subnets.front()), network_.cluster, fixed_mac}};
     if (file_.address6) {
-      ends.push_back({*file_.address6, node_address(*network_.subnet6), *network_.cluster6});
+      ends.push_back(
+          {*file_.address6, node_address(*network_.subnet6), *network_.cluster6, fixed_mac});
     }
     return ends;
   }
@@ -221,16 +279,16 @@ class AttachOperation {
     }
   }
 
-  Attachment attachment() const {
+  Attachment attachment() {
     Attachment out{.interface = call_.interface,
                    .node_interface = interface_of(file_.address),
-                   .mac = links::mac_of(file_.address),
+                   .mac = format_mac_address(mac_for(file_.address)),
                    .sandbox = call_.sandbox,
                    .address = file_.address,
                    .gateway = node_address(network_.subnets.front()),
                    .address6 = file_.address6,
                    .gateway6 = {},
-                   .name_server = network_.name_server};
+                   .dns = container_dns(network_, config_.dns, host_dns(routes_, network_))};
     if (network_.subnet6) out.gateway6 = node_address(*network_.subnet6);
     return out;
   }
@@ -268,9 +326,7 @@ Result<Attachment, Error> attach(const Call& call, const Config& config) {
                                               call.sandbox + ": " + sandbox.error()};
   }
   for (const HostPort& port : config.ports) {
-    if (!has_listener(port)) continue;
-    return Error{Code::refused,
-                 "host port " + to_string(port) + " is in use by a process on this node"};
+    if (auto usable = check_host_port(port, call, config, *state); !usable) return usable.error();
   }
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   if (!routes) return failure(Code::io, "netlink", routes.error());

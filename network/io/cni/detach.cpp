@@ -46,39 +46,40 @@ Result<void, Error> remove_link(netlink::Socket& routes, const links::Link& link
   return failure(Code::io, "cannot remove " + link.name, removed.error(), routes.detail());
 }
 
+/// Reopens the host ports that `closed` shared with the container's other networks.
+void hand_over_ports(const ContainerFile& closed, const std::vector<links::Link>& veths,
+                     const Folder& folder, Rules& rules, const Rules::OwnerOf& owner_of) {
+  if (closed.ports.empty()) return;
+  const std::string alias_prefix = closed.container + ' ';
+  for (const links::Link& link : veths) {
+    if (!link.alias.starts_with(alias_prefix)) continue;
+    const auto other = folder.container(link.name);
+    if (!other || other->address == closed.address) continue;
+    if (std::ranges::find_first_of(other->ports, closed.ports) == other->ports.end()) continue;
+    (void)rules.open_ports(*other, owner_of);
+  }
+}
+
 }  // namespace
 
 Result<void, Error> detach(const Call& call, const Config& config) {
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   if (!routes) return failure(Code::io, "netlink", routes.error());
   auto rules = Rules::open();  // before find_link(), which may enter the container
-  const auto link = find_link(*routes, call);
-  if (!link) return failure(Code::io, "cannot read this node's interfaces", link.error());
+  const auto veths = links::veths(*routes);
+  if (!veths) return failure(Code::io, "cannot read this node's interfaces", veths.error());
+  const auto link = find_link(*veths, call);
   if (const auto folder = Folder::open(config.folder)) {
-    if (const auto file = find_container_file(*folder, call, *link)) {
-      if (rules) (void)rules->close_ports(*file);  // on failure, the next ADD closes them
+    if (const auto file = find_container_file(*folder, call, link)) {
+      // On failure, the next ADD that needs the ports closes them.
+      if (rules && rules->close_ports(*file)) {
+        hand_over_ports(*file, *veths, *folder, *rules, owner_lookup(*routes, *folder, call));
+      }
       folder->remove(*file);
     }
   }
-  if (!*link) return {};
-  return remove_link(*routes, **link);
-}
-
-Result<void, Error> check(const Call& call, const Config& config) {
-  auto routes = netlink::Socket::open(NETLINK_ROUTE);
-  if (!routes) return failure(Code::io, "netlink", routes.error());
-  const auto link = find_link(*routes, call);
-  if (!link) return failure(Code::io, "cannot read this node's interfaces", link.error());
-  if (!*link) {
-    return Error{Code::unknown_container, "this node has no interface attached to container " +
-                                              call.container + ", interface " + call.interface};
-  }
-  const auto address = address_behind((*link)->name);
-  const auto& expected = config.addresses;
-  if (!expected.empty() && std::find(expected.begin(), expected.end(), address) == expected.end()) {
-    return Error{Code::refused, "the container's address has changed to " + address->to_string()};
-  }
-  return {};
+  if (!link) return {};
+  return remove_link(*routes, *link);
 }
 
 }  // namespace muster::network::cni

@@ -87,9 +87,12 @@ int run() {
     const auto done = check(*call, *config);
     return done ? 0 : report_error(done.error(), version);
   }
+  if (auto problem = config->request.add_cni_args(variable("CNI_ARGS")); !problem.empty()) {
+    return report_error({Code::environment, std::move(problem)}, version);
+  }
   const auto attached = attach(*call, *config);
   if (!attached) return report_error(attached.error(), version);
-  write_output(encode(*attached, version));
+  write_output(encode(*attached, version, config->previous_result));
   return 0;
 }
 

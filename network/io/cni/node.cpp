@@ -64,15 +64,22 @@ Result<netlink::Socket> Sandbox::enter() const {
   return netlink::Socket::open(NETLINK_ROUTE);
 }
 
-Result<std::optional<links::Link>> find_link(netlink::Socket& routes, const Call& call) {
+Rules::OwnerOf owner_lookup(netlink::Socket& routes, const Folder& folder, const Call& call) {
+  return [&routes, &folder, &call](const IpAddress& address) {
+    const std::string name = interface_of(v4_behind(address));
+    if (const auto link = links::find(routes, name); link && !*link) return Rules::Owner::none;
+    const auto file = folder.container(name);
+    return file && file->container == call.container ? Rules::Owner::same_container
+                                                     : Rules::Owner::other_container;
+  };
+}
+
+std::optional<links::Link> find_link(const std::vector<links::Link>& veths, const Call& call) {
   using Found = std::optional<links::Link>;
-  auto all = links::veths(routes);
-  if (!all) return all.error();
-  const auto pick = [&all](auto matches) {
-    const auto at = std::find_if(all->begin(), all->end(), [&](const links::Link& link) {
-      return address_behind(link.name) && matches(link);
-    });
-    return at == all->end() ? Found{} : Found{std::move(*at)};
+  const auto pick = [&veths](auto matches) {
+    const auto at = std::ranges::find_if(
+        veths, [&](const links::Link& link) { return address_behind(link.name) && matches(link); });
+    return at == veths.end() ? Found{} : Found{*at};
   };
   const std::string alias = alias_of(call);
   Found found = pick([&](const links::Link& link) { return link.alias == alias; });

@@ -6,12 +6,15 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "base/io/netlink.hpp"
 #include "base/result.hpp"
 #include "network/core/cni.hpp"
 #include "network/io/cni/attachments.hpp"
+#include "network/io/folder.hpp"
 #include "network/io/links.hpp"
+#include "network/io/rules.hpp"
 
 namespace muster::network::cni {
 
@@ -41,6 +44,10 @@ class Sandbox {
 
 /// Returns the node's interface of an attachment, if any. Also looks inside the container, in case
 /// the plugin was killed before it set the alias.
-Result<std::optional<links::Link>> find_link(netlink::Socket& routes, const Call& call);
+std::optional<links::Link> find_link(const std::vector<links::Link>& veths, const Call& call);
+
+/// Returns a function that classifies the container at an address relative to the one in `call`.
+/// The arguments must outlive that function.
+Rules::OwnerOf owner_lookup(netlink::Socket& routes, const Folder& folder, const Call& call);
 
 }  // namespace muster::network::cni

@@ -85,7 +85,7 @@ TEST_CASE("cni: answers have the form of their version") {
                               .gateway = *IpAddress::parse("9.0.5.1"),
                               .address6 = IpAddress::parse("fd01::2"),
                               .gateway6 = IpAddress::parse("fd01::1"),
-                              .name_server = IpAddress::parse("9.0.5.1")};
+                              .dns = {.servers = {*IpAddress::parse("9.0.5.1")}}};
   CHECK(
       encode(attachment, "0.2.0") ==
       R"({"cniVersion":"0.2.0","ip4":{"ip":"9.0.5.2/32","gateway":"9.0.5.1",)"
