@@ -11,7 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "support"))
 from cni_node import Plugin  # noqa: E402
 
 OTHER = f"{ID}m"
-NETWORK = f'[node]\naddress = "{NODE_IP}"\n[network.dcos]\nsubnet = "9.0.0.0/8"\ndocker = true\n'
+NETWORK = f'[node]\naddress = "{NODE_IP}"\n[network.dcos]\nsubnet = "9.0.0.0/8"\ndocker = true\nallow_from = "{REMOTE_IP}"\n'
 
 
 class Attached:
@@ -43,11 +43,11 @@ def walk(room, programs):
     attached = attach(room)
     room.check("and muster-cni's one of the lower", attached == "9.0.254.2", attached)
     room.processes.append(role(OTHER, "serve", "attached", "8080"))
-    sh(f"ip -n {REMOTE} route add 9.0.0.0/8 via {NODE_IP}")  # as another node of the network has it
+    sh(f"ip -n {REMOTE} route add 9.0.0.0/8 via {NODE_IP}")  # a host in allow_from
     everybody = {f"tcp/{web}:8080": "web", f"udp/{web}:8080": "web", f"tcp/{shop}:8080": "shop", f"tcp/{attached}:8080": "attached"}
 
     def all_reached(when):
-        for who, where in {"Docker's container": programs.inside("web"), "muster-cni's": OTHER, "the node": NODE, "another node": REMOTE}.items():
+        for who, where in {"Docker's container": programs.inside("web"), "muster-cni's": OTHER, "the node": NODE, "a routed host": REMOTE}.items():
             room.expect(f"{when}: {who} reaches all of them", where, everybody)
         for who, where in {"Docker's container": programs.inside("web"), "muster-cni's": OTHER}.items():
             room.expect(f"{when}: {who} reaches the world and VIPs", where, {f"tcp/{REMOTE_IP}:8080": "remote", FAR: "remote"})
