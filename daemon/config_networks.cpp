@@ -9,11 +9,12 @@
 #include "network/core/dcos_overlay.hpp"
 #include "network/core/node_file.hpp"
 
-// `[network]`: networks in which each container has an address of its own.
+// Parses and validates the `[network]` section.
 namespace muster::daemon {
 namespace {
 
-constexpr std::array<std::string_view, 4> kTaken{"host", "bridge", "default", "none"};
+constexpr std::array<std::string_view, 4> kReservedNetworkNames{"host", "bridge", "default",
+                                                                "none"};
 
 std::optional<Prefix> read_subnet(const std::string& text, Family family, std::uint8_t least,
                                   std::uint8_t most) {
@@ -68,9 +69,9 @@ Config::Networks::Local read_local_settings(Section& network) {
   return out;
 }
 
-void read_one(Section network, Section& items, const std::string& name, Config::Networks& out) {
+void read_network(Section network, Section& items, const std::string& name, Config::Networks& out) {
   if (!network::is_network_name(name) || name.size() > cluster::kMaxNetworkName ||
-      std::ranges::find(kTaken, name) != kTaken.end()) {
+      std::ranges::find(kReservedNetworkNames, name) != kReservedNetworkNames.end()) {
     items.refuse(name,
                  "expected a name of 1 to 13 letters, digits, '-', '_' or '.'; Docker reserves "
                  "host, bridge, default and none");
@@ -99,20 +100,20 @@ void read_one(Section network, Section& items, const std::string& name, Config::
   out.all.push_back({name, *subnet, subnet6, docker});
 }
 
-struct Used {
+struct UsedRange {
   std::string by;
   std::string text;
   Prefix range;
 };
 
-void add_address(std::vector<Used>& all, const char* by, const std::string& text) {
+void add_address(std::vector<UsedRange>& all, const char* by, const std::string& text) {
   const auto address = IpAddress::parse(text);
   if (address) all.push_back({by, text, Prefix::whole(*address)});
 }
 
-/// What must be reached without the networks, or is somebody else's.
-std::vector<Used> used_ranges(const Config& config) {
-  std::vector<Used> all{
+/// Returns the addresses and ranges that an overlay network must not overlap.
+std::vector<UsedRange> used_ranges(const Config& config) {
+  std::vector<UsedRange> all{
       {"lb.vip_range_v4", config.lb.vip_range_v4, *Prefix::parse(config.lb.vip_range_v4)},
       {"lb.vip_range_v6", config.lb.vip_range_v6, *Prefix::parse(config.lb.vip_range_v6)}};
   for (const auto& own : {config.node.v4, config.node.v6}) {
@@ -158,15 +159,15 @@ void read_networks(Section& root, Config::Networks& out) {
                                 return is_overlay_state(text);
                               });
              } else {
-               read_one(items.table(name), items, name, out);
+               read_network(items.table(name), items, name, out);
              }
            });
 }
 
 void check_networks(const Config& config, std::string_view file) {
-  std::vector<Used> used = used_ranges(config);
+  std::vector<UsedRange> used = used_ranges(config);
   const auto check = [&](const std::string& key, const Prefix& subnet, const std::string& name) {
-    for (const Used& other : used) {
+    for (const UsedRange& other : used) {
       if (!subnet.contains(other.range.address) && !other.range.contains(subnet.address)) continue;
       throw ConfigError{std::string{file} + ": " + key + ": " + subnet.to_string() +
                         " overlaps with " + other.by + " (" + other.text +

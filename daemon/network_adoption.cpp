@@ -18,14 +18,15 @@ namespace {
 
 namespace asio = boost::asio;
 
-constexpr Duration kAskAgain{30'000};
-constexpr Duration kMyTurn{1'000};  // whether this node is the one to ask
-constexpr Duration kConnectLimit{5'000};
-constexpr Duration kAnswerLimit{30'000};
+constexpr Duration kAdoptInterval{30'000};
+constexpr Duration kAllocatorCheckInterval{
+    1'000};  // how often to check whether this node allocates
+constexpr Duration kAdoptConnectTimeout{5'000};
+constexpr Duration kAdoptResponseTimeout{30'000};
 
 std::uint64_t as_number(const network::Mac& mac) {
   std::uint64_t number = 0;
-  for (const std::uint8_t octet : mac) number = number << 8 | octet;
+  for (const std::uint8_t byte : mac) number = number << 8 | byte;
   return number;
 }
 
@@ -35,7 +36,7 @@ NetworkAdoption::NetworkAdoption(asio::any_io_executor control, asio::thread_poo
                                  const Config& config, prometheus::Registry& registry)
     : config_{config},
       resolver_{control},
-      // Counted with all else that masters are asked.
+      // These requests share the metrics of all other requests to masters.
       metrics_{registry,
                {.who = "master",
                 .log = "DC/OS overlay",
@@ -44,42 +45,43 @@ NetworkAdoption::NetworkAdoption(asio::any_io_executor control, asio::thread_poo
       asker_{std::move(control),
              workers,
              master_access(config.mesos),
-             {kConnectLimit, kAnswerLimit},
+             {kAdoptConnectTimeout, kAdoptResponseTimeout},
              metrics_} {}
 
 asio::awaitable<void> NetworkAdoption::run(cluster::Subnets& subnets,
-                                           std::function<void()> on_news) {
+                                           std::function<void()> on_change) {
   asio::steady_timer timer{co_await asio::this_coro::executor};
-  for (Duration pause{0};; pause = kMyTurn) {
+  for (Duration pause{0};; pause = kAllocatorCheckInterval) {
     const std::string url = config_.networks.adopt;
-    const bool asks = !url.empty() &&
-                      std::ranges::any_of(config_.networks.all,
-                                          [&](const auto& one) { return subnets.gives(one.name); });
-    if (!asks) trouble_.clear();
-    if (asks) {
+    const bool polls =
+        !url.empty() && std::ranges::any_of(config_.networks.all, [&](const auto& one) {
+          return subnets.gives(one.name);
+        });
+    if (!polls) error_.clear();
+    if (polls) {
       auto asking = ask(url);
-      const auto given = co_await std::move(asking);
-      if (given) {
-        trouble_.clear();
-        subnets.adopt(fitting(*given));
-        on_news();
-        pause = kAskAgain;
+      const auto allocations = co_await std::move(asking);
+      if (allocations) {
+        error_.clear();
+        subnets.adopt(valid_allocations(*allocations));
+        on_change();
+        pause = kAdoptInterval;
       } else {
-        trouble_ = "network.adopt: " + given.error();
+        error_ = "network.adopt: " + allocations.error();
       }
     }
-    timer.expires_after(std::max(pause, kMyTurn));
+    timer.expires_after(std::max(pause, kAllocatorCheckInterval));
     (void)co_await timer.async_wait(kToken);
     const auto state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) co_return;
   }
 }
 
-asio::awaitable<Result<NetworkAdoption::Given, std::string>> NetworkAdoption::ask(
+asio::awaitable<Result<NetworkAdoption::Allocations, std::string>> NetworkAdoption::ask(
     std::string text) {
   const auto url = http::Url::parse(text.substr(0, text.size() - network::kOverlayState.size()));
   if (!url) co_return url.error();
-  auto addresses = co_await resolver_.resolve(url->host, kConnectLimit);
+  auto addresses = co_await resolver_.resolve(url->host, kAdoptConnectTimeout);
   if (!addresses) {
     co_return http::sentence(*url, "cannot resolve the host name: " + addresses.error().message());
   }
@@ -95,28 +97,28 @@ asio::awaitable<Result<NetworkAdoption::Given, std::string>> NetworkAdoption::as
                   "; check that this is the leading master and that it runs the DC/OS overlay");
   }
   std::string body;
-  const std::string broken = co_await http::read_answer(answer->session, answer->head, body,
-                                                        {network::kMaxOverlayState, kAnswerLimit});
-  if (!broken.empty()) co_return http::sentence(*url, broken);
-  auto given = network::decode_overlay_state(body);
-  if (!given) co_return http::sentence(*url, given.error());
-  co_return *std::move(given);
+  const std::string read_error = co_await http::read_answer(
+      answer->session, answer->head, body, {network::kMaxOverlayState, kAdoptResponseTimeout});
+  if (!read_error.empty()) co_return http::sentence(*url, read_error);
+  auto allocations = network::decode_overlay_state(body);
+  if (!allocations) co_return http::sentence(*url, allocations.error());
+  co_return *std::move(allocations);
 }
 
-/// Of networks that are configured here, and as muster gives subnets, too.
-cluster::SubnetMap NetworkAdoption::fitting(const Given& given) {
+/// Returns the allocations that are a /24 within a configured network.
+cluster::SubnetMap NetworkAdoption::valid_allocations(const Allocations& allocations) {
   cluster::SubnetMap out;
-  for (const network::OverlaySubnet& one : given) {
+  for (const network::OverlaySubnet& one : allocations) {
     const auto network =
         std::ranges::find(config_.networks.all, one.network, &ContainerNetwork::name);
     if (network == config_.networks.all.end()) continue;
     if (one.subnet.length != kNodeSubnetLength || !network->subnet.contains(one.subnet.address)) {
-      trouble_ = "network.adopt: " + one.node.to_string() + " has " + one.subnet.to_string() +
-                 " in network " + one.network + ", which is not a /24 within " +
-                 network->subnet.to_string();
+      error_ = "network.adopt: " + one.node.to_string() + " has " + one.subnet.to_string() +
+               " in network " + one.network + ", which is not a /24 within " +
+               network->subnet.to_string();
       continue;
     }
-    // The oldest there is: nothing that is given later takes its place.
+    // Timestamp 0 makes the record win against any later allocation.
     out.emplace(cluster::SubnetKey{one.network, one.subnet},
                 cluster::SubnetRecord{one.node, 0, std::nullopt, as_number(one.mac)});
   }

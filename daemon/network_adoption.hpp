@@ -23,28 +23,28 @@ class Registry;
 
 namespace muster::daemon {
 
-/// `network.adopt`: takes over which node has which subnet of DC/OS's overlay, for as long as its
-/// masters give any. Only the node that gives subnets out asks them. Control thread only.
+/// Implements `network.adopt`: imports the subnet allocations of DC/OS's overlay from its master.
+/// Only the node that allocates subnets polls the master. Control thread only.
 class NetworkAdoption {
  public:
   NetworkAdoption(boost::asio::any_io_executor control, boost::asio::thread_pool& workers,
                   const Config&, prometheus::Registry&);
 
-  /// Until cancelled. `on_news`: `subnets` has been told something.
-  boost::asio::awaitable<void> run(cluster::Subnets& subnets, std::function<void()> on_news);
-  /// Why nothing is taken over, or what is not; empty: all is well.
-  const std::string& trouble() const noexcept { return trouble_; }
+  /// Runs until canceled. Calls `on_change` after passing allocations to `subnets`.
+  boost::asio::awaitable<void> run(cluster::Subnets& subnets, std::function<void()> on_change);
+  /// Returns why the import failed or is incomplete, or an empty string.
+  const std::string& trouble() const noexcept { return error_; }
 
  private:
-  using Given = std::vector<network::OverlaySubnet>;
-  boost::asio::awaitable<Result<Given, std::string>> ask(std::string url);
-  cluster::SubnetMap fitting(const Given& given);
+  using Allocations = std::vector<network::OverlaySubnet>;
+  boost::asio::awaitable<Result<Allocations, std::string>> ask(std::string url);
+  cluster::SubnetMap valid_allocations(const Allocations& allocations);
 
   const Config& config_;
   Resolver resolver_;
   http::AskMetrics metrics_;
   http::Asker asker_;
-  std::string trouble_;
+  std::string error_;
 };
 
 }  // namespace muster::daemon

@@ -21,17 +21,17 @@ namespace {
 
 namespace asio = boost::asio;
 
-constexpr Duration kDecideAlone{500};
-/// How often is looked whether anything has changed that nobody tells of.
-constexpr Duration kLookAgain{5'000};
-constexpr Duration kUnwanted{3'600'000};
-constexpr std::size_t kMaxSaved = std::size_t{64} << 20;
-constexpr unsigned kTellStep = 16;  // addresses, more or less than the others were told
+constexpr Duration kStandaloneInterval{500};
+/// How often to check for changes that cause no notification.
+constexpr Duration kOverlayUpdateInterval{5'000};
+constexpr Duration kOverlayIdleInterval{3'600'000};
+constexpr std::size_t kMaxAllocationBytes = std::size_t{64} << 20;
+constexpr unsigned kAnnounceStep = 16;  // the smallest change in used addresses to announce
 
-/// Then a node needs another subnet.
-bool is_nearly_full(std::size_t used, std::size_t room) {
+/// Returns true if the node should request another subnet.
+bool is_nearly_full(std::size_t used, std::size_t capacity) {
   constexpr std::size_t kFullPercent = 80;
-  return used * 100 >= room * kFullPercent;
+  return used * 100 >= capacity * kFullPercent;
 }
 
 std::int64_t unix_seconds() {
@@ -53,40 +53,41 @@ std::optional<network::Mac> mac_of(std::uint64_t number) {
 
 Networks::Networks(asio::any_io_executor control, asio::thread_pool& disk, const Config& config,
                    const cluster::Cluster& cluster, prometheus::Registry& registry,
-                   ServeNames serve_names)
+                   ListenDns serve_dns)
     : control_{std::move(control)},
       disk_{disk},
       config_{config},
       cluster_{cluster},
-      alone_{control_},
+      standalone_timer_{control_},
       paths_{control_, [this] { dirty_ = true; }},
-      adopting_{control_},
+      adoption_timer_{control_},
       registry_{registry},
-      serve_names_{std::move(serve_names)},
+      listen_dns_{std::move(serve_dns)},
       subnets_{config.networks.all, Clock::now()} {
   subnets_.set_adopts(!config.networks.adopt.empty());
-  if (wanted()) restore();
+  if (is_configured()) restore();
 }
 
 Networks::~Networks() = default;
 
-/// What muster-cni tells containers to ask. The address is there once the tunnel is.
-void Networks::serve_names() {
-  names_trouble_.clear();
+/// Serves DNS on the gateway addresses, which exist once the tunnel is up.
+void Networks::serve_dns() {
+  dns_error_.clear();
   if (!config_.dns.enabled || !overlay_->status().works) return;
   for (const ContainerNetwork& network : config_.networks.all) {
     const std::vector<Prefix> own = own_subnets(network.name);
     if (own.empty()) continue;
     const IpAddress at = network::node_address(own.front());
-    const std::string why = serve_names_(at);
+    const std::string why = listen_dns_(at);
     if (why.empty()) continue;
-    names_trouble_ = "DNS is unavailable in network " + network.name + ": cannot listen on " +
-                     at.to_string() + ": " + why;
+    dns_error_ = "DNS is unavailable in network " + network.name + ": cannot listen on " +
+                 at.to_string() + ": " + why;
   }
 }
 
-/// One way to each other node, once the tunnel is there.
-void Networks::note_paths(const network::TunnelInput& input, const network::TunnelPlan& plan) {
+/// Selects one path to probe for each other node, once the tunnel is up.
+void Networks::update_probed_paths(const network::TunnelInput& input,
+                                   const network::TunnelPlan& plan) {
   std::map<std::string, IpAddress> own;
   if (overlay_ != nullptr && overlay_->status().works) {
     for (const network::OwnedSubnet& one : input.subnets) {
@@ -112,8 +113,8 @@ void Networks::note_paths(const network::TunnelInput& input, const network::Tunn
 
 asio::awaitable<void> Networks::adopt(asio::thread_pool& workers) {
   while (config_.networks.adopt.empty()) {
-    adopting_.expires_after(kUnwanted);
-    (void)co_await adopting_.async_wait(kToken);  // reload() ends it, too
+    adoption_timer_.expires_after(kOverlayIdleInterval);
+    (void)co_await adoption_timer_.async_wait(kToken);  // reload() also ends the wait
     const auto state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) co_return;
   }
@@ -123,18 +124,18 @@ asio::awaitable<void> Networks::adopt(asio::thread_pool& workers) {
 
 void Networks::restore() {
   if (config_.state.directory.empty()) return;
-  const auto saved = read_file(config_.state.directory / "networks", kMaxSaved);
+  const auto saved = read_file(config_.state.directory / "networks", kMaxAllocationBytes);
   if (!saved) return;
-  known_ = cluster::load_subnets(*saved);
-  subnets_.restore(known_);
+  allocations_ = cluster::load_subnets(*saved);
+  subnets_.restore(allocations_);
 }
 
 void Networks::reload() {
   subnets_.set_networks(config_.networks.all);
   subnets_.set_adopts(!config_.networks.adopt.empty());
-  adopting_.cancel();
+  adoption_timer_.cancel();
   dirty_ = true;
-  alone_.cancel();
+  standalone_timer_.cancel();
 }
 
 void Networks::set_self(const NodeId& self, bool may_write) {
@@ -147,13 +148,13 @@ void Networks::hear(std::span<const cluster::RecordWrite> writes) {
   dirty_ = true;
 }
 
-/// An earlier run has told muster-cni of networks, and none is configured any more.
-void Networks::forget_former() const {
-  if (wanted() || config_.state.directory.empty()) return;
+/// Removes the overlay that a previous run left, if no network is configured now.
+void Networks::remove_previous_overlay() const {
+  if (is_configured() || config_.state.directory.empty()) return;
   asio::post(disk_, [file = config_.state.directory / network::kFolder / network::kNodeFile] {
     std::error_code ignored;
     if (!std::filesystem::exists(file, ignored)) return;
-    // First, so that no container starts in them from now on.
+    // Clear the file first, so that no new container joins a removed network.
     const std::string none = encode(network::NodeFile{});
     (void)replace_file(file, std::as_bytes(std::span{none}));
     const auto done = network::remove_from_kernel();
@@ -175,20 +176,21 @@ void Networks::forget_former() const {
 }
 
 asio::awaitable<void> Networks::run(bool alone) {
-  forget_former();
+  remove_previous_overlay();
   MemberList only;
   for (;;) {
-    if (alone && (wanted() || overlay_ != nullptr)) {
-      // Another list is news to decide(), and then everything is worked out again.
-      if (only == nullptr || only->front().metadata != told_) {
+    if (alone && (is_configured() || overlay_ != nullptr)) {
+      // decide() recomputes everything for a new list, so replace the list only if it changed.
+      if (only == nullptr || only->front().metadata != metadata_) {
         Member self;
-        self.metadata = told_;
+        self.metadata = metadata_;
         only = std::make_shared<const std::vector<Member>>(1, std::move(self));
       }
       decide(only, {}, [](const Member&) { return true; });
     }
-    alone_.expires_after(alone && wanted() ? kDecideAlone : kUnwanted);
-    (void)co_await alone_.async_wait(kToken);  // reload() ends it, too
+    standalone_timer_.expires_after(alone && is_configured() ? kStandaloneInterval
+                                                             : kOverlayIdleInterval);
+    (void)co_await standalone_timer_.async_wait(kToken);  // reload() also ends the wait
     const auto state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) break;
   }
@@ -207,51 +209,53 @@ const std::map<std::string, std::string>& Networks::decide(
     const std::function<bool(const Member&)>& may_write) {
   const TimePoint now = Clock::now();
   const bool told = dirty_ || members != members_;
-  if ((!told && now < next_look_) || stopped_ || (!wanted() && overlay_ == nullptr)) return told_;
+  if ((!told && now < next_update_) || stopped_ || (!is_configured() && overlay_ == nullptr))
+    return metadata_;
   dirty_ = false;
-  next_look_ = now + kLookAgain;
+  next_update_ = now + kOverlayUpdateInterval;
   const auto own = config_.node.own();
-  if (!own) return told_;  // troubles() says so
+  if (!own) return metadata_;  // reported by troubles()
   const std::uint32_t mtu_before = link_mtu_;
   if (const std::uint32_t mtu = network::mtu_of_address(*own); mtu != 0) link_mtu_ = mtu;
-  look_at_members(members);
+  read_announcements(members);
   subnets_.decide({.members = *members_,
                    .publisher = publisher,
                    .may_write = may_write,
                    .has_agent = [this](const IpAddress& at) { return has_agent(at); }},
                   now, unix_seconds());
-  const bool given = subnets_.all() != known_;
+  const bool given = subnets_.all() != allocations_;
   if (given) {
-    note_lost(known_);
-    known_ = subnets_.all();
+    log_lost_subnets(allocations_);
+    allocations_ = subnets_.all();
     saved_ = false;
   }
   const bool bridges_changed = container_settings_.refresh(*own);
-  if (told || given || bridges_changed || link_mtu_ != mtu_before || !disk_trouble_.empty()) {
+  if (told || given || bridges_changed || link_mtu_ != mtu_before || !disk_error_.empty()) {
     apply();
   } else {
-    serve_names();  // the server may have started, or been able to listen, only now
+    serve_dns();  // the DNS server may have become ready since the last call
   }
-  note_used();
-  told_ = wanted() ? to_metadata(own_part()) : std::map<std::string, std::string>{};
-  return told_;
+  update_used_counts();
+  metadata_ = is_configured() ? to_metadata(own_part()) : std::map<std::string, std::string>{};
+  return metadata_;
 }
 
-/// Every small change would be news to all other nodes.
-void Networks::note_used() {
+/// Updates the announced address counts in steps, because every change is gossiped to all nodes.
+void Networks::update_used_counts() {
   if (overlay_ == nullptr) return;
   for (const ContainerNetwork& network : config_.networks.all) {
     const auto& used = overlay_->status().used;
     const auto found = used.find(network.name);
     const unsigned now = found == used.end() ? 0 : found->second;
     unsigned& told = used_[network.name];
-    const unsigned apart = now > told ? now - told : told - now;
-    const bool full = is_nearly_full(now, room(network));
-    if (apart >= kTellStep || (apart > 0 && (full || now == 0 || told == 0))) told = now;
+    const unsigned difference = now > told ? now - told : told - now;
+    const bool full = is_nearly_full(now, capacity(network));
+    if (difference >= kAnnounceStep || (difference > 0 && (full || now == 0 || told == 0)))
+      told = now;
   }
 }
 
-void Networks::look_at_members(const MemberList& members) {
+void Networks::read_announcements(const MemberList& members) {
   if (members == members_) return;
   members_ = members;
   parts_.clear();
@@ -272,14 +276,13 @@ void Networks::look_at_members(const MemberList& members) {
   std::ranges::sort(too_old_);
 }
 
-/// Two nodes were given one subnet, as happens when the cluster was cut in two: this one is the
-/// younger.
-void Networks::note_lost(const cluster::SubnetMap& before) {
+/// Logs the subnets that this node lost because a partition allocated them twice.
+void Networks::log_lost_subnets(const cluster::SubnetMap& before) {
   const IpAddress own = *config_.node.own();
   for (const auto& [key, record] : before) {
     const auto now = subnets_.all().find(key);
     if (record.node != own || now == subnets_.all().end() || now->second.node == own) continue;
-    unreached_.push_back(key.subnet.to_string());
+    lost_subnets_.push_back(key.subnet.to_string());
     spdlog::error(
         "network: subnet {} of network {} was assigned twice and belongs to {}, which had it "
         "first; local containers in that subnet are unreachable from other nodes until you restart "
@@ -295,19 +298,19 @@ std::vector<Prefix> Networks::own_subnets(const std::string& network) const {
       own.emplace_back(record.since_seconds, key.subnet);
     }
   }
-  std::ranges::sort(own);  // the first one stays the first
+  std::ranges::sort(own);  // oldest first, so that the gateway stays the same
   std::vector<Prefix> out;
   out.reserve(own.size());
   for (const auto& [since, subnet] : own) out.push_back(subnet);
   return out;
 }
 
-std::size_t Networks::room(const ContainerNetwork& network) const {
-  std::size_t room = 0;
+std::size_t Networks::capacity(const ContainerNetwork& network) const {
+  std::size_t capacity = 0;
   for (const Prefix& subnet : own_subnets(network.name)) {
-    room += network::for_containers(subnet, network.docker).size();
+    capacity += network::for_containers(subnet, network.docker).size();
   }
-  return room;
+  return capacity;
 }
 
 cluster::NetworkPart Networks::own_part() const {
@@ -319,7 +322,7 @@ cluster::NetworkPart Networks::own_part() const {
     const auto used = used_.find(network.name);
     const unsigned count = used == used_.end() ? 0 : used->second;
     const auto has = static_cast<unsigned>(own_subnets(network.name).size());
-    const bool needs_more = has > 0 && is_nearly_full(count, room(network));
+    const bool needs_more = has > 0 && is_nearly_full(count, capacity(network));
     part.networks.push_back({.name = network.name,
                              .settings = cluster::settings_of(network),
                              .subnets = std::max(1U, has + (needs_more ? 1 : 0)),
@@ -349,7 +352,7 @@ network::NodeFile Networks::node_file(std::uint32_t mtu) const {
 }
 
 void Networks::apply() {
-  if (link_mtu_ == 0) return;  // troubles() says so
+  if (link_mtu_ == 0) return;  // reported by troubles()
   network::TunnelInput input{.self = *config_.node.own(),
                              .port = config_.networks.port,
                              .link_mtu = link_mtu_,
@@ -367,7 +370,7 @@ void Networks::apply() {
                             .own = {},
                             .node = {},
                             .folder = {}};
-  note_paths(input, wish.plan);
+  update_probed_paths(input, wish.plan);
   wish.node = node_file(wish.plan.mtu);
   container_settings_.add_to(wish.node, config_, subnets_.all(), parts_);
   for (const network::NodeNetwork& network : wish.node.networks) {
@@ -377,17 +380,18 @@ void Networks::apply() {
   if (const auto& state = config_.state.directory; !state.empty()) {
     wish.folder = (state / network::kFolder).string();
   }
-  keep_files(wish.node);
+  write_files(wish.node);
   if (overlay_ == nullptr) {
     overlay_ = std::make_unique<network::Overlay>(control_, [this] { dirty_ = true; });
   }
-  measure(wish.plan.members.size());
+  update_metrics(wish.plan.members.size());
   overlay_->want(std::move(wish));
-  serve_names();
+  serve_dns();
 }
 
-/// One write at a time: a disk may hang for long, and what changes meanwhile is written then.
-void Networks::keep_files(const network::NodeFile& node) {
+/// Writes node.json and the allocations. A disk can hang, so only one write runs at a time, and
+/// changes made in the meantime are written afterwards.
+void Networks::write_files(const network::NodeFile& node) {
   if (writing_ || config_.state.directory.empty() || (saved_ && node == written_)) return;
   if (const std::string problem = problem_of(node); !problem.empty()) {
     log_once_.warn("network: " + problem);
@@ -396,7 +400,7 @@ void Networks::keep_files(const network::NodeFile& node) {
   writing_ = true;
   written_ = node;
   saved_ = true;
-  asio::post(disk_, [this, node, subnets = known_, directory = config_.state.directory] {
+  asio::post(disk_, [this, node, subnets = allocations_, directory = config_.state.directory] {
     std::error_code ignored;
     std::filesystem::create_directory(directory / network::kFolder, ignored);
     const std::string text = encode(node);
@@ -405,12 +409,12 @@ void Networks::keep_files(const network::NodeFile& node) {
     if (done) done = replace_file(directory / "networks", cluster::save_subnets(subnets));
     asio::post(control_, [this, error = done ? std::string{} : done.error().message()] {
       writing_ = false;
-      disk_trouble_ = error;
+      disk_error_ = error;
       if (error.empty()) {
-        dirty_ = true;  // what has changed meanwhile waits for this
+        dirty_ = true;  // write any changes made in the meantime
         return;
       }
-      written_ = {};  // again, with the next look
+      written_ = {};  // retry at the next update
       log_once_.warn("network: cannot write the network files that new containers need: " + error);
     });
   });

@@ -32,42 +32,41 @@ class Registry;
 
 namespace muster::daemon {
 
-/// Of what Member::metadata has of a node's abilities (kAbilitiesKey): it can have networks.
+/// The capability, listed under kAbilitiesKey in Member::metadata, of supporting overlay networks.
 inline constexpr std::string_view kHasNetworks = "networks";
 
-/// Ties containers' networks together: which node has which subnet, what the kernel is to have for
-/// that, and what muster-cni reads. Nothing is made, written or spent where none is configured.
-/// Control thread only.
+/// Connects the parts of the overlay: subnet allocation, the kernel state that follows from it, and
+/// the file that muster-cni reads. Does nothing if no network is configured. Control thread only.
 class Networks {
  public:
   using MemberList = std::shared_ptr<const std::vector<Member>>;
 
-  /// Has names answered on an address of this node, where containers ask for them. What is wrong;
-  /// empty: nothing.
-  using ServeNames = std::function<std::string(const IpAddress&)>;
+  /// Starts serving DNS on a local address. Returns the error, or an empty string on success.
+  using ListenDns = std::function<std::string(const IpAddress&)>;
 
-  /// `disk`: one thread, for what is written.
+  /// `disk` is the single thread that writes files.
   Networks(boost::asio::any_io_executor control, boost::asio::thread_pool& disk, const Config&,
-           const cluster::Cluster&, prometheus::Registry&, ServeNames);
+           const cluster::Cluster&, prometheus::Registry&, ListenDns);
   ~Networks();
   Networks(const Networks&) = delete;
   Networks& operator=(const Networks&) = delete;
 
-  /// The configuration has been read again.
+  /// Applies a reloaded configuration.
   void reload();
-  /// Until cancelled. `alone`: nobody calls decide(), as there is no gossip.
+  /// Runs until canceled. If `alone`, there is no gossip, and this loop calls decide() itself.
   boost::asio::awaitable<void> run(bool alone);
-  /// Tries whether full-sized packets reach the other nodes; until cancelled.
+  /// Probes the paths to the other nodes until canceled.
   boost::asio::awaitable<void> watch_paths() { return paths_.run(); }
-  /// Takes over what DC/OS has given, if that is configured; until cancelled.
+  /// Imports DC/OS's subnet allocations, if `network.adopt` is set, until canceled.
   boost::asio::awaitable<void> adopt(boost::asio::thread_pool& workers);
 
-  // ---- with gossip ----
+  // The gossip mesh calls the following functions.
   void set_self(const NodeId& self, bool may_write);
   void hear(std::span<const cluster::RecordWrite> writes);
   void lost(const cluster::ShardId& shard) { subnets_.lost(shard); }
   cluster::OwnShards take_own() { return subnets_.take_own(); }
-  /// Twice a second, and when members change. Returns what to tell the others of this node.
+  /// Updates the overlay. Call it twice a second and when membership changes. Returns the metadata
+  /// that this node announces.
   const std::map<std::string, std::string>& decide(
       const MemberList& members, const NodeId& publisher,
       const std::function<bool(const Member&)>& may_write);
@@ -75,83 +74,83 @@ class Networks {
   struct Node {
     std::string address;
     std::vector<Prefix> subnets;
-    unsigned used = 0;               // addresses, about
-    std::uint32_t mtu = 0;           // of packets to its containers; 0: it is this node's own
-    std::optional<bool> full_sized;  // whether such packets arrive there; none: not known
-    bool differs = false;            // it configures the network differently
-    bool takes_part = true;          // its muster says so now
+    unsigned used = 0;               // approximate number of addresses in use
+    std::uint32_t mtu = 0;           // of the path to the node; 0 for the local node
+    std::optional<bool> full_sized;  // whether packets of that size arrive, if known
+    bool differs = false;            // the node configures the network differently
+    bool takes_part = true;          // the node's daemon announces the network
   };
   struct Network {
     ContainerNetwork settings;
     std::vector<Node> nodes;
-    std::size_t addresses = 0;  // for containers on this node
+    std::size_t addresses = 0;  // container addresses in this node's subnets
     bool full = false;
   };
   struct Status {
-    std::vector<Network> networks;  // empty: none is configured
+    std::vector<Network> networks;  // empty if no network is configured
     std::string address;            // of this node
     std::uint16_t port = 0;
     std::uint32_t mtu = 0;  // of containers' interfaces
-    // Living nodes that take no part, by address: their configuration names no network, or their
-    // muster is of a release that knows of none.
+    // Addresses of live nodes that do not participate, because they configure no network or because
+    // their release has no overlay support.
     std::vector<std::string> without;
     std::vector<std::string> too_old;
     network::Overlay::Status overlay;
   };
   Status status() const;
-  /// What is wrong, a sentence each.
+  /// Returns the current problems, one sentence each.
   std::vector<std::string> troubles() const;
 
  private:
-  bool wanted() const { return !config_.networks.all.empty(); }
+  bool is_configured() const { return !config_.networks.all.empty(); }
   void restore();
-  void forget_former() const;
-  void look_at_members(const MemberList& members);
+  void remove_previous_overlay() const;
+  void read_announcements(const MemberList& members);
   void apply();
-  void measure(std::size_t nodes);
-  void note_paths(const network::TunnelInput& input, const network::TunnelPlan& plan);
-  void serve_names();
-  void note_used();
-  void keep_files(const network::NodeFile& node);
+  void update_metrics(std::size_t nodes);
+  void update_probed_paths(const network::TunnelInput& input, const network::TunnelPlan& plan);
+  void serve_dns();
+  void update_used_counts();
+  void write_files(const network::NodeFile& node);
   network::NodeFile node_file(std::uint32_t mtu) const;
   std::vector<Prefix> own_subnets(const std::string& network) const;
-  std::size_t room(const ContainerNetwork& network) const;
+  std::size_t capacity(const ContainerNetwork& network) const;
   cluster::NetworkPart own_part() const;
   bool has_agent(const IpAddress& address) const;
-  void note_lost(const cluster::SubnetMap& before);
+  void log_lost_subnets(const cluster::SubnetMap& before);
 
   boost::asio::any_io_executor control_;
   boost::asio::thread_pool& disk_;
   const Config& config_;
   const cluster::Cluster& cluster_;
-  boost::asio::steady_timer alone_;  // between two decisions of run()
+  boost::asio::steady_timer standalone_timer_;  // paces run() when there is no gossip
   PathWatch paths_;
-  boost::asio::steady_timer adopting_;
-  std::unique_ptr<NetworkAdoption> adoption_;  // null: it was never configured
+  boost::asio::steady_timer adoption_timer_;
+  std::unique_ptr<NetworkAdoption> adoption_;  // null until `network.adopt` is set
   prometheus::Registry& registry_;
-  ServeNames serve_names_;
+  ListenDns listen_dns_;
   cluster::Subnets subnets_;
   ContainerSettings container_settings_;
-  std::unique_ptr<network::Overlay> overlay_;  // null: nothing was ever wanted
+  std::unique_ptr<network::Overlay> overlay_;  // null until a network is configured
   MemberList members_;
-  std::map<IpAddress, cluster::NetworkPart> parts_;  // what living members tell, by address
+  std::map<IpAddress, cluster::NetworkPart> parts_;  // announcements of live members
   std::vector<std::string> without_;                 // see Status
   std::vector<std::string> too_old_;
-  cluster::SubnetMap known_;  // subnets_, as they were looked at last
-  bool saved_ = true;         // that is on disk, or on its way there
+  cluster::SubnetMap allocations_;  // the allocations at the last update
+  bool saved_ = true;               // the allocations are saved or being saved
   network::NodeFile written_;
   bool writing_ = false;
-  std::string disk_trouble_;
+  std::string disk_error_;
   std::uint32_t link_mtu_ = 0;
-  std::map<std::string, unsigned> used_;  // addresses here, as the others were told
-  std::map<std::string, std::string> told_;
+  std::map<std::string, unsigned> used_;  // address counts, as last announced
+  std::map<std::string, std::string> metadata_;
   struct Gauges;
-  std::shared_ptr<Gauges> gauges_;  // null: nothing was ever wanted
-  std::string names_trouble_;
-  std::vector<std::string> unreached_;  // subnets that were this node's, and are another's now
+  std::shared_ptr<Gauges> gauges_;  // null until a network is configured
+  std::string dns_error_;
+  std::vector<std::string> lost_subnets_;  // subnets that this node lost to another
   bool dirty_ = true;
   bool stopped_ = false;
-  TimePoint next_look_{};
+  TimePoint next_update_{};
   LogOnce log_once_;
 };
 

@@ -8,7 +8,7 @@
 #include "daemon/networks.hpp"
 #include "network/io/tunnel.hpp"
 
-// What people and Prometheus are told of containers' networks.
+// The overlay's status, problems and metrics.
 namespace muster::daemon {
 namespace {
 
@@ -63,7 +63,7 @@ struct Networks::Gauges {
   std::map<std::string, std::pair<prometheus::Gauge*, prometheus::Gauge*>> by_network;
 };
 
-void Networks::measure(std::size_t nodes) {
+void Networks::update_metrics(std::size_t nodes) {
   if (gauges_ == nullptr) gauges_ = std::make_shared<Gauges>(registry_);
   const network::Overlay::Status& kernel = overlay_->status();
   gauges_->nodes.Set(static_cast<double>(nodes));
@@ -75,13 +75,13 @@ void Networks::measure(std::size_t nodes) {
   });
   for (const ContainerNetwork& network : config_.networks.all) {
     const auto used = kernel.used.find(network.name);
-    gauges_->set(network.name, room(network), used == kernel.used.end() ? 0 : used->second);
+    gauges_->set(network.name, capacity(network), used == kernel.used.end() ? 0 : used->second);
   }
 }
 
 Networks::Status Networks::status() const {
   Status out;
-  if (!wanted()) return out;
+  if (!is_configured()) return out;
   if (const auto own = config_.node.own()) out.address = own->to_string();
   out.port = config_.networks.port;
   if (overlay_ != nullptr) out.overlay = overlay_->status();
@@ -91,7 +91,7 @@ Networks::Status Networks::status() const {
       config_.node.own() ? network::tunnel_overhead(config_.node.own()->family()) : 0;
   out.mtu = std::max(link_mtu_, overhead) - overhead;
   for (const ContainerNetwork& settings : config_.networks.all) {
-    Network network{settings, {}, room(settings), subnets_.full().contains(settings.name)};
+    Network network{settings, {}, capacity(settings), subnets_.full().contains(settings.name)};
     const std::uint32_t here = cluster::settings_of(settings);
     std::map<IpAddress, Node> nodes;
     for (const auto& [key, record] : subnets_.all()) {
@@ -127,7 +127,7 @@ Networks::Status Networks::status() const {
 
 std::vector<std::string> Networks::troubles() const {
   std::vector<std::string> out;
-  if (!wanted()) return out;
+  if (!is_configured()) return out;
   if (!config_.node.own()) {
     out.emplace_back("this node has no address that other nodes can reach; set node.address");
     return out;
@@ -138,7 +138,7 @@ std::vector<std::string> Networks::troubles() const {
   if (overlay_ != nullptr && !overlay_->status().trouble.empty()) {
     out.push_back(overlay_->status().trouble);
   }
-  if (!names_trouble_.empty()) out.push_back(names_trouble_);
+  if (!dns_error_.empty()) out.push_back(dns_error_);
   if (adoption_ != nullptr && !adoption_->trouble().empty()) out.push_back(adoption_->trouble());
   for (const cluster::SubnetKey& key : subnets_.twice()) {
     out.push_back(
@@ -149,17 +149,17 @@ std::vector<std::string> Networks::troubles() const {
     out.push_back("packets larger than " + std::to_string(size) + " bytes do not arrive at " +
                   node.to_string() + ": the path MTU is smaller than the interface MTU");
   }
-  if (!disk_trouble_.empty()) out.push_back("cannot write node.json: " + disk_trouble_);
+  if (!disk_error_.empty()) out.push_back("cannot write node.json: " + disk_error_);
   for (const std::string& network : subnets_.full()) {
     out.push_back("network " + network + " has no free subnet, and a node is waiting for one");
   }
-  for (const std::string& subnet : unreached_) {
+  for (const std::string& subnet : lost_subnets_) {
     out.push_back("local containers with an address in " + subnet +
                   " are unreachable from other nodes; restart them");
   }
   for (const ContainerNetwork& settings : config_.networks.all) {
     const std::uint32_t here = cluster::settings_of(settings);
-    std::string where;  // found without status(), which is large where there are many nodes
+    std::string where;  // avoids status(), which is expensive in large clusters
     for (const auto& [address, part] : parts_) {
       const auto* const wish = part.find(settings.name);
       if (wish == nullptr) continue;

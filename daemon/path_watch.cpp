@@ -14,8 +14,8 @@ namespace muster::daemon {
 
 namespace asio = boost::asio;
 
-PathWatch::PathWatch(asio::any_io_executor control, std::function<void()> on_news)
-    : control_{std::move(control)}, on_news_{std::move(on_news)}, timer_{control_} {}
+PathWatch::PathWatch(asio::any_io_executor control, std::function<void()> on_change)
+    : control_{std::move(control)}, on_change_{std::move(on_change)}, timer_{control_} {}
 
 void PathWatch::want(std::vector<Path> paths) {
   const bool begins = paths_.empty() && !paths.empty();
@@ -23,14 +23,14 @@ void PathWatch::want(std::vector<Path> paths) {
   const auto is_gone = [this](const IpAddress& node) {
     return std::ranges::find(paths_, node, &Path::node) == paths_.end();
   };
-  std::erase_if(smaller_, [&](const auto& entry) { return is_gone(entry.first); });
-  std::erase_if(whole_, is_gone);
+  std::erase_if(reduced_mtus_, [&](const auto& entry) { return is_gone(entry.first); });
+  std::erase_if(verified_, is_gone);
   if (begins) timer_.cancel();
 }
 
 std::optional<bool> PathWatch::is_whole(const IpAddress& node) const {
-  if (smaller_.contains(node)) return false;
-  return whole_.contains(node) ? std::optional{true} : std::nullopt;
+  if (reduced_mtus_.contains(node)) return false;
+  return verified_.contains(node) ? std::optional{true} : std::nullopt;
 }
 
 asio::awaitable<void> PathWatch::run() {
@@ -39,13 +39,13 @@ asio::awaitable<void> PathWatch::run() {
   for (std::size_t next = 0;; ++next) {
     const auto count = static_cast<Duration::rep>(std::max<std::size_t>(paths_.size(), 1));
     timer_.expires_at(paths_.empty() ? TimePoint::max()
-                                     : Clock::now() + std::max(kFastest, kRound / count));
-    (void)co_await timer_.async_wait(kToken);  // want() ends it, too
+                                     : Clock::now() + std::max(kMinProbeInterval, kRound / count));
+    (void)co_await timer_.async_wait(kToken);  // want() also ends the wait
     const auto state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) break;
-    if (paths_.empty() || under_way_.size() >= kAtOnce) continue;
+    if (paths_.empty() || in_flight_.size() >= kMaxConcurrentProbes) continue;
     const Path path = paths_[next % paths_.size()];
-    if (under_way_.insert(path.node).second) probes.spawn(probe(path));
+    if (in_flight_.insert(path.node).second) probes.spawn(probe(path));
   }
   co_await asio::this_coro::reset_cancellation_state(asio::disable_cancellation());
   probes.stop();
@@ -53,31 +53,31 @@ asio::awaitable<void> PathWatch::run() {
 }
 
 asio::awaitable<void> PathWatch::probe(Path path) {
-  // Paths through one switch or tunnel are mostly alike.
-  const auto known = smaller_.find(path.node);
-  const std::uint32_t guess = known == smaller_.end() ? found_last_ : known->second;
+  // Paths often share a bottleneck, so the last result is a good first guess.
+  const auto known = reduced_mtus_.find(path.node);
+  const std::uint32_t guess = known == reduced_mtus_.end() ? last_reduced_mtu_ : known->second;
   const auto size = co_await network::probe_path(path.from, path.to, path.mtu, guess);
-  under_way_.erase(path.node);
-  if (std::ranges::find(paths_, path) != paths_.end()) note(path, size);
+  in_flight_.erase(path.node);
+  if (std::ranges::find(paths_, path) != paths_.end()) record_result(path, size);
 }
 
-void PathWatch::note(const Path& path, std::optional<std::uint32_t> size) {
-  const auto known = smaller_.find(path.node);
+void PathWatch::record_result(const Path& path, std::optional<std::uint32_t> size) {
+  const auto known = reduced_mtus_.find(path.node);
   if (!size) {
-    whole_.erase(path.node);  // what was known of a smaller one holds until it answers
+    verified_.erase(path.node);  // a reduced MTU stays in effect until the node responds
   } else if (*size >= path.mtu) {
-    whole_.insert(path.node);
-    if (known == smaller_.end()) return;
-    smaller_.erase(known);
+    verified_.insert(path.node);
+    if (known == reduced_mtus_.end()) return;
+    reduced_mtus_.erase(known);
     spdlog::info("network: full-sized packets reach {} again", path.node.to_string());
-    on_news_();
-  } else if (known == smaller_.end() || known->second != *size) {
-    smaller_[path.node] = found_last_ = *size;
+    on_change_();
+  } else if (known == reduced_mtus_.end() || known->second != *size) {
+    reduced_mtus_[path.node] = last_reduced_mtu_ = *size;
     spdlog::warn(
         "network: the path to {} carries container packets of at most {} bytes instead of {}; "
         "lowering the MTU of the route",
         path.node.to_string(), *size, path.mtu);
-    on_news_();
+    on_change_();
   }
 }
 

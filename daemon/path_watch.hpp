@@ -16,50 +16,50 @@
 
 namespace muster::daemon {
 
-/// Tries again and again whether packets as large as containers send them reach the other nodes.
-/// Where a smaller MTU lies on the way than its ends tell, they would vanish without a word.
-/// Nothing is sent while there is no path. Control thread only.
+/// Periodically probes whether full-sized container packets reach each other node. A path with a
+/// smaller MTU than its endpoints' interfaces would otherwise drop them silently. Control thread
+/// only.
 class PathWatch {
  public:
-  /// All paths are tried in this time, unless there are more than a hundred.
+  /// The time in which all paths are probed, for up to 100 paths.
   static constexpr Duration kRound{10'000};
-  static constexpr Duration kFastest{100};
-  /// One that is narrow takes some 10 s the first time: others do not wait for it.
-  static constexpr std::size_t kAtOnce = 16;
+  static constexpr Duration kMinProbeInterval{100};
+  /// Finding a reduced MTU takes about 10 s, so probes run concurrently.
+  static constexpr std::size_t kMaxConcurrentProbes = 16;
 
   struct Path {
     IpAddress node;
-    IpAddress from;  // addresses in a network
+    IpAddress from;  // overlay addresses
     IpAddress to;
-    std::uint32_t mtu = 0;  // as told
+    std::uint32_t mtu = 0;  // expected from the interfaces' MTUs
     friend bool operator==(const Path&, const Path&) = default;
   };
 
-  /// `on_news`: smaller() says something else now.
-  PathWatch(boost::asio::any_io_executor control, std::function<void()> on_news);
+  /// Calls `on_change` when a probe result changes.
+  PathWatch(boost::asio::any_io_executor control, std::function<void()> on_change);
 
-  /// One to each node.
+  /// Sets the paths to probe, one for each node.
   void want(std::vector<Path> paths);
-  /// Until cancelled.
+  /// Runs until canceled.
   boost::asio::awaitable<void> run();
 
-  /// By node: the largest packets that arrive, where that are not all.
-  const std::map<IpAddress, std::uint32_t>& smaller() const noexcept { return smaller_; }
-  /// Whether full-sized packets arrive there; nothing: that is not known.
+  /// Returns the measured MTU of each path that is smaller than expected, by node.
+  const std::map<IpAddress, std::uint32_t>& smaller() const noexcept { return reduced_mtus_; }
+  /// Returns whether full-sized packets reach the node, or nothing if that is unknown.
   std::optional<bool> is_whole(const IpAddress& node) const;
 
  private:
   boost::asio::awaitable<void> probe(Path path);
-  void note(const Path& path, std::optional<std::uint32_t> size);
+  void record_result(const Path& path, std::optional<std::uint32_t> size);
 
   boost::asio::any_io_executor control_;
-  std::function<void()> on_news_;
+  std::function<void()> on_change_;
   boost::asio::steady_timer timer_;
   std::vector<Path> paths_;
-  std::set<IpAddress> under_way_;
-  std::set<IpAddress> whole_;
-  std::map<IpAddress, std::uint32_t> smaller_;
-  std::uint32_t found_last_ = 0;
+  std::set<IpAddress> in_flight_;
+  std::set<IpAddress> verified_;
+  std::map<IpAddress, std::uint32_t> reduced_mtus_;
+  std::uint32_t last_reduced_mtu_ = 0;
 };
 
 }  // namespace muster::daemon

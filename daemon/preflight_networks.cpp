@@ -6,7 +6,7 @@
 namespace muster::daemon {
 namespace {
 
-/// This node's subnets, in which routes lead to its containers.
+/// Returns this node's subnets, in which routes to local containers are expected.
 std::vector<Prefix> own_subnets(const Config& config) {
   std::vector<Prefix> own;
   const auto folder = network::Folder::open((config.state.directory / network::kFolder).string());

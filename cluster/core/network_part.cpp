@@ -11,7 +11,7 @@ namespace {
 
 constexpr int kHex = 16;
 
-/// Takes what stands before `mark` off the front.
+/// Removes and returns the text before the first `mark`.
 std::string_view take_word(std::string_view& text, char mark) {
   const std::size_t end = std::min(text.find(mark), text.size());
   const std::string_view word = text.substr(0, end);

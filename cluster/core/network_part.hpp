@@ -17,33 +17,33 @@ namespace muster::cluster {
 /// Keys of Member::metadata: `10.0.0.5 1500 64000`, and `dcos:1f2e3d4c:1:37` for each network.
 inline constexpr std::string_view kNetworkKey = "network";
 inline constexpr std::string_view kNetworksKey = "networks";
-/// Of one node. What a member tells of itself has no room for more.
+/// Per node, because the size of a member's metadata is limited.
 inline constexpr std::size_t kMaxNetworks = 4;
 inline constexpr std::size_t kMaxNetworkName = 13;
 
-/// What a node tells the others of its part in the networks of containers.
+/// A node's announcement of the overlay networks that it participates in.
 struct NetworkPart {
   struct Wish {
     std::string name;
     std::uint32_t settings = 0;  // see settings_of()
-    unsigned subnets = 1;        // so many it needs
-    unsigned used = 0;           // addresses, about
+    unsigned subnets = 1;        // the number of subnets that the node needs
+    unsigned used = 0;           // approximate number of addresses in use
     friend bool operator==(const Wish&, const Wish&) = default;
   };
-  IpAddress address;       // where packets for its containers go
+  IpAddress address;       // the node's tunnel endpoint
   std::uint16_t mtu = 0;   // of the interface that has the address
-  std::uint16_t port = 0;  // at which it takes them, by UDP
+  std::uint16_t port = 0;  // the tunnel's UDP port
   std::vector<Wish> networks;
 
   const Wish* find(std::string_view network) const;
   friend bool operator==(const NetworkPart&, const NetworkPart&) = default;
 };
 
-/// Differs where nodes configure one network differently.
+/// Returns a hash of the settings, so that nodes can detect a configuration mismatch.
 std::uint32_t settings_of(const ContainerNetwork& network);
 
 std::map<std::string, std::string> to_metadata(const NetworkPart& part);
-/// Nothing: it takes no part, or says what this version does not understand.
+/// Returns nothing if the member does not participate or its announcement is invalid.
 std::optional<NetworkPart> network_part(const Member& member);
 
 }  // namespace muster::cluster

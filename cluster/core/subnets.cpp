@@ -53,17 +53,17 @@ void Subnets::hear(std::span<const RecordWrite> writes) {
     if (write.shard.kind != ShardKind::networks) continue;
     const auto key = parse_subnet_key(write.key);
     if (!key) continue;
-    SubnetMap& said = heard_[write.shard.agent.str()];
-    said.erase(*key);
-    if (!write.value || said.size() >= kMaxKnown) continue;
+    SubnetMap& published = shards_[write.shard.agent.str()];
+    published.erase(*key);
+    if (!write.value || published.size() >= kMaxKnown) continue;
     const auto record = decode_subnet(*write.value);
-    if (record) said.emplace(*key, *record);
+    if (record) published.emplace(*key, *record);
   }
-  std::erase_if(heard_, [](const auto& entry) { return entry.second.empty(); });
+  std::erase_if(shards_, [](const auto& entry) { return entry.second.empty(); });
 }
 
 void Subnets::lost(const ShardId& shard) {
-  if (shard.agent.str() == self_) takes_ = false;
+  if (shard.agent.str() == self_) owns_shard_ = false;
 }
 
 Subnets::Parts Subnets::parts_of(const Seen& seen) {
@@ -74,79 +74,81 @@ Subnets::Parts Subnets::parts_of(const Seen& seen) {
   return parts;
 }
 
-/// What all say, and for a while what they have said.
-void Subnets::add_up(TimePoint now) {
-  SubnetMap said = own_;
-  for (const auto& [node, records] : heard_) merge_into(said, records);
-  std::set<std::string> spoken_of;
-  for (const auto& entry : said) spoken_of.insert(entry.first.network);
+/// Merges all shards, and retains recently removed records.
+void Subnets::merge_shards(TimePoint now) {
+  SubnetMap published = own_;
+  for (const auto& [node, records] : shards_) merge_into(published, records);
+  std::set<std::string> published_networks;
+  for (const auto& entry : published) published_networks.insert(entry.first.network);
   for (const auto& [key, record] : all_) {
-    if (said.contains(key)) continue;
-    const TimePoint since =
-        spoken_of.contains(key.network) ? unsaid_.try_emplace(key, now).first->second : now;
-    if (now - since < kForget) said.emplace(key, record);
+    if (published.contains(key)) continue;
+    const TimePoint since = published_networks.contains(key.network)
+                                ? missing_since_.try_emplace(key, now).first->second
+                                : now;
+    if (now - since < kForget) published.emplace(key, record);
   }
-  std::erase_if(unsaid_, [&](const auto& entry) {
-    const bool said_again = own_.contains(entry.first) || said_elsewhere(entry.first);
-    return said_again || !said.contains(entry.first);
+  std::erase_if(missing_since_, [&](const auto& entry) {
+    const bool is_published = own_.contains(entry.first) || is_in_other_shard(entry.first);
+    return is_published || !published.contains(entry.first);
   });
-  all_ = std::move(said);
+  all_ = std::move(published);
 }
 
-bool Subnets::holds(const std::string& node, const std::string& network) const {
-  const auto heard = heard_.find(node);
-  if (node != self_ && heard == heard_.end()) return false;
-  const SubnetMap& said = node == self_ ? own_ : heard->second;
-  const auto first = said.lower_bound({network, {IpAddress{IpAddress::V4{}}, 0}});
-  return first != said.end() && first->first.network == network;
+bool Subnets::has_records(const std::string& node, const std::string& network) const {
+  const auto shard_records = shards_.find(node);
+  if (node != self_ && shard_records == shards_.end()) return false;
+  const SubnetMap& published = node == self_ ? own_ : shard_records->second;
+  const auto first = published.lower_bound({network, {IpAddress{IpAddress::V4{}}, 0}});
+  return first != published.end() && first->first.network == network;
 }
 
-/// The node that gives out; empty: none can.
-NodeId Subnets::giver(const std::string& network, const Parts& parts, const Seen& seen,
-                      TimePoint now) const {
+/// Returns the network's allocator, or an empty ID if no node is eligible.
+NodeId Subnets::allocator(const std::string& network, const Parts& parts, const Seen& seen,
+                          TimePoint now) const {
   if (self_.empty()) return {};
   std::optional<std::tuple<bool, bool, NodeId>> first;
   for (const auto& [member, part] : parts) {
     const bool self = member->id.str() == self_;
     if (part.find(network) == nullptr || member->status != MemberStatus::alive) continue;
     if (self ? !may_write_ || now < listen_until_ : !seen.may_write(*member)) continue;
-    const std::tuple rank{!holds(member->id.str(), network), member->id != seen.publisher,
+    const std::tuple rank{!has_records(member->id.str(), network), member->id != seen.publisher,
                           member->id};
     if (!first || rank < *first) first = rank;
   }
   return first ? std::get<NodeId>(*first) : NodeId{};
 }
 
-/// Another gives out: what it has taken over is no more for this node to say.
+/// Stops publishing the records that the network's current allocator has copied.
 void Subnets::leave(const std::string& network, const Parts& parts) {
   std::erase_if(own_, [&](const auto& entry) {
     if (entry.first.network != network) return false;
     return std::ranges::any_of(parts, [&](const Part& one) {
       const std::string& node = one.member->id.str();
-      const auto heard = heard_.find(node);
-      if (node == self_ || one.member->status != MemberStatus::alive || heard == heard_.end()) {
+      const auto shard_records = shards_.find(node);
+      if (node == self_ || one.member->status != MemberStatus::alive ||
+          shard_records == shards_.end()) {
         return false;
       }
-      const auto said = heard->second.find(entry.first);
-      return said != heard->second.end() && !is_older(entry.second, said->second);
+      const auto published = shard_records->second.find(entry.first);
+      return published != shard_records->second.end() && !is_older(entry.second, published->second);
     });
   });
 }
 
 void Subnets::decide(const Seen& seen, TimePoint now, std::int64_t wall_seconds) {
-  // What an earlier life wrote is this one's to say.
-  if (const auto before = heard_.find(self_); may_write_ && before != heard_.end()) {
-    if (!takes_) merge_into(own_, before->second);
+  // Take over the records that this node's previous run wrote.
+  if (const auto before = shards_.find(self_); may_write_ && before != shards_.end()) {
+    if (!owns_shard_) merge_into(own_, before->second);
   }
-  add_up(now);
+  merge_shards(now);
   const Parts parts = parts_of(seen);
-  governed_.clear();
+  allocated_here_.clear();
   full_.clear();
-  twice_.clear();
+  conflicts_.clear();
   for (const ContainerNetwork& network : networks_) {
-    if (giver(network.name, parts, seen, now).str() == self_) {
-      governed_.insert(network.name);
-      govern(network, parts, seen, wall_seconds);
+    if (allocator(network.name, parts, seen, now).str() == self_) {
+      allocated_here_.insert(network.name);
+      allocate(network, parts, seen, wall_seconds);
     } else {
       leave(network.name, parts);
     }

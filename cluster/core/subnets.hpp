@@ -1,27 +1,22 @@
 #pragma once
 
-// Which node has which subnet of containers' networks.
+// Allocates the subnets of overlay networks to nodes.
 //
-// The problem: no two nodes may have one subnet, or packets for a container end elsewhere. But
-// there is no store to ask, the cluster may be cut in two, and a node that has a subnet must keep
-// it for as long as its containers live, whatever becomes of all others.
+// No two nodes may own the same subnet, and a node must keep its subnet while its containers run.
+// There is no consistent store, and the cluster may be partitioned.
 //
-// How it works:
+// 1. Each network has one allocator: the node that already holds its records, otherwise the
+//    publisher, otherwise the smallest ID. Only nodes that may write records are eligible.
+// 2. A node's subnet is derived from the low bits of its address: 10.1.2.3 gets 9.2.3.0/24. The
+//    result rarely depends on join order, and a reinstalled node gets the same subnet. If the
+//    subnet is taken, the search starts in the other half of the range.
+// 3. The allocator writes all allocations to its own shard. The effective allocations are the union
+//    of all shards, and the older record wins a conflict. After a partition heals, one allocator
+//    copies the other's records before they are deleted.
+// 4. A subnet stays reserved for a day after gossip and Mesos have lost its node.
 //
-// 1. One node gives subnets out: of those that have the network, the one that does it already, else
-//    the publisher, else the smallest id. Only nodes whose records are believed can be it.
-// 2. A node gets the subnet that its own address points to by its low bits: 10.1.2.3 has
-//    9.2.3.0/24. So it hardly depends on who came first, and a node that is installed anew gets the
-//    same one. If that is taken, the search begins in the other half of the network, where fewer
-//    nodes have their own.
-// 3. Whoever gives out writes all that is given to a shard of its own. What counts is the sum of
-//    all shards, and the older record of one subnet. So two nodes may give out at a time, as in
-//    both halves of a partition: when they meet, one takes over the other's records, and only then
-//    are those deleted.
-// 4. A subnet stays its node's for a day after gossip and Mesos have forgotten the node.
-//
-// Nothing is taken away in a hurry: what nobody says any more counts for another minute, and where
-// nobody says anything of a network, what was known last holds.
+// A record that disappears from all shards stays in effect for a minute. If a network has no
+// records at all, its last known allocations stay in effect.
 
 #include <cstddef>
 #include <cstdint>
@@ -45,63 +40,62 @@ namespace muster::cluster {
 
 using SubnetMap = std::map<SubnetKey, SubnetRecord>;
 
-/// For the disk. What cannot be read is left out.
+/// Encode and decode the state file. Decoding skips invalid records.
 std::vector<std::byte> save_subnets(const SubnetMap& subnets);
 SubnetMap load_subnets(std::span<const std::byte> saved);
 
-/// Sans-io, single-threaded, beside the Cluster.
+/// Does no I/O and is not thread-safe.
 class Subnets {
  public:
-  /// A node that has just started first listens: what it gave out might be another's.
+  /// A new node waits this long for existing allocations before it allocates.
   static constexpr Duration kListen{1'500};
   static constexpr Duration kForget{60'000};
-  static constexpr std::int64_t kKeptSeconds = 86'400;  // of a node that is gone
+  static constexpr std::int64_t kKeptSeconds = 86'400;  // reservation for a departed node
   static constexpr unsigned kMaxOfNode = 8;
   static constexpr std::size_t kMaxKnown = 100'000;
 
-  /// `networks`: as this node's configuration has them.
+  /// `networks` are the locally configured networks.
   Subnets(std::vector<ContainerNetwork> networks, TimePoint now)
       : networks_{std::move(networks)}, listen_until_{now + kListen} {}
   void set_networks(std::vector<ContainerNetwork> networks) { networks_ = std::move(networks); }
 
-  /// Who this node is to the others, and whether they believe its records. Never called: a node
-  /// without gossip, which gives itself what it needs.
+  /// Sets this node's ID and whether other nodes accept its records. A node without gossip never
+  /// calls this, and allocates for itself.
   void set_self(const NodeId& self, bool may_write);
-  /// Whether another program has given subnets as well: then this node gives none before adopt()
-  /// has told it which.
+  /// If `adopts`, another program also allocates, and this node waits for adopt() before it does.
   void set_adopts(bool adopts) { adopts_ = adopts; }
-  /// Those: they are their nodes', but for what is another's already.
+  /// Imports the other program's allocations, except for subnets that already have another owner.
   void adopt(SubnetMap given) { adopted_ = std::move(given); }
-  /// What was known before the start.
+  /// Restores the allocations that the previous run saved.
   void restore(const SubnetMap& known) { all_ = known; }
 
-  /// What replication brought, of shards of kind networks.
+  /// Applies replicated writes to the network shards.
   void hear(std::span<const RecordWrite>);
-  /// Another node writes this one's shard.
+  /// Notes that another node has taken over a shard.
   void lost(const ShardId&);
 
   struct Seen {
-    std::span<const Member> members;  // this node among them
-    NodeId publisher;                 // empty: none is known
-    /// Whether what that member writes is believed.
+    std::span<const Member> members;  // including this node
+    NodeId publisher;                 // empty if unknown
+    /// Returns true if the member's records are accepted.
     std::function<bool(const Member&)> may_write;
-    /// Whether Mesos knows an agent at an address.
+    /// Returns true if Mesos has an agent at the address.
     std::function<bool(const IpAddress&)> has_agent;
   };
-  /// Gives out, takes back, and works out what counts. To be called when members change, after
+  /// Allocates and releases subnets, and recomputes all(). Call it when membership changes, after
   /// hear(), and every few seconds.
   void decide(const Seen& seen, TimePoint now, std::int64_t wall_seconds);
-  /// What is to be written for the others.
-  OwnShards take_own() { return std::exchange(own_out_, {}); }
+  /// Returns the pending shard writes.
+  OwnShards take_own() { return std::exchange(pending_writes_, {}); }
 
-  /// What counts.
+  /// Returns the effective allocations.
   const SubnetMap& all() const noexcept { return all_; }
-  /// Networks in which some node waits for a subnet, and none is free.
+  /// Returns the networks in which a node is waiting for a subnet and none is free.
   const std::set<std::string>& full() const noexcept { return full_; }
-  /// Those of adopt() that another node has.
-  const std::set<SubnetKey>& twice() const noexcept { return twice_; }
-  /// Whether this node gives out subnets of that network.
-  bool gives(const std::string& network) const { return governed_.contains(network); }
+  /// Returns the imported subnets that already had another owner.
+  const std::set<SubnetKey>& twice() const noexcept { return conflicts_; }
+  /// Returns true if this node is the network's allocator.
+  bool gives(const std::string& network) const { return allocated_here_.contains(network); }
 
  private:
   struct Part {
@@ -111,19 +105,19 @@ class Subnets {
   using Parts = std::vector<Part>;
 
   static Parts parts_of(const Seen& seen);
-  void add_up(TimePoint now);
-  NodeId giver(const std::string& network, const Parts& parts, const Seen& seen,
-               TimePoint now) const;
-  bool holds(const std::string& node, const std::string& network) const;
+  void merge_shards(TimePoint now);
+  NodeId allocator(const std::string& network, const Parts& parts, const Seen& seen,
+                   TimePoint now) const;
+  bool has_records(const std::string& node, const std::string& network) const;
   void leave(const std::string& network, const Parts& parts);
 
-  // subnets_given.cpp: what the one does that gives out.
-  void govern(const ContainerNetwork& network, const Parts& parts, const Seen& seen,
-              std::int64_t wall_seconds);
+  // The allocator's functions, in subnets_given.cpp.
+  void allocate(const ContainerNetwork& network, const Parts& parts, const Seen& seen,
+                std::int64_t wall_seconds);
   void take_adopted(const std::string& network);
-  void end_unused(const std::string& network, const Parts& parts, const Seen& seen,
-                  std::int64_t wall_seconds);
-  bool said_elsewhere(const SubnetKey& key) const;
+  void release_unused(const std::string& network, const Parts& parts, const Seen& seen,
+                      std::int64_t wall_seconds);
+  bool is_in_other_shard(const SubnetKey& key) const;
   std::optional<Prefix> choose(const ContainerNetwork& network, const IpAddress& node,
                                bool first) const;
   void take_over_dead(const Seen& seen);
@@ -133,17 +127,17 @@ class Subnets {
   TimePoint listen_until_;
   std::string self_;
   bool may_write_ = true;
-  SubnetMap own_;                           // what this node says
-  std::map<std::string, SubnetMap> heard_;  // by node; of this one, what stands in its shard
+  SubnetMap own_;                            // the records that this node publishes
+  std::map<std::string, SubnetMap> shards_;  // the contents of each node's shard
   SubnetMap all_;
-  std::map<SubnetKey, TimePoint> unsaid_;  // of all_, those that nobody says, since when
-  std::set<std::string> governed_;
+  std::map<SubnetKey, TimePoint> missing_since_;  // when a record left the last shard
+  std::set<std::string> allocated_here_;
   std::set<std::string> full_;
-  std::set<SubnetKey> twice_;
+  std::set<SubnetKey> conflicts_;
   bool adopts_ = false;
   std::optional<SubnetMap> adopted_;
-  bool takes_ = false;  // this node writes its shard
-  OwnShards own_out_;
+  bool owns_shard_ = false;  // this node owns its shard
+  OwnShards pending_writes_;
 };
 
 }  // namespace muster::cluster

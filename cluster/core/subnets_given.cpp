@@ -2,7 +2,7 @@
 
 #include "cluster/core/subnets.hpp"
 
-// What the one does that gives subnets out.
+// The part of Subnets that runs on a network's allocator.
 namespace muster::cluster {
 namespace {
 
@@ -25,13 +25,13 @@ Prefix subnet_at(const Prefix& network, std::uint32_t place) {
 
 }  // namespace
 
-void Subnets::govern(const ContainerNetwork& network, const Parts& parts, const Seen& seen,
-                     std::int64_t wall_seconds) {
+void Subnets::allocate(const ContainerNetwork& network, const Parts& parts, const Seen& seen,
+                       std::int64_t wall_seconds) {
   for (const auto& [key, record] : all_) {
     if (key.network == network.name) own_.insert_or_assign(key, record);
   }
   if (adopts_) take_adopted(network.name);
-  end_unused(network.name, parts, seen, wall_seconds);
+  release_unused(network.name, parts, seen, wall_seconds);
   if (adopts_ && !adopted_) return;
   std::map<IpAddress, unsigned> has;
   for (const auto& [key, record] : all_) {
@@ -61,7 +61,7 @@ void Subnets::take_adopted(const std::string& network) {
     if (key.network != network) continue;
     const auto known = all_.find(key);
     if (known != all_.end() && known->second.node != given.node) {
-      twice_.insert(key);
+      conflicts_.insert(key);
       continue;
     }
     SubnetRecord record = known == all_.end() ? given : known->second;
@@ -71,8 +71,8 @@ void Subnets::take_adopted(const std::string& network) {
   }
 }
 
-void Subnets::end_unused(const std::string& network, const Parts& parts, const Seen& seen,
-                         std::int64_t wall_seconds) {
+void Subnets::release_unused(const std::string& network, const Parts& parts, const Seen& seen,
+                             std::int64_t wall_seconds) {
   std::set<IpAddress> there;
   for (const auto& [member, part] : parts) {
     if (member->status != MemberStatus::host_down) there.insert(part.address);
@@ -90,8 +90,8 @@ void Subnets::end_unused(const std::string& network, const Parts& parts, const S
       unused = wall_seconds;
     }
     all_.insert_or_assign(key, record);
-    // What another still says would come back.
-    if (unused && wall_seconds - *unused >= kKeptSeconds && !said_elsewhere(key)) {
+    // A record that another shard still contains would reappear.
+    if (unused && wall_seconds - *unused >= kKeptSeconds && !is_in_other_shard(key)) {
       all_.erase(key);
       entry = own_.erase(entry);
     } else {
@@ -100,13 +100,13 @@ void Subnets::end_unused(const std::string& network, const Parts& parts, const S
   }
 }
 
-bool Subnets::said_elsewhere(const SubnetKey& key) const {
-  return std::ranges::any_of(heard_, [&](const auto& entry) {
+bool Subnets::is_in_other_shard(const SubnetKey& key) const {
+  return std::ranges::any_of(shards_, [&](const auto& entry) {
     return entry.first != self_ && entry.second.contains(key);
   });
 }
 
-/// `first`: the node has none yet, and nobody else may want the one that is its own.
+/// Returns a free subnet. If `first`, prefers the subnet derived from the node's address.
 std::optional<Prefix> Subnets::choose(const ContainerNetwork& network, const IpAddress& node,
                                       bool first) const {
   const std::uint32_t places = 1U << (kNodeSubnetLength - network.subnet.length);
@@ -114,7 +114,7 @@ std::optional<Prefix> Subnets::choose(const ContainerNetwork& network, const IpA
   const auto is_free = [&](const Prefix& subnet) { return !all_.contains({network.name, subnet}); };
   if (const Prefix subnet = subnet_at(network.subnet, own); first && is_free(subnet)) return subnet;
   const std::uint32_t half = places / 2;
-  // DC/OS gives from the low end, whichever half the node's own one is in.
+  // DC/OS allocates from the low end, so start in the upper half.
   const std::uint32_t begin = adopts_ && half > 0 ? half + own % half : own + half;
   for (std::uint32_t i = 0; i < places; ++i) {
     const Prefix subnet = subnet_at(network.subnet, (begin + i) % places);
@@ -123,53 +123,54 @@ std::optional<Prefix> Subnets::choose(const ContainerNetwork& network, const IpA
   return std::nullopt;
 }
 
-/// What nodes wrote that are no more: this node says it, if it is to be said.
+/// Deletes the records of departed allocators, which this node has already copied.
 void Subnets::take_over_dead(const Seen& seen) {
-  for (auto entry = heard_.begin(); entry != heard_.end();) {
-    auto& [node, said] = *entry;
+  for (auto entry = shards_.begin(); entry != shards_.end();) {
+    auto& [node, published] = *entry;
     const auto member = std::ranges::find(seen.members, NodeId{node}, &Member::id);
     const bool gone = member == seen.members.end() || member->status == MemberStatus::host_down;
-    const bool due = gone && node != self_ && std::ranges::any_of(said, [this](const auto& one) {
-                       return governed_.contains(one.first.network);
-                     });
+    const bool due =
+        gone && node != self_ && std::ranges::any_of(published, [this](const auto& one) {
+          return allocated_here_.contains(one.first.network);
+        });
     if (!due) {
       ++entry;
       continue;
     }
     const ShardId shard{ShardKind::networks, AgentId{node}};
-    own_out_.take.push_back(shard);
-    std::erase_if(said, [&](const auto& one) {
-      if (!governed_.contains(one.first.network)) return false;
-      own_out_.writes.push_back({shard, record_key(one.first), std::nullopt});
+    pending_writes_.take.push_back(shard);
+    std::erase_if(published, [&](const auto& one) {
+      if (!allocated_here_.contains(one.first.network)) return false;
+      pending_writes_.writes.push_back({shard, record_key(one.first), std::nullopt});
       return true;
     });
-    own_out_.leave.push_back(shard);
-    entry = said.empty() ? heard_.erase(entry) : std::next(entry);
+    pending_writes_.leave.push_back(shard);
+    entry = published.empty() ? shards_.erase(entry) : std::next(entry);
   }
 }
 
-/// Makes this node's shard what it has to say.
+/// Queues the writes that bring this node's shard up to date.
 void Subnets::write() {
   if (self_.empty() || !may_write_) return;
-  const auto known = heard_.find(self_);
-  if (known == heard_.end() ? own_.empty() : known->second == own_) return;
-  SubnetMap& there = heard_[self_];
+  const auto known = shards_.find(self_);
+  if (known == shards_.end() ? own_.empty() : known->second == own_) return;
+  SubnetMap& there = shards_[self_];
   const ShardId shard{ShardKind::networks, AgentId{self_}};
-  if (!takes_) own_out_.take.push_back(shard);
-  takes_ = true;
+  if (!owns_shard_) pending_writes_.take.push_back(shard);
+  owns_shard_ = true;
   for (const auto& [key, record] : own_) {
     const auto same = there.find(key);
     if (same != there.end() && same->second == record) continue;
     if (auto value = encode(record)) {
-      own_out_.writes.push_back({shard, record_key(key), std::move(*value)});
+      pending_writes_.writes.push_back({shard, record_key(key), std::move(*value)});
     }
   }
   for (const auto& entry : there) {
     if (own_.contains(entry.first)) continue;
-    own_out_.writes.push_back({shard, record_key(entry.first), std::nullopt});
+    pending_writes_.writes.push_back({shard, record_key(entry.first), std::nullopt});
   }
   there = own_;
-  if (own_.empty()) heard_.erase(self_);
+  if (own_.empty()) shards_.erase(self_);
 }
 
 }  // namespace muster::cluster

@@ -21,7 +21,7 @@ const json::object& object_in(Members& members, std::string_view name) {
   return none;
 }
 
-/// Nothing: it has no IPv4.
+/// Returns nothing if the overlay is invalid or IPv6-only.
 std::optional<OverlaySubnet> read_overlay(const json::value& value, const IpAddress& node,
                                           const std::string& where, std::string& problem) {
   static const json::object none;

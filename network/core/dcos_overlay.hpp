@@ -11,9 +11,8 @@
 #include "base/result.hpp"
 #include "network/core/tunnel_plan.hpp"
 
-/// DC/OS's overlay, as its masters tell of it at `/overlay-master/state`: which agent has which
-/// subnet, and the MAC address of its end of the tunnel. Its nodes reach ours by just these two:
-/// the tunnel has the same id and port.
+/// Decodes DC/OS's `/overlay-master/state`: each agent's subnet and tunnel MAC address. These
+/// suffice to interoperate, because both tunnels use the same VNI and port.
 namespace muster::network {
 
 inline constexpr std::string_view kOverlayState = "/overlay-master/state";
@@ -27,10 +26,10 @@ struct OverlaySubnet {
   friend bool operator==(const OverlaySubnet&, const OverlaySubnet&) = default;
 };
 
-/// All IPv4 subnets. The error names what is wrong, for people.
+/// Returns all IPv4 subnets, or an error message.
 Result<std::vector<OverlaySubnet>, std::string> decode_overlay_state(std::string_view text);
 
-/// Nothing: not six octets like `70:b3:d5:80:00:02`.
+/// Parses a MAC address like `70:b3:d5:80:00:02`.
 std::optional<Mac> parse_mac(std::string_view text) noexcept;
 
 }  // namespace muster::network

@@ -19,25 +19,25 @@ namespace muster::network {
 
 namespace json = boost::json;
 
-/// The document, if it is an object; else why not, for people.
+/// Parses a JSON object, or returns an error message.
 Result<json::object, std::string> parse_object(std::string_view json);
 
-/// Reads the members of a JSON object by name, and keeps the first thing that is wrong: which
-/// member, and what was expected there. After that its answers mean nothing.
+/// Reads the members of a JSON object by name and records the first error. After an error, the
+/// returned values are meaningless.
 class Members {
  public:
-  /// `where`: how the object is called in messages, with its dot: `networks[0].`. `problem`
-  /// outlives this object; empty: all is well.
+  /// `where` is the object's path in messages, such as `networks[0].`. `problem` receives the first
+  /// error and must outlive this object.
   Members(const json::object& object, std::string where, std::string& problem)
       : object_{object}, where_{std::move(where)}, problem_{problem} {}
 
-  /// Nothing: the member is absent or null.
+  /// Returns null if the member is absent or null.
   const json::value* find(std::string_view name) const;
   std::string where(std::string_view name) const { return where_ + std::string{name}; }
   void fail(std::string_view name, std::string_view expected);
 
-  // Each fails unless the member is there and as its name says; those with `maybe` let it be
-  // absent.
+  // Each function records an error if the member has the wrong type. Only the `maybe` functions
+  // accept an absent member.
   std::string text(std::string_view name, std::size_t most);
   std::string maybe_text(std::string_view name, std::size_t most);
   std::int64_t number(std::string_view name, std::int64_t least, std::int64_t most);

@@ -14,7 +14,7 @@ const ContainerNetwork* find_network(const TunnelInput& input, const OwnedSubnet
   return ours ? &*found : nullptr;
 }
 
-/// IPv4, and IPv6 if the network has it.
+/// Returns the subnet, and its IPv6 counterpart if the network is dual-stack.
 std::vector<Prefix> both_families(const ContainerNetwork& network, const Prefix& subnet) {
   std::vector<Prefix> out{subnet};
   if (network.subnet6) out.push_back(subnet6_of(*network.subnet6, subnet));
@@ -22,7 +22,7 @@ std::vector<Prefix> both_families(const ContainerNetwork& network, const Prefix&
 }
 
 template <class T>
-void sort_out(std::vector<T>& list) {
+void sort_entries(std::vector<T>& list) {
   std::ranges::sort(list);
   list.erase(std::unique(list.begin(), list.end()), list.end());
 }
@@ -37,8 +37,8 @@ std::uint32_t mtu_towards(const TunnelInput& input, const IpAddress& node, std::
   return found == input.found.end() ? mtu : std::min(mtu, found->second);
 }
 
-/// What one of a node's subnets says holds for all that it has.
-std::map<IpAddress, Mac> told_macs(const TunnelInput& input) {
+/// Returns the imported MAC addresses. Each applies to all subnets of its node.
+std::map<IpAddress, Mac> imported_macs(const TunnelInput& input) {
   std::map<IpAddress, Mac> macs;
   for (const OwnedSubnet& owned : input.subnets) {
     if (owned.mac) macs.try_emplace(owned.node, *owned.mac);
@@ -49,7 +49,7 @@ std::map<IpAddress, Mac> told_macs(const TunnelInput& input) {
 }  // namespace
 
 Mac tunnel_mac(const IpAddress& node) {
-  constexpr std::uint8_t kLocal = 0x02;  // administered locally, of one station
+  constexpr std::uint8_t kLocal = 0x02;  // locally administered, unicast
   if (node.is_v4()) {
     const IpAddress::V4 low = node.v4();
     return {kLocal, 'v', low[0], low[1], low[2], low[3]};
@@ -71,7 +71,7 @@ std::uint32_t tunnel_overhead(Family underlay) noexcept {
 
 TunnelPlan plan_tunnel(const TunnelInput& input) {
   const std::uint32_t overhead = tunnel_overhead(input.self.family());
-  const std::map<IpAddress, Mac> told = told_macs(input);
+  const std::map<IpAddress, Mac> told = imported_macs(input);
   const auto mac_of = [&told](const IpAddress& node) {
     const auto mac = told.find(node);
     return mac == told.end() ? tunnel_mac(node) : mac->second;
@@ -85,7 +85,7 @@ TunnelPlan plan_tunnel(const TunnelInput& input) {
                   .forwardings = {},
                   .routes = {},
                   .members = {}};
-  // Mostly what there will be; lists that grow leave pieces of memory behind.
+  // Reserving the usual size avoids heap fragmentation.
   plan.neighbours.reserve(input.subnets.size());
   plan.forwardings.reserve(input.subnets.size());
   plan.routes.reserve(input.subnets.size());
@@ -110,21 +110,21 @@ TunnelPlan plan_tunnel(const TunnelInput& input) {
     plan.members.push_back(owned.node);
     plan.forwardings.push_back({mac, owned.node});
     for (const Prefix& subnet : both_families(*network, owned.subnet)) {
-      const IpAddress way = node_address(subnet);
-      const auto source = sources.find({owned.network, way.family()});
-      plan.neighbours.push_back({way, mac});
+      const IpAddress next_hop = node_address(subnet);
+      const auto source = sources.find({owned.network, next_hop.family()});
+      plan.neighbours.push_back({next_hop, mac});
       plan.routes.push_back(
           {.to = subnet,
-           .by = way,
+           .by = next_hop,
            .source = source == sources.end() ? std::nullopt : std::optional{source->second},
            .mtu = mtu < plan.mtu ? mtu : 0});
     }
   }
-  sort_out(plan.own);
-  sort_out(plan.neighbours);
-  sort_out(plan.forwardings);
-  sort_out(plan.routes);
-  sort_out(plan.members);
+  sort_entries(plan.own);
+  sort_entries(plan.neighbours);
+  sort_entries(plan.forwardings);
+  sort_entries(plan.routes);
+  sort_entries(plan.members);
   return plan;
 }
 

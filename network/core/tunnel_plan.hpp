@@ -12,26 +12,25 @@
 #include "base/endpoint.hpp"
 #include "base/prefix.hpp"
 
-/// What the kernel has to know so that containers reach those of other nodes: who has which subnet
-/// -> the entries of one VXLAN device.
+/// Derives the entries of the VXLAN device from the subnet allocations.
 namespace muster::network {
 
 using Mac = std::array<std::uint8_t, 6>;
 
-/// Of a node's end of the tunnel. It follows from the node's address: nobody has to be told, and
-/// neither a reboot nor another subnet changes it.
+/// Returns the MAC address of a node's tunnel device. It is derived from the node's address, so it
+/// needs no announcement and survives reboots.
 Mac tunnel_mac(const IpAddress& node);
 
-/// Octets that a packet takes more in the tunnel: Ethernet, VXLAN, UDP and IP.
+/// Returns the encapsulation overhead in bytes: Ethernet, VXLAN, UDP and IP.
 std::uint32_t tunnel_overhead(Family underlay) noexcept;
 
-/// The way into a subnet, an address in it, is behind this MAC address.
+/// Maps the next hop for a remote subnet to a MAC address.
 struct Neighbour {
   IpAddress address;
   Mac mac{};
   friend auto operator<=>(const Neighbour&, const Neighbour&) = default;
 };
-/// Packets for this MAC address go to that node.
+/// Maps a MAC address to the node that receives its packets (an FDB entry).
 struct Forwarding {
   Mac mac{};
   IpAddress node;
@@ -39,23 +38,23 @@ struct Forwarding {
 };
 struct TunnelRoute {
   Prefix to;
-  std::optional<IpAddress> by;      // none: what no container here has is dropped
-  std::optional<IpAddress> source;  // of what this node itself sends
-  std::uint32_t mtu = 0;            // 0: the device's
+  std::optional<IpAddress> by;      // the next hop; without one, packets are dropped
+  std::optional<IpAddress> source;  // for locally generated packets
+  std::uint32_t mtu = 0;            // 0 uses the device's MTU
   friend auto operator<=>(const TunnelRoute&, const TunnelRoute&) = default;
 };
 
-/// Each list is sorted, and has each thing once.
+/// The desired state of the tunnel. Each list is sorted and has no duplicates.
 struct TunnelPlan {
-  IpAddress self;  // where packets come from and go to
+  IpAddress self;  // the local tunnel endpoint
   std::uint16_t port = 0;
   std::uint32_t mtu = 0;
-  Mac mac{};                   // of this node's end
-  std::vector<IpAddress> own;  // addresses of this node in the networks
+  Mac mac{};                   // of the local device
+  std::vector<IpAddress> own;  // this node's overlay addresses
   std::vector<Neighbour> neighbours;
   std::vector<Forwarding> forwardings;
   std::vector<TunnelRoute> routes;
-  std::vector<IpAddress> members;  // whose packets are taken
+  std::vector<IpAddress> members;  // nodes that may send to the tunnel
   friend bool operator==(const TunnelPlan&, const TunnelPlan&) = default;
 };
 
@@ -63,7 +62,7 @@ struct OwnedSubnet {
   std::string network;
   Prefix subnet;
   IpAddress node;
-  std::optional<Mac> mac = {};  // of the node's end, where that is not tunnel_mac()
+  std::optional<Mac> mac = {};  // overrides tunnel_mac(node)
   friend auto operator<=>(const OwnedSubnet&, const OwnedSubnet&) = default;
 };
 
@@ -73,12 +72,12 @@ struct TunnelInput {
   std::uint32_t link_mtu = 0;  // of the interface that has `self`
   std::vector<ContainerNetwork> networks;
   std::vector<OwnedSubnet> subnets;          // of all nodes
-  std::map<IpAddress, std::uint32_t> mtus;   // of other nodes' interfaces, where they are told
-  std::map<IpAddress, std::uint32_t> found;  // the largest packets that arrive, where that is less
+  std::map<IpAddress, std::uint32_t> mtus;   // other nodes' announced interface MTUs
+  std::map<IpAddress, std::uint32_t> found;  // measured path MTUs that are smaller
 };
 
-/// Only what lies in a network of `networks` is led into the tunnel, whoever says that it is some
-/// node's. Nodes that are reached by the other family are left out.
+/// Routes only subnets within `networks`, regardless of what other nodes announce. Skips nodes
+/// whose address has the other family.
 TunnelPlan plan_tunnel(const TunnelInput& input);
 
 }  // namespace muster::network

@@ -21,15 +21,15 @@
 namespace muster::network {
 namespace {
 
-constexpr std::uint32_t kListens = 1U << 10;        // TCP_LISTEN
-constexpr std::uint32_t kIsNotConnected = 1U << 7;  // TCP_CLOSE, as udp sockets without a peer are
+constexpr std::uint32_t kListening = 1U << 10;   // TCP_LISTEN
+constexpr std::uint32_t kUnconnected = 1U << 7;  // TCP_CLOSE, the state of unconnected UDP sockets
 
-/// Nothing may hold the port at all: by far the usual case, and a few microseconds.
+/// The fast path: returns true if the port can be bound on all addresses.
 bool is_free(const HostPort& port) {
   const int type = port.protocol == Protocol::tcp ? SOCK_STREAM : SOCK_DGRAM;
   const int fd = ::socket(AF_INET6, type | SOCK_CLOEXEC, 0);
   if (fd < 0) return false;
-  // With it, what an ended program has left in the kernel is no obstacle; for udp it would share.
+  // For TCP, SO_REUSEADDR ignores TIME_WAIT sockets. For UDP, it would share the port.
   const int on = port.protocol == Protocol::tcp ? 1 : 0;
   (void)::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   sockaddr_in6 any{};
@@ -40,7 +40,7 @@ bool is_free(const HostPort& port) {
   return bound;
 }
 
-/// `at` is an address of this node, or none: all.
+/// Returns true if the socket listens on `at`. An empty `at` means every address.
 bool covers(const inet_diag_msg& socket, const std::optional<IpAddress>& at) {
   const auto* octets = reinterpret_cast<const std::uint8_t*>(socket.id.idiag_src);
   IpAddress::V6 whole{};
@@ -92,7 +92,7 @@ bool has_listener(const HostPort& port, const std::vector<std::uint64_t>& ignore
     inet_diag_req_v2 request{};
     request.sdiag_family = family;
     request.sdiag_protocol = tcp ? IPPROTO_TCP : IPPROTO_UDP;
-    request.idiag_states = tcp ? kListens : kIsNotConnected;
+    request.idiag_states = tcp ? kListening : kUnconnected;
     netlink::Writer out;
     out.begin(SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST | NLM_F_DUMP, diagnosis->next_sequence(), request);
     out.end();

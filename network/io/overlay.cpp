@@ -21,12 +21,12 @@ namespace asio = boost::asio;
 
 class Overlay::Impl : public std::enable_shared_from_this<Impl> {
  public:
-  Impl(asio::any_io_executor control, std::function<void()> on_news)
-      : control_{std::move(control)}, on_news_{std::move(on_news)}, timer_{control_} {}
+  Impl(asio::any_io_executor control, std::function<void()> on_change)
+      : control_{std::move(control)}, on_change_{std::move(on_change)}, timer_{control_} {}
 
   void want(OverlayWish wish) {
-    if (wish_ != nullptr && *wish_ == wish) return;
-    wish_ = std::make_shared<const OverlayWish>(std::move(wish));
+    if (desired_ != nullptr && *desired_ == wish) return;
+    desired_ = std::make_shared<const OverlayWish>(std::move(wish));
     changed_ = true;
     start();
   }
@@ -42,36 +42,36 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
 
  private:
   void start();
-  void work(bool look);
-  void finish(const KernelOutcome& outcome, bool looked);
+  void run_worker(bool look);
+  void finish(const KernelOutcome& outcome, bool checked);
   void watch();
   void wait(asio::posix::stream_descriptor& descriptor);
-  void look_in(Duration time);
+  void schedule_check(Duration time);
 
   asio::any_io_executor control_;
-  std::function<void()> on_news_;
-  std::thread worker_;  // of the last work, or of the one under way
+  std::function<void()> on_change_;
+  std::thread worker_;  // runs or ran the latest reconciliation
   asio::steady_timer timer_;
-  std::shared_ptr<const OverlayWish> wish_;                                    // null: none yet
-  std::shared_ptr<OverlayKernel> kernel_ = std::make_shared<OverlayKernel>();  // the worker's
+  std::shared_ptr<const OverlayWish> desired_;  // null until the first want()
+  std::shared_ptr<OverlayKernel> kernel_ = std::make_shared<OverlayKernel>();  // worker only
   std::optional<TunnelWatch> watch_;
   std::vector<std::unique_ptr<asio::posix::stream_descriptor>> descriptors_;
   std::uint32_t device_ = 0;
-  bool changed_ = false;  // what is wished, since the worker last began
-  bool look_ = true;      // at what is there
-  bool works_now_ = false;
+  bool changed_ = false;   // the desired state changed since the worker started
+  bool check_due_ = true;  // the next run must reread the kernel state
+  bool running_ = false;
   bool stopped_ = false;
   LogOnce log_once_;
 };
 
-/// One thing at a time; what is wished meanwhile is done next.
+/// Starts a reconciliation if one is due and none is running.
 void Overlay::Impl::start() {
-  if (works_now_ || stopped_ || !wish_ || (!changed_ && !look_)) return;
-  works_now_ = true;
-  const bool look = std::exchange(look_, false);
+  if (running_ || stopped_ || !desired_ || (!changed_ && !check_due_)) return;
+  running_ = true;
+  const bool look = std::exchange(check_due_, false);
   changed_ = false;
   try {
-    work(look);
+    run_worker(look);
   } catch (const std::system_error& error) {
     KernelOutcome outcome;
     outcome.trouble = std::string{"cannot start the tunnel thread: "} + error.what();
@@ -79,12 +79,12 @@ void Overlay::Impl::start() {
   }
 }
 
-/// A thread for each work: between two, mostly 30 s, it would keep more memory than all else that
-/// is known of a thousand nodes.
-void Overlay::Impl::work(bool look) {
-  if (worker_.joinable()) worker_.join();  // it has said how it ended
+/// Uses a new thread each time, because an idle thread would retain more memory than the state of a
+/// thousand nodes.
+void Overlay::Impl::run_worker(bool look) {
+  if (worker_.joinable()) worker_.join();  // it has already posted its result
   worker_ = std::thread{
-      [weak = weak_from_this(), kernel = kernel_, control = control_, wish = wish_, look] {
+      [weak = weak_from_this(), kernel = kernel_, control = control_, wish = desired_, look] {
         const KernelOutcome outcome = kernel->keep(*wish, look);
         asio::post(control, [weak, outcome, look] {
           if (const auto self = weak.lock()) self->finish(outcome, look);
@@ -92,29 +92,29 @@ void Overlay::Impl::work(bool look) {
       }};
 }
 
-void Overlay::Impl::finish(const KernelOutcome& outcome, bool looked) {
-  works_now_ = false;
+void Overlay::Impl::finish(const KernelOutcome& outcome, bool checked) {
+  running_ = false;
   if (stopped_) return;
-  const bool stood = status_.works;
+  const bool worked_before = status_.works;
   status_.works = outcome.works;
   status_.trouble = outcome.trouble;
-  bool news = stood != outcome.works;
+  bool status_changed = worked_before != outcome.works;
   if (outcome.used && status_.used != *outcome.used) {
     status_.used = *outcome.used;
-    news = true;
+    status_changed = true;
   }
   status_.took = outcome.took;
   device_ = outcome.device;
   if (!outcome.trouble.empty()) log_once_.warn("network: " + outcome.trouble);
-  if (looked && stood && outcome.changed > 0 && !changed_) {
+  if (checked && worked_before && outcome.changed > 0 && !changed_) {
     ++status_.mended;
-    news = true;
+    status_changed = true;
     log_once_.warn("network: restored " + std::to_string(outcome.changed) +
                    " kernel entries of the overlay network that another process had changed");
   }
   if (!watch_) watch();
-  if (news) on_news_();
-  look_in(outcome.works ? kLook : kRetry);
+  if (status_changed) on_change_();
+  schedule_check(outcome.works ? kCheckInterval : kRetry);
   start();
 }
 
@@ -140,26 +140,26 @@ void Overlay::Impl::wait(asio::posix::stream_descriptor& descriptor) {
       [weak = weak_from_this(), &descriptor](const boost::system::error_code& error) {
         const auto self = weak.lock();
         if (error || self == nullptr || self->stopped_) return;
-        if (self->watch_->drain(self->device_)) self->look_in(kPause);
+        if (self->watch_->drain(self->device_)) self->schedule_check(kRepairDelay);
         self->wait(descriptor);
       });
 }
 
-/// Sooner, if that was said before.
-void Overlay::Impl::look_in(Duration time) {
+/// Schedules a check of the kernel state, unless an earlier one is pending.
+void Overlay::Impl::schedule_check(Duration time) {
   const TimePoint at = Clock::now() + time;
-  if (time < kLook && timer_.expiry() > Clock::now() && timer_.expiry() <= at) return;
+  if (time < kCheckInterval && timer_.expiry() > Clock::now() && timer_.expiry() <= at) return;
   timer_.expires_at(at);
   timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& error) {
     const auto self = weak.lock();
     if (error || self == nullptr) return;
-    self->look_ = true;
+    self->check_due_ = true;
     self->start();
   });
 }
 
-Overlay::Overlay(asio::any_io_executor control, std::function<void()> on_news)
-    : impl_{std::make_shared<Impl>(std::move(control), std::move(on_news))} {}
+Overlay::Overlay(asio::any_io_executor control, std::function<void()> on_change)
+    : impl_{std::make_shared<Impl>(std::move(control), std::move(on_change))} {}
 Overlay::~Overlay() {
   impl_->stop();
 }

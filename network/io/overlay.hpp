@@ -17,43 +17,42 @@
 
 namespace muster::network {
 
-/// What this node is to have.
+/// The desired state of the overlay on this node.
 struct OverlayWish {
   TunnelPlan plan;
   std::vector<ContainerNetwork> networks;
   std::vector<Prefix> own;  // this node's subnets
   NodeFile node;
-  std::string folder;  // that muster-cni reads; empty: none
+  std::string folder;  // the directory shared with muster-cni; may be empty
   friend bool operator==(const OverlayWish&, const OverlayWish&) = default;
 };
 
-/// Keeps the tunnel, the rules and muster-cni's file as they are wished: when that changes, as soon
-/// as somebody else changes something of them, and every 30 s. Another thread does the work.
-///
-/// All calls on the control thread.
+/// Reconciles the tunnel and the container rules on a worker thread: when the desired state
+/// changes, when another process changes them, and every 30 s. Call it only from the control
+/// thread.
 class Overlay {
  public:
-  static constexpr Duration kLook{30'000};
-  /// Between two looks at what others have changed.
-  static constexpr Duration kPause{50};
+  static constexpr Duration kCheckInterval{30'000};
+  /// The delay between another process's change and the repair.
+  static constexpr Duration kRepairDelay{50};
   static constexpr Duration kRetry{2'000};
 
-  /// `on_news`: status() says something else now.
-  Overlay(boost::asio::any_io_executor control, std::function<void()> on_news);
+  /// Calls `on_change` when status() changes.
+  Overlay(boost::asio::any_io_executor control, std::function<void()> on_change);
   ~Overlay();
   Overlay(const Overlay&) = delete;
   Overlay& operator=(const Overlay&) = delete;
 
   void want(OverlayWish wish);
-  /// Ends all waiting; the kernel stays as it is.
+  /// Stops reconciling and leaves the kernel state in place.
   void stop();
 
   struct Status {
-    bool works = false;                    // what was wished last is there
-    std::string trouble;                   // why not, or what is wrong beside; empty: nothing
-    std::uint64_t mended = 0;              // times that others had changed something
-    std::map<std::string, unsigned> used;  // containers here, by network
-    std::chrono::microseconds took{0};     // the last change
+    bool works = false;                    // the desired state is applied
+    std::string trouble;                   // the last error or route conflict, if any
+    std::uint64_t mended = 0;              // the number of repairs
+    std::map<std::string, unsigned> used;  // local containers, by network
+    std::chrono::microseconds took{0};     // the duration of the last update
   };
   const Status& status() const noexcept;
 

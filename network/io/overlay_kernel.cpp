@@ -12,7 +12,7 @@
 namespace muster::network {
 namespace {
 
-/// Takes away what containers have left behind that were killed, and counts the others.
+/// Removes the files and host ports of dead containers, and counts the others by network.
 std::map<std::string, unsigned> sweep(const Folder& folder, Rules& rules) {
   std::map<std::string, unsigned> used;
   for (const ContainerFile& file : folder.containers()) {
@@ -22,8 +22,8 @@ std::map<std::string, unsigned> sweep(const Folder& folder, Rules& rules) {
       ++used[file.network];
       continue;
     }
-    // The next container with the address gets its interface first, then its file, then its ports.
-    // So these are none of its ports. What cannot be closed now is found by the next sweep.
+    // A new container with this address creates its interface before its file and ports, so these
+    // ports cannot belong to it. The next sweep retries a failure.
     folder.remove(file, [&] { return is_gone() && rules.close_ports(file).has_value(); });
   }
   return used;
@@ -31,7 +31,7 @@ std::map<std::string, unsigned> sweep(const Folder& folder, Rules& rules) {
 
 }  // namespace
 
-std::string OverlayKernel::refusal(const OverlayWish& wish) {
+std::string OverlayKernel::route_conflict(const OverlayWish& wish) {
   if (!reader_) {
     auto opened = netlink::Socket::open(NETLINK_ROUTE);
     if (!opened) return "cannot open a netlink socket: " + opened.error().message();
@@ -48,8 +48,8 @@ std::string OverlayKernel::refusal(const OverlayWish& wish) {
          names + ")";
 }
 
-/// Why not; empty: it is done.
-std::string OverlayKernel::open_all() {
+/// Opens the netlink sockets. Returns the error, or an empty string on success.
+std::string OverlayKernel::open_sockets() {
   const auto open = [](auto& part, auto opened) {
     if (!opened) return "cannot open a netlink socket: " + opened.error().message();
     part.emplace(std::move(*opened));
@@ -72,9 +72,9 @@ void OverlayKernel::keep_rules(const OverlayWish& wish, KernelOutcome& outcome) 
   });
   if (kept) {
     outcome.changed += *kept;
-    ruled_ = wish.node;
+    applied_rules_ = wish.node;
   } else {
-    ruled_.reset();
+    applied_rules_.reset();
     outcome.trouble = "cannot apply the nftables rules for containers: " + kept.error().message();
   }
 }
@@ -82,16 +82,16 @@ void OverlayKernel::keep_rules(const OverlayWish& wish, KernelOutcome& outcome) 
 KernelOutcome OverlayKernel::keep(const OverlayWish& wish, bool look) {
   const auto begun = std::chrono::steady_clock::now();
   KernelOutcome outcome;
-  if (look || !stands_) outcome.trouble = refusal(wish);
-  if (!outcome.trouble.empty() && !stands_) {
+  if (look || !tunnel_exists_) outcome.trouble = route_conflict(wish);
+  if (!outcome.trouble.empty() && !tunnel_exists_) {
     outcome.trouble += "; the overlay network is not set up on this node";
     return outcome;
   }
-  if (std::string why = open_all(); !why.empty()) {
+  if (std::string why = open_sockets(); !why.empty()) {
     outcome.trouble = std::move(why);
     return outcome;
   }
-  // Who may come in is known before anybody is called.
+  // Update the source filter first, so that responses from new nodes are accepted.
   const auto guarded = guard_->keep(wish.plan, look);
   if (!guarded) {
     outcome.trouble = "cannot apply the tunnel's source filter: " + guarded.error().message();
@@ -103,11 +103,11 @@ KernelOutcome OverlayKernel::keep(const OverlayWish& wish, bool look) {
         "cannot configure the tunnel: " + tunnel_->detail() + ": " + kept.error().message();
     return outcome;
   }
-  stands_ = true;
+  tunnel_exists_ = true;
   outcome.changed = *guarded + *kept;
   outcome.device = tunnel_->index();
-  if (look || ruled_ != wish.node) keep_rules(wish, outcome);
-  outcome.works = ruled_.has_value();
+  if (look || applied_rules_ != wish.node) keep_rules(wish, outcome);
+  outcome.works = applied_rules_.has_value();
   outcome.took = std::chrono::duration_cast<std::chrono::microseconds>(
       std::chrono::steady_clock::now() - begun);
   return outcome;

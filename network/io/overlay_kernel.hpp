@@ -19,32 +19,33 @@ struct KernelOutcome {
   bool works = false;
   std::string trouble;
   std::size_t changed = 0;
-  std::optional<std::map<std::string, unsigned>> used;  // containers by network, where looked
+  std::optional<std::map<std::string, unsigned>> used;  // containers by network, if counted
   std::uint32_t device = 0;
   std::chrono::microseconds took{0};
 };
 
-/// The part of Overlay that talks to the kernel and the disk, on a thread that may wait for them.
+/// The part of Overlay that makes blocking calls to the kernel and the disk.
 class OverlayKernel {
  public:
   KernelOutcome keep(const OverlayWish& wish, bool look);
-  /// Of the socket that changes the tunnel; 0: none yet. Any thread.
+  /// Returns the netlink port of the socket that changes the tunnel, or 0. Thread-safe.
   std::uint32_t port() const noexcept { return port_; }
 
  private:
-  /// Why nothing is touched; empty: all is well.
-  std::string refusal(const OverlayWish& wish);
-  std::string open_all();
-  /// Masquerading, host ports and all that muster-cni needs.
+  /// Describes the routes that conflict with the networks. Returns an empty string if there are
+  /// none.
+  std::string route_conflict(const OverlayWish& wish);
+  std::string open_sockets();
+  /// Reconciles the rules for masquerading and host ports.
   void keep_rules(const OverlayWish& wish, KernelOutcome& outcome);
 
   std::optional<Tunnel> tunnel_;
   std::optional<TunnelGuard> guard_;
   std::optional<Rules> rules_;
-  std::optional<NodeFile> ruled_;  // what the rules were last kept for
+  std::optional<NodeFile> applied_rules_;  // the input of the last successful rule update
   std::optional<netlink::Socket> reader_;
   std::atomic<std::uint32_t> port_ = 0;
-  bool stands_ = false;  // the device is there: what containers have is not taken away any more
+  bool tunnel_exists_ = false;  // the tunnel exists, so a route conflict no longer blocks updates
 };
 
 }  // namespace muster::network

@@ -18,13 +18,13 @@
 namespace muster::network {
 namespace {
 
-constexpr std::uint32_t kHeaders = 28;  // IPv4 and UDP
-constexpr std::uint32_t kSmall = 576;   // what every path has to take
-constexpr std::uint32_t kExact = 8;
-constexpr std::uint16_t kDiscard = 9;  // the port that nobody listens on
-/// Between looks for an answer, in ms; the packet is sent again with every third.
-constexpr std::array<int, 6> kLooks{1, 5, 30, 60, 100, 250};
-constexpr Duration kAnswersEvery{1'000};
+constexpr std::uint32_t kHeaders = 28;      // IPv4 and UDP
+constexpr std::uint32_t kMinPathMtu = 576;  // every IPv4 path carries this size
+constexpr std::uint32_t kPrecisionBytes = 8;
+constexpr std::uint16_t kDiscard = 9;  // a port that is normally closed
+/// Milliseconds between polls for a response. Every third poll resends the packet.
+constexpr std::array<int, 6> kPollDelays{1, 5, 30, 60, 100, 250};
+constexpr Duration kIcmpInterval{1'000};
 
 sockaddr_in socket_address(const IpAddress& address, std::uint16_t port) {
   sockaddr_in out{};
@@ -38,7 +38,7 @@ class ProbeSocket {
  public:
   ProbeSocket(const IpAddress& from, const IpAddress& to)
       : fd_{::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)} {
-    const int whole = IP_PMTUDISC_PROBE;  // whatever was learnt of the path before
+    const int whole = IP_PMTUDISC_PROBE;  // ignores the cached path MTU
     const sockaddr_in own = socket_address(from, 0);
     const sockaddr_in other = socket_address(to, kDiscard);
     good_ = fd_ >= 0 && ::setsockopt(fd_, IPPROTO_IP, IP_MTU_DISCOVER, &whole, sizeof whole) == 0 &&
@@ -52,13 +52,13 @@ class ProbeSocket {
   }
 
   bool good() const noexcept { return good_; }
-  /// What an attempt has come to: 0, or errno.
+  /// Both functions return 0 or errno.
   int send(const std::vector<char>& packet) const {
     return ::send(fd_, packet.data(), packet.size(), 0) < 0 ? errno : 0;
   }
-  int look() const {
-    char octet = 0;
-    return ::recv(fd_, &octet, 1, 0) < 0 ? errno : 0;
+  int poll_error() const {
+    char byte = 0;
+    return ::recv(fd_, &byte, 1, 0) < 0 ? errno : 0;
   }
 
  private:
@@ -71,17 +71,17 @@ boost::asio::awaitable<bool> arrives(IpAddress from, IpAddress to, std::uint32_t
   if (!socket.good()) co_return false;
   boost::asio::steady_timer timer{co_await boost::asio::this_coro::executor};
   const std::vector<char> packet(size - kHeaders);
-  for (std::size_t i = 0; i < kLooks.size(); ++i) {
+  for (std::size_t i = 0; i < kPollDelays.size(); ++i) {
     const int sent = i % 3 == 0 ? socket.send(packet) : 0;
     if (sent == EMSGSIZE) co_return false;
     if (sent == ECONNREFUSED) co_return true;
-    timer.expires_after(Duration{kLooks[i]});
+    timer.expires_after(Duration{kPollDelays[i]});
     const auto [error] = co_await timer.async_wait(kToken);
     if (error) co_return false;
-    const int said = socket.look();
-    if (said == EMSGSIZE) co_return false;
-    // Refused by the port, or by a firewall there.
-    if (said != EAGAIN) co_return true;
+    const int result = socket.poll_error();
+    if (result == EMSGSIZE) co_return false;
+    // Any error from the port or from the node's firewall proves that the packet arrived.
+    if (result != EAGAIN) co_return true;
   }
   co_return false;
 }
@@ -93,20 +93,20 @@ boost::asio::awaitable<std::optional<std::uint32_t>> probe_path(IpAddress from, 
                                                                 std::uint32_t known) {
   const bool whole = co_await arrives(from, to, size);
   if (whole) co_return size;
-  if (size <= kSmall) co_return std::nullopt;
-  const bool small = co_await arrives(from, to, kSmall);
+  if (size <= kMinPathMtu) co_return std::nullopt;
+  const bool small = co_await arrives(from, to, kMinPathMtu);
   if (!small) co_return std::nullopt;
   const bool whole_now = co_await arrives(from, to, size);
   if (whole_now) co_return size;
-  if (known > kSmall && known < size) {
+  if (known > kMinPathMtu && known < size) {
     const bool still = co_await arrives(from, to, known);
     if (still) co_return known;
   }
   boost::asio::steady_timer timer{co_await boost::asio::this_coro::executor};
-  std::uint32_t good = kSmall;
+  std::uint32_t good = kMinPathMtu;
   std::uint32_t bad = size;
-  while (bad - good > kExact) {
-    timer.expires_after(kAnswersEvery);
+  while (bad - good > kPrecisionBytes) {
+    timer.expires_after(kIcmpInterval);
     const auto [error] = co_await timer.async_wait(kToken);
     if (error) co_return std::nullopt;
     const std::uint32_t middle = good + (bad - good) / 2;

@@ -9,14 +9,15 @@
 
 namespace muster::network {
 
-/// The largest packet, of up to `size` octets, that arrives whole at another node; to within some
-/// octets. Nothing: no answer at all, which says nothing about sizes.
+/// Measures the path MTU to another node, up to `size` and to within 8 bytes. Returns nothing if
+/// the node does not respond at all.
 ///
-/// Nothing has to run there: a closed port of UDP answers whatever arrives. `from`, `to`: the IPv4
-/// addresses that both nodes have in a network. `known`: what was found before, tried first.
+/// The probe goes to a closed UDP port, so the other node's kernel responds without a daemon.
+/// `from` and `to` are the nodes' IPv4 overlay addresses. `known` is a previous result to try
+/// first.
 ///
-/// Takes milliseconds where all is well, and some 10 s where it is not: the kernel answers one
-/// asker only about once a second.
+/// Takes milliseconds on a healthy path and about 10 s otherwise, because the kernel limits ICMP
+/// errors to about one per second.
 boost::asio::awaitable<std::optional<std::uint32_t>> probe_path(IpAddress from, IpAddress to,
                                                                 std::uint32_t size,
                                                                 std::uint32_t known);

@@ -23,8 +23,8 @@ namespace muster::network {
 namespace {
 
 struct Routes {
-  std::vector<Prefix> own;  // this node's subnets, of which each has a route that drops
-  std::vector<std::pair<Prefix, std::string>> others;  // that lead to an interface which is up
+  std::vector<Prefix> own;  // this node's subnets, from their blackhole routes
+  std::vector<std::pair<Prefix, std::string>> others;  // routes to interfaces that are up
 };
 
 Result<Routes> read_routes(netlink::Socket& socket) {
@@ -52,7 +52,7 @@ Result<Routes> read_routes(netlink::Socket& socket) {
   return routes;
 }
 
-/// Interfaces behind which containers are: muster-cni's, and bridges in this node's subnets.
+/// Returns muster-cni's interfaces, and the bridges in this node's subnets.
 Result<std::vector<std::string>> find_users(netlink::Socket& socket) {
   std::set<std::string> users;
   const auto links = links::veths(socket);

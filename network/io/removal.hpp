@@ -8,17 +8,16 @@
 namespace muster::network {
 
 struct Removal {
-  std::vector<std::string> removed;  // for people: `tunnel muster0`
-  /// Interfaces of containers that run: for them all was left as it was. Else empty.
+  std::vector<std::string> removed;  // descriptions, such as `tunnel muster0`
+  /// The interfaces of running containers. If there are any, nothing was removed.
   std::vector<std::string> users;
 };
 
-/// Takes away what the kernel of this namespace has of muster's networks, whichever muster put it
-/// there: the tunnel, its routes, and all rules for containers. Not while a container uses them,
-/// one of Docker's neither. Errors: what the kernel said.
+/// Removes the tunnel, its routes and the container rules from this namespace, unless a container
+/// (including a Docker container) still uses them. Errors are the kernel's.
 Result<Removal> remove_from_kernel();
 
-/// For people: the first three, and how many more there are.
+/// Joins the first three words, and appends the number of remaining words.
 std::string some_of(const std::vector<std::string>& words);
 
 }  // namespace muster::network

@@ -22,7 +22,7 @@ namespace {
 
 using tunnel::Change;
 
-/// What is in `one` and not in `other`; both are sorted.
+/// Returns the elements of `one` that are not in `other`. Both must be sorted.
 template <class T>
 std::vector<T> without(const std::vector<T>& one, const std::vector<T>& other) {
   std::vector<T> out;
@@ -36,7 +36,7 @@ const T* find_same(const std::vector<T>& list, const T& one, Key key) {
   return found == list.end() || (*found).*key != one.*key ? nullptr : &*found;
 }
 
-/// Messages that change entries, and what each of them is about.
+/// A batch of netlink messages that change the tunnel's entries.
 class Batch {
  public:
   Batch(netlink::Socket& socket, std::uint32_t index) : socket_{socket}, index_{index} {}
@@ -44,55 +44,55 @@ class Batch {
   void own(const std::vector<IpAddress>& addresses, bool add) {
     for (const IpAddress& address : addresses) {
       tunnel::write_own(out_, socket_, index_, address, add);
-      note();
+      count_message();
     }
   }
-  /// Those that have no place in `wanted` go; the rest is replaced.
-  void go(const TunnelPlan& there, const TunnelPlan& wanted) {
-    for (const TunnelRoute& route : without(there.routes, wanted.routes)) {
+  /// Removes the entries that add_missing() does not replace.
+  void remove_stale(const TunnelPlan& current, const TunnelPlan& wanted) {
+    for (const TunnelRoute& route : without(current.routes, wanted.routes)) {
       const TunnelRoute* const next = find_same(wanted.routes, route, &TunnelRoute::to);
       if (next != nullptr && next->by.has_value() == route.by.has_value()) continue;
       tunnel::write_route(out_, socket_, index_, route, Change::remove);
-      note();
+      count_message();
     }
-    for (const Forwarding& one : without(there.forwardings, wanted.forwardings)) {
+    for (const Forwarding& one : without(current.forwardings, wanted.forwardings)) {
       if (find_same(wanted.forwardings, one, &Forwarding::mac) != nullptr) continue;
       tunnel::write_forwarding(out_, socket_, index_, one, false);
-      note();
+      count_message();
     }
-    for (const Neighbour& one : without(there.neighbours, wanted.neighbours)) {
+    for (const Neighbour& one : without(current.neighbours, wanted.neighbours)) {
       if (find_same(wanted.neighbours, one, &Neighbour::address) != nullptr) continue;
       tunnel::write_neighbour(out_, socket_, index_, one, false);
-      note();
+      count_message();
     }
   }
-  void come(const TunnelPlan& there, const TunnelPlan& wanted) {
-    for (const Neighbour& one : without(wanted.neighbours, there.neighbours)) {
+  void add_missing(const TunnelPlan& current, const TunnelPlan& wanted) {
+    for (const Neighbour& one : without(wanted.neighbours, current.neighbours)) {
       tunnel::write_neighbour(out_, socket_, index_, one, true);
-      note();
+      count_message();
     }
-    for (const Forwarding& one : without(wanted.forwardings, there.forwardings)) {
+    for (const Forwarding& one : without(wanted.forwardings, current.forwardings)) {
       tunnel::write_forwarding(out_, socket_, index_, one, true);
-      note();
+      count_message();
     }
-    for (const TunnelRoute& route : without(wanted.routes, there.routes)) {
-      const TunnelRoute* const before = find_same(there.routes, route, &TunnelRoute::to);
+    for (const TunnelRoute& route : without(wanted.routes, current.routes)) {
+      const TunnelRoute* const before = find_same(current.routes, route, &TunnelRoute::to);
       const bool same = before != nullptr && before->by.has_value() == route.by.has_value();
       tunnel::write_route(out_, socket_, index_, route, same ? Change::replace : Change::add);
       routes_.emplace_back(socket_.sequence(), route.to);
-      note();
+      count_message();
     }
   }
 
   std::size_t size() const noexcept { return count_; }
 
-  /// The first thing that the kernel refuses; `detail`: of which route.
+  /// Sends the batch. Returns the first error, and describes the failed route in `detail`.
   Result<void> run(std::string& detail) {
     if (count_ == 0) return {};
     out_.flag_last(NLM_F_ACK);
     ErrorCode first;
     const auto refused = [&](std::uint32_t sequence, const ErrorCode& error) {
-      // What was to go may have gone by itself.
+      // An entry to remove may already be gone.
       const bool gone =
           error.value() == ESRCH || error.value() == ENOENT || error.value() == EADDRNOTAVAIL;
       if (gone || first) return;
@@ -109,13 +109,13 @@ class Batch {
   }
 
  private:
-  void note() { ++count_; }
+  void count_message() { ++count_; }
 
   netlink::Socket& socket_;
   std::uint32_t index_;
   netlink::Writer out_;
   std::size_t count_ = 0;
-  std::vector<std::pair<std::uint32_t, Prefix>> routes_;  // by their messages' numbers
+  std::vector<std::pair<std::uint32_t, Prefix>> routes_;  // by sequence number
 };
 
 bool is_same_device(const TunnelPlan& one, const TunnelPlan& other) {
@@ -131,7 +131,7 @@ Result<Tunnel> Tunnel::open() {
   return Tunnel{std::move(*socket)};
 }
 
-/// Leaves in `there_` what is really there.
+/// Creates or updates the device, and reads its entries into the cache.
 Result<std::size_t> Tunnel::keep_device(const TunnelPlan& plan) {
   std::size_t changed = 0;
   detail_ = kTunnel;
@@ -153,9 +153,9 @@ Result<std::size_t> Tunnel::keep_device(const TunnelPlan& plan) {
     if (!*device) return netlink::errno_code(ENODEV);
   }
   index_ = (*device)->index;
-  there_ = plan;
-  if (const auto done = tunnel::read_entries(socket_, index_, *there_); !done) {
-    there_.reset();
+  applied_ = plan;
+  if (const auto done = tunnel::read_entries(socket_, index_, *applied_); !done) {
+    applied_.reset();
     return done.error();
   }
   return changed;
@@ -163,24 +163,24 @@ Result<std::size_t> Tunnel::keep_device(const TunnelPlan& plan) {
 
 Result<std::size_t> Tunnel::change_entries(const TunnelPlan& plan) {
   Batch batch{socket_, index_};
-  batch.own(without(plan.own, there_->own), true);
-  batch.go(*there_, plan);
-  batch.come(*there_, plan);
-  // Last: the kernel takes routes away whose source is no address any more.
-  batch.own(without(there_->own, plan.own), false);
+  batch.own(without(plan.own, applied_->own), true);
+  batch.remove_stale(*applied_, plan);
+  batch.add_missing(*applied_, plan);
+  // Remove addresses last, because the kernel deletes the routes that use them as source.
+  batch.own(without(applied_->own, plan.own), false);
   const auto done = batch.run(detail_);
   if (!done) {
-    there_.reset();
+    applied_.reset();
     return done.error();
   }
-  there_ = plan;
+  applied_ = plan;
   return batch.size();
 }
 
 Result<std::size_t> Tunnel::keep(const TunnelPlan& plan, bool look) {
   std::size_t changed = 0;
-  if (look || !there_ || !is_same_device(*there_, plan)) {
-    there_.reset();
+  if (look || !applied_ || !is_same_device(*applied_, plan)) {
+    applied_.reset();
     const auto done = keep_device(plan);
     if (!done) return done;
     changed = *done;
@@ -192,7 +192,7 @@ Result<std::size_t> Tunnel::keep(const TunnelPlan& plan, bool look) {
 }
 
 Result<std::size_t> Tunnel::remove() {
-  there_.reset();
+  applied_.reset();
   index_ = 0;
   const TunnelPlan any{.self = IpAddress{IpAddress::V4{}},
                        .port = 0,
@@ -205,7 +205,7 @@ Result<std::size_t> Tunnel::remove() {
                        .members = {}};
   const auto device = tunnel::find_device(socket_, any);
   if (!device) return device.error();
-  // Routes that drop go by no device.
+  // Routes that drop packets have no device, so they must be removed explicitly.
   TunnelPlan left = any;
   if (const auto read = tunnel::read_entries(socket_, *device ? (*device)->index : 0, left);
       !read) {
@@ -215,7 +215,7 @@ Result<std::size_t> Tunnel::remove() {
   left.neighbours.clear();
   left.forwardings.clear();
   Batch batch{socket_, *device ? (*device)->index : 0};
-  batch.go(left, any);
+  batch.remove_stale(left, any);
   if (const auto done = batch.run(detail_); !done) return done.error();
   if (!*device) return batch.size();
   if (const auto done = tunnel::remove_device(socket_, (*device)->index); !done) {
@@ -248,7 +248,7 @@ Result<std::vector<std::string>> foreign_routes(netlink::Socket& socket,
       const auto index = netlink::find(attributes, RTA_OIF).u32().value_or(0);
       if (ours || !meant || (index != 0 && ::if_indextoname(index, name) == nullptr)) return;
       const std::string_view device{name};
-      // Nor are a container's, whose subnet may have become another node's after a partition.
+      // A container's route is no conflict, even if another node owns its subnet now.
       if (device == kTunnel || address_behind(device)) return;
       found.insert(range.to_string() +
                    (device.empty() ? "" : " on interface " + std::string{device}));
@@ -277,11 +277,11 @@ std::uint32_t mtu_of_address(const IpAddress& address) {
   if (name.empty() || name.size() >= IF_NAMESIZE) return 0;
   const int socket = ::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (socket < 0) return 0;
-  ifreq asked{};
-  std::memcpy(asked.ifr_name, name.c_str(), name.size() + 1);
-  const bool told = ::ioctl(socket, SIOCGIFMTU, &asked) == 0;
+  ifreq request{};
+  std::memcpy(request.ifr_name, name.c_str(), name.size() + 1);
+  const bool succeeded = ::ioctl(socket, SIOCGIFMTU, &request) == 0;
   ::close(socket);
-  return told ? static_cast<std::uint32_t>(asked.ifr_mtu) : 0;
+  return succeeded ? static_cast<std::uint32_t>(request.ifr_mtu) : 0;
 }
 
 }  // namespace muster::network

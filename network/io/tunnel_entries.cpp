@@ -10,11 +10,11 @@
 #include "network/io/tunnel.hpp"
 #include "network/io/tunnel_messages.hpp"
 
-// The addresses, neighbours, forwardings and routes of the device.
+// Reads and writes the device's addresses, neighbor entries, FDB entries and routes.
 namespace muster::network::tunnel {
 namespace {
 
-constexpr int kTries = 5;  // of a list that changes while it is read
+constexpr int kTries = 5;  // for a dump that a concurrent change interrupts
 constexpr std::uint16_t kAdd = NLM_F_CREATE | NLM_F_REPLACE;
 
 std::uint16_t flags_of(bool add) {
@@ -27,8 +27,8 @@ Mac mac_of(netlink::Bytes octets) {
   return mac;
 }
 
-/// A kernel without a family has nothing of it.
-bool is_without(const ErrorCode& error) {
+/// Returns true if the error means that the kernel does not support the address family.
+bool is_unsupported(const ErrorCode& error) {
   return error.value() == EAFNOSUPPORT || error.value() == EOPNOTSUPP || error.value() == ENOENT;
 }
 
@@ -45,12 +45,12 @@ Result<void> dump(netlink::Socket& socket, std::uint16_t type, const Header& hea
     done = socket.request(out.bytes(), each);
     if (done || done.error().value() != EINTR) break;
   }
-  if (!done && (done.error().value() == EINTR || is_without(done.error()))) return {};
+  if (!done && (done.error().value() == EINTR || is_unsupported(done.error()))) return {};
   return done;
 }
 
 template <class T>
-void sort_read(std::vector<T>& list) {
+void sort_entries(std::vector<T>& list) {
   std::ranges::sort(list);
   list.erase(std::unique(list.begin(), list.end()), list.end());
 }
@@ -71,7 +71,7 @@ std::optional<TunnelRoute> read_route(const netlink::Message& message, Family fa
   route.by = address_of(netlink::find(attributes, RTA_GATEWAY).value);
   route.source = address_of(netlink::find(attributes, RTA_PREFSRC).value);
   route.mtu = netlink::find(metrics, RTAX_MTU).u32().value_or(0);
-  // By another device it is none that was planned, and so is replaced.
+  // A route through another device matches no planned route, so it is replaced.
   if (netlink::find(attributes, RTA_OIF).u32() != index) route.by.reset();
   return route;
 }
@@ -144,10 +144,10 @@ Result<void> read_entries(netlink::Socket& socket, std::uint32_t index, TunnelPl
   }
   if (const auto done = read_neighbours(socket, index, out); !done) return done;
   if (const auto done = read_forwardings(socket, index, out); !done) return done;
-  sort_read(out.own);
-  sort_read(out.neighbours);
-  sort_read(out.forwardings);
-  sort_read(out.routes);
+  sort_entries(out.own);
+  sort_entries(out.neighbours);
+  sort_entries(out.forwardings);
+  sort_entries(out.routes);
   return {};
 }
 
@@ -156,7 +156,7 @@ void write_own(netlink::Writer& out, netlink::Socket& socket, std::uint32_t inde
   ifaddrmsg header{};
   header.ifa_family = number_of(address.family());
   header.ifa_prefixlen = Prefix::whole(address).length;
-  header.ifa_flags = IFA_F_NODAD;  // nobody else can have it
+  header.ifa_flags = IFA_F_NODAD;  // the address is unique by allocation
   header.ifa_index = index;
   out.begin(add ? RTM_NEWADDR : RTM_DELADDR, flags_of(add), socket.next_sequence(), header);
   out.attribute(IFA_LOCAL, address.octets());

@@ -1,6 +1,6 @@
 #pragma once
 
-// Private to tunnel.cpp: what is said to rtnetlink of the device and its entries, and read back.
+// The rtnetlink messages for the tunnel device and its entries. Internal to network/io.
 
 #include <cstdint>
 #include <optional>
@@ -14,20 +14,20 @@ namespace muster::network::tunnel {
 
 struct Device {
   std::uint32_t index = 0;
-  bool fits = false;    // made as planned; what differs cannot be changed on a standing one
-  bool is_set = false;  // its MAC address, MTU and state, which can
+  bool fits = false;    // the immutable attributes match the plan
+  bool is_set = false;  // the MAC address, MTU and state match the plan
 };
-/// Nothing: there is none.
+/// Returns nothing if the device does not exist.
 Result<std::optional<Device>> find_device(netlink::Socket& socket, const TunnelPlan& plan);
 Result<void> make_device(netlink::Socket& socket, const TunnelPlan& plan);
-/// Sets what can be changed. A new MAC address takes the neighbours away.
+/// Sets the mutable attributes. Changing the MAC address flushes the neighbor entries.
 Result<void> set_device(netlink::Socket& socket, const TunnelPlan& plan);
 Result<void> remove_device(netlink::Socket& socket, std::uint32_t index);
 
-/// The lists of `out` as they are in the kernel.
+/// Reads the kernel's entries into the lists of `out`.
 Result<void> read_entries(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out);
 
-/// Each appends one message. `replace`: one of ours has the place.
+/// Each function appends one message.
 void write_own(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
                const IpAddress& address, bool add);
 void write_neighbour(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,

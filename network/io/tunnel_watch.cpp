@@ -11,9 +11,9 @@
 namespace muster::network {
 namespace {
 
-constexpr int kMostAtOnce = 4096;  // datagrams; what is left wakes the reader again
+constexpr int kMaxDatagramsPerRead = 4096;  // datagrams; any others wake the reader again
 
-bool is_of_tables(const netlink::Message& message) {
+bool changes_overlay_table(const netlink::Message& message) {
   const int type = message.header.nlmsg_type;
   if (type >> 8 != NFNL_SUBSYS_NFTABLES) return false;
   switch (type & 0xFF) {
@@ -23,7 +23,7 @@ bool is_of_tables(const netlink::Message& message) {
     case NFT_MSG_NEWRULE:
     case NFT_MSG_DELSET:
     case NFT_MSG_DELSETELEM:
-      // The table's name is attribute 1 of each.
+      // The table name is attribute 1 in all of these messages.
       return netlink::find(message.attributes(sizeof(nfgenmsg)), NFTA_TABLE_NAME)
           .text()
           .starts_with("muster_");
@@ -35,7 +35,7 @@ bool is_of_tables(const netlink::Message& message) {
 template <class Matches>
 bool drain_socket(netlink::Socket& socket, Matches matches) {
   bool found = false;
-  for (int i = 0; i < kMostAtOnce; ++i) {
+  for (int i = 0; i < kMaxDatagramsPerRead; ++i) {
     const auto got = socket.receive_ready();
     if (!got) return true;
     if (got->empty()) break;
@@ -60,8 +60,8 @@ Result<TunnelWatch> TunnelWatch::open(std::uint32_t own) {
   return TunnelWatch{std::move(*routes), std::move(*tables), own};
 }
 
-bool TunnelWatch::is_ours(const netlink::Message& message, std::uint32_t device) const {
-  if (message.header.nlmsg_pid == own_) return false;
+bool TunnelWatch::changes_tunnel(const netlink::Message& message, std::uint32_t device) const {
+  if (message.header.nlmsg_pid == own_port_) return false;
   const auto index = [&](auto number) { return static_cast<std::uint32_t>(number) == device; };
   switch (message.header.nlmsg_type) {
     case RTM_NEWLINK:
@@ -90,8 +90,8 @@ bool TunnelWatch::is_ours(const netlink::Message& message, std::uint32_t device)
 
 bool TunnelWatch::drain(std::uint32_t device) {
   const bool routes = drain_socket(
-      routes_, [&](const netlink::Message& message) { return is_ours(message, device); });
-  return drain_socket(tables_, is_of_tables) || routes;
+      routes_, [&](const netlink::Message& message) { return changes_tunnel(message, device); });
+  return drain_socket(tables_, changes_overlay_table) || routes;
 }
 
 }  // namespace muster::network

@@ -8,26 +8,27 @@
 
 namespace muster::network {
 
-/// Hears when others change the tunnel's device, its entries or our tables of nftables.
+/// Monitors other processes' changes to the tunnel, its entries and the overlay's nftables tables.
 class TunnelWatch {
  public:
-  /// `own`: netlink::Socket::port() of what changes the tunnel for us.
+  /// `own` is the netlink port of the socket whose changes are ignored.
   static Result<TunnelWatch> open(std::uint32_t own);
 
-  /// Readable when drain() has something to do.
+  /// These descriptors become readable when drain() has notifications to read.
   int routes() const noexcept { return routes_.fd(); }
   int tables() const noexcept { return tables_.fd(); }
-  /// True if something of ours was changed, or notices were lost. `device`: its index.
+  /// Returns true if the overlay was changed or notifications were lost. `device` is the tunnel's
+  /// interface index.
   bool drain(std::uint32_t device);
 
  private:
   TunnelWatch(netlink::Socket routes, netlink::Socket tables, std::uint32_t own)
-      : routes_{std::move(routes)}, tables_{std::move(tables)}, own_{own} {}
-  bool is_ours(const netlink::Message& message, std::uint32_t device) const;
+      : routes_{std::move(routes)}, tables_{std::move(tables)}, own_port_{own} {}
+  bool changes_tunnel(const netlink::Message& message, std::uint32_t device) const;
 
   netlink::Socket routes_;
   netlink::Socket tables_;
-  std::uint32_t own_;
+  std::uint32_t own_port_;
 };
 
 }  // namespace muster::network
