@@ -249,8 +249,8 @@ void read_lb(Section lb, Config::Lb& out) {
   lb.text("bpf_cgroup", out.bpf_cgroup,
           {"Directory of the cgroup (v2) whose processes the bpf driver serves", "root cgroup"});
   lb.boolean("forward_accept", out.forward_accept,
-             {"Add rules that accept container traffic to VIPs in host firewalls that drop "
-              "forwarded packets"});
+             {"Add rules that accept container traffic to VIPs, and overlay network traffic, in "
+              "host firewalls that drop it"});
   if (lb.has("namespace_folders")) out.namespace_folders.clear();
   lb.each_text("namespace_folders", "an absolute path or a list of at most 16 paths",
                {"Directories of network namespace files, for containers that bypass the host's "

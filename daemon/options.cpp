@@ -221,10 +221,6 @@ lb::BalancerOptions balancer_options(const Config& config) {
   options.guard = config.lb.guard;
   options.bpf_cgroup = config.lb.bpf_cgroup;
   options.forward_accept = config.lb.forward_accept;
-  for (const ContainerNetwork& network : config.networks.all) {
-    options.container_networks.push_back(network.subnet);
-    if (network.subnet6) options.container_networks.push_back(*network.subnet6);
-  }
   options.namespace_folders = config.lb.namespace_folders;
   options.namespace_helper = config.lb.namespace_helper;
   options.needed = needed_addresses(config);

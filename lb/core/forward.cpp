@@ -70,6 +70,38 @@ std::optional<Edit> edit(const Chain& chain, const std::vector<Accepted>& wanted
   return edit;
 }
 
+/// Every note starts with one of the two prefixes that earlier releases recognize, so that they
+/// remove the rule after a rollback.
+std::string container_note(const Accepted& accepted) {
+  const std::string range = accepted.to.to_string();
+  switch (accepted.way) {
+    case Way::to_containers:
+      return std::string{kToContainers} + range + " and their host ports";
+    case Way::containers_to_node:
+      return std::string{kFromContainers} + range + " to this node";
+    case Way::docker_to_node:
+      return std::string{kFromContainers} + range + " on Docker bridges to this node";
+    case Way::tunnel:
+      return std::string{kFromContainers} + "through the tunnel at " +
+             to_string(Endpoint{accepted.to.address, accepted.service->second});
+    case Way::from_containers:
+    case Way::to_vips:
+      break;
+  }
+  return std::string{kFromContainers} + range;
+}
+
+std::vector<Accepted> rules_for(const Acceptance& acceptance, Kind kind, bool input) {
+  std::vector<Accepted> rules;
+  std::copy_if(acceptance.all.begin(), acceptance.all.end(), std::back_inserter(rules),
+               [&](const Accepted& one) { return fits(one, kind) && is_input(one.way) == input; });
+  return rules;
+}
+
+bool drops_by_default(const Table& table, const std::string& name, const Chain& chain) {
+  return chain.policy_drops || anywhere(table, name, &Chain::drops_rest, &Chain::jumps_always);
+}
+
 }  // namespace
 
 std::string_view to_string(Kind kind) noexcept {
@@ -103,22 +135,26 @@ Acceptance accept(const std::optional<Prefix>& range_v4, const std::optional<Pre
   return acceptance;
 }
 
-void accept_containers(std::span<const Prefix> networks, Acceptance& acceptance) {
-  for (const Prefix& network : networks) {
-    for (const Way way : {Way::to_containers, Way::from_containers}) {
-      acceptance.all.push_back({.to = network, .service = {}, .way = way});
+void accept_containers(const OverlayTraffic& overlay, Acceptance& acceptance) {
+  for (const Prefix& range : overlay.ranges) {
+    for (const Way way : {Way::to_containers, Way::from_containers, Way::containers_to_node}) {
+      acceptance.all.push_back({.to = range, .service = {}, .way = way});
     }
+    if (overlay.docker_bridges)
+      acceptance.all.push_back({.to = range, .service = {}, .way = Way::docker_to_node});
+  }
+  if (overlay.tunnel) {
+    acceptance.all.push_back({.to = Prefix::whole(overlay.tunnel->address),
+                              .service = std::pair{Protocol::udp, overlay.tunnel->port},
+                              .way = Way::tunnel});
   }
   // None of it has to have been translated.
-  if (!networks.empty()) acceptance.translated = false;
+  if (!overlay.ranges.empty()) acceptance.translated = false;
 }
 
 std::string note_of(std::string_view tag, const Accepted& accepted) {
   std::string note{tag};
-  if (accepted.way != Way::to_vips) {
-    note += accepted.way == Way::to_containers ? kToContainers : kFromContainers;
-    return note + accepted.to.to_string();
-  }
+  if (accepted.way != Way::to_vips) return note + container_note(accepted);
   if (!accepted.service) return note + ": VIPs " + accepted.to.to_string();
   const auto& [protocol, port] = *accepted.service;
   return note + ": VIP " + to_string(Vip{protocol, {accepted.to.address, port}});
@@ -136,20 +172,20 @@ Plan plan(const std::vector<Table>& tables, const Acceptance& acceptance, std::s
   for (std::size_t i = 0; i < tables.size(); ++i) {
     const Table& table = tables[i];
     std::set<std::string> stand;
-    std::vector<Accepted> wanted;
-    std::copy_if(acceptance.all.begin(), acceptance.all.end(), std::back_inserter(wanted),
-                 [&](const Accepted& accepted) { return fits(accepted, table.kind); });
+    const std::vector<Accepted> wanted = rules_for(acceptance, table.kind, false);
+    const std::vector<Accepted> input = rules_for(acceptance, table.kind, true);
     for (const auto& [name, chain] : table.chains) {
+      if (chain.on_input && !input.empty() && drops_by_default(table, name, chain))
+        stand.insert(name);
       if (!chain.on_forward) continue;
       if (acceptance.translated && chain.accepts_translated) continue;
       const bool can_drop =
           chain.policy_drops || anywhere(table, name, &Chain::drops, &Chain::jumps);
-      const bool by_default =
-          chain.policy_drops || anywhere(table, name, &Chain::drops_rest, &Chain::jumps_always);
+
       if (can_drop && !wanted.empty()) {
         stand.insert(name);
         if (table.chains.contains(std::string{kDockerUser})) stand.emplace(kDockerUser);
-      } else if (by_default) {
+      } else if (drops_by_default(table, name, chain)) {
         plan.dropping.emplace_back(i, name);
       }
     }
@@ -161,8 +197,9 @@ Plan plan(const std::vector<Table>& tables, const Acceptance& acceptance, std::s
         if (chain.on_forward) plan.dropping.emplace_back(i, name);
       }
       if (stands) plan.standing.emplace_back(i, name);
+      const std::vector<Accepted>& rules = chain.on_input ? input : wanted;
       auto change =
-          edit(chain, stands ? wanted : std::vector<Accepted>{}, tag, behind(table, chain));
+          edit(chain, stands ? rules : std::vector<Accepted>{}, tag, behind(table, chain));
       if (!change) continue;
       change->table = i;
       change->chain = name;

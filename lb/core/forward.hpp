@@ -26,7 +26,18 @@ inline constexpr std::size_t kMaxChains = 16;
 inline constexpr std::size_t kMaxServices = 32;
 
 /// Whose connections are let through.
-enum class Way : std::uint8_t { to_vips, to_containers, from_containers };
+enum class Way : std::uint8_t {
+  to_vips,
+  to_containers,  // directly or through a host port
+  from_containers,
+  // These are for input chains.
+  containers_to_node,  // from muster-cni's interfaces and the tunnel
+  docker_to_node,      // from the bridges of `muster network docker`
+  tunnel,              // the overlay's UDP port, which has its own source filter
+};
+constexpr bool is_input(Way way) noexcept {
+  return way >= Way::containers_to_node;
+}
 
 /// Connections that were opened to one of these, in both directions, by what their clients dialled;
 /// or by one of these.
@@ -50,8 +61,16 @@ struct Acceptance {
 /// The ranges, and what is served outside of them.
 Acceptance accept(const std::optional<Prefix>& range_v4, const std::optional<Prefix>& range_v6,
                   const AppliedTable& served);
-/// What the containers of these networks open, and what is opened to them.
-void accept_containers(std::span<const Prefix> networks, Acceptance& acceptance);
+
+/// The traffic of the overlay networks.
+struct OverlayTraffic {
+  std::vector<Prefix> ranges = {};
+  bool docker_bridges = false;
+  std::optional<Endpoint> tunnel = {};
+  friend bool operator==(const OverlayTraffic&, const OverlayTraffic&) = default;
+};
+/// Adds containers' connections in both directions, including those to the node itself.
+void accept_containers(const OverlayTraffic& overlay, Acceptance& acceptance);
 
 /// What a rule of ours says of itself, and is known by: `muster: VIPs 11.0.0.0/8`. `tag` is the
 /// name of our table.
@@ -61,6 +80,7 @@ bool is_note(std::string_view tag, std::string_view text);
 /// A chain of somebody else's.
 struct Chain {
   bool on_forward = false;    // a base chain of type filter there
+  bool on_input = false;      // a base chain of type filter on the input hook
   bool policy_drops = false;  // what comes to its end is dropped
   bool drops = false;         // a rule drops or rejects
   bool drops_rest = false;    // a rule does so whatever comes
@@ -108,7 +128,8 @@ struct Plan {
 
 /// Ours stand in each base chain that can drop, and in Docker's chain for its users beside it; in
 /// no other one. With nothing accepted they stand nowhere. Where Docker has put what drops ahead of
-/// them, ours are put ahead of it. A chain that accepts what is translated cannot drop it.
+/// them, ours are put ahead of it. A chain that accepts what is translated cannot drop it. Rules
+/// for input go only into chains that drop by default, so that they do not override a blocklist.
 Plan plan(const std::vector<Table>& tables, const Acceptance& acceptance, std::string_view tag);
 
 }  // namespace muster::lb::forward

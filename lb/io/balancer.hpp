@@ -47,7 +47,7 @@ struct BalancerOptions {
   /// would drop it. Without: take away what an earlier run has left of them.
   bool forward_accept = false;
   /// Muster's own networks of containers: with it, all that those send is accepted as well.
-  std::vector<Prefix> container_networks = {};
+  forward::OverlayTraffic overlay = {};
   /// bpf: see DriverConfig.
   std::string bpf_cgroup = {};
   /// See DriverConfig.
@@ -97,6 +97,9 @@ class Balancer {
 
   /// Whether the kernel has all of it, but for what it refuses of single Vips.
   bool is_settled() const;
+
+  /// Replaces BalancerOptions::overlay.
+  void set_overlay(forward::OverlayTraffic overlay);
 
   /// Watches for foreign changes, retries, reconciles. Runs until cancelled; withdraws nothing.
   boost::asio::awaitable<void> run();

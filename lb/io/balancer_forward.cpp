@@ -35,7 +35,7 @@ void Balancer::Impl::keep_forward(bool anyway) {
   }
   acceptance.translated = capabilities_.driver != "ipvs";
   if (shared_.options.forward_accept) {
-    forward::accept_containers(shared_.options.container_networks, acceptance);
+    forward::accept_containers(shared_.options.overlay, acceptance);
   }
   if (!anyway && accepted_ == acceptance) return;
   accepted_ = acceptance;
@@ -49,6 +49,16 @@ void Balancer::Impl::keep_forward(bool anyway) {
       if (const auto self = weak.lock()) self->forward_kept(outcome);
     });
   });
+}
+
+void Balancer::set_overlay(forward::OverlayTraffic overlay) {
+  impl_->set_overlay(std::move(overlay));
+}
+
+void Balancer::Impl::set_overlay(forward::OverlayTraffic overlay) {
+  if (shared_.options.overlay == overlay) return;
+  shared_.options.overlay = std::move(overlay);
+  forward_later();
 }
 
 void Balancer::Impl::forward_later() {

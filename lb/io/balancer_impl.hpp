@@ -56,6 +56,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   std::map<std::string, TimePoint> check_outages();
   Status status() const;
   bool is_settled() const noexcept { return !change_began_; }
+  void set_overlay(forward::OverlayTraffic overlay);
   std::shared_ptr<ConnectionMetrics> connections() const { return connections_; }
 
  private:

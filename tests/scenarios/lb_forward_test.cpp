@@ -145,7 +145,7 @@ TEST_CASE("containers of muster's networks pass a firewall that drops what is fo
     net.node.shell(firewall.set_up);
     const std::string before = ruleset(net.node);
     BalancerOptions options = accepting();
-    options.container_networks = {*Prefix::parse("10.1.0.0/24"), *Prefix::parse("fd00:1::/64")};
+    options.overlay.ranges = {*Prefix::parse("10.1.0.0/24"), *Prefix::parse("fd00:1::/64")};
     {
       Node node{net.node, options};
       node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));

@@ -17,6 +17,7 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/xt_comment.h>
 #include <linux/netfilter/xt_conntrack.h>
+#include <linux/netfilter/xt_tcpudp.h>
 
 #include "lb/io/nft/link.hpp"
 #include "lb/io/nft/notes.hpp"
@@ -46,7 +47,8 @@ std::optional<Kind> kind_of(std::uint8_t family) {
 /// Chains by these names in these tables are iptables-nft's, whoever has made them.
 bool is_iptables(const Table& table, std::string_view chain) {
   constexpr std::array<std::string_view, 4> kTables{"filter", "mangle", "raw", "security"};
-  return table.kind != Kind::inet && (chain == "FORWARD" || chain == forward::kDockerUser) &&
+  return table.kind != Kind::inet &&
+         (chain == "FORWARD" || chain == "INPUT" || chain == forward::kDockerUser) &&
          std::find(kTables.begin(), kTables.end(), table.name) != kTables.end();
 }
 
@@ -62,32 +64,37 @@ Result<void> dump(netlink::Socket& socket, const netlink::Writer& request,
   return {};  // a rule too many or too few is seen by the next read
 }
 
-Result<std::vector<Table>> read_chains(netlink::Socket& socket) {
+Result<std::vector<Table>> read_chains(netlink::Socket& socket, std::string_view tag) {
   netlink::Writer out;
   nft::begin(out, NFT_MSG_GETCHAIN, NLM_F_DUMP, socket.next_sequence(), NFPROTO_UNSPEC);
   out.end();
   std::map<std::pair<Kind, std::string>, Table> all;
   const auto done = dump(
       socket, out, [&all] { all.clear(); },
-      [&all](const netlink::Message& message) {
+      [&all, tag](const netlink::Message& message) {
         const auto header = message.fixed<nfgenmsg>();
         const auto kind = header ? kind_of(header->nfgen_family) : std::nullopt;
         if (!kind) return;
         const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
         const std::string table{netlink::find(attributes, NFTA_CHAIN_TABLE).text()};
+        // The overlay replaces its own tables if another rule appears in them.
+        if (table == "muster_net" || table == "muster_tunnel") return;
         Table& entry = all.try_emplace({*kind, table}, Table{*kind, table, {}}).first->second;
         Chain& chain = entry.chains[std::string{netlink::find(attributes, NFTA_CHAIN_NAME).text()}];
         const netlink::Bytes hook = netlink::find(attributes, NFTA_CHAIN_HOOK).value;
-        chain.on_forward = netlink::find(hook, NFTA_HOOK_HOOKNUM).u32_be() == NF_INET_FORWARD &&
-                           netlink::find(attributes, NFTA_CHAIN_TYPE).text() == "filter";
-        chain.policy_drops =
-            chain.on_forward && netlink::find(attributes, NFTA_CHAIN_POLICY).u32_be() == NF_DROP;
+        if (netlink::find(attributes, NFTA_CHAIN_TYPE).text() != "filter") return;
+        const auto number = netlink::find(hook, NFTA_HOOK_HOOKNUM).u32_be();
+        chain.on_forward = number == NF_INET_FORWARD;
+        chain.on_input = number == NF_INET_LOCAL_IN && table != tag;
+        chain.policy_drops = (chain.on_forward || chain.on_input) &&
+                             netlink::find(attributes, NFTA_CHAIN_POLICY).u32_be() == NF_DROP;
       });
   if (!done) return done.error();
   std::vector<Table> tables;
   for (auto& [key, table] : all) {
-    const bool forwards = std::any_of(table.chains.begin(), table.chains.end(),
-                                      [](const auto& chain) { return chain.second.on_forward; });
+    const bool forwards = std::any_of(
+        table.chains.begin(), table.chains.end(),
+        [](const auto& chain) { return chain.second.on_forward || chain.second.on_input; });
     if (forwards && tables.size() < kMaxTables) tables.push_back(std::move(table));
   }
   return tables;
@@ -244,15 +251,24 @@ class RuleWriter : private nft::TableWriter {
     out_.text(NFTA_RULE_TABLE, name_);
     out_.text(NFTA_RULE_CHAIN, chain);
     out_.nest(NFTA_RULE_EXPRESSIONS, [&] {
-      if (as_iptables) {
+      if (forward::is_input(accepted_.way)) {
+        match_input(as_iptables);
+      } else if (as_iptables) {
         match_conntrack();
-        match_comment(note);
       } else {
         match_original();
       }
+      if (as_iptables) match_comment(note);
       expression("counter", [] {});
       accept();
     });
+    if (as_iptables && accepted_.way == forward::Way::tunnel) {
+      // The kernel accepts the udp match only in a rule that declares the protocol.
+      out_.nest(NFTA_RULE_COMPAT, [this] {
+        out_.u32_be(NFTA_RULE_COMPAT_PROTO, nft::number_of(Protocol::udp));
+        out_.u32_be(NFTA_RULE_COMPAT_FLAGS, 0);
+      });
+    }
     if (!as_iptables) {
       std::vector<std::uint8_t> text{note.begin(), note.end()};
       text.push_back(0);
@@ -275,6 +291,38 @@ class RuleWriter : private nft::TableWriter {
   }
 
   bool by_source() const { return accepted_.way == forward::Way::from_containers; }
+  /// The source of the replies is the destination after DNAT, which covers host ports.
+  bool by_reply() const { return accepted_.way == forward::Way::to_containers; }
+
+  /// -i mu+ -s PREFIX, or -d ADDRESS -p udp --dport PORT. The interface keeps other hosts from
+  /// passing with a forged source address.
+  void match_input(bool as_iptables) {
+    if (family_ == NFPROTO_INET) {
+      const std::uint8_t family = nft::nf_family(accepted_.to.address.family());
+      meta_load(NFT_META_NFPROTO, nft::kReg);
+      compare(NFT_CMP_EQ, {&family, 1});
+    }
+    if (accepted_.way == forward::Way::tunnel) return match_tunnel(as_iptables);
+    constexpr std::array<std::uint8_t, 2> kOverlayPrefix{'m', 'u'};
+    constexpr std::array<std::uint8_t, 2> kDockerPrefix{'d', '-'};
+    meta_load(NFT_META_IIFNAME, nft::kReg);
+    compare(NFT_CMP_EQ,
+            accepted_.way == forward::Way::docker_to_node ? kDockerPrefix : kOverlayPrefix);
+    load_source(nft::kReg);
+    mask(mask_bits());
+    compare(NFT_CMP_EQ, accepted_.to.address.octets());
+  }
+
+  void match_tunnel(bool as_iptables) {
+    const std::uint16_t port = accepted_.service->second.number();
+    match_protocol(Protocol::udp);
+    match_range(accepted_.to);
+    if (as_iptables) return match("udp", 0, xt_udp{{0, UINT16_MAX}, {port, port}, 0});
+    const std::array<std::uint8_t, 2> bytes{static_cast<std::uint8_t>(port >> 8),
+                                            static_cast<std::uint8_t>(port & 0xFF)};
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, nft::kReg);
+    compare(NFT_CMP_EQ, bytes);
+  }
 
   /// -m conntrack --ctorigsrc PREFIX, or --ctorigdst PREFIX [--ctproto PROTOCOL --ctorigdstport
   /// PORT]
@@ -282,10 +330,18 @@ class RuleWriter : private nft::TableWriter {
     xt_conntrack_mtinfo3 info{};
     const auto address = accepted_.to.address.octets();
     const auto bits = mask_bits();
-    std::memcpy(by_source() ? &info.origsrc_addr : &info.origdst_addr, address.data(),
-                address.size());
-    std::memcpy(by_source() ? &info.origsrc_mask : &info.origdst_mask, bits.data(), bits.size());
-    info.match_flags = by_source() ? XT_CONNTRACK_ORIGSRC : XT_CONNTRACK_ORIGDST;
+    const auto set = [&](nf_inet_addr& range, nf_inet_addr& mask, std::uint16_t flag) {
+      std::memcpy(&range, address.data(), address.size());
+      std::memcpy(&mask, bits.data(), bits.size());
+      info.match_flags = flag;
+    };
+    if (by_source()) {
+      set(info.origsrc_addr, info.origsrc_mask, XT_CONNTRACK_ORIGSRC);
+    } else if (by_reply()) {
+      set(info.replsrc_addr, info.replsrc_mask, XT_CONNTRACK_REPLSRC);
+    } else {
+      set(info.origdst_addr, info.origdst_mask, XT_CONNTRACK_ORIGDST);
+    }
     if (accepted_.service) {
       const auto& [protocol, port] = *accepted_.service;
       info.match_flags |= XT_CONNTRACK_PROTO | XT_CONNTRACK_ORIGDST_PORT;
@@ -314,9 +370,14 @@ class RuleWriter : private nft::TableWriter {
                                                static_cast<std::uint8_t>(port.number() & 0xFF)};
       compare(NFT_CMP_EQ, octets);
     }
-    const std::uint32_t end = v4_ ? (by_source() ? NFT_CT_SRC_IP : NFT_CT_DST_IP)
-                                  : (by_source() ? NFT_CT_SRC_IP6 : NFT_CT_DST_IP6);
-    original(end, nft::kReg);
+    const bool source = by_source() || by_reply();
+    const std::uint32_t end =
+        v4_ ? (source ? NFT_CT_SRC_IP : NFT_CT_DST_IP) : (source ? NFT_CT_SRC_IP6 : NFT_CT_DST_IP6);
+    expression("ct", [&] {
+      out_.u32_be(NFTA_CT_KEY, end);
+      out_.u32_be(NFTA_CT_DREG, nft::kReg);
+      out_.u8(NFTA_CT_DIRECTION, by_reply() ? IP_CT_DIR_REPLY : IP_CT_DIR_ORIGINAL);
+    });
     const auto address = accepted_.to.address.octets();
     if (accepted_.to.length < address.size() * 8) mask(mask_bits());
     compare(NFT_CMP_EQ, address);
@@ -345,7 +406,7 @@ class RuleWriter : private nft::TableWriter {
 }  // namespace
 
 Result<std::vector<Table>> read(netlink::Socket& socket, std::string_view tag) {
-  auto tables = read_chains(socket);
+  auto tables = read_chains(socket, tag);
   if (!tables && !nft::is_there(socket)) return std::vector<Table>{};
   if (!tables) return tables;
   std::size_t rules = 0;

@@ -16,8 +16,8 @@ namespace muster::lb::firewall {
 inline constexpr std::size_t kMaxTables = 64;
 inline constexpr std::size_t kMaxRules = 200'000;
 
-/// The tables that have a base chain of type filter on the forward hook, with all their chains.
-/// `tag`: whose rules are ours. Errors: what the kernel said.
+/// The tables that have a base chain of type filter on the forward or input hook, with all their
+/// chains. `tag`: whose rules are ours. Errors: what the kernel said.
 Result<std::vector<forward::Table>> read(netlink::Socket& socket, std::string_view tag);
 
 /// Appends the messages of one edit; the caller has opened the batch.

@@ -66,11 +66,12 @@ TEST_CASE("what containers open is accepted as well as what is opened to them") 
   accept_containers({}, acceptance);
   CHECK(acceptance.translated);
   const std::vector networks{*Prefix::parse("9.0.0.0/8")};
-  accept_containers(networks, acceptance);
+  accept_containers({.ranges = networks}, acceptance);
   CHECK_FALSE(acceptance.translated);
-  CHECK(notes(acceptance.all) == std::vector<std::string>{"muster: VIPs 11.0.0.0/8",
-                                                          "muster: containers 9.0.0.0/8",
-                                                          "muster: from containers 9.0.0.0/8"});
+  CHECK(notes(acceptance.all) ==
+        std::vector<std::string>{
+            "muster: VIPs 11.0.0.0/8", "muster: containers 9.0.0.0/8 and their host ports",
+            "muster: from containers 9.0.0.0/8", "muster: from containers 9.0.0.0/8 to this node"});
   for (const std::string& note : notes(acceptance.all)) CHECK(is_note("muster", note));
 }
 
