@@ -48,7 +48,8 @@ std::map<std::string, std::string> Mesh::complete(std::map<std::string, std::str
   if (serves_edge_) about.emplace(kEdgeKey, "yes");
   about.erase(std::string{cluster::kMarathonKey});
   if (!asks_marathon_.empty()) about.emplace(cluster::kMarathonKey, asks_marathon_);
-  for (const std::string_view key : {cluster::kNetworkKey, cluster::kNetworksKey}) {
+  for (const std::string_view key :
+       {cluster::kNetworkKey, cluster::kNetworksKey, cluster::kDrainingKey}) {
     about.erase(std::string{key});
   }
   about.insert(network_.begin(), network_.end());

@@ -52,16 +52,21 @@ std::uint32_t settings_of(const ContainerNetwork& network) {
 
 std::map<std::string, std::string> to_metadata(const NetworkPart& part) {
   std::string networks;
+  std::string draining;
   for (const NetworkPart::Wish& wish : part.networks) {
     constexpr std::size_t kDigits = 8;
     char digits[kDigits];
     const auto end = std::to_chars(digits, digits + kDigits, wish.settings, kHex).ptr;
     networks += (networks.empty() ? "" : " ") + wish.name + ':' + std::string{digits, end} + ':' +
                 std::to_string(wish.subnets) + ':' + std::to_string(wish.used);
+    if (wish.draining) draining += (draining.empty() ? "" : " ") + wish.name;
   }
-  return {{std::string{kNetworkKey}, part.address.to_string() + ' ' + std::to_string(part.mtu) +
-                                         ' ' + std::to_string(part.port)},
-          {std::string{kNetworksKey}, networks}};
+  std::map<std::string, std::string> metadata{
+      {std::string{kNetworkKey},
+       part.address.to_string() + ' ' + std::to_string(part.mtu) + ' ' + std::to_string(part.port)},
+      {std::string{kNetworksKey}, networks}};
+  if (!draining.empty()) metadata.emplace(kDrainingKey, draining);
+  return metadata;
 }
 
 std::optional<NetworkPart> network_part(const Member& member) {
@@ -77,6 +82,13 @@ std::optional<NetworkPart> network_part(const Member& member) {
   for (text = networks->second; !text.empty() && part.networks.size() < kMaxNetworks;) {
     const auto wish = read_wish(take_word(text, ' '));
     if (wish && part.find(wish->name) == nullptr) part.networks.push_back(*wish);
+  }
+  const auto draining = member.metadata.find(std::string{kDrainingKey});
+  if (draining == member.metadata.end()) return part;
+  for (text = draining->second; !text.empty();) {
+    const auto wish =
+        std::ranges::find(part.networks, take_word(text, ' '), &NetworkPart::Wish::name);
+    if (wish != part.networks.end()) wish->draining = true;
   }
   return part;
 }

@@ -17,6 +17,9 @@ namespace muster::cluster {
 /// Keys of Member::metadata: `10.0.0.5 1500 64000`, and `dcos:1f2e3d4c:1:37` for each network.
 inline constexpr std::string_view kNetworkKey = "network";
 inline constexpr std::string_view kNetworksKey = "networks";
+/// Lists the networks in which the node still has containers outside the configured range. The key
+/// is absent if there are none.
+inline constexpr std::string_view kDrainingKey = "networks_draining";
 /// Per node, because the size of a member's metadata is limited.
 inline constexpr std::size_t kMaxNetworks = 4;
 inline constexpr std::size_t kMaxNetworkName = 13;
@@ -28,6 +31,7 @@ struct NetworkPart {
     std::uint32_t settings = 0;  // see settings_of()
     unsigned subnets = 1;        // the number of subnets that the node needs
     unsigned used = 0;           // approximate number of addresses in use
+    bool draining = false;       // see kDrainingKey
     friend bool operator==(const Wish&, const Wish&) = default;
   };
   IpAddress address;       // the node's tunnel endpoint

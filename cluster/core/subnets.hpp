@@ -14,6 +14,8 @@
 //    of all shards, and the older record wins a conflict. After a partition heals, one allocator
 //    copies the other's records before they are deleted.
 // 4. A subnet stays reserved for a day after gossip and Mesos have lost its node.
+// 5. After a network's `subnet` changes, the subnets of the previous range stay allocated until all
+//    of their owners have the new settings and no containers in that range.
 //
 // A record that disappears from all shards stays in effect for a minute. If a network has no
 // records at all, its last known allocations stay in effect.
@@ -51,6 +53,9 @@ class Subnets {
   static constexpr Duration kListen{1'500};
   static constexpr Duration kForget{60'000};
   static constexpr std::int64_t kKeptSeconds = 86'400;  // reservation for a departed node
+  /// How long a previous range must be unused, and an absent owner absent, before it is released.
+  static constexpr std::int64_t kDrainedSeconds = 10;
+  static constexpr std::int64_t kAbsentOwnerSeconds = 600;
   static constexpr unsigned kMaxOfNode = 8;
   static constexpr std::size_t kMaxKnown = 100'000;
 
@@ -117,6 +122,8 @@ class Subnets {
   void take_adopted(const std::string& network);
   void release_unused(const std::string& network, const Parts& parts, const Seen& seen,
                       std::int64_t wall_seconds);
+  void release_previous_range(const ContainerNetwork& network, const Parts& parts,
+                              std::int64_t wall_seconds);
   bool is_in_other_shard(const SubnetKey& key) const;
   std::optional<Prefix> choose(const ContainerNetwork& network, const IpAddress& node,
                                bool first) const;
@@ -133,6 +140,7 @@ class Subnets {
   std::map<SubnetKey, TimePoint> missing_since_;  // when a record left the last shard
   std::set<std::string> allocated_here_;
   std::set<std::string> full_;
+  std::map<std::string, std::int64_t> drained_since_;  // by network, in Unix seconds
   std::set<SubnetKey> conflicts_;
   bool adopts_ = false;
   std::optional<SubnetMap> adopted_;

@@ -32,16 +32,23 @@ void Subnets::allocate(const ContainerNetwork& network, const Parts& parts, cons
   }
   if (adopts_) take_adopted(network.name);
   release_unused(network.name, parts, seen, wall_seconds);
+  release_previous_range(network, parts, wall_seconds);
   if (adopts_ && !adopted_) return;
   std::map<IpAddress, unsigned> has;
+  std::set<IpAddress> in_other_range;
   for (const auto& [key, record] : all_) {
-    if (key.network == network.name && network.subnet.contains(key.subnet.address)) {
+    if (key.network != network.name) continue;
+    if (network.subnet.contains(key.subnet.address)) {
       ++has[record.node];
+    } else {
+      in_other_range.insert(record.node);
     }
   }
   for (const auto& [member, part] : parts) {
     const NetworkPart::Wish* const wish = part.find(network.name);
     if (wish == nullptr || member->status != MemberStatus::alive) continue;
+    // A node that still configures another range could not use a subnet of this range.
+    if (in_other_range.contains(part.address) && wish->settings != settings_of(network)) continue;
     unsigned& count = has[part.address];
     for (; count < std::min(std::max(wish->subnets, 1U), kMaxOfNode); ++count) {
       const auto subnet = choose(network, part.address, count == 0 && !adopts_);
@@ -98,6 +105,43 @@ void Subnets::release_unused(const std::string& network, const Parts& parts, con
       ++entry;
     }
   }
+}
+
+/// Releases all subnets outside the configured range together, so that a node without containers in
+/// a previous range keeps its own address there while other nodes have some.
+void Subnets::release_previous_range(const ContainerNetwork& network, const Parts& parts,
+                                     std::int64_t wall_seconds) {
+  const auto is_previous = [&network](const auto& entry) {
+    return entry.first.network == network.name &&
+           !network.subnet.contains(entry.first.subnet.address);
+  };
+  if (std::ranges::none_of(own_, is_previous)) {
+    drained_since_.erase(network.name);
+    return;
+  }
+  std::set<IpAddress> migrated;
+  const std::uint32_t settings = settings_of(network);
+  for (const auto& [member, part] : parts) {
+    const NetworkPart::Wish* const wish = part.find(network.name);
+    if (wish == nullptr || (wish->settings == settings && !wish->draining))
+      migrated.insert(part.address);
+  }
+  const bool in_use = std::ranges::any_of(own_, [&](const auto& entry) {
+    const auto& unused = entry.second.unused_since_seconds;
+    return is_previous(entry) && !migrated.contains(entry.second.node) &&
+           (!unused || wall_seconds - *unused < kAbsentOwnerSeconds);
+  });
+  if (in_use) {
+    drained_since_.erase(network.name);
+    return;
+  }
+  const std::int64_t since = drained_since_.try_emplace(network.name, wall_seconds).first->second;
+  if (wall_seconds - since < kDrainedSeconds) return;
+  const auto is_released = [&](const auto& entry) {
+    return is_previous(entry) && !is_in_other_shard(entry.first);
+  };
+  std::erase_if(own_, is_released);
+  std::erase_if(all_, is_released);
 }
 
 bool Subnets::is_in_other_shard(const SubnetKey& key) const {

@@ -188,6 +188,7 @@ std::string encode(const NodeFile& file) {
   if (const auto& bridges = file.uplink_bridges; !bridges.empty()) {
     out["uplink_bridges"] = json::array(bridges.begin(), bridges.end());
   }
+  if (!file.refusal.empty()) out["refusal"] = file.refusal;
   return json::serialize(out) + '\n';
 }
 
@@ -198,6 +199,7 @@ Result<NodeFile, std::string> decode_node_file(std::string_view text) {
   Members members{*object, "", problem};
   members.number("version", kNodeFileVersion, kNodeFileVersion);
   NodeFile file;
+  file.refusal = members.maybe_text("refusal", kMaxNodeFile);
   const json::array& list = members.maybe_list("networks", kMaxNetworks);
   for (std::size_t i = 0; i < list.size() && problem.empty(); ++i) {
     const std::string where = "networks[" + std::to_string(i) + "]";

@@ -62,6 +62,8 @@ struct NodeFile {
   /// The bridges that connect this node to other hosts. All other bridges have only local
   /// containers and virtual machines behind them, which may connect to the networks.
   std::vector<std::string> uplink_bridges = {};
+  /// Why the daemon has not set up the overlay. If it is not empty, muster-cni fails with it.
+  std::string refusal = {};
 
   const NodeNetwork* find(std::string_view name) const noexcept;
   friend bool operator==(const NodeFile&, const NodeFile&) = default;

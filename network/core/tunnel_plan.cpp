@@ -46,6 +46,30 @@ std::map<IpAddress, Mac> imported_macs(const TunnelInput& input) {
   return macs;
 }
 
+/// The next hop only selects a neighbor entry, so any address of the subnet works. The kernel
+/// rejects a local one, and the subnet's gateway stays local while containers run from a time when
+/// this node owned the subnet.
+IpAddress next_hop_for(const TunnelInput& input, const Prefix& subnet) {
+  const IpAddress gateway = node_address(subnet);
+  return std::ranges::binary_search(input.local_addresses, gateway) ? subnet.address : gateway;
+}
+
+void add_unreachable_routes(const TunnelInput& input, TunnelPlan& plan) {
+  for (const ContainerNetwork& network : input.networks) {
+    for (const auto& range : {std::optional{network.subnet}, network.subnet6}) {
+      if (range) plan.routes.push_back({.to = *range, .by = {}, .source = {}, .unreachable = true});
+    }
+  }
+}
+
+void sort_plan(TunnelPlan& plan) {
+  sort_entries(plan.own);
+  sort_entries(plan.neighbours);
+  sort_entries(plan.forwardings);
+  sort_entries(plan.routes);
+  sort_entries(plan.members);
+}
+
 }  // namespace
 
 Mac tunnel_mac(const IpAddress& node) {
@@ -88,7 +112,7 @@ TunnelPlan plan_tunnel(const TunnelInput& input) {
   // Reserving the usual size avoids heap fragmentation.
   plan.neighbours.reserve(input.subnets.size());
   plan.forwardings.reserve(input.subnets.size());
-  plan.routes.reserve(input.subnets.size());
+  plan.routes.reserve(input.subnets.size() + input.networks.size());
   plan.members.reserve(input.subnets.size());
   std::map<std::pair<std::string, Family>, IpAddress> sources;
   for (const OwnedSubnet& owned : input.subnets) {
@@ -110,7 +134,7 @@ TunnelPlan plan_tunnel(const TunnelInput& input) {
     plan.members.push_back(owned.node);
     plan.forwardings.push_back({mac, owned.node});
     for (const Prefix& subnet : both_families(*network, owned.subnet)) {
-      const IpAddress next_hop = node_address(subnet);
+      const IpAddress next_hop = next_hop_for(input, subnet);
       const auto source = sources.find({owned.network, next_hop.family()});
       plan.neighbours.push_back({next_hop, mac});
       plan.routes.push_back(
@@ -120,11 +144,8 @@ TunnelPlan plan_tunnel(const TunnelInput& input) {
            .mtu = mtu < plan.mtu ? mtu : 0});
     }
   }
-  sort_entries(plan.own);
-  sort_entries(plan.neighbours);
-  sort_entries(plan.forwardings);
-  sort_entries(plan.routes);
-  sort_entries(plan.members);
+  add_unreachable_routes(input, plan);
+  sort_plan(plan);
   return plan;
 }
 

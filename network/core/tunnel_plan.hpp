@@ -41,6 +41,7 @@ struct TunnelRoute {
   std::optional<IpAddress> by;      // the next hop; without one, packets are dropped
   std::optional<IpAddress> source;  // for locally generated packets
   std::uint32_t mtu = 0;            // 0 uses the device's MTU
+  bool unreachable = false;         // rejects packets with an ICMP error; has no next hop
   friend auto operator<=>(const TunnelRoute&, const TunnelRoute&) = default;
 };
 
@@ -71,13 +72,15 @@ struct TunnelInput {
   std::uint16_t port = 0;
   std::uint32_t link_mtu = 0;  // of the interface that has `self`
   std::vector<ContainerNetwork> networks;
-  std::vector<OwnedSubnet> subnets;          // of all nodes
-  std::map<IpAddress, std::uint32_t> mtus;   // other nodes' announced interface MTUs
-  std::map<IpAddress, std::uint32_t> found;  // measured path MTUs that are smaller
+  std::vector<OwnedSubnet> subnets;             // of all nodes
+  std::map<IpAddress, std::uint32_t> mtus;      // other nodes' announced interface MTUs
+  std::map<IpAddress, std::uint32_t> found;     // measured path MTUs that are smaller
+  std::vector<IpAddress> local_addresses = {};  // of all interfaces of this node, sorted
 };
 
 /// Routes only subnets within `networks`, regardless of what other nodes announce. Skips nodes
-/// whose address has the other family.
+/// whose address has the other family. The rest of each range is unreachable, so that its packets
+/// never take the default route.
 TunnelPlan plan_tunnel(const TunnelInput& input);
 
 }  // namespace muster::network

@@ -52,6 +52,7 @@ Result<NodeState, Error> load_node_state(const Config& config) {
                                    "' is not configured on this node; configured networks: " +
                                    names_of(state.node)};
   }
+  if (!state.node.refusal.empty()) return Error{Code::try_again, state.node.refusal};
   if (state.network->subnets.empty()) {
     return Error{Code::try_again, "this node has no subnet in overlay network '" + config.name +
                                       "' yet; try again later"};

@@ -44,7 +44,7 @@ TEST_CASE("another node is one forwarding, and a way for each family of each of 
   CHECK(plan.forwardings.size() == 1);
   CHECK(plan.neighbours.size() == 4);
   CHECK(plan.own == std::vector{ip("9.0.1.1"), ip("fd01:b:0:0:1::1")});
-  CHECK(plan.routes.size() == 6);
+  CHECK(plan.routes.size() == 8);
   REQUIRE(route_to(plan, "9.0.2.0/24") != nullptr);
   CHECK(*route_to(plan, "9.0.2.0/24") ==
         TunnelRoute{range("9.0.2.0/24"), ip("9.0.2.1"), ip("9.0.1.1"), 0});
@@ -58,6 +58,20 @@ TEST_CASE("only what this node's own configuration names is led into the tunnel"
   given.subnets.push_back({"other", range("9.0.3.0/24"), ip("10.0.0.3")});
   given.subnets.push_back({"dcos", range("9.0.3.0/24"), ip("fd00::3")});  // reached by IPv6
   CHECK(plan_tunnel(given) == plan_tunnel(input()));
+}
+
+TEST_CASE("the rest of each range is unreachable") {
+  const TunnelPlan plan = plan_tunnel(input());
+  for (const char* whole : {"9.0.0.0/8", "fd01:b::/64"}) {
+    REQUIRE(route_to(plan, whole) != nullptr);
+    CHECK(route_to(plan, whole)->unreachable);
+  }
+}
+
+TEST_CASE("a next hop is never a local address") {
+  TunnelInput given = input();
+  given.local_addresses = {ip("9.0.2.1")};
+  CHECK(route_to(plan_tunnel(given), "9.0.2.0/24")->by == ip("9.0.2.0"));
 }
 
 TEST_CASE("the MTU of a way is the smallest that is known of it") {
