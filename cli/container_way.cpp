@@ -73,6 +73,8 @@ void ContainerWays::trace_tunnel(const json::value& node, const std::string& at,
     return steps.say(Verdict::bad, "tunnel",
                      "not working on this node: " + text(networks_, "problems"));
   }
+  if (is_true(node, "host_down"))
+    return steps.say(Verdict::bad, "tunnel", "host " + at + " is down");
   if (!is_true(node, "takes_part")) {
     return steps.say(Verdict::unknown, "tunnel",
                      "the daemon on " + at +

@@ -10,9 +10,11 @@ namespace {
 namespace json = boost::json;
 
 std::string state_of_node(const json::value& node, const std::string& own) {
+  if (is_true(node, "host_down")) return "host down";
   if (is_true(node, "differs")) return "configured differently";
   if (text(node, "address") == own) return "this node";
   if (!is_true(node, "takes_part")) return "daemon unreachable; routes to its containers are kept";
+  if (is_true(node, "unresponsive")) return "no response through the tunnel";
   const json::value* const full_sized = at(node, "full_sized");
   if (full_sized == nullptr || !full_sized->is_bool()) return "MTU probe pending";
   return full_sized->as_bool() ? "MTU verified" : "path MTU reduced";
@@ -30,6 +32,17 @@ std::string show_network(const json::value& network, const std::string& own) {
                     state_of_node(node, own)});
   }
   return out + table(rows);
+}
+
+std::string show_containers_to_restart(const json::value& response) {
+  if (list(response, "restart").empty()) return {};
+  std::vector<std::vector<std::string>> rows{{"ADDRESS", "CONTAINER", "STATUS"}};
+  for (const json::value& one : list(response, "restart")) {
+    rows.push_back(
+        {text(one, "address"), text(one, "container"),
+         is_true(one, "reachable") ? "in a previous range" : "unreachable from other nodes"});
+  }
+  return "\ncontainers to restart on this node\n\n" + table(rows);
 }
 
 }  // namespace
@@ -52,6 +65,7 @@ int networks(const Target& target) {
     for (const json::value& network : list(*answer, "networks")) {
       out += (out.empty() ? "" : "\n") + show_network(network, text(*answer, "address"));
     }
+    out += show_containers_to_restart(*answer);
     const auto absent = [&](const char* key, const std::string& why) {
       const std::string nodes = text(*answer, key);
       if (!nodes.empty()) out += '\n' + why + ": " + printable(nodes) + '\n';

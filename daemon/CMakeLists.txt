@@ -61,7 +61,8 @@ add_executable(muster api.cpp api_arrived.cpp api_calls.cpp api_connections.cpp 
   command_help.cpp command_line.cpp container_settings.cpp daemon.cpp
   daemon_edge.cpp daemon_problems.cpp daemon_requests.cpp daemon_state.cpp daemon_watch.cpp logging.cpp main.cpp marathons.cpp mesh.cpp
   mesh_agent.cpp mesh_keys.cpp mesh_place.cpp network_adoption.cpp networks.cpp networks_status.cpp next_start.cpp node_calls.cpp open_connections.cpp options.cpp path_watch.cpp
-  preflight.cpp preflight_networks.cpp questions.cpp reach.cpp served_folders.cpp)
+  preflight.cpp preflight_networks.cpp questions.cpp reach.cpp served_folders.cpp
+  agent_cni_check.cpp networks_changes.cpp networks_problems.cpp)
 target_include_directories(muster PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(muster PRIVATE muster_options muster_version muster::daemon::address muster::daemon::config muster::daemon::judgement muster::daemon::listings
   muster::daemon::parts muster::daemon::programs muster::daemon::publishers muster::daemon::system muster::cli muster::cli::keys

@@ -11,7 +11,9 @@ json::object node_json(const Networks::Node& node) {
           {"mtu", node.mtu},
           {"full_sized", node.full_sized ? json::value(*node.full_sized) : json::value(nullptr)},
           {"differs", node.differs},
-          {"takes_part", node.takes_part}};
+          {"takes_part", node.takes_part},
+          {"host_down", node.host_down},
+          {"unresponsive", node.unresponsive}};
 }
 
 json::object network_json(const Networks::Network& network) {
@@ -24,6 +26,15 @@ json::object network_json(const Networks::Network& network) {
   json::array nodes;
   for (const Networks::Node& node : network.nodes) nodes.push_back(node_json(node));
   out["nodes"] = std::move(nodes);
+  return out;
+}
+
+json::array stale_json(const std::vector<Networks::StaleContainer>& containers) {
+  json::array out;
+  for (const Networks::StaleContainer& one : containers) {
+    out.push_back(json::object{
+        {"address", one.address.to_string()}, {"container", one.id}, {"reachable", one.reachable}});
+  }
   return out;
 }
 
@@ -42,6 +53,7 @@ Answer networks_answer(const ApiSources& from) {
                              {"problems", json::array(troubles.begin(), troubles.end())},
                              {"without", json::array(status.without.begin(), status.without.end())},
                              {"too_old", json::array(status.too_old.begin(), status.too_old.end())},
+                             {"restart", stale_json(status.stale)},
                              {"networks", std::move(networks)}});
           },
           Cost::listing};

@@ -126,7 +126,8 @@ class CommandTable {
 
     add("check",
         "Check that this host can run muster, and suggest fixes\n"
-        "Run as root to test the drivers. Exits with 1 if the daemon cannot run.",
+        "Run as root to test the drivers. Exits with 1 if the daemon or its overlay network cannot "
+        "work.",
         {"check"})
         .config();
 

@@ -70,6 +70,11 @@ Config::Networks::Local read_local_settings(Section& network) {
 }
 
 void read_network(Section network, Section& items, const std::string& name, Config::Networks& out) {
+  // The name is also a command-line argument and a file name.
+  if (name.starts_with('-') || name.starts_with('.')) {
+    items.refuse(name,
+                 "a network name cannot start with '-' or '.'; start it with a letter or digit");
+  }
   if (!network::is_network_name(name) || name.size() > cluster::kMaxNetworkName ||
       std::ranges::find(kReservedNetworkNames, name) != kReservedNetworkNames.end()) {
     items.refuse(name,

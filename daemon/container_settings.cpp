@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "network/core/addresses.hpp"
+#include "network/core/previous_ranges.hpp"
 #include "network/io/uplinks.hpp"
 
 namespace muster::daemon {
@@ -48,7 +49,8 @@ void ContainerSettings::add_to(network::NodeFile& file, const Config& config,
     if (self && network.name_server) {
       network.second_name_server = second_name_server(network, *self, subnets, live_nodes);
     }
-    const auto local = config.networks.local.find(network.name);
+    const auto local =
+        config.networks.local.find(std::string{network::configured_name(network.name)});
     if (local == config.networks.local.end()) continue;
     network.allow_from = local->second.allow_from;
     network.no_masquerade = local->second.no_masquerade;

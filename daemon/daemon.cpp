@@ -100,6 +100,9 @@ Daemon::Impl::Impl(Config config, std::function<Config()> reload)
     };
     balancer_ = std::make_unique<lb::Balancer>(control, std::move(*driver), options, registry_);
     exposition_.add(balancer_->connections());
+    networks_->on_ranges_change([this](lb::forward::OverlayTraffic traffic) {
+      balancer_->set_overlay(std::move(traffic));
+    });
   }
   if (config_.dns.enabled) {
     const dns::ServerOptions options = dns_options(config_);
@@ -283,6 +286,7 @@ int Daemon::Impl::run() {
     tasks_.spawn(networks_->run(mesh_ == nullptr));
     tasks_.spawn(networks_->watch_paths());
     tasks_.spawn(networks_->adopt(workers_));
+    tasks_.spawn(networks_->watch_agent(workers_));
     tasks_.spawn(watch_cluster_timer());
     tasks_.spawn(watch_names());
     if (dns_ != nullptr) tasks_.spawn(follow_upstreams());

@@ -1,8 +1,10 @@
 #include "daemon/networks.hpp"
 
 #include <algorithm>
+#include <set>
 #include <span>
 #include <spdlog/spdlog.h>
+#include <stdexcept>
 #include <system_error>
 #include <utility>
 
@@ -12,7 +14,9 @@
 #include "base/io/state_file.hpp"
 #include "base/io/token.hpp"
 #include "daemon/marathons.hpp"
+#include "dns/io/sockets.hpp"
 #include "network/core/addresses.hpp"
+#include "network/core/previous_ranges.hpp"
 #include "network/io/removal.hpp"
 #include "network/io/tunnel.hpp"
 
@@ -25,6 +29,9 @@ constexpr Duration kStandaloneInterval{500};
 /// How often to check for changes that cause no notification.
 constexpr Duration kOverlayUpdateInterval{5'000};
 constexpr Duration kOverlayIdleInterval{3'600'000};
+constexpr Duration kAgentCheckInterval{30'000};
+/// While the agent is misconfigured or unreachable, because it is probably about to restart.
+constexpr Duration kAgentRecheckInterval{10'000};
 constexpr std::size_t kMaxAllocationBytes = std::size_t{64} << 20;
 constexpr unsigned kAnnounceStep = 16;  // the smallest change in used addresses to announce
 
@@ -49,11 +56,32 @@ std::optional<network::Mac> mac_of(std::uint64_t number) {
   return mac;
 }
 
+bool file_contains(const std::filesystem::path& path, std::span<const std::byte> expected) {
+  const auto contents = read_file(path, network::kMaxNodeFile);
+  return contents && std::ranges::equal(*contents, expected);
+}
+
+/// Writes node.json and the allocations. Without `changed`, writes them only if node.json is
+/// damaged.
+Result<void> write_overlay_files(const std::filesystem::path& directory,
+                                 const network::NodeFile& node, const cluster::SubnetMap& subnets,
+                                 bool changed) {
+  const std::filesystem::path path = directory / network::kFolder / network::kNodeFile;
+  const std::string text = encode(node);
+  const auto bytes = std::as_bytes(std::span{text});
+  if (!changed && file_contains(path, bytes)) return {};
+  if (!changed) spdlog::warn("network: {} was changed or deleted; restoring it", path.string());
+  std::error_code ignored;
+  std::filesystem::create_directories(path.parent_path(), ignored);
+  if (auto done = replace_file(path, bytes); !done) return done;
+  return replace_file(directory / "networks", cluster::save_subnets(subnets));
+}
+
 }  // namespace
 
 Networks::Networks(asio::any_io_executor control, asio::thread_pool& disk, const Config& config,
                    const cluster::Cluster& cluster, prometheus::Registry& registry,
-                   ListenDns serve_dns)
+                   ListenDns listen_dns)
     : control_{std::move(control)},
       disk_{disk},
       config_{config},
@@ -61,8 +89,9 @@ Networks::Networks(asio::any_io_executor control, asio::thread_pool& disk, const
       standalone_timer_{control_},
       paths_{control_, [this] { dirty_ = true; }},
       adoption_timer_{control_},
+      agent_timer_{control_},
       registry_{registry},
-      listen_dns_{std::move(serve_dns)},
+      listen_dns_{std::move(listen_dns)},
       subnets_{config.networks.all, Clock::now()} {
   subnets_.set_adopts(!config.networks.adopt.empty());
   if (is_configured()) restore();
@@ -73,9 +102,19 @@ Networks::~Networks() = default;
 /// Serves DNS on the gateway addresses, which exist once the tunnel is up.
 void Networks::serve_dns() {
   dns_error_.clear();
-  if (!config_.dns.enabled || !overlay_->status().works) return;
+  if (!config_.dns.enabled || overlay_ == nullptr) return;
+  // A running container keeps its DNS server even if the subnet or the tunnel is gone. Errors are
+  // ignored, because the address disappears with the last such container.
+  if (const auto& containers = overlay_->status().containers) {
+    std::set<IpAddress> gateways;
+    for (const network::LocalContainer& container : *containers) {
+      if (container.gateway) gateways.insert(*container.gateway);
+    }
+    for (const IpAddress& gateway : gateways) (void)listen_dns_(gateway);
+  }
+  if (!overlay_->status().works) return;
   for (const ContainerNetwork& network : config_.networks.all) {
-    const std::vector<Prefix> own = own_subnets(network.name);
+    const std::vector<Prefix> own = own_subnets(network);
     if (own.empty()) continue;
     const IpAddress at = network::node_address(own.front());
     const std::string why = listen_dns_(at);
@@ -99,6 +138,7 @@ void Networks::update_probed_paths(const network::TunnelInput& input,
   for (const network::OwnedSubnet& one : input.subnets) {
     const auto from = own.find(one.network);
     if (one.node == input.self || from == own.end() || !parts_.contains(one.node)) continue;
+    if (parts_.at(one.node).find(network::configured_name(one.network)) == nullptr) continue;
     const std::uint32_t overhead = network::tunnel_overhead(one.node.family());
     const std::uint32_t theirs = std::max<std::uint32_t>(parts_.at(one.node).mtu, overhead);
     paths.try_emplace(one.node,
@@ -112,14 +152,39 @@ void Networks::update_probed_paths(const network::TunnelInput& input,
 }
 
 asio::awaitable<void> Networks::adopt(asio::thread_pool& workers) {
-  while (config_.networks.adopt.empty()) {
-    adoption_timer_.expires_after(kOverlayIdleInterval);
+  for (;;) {
+    adoption_error_.clear();
+    try {
+      if (!config_.networks.adopt.empty()) {
+        adoption_ = std::make_unique<NetworkAdoption>(control_, workers, config_, registry_);
+        break;
+      }
+    } catch (const std::runtime_error& error) {  // the credentials for the master are unreadable
+      adoption_error_ = std::string{"network.adopt: "} + error.what();
+    }
+    adoption_timer_.expires_after(adoption_error_.empty() ? kOverlayIdleInterval
+                                                          : kOverlayUpdateInterval);
     (void)co_await adoption_timer_.async_wait(kToken);  // reload() also ends the wait
     const auto state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) co_return;
   }
-  adoption_ = std::make_unique<NetworkAdoption>(control_, workers, config_, registry_);
   co_await adoption_->run(subnets_, [this] { dirty_ = true; });
+}
+
+asio::awaitable<void> Networks::watch_agent(asio::thread_pool& workers) {
+  for (;;) {
+    Duration pause = kOverlayIdleInterval;
+    if (is_configured()) {
+      auto checking = check_agent_cni(config_, workers);
+      const auto problems = co_await std::move(checking);
+      agent_problems_ = problems.value_or(AgentCniProblems{});
+      pause = problems && problems->empty() ? kAgentCheckInterval : kAgentRecheckInterval;
+    }
+    agent_timer_.expires_after(pause);
+    (void)co_await agent_timer_.async_wait(kToken);  // reload() also ends the wait
+    const auto state = co_await asio::this_coro::cancellation_state;
+    if (state.cancelled() != asio::cancellation_type::none) co_return;
+  }
 }
 
 void Networks::restore() {
@@ -128,12 +193,20 @@ void Networks::restore() {
   if (!saved) return;
   allocations_ = cluster::load_subnets(*saved);
   subnets_.restore(allocations_);
+  const auto last = read_file(config_.state.directory / network::kFolder / network::kNodeFile,
+                              network::kMaxNodeFile);
+  if (!last) return;
+  auto file =
+      network::decode_node_file({reinterpret_cast<const char*>(last->data()), last->size()});
+  if (file) node_file_ = *std::move(file);
+  update_previous_ranges();
 }
 
 void Networks::reload() {
   subnets_.set_networks(config_.networks.all);
   subnets_.set_adopts(!config_.networks.adopt.empty());
   adoption_timer_.cancel();
+  agent_timer_.cancel();
   dirty_ = true;
   standalone_timer_.cancel();
 }
@@ -179,7 +252,8 @@ asio::awaitable<void> Networks::run(bool alone) {
   remove_previous_overlay();
   MemberList only;
   for (;;) {
-    if (alone && (is_configured() || overlay_ != nullptr)) {
+    const bool decides = alone && (is_configured() || overlay_ != nullptr);
+    if (decides) {
       // decide() recomputes everything for a new list, so replace the list only if it changed.
       if (only == nullptr || only->front().metadata != metadata_) {
         Member self;
@@ -188,8 +262,7 @@ asio::awaitable<void> Networks::run(bool alone) {
       }
       decide(only, {}, [](const Member&) { return true; });
     }
-    standalone_timer_.expires_after(alone && is_configured() ? kStandaloneInterval
-                                                             : kOverlayIdleInterval);
+    standalone_timer_.expires_after(decides ? kStandaloneInterval : kOverlayIdleInterval);
     (void)co_await standalone_timer_.async_wait(kToken);  // reload() also ends the wait
     const auto state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) break;
@@ -216,7 +289,9 @@ const std::map<std::string, std::string>& Networks::decide(
   const auto own = config_.node.own();
   if (!own) return metadata_;  // reported by troubles()
   const std::uint32_t mtu_before = link_mtu_;
-  if (const std::uint32_t mtu = network::mtu_of_address(*own); mtu != 0) link_mtu_ = mtu;
+  const std::uint32_t mtu = network::mtu_of_address(*own);
+  has_node_address_ = mtu != 0;
+  if (has_node_address_) link_mtu_ = mtu;
   read_announcements(members);
   subnets_.decide({.members = *members_,
                    .publisher = publisher,
@@ -230,10 +305,11 @@ const std::map<std::string, std::string>& Networks::decide(
     saved_ = false;
   }
   const bool bridges_changed = container_settings_.refresh(*own);
-  if (told || given || bridges_changed || link_mtu_ != mtu_before || !disk_error_.empty()) {
+  if (told || given || bridges_changed || link_mtu_ != mtu_before) {
     apply();
   } else {
     serve_dns();  // the DNS server may have become ready since the last call
+    if (overlay_ != nullptr) write_files(node_file_);
   }
   update_used_counts();
   metadata_ = is_configured() ? to_metadata(own_part()) : std::map<std::string, std::string>{};
@@ -274,6 +350,19 @@ void Networks::read_announcements(const MemberList& members) {
   }
   std::ranges::sort(without_);
   std::ranges::sort(too_old_);
+  update_down_hosts();
+}
+
+void Networks::update_down_hosts() {
+  std::map<IpAddress, TimePoint> down;
+  for (const Member& member : *members_) {
+    if (member.status != MemberStatus::host_down) continue;
+    const auto part = cluster::network_part(member);
+    if (!part || parts_.contains(part->address)) continue;  // or a new node has its address
+    const auto known = down_since_.find(part->address);
+    down.emplace(part->address, known == down_since_.end() ? Clock::now() : known->second);
+  }
+  down_since_ = std::move(down);
 }
 
 /// Logs the subnets that this node lost because a partition allocated them twice.
@@ -282,7 +371,6 @@ void Networks::log_lost_subnets(const cluster::SubnetMap& before) {
   for (const auto& [key, record] : before) {
     const auto now = subnets_.all().find(key);
     if (record.node != own || now == subnets_.all().end() || now->second.node == own) continue;
-    lost_subnets_.push_back(key.subnet.to_string());
     spdlog::error(
         "network: subnet {} of network {} was assigned twice and belongs to {}, which had it "
         "first; local containers in that subnet are unreachable from other nodes until you restart "
@@ -291,10 +379,12 @@ void Networks::log_lost_subnets(const cluster::SubnetMap& before) {
   }
 }
 
-std::vector<Prefix> Networks::own_subnets(const std::string& network) const {
+std::vector<Prefix> Networks::own_subnets(const ContainerNetwork& network) const {
+  const std::string_view name = network::configured_name(network.name);
   std::vector<std::pair<std::int64_t, Prefix>> own;
   for (const auto& [key, record] : subnets_.all()) {
-    if (key.network == network && record.node == config_.node.own()) {
+    if (key.network == name && record.node == config_.node.own() &&
+        network.subnet.contains(key.subnet.address)) {
       own.emplace_back(record.since_seconds, key.subnet);
     }
   }
@@ -305,9 +395,24 @@ std::vector<Prefix> Networks::own_subnets(const std::string& network) const {
   return out;
 }
 
+/// Returns the subnets of all nodes, each with the name of the network whose range contains it.
+std::vector<network::OwnedSubnet> Networks::routed_subnets(
+    const std::vector<ContainerNetwork>& networks) const {
+  std::vector<network::OwnedSubnet> subnets;
+  subnets.reserve(subnets_.all().size());
+  for (const ContainerNetwork& network : networks) {
+    const std::string_view name = network::configured_name(network.name);
+    for (const auto& [key, record] : subnets_.all()) {
+      if (key.network != name || !network.subnet.contains(key.subnet.address)) continue;
+      subnets.push_back({network.name, key.subnet, record.node, mac_of(record.mac)});
+    }
+  }
+  return subnets;
+}
+
 std::size_t Networks::capacity(const ContainerNetwork& network) const {
   std::size_t capacity = 0;
-  for (const Prefix& subnet : own_subnets(network.name)) {
+  for (const Prefix& subnet : own_subnets(network)) {
     capacity += network::for_containers(subnet, network.docker).size();
   }
   return capacity;
@@ -321,23 +426,24 @@ cluster::NetworkPart Networks::own_part() const {
   for (const ContainerNetwork& network : config_.networks.all) {
     const auto used = used_.find(network.name);
     const unsigned count = used == used_.end() ? 0 : used->second;
-    const auto has = static_cast<unsigned>(own_subnets(network.name).size());
+    const auto has = static_cast<unsigned>(own_subnets(network).size());
     const bool needs_more = has > 0 && is_nearly_full(count, capacity(network));
     part.networks.push_back({.name = network.name,
                              .settings = cluster::settings_of(network),
                              .subnets = std::max(1U, has + (needs_more ? 1 : 0)),
-                             .used = count});
+                             .used = count,
+                             .draining = is_draining(network)});
   }
   return part;
 }
 
 network::NodeFile Networks::node_file(std::uint32_t mtu) const {
   network::NodeFile file;
-  for (const ContainerNetwork& network : config_.networks.all) {
+  for (const ContainerNetwork& network : active_networks()) {
     network::NodeNetwork out{.name = network.name,
                              .cluster = network.subnet,
                              .cluster6 = network.subnet6,
-                             .subnets = own_subnets(network.name),
+                             .subnets = own_subnets(network),
                              .subnet6 = {},
                              .docker = network.docker,
                              .mtu = static_cast<std::uint16_t>(mtu),
@@ -353,23 +459,26 @@ network::NodeFile Networks::node_file(std::uint32_t mtu) const {
 
 void Networks::apply() {
   if (link_mtu_ == 0) return;  // reported by troubles()
+  update_previous_ranges();
   network::TunnelInput input{.self = *config_.node.own(),
                              .port = config_.networks.port,
                              .link_mtu = link_mtu_,
-                             .networks = config_.networks.all,
+                             .networks = active_networks(),
                              .subnets = {},
                              .mtus = {},
-                             .found = paths_.smaller()};
-  input.subnets.reserve(subnets_.all().size());
-  for (const auto& [key, record] : subnets_.all()) {
-    input.subnets.push_back({key.network, key.subnet, record.node, mac_of(record.mac)});
-  }
+                             .found = paths_.smaller(),
+                             .local_addresses = dns::local_addresses()};
+  input.subnets = routed_subnets(input.networks);
+  std::ranges::sort(input.local_addresses);
   for (const auto& [address, part] : parts_) input.mtus.emplace(address, part.mtu);
-  network::OverlayWish wish{.plan = plan_tunnel(input),
-                            .networks = config_.networks.all,
-                            .own = {},
-                            .node = {},
-                            .folder = {}};
+  network::OverlayWish wish{
+      .plan = plan_tunnel(input),
+      .networks = config_.networks.all,
+      .own = {},
+      .node = {},
+      .folder = {},
+      .agent_port = agent_port(config_),
+      .suggest_forward_accept = config_.lb.enabled && !config_.lb.forward_accept};
   update_probed_paths(input, wish.plan);
   wish.node = node_file(wish.plan.mtu);
   container_settings_.add_to(wish.node, config_, subnets_.all(), parts_);
@@ -380,7 +489,13 @@ void Networks::apply() {
   if (const auto& state = config_.state.directory; !state.empty()) {
     wish.folder = (state / network::kFolder).string();
   }
-  write_files(wish.node);
+  // Until the first check, the previous run's refusal stays in effect.
+  const bool checked = overlay_ != nullptr && overlay_->status().containers;
+  const std::string refusal = checked ? overlay_->status().refusal : node_file_.refusal;
+  node_file_ = wish.node;
+  node_file_.refusal = refusal;
+  write_files(node_file_);
+  report_ranges();
   if (overlay_ == nullptr) {
     overlay_ = std::make_unique<network::Overlay>(control_, [this] { dirty_ = true; });
   }
@@ -389,32 +504,34 @@ void Networks::apply() {
   serve_dns();
 }
 
-/// Writes node.json and the allocations. A disk can hang, so only one write runs at a time, and
-/// changes made in the meantime are written afterwards.
+/// Writes node.json and the allocations if they changed, and otherwise verifies node.json every few
+/// seconds. A disk can hang, so only one job runs at a time.
 void Networks::write_files(const network::NodeFile& node) {
-  if (writing_ || config_.state.directory.empty() || (saved_ && node == written_)) return;
+  const bool changed = !saved_ || node != written_;
+  if (config_.state.directory.empty() || (!changed && Clock::now() < next_file_check_)) return;
+  if (writing_) {
+    write_pending_ = write_pending_ || changed;
+    return;
+  }
   if (const std::string problem = problem_of(node); !problem.empty()) {
-    log_once_.warn("network: " + problem);
+    disk_error_ = problem;
     return;
   }
   writing_ = true;
   written_ = node;
   saved_ = true;
-  asio::post(disk_, [this, node, subnets = allocations_, directory = config_.state.directory] {
-    std::error_code ignored;
-    std::filesystem::create_directory(directory / network::kFolder, ignored);
-    const std::string text = encode(node);
-    auto done = replace_file(directory / network::kFolder / network::kNodeFile,
-                             std::as_bytes(std::span{text}));
-    if (done) done = replace_file(directory / "networks", cluster::save_subnets(subnets));
+  next_file_check_ = Clock::now() + kOverlayUpdateInterval / 2;
+  asio::post(disk_, [this, node, changed, subnets = allocations_,
+                     directory = config_.state.directory] {
+    const auto done = write_overlay_files(directory, node, subnets, changed);
     asio::post(control_, [this, error = done ? std::string{} : done.error().message()] {
       writing_ = false;
       disk_error_ = error;
       if (error.empty()) {
-        dirty_ = true;  // write any changes made in the meantime
+        if (std::exchange(write_pending_, false)) write_files(node_file_);
         return;
       }
-      written_ = {};  // retry at the next update
+      saved_ = false;  // retry at the next update
       log_once_.warn("network: cannot write the network files that new containers need: " + error);
     });
   });

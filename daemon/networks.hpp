@@ -20,10 +20,12 @@
 #include "base/member.hpp"
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/subnets.hpp"
+#include "daemon/agent_cni_check.hpp"
 #include "daemon/config.hpp"
 #include "daemon/container_settings.hpp"
 #include "daemon/network_adoption.hpp"
 #include "daemon/path_watch.hpp"
+#include "lb/core/forward.hpp"
 #include "network/io/overlay.hpp"
 
 namespace prometheus {
@@ -59,6 +61,12 @@ class Networks {
   boost::asio::awaitable<void> watch_paths() { return paths_.run(); }
   /// Imports DC/OS's subnet allocations, if `network.adopt` is set, until canceled.
   boost::asio::awaitable<void> adopt(boost::asio::thread_pool& workers);
+  /// Checks the local Mesos agent's CNI options until canceled.
+  boost::asio::awaitable<void> watch_agent(boost::asio::thread_pool& workers);
+
+  using RangesChanged = std::function<void(lb::forward::OverlayTraffic)>;
+  /// Calls `callback` now, and whenever the traffic that a host firewall must accept may change.
+  void on_ranges_change(RangesChanged callback);
 
   // The gossip mesh calls the following functions.
   void set_self(const NodeId& self, bool may_write);
@@ -79,6 +87,14 @@ class Networks {
     std::optional<bool> full_sized;  // whether packets of that size arrive, if known
     bool differs = false;            // the node configures the network differently
     bool takes_part = true;          // the node's daemon announces the network
+    bool host_down = false;
+    bool unresponsive = false;  // its daemon runs, but probes through the tunnel get no response
+  };
+  /// A running container whose address is not in a current subnet of this node.
+  struct StaleContainer {
+    IpAddress address;
+    std::string id;
+    bool reachable = false;  // its previous range is still routed
   };
   struct Network {
     ContainerNetwork settings;
@@ -96,6 +112,7 @@ class Networks {
     std::vector<std::string> without;
     std::vector<std::string> too_old;
     network::Overlay::Status overlay;
+    std::vector<StaleContainer> stale;
   };
   Status status() const;
   /// Returns the current problems, one sentence each.
@@ -113,11 +130,29 @@ class Networks {
   void update_used_counts();
   void write_files(const network::NodeFile& node);
   network::NodeFile node_file(std::uint32_t mtu) const;
-  std::vector<Prefix> own_subnets(const std::string& network) const;
+  std::vector<Prefix> own_subnets(const ContainerNetwork& network) const;
+  std::vector<network::OwnedSubnet> routed_subnets(
+      const std::vector<ContainerNetwork>& networks) const;
   std::size_t capacity(const ContainerNetwork& network) const;
   cluster::NetworkPart own_part() const;
   bool has_agent(const IpAddress& address) const;
   void log_lost_subnets(const cluster::SubnetMap& before);
+  void update_down_hosts();
+
+  // In networks_changes.cpp.
+  std::uint32_t tunnel_mtu() const;
+  /// Returns the configured networks and the previous ranges, without IPv6 if the MTU is too small.
+  std::vector<ContainerNetwork> active_networks() const;
+  bool may_have_containers_in(const Prefix& range) const;
+  void update_previous_ranges();
+  bool is_draining(const ContainerNetwork& network) const;
+  std::vector<StaleContainer> stale_containers() const;
+  void report_ranges();
+
+  // In networks_problems.cpp.
+  void add_local_problems(std::vector<std::string>& problems) const;
+  void add_subnet_problems(std::vector<std::string>& problems) const;
+  void add_peer_problems(std::vector<std::string>& problems) const;
 
   boost::asio::any_io_executor control_;
   boost::asio::thread_pool& disk_;
@@ -126,6 +161,7 @@ class Networks {
   boost::asio::steady_timer standalone_timer_;  // paces run() when there is no gossip
   PathWatch paths_;
   boost::asio::steady_timer adoption_timer_;
+  boost::asio::steady_timer agent_timer_;
   std::unique_ptr<NetworkAdoption> adoption_;  // null until `network.adopt` is set
   prometheus::Registry& registry_;
   ListenDns listen_dns_;
@@ -147,7 +183,15 @@ class Networks {
   struct Gauges;
   std::shared_ptr<Gauges> gauges_;  // null until a network is configured
   std::string dns_error_;
-  std::vector<std::string> lost_subnets_;  // subnets that this node lost to another
+  network::NodeFile node_file_;  // the latest contents for node.json; initially the previous run's
+  std::vector<ContainerNetwork> previous_;  // see network/core/previous_ranges.hpp
+  RangesChanged ranges_changed_;
+  std::map<IpAddress, TimePoint> down_since_;  // participants whose host is down
+  AgentCniProblems agent_problems_;
+  std::string adoption_error_;    // why the import cannot start
+  bool has_node_address_ = true;  // a local interface has the node's address
+  bool write_pending_ = false;    // the files changed during a write
+  TimePoint next_file_check_{};
   bool dirty_ = true;
   bool stopped_ = false;
   TimePoint next_update_{};

@@ -8,7 +8,7 @@
 #include "daemon/networks.hpp"
 #include "network/io/tunnel.hpp"
 
-// The overlay's status, problems and metrics.
+// The overlay's status and metrics.
 namespace muster::daemon {
 namespace {
 
@@ -89,13 +89,15 @@ Networks::Status Networks::status() const {
   out.too_old = too_old_;
   const std::uint32_t overhead =
       config_.node.own() ? network::tunnel_overhead(config_.node.own()->family()) : 0;
-  out.mtu = std::max(link_mtu_, overhead) - overhead;
+  out.mtu = tunnel_mtu();
+  out.stale = stale_containers();
   for (const ContainerNetwork& settings : config_.networks.all) {
     Network network{settings, {}, capacity(settings), subnets_.full().contains(settings.name)};
     const std::uint32_t here = cluster::settings_of(settings);
     std::map<IpAddress, Node> nodes;
     for (const auto& [key, record] : subnets_.all()) {
-      if (key.network == settings.name) nodes[record.node].subnets.push_back(key.subnet);
+      if (key.network != settings.name || !settings.subnet.contains(key.subnet.address)) continue;
+      nodes[record.node].subnets.push_back(key.subnet);
     }
     for (const auto& [address, part] : parts_) {
       const auto* const wish = part.find(settings.name);
@@ -116,59 +118,13 @@ Networks::Status Networks::status() const {
     }
     for (auto& [address, node] : nodes) {
       node.address = address.to_string();
+      node.host_down = down_since_.contains(address);
+      node.unresponsive = paths_.is_unresponsive(address);
       const auto part = parts_.find(address);
       node.takes_part = part != parts_.end() && part->second.find(settings.name) != nullptr;
       network.nodes.push_back(std::move(node));
     }
     out.networks.push_back(std::move(network));
-  }
-  return out;
-}
-
-std::vector<std::string> Networks::troubles() const {
-  std::vector<std::string> out;
-  if (!is_configured()) return out;
-  if (!config_.node.own()) {
-    out.emplace_back("this node has no address that other nodes can reach; set node.address");
-    return out;
-  }
-  if (link_mtu_ == 0) {
-    out.push_back("no local interface has the node address " + config_.node.own()->to_string());
-  }
-  if (overlay_ != nullptr && !overlay_->status().trouble.empty()) {
-    out.push_back(overlay_->status().trouble);
-  }
-  if (!dns_error_.empty()) out.push_back(dns_error_);
-  if (adoption_ != nullptr && !adoption_->trouble().empty()) out.push_back(adoption_->trouble());
-  for (const cluster::SubnetKey& key : subnets_.twice()) {
-    out.push_back(
-        "DC/OS and muster assigned " + key.subnet.to_string() + " of network " + key.network +
-        " to different nodes, so containers on the node that DC/OS chose are unreachable");
-  }
-  for (const auto& [node, size] : paths_.smaller()) {
-    out.push_back("packets larger than " + std::to_string(size) + " bytes do not arrive at " +
-                  node.to_string() + ": the path MTU is smaller than the interface MTU");
-  }
-  if (!disk_error_.empty()) out.push_back("cannot write node.json: " + disk_error_);
-  for (const std::string& network : subnets_.full()) {
-    out.push_back("network " + network + " has no free subnet, and a node is waiting for one");
-  }
-  for (const std::string& subnet : lost_subnets_) {
-    out.push_back("local containers with an address in " + subnet +
-                  " are unreachable from other nodes; restart them");
-  }
-  for (const ContainerNetwork& settings : config_.networks.all) {
-    const std::uint32_t here = cluster::settings_of(settings);
-    std::string where;  // avoids status(), which is expensive in large clusters
-    for (const auto& [address, part] : parts_) {
-      const auto* const wish = part.find(settings.name);
-      if (wish == nullptr) continue;
-      if (wish->settings == here && part.port == config_.networks.port) continue;
-      where += (where.empty() ? "" : ", ") + address.to_string();
-    }
-    if (!where.empty()) {
-      out.push_back("network " + settings.name + " is configured differently on " + where);
-    }
   }
   return out;
 }

@@ -25,12 +25,18 @@ void PathWatch::want(std::vector<Path> paths) {
   };
   std::erase_if(reduced_mtus_, [&](const auto& entry) { return is_gone(entry.first); });
   std::erase_if(verified_, is_gone);
+  std::erase_if(failures_, [&](const auto& entry) { return is_gone(entry.first); });
   if (begins) timer_.cancel();
 }
 
 std::optional<bool> PathWatch::is_whole(const IpAddress& node) const {
   if (reduced_mtus_.contains(node)) return false;
   return verified_.contains(node) ? std::optional{true} : std::nullopt;
+}
+
+bool PathWatch::is_unresponsive(const IpAddress& node) const {
+  const auto failures = failures_.find(node);
+  return failures != failures_.end() && failures->second >= kMaxFailures;
 }
 
 asio::awaitable<void> PathWatch::run() {
@@ -63,7 +69,9 @@ asio::awaitable<void> PathWatch::probe(Path path) {
 
 void PathWatch::record_result(const Path& path, std::optional<std::uint32_t> size) {
   const auto known = reduced_mtus_.find(path.node);
+  if (size) failures_.erase(path.node);
   if (!size) {
+    ++failures_[path.node];
     verified_.erase(path.node);  // a reduced MTU stays in effect until the node responds
   } else if (*size >= path.mtu) {
     verified_.insert(path.node);

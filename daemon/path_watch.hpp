@@ -27,6 +27,9 @@ class PathWatch {
   /// Finding a reduced MTU takes about 10 s, so probes run concurrently.
   static constexpr std::size_t kMaxConcurrentProbes = 16;
 
+  /// So many unanswered probes in a row make a node unresponsive.
+  static constexpr unsigned kMaxFailures = 2;
+
   struct Path {
     IpAddress node;
     IpAddress from;  // overlay addresses
@@ -47,6 +50,8 @@ class PathWatch {
   const std::map<IpAddress, std::uint32_t>& smaller() const noexcept { return reduced_mtus_; }
   /// Returns whether full-sized packets reach the node, or nothing if that is unknown.
   std::optional<bool> is_whole(const IpAddress& node) const;
+  /// Returns true if not even small packets get a response from the node.
+  bool is_unresponsive(const IpAddress& node) const;
 
  private:
   boost::asio::awaitable<void> probe(Path path);
@@ -58,6 +63,7 @@ class PathWatch {
   std::vector<Path> paths_;
   std::set<IpAddress> in_flight_;
   std::set<IpAddress> verified_;
+  std::map<IpAddress, unsigned> failures_;  // consecutive unanswered probes
   std::map<IpAddress, std::uint32_t> reduced_mtus_;
   std::uint32_t last_reduced_mtu_ = 0;
 };

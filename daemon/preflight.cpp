@@ -270,11 +270,12 @@ int preflight(const std::string& config_file) {
     }
   }
   check_queues();
-  if (const auto found = check_networks(given); !found.empty()) {
-    std::printf("overlay networks\n");
-    for (const lb::Finding& finding : found) show(finding);
-  }
   check_address(given);
+  const std::vector<lb::Finding> overlay = check_networks(given);
+  if (!overlay.empty()) std::printf("overlay networks\n");
+  for (const lb::Finding& finding : overlay) show(finding);
+  const bool overlay_works =
+      std::ranges::count(overlay, lb::Finding::Level::missing, &lb::Finding::level) == 0;
   const boost::json::value status = local_daemon_status(given);
   const bool ports = check_ports(given, status);
   const bool address = check_own_address(given);
@@ -285,6 +286,7 @@ int preflight(const std::string& config_file) {
   show_problems_here(status);
   const bool balances = !given.lb.enabled || !taken.empty();
   std::string verdict = "muster can run here" + (taken.empty() ? "" : ", with driver " + taken);
+  if (!overlay_works) verdict += ", but the overlay network has problems";
   if (!balances) {
     verdict = ::geteuid() == 0
                   ? "muster cannot load balance here: no driver works for lb.driver = " + wanted
@@ -294,7 +296,7 @@ int preflight(const std::string& config_file) {
   if (!ports) verdict = "muster cannot start here: another process is using a required port";
   if (!address) verdict = "muster cannot run here: node.address is not a local address";
   std::printf("%s\n", verdict.c_str());
-  return balances && ports && address ? 0 : 1;
+  return balances && ports && address && overlay_works ? 0 : 1;
 }
 
 }  // namespace muster::daemon

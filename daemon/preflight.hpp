@@ -25,8 +25,8 @@ int check_config(const std::string& path, const std::vector<std::string>& set);
 
 /// What `muster network` goes by.
 cli::NetworkOptions network_options(const Config&);
-/// What keeps containers from having addresses here. Nothing is found where no network is
-/// configured.
+/// Checks whether containers can start and communicate on this node, and includes the running
+/// daemon's overlay problems. Returns nothing if no network is configured.
 std::vector<lb::Finding> check_networks(const Config&);
 
 /// `muster check`: prints what this machine lacks and what would mend it. Returns 1 if the daemon

@@ -1807,6 +1807,22 @@ components:
           description: Addresses of live nodes whose muster version does not support overlay networks.
           type: array
           items: {type: string}
+        restart:
+          description: Local containers whose address is no longer in this node's subnets.
+          type: array
+          items:
+            type: object
+            required: [address, container, reachable]
+            properties:
+              address:
+                description: Address of the container.
+                type: string
+              container:
+                description: Container ID; empty if unknown.
+                type: string
+              reachable:
+                description: True if other nodes still route the container's previous range.
+                type: boolean
         networks:
           description: Configured networks.
           type: array
@@ -1837,7 +1853,7 @@ components:
                 type: array
                 items:
                   type: object
-                  required: [address, subnets, used, mtu, full_sized, differs, takes_part]
+                  required: [address, subnets, used, mtu, full_sized, differs, takes_part, host_down, unresponsive]
                   properties:
                     address:
                       description: Address of the node.
@@ -1860,6 +1876,12 @@ components:
                       type: boolean
                     takes_part:
                       description: True if the node currently announces the network.
+                      type: boolean
+                    host_down:
+                      description: True if the node's host is down.
+                      type: boolean
+                    unresponsive:
+                      description: True if the node's daemon runs, but probes through the tunnel get no response.
                       type: boolean
 
     Calls:

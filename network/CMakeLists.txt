@@ -1,6 +1,8 @@
 muster_library(network::core
   HEADERS core/address_request.hpp core/addresses.hpp core/cni.hpp core/container_dns.hpp core/container_file.hpp core/dcos_overlay.hpp core/members.hpp core/node_file.hpp core/tunnel_plan.hpp
+    core/previous_ranges.hpp
   SOURCES core/address_request.cpp core/addresses.cpp core/cni.cpp core/container_dns.cpp core/container_file.cpp core/dcos_overlay.cpp core/members.cpp core/node_file.cpp core/tunnel_plan.cpp
+    core/previous_ranges.cpp
   DEPENDS muster::base Boost::json)
 
 muster_library(network::io
@@ -30,6 +32,9 @@ endif()
 # What the daemon does between nodes; muster-cni needs nothing of it.
 muster_library(network::overlay
   HEADERS io/overlay.hpp io/overlay_kernel.hpp io/path_probe.hpp io/removal.hpp io/tunnel.hpp io/tunnel_guard.hpp io/tunnel_messages.hpp io/tunnel_watch.hpp
+    io/container_links.hpp io/firewall_rule.hpp io/firewall_trace.hpp io/overlay_inspection.hpp io/path_checks.hpp
   SOURCES io/overlay.cpp io/overlay_kernel.cpp io/path_probe.cpp io/removal.cpp io/tunnel.cpp io/tunnel_device.cpp io/tunnel_entries.cpp io/tunnel_guard.cpp
     io/tunnel_watch.cpp
+    io/container_links.cpp io/firewall_rule.cpp io/firewall_trace.cpp io/firewall_xt.cpp io/overlay_inspection.cpp io/path_checks.cpp
+    io/path_checks_firewall.cpp
   DEPENDS muster::network::io muster::base::io)

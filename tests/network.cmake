@@ -1,6 +1,7 @@
 muster_test(network_core_test LABEL unit
   SOURCES unit/network/address_request_test.cpp unit/network/container_dns_test.cpp
     unit/network/cni_test.cpp unit/network/dcos_overlay_test.cpp unit/network/files_test.cpp unit/network/tunnel_plan_test.cpp
+    unit/network/previous_ranges_test.cpp
   DEPENDS muster::network::core)
 muster_fuzzer(network_cni_fuzz muster::network::core)
 muster_fuzzer(network_files_fuzz muster::network::core)
@@ -30,6 +31,16 @@ muster_script_test("network: each container gets an IP address, and faults are r
 muster_script_test("network: nodes of a release without the overlay are excluded and reported"
   COMMAND e2e/network_older_test.py ${muster})
 muster_script_test("network: nodes migrate from the DC/OS overlay one at a time" COMMAND e2e/network_adopt_test.py ${muster})
+
+foreach(case repairs forwarding mtu agent adopt peers names)
+  muster_script_test("network: faults are repaired or reported: ${case}" COMMAND e2e/network_health_test.py ${muster} ${case})
+endforeach()
+foreach(case subnet readd address routes)
+  muster_script_test("network: containers survive a change: ${case}" COMMAND e2e/network_changes_test.py ${muster} ${case})
+endforeach()
+foreach(case rulesets iptables nftables)
+  muster_script_test("network: host firewalls: ${case}" COMMAND e2e/network_firewall_test.py ${muster} ${case})
+endforeach()
 
 # For bench/run network.
 add_executable(network_load EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/network_load.cpp)

@@ -10,6 +10,7 @@ function stateOf(node, own, downHosts) {
   if (node.address === own) return {kind: 'self', text: 'this node', bad: false};
   if (downHosts.has(node.address)) return {kind: 'host_down', text: 'host down', bad: true};
   if (!node.takes_part) return {kind: 'daemon_down', text: 'daemon unreachable; routes are kept', bad: true};
+  if (node.unresponsive) return {kind: 'unresponsive', text: 'no response through the tunnel', bad: true};
   if (node.full_sized === false) return {kind: 'mtu_too_small', text: 'path MTU too small', bad: true};
   return node.full_sized ? {kind: 'ok', text: 'reachable', bad: false} : {kind: 'probing', text: 'MTU probe pending', bad: false};
 }

@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -14,6 +15,7 @@
 #include "base/time.hpp"
 #include "network/core/node_file.hpp"
 #include "network/core/tunnel_plan.hpp"
+#include "network/io/path_checks.hpp"
 
 namespace muster::network {
 
@@ -23,7 +25,9 @@ struct OverlayWish {
   std::vector<ContainerNetwork> networks;
   std::vector<Prefix> own;  // this node's subnets
   NodeFile node;
-  std::string folder;  // the directory shared with muster-cni; may be empty
+  std::string folder;            // the directory shared with muster-cni; may be empty
+  std::uint16_t agent_port = 0;  // see FirewallCheck
+  bool suggest_forward_accept = false;
   friend bool operator==(const OverlayWish&, const OverlayWish&) = default;
 };
 
@@ -36,6 +40,11 @@ class Overlay {
   /// The delay between another process's change and the repair.
   static constexpr Duration kRepairDelay{50};
   static constexpr Duration kRetry{2'000};
+  /// The delay between a change outside the tunnel and the next check. It limits the cost on a node
+  /// where containers start and exit constantly.
+  static constexpr Duration kInspectionDelay{2'000};
+  /// The check interval while there is a problem, so that a fix shows promptly.
+  static constexpr Duration kProblemInterval{5'000};
 
   /// Calls `on_change` when status() changes.
   Overlay(boost::asio::any_io_executor control, std::function<void()> on_change);
@@ -53,6 +62,10 @@ class Overlay {
     std::uint64_t mended = 0;              // the number of repairs
     std::map<std::string, unsigned> used;  // local containers, by network
     std::chrono::microseconds took{0};     // the duration of the last update
+    std::string refusal;  // the route conflict that keeps the tunnel from being created, if any
+    std::optional<std::vector<LocalContainer>> containers;  // empty until the first check
+    std::vector<PathProblem> routing_problems;
+    std::vector<PathProblem> firewall_problems;
   };
   const Status& status() const noexcept;
 

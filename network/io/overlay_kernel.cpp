@@ -1,5 +1,6 @@
 #include "network/io/overlay_kernel.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <net/if.h>
 #include <utility>
@@ -7,6 +8,7 @@
 
 #include "network/core/addresses.hpp"
 #include "network/io/folder.hpp"
+#include "network/io/links.hpp"
 #include "network/io/removal.hpp"
 
 namespace muster::network {
@@ -27,6 +29,17 @@ std::map<std::string, unsigned> sweep(const Folder& folder, Rules& rules) {
     folder.remove(file, [&] { return is_gone() && rules.close_ports(file).has_value(); });
   }
   return used;
+}
+
+/// Returns true if a previous run has set up the tunnel for all of these networks.
+bool tunnel_serves(netlink::Socket& socket, const std::vector<ContainerNetwork>& networks) {
+  const std::uint32_t device = ::if_nametoindex(kTunnel);
+  const auto addresses = links::addresses(socket, Family::v4);
+  return addresses && std::ranges::all_of(networks, [&](const ContainerNetwork& network) {
+           return std::ranges::any_of(*addresses, [&](const links::Address& one) {
+             return one.link == device && network.subnet.contains(one.address);
+           });
+         });
 }
 
 }  // namespace
@@ -82,8 +95,11 @@ void OverlayKernel::keep_rules(const OverlayWish& wish, KernelOutcome& outcome) 
 KernelOutcome OverlayKernel::keep(const OverlayWish& wish, bool look) {
   const auto begun = std::chrono::steady_clock::now();
   KernelOutcome outcome;
-  if (look || !tunnel_exists_) outcome.trouble = route_conflict(wish);
-  if (!outcome.trouble.empty() && !tunnel_exists_) {
+  if (look || !tunnel_exists_) conflict_ = route_conflict(wish);
+  outcome.trouble = conflict_;
+  if (!conflict_.empty() && !tunnel_exists_ &&
+      !(reader_ && tunnel_serves(*reader_, wish.networks))) {
+    outcome.refused = true;
     outcome.trouble += "; the overlay network is not set up on this node";
     return outcome;
   }

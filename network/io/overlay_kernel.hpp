@@ -17,6 +17,7 @@ namespace muster::network {
 
 struct KernelOutcome {
   bool works = false;
+  bool refused = false;  // `trouble` is a route conflict that prevents the tunnel
   std::string trouble;
   std::size_t changed = 0;
   std::optional<std::map<std::string, unsigned>> used;  // containers by network, if counted
@@ -44,6 +45,7 @@ class OverlayKernel {
   std::optional<Rules> rules_;
   std::optional<NodeFile> applied_rules_;  // the input of the last successful rule update
   std::optional<netlink::Socket> reader_;
+  std::string conflict_;  // the last result of route_conflict()
   std::atomic<std::uint32_t> port_ = 0;
   bool tunnel_exists_ = false;  // the tunnel exists, so a route conflict no longer blocks updates
 };

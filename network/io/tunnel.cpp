@@ -6,6 +6,7 @@
 #include <cstring>
 #include <ifaddrs.h>
 #include <iterator>
+#include <map>
 #include <net/if.h>
 #include <set>
 #include <sys/ioctl.h>
@@ -44,6 +45,7 @@ class Batch {
   void own(const std::vector<IpAddress>& addresses, bool add) {
     for (const IpAddress& address : addresses) {
       tunnel::write_own(out_, socket_, index_, address, add);
+      addresses_.emplace(socket_.sequence(), address);
       count_message();
     }
   }
@@ -97,6 +99,9 @@ class Batch {
           error.value() == ESRCH || error.value() == ENOENT || error.value() == EADDRNOTAVAIL;
       if (gone || first) return;
       first = error;
+      if (const auto address = addresses_.find(sequence); address != addresses_.end()) {
+        detail = "address " + address->second.to_string();
+      }
       const auto route = std::ranges::lower_bound(routes_, sequence, {},
                                                   [](const auto& entry) { return entry.first; });
       if (route != routes_.end() && route->first == sequence) {
@@ -116,7 +121,16 @@ class Batch {
   netlink::Writer out_;
   std::size_t count_ = 0;
   std::vector<std::pair<std::uint32_t, Prefix>> routes_;  // by sequence number
+  std::map<std::uint32_t, IpAddress> addresses_;          // by sequence number
 };
+
+/// A route that only rejects the whole range does the same as the overlay's unreachable route.
+bool competes_with(const rtmsg& route, const Prefix& to, const Prefix& range) {
+  if (to.length < range.length || !range.contains(to.address)) return false;
+  const bool rejects = route.rtm_type == RTN_UNREACHABLE || route.rtm_type == RTN_BLACKHOLE ||
+                       route.rtm_type == RTN_PROHIBIT;
+  return to.length > range.length || !rejects;
+}
 
 bool is_same_device(const TunnelPlan& one, const TunnelPlan& other) {
   return one.self == other.self && one.port == other.port && one.mtu == other.mtu &&
@@ -185,7 +199,7 @@ Result<std::size_t> Tunnel::keep(const TunnelPlan& plan, bool look) {
     if (!done) return done;
     changed = *done;
   }
-  detail_.clear();
+  detail_ = kTunnel;
   const auto done = change_entries(plan);
   if (!done) return done;
   return changed + *done;
@@ -228,12 +242,12 @@ Result<std::vector<std::string>> foreign_routes(netlink::Socket& socket,
                                                 const std::vector<ContainerNetwork>& networks,
                                                 const std::vector<Prefix>& own) {
   std::set<std::string> found;
-  const auto overlaps = [](const Prefix& one, const Prefix& other) {
-    return one.contains(other.address) || other.contains(one.address);
-  };
+
   for (const Family family : {Family::v4, Family::v6}) {
     const auto look = [&](const rtmsg& route, netlink::Bytes attributes) {
-      if (route.rtm_protocol == kTunnelMark || route.rtm_dst_len == 0) return;
+      const bool always_used =
+          route.rtm_table == RT_TABLE_MAIN || route.rtm_table == RT_TABLE_LOCAL;
+      if (route.rtm_protocol == kTunnelMark || !always_used) return;
       const auto to = tunnel::address_of(netlink::find(attributes, RTA_DST).value);
       if (!to || to->is_multicast() || to->is_link_local()) return;
       const Prefix range{*to, route.rtm_dst_len};
@@ -241,8 +255,8 @@ Result<std::vector<std::string>> foreign_routes(netlink::Socket& socket,
         return range.length >= subnet.length && subnet.contains(*to);
       });
       const bool meant = std::ranges::any_of(networks, [&](const ContainerNetwork& network) {
-        return overlaps(range, network.subnet) ||
-               (network.subnet6 && overlaps(range, *network.subnet6));
+        return competes_with(route, range, network.subnet) ||
+               (network.subnet6 && competes_with(route, range, *network.subnet6));
       });
       char name[IF_NAMESIZE] = "";
       const auto index = netlink::find(attributes, RTA_OIF).u32().value_or(0);
@@ -259,9 +273,9 @@ Result<std::vector<std::string>> foreign_routes(netlink::Socket& socket,
   return std::vector<std::string>{found.begin(), found.end()};
 }
 
-std::uint32_t mtu_of_address(const IpAddress& address) {
+std::string interface_with_address(const IpAddress& address) {
   ifaddrs* all = nullptr;
-  if (::getifaddrs(&all) != 0) return 0;
+  if (::getifaddrs(&all) != 0) return {};
   std::string name;
   for (const ifaddrs* one = all; one != nullptr && name.empty(); one = one->ifa_next) {
     if (one->ifa_addr == nullptr || one->ifa_addr->sa_family != tunnel::number_of(address.family()))
@@ -274,6 +288,11 @@ std::uint32_t mtu_of_address(const IpAddress& address) {
     }
   }
   ::freeifaddrs(all);
+  return name.substr(0, name.find(':'));  // without an address label, as in eth0:1
+}
+
+std::uint32_t mtu_of_address(const IpAddress& address) {
+  const std::string name = interface_with_address(address);
   if (name.empty() || name.size() >= IF_NAMESIZE) return 0;
   const int socket = ::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (socket < 0) return 0;

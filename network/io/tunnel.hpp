@@ -53,12 +53,15 @@ class Tunnel {
   std::string detail_;
 };
 
-/// Describes other programs' routes that overlap a network, except default routes and routes within
-/// `own`, this node's subnets.
+/// Describes other programs' routes into a network's range. These are no conflict: wider routes,
+/// because the overlay's routes are more specific; routes in other tables, which
+/// check_policy_routing() covers; and routes within `own`, this node's subnets.
 Result<std::vector<std::string>> foreign_routes(netlink::Socket& socket,
                                                 const std::vector<ContainerNetwork>& networks,
                                                 const std::vector<Prefix>& own);
 
+/// Returns the name of the interface that has the address, or an empty string if there is none.
+std::string interface_with_address(const IpAddress& address);
 /// Returns the MTU of the interface that has the address, or 0 if there is none.
 std::uint32_t mtu_of_address(const IpAddress& address);
 

@@ -15,6 +15,8 @@ namespace muster::network::tunnel {
 namespace {
 
 constexpr int kTries = 5;  // for a dump that a concurrent change interrupts
+/// The lowest precedence, so that the route can coexist with an operator's route for the range.
+constexpr std::uint32_t kUnreachableMetric = 0x7FFFFFFF;
 constexpr std::uint16_t kAdd = NLM_F_CREATE | NLM_F_REPLACE;
 
 std::uint16_t flags_of(bool add) {
@@ -66,7 +68,8 @@ std::optional<TunnelRoute> read_route(const netlink::Message& message, Family fa
   const auto to = address_of(netlink::find(attributes, RTA_DST).value);
   if (!to) return std::nullopt;
   TunnelRoute route{.to = {*to, header->rtm_dst_len}, .by = {}, .source = {}, .mtu = 0};
-  if (header->rtm_type == RTN_BLACKHOLE) return route;
+  route.unreachable = header->rtm_type == RTN_UNREACHABLE;
+  if (route.unreachable || header->rtm_type == RTN_BLACKHOLE) return route;
   const netlink::Bytes metrics = netlink::find(attributes, RTA_METRICS).value;
   route.by = address_of(netlink::find(attributes, RTA_GATEWAY).value);
   route.source = address_of(netlink::find(attributes, RTA_PREFSRC).value);
@@ -198,6 +201,7 @@ void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t in
   header.rtm_table = RT_TABLE_MAIN;
   header.rtm_protocol = kTunnelMark;
   header.rtm_type = route.by ? RTN_UNICAST : RTN_BLACKHOLE;
+  if (route.unreachable) header.rtm_type = RTN_UNREACHABLE;
   header.rtm_scope = add ? RT_SCOPE_UNIVERSE : RT_SCOPE_NOWHERE;
   if (add && route.by) header.rtm_flags = RTNH_F_ONLINK;
   const int flags = change == Change::add       ? NLM_F_CREATE | NLM_F_EXCL
@@ -206,6 +210,7 @@ void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t in
   out.begin(add ? RTM_NEWROUTE : RTM_DELROUTE, static_cast<std::uint16_t>(NLM_F_REQUEST | flags),
             socket.next_sequence(), header);
   out.attribute(RTA_DST, route.to.address.octets());
+  if (route.unreachable) out.u32(RTA_PRIORITY, kUnreachableMetric);
   if (add && route.by) {
     out.attribute(RTA_GATEWAY, route.by->octets());
     out.u32(RTA_OIF, index);

@@ -1,11 +1,16 @@
 #include "network/io/tunnel_watch.hpp"
 
+#include <algorithm>
+#include <string_view>
+
 #include <linux/if_addr.h>
 #include <linux/neighbour.h>
+#include <linux/netconf.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/rtnetlink.h>
 
+#include "network/core/addresses.hpp"
 #include "network/io/tunnel.hpp"
 
 namespace muster::network {
@@ -13,34 +18,67 @@ namespace {
 
 constexpr int kMaxDatagramsPerRead = 4096;  // datagrams; any others wake the reader again
 
-bool changes_overlay_table(const netlink::Message& message) {
+TunnelWatch::Change classify_table_change(const netlink::Message& message) {
   const int type = message.header.nlmsg_type;
-  if (type >> 8 != NFNL_SUBSYS_NFTABLES) return false;
+  if (type >> 8 != NFNL_SUBSYS_NFTABLES) return TunnelWatch::Change::none;
+  // The table name is attribute 1 in all of the messages below.
+  const std::string_view table =
+      netlink::find(message.attributes(sizeof(nfgenmsg)), NFTA_TABLE_NAME).text();
+  const bool is_overlay = table.starts_with("muster_");
+  const bool is_foreign = !is_overlay && table != "muster";
   switch (type & 0xFF) {
     case NFT_MSG_DELTABLE:
     case NFT_MSG_DELCHAIN:
     case NFT_MSG_DELRULE:
     case NFT_MSG_NEWRULE:
+      if (is_foreign) return TunnelWatch::Change::surroundings;
+      [[fallthrough]];
     case NFT_MSG_DELSET:
     case NFT_MSG_DELSETELEM:
-      // The table name is attribute 1 in all of these messages.
-      return netlink::find(message.attributes(sizeof(nfgenmsg)), NFTA_TABLE_NAME)
-          .text()
-          .starts_with("muster_");
+      return is_overlay ? TunnelWatch::Change::overlay : TunnelWatch::Change::none;
+    case NFT_MSG_NEWCHAIN:  // also a new policy
+      return is_foreign ? TunnelWatch::Change::surroundings : TunnelWatch::Change::none;
+    default:
+      return TunnelWatch::Change::none;
+  }
+}
+
+bool changes_surroundings(const netlink::Message& message) {
+  switch (message.header.nlmsg_type) {
+    case RTM_NEWLINK:
+    case RTM_DELLINK:
+      return address_behind(
+                 netlink::find(message.attributes(sizeof(ifinfomsg)), IFLA_IFNAME).text())
+          .has_value();
+    case RTM_DELROUTE: {
+      const auto route = message.fixed<rtmsg>();
+      return route && route->rtm_protocol == RTPROT_STATIC;  // as muster-cni's routes are
+    }
+
+    case RTM_NEWNETCONF: {
+      // A new interface announces all of its settings, and a change only one.
+      const netlink::Bytes settings = message.attributes(sizeof(netconfmsg));
+      return netlink::find(settings, NETCONFA_FORWARDING).u32() &&
+             !netlink::find(settings, NETCONFA_PROXY_NEIGH).u32();
+    }
+    case RTM_DELADDR:
+    case RTM_NEWRULE:
+    case RTM_DELRULE:
+      return true;
     default:
       return false;
   }
 }
 
-template <class Matches>
-bool drain_socket(netlink::Socket& socket, Matches matches) {
-  bool found = false;
+template <class Classify>
+TunnelWatch::Change drain_socket(netlink::Socket& socket, Classify classify) {
+  auto found = TunnelWatch::Change::none;
   for (int i = 0; i < kMaxDatagramsPerRead; ++i) {
     const auto got = socket.receive_ready();
-    if (!got) return true;
+    if (!got) return TunnelWatch::Change::overlay;
     if (got->empty()) break;
     netlink::Messages all{*got};
-    while (const auto message = all.next()) found = found || matches(*message);
+    while (const auto message = all.next()) found = std::max(found, classify(*message));
   }
   return found;
 }
@@ -53,7 +91,8 @@ Result<TunnelWatch> TunnelWatch::open(std::uint32_t own) {
   auto tables = netlink::Socket::open(NETLINK_NETFILTER);
   if (!tables) return tables.error();
   for (const unsigned group : {RTNLGRP_LINK, RTNLGRP_NEIGH, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_ROUTE,
-                               RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR}) {
+                               RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV4_RULE,
+                               RTNLGRP_IPV6_RULE, RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_NETCONF}) {
     if (const auto done = routes->join(group); !done) return done.error();
   }
   if (const auto done = tables->join(NFNLGRP_NFTABLES); !done) return done.error();
@@ -88,10 +127,12 @@ bool TunnelWatch::changes_tunnel(const netlink::Message& message, std::uint32_t 
   }
 }
 
-bool TunnelWatch::drain(std::uint32_t device) {
-  const bool routes = drain_socket(
-      routes_, [&](const netlink::Message& message) { return changes_tunnel(message, device); });
-  return drain_socket(tables_, changes_overlay_table) || routes;
+TunnelWatch::Change TunnelWatch::drain(std::uint32_t device) {
+  const Change routes = drain_socket(routes_, [&](const netlink::Message& message) {
+    if (changes_tunnel(message, device)) return Change::overlay;
+    return changes_surroundings(message) ? Change::surroundings : Change::none;
+  });
+  return std::max(routes, drain_socket(tables_, classify_table_change));
 }
 
 }  // namespace muster::network

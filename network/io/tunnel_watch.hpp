@@ -17,9 +17,14 @@ class TunnelWatch {
   /// These descriptors become readable when drain() has notifications to read.
   int routes() const noexcept { return routes_.fd(); }
   int tables() const noexcept { return tables_.fd(); }
-  /// Returns true if the overlay was changed or notifications were lost. `device` is the tunnel's
-  /// interface index.
-  bool drain(std::uint32_t device);
+  /// In order of urgency.
+  enum class Change : std::uint8_t {
+    none,
+    surroundings,  // a container's link, a routing rule, forwarding or the host firewall
+    overlay,       // the tunnel or the overlay's tables; also if notifications were lost
+  };
+  /// Reads the notifications and returns the most urgent change. `device` is the tunnel's index.
+  Change drain(std::uint32_t device);
 
  private:
   TunnelWatch(netlink::Socket routes, netlink::Socket tables, std::uint32_t own)
