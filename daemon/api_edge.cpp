@@ -1,4 +1,4 @@
-// The way in from outside: `/v1/edge`, and what marathon-lb answered to load balancers and scripts.
+// The ingress API: `/v1/edge`, and marathon-lb's endpoints for load balancers and scripts.
 
 #include <map>
 #include <utility>
@@ -16,7 +16,7 @@ namespace {
 using edge::AppPort;
 using edge::ServedPort;
 
-constexpr Duration kStatsPatience{3'000};
+constexpr Duration kStatsTimeout{3'000};
 
 const char* state_of(const edge::Instance& instance, const ServedPort& served) {
   if (served.serving.contains(instance.at)) return "in";
@@ -121,7 +121,7 @@ json::object certificates_part(const edge::CertificateWatch& certificates) {
   return {{"served", std::move(served)}, {"refused", std::move(refused)}};
 }
 
-/// A port with a certificate of its own stays closed while there is none.
+/// A port with an SSL_CERT label stays closed while that certificate is missing.
 void add_missing_certificates(const edge::Edge& edge, json::array& out) {
   const auto& files = edge.proxy().settings().certificate_files;
   for (const auto& [port, served] : edge.apps().ports()) {
@@ -207,7 +207,7 @@ Answer stats_answer(const edge::Edge& edge) {
   }
   return {[names = std::move(names), backends = edge.proxy().backends(),
            socket = edge.proxy().settings().stats_socket]() -> HttpResponse {
-            const auto answer = edge::ask(socket, "show stat", kStatsPatience);
+            const auto answer = edge::ask(socket, "show stat", kStatsTimeout);
             if (!answer) return as_text("HAProxy is not responding\n", 503);
             return as_text(edge::stats_csv(*answer, names, backends));
           },

@@ -6,9 +6,9 @@
 namespace muster::daemon {
 namespace {
 
-constexpr std::size_t kMaxPorts = 1000;  // each is a socket of HAProxy's
+constexpr std::size_t kMaxPorts = 1000;  // HAProxy opens a socket for each
 
-/// `10000-10100`, or one port.
+/// Parses a range such as `10000-10100`, or a single port.
 bool read_range(std::string_view text, Config::Edge& out) {
   const std::size_t dash = text.find('-');
   const auto first = Port::parse(text.substr(0, dash));
@@ -20,7 +20,7 @@ bool read_range(std::string_view text, Config::Edge& out) {
   return true;
 }
 
-/// A SHA-256 in base64url.
+/// Accepts a SHA-256 hash in base64url, or an empty string.
 bool is_thumbprint(const std::string& text) {
   constexpr std::size_t kSize = 43;
   return text.empty() || (text.size() == kSize && std::ranges::all_of(text, [](char c) {

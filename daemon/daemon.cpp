@@ -246,7 +246,7 @@ int Daemon::Impl::run() {
   bool started = listen();
   if (started) {
     spdlog::info("muster {} is starting", kVersion);
-    forget_edge();
+    remove_stale_edge_config();
     serve_kept_names();
     // Beside each other: what stands in the kernel, and what stands in the file.
     auto taken = std::async(std::launch::async, [this] { return take_over_kernel(); });

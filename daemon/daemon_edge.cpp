@@ -9,30 +9,29 @@
 #include "daemon/port_owner.hpp"
 #include "edge/io/folder.hpp"
 
-// The way in from outside: what it is given, and what it says of itself.
+// Connects the ingress to the rest of the daemon.
 namespace muster::daemon {
 namespace {
 
-/// Marathon mostly answers within a second of a start. Until then what HAProxy has is the best that
-/// is known: nobody has heard yet which instances fail Marathon's checks.
-constexpr Duration kMarathonsTurn{15'000};
-/// What was on the disk is older than what HAProxy has. Only if nobody tells any more for so long
-/// is it the best that is known.
-constexpr Duration kNewsTurn{60'000};
-constexpr Duration kSettles{1'000};  // for all that the first news bring
-constexpr Duration kTryHealth{5'000};
+/// Marathon usually responds within a second. Until then, HAProxy's state is kept, because the
+/// results of Marathon's health checks are unknown.
+constexpr Duration kMarathonTimeout{15'000};
+/// The saved state is older than HAProxy's, so it is used only if no update arrives in this time.
+constexpr Duration kFirstUpdateTimeout{60'000};
+constexpr Duration kSettleTime{1'000};  // lets the first update be applied completely
+constexpr Duration kHealthPortRetry{5'000};
 
-/// Of what Member::metadata has of a node's abilities (kAbilitiesKey): it tells of HAPROXY_ labels.
-constexpr std::string_view kKnowsLabels = "edge";
+/// The entry under kAbilitiesKey of a node that publishes HAPROXY_ labels.
+constexpr std::string_view kLabelCapability = "edge";
 
-/// The address of the node that tells what runs, if its muster is of before there were edges.
-std::string unlabelled_by(const Mesh& mesh) {
+/// Returns the publisher's address if its version does not publish HAPROXY_ labels.
+std::string publisher_without_labels(const Mesh& mesh) {
   const gossip::MemberList members = mesh.members();
-  const auto teller = std::ranges::find(*members, mesh.status().publisher, &Member::id);
-  if (teller == members->end()) return {};
-  const auto can = teller->metadata.find(std::string{kAbilitiesKey});
+  const auto publisher = std::ranges::find(*members, mesh.status().publisher, &Member::id);
+  if (publisher == members->end()) return {};
+  const auto can = publisher->metadata.find(std::string{kAbilitiesKey});
   const bool knows =
-      can != teller->metadata.end() && can->second.find(kKnowsLabels) != std::string::npos;
+      can != publisher->metadata.end() && can->second.find(kLabelCapability) != std::string::npos;
   return knows ? std::string{} : mesh.status().publisher_at;
 }
 
@@ -48,10 +47,10 @@ void Daemon::Impl::make_edge() {
       [this] { edge_->set_certificate_files(edge_certificates_->report()->copies); });
 }
 
-// Otherwise each boot would start HAProxy, with instances that ended long ago.
-void Daemon::Impl::forget_edge() const {
+// Without this, every boot would start HAProxy with stale instances.
+void Daemon::Impl::remove_stale_edge_config() const {
   const std::filesystem::path& folder = config_.edge.directory;
-  // A muster with its state elsewhere is another one, such as a node of muster-dev.
+  // With a different state directory, the files belong to another daemon, such as in muster-dev.
   if (edge_ != nullptr || folder.parent_path() != config_.state.directory) return;
   if (!edge::remove_main_file(folder)) return;
   spdlog::warn(
@@ -73,7 +72,7 @@ void Daemon::Impl::prepare_health(const ApiSources& sources) {
   }
 }
 
-/// False: not everywhere yet.
+/// Returns true if the health port is open on all addresses.
 bool Daemon::Impl::listen_for_health() {
   health_error_.clear();
   for (Health& one : health_) {
@@ -87,7 +86,7 @@ bool Daemon::Impl::listen_for_health() {
       tasks_.spawn(one.server->run());
       continue;
     }
-    // The program that has the port is looked up once: that reads all of /proc.
+    // Look up the port's owner only once, because that reads all of /proc.
     if (std::exchange(one.error, done.error()) != done.error()) {
       one.why = "cannot listen on " + to_string(one.at) + ": " + done.error().message() +
                 bind_advice(done.error(), {one.at}, "edge.health_port");
@@ -98,11 +97,11 @@ bool Daemon::Impl::listen_for_health() {
   return health_error_.empty();
 }
 
-/// Its port is that of other programs, too, such as Prometheus: one that has it may leave it.
+/// Retries until the port is free. Other software, such as Prometheus, has the same default port.
 asio::awaitable<void> Daemon::Impl::serve_health() {
   asio::steady_timer timer{context_};
   while (!listen_for_health()) {
-    timer.expires_after(kTryHealth);
+    timer.expires_after(kHealthPortRetry);
     const auto [stopped] = co_await timer.async_wait(kToken);
     if (stopped) co_return;
   }
@@ -110,22 +109,23 @@ asio::awaitable<void> Daemon::Impl::serve_health() {
 
 void Daemon::Impl::tell_edge() {
   if (edge_ == nullptr) return;
-  edge_certificates_->look();
+  edge_certificates_->refresh();
   const Marathons::Status marathon = marathons_->status();
   const TimePoint now = Clock::now();
-  edge::Known known = edge::Known::all;
+  edge::ClusterKnowledge known = edge::ClusterKnowledge::all;
   const bool fresh = known_at_ > serves_since_ && !working_ && cluster_.view().all_confirmed();
-  if (edge_told_ == TimePoint{} && fresh) edge_told_ = now;
-  const bool told = edge_told_ != TimePoint{} && now - edge_told_ >= kSettles;
-  if (!cluster_.status(now).complete || (!told && now - started_ < kNewsTurn)) {
-    known = edge::Known::nothing;
+  if (edge_first_update_ == TimePoint{} && fresh) edge_first_update_ = now;
+  const bool settled = edge_first_update_ != TimePoint{} && now - edge_first_update_ >= kSettleTime;
+  if (!cluster_.status(now).complete || (!settled && now - started_ < kFirstUpdateTimeout)) {
+    known = edge::ClusterKnowledge::nothing;
   } else if (marathon.wanted && !marathon.answered) {
-    known = now - started_ < kMarathonsTurn ? edge::Known::nothing : edge::Known::without_marathon;
+    known = now - started_ < kMarathonTimeout ? edge::ClusterKnowledge::nothing
+                                              : edge::ClusterKnowledge::without_marathon;
   }
-  edge_->set_known(known);
+  edge_->set_knowledge(known);
 }
 
-/// `edge.mesos` has those that serve, wherever they are.
+/// Updates `edge.mesos`, which resolves to all healthy edge nodes.
 void Daemon::Impl::name_edges() {
   std::set<IpAddress> edges;
   const bool serves = edge_ != nullptr && edge_->serves();
@@ -148,8 +148,9 @@ std::optional<EdgeState> Daemon::Impl::edge_state() const {
   for (const auto& [port, refused] : edge_->proxy().left_out()) state.left_out.insert(port.app);
   state.lost_ports = edge_->lost_ports();
   state.health_error = health_error_;
-  // Marathon has them, too.
-  if (mesh_ != nullptr && !marathons_->status().answered) state.unlabelled = unlabelled_by(*mesh_);
+  // Marathon provides the labels, too.
+  if (mesh_ != nullptr && !marathons_->status().answered)
+    state.unlabelled = publisher_without_labels(*mesh_);
   return state;
 }
 

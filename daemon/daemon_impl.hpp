@@ -88,7 +88,7 @@ class Daemon::Impl {
 
   // daemon_edge.cpp: the way in from outside.
   void make_edge();
-  void forget_edge() const;
+  void remove_stale_edge_config() const;
   void prepare_health(const ApiSources& sources);
   bool listen_for_health();
   asio::awaitable<void> serve_health();
@@ -170,7 +170,7 @@ class Daemon::Impl {
   std::function<bool()> is_ready_;  // evaluates the conditions of /readyz
   bool logged_ready_ = false;
   TimePoint serves_since_{};
-  TimePoint edge_told_{};  // when it was first known anew what there is
+  TimePoint edge_first_update_{};  // when it was first known anew what there is
   struct Health {
     std::unique_ptr<metrics::HttpServer> server;
     Endpoint at;

@@ -21,7 +21,7 @@ muster_library(edge::io
     io/haproxy_user.cpp io/trial.cpp
   DEPENDS muster::edge::core muster::edge::certs muster::base::io prometheus-cpp::core)
 
-# What reads private keys: apart, so that nothing else has to.
+# A separate library and program, so that the daemon never reads private keys.
 find_package(OpenSSL REQUIRED)
 muster_library(edge::certs
   HEADERS io/certs/choice.hpp io/certs/fields.hpp io/certs/folders.hpp io/certs/pem.hpp io/certs/report.hpp io/certs/thumbprint.hpp

@@ -8,14 +8,14 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::string_view kMark = "\xEF\xBB\xBF";
+constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 constexpr std::string_view kAlert = "[ALERT]";
 
-void each_line(std::string_view text, const std::function<void(std::string_view)>& take) {
+void each_line(std::string_view text, const std::function<void(std::string_view)>& visit) {
   while (!text.empty()) {
-    const std::string_view one = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(one.size() + 1, text.size()));
-    take(one);
+    const std::string_view line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    visit(line);
   }
 }
 
@@ -23,12 +23,12 @@ std::string lines_of_file(const std::string& name, std::string_view text, bool w
   text = without_mark(text);
   const std::string section = name.substr(0, name.find('.'));
   std::string out = (whole_sections ? "\n# " : "  # ") + name + '\n';
-  each_line(text, [&](std::string_view one) {
-    if (one.ends_with('\r')) one.remove_suffix(1);
-    const std::string_view content = trim(one);
+  each_line(text, [&](std::string_view line) {
+    if (line.ends_with('\r')) line.remove_suffix(1);
+    const std::string_view content = trim(line);
     if (content.empty() || (!whole_sections && content == section)) return;
     if (whole_sections) {
-      out.append(one).append("\n");
+      out.append(line).append("\n");
     } else {
       out.append("  ").append(content).append("\n");
     }
@@ -52,25 +52,26 @@ Additions additions_of(const AdditionFiles& files) {
 }
 
 std::string_view without_mark(std::string_view text) noexcept {
-  if (text.starts_with(kMark)) text.remove_prefix(kMark.size());
+  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
   return text;
 }
 
 std::string without_tls(const std::string& main_text) {
   std::string out;
-  each_line(main_text, [&out](std::string_view one) {
-    const bool tls = trim(one).starts_with("bind ") && one.find(" ssl ") != std::string_view::npos;
-    if (!tls) out.append(one).append("\n");
+  each_line(main_text, [&out](std::string_view line) {
+    const bool tls =
+        trim(line).starts_with("bind ") && line.find(" ssl ") != std::string_view::npos;
+    if (!tls) out.append(line).append("\n");
   });
   return out;
 }
 
 std::string first_alert(const std::string& output) {
   std::string found;
-  each_line(output, [&found](std::string_view one) {
-    const std::size_t at = one.find(" : ");
-    if (found.empty() && one.starts_with(kAlert) && at != std::string_view::npos) {
-      found = one.substr(at + 3);
+  each_line(output, [&found](std::string_view line) {
+    const std::size_t at = line.find(" : ");
+    if (found.empty() && line.starts_with(kAlert) && at != std::string_view::npos) {
+      found = line.substr(at + 3);
     }
   });
   return found.empty() ? std::string{trim(std::string_view{output}.substr(0, output.find('\n')))}

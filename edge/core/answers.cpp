@@ -7,7 +7,7 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::size_t kMaxSlots = 10'000;  // of a backend; more is no answer to what was written
+constexpr std::size_t kMaxSlots = 10'000;  // per backend; bounds the memory for bad input
 constexpr unsigned kForcedMaintenance =
     0x01;  // of srv_admin_state, as `set server … state` sets it
 constexpr unsigned kForcedDrain = 0x08;
@@ -34,7 +34,7 @@ std::uint64_t number(std::string_view text) {
   return value;
 }
 
-/// The rows of a table by the names of its columns.
+/// Gives access to a row's cells by column name.
 class Rows {
  public:
   Rows(std::string_view heading, char by) : by_{by} {
@@ -55,19 +55,19 @@ class Rows {
 
 }  // namespace
 
-Backends read_servers(std::string_view answer) {
+Backends read_servers(std::string_view response) {
   Backends backends;
   std::optional<Rows> row;
-  while (!answer.empty()) {
-    const std::string_view line = next_line(answer);
+  while (!response.empty()) {
+    const std::string_view line = next_line(response);
     if (line.starts_with("# ")) row.emplace(line, ' ');
     if (!row || line.empty() || line.starts_with('#')) continue;
     row->take(line);
     const std::string name{(*row)["be_name"]};
     const std::string_view server = (*row)["srv_name"];
     const std::uint64_t place = server.starts_with('s') ? number(server.substr(1)) : 0;
-    const bool ours = ordinary_name(name) || is_own_name(name);
-    if (!ours || place == 0 || place > kMaxSlots) continue;
+    const bool managed = ordinary_name(name) || is_own_name(name);
+    if (!managed || place == 0 || place > kMaxSlots) continue;
     Slots& slots = backends[name];
     slots.resize(std::max(slots.size(), static_cast<std::size_t>(place)));
     Slot& slot = slots[place - 1];
@@ -80,10 +80,10 @@ Backends read_servers(std::string_view answer) {
   return backends;
 }
 
-Map read_map(std::string_view answer) {
+Map read_map(std::string_view response) {
   Map map;
-  while (!answer.empty()) {
-    const std::string_view line = next_line(answer);
+  while (!response.empty()) {
+    const std::string_view line = next_line(response);
     if (!line.starts_with("0x")) continue;
     const auto parts = cells_of(line, ' ');
     if (parts.size() == 3) map.emplace(parts[1], parts[2]);
@@ -91,10 +91,10 @@ Map read_map(std::string_view answer) {
   return map;
 }
 
-std::optional<ProcessInfo> read_info(std::string_view answer) {
+std::optional<ProcessInfo> read_info(std::string_view response) {
   ProcessInfo info;
-  while (!answer.empty()) {
-    const std::string_view line = next_line(answer);
+  while (!response.empty()) {
+    const std::string_view line = next_line(response);
     const std::size_t colon = line.find(": ");
     if (colon == std::string_view::npos) continue;
     const std::string_view name = line.substr(0, colon);
@@ -107,11 +107,11 @@ std::optional<ProcessInfo> read_info(std::string_view answer) {
   return info.pid == 0 || info.version.empty() ? std::nullopt : std::optional{info};
 }
 
-std::vector<Counts> read_counts(std::string_view answer) {
+std::vector<Counts> read_counts(std::string_view response) {
   std::vector<Counts> all;
   std::optional<Rows> row;
-  while (!answer.empty()) {
-    const std::string_view line = next_line(answer);
+  while (!response.empty()) {
+    const std::string_view line = next_line(response);
     if (line.starts_with("# ")) row.emplace(line, ',');
     if (!row || line.empty() || line.starts_with('#')) continue;
     row->take(line);
@@ -137,10 +137,10 @@ std::vector<Counts> read_counts(std::string_view answer) {
 }
 
 // "15113  master  1 [failed: 0]  0d00h00m15s  2.6.12"
-std::optional<Reloads> read_reloads(std::string_view answer) {
+std::optional<Reloads> read_reloads(std::string_view response) {
   constexpr std::string_view kFailed = "[failed: ";
-  while (!answer.empty()) {
-    const std::string_view line = next_line(answer);
+  while (!response.empty()) {
+    const std::string_view line = next_line(response);
     const std::size_t master = line.find("master");
     if (master == std::string_view::npos || line.starts_with('#')) continue;
     const std::size_t count = line.find_first_of("0123456789", master);

@@ -9,7 +9,7 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::string_view kOwn = "own_";
+constexpr std::string_view kDedicatedPrefix = "own_";
 constexpr std::size_t kDigits = 16;
 
 constexpr auto kLeast = Balance::least_connections;
@@ -28,8 +28,8 @@ constexpr std::array kKinds{
 std::string digest(std::string_view text) {
   constexpr std::string_view kHex = "0123456789abcdef";
   std::string out;
-  for (const std::uint8_t octet : sha1(text)) {
-    out.append(1, kHex[octet >> 4]).append(1, kHex[octet & 15]);
+  for (const std::uint8_t byte : sha1(text)) {
+    out.append(1, kHex[byte >> 4]).append(1, kHex[byte & 15]);
   }
   return out.substr(0, kDigits);
 }
@@ -50,7 +50,9 @@ Definition definition_of(const AppPort& port, const PortRules& rules) {
   for (const std::string* part : {&text.userlist, &text.frontend, &text.backend, &binds}) {
     all += '\n' + *part;
   }
-  return {{}, std::string{kOwn} + digest(all), rules.own.auth || !rules.own.allowed.empty()};
+  return {{},
+          std::string{kDedicatedPrefix} + digest(all),
+          rules.own.auth || !rules.own.allowed.empty()};
 }
 
 std::string backend_name(const Kind& kind, std::size_t number) {
@@ -74,7 +76,7 @@ std::optional<OrdinaryName> ordinary_name(std::string_view name) noexcept {
 }
 
 bool is_own_name(std::string_view name) noexcept {
-  return name.starts_with(kOwn) && name.size() == kOwn.size() + kDigits;
+  return name.starts_with(kDedicatedPrefix) && name.size() == kDedicatedPrefix.size() + kDigits;
 }
 
 std::string slot_name(std::size_t index) {

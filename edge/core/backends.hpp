@@ -1,11 +1,11 @@
 #pragma once
 
-// The backends of HAProxy 2.6 have their definition from the start, and so have the servers in
-// them: neither can be added safely while it runs. So there are more of both than are needed.
+// HAProxy 2.6 cannot safely add backends or servers at run time, so the configuration contains
+// spares of both.
 //
-// An ordinary app takes a spare backend of its kind, as "http_7". An app that wants what no kind
-// has gets one of its own with the next reload. It is named by what it says, "own_3f9c…": another
-// text is another backend, and whether HAProxy has it shows in the name.
+// An ordinary app takes a spare backend of its kind, such as "http_7". An app with other settings
+// gets a dedicated backend at the next reload. That backend is named after a digest of its
+// configuration ("own_3f9c…"), so the name shows whether HAProxy has the current version.
 
 #include <compare>
 #include <cstddef>
@@ -22,35 +22,35 @@
 
 namespace muster::edge {
 
-/// What ordinary backends have in common that can take each other's apps.
+/// The settings that interchangeable backends share.
 struct Kind {
   Mode mode = Mode::http;
   Balance balance = Balance::round_robin;
-  bool sticky = false;  // http alone
+  bool sticky = false;  // HTTP only
   friend auto operator<=>(const Kind&, const Kind&) = default;
 };
 
 struct Spares {
   Kind kind;
-  std::string_view name;     // what the names of its backends begin with
-  std::size_t backends = 0;  // so many are free in what HAProxy starts with
+  std::string_view name;     // prefix of the backend names
+  std::size_t backends = 0;  // number of spares after a reload
 };
-/// Every kind there is.
+/// Returns all kinds of ordinary backends.
 std::span<const Spares> all_kinds() noexcept;
 
-/// Slots of a backend that nobody has yet.
+/// The size of a spare backend.
 inline constexpr std::size_t kSpareSlots = 10;
 
-/// The definition of a backend that a port wants.
+/// The backend that an app port requires.
 struct Definition {
-  std::optional<Kind> kind;  // none: one of its own
-  std::string own;           // the name of that
+  std::optional<Kind> kind;  // unset for a dedicated backend
+  std::string own;           // name of the dedicated backend
   bool restricted = false;   // has access rules, so an ordinary backend must not serve it
   friend auto operator<=>(const Definition&, const Definition&) = default;
 };
 Definition definition_of(const AppPort&, const PortRules&);
 
-/// A short name for a text.
+/// Returns a short hexadecimal hash.
 std::string digest(std::string_view text);
 
 std::string backend_name(const Kind&, std::size_t number);
@@ -58,26 +58,25 @@ struct OrdinaryName {
   Kind kind;
   std::size_t number = 0;
 };
-/// Empty for any other name.
+/// Parses the name of an ordinary backend. Returns nothing for other names.
 std::optional<OrdinaryName> ordinary_name(std::string_view name) noexcept;
 bool is_own_name(std::string_view name) noexcept;
 
-/// A place for an instance in a backend.
+/// A server entry in a backend, which holds one instance.
 struct Slot {
-  std::optional<Endpoint> at;  // none: it has never had one
+  std::optional<Endpoint> at;  // unset if never used
   bool serves = false;
-  /// It takes no new connections, and may still have old ones. Another address would be theirs,
-  /// too.
+  /// The slot is draining. Its address must not change while it may have open connections.
   bool busy = false;
   friend auto operator<=>(const Slot&, const Slot&) = default;
 };
 using Slots = std::vector<Slot>;
-/// By name.
+/// Slots by backend name.
 using Backends = std::map<std::string, Slots>;
 
-/// The name of a slot in HAProxy: "s1" for the first.
+/// Returns the server name of a slot: "s1" for index 0.
 std::string slot_name(std::size_t index);
-/// Empty for any other name.
+/// Parses a server name. Returns nothing for other names.
 std::optional<std::size_t> slot_index(std::string_view name) noexcept;
 
 }  // namespace muster::edge

@@ -3,7 +3,7 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::size_t kMaxLine = 8'000;  // half of tune.bufsize: a longer one ends the connection
+constexpr std::size_t kMaxLine = 8'000;  // half of tune.bufsize, the limit for a command
 
 std::string escaped(std::string_view text) {
   std::string out;
@@ -28,20 +28,20 @@ void append_slot(std::string_view backend, std::size_t index, const Slot& slot, 
 
 void append_map(std::string_view file, const Map& before, const Map& after,
                 std::vector<std::string>& commands) {
-  const auto tell = [&](const char* what, const std::string& key, const std::string& value) {
+  const auto append = [&](const char* what, const std::string& key, const std::string& value) {
     commands.push_back(what + std::string{file} + ' ' + escaped(key) +
                        (value.empty() ? "" : ' ' + escaped(value)));
   };
   for (const auto& [key, value] : after) {
-    const auto had = before.find(key);
-    if (had == before.end()) {
-      tell("add map ", key, value);
-    } else if (had->second != value) {
-      tell("set map ", key, value);
+    const auto previous = before.find(key);
+    if (previous == before.end()) {
+      append("add map ", key, value);
+    } else if (previous->second != value) {
+      append("set map ", key, value);
     }
   }
   for (const auto& [key, value] : before) {
-    if (!after.contains(key)) tell("del map ", key, {});
+    if (!after.contains(key)) append("del map ", key, {});
   }
 }
 
@@ -54,10 +54,10 @@ std::vector<std::string> lines_of(std::span<const std::string> commands) {
   return lines;
 }
 
-std::string complaint_in(std::string_view answer) {
-  while (!answer.empty()) {
-    const std::string_view line = answer.substr(0, answer.find('\n'));
-    answer.remove_prefix(std::min(line.size() + 1, answer.size()));
+std::string complaint_in(std::string_view response) {
+  while (!response.empty()) {
+    const std::string_view line = response.substr(0, response.find('\n'));
+    response.remove_prefix(std::min(line.size() + 1, response.size()));
     const bool done = line.empty() || line.find(" changed from ") != std::string_view::npos ||
                       line.starts_with("no need to change") || line.starts_with("nothing changed");
     if (!done) return std::string{line};

@@ -11,22 +11,22 @@
 
 namespace muster::edge {
 
-// What HAProxy's stats socket is told. A command has no line end.
+// Builds commands for HAProxy's runtime API. Commands have no line terminator.
 
 using Map = std::map<std::string, std::string>;
 
-/// Brings a slot of `backend` to what it is now.
+/// Appends the commands that apply `slot` to a server of `backend`.
 void append_slot(std::string_view backend, std::size_t index, const Slot& slot, bool moves,
                  std::vector<std::string>& commands);
 
-/// Brings the map in `file` from one state to the other: what is new and what is another first.
+/// Appends the commands that change a map from `before` to `after`, with deletions last.
 void append_map(std::string_view file, const Map& before, const Map& after,
                 std::vector<std::string>& commands);
 
-/// Several commands on a line, each line short enough for HAProxy's buffer.
+/// Joins commands into lines that fit HAProxy's buffer.
 std::vector<std::string> lines_of(std::span<const std::string> commands);
 
-/// What in an answer to such lines says that something has not been done; empty: nothing.
-std::string complaint_in(std::string_view answer);
+/// Returns the first error in the response to such a line, or an empty string.
+std::string complaint_in(std::string_view response);
 
 }  // namespace muster::edge

@@ -9,12 +9,12 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::size_t kNobody = std::numeric_limits<std::size_t>::max();
+constexpr std::size_t kNoClaim = std::numeric_limits<std::size_t>::max();
 
-/// What all rules say together that match somewhere. Claims are numbered in their order.
+/// The combined effect of all rules that match a prefix. Claims are identified by index.
 struct Match {
-  std::size_t first = kNobody;
-  std::size_t guard = kNobody;  // the first that has AUTH
+  std::size_t first = kNoClaim;
+  std::size_t guard = kNoClaim;  // the first that has AUTH
   bool to_https = false;
 
   Match& operator|=(const Match& other) {
@@ -27,7 +27,7 @@ struct Match {
 
 using Matches = std::map<std::string, Match>;  // by prefix
 
-/// Gives each prefix what the shorter ones before it have. Those stand in front of it.
+/// Merges into each prefix the matches of its shorter prefixes, which sort before it.
 void inherit(Matches& matches) {
   std::vector<Matches::const_iterator> above;
   for (auto at = matches.begin(); at != matches.end(); ++at) {
@@ -37,13 +37,13 @@ void inherit(Matches& matches) {
   }
 }
 
-class HostTableMaker {
+class HostTableBuilder {
  public:
-  HostTableMaker(const std::string& host, const std::vector<const Claim*>& claims)
+  HostTableBuilder(const std::string& host, const std::vector<const Claim*>& claims)
       : host_{host}, claims_{claims} {
     for (std::size_t i = 0; i < claims.size(); ++i) {
       const PortRules& rules = *claims[i]->rules;
-      const Match match{i, rules.own.auth ? i : kNobody, rules.redirect_to_https};
+      const Match match{i, rules.own.auth ? i : kNoClaim, rules.redirect_to_https};
       if (rules.paths.empty()) exact_["/"] |= match;
       for (const PathPrefix& path : rules.paths) matches_of(path)[path.text] |= match;
     }
@@ -57,12 +57,12 @@ class HostTableMaker {
     out_.zones.emplace(host_ + '/', base());
     for (const auto& [path, match] : exact_) add(zone_of(path), path, match);
     add_zones();
-    for (std::size_t i = 0; i < own; ++i) note_shadow(i);
+    for (std::size_t i = 0; i < own; ++i) record_if_shadowed(i);
     return std::move(out_);
   }
 
  private:
-  /// `-i /` is all there is, like `/`.
+  /// `-i /` matches every path, like `/`.
   Matches& matches_of(const PathPrefix& path) {
     return path.any_case && path.text != "/" ? any_case_ : exact_;
   }
@@ -71,8 +71,8 @@ class HostTableMaker {
     return any_case_.empty() ? any_case_.end() : find_longest(any_case_, lower(path));
   }
 
-  /// What stands before a path outside of all zones. The bar keeps a host that has zones from being
-  /// found without a look at them.
+  /// Returns the key prefix for paths outside all zones. The `>` prevents a direct match that would
+  /// skip the zone lookup.
   std::string base() const { return any_case_.empty() ? host_ : host_ + '>'; }
   std::string inside(const std::string& zone) const { return host_ + '>' + zone + '>'; }
 
@@ -84,13 +84,13 @@ class HostTableMaker {
     }
     const Claim& first = *claims_[match.first];
     Route route{first.to, match.to_https, std::nullopt, {}};
-    if (!first.rules->own.auth && match.guard != kNobody) route.guard = claims_[match.guard]->to;
+    if (!first.rules->own.auth && match.guard != kNoClaim) route.guard = claims_[match.guard]->to;
     if (path == "/" && zone == any_case_.end()) route.root_redirect = first.rules->root_redirect;
     canaries_.attach(match.first, route);
     out_.paths.emplace(key + path, std::move(route));
   }
 
-  /// A request in a zone may match any exact path that the zone begins with, in some letter case.
+  /// A request in a zone can also match any case-sensitive path that is a prefix of the zone.
   void add_zones() {
     std::multimap<std::string, Matches::const_iterator> lowered;
     if (!any_case_.empty()) {
@@ -109,9 +109,9 @@ class HostTableMaker {
     }
   }
 
-  void note_shadow(std::size_t index) {
+  void record_if_shadowed(std::size_t index) {
     const Claim& claim = *claims_[index];
-    const auto look = [&](const PathPrefix& path) {
+    const auto check_path = [&](const PathPrefix& path) {
       Match match = matches_of(path).at(path.text);
       const bool any_case = &matches_of(path) == &any_case_;
       const auto other = any_case ? exact_.find("/") : zone_of(path.text);
@@ -119,8 +119,8 @@ class HostTableMaker {
       if (match.first == index || canaries_.find(match.first) == &claim) return;
       out_.shadowed.push_back({claim.to, claims_[match.first]->to, host_ + path.text});
     };
-    if (claim.rules->paths.empty()) look({"/", false});
-    for (const PathPrefix& path : claim.rules->paths) look(path);
+    if (claim.rules->paths.empty()) check_path({"/", false});
+    for (const PathPrefix& path : claim.rules->paths) check_path(path);
   }
 
   const std::string& host_;
@@ -135,7 +135,7 @@ class HostTableMaker {
 
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
                           std::size_t own) {
-  return HostTableMaker{host, claims}.make(own);
+  return HostTableBuilder{host, claims}.make(own);
 }
 
 }  // namespace muster::edge

@@ -9,18 +9,18 @@
 
 namespace muster::edge {
 
-/// The entries of one host in both maps, and the apps that get nothing of it.
+/// One host's entries in the zone and path maps, and its shadowed routes.
 struct HostTable {
   std::map<std::string, std::string> zones;
   std::map<std::string, Route> paths;
   std::vector<Shadowed> shadowed;
 };
 
-/// `claims` in their order: first the host's own, then those of the wildcard that covers it.
+/// `claims` is in order of precedence: the host's `own` claims, then those of its wildcard.
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
                           std::size_t own);
 
-/// The entry with the longest key that `text` begins with.
+/// Returns the entry whose key is the longest prefix of `text`.
 template <class Map>
 typename Map::const_iterator find_longest(const Map& map, std::string_view text) {
   while (true) {

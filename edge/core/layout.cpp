@@ -9,7 +9,7 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::size_t kFew = 4;  // a part of the spare ones that there should be
+constexpr std::size_t kLowSparesDivisor = 4;  // spares are low below a quarter of the target
 
 bool fits(const std::string& backend, const Definition& definition) {
   if (!definition.kind) return backend == definition.own;
@@ -31,18 +31,18 @@ class Planner {
       if (needs.at(port).definition.restricted && !is_own_name(backend)) continue;
       layout_.now.emplace(port, backend);
     }
-    for (const auto& [port, backend] : layout_.now) taken_.insert(backend);
+    for (const auto& [port, backend] : layout_.now) assigned_.insert(backend);
   }
 
   Layout plan() {
     for (const auto& [port, need] : needs_) {
-      const auto had = layout_.now.find(port);
-      if (had != layout_.now.end() && fits(had->second, need.definition)) {
-        layout_.next[port] = had->second;
+      const auto current = layout_.now.find(port);
+      if (current != layout_.now.end() && fits(current->second, need.definition)) {
+        layout_.next[port] = current->second;
       }
     }
     for (const auto& [port, need] : needs_) {
-      if (!layout_.next.contains(port)) find_place(port, need);
+      if (!layout_.next.contains(port)) assign_backend(port, need);
     }
     for (const auto& [port, backend] : layout_.next) {
       layout_.sizes[backend] = slots_for(needs_.at(port).instances, size_of(backend));
@@ -57,23 +57,24 @@ class Planner {
     return found == running_.end() ? 0 : found->second.size();
   }
 
-  /// Of the free ones of a kind the smallest that has room, or else the largest.
+  /// Returns the smallest free backend that is large enough, or else the largest.
   std::optional<std::string> free_backend(const Kind& kind, std::size_t instances) const {
     const std::string* best = nullptr;
     const std::size_t needed = slots_for(instances, 0);
-    const auto worth = [&](std::size_t size) {
+    const auto rank = [&](std::size_t size) {
       return size >= needed ? std::pair{1, -static_cast<long>(size)}
                             : std::pair{0, static_cast<long>(size)};
     };
     for (const auto& [name, slots] : running_) {
       const auto ordinary = ordinary_name(name);
-      if (!ordinary || ordinary->kind != kind || taken_.contains(name) || !is_free(slots)) continue;
-      if (best == nullptr || worth(slots.size()) > worth(size_of(*best))) best = &name;
+      if (!ordinary || ordinary->kind != kind || assigned_.contains(name) || !is_free(slots))
+        continue;
+      if (best == nullptr || rank(slots.size()) > rank(size_of(*best))) best = &name;
     }
     return best == nullptr ? std::nullopt : std::optional{*best};
   }
 
-  void find_place(const AppPort& port, const Need& need) {
+  void assign_backend(const AppPort& port, const Need& need) {
     std::optional<std::string> found;
     if (need.definition.kind) {
       found = free_backend(*need.definition.kind, need.instances);
@@ -87,37 +88,38 @@ class Planner {
       layout_.next[port] =
           need.definition.kind ? new_name(*need.definition.kind) : need.definition.own;
     }
-    taken_.insert(layout_.next[port]);
+    assigned_.insert(layout_.next[port]);
   }
 
   std::string new_name(const Kind& kind) {
     for (std::size_t& number = numbers_[kind];;) {
       std::string name = backend_name(kind, ++number);
-      if (!running_.contains(name) && !taken_.contains(name)) return name;
+      if (!running_.contains(name) && !assigned_.contains(name)) return name;
     }
   }
 
-  /// Those that run stay in the files, unless they are far too many.
+  /// Keeps the running spare backends in the files, up to twice the target.
   void keep_spares(const Spares& spares) {
-    std::size_t there = 0;
+    std::size_t spare_count = 0;
     for (const auto& [name, slots] : running_) {
       const auto ordinary = ordinary_name(name);
       if (!ordinary || ordinary->kind != spares.kind || layout_.sizes.contains(name)) continue;
-      if (!taken_.contains(name)) ++there;
-      if (there <= 2 * spares.backends) layout_.sizes[name] = slots_for(0, slots.size());
+      if (!assigned_.contains(name)) ++spare_count;
+      if (spare_count <= 2 * spares.backends) layout_.sizes[name] = slots_for(0, slots.size());
     }
-    if (!running_.empty() && there < spares.backends / kFew) layout_.short_of_spares = true;
-    for (; there < spares.backends; ++there) {
+    if (!running_.empty() && spare_count < spares.backends / kLowSparesDivisor)
+      layout_.short_of_spares = true;
+    for (; spare_count < spares.backends; ++spare_count) {
       const std::string name = new_name(spares.kind);
-      taken_.insert(name);
+      assigned_.insert(name);
       layout_.sizes[name] = kSpareSlots;
     }
   }
 
   const Backends& running_;
   const std::map<AppPort, Need>& needs_;
-  std::set<std::string> taken_;
-  std::map<Kind, std::size_t> numbers_;  // as far as names have been tried
+  std::set<std::string> assigned_;
+  std::map<Kind, std::size_t> numbers_;  // the last number used for a name
   Layout layout_;
 };
 

@@ -10,7 +10,7 @@
 
 namespace muster::edge {
 
-/// What a port of an app wants of the backend that it is given.
+/// An app port's requirements for its backend.
 struct Need {
   Definition definition;
   std::size_t instances = 0;
@@ -18,19 +18,19 @@ struct Need {
   friend auto operator<=>(const Need&, const Need&) = default;
 };
 
-/// Which app has which backend: in the HAProxy that runs, and in the files that the next one reads.
-/// They differ for those that wait for a reload.
+/// The backend of each app port in the running process (`now`) and in the files (`next`). The two
+/// differ for ports that wait for a reload.
 struct Layout {
   std::map<AppPort, std::string> now;
   std::map<AppPort, std::string> next;
   std::map<std::string, std::size_t> sizes;  // of all backends in the files, in slots
-  std::set<AppPort> waiting;                 // what they want is there only after a reload
-  /// A kind has few spare backends left.
+  std::set<AppPort> waiting;                 // ports that need a reload
+  /// At least one kind of backend has few spares left.
   bool short_of_spares = false;
 };
 
-/// `owners`: which app has which backend so far. What fits stays as it is, so the same state always
-/// gives the same layout.
+/// `owners` is the current assignment. Suitable assignments are kept, so the same state always
+/// produces the same layout.
 Layout lay_out(const Backends& running, const std::map<std::string, AppPort>& owners,
                const std::map<AppPort, Need>& needs);
 

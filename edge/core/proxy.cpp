@@ -11,31 +11,30 @@ std::vector<std::string_view> all_maps() {
   return {kZonesMap, kPathsMap, kHostsMap, kTlsHostsMap, kPortsMap, kAppsMap, kOwnersMap};
 }
 
-/// Which slots are busy is known better here: HAProxy says it only where it is asked for each.
-bool Proxy::is_as_told(const Found& found) const {
+/// Ignores Slot::busy, which HAProxy reports only when queried for each backend.
+bool Proxy::matches_known_state(const Found& found) const {
   const auto same = [](const Slot& a, const Slot& b) {
     return a.at == b.at && a.serves == b.serves;
   };
-  return found.maps == found_.maps &&
-         std::ranges::equal(found.backends, found_.backends, [&](const auto& a, const auto& b) {
+  return found.maps == state_.maps &&
+         std::ranges::equal(found.backends, state_.backends, [&](const auto& a, const auto& b) {
            return a.first == b.first && std::ranges::equal(a.second, b.second, same);
          });
 }
 
-void Proxy::take(Found found) {
-  if (is_as_told(found)) return;
-  found_ = std::move(found);
+void Proxy::adopt_haproxy_state(Found found) {
+  if (matches_known_state(found)) return;
+  state_ = std::move(found);
   owners_.clear();
-  for (const auto& [backend, text] : found_.maps[std::string{kOwnersMap}]) {
+  for (const auto& [backend, text] : state_.maps[std::string{kOwnersMap}]) {
     if (const auto port = parse_owner(text)) owners_.emplace(backend, *port);
   }
-  rearrange_ = true;
+  needs_layout_ = true;
 }
 
-/// Those with less room than a deploy takes, and those that the next app is to have.
-std::vector<std::string> Proxy::short_of_slots() const {
+std::vector<std::string> Proxy::backends_short_of_slots() const {
   std::vector<std::string> out;
-  for (const auto& [backend, slots] : found_.backends) {
+  for (const auto& [backend, slots] : state_.backends) {
     const auto busy = std::ranges::count_if(slots, &Slot::busy);
     const auto serving = std::ranges::count_if(slots, &Slot::serves);
     const auto free = std::ssize(slots) - busy - serving;
@@ -45,15 +44,15 @@ std::vector<std::string> Proxy::short_of_slots() const {
   return out;
 }
 
-void Proxy::take_idle(const std::vector<Counts>& servers) {
+void Proxy::release_idle_slots(const std::vector<Counts>& servers) {
   for (const Counts& row : servers) {
-    const auto backend = found_.backends.find(row.backend);
-    if (backend == found_.backends.end() || row.sessions > 0) continue;
+    const auto backend = state_.backends.find(row.backend);
+    if (backend == state_.backends.end() || row.sessions > 0) continue;
     const auto slot = slot_index(row.server);
     if (!slot || *slot >= backend->second.size() || !backend->second[*slot].busy) continue;
     backend->second[*slot].busy = false;
     const auto owner = owners_.find(row.backend);
-    if (owner != owners_.end()) again_.insert(owner->second);
+    if (owner != owners_.end()) ports_to_place_.insert(owner->second);
   }
 }
 
@@ -61,49 +60,49 @@ void Proxy::set_settings(MainSettings settings) {
   if (settings == settings_) return;
   settings_ = std::move(settings);
   write_all_ = send_maps_ = true;
-  for (const auto& [port, why] : std::exchange(left_out_, {})) retried_.insert(port);
+  for (const auto& [port, why] : std::exchange(excluded_, {})) ports_to_retry_.insert(port);
 }
 
 void Proxy::set_taken(std::set<Bind> taken) {
-  if (taken == taken_) return;
-  taken_ = std::move(taken);
+  if (taken == unavailable_binds_) return;
+  unavailable_binds_ = std::move(taken);
   write_all_ = true;
 }
 
-/// True: an app has lost its place.
-bool Proxy::take_refused() {
+/// Excludes the ports that HAProxy rejected. Returns true if there were any.
+bool Proxy::apply_exclusions() {
   bool any = false;
-  for (auto& [port, refused] : std::exchange(refused_, {})) {
+  for (auto& [port, refused] : std::exchange(pending_exclusions_, {})) {
     const auto need = needs_.find(port);
     if (need == needs_.end() || need->second.definition.own != refused.backend) continue;
     needs_.erase(need);
-    missing_.erase(port);
-    left_out_.insert_or_assign(port, std::move(refused));
+    unplaced_instances_.erase(port);
+    excluded_.insert_or_assign(port, std::move(refused));
     any = true;
   }
   return any;
 }
 
-bool Proxy::is_left_out(const AppPort& port, const Definition& wanted) {
-  const auto known = left_out_.find(port);
-  if (known == left_out_.end()) return false;
+bool Proxy::is_excluded(const AppPort& port, const Definition& wanted) {
+  const auto known = excluded_.find(port);
+  if (known == excluded_.end()) return false;
   if (known->second.backend == wanted.own) return true;
-  left_out_.erase(known);
+  excluded_.erase(known);
   return false;
 }
 
-/// True: it needs another backend than it has. One that only needs another size gets it from its
-/// own file: no other app has to do with that.
-bool Proxy::note_need(const Apps& apps, const AppPort& port) {
+/// Returns true if the port needs a different backend. A change of size alone affects only the
+/// port's own backend, and needs no new layout.
+bool Proxy::update_need(const Apps& apps, const AppPort& port) {
   const auto served = apps.ports().find(port);
   if (served == apps.ports().end()) {
-    missing_.erase(port);
-    left_out_.erase(port);
+    unplaced_instances_.erase(port);
+    excluded_.erase(port);
     return needs_.erase(port) > 0;
   }
   const PortRules& rules = served->second.rules;
   const Need need{definition_of(port, rules), served->second.serving.size(), rules.hsts};
-  if (is_left_out(port, need.definition)) return false;
+  if (is_excluded(port, need.definition)) return false;
   const auto [known, fresh] = needs_.try_emplace(port, need);
   if (known->second.hsts != need.hsts) send_maps_ = true;
   if (fresh || known->second.definition != need.definition) {
@@ -112,8 +111,8 @@ bool Proxy::note_need(const Apps& apps, const AppPort& port) {
   }
   known->second = need;
   const std::string& backend = layout_.next.at(port);
-  const auto running = found_.backends.find(backend);
-  const std::size_t size = running == found_.backends.end() ? 0 : running->second.size();
+  const auto running = state_.backends.find(backend);
+  const std::size_t size = running == state_.backends.end() ? 0 : running->second.size();
   layout_.sizes[backend] = slots_for(need.instances, size);
   return false;
 }
@@ -121,21 +120,20 @@ bool Proxy::note_need(const Apps& apps, const AppPort& port) {
 void Proxy::place_port(const Apps& apps, const AppPort& port, std::vector<std::string>& commands) {
   const auto place = layout_.now.find(port);
   if (place == layout_.now.end()) return;
-  Slots& slots = found_.backends[place->second];
+  Slots& slots = state_.backends[place->second];
   const SlotPlan plan = edge::place(apps.ports().at(port).serving, slots);
   for (const auto& [slot, moves] : plan.changes) {
     append_slot(place->second, slot, slots[slot], moves, commands);
   }
   if (plan.missing == 0) {
-    missing_.erase(port);
+    unplaced_instances_.erase(port);
   } else {
-    missing_[port] = plan.missing;
+    unplaced_instances_[port] = plan.missing;
   }
 }
 
-/// Backends that nobody has any more.
-void Proxy::end_others(std::vector<std::string>& commands) {
-  for (auto& [backend, slots] : found_.backends) {
+void Proxy::drain_unassigned_backends(std::vector<std::string>& commands) {
+  for (auto& [backend, slots] : state_.backends) {
     if (owners_.contains(backend)) continue;
     for (const auto& [slot, moves] : edge::place({}, slots).changes) {
       append_slot(backend, slot, slots[slot], moves, commands);
@@ -145,21 +143,21 @@ void Proxy::end_others(std::vector<std::string>& commands) {
 
 std::vector<std::string> Proxy::steer(Apps& apps, bool keep_ports) {
   std::set<AppPort> changed = apps.take_changed();
-  changed.merge(std::exchange(retried_, {}));
-  bool rearrange = std::exchange(rearrange_, false);
-  rearrange = take_refused() || rearrange;
-  for (const AppPort& port : changed) rearrange = note_need(apps, port) || rearrange;
-  unwritten_.insert(changed.begin(), changed.end());
-  changed.merge(std::exchange(again_, {}));
+  changed.merge(std::exchange(ports_to_retry_, {}));
+  bool rearrange = std::exchange(needs_layout_, false);
+  rearrange = apply_exclusions() || rearrange;
+  for (const AppPort& port : changed) rearrange = update_need(apps, port) || rearrange;
+  dirty_ports_.insert(changed.begin(), changed.end());
+  changed.merge(std::exchange(ports_to_place_, {}));
   bool routes = !apps.routes().take_changes().empty();
   routes = std::exchange(keep_ports_, keep_ports) != keep_ports || rearrange || routes;
   routes = std::exchange(send_maps_, false) || routes;
   std::vector<std::string> commands;
   if (rearrange) {
-    layout_ = lay_out(found_.backends, owners_, needs_);
+    layout_ = lay_out(state_.backends, owners_, needs_);
     owners_.clear();
     for (const auto& [port, backend] : layout_.now) owners_.emplace(backend, port);
-    new_owners_ = true;
+    owners_changed_ = true;
     for (const auto& [port, need] : needs_) place_port(apps, port, commands);
     write_all_ = true;
   } else {
@@ -168,11 +166,11 @@ std::vector<std::string> Proxy::steer(Apps& apps, bool keep_ports) {
     }
   }
   if (routes) {
-    find_binds(apps);
+    assign_binds(apps);
     send_maps(apps, commands);
     write_maps_ = true;
   }
-  if (rearrange) end_others(commands);
+  if (rearrange) drain_unassigned_backends(commands);
   return commands;
 }
 
@@ -180,20 +178,21 @@ void Proxy::send_maps(const Apps& apps, std::vector<std::string>& commands) {
   auto maps = maps_of(apps, layout_.now);
   for (const std::string_view name : all_maps()) {
     const std::string file = settings_.folder + '/' + std::string{name};
-    const auto known = found_.maps.find(name);
-    if (known == found_.maps.end()) {  // it runs with the configuration of an older muster
+    const auto known = state_.maps.find(name);
+    if (known == state_.maps.end()) {  // HAProxy runs an older release's configuration
       maps.erase(std::string{name});
     } else {
       append_map(file, known->second, maps[std::string{name}], commands);
     }
   }
-  found_.maps = std::move(maps);
+  state_.maps = std::move(maps);
 }
 
 std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
                                                        const Assignment& places) const {
   std::map<std::string, Map, std::less<>> maps;
-  // HAProxy refuses them, or has to be started anew for them. Until then others get their requests.
+  // These ports are excluded or wait for a reload. Meanwhile, the next matching app gets their
+  // requests.
   std::set<AppPort> absent;
   for (const auto& [port, served] : apps.ports()) {
     if (!places.contains(port)) absent.insert(absent.end(), port);
@@ -226,7 +225,7 @@ std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
     const bool known = served != apps.ports().end();
     owners.emplace(backend, owner_text(port, known && served->second.rules.hsts));
     if (!known || served->second.rules.mode != Mode::http) continue;
-    // Of an app's ports that speak http the one with the lowest service port stands for it.
+    // The app ID routes to the app's HTTP port with the lowest service port.
     const std::string id = app_key(port.app);
     const auto [first, fresh] = lowest.try_emplace(id, served->second.rules.port);
     if (!fresh && served->second.rules.port >= first->second) continue;
@@ -234,8 +233,8 @@ std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
     ids[id] = backend;
   }
   if (!keep_ports_) return maps;
-  const auto before = found_.maps.find(kPortsMap);
-  if (before == found_.maps.end()) return maps;
+  const auto before = state_.maps.find(kPortsMap);
+  if (before == state_.maps.end()) return maps;
   for (const auto& [port, backend] : before->second) {
     if (owners.contains(backend)) ports.emplace(port, backend);
   }

@@ -1,8 +1,8 @@
 #pragma once
 
-// What one HAProxy has, what it should have, and the way from one to the other: commands for the
-// one that runs, and files for the next one. Both follow from the same layout, so that a reload
-// changes nothing but what waits for it.
+// Reconciles one HAProxy with the desired state. It produces runtime API commands for the running
+// process and configuration files for the next one. Both derive from the same layout, so a reload
+// applies only the changes that were waiting for it.
 
 #include <cstddef>
 #include <map>
@@ -21,17 +21,17 @@
 
 namespace muster::edge {
 
-/// What a HAProxy has, as it says itself, or as the files say that it will start with.
+/// HAProxy's state, as reported by its stats socket or described by its configuration files.
 struct Found {
   Backends backends;
-  std::map<std::string, Map, std::less<>> maps;  // by kZonesMap and the others
+  std::map<std::string, Map, std::less<>> maps;  // by file name
 };
-/// The maps that muster keeps.
+/// Returns the file names of all maps that muster maintains.
 std::vector<std::string_view> all_maps();
 
-/// Files that are to be written, by their paths in the folder.
+/// Pending writes, by path relative to the configuration directory.
 struct Files {
-  bool all = false;  // those that are not named are to go
+  bool all = false;  // the set is complete, so other backends are to be removed
   std::map<std::string, std::string> texts;
 };
 
@@ -39,88 +39,88 @@ class Proxy {
  public:
   explicit Proxy(MainSettings settings) : settings_{std::move(settings)} {}
 
-  /// In the place of all that was known. What is as it was told costs a comparison.
-  void take(Found found);
-  /// Backends that may need slots whose last connections have ended.
-  std::vector<std::string> short_of_slots() const;
-  /// Those can be used again. `servers` are of any backends.
-  void take_idle(const std::vector<Counts>& servers);
+  /// Replaces the known state. An unchanged state costs only a comparison.
+  void adopt_haproxy_state(Found found);
+  /// Returns the backends that have draining slots and are either unassigned or too full for a
+  /// rolling deployment.
+  std::vector<std::string> backends_short_of_slots() const;
+  /// Frees the draining slots that have no connections left. `servers` may span several backends.
+  void release_idle_slots(const std::vector<Counts>& servers);
   void set_settings(MainSettings settings);
   const MainSettings& settings() const noexcept { return settings_; }
-  /// Of wanted_binds() what other programs have.
+  /// Sets the subset of wanted_binds() that HAProxy cannot open.
   void set_taken(std::set<Bind> taken);
 
-  /// What brings HAProxy to what `apps` says; it counts as done. `keep_ports`: Marathon has yet to
-  /// say which service ports there are, and so none is taken out.
+  /// Returns the commands that bring HAProxy in line with `apps`, and assumes that they succeed.
+  /// With `keep_ports`, no service port is removed, because Marathon has not reported them yet.
   std::vector<std::string> steer(Apps& apps, bool keep_ports);
-  /// What differs from what was asked for last. Right after steer(), with the same `apps`.
+  /// Returns the files that changed since the last call. Call it directly after steer().
   Files take_files(const Apps& apps);
-  /// What was taken last has not been written: all of it is to be taken again.
-  void write_again() { write_all_ = true; }
+  /// Makes the next take_files() return all files.
+  void mark_all_dirty() { write_all_ = true; }
 
-  /// The sections that apps have of their own. Like take_files(), right after steer().
+  /// Returns the dedicated sections of all apps. Call it directly after steer().
   std::vector<OwnPart> own_parts(const Apps& apps) const;
-  /// From the next steer() on nobody serves these, until their apps or the settings want something
-  /// else.
-  void leave_out(std::map<AppPort, LeftOut> refused) { refused_ = std::move(refused); }
-  const std::map<AppPort, LeftOut>& left_out() const noexcept { return left_out_; }
+  /// Excludes these ports from the next steer() until their labels or the settings change.
+  void leave_out(std::map<AppPort, LeftOut> refused) { pending_exclusions_ = std::move(refused); }
+  const std::map<AppPort, LeftOut>& left_out() const noexcept { return excluded_; }
 
-  /// Why the next HAProxy is needed, in a word; empty: it is not. `mark`: mark_of() the text that
-  /// the running one was started with.
+  /// Returns a one-word reason for a reload, or an empty string if none is needed. `mark` is the
+  /// configuration digest of the running process.
   std::string_view reload_reason(std::string_view mark) const;
-  /// Spare backends are nearly used up: a reload in a quiet hour makes more.
+  /// Returns true if few spare backends remain. A reload at night adds more.
   bool short_of_spares() const noexcept { return layout_.short_of_spares; }
-  /// Backends where an instance waits for a slot whose connections end.
-  std::vector<std::string> crowded() const;
+  /// Returns the backends in which an instance waits for a slot to drain.
+  std::vector<std::string> backends_waiting_for_slots() const;
 
   struct Place {
-    std::string backend;      // empty: none yet
+    std::string backend;      // empty if unassigned
     bool waiting = false;     // for a reload
     std::size_t missing = 0;  // instances without a slot
   };
   Place place_of(const AppPort& port) const;
-  const Backends& backends() const noexcept { return found_.backends; }
-  /// By backend.
+  const Backends& backends() const noexcept { return state_.backends; }
+  /// Returns the app port that each backend is assigned to.
   const std::map<std::string, AppPort>& owners() const noexcept { return owners_; }
-  /// Whether owners() may have changed since the last call.
-  bool take_new_owners() { return std::exchange(new_owners_, false); }
-  /// What is to be opened. Since the last steer().
-  const std::set<Bind>& wanted_binds() const noexcept { return wanted_; }
+  /// Returns true if owners() may have changed since the last call.
+  bool consume_owners_changed() { return std::exchange(owners_changed_, false); }
+  /// Returns the listeners that were requested as of the last steer().
+  const std::set<Bind>& wanted_binds() const noexcept { return wanted_binds_; }
 
  private:
   using Assignment = std::map<AppPort, std::string>;
 
-  bool note_need(const Apps& apps, const AppPort& port);
-  bool is_left_out(const AppPort& port, const Definition& wanted);
-  bool take_refused();
-  bool is_as_told(const Found& found) const;
-  void find_binds(const Apps& apps);
+  bool update_need(const Apps& apps, const AppPort& port);
+  bool is_excluded(const AppPort& port, const Definition& wanted);
+  bool apply_exclusions();
+  bool matches_known_state(const Found& found) const;
+  void assign_binds(const Apps& apps);
   ServicePorts service_ports(const Apps& apps) const;
   bool opens_own_port(const AppPort& port, const PortRules& rules) const;
   void place_port(const Apps& apps, const AppPort& port, std::vector<std::string>& commands);
-  void end_others(std::vector<std::string>& commands);
+  void drain_unassigned_backends(std::vector<std::string>& commands);
   std::map<std::string, Map, std::less<>> maps_of(const Apps& apps, const Assignment& places) const;
   void send_maps(const Apps& apps, std::vector<std::string>& commands);
   std::string backend_file(const Apps& apps, const std::string& backend, const AppPort* port) const;
   std::string main_file(const Apps& apps) const;
 
   MainSettings settings_;
-  std::map<Bind, AppPort> binds_;  // who has which, of those that want it
-  std::set<Bind> wanted_;
-  std::set<Bind> taken_;
-  Found found_;
+  std::map<Bind, AppPort> bind_owners_;  // the winning app port of each listener
+  std::set<Bind> wanted_binds_;
+  std::set<Bind> unavailable_binds_;
+  Found state_;
   std::map<std::string, AppPort> owners_;
   std::map<AppPort, Need> needs_;
-  std::map<AppPort, std::size_t> missing_;
-  std::map<AppPort, LeftOut> refused_;  // since the last steer()
-  std::map<AppPort, LeftOut> left_out_;
-  std::set<AppPort> retried_;
+  std::map<AppPort, std::size_t> unplaced_instances_;
+  std::map<AppPort, LeftOut> pending_exclusions_;  // since the last steer()
+  std::map<AppPort, LeftOut> excluded_;
+  std::set<AppPort> ports_to_retry_;
   Layout layout_;
-  std::string mark_;  // of the main file
-  std::set<AppPort> again_;
-  std::set<AppPort> unwritten_;
-  bool rearrange_ = true;
-  bool new_owners_ = true;
+  std::string config_digest_;  // of the main file
+  std::set<AppPort> ports_to_place_;
+  std::set<AppPort> dirty_ports_;
+  bool needs_layout_ = true;
+  bool owners_changed_ = true;
   bool keep_ports_ = false;
   bool send_maps_ = false;
   bool write_maps_ = true;

@@ -1,4 +1,4 @@
-// What the next HAProxy starts with.
+// Generates the files that the next HAProxy process reads.
 
 #include <algorithm>
 #include <utility>
@@ -8,39 +8,38 @@
 
 namespace muster::edge {
 
-/// An app that has no instance for a moment keeps its port: another reload would not be worth it.
-/// Two that listen at one place would share its connections, so the first in the order of apps has
-/// it.
-void Proxy::find_binds(const Apps& apps) {
-  binds_.clear();
-  wanted_.clear();
+/// An app keeps its service port while it has no healthy instance, which avoids a reload. Listeners
+/// on the same address would share connections, so the first app by name wins.
+void Proxy::assign_binds(const Apps& apps) {
+  bind_owners_.clear();
+  wanted_binds_.clear();
   for (const auto& [port, served] : apps.ports()) {
     const auto number = served.rules.port;
-    if (!number || settings_.has(*number) || left_out_.contains(port)) continue;
+    if (!number || settings_.has(*number) || excluded_.contains(port)) continue;
     const Bind bind{*number, served.rules.own.bind_address};
-    binds_.emplace(bind, port);
-    if (!settings_.ports.contains(*number)) wanted_.insert(bind);
+    bind_owners_.emplace(bind, port);
+    if (!settings_.ports.contains(*number)) wanted_binds_.insert(bind);
   }
   for (std::size_t number = settings_.ports.first; number <= settings_.ports.last; ++number) {
-    if (const auto port = Port::from(number)) wanted_.insert({*port, {}});
+    if (const auto port = Port::from(number)) wanted_binds_.insert({*port, {}});
   }
   const std::uint16_t https = settings_.crt_list.empty() ? 0 : settings_.https;
   for (const std::uint16_t number : {settings_.http, https, settings_.app_ids}) {
-    if (const auto port = Port::from(number)) wanted_.insert({*port, {}});
+    if (const auto port = Port::from(number)) wanted_binds_.insert({*port, {}});
   }
 }
 
 ServicePorts Proxy::service_ports(const Apps& apps) const {
-  ServicePorts out{{}, {}, taken_};
-  for (const auto& [bind, port] : binds_) {
+  ServicePorts out{{}, {}, unavailable_binds_};
+  for (const auto& [bind, port] : bind_owners_) {
     const auto served = apps.ports().find(port);
-    if (served == apps.ports().end() || taken_.contains(bind) || bind.address) continue;
+    if (served == apps.ports().end() || unavailable_binds_.contains(bind) || bind.address) continue;
     const bool in_range = settings_.ports.contains(bind.port);
     const bool own = served->second.rules.own.has_own_bind();
     if (own && in_range) out.apart.insert(bind.port);
     if (!own && !in_range) out.more.insert(bind.port);
   }
-  for (const Bind& bind : taken_) {
+  for (const Bind& bind : unavailable_binds_) {
     if (!bind.address && settings_.ports.contains(bind.port)) out.apart.insert(bind.port);
   }
   return out;
@@ -49,8 +48,8 @@ ServicePorts Proxy::service_ports(const Apps& apps) const {
 bool Proxy::opens_own_port(const AppPort& port, const PortRules& rules) const {
   if (!rules.port) return false;
   const Bind bind{*rules.port, rules.own.bind_address};
-  const auto first = binds_.find(bind);
-  return first != binds_.end() && first->second == port && !taken_.contains(bind);
+  const auto first = bind_owners_.find(bind);
+  return first != bind_owners_.end() && first->second == port && !unavailable_binds_.contains(bind);
 }
 
 std::string Proxy::main_file(const Apps& apps) const {
@@ -98,19 +97,19 @@ Files Proxy::take_files(const Apps& apps) {
       put_backend(backend, owner == owners.end() ? nullptr : owner->second);
     }
   } else {
-    for (const AppPort& port : unwritten_) {
+    for (const AppPort& port : dirty_ports_) {
       const auto place = layout_.next.find(port);
       if (place != layout_.next.end()) put_backend(place->second, &port);
     }
   }
-  unwritten_.clear();
+  dirty_ports_.clear();
   if (std::exchange(write_maps_, false) || files.all) {
     for (const auto& [name, map] : maps_of(apps, layout_.next)) {
       files.texts.emplace(name, map_text(map));
     }
     std::string& main = files.texts[std::string{kMainFile}];
     main = main_file(apps);
-    mark_ = mark_of(main);
+    config_digest_ = mark_of(main);
   }
   return files;
 }
@@ -118,16 +117,16 @@ Files Proxy::take_files(const Apps& apps) {
 std::string_view Proxy::reload_reason(std::string_view mark) const {
   const auto serves = [this](const AppPort& port) { return needs_.at(port).instances > 0; };
   if (std::ranges::any_of(layout_.waiting, serves)) return "apps";
-  if (!mark_.empty() && mark != mark_) return "settings";
-  if (!missing_.empty()) return "slots";
+  if (!config_digest_.empty() && mark != config_digest_) return "settings";
+  if (!unplaced_instances_.empty()) return "slots";
   return {};
 }
 
-std::vector<std::string> Proxy::crowded() const {
+std::vector<std::string> Proxy::backends_waiting_for_slots() const {
   std::vector<std::string> out;
-  for (const auto& [port, missing] : missing_) {
+  for (const auto& [port, missing] : unplaced_instances_) {
     const std::string& backend = layout_.now.at(port);
-    const Slots& slots = found_.backends.at(backend);
+    const Slots& slots = state_.backends.at(backend);
     if (std::ranges::any_of(slots, &Slot::busy)) out.push_back(backend);
   }
   return out;
@@ -135,9 +134,9 @@ std::vector<std::string> Proxy::crowded() const {
 
 Proxy::Place Proxy::place_of(const AppPort& port) const {
   const auto now = layout_.now.find(port);
-  const auto missing = missing_.find(port);
+  const auto missing = unplaced_instances_.find(port);
   return {now == layout_.now.end() ? std::string{} : now->second, layout_.waiting.contains(port),
-          missing == missing_.end() ? 0 : missing->second};
+          missing == unplaced_instances_.end() ? 0 : missing->second};
 }
 
 }  // namespace muster::edge

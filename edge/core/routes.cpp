@@ -10,18 +10,19 @@
 namespace muster::edge {
 namespace {
 
-/// `*.example.org` for `www.example.org`; empty: no wildcard covers it.
+/// Returns `*.example.org` for `www.example.org`, or an empty string if no wildcard can match.
 std::string wildcard_of(std::string_view host) {
   const std::size_t dot = host.find('.');
   if (dot == std::string_view::npos || host.starts_with('*')) return {};
   return '*' + std::string{host.substr(dot)};
 }
 
-/// Takes what begins with `beginning` out of `all`, unless it is in `fresh` again.
+/// Updates the entries of `all` that start with `prefix` from `fresh`, and removes those that
+/// `fresh` does not contain. Consumes the matched entries of `fresh`.
 template <class Value>
-void renew(std::map<std::string, Value>& all, const std::string& beginning,
-           std::map<std::string, Value>& fresh, std::set<std::string>& changed) {
-  for (auto at = all.lower_bound(beginning); at != all.end() && at->first.starts_with(beginning);) {
+void update_prefix(std::map<std::string, Value>& all, const std::string& prefix,
+                   std::map<std::string, Value>& fresh, std::set<std::string>& changed) {
+  for (auto at = all.lower_bound(prefix); at != all.end() && at->first.starts_with(prefix);) {
     const auto now = fresh.find(at->first);
     if (now == fresh.end()) {
       changed.insert(at->first);
@@ -37,12 +38,12 @@ void renew(std::map<std::string, Value>& all, const std::string& beginning,
   }
 }
 
-/// Puts `fresh` where the entries of `host` were.
+/// Replaces the entries of `host` with `fresh`.
 template <class Value>
 void replace(std::map<std::string, Value>& all, const std::string& host,
              std::map<std::string, Value> fresh, std::set<std::string>& changed) {
-  renew(all, host + '/', fresh, changed);
-  renew(all, host + '>', fresh, changed);
+  update_prefix(all, host + '/', fresh, changed);
+  update_prefix(all, host + '>', fresh, changed);
   for (const auto& entry : fresh) changed.insert(entry.first);
   all.merge(fresh);
 }
@@ -100,7 +101,7 @@ void Routes::put(std::string app, std::vector<PortRules> ports) {
   for (const Bind& bind : binds) rebuild(bind);
 }
 
-/// A wildcard's rules count for the hosts that it covers, too.
+/// Adds the hosts that the wildcards among `hosts` match, because they inherit rules.
 void Routes::add_covered(std::set<std::string>& hosts) const {
   if (std::ranges::none_of(hosts, [](const auto& host) { return host.starts_with('*'); })) return;
   for (const auto& entry : hosts_) {
@@ -146,7 +147,7 @@ Routes::Tables Routes::without(const std::set<AppPort>& absent) const {
   }
   add_covered(hosts);
   Tables out = tables_;
-  std::set<std::string> changed;  // nobody asks
+  std::set<std::string> changed;  // unused
   for (const std::string& host : hosts) {
     HostTable table = table_of(host, absent);
     replace(out.zones, host, std::move(table.zones), changed);

@@ -1,23 +1,22 @@
 #pragma once
 
-// Which app gets a request: marathon-lb's rules as maps that HAProxy looks up.
+// Selects the app for a request: compiles marathon-lb's rules into HAProxy maps.
 //
-// marathon-lb writes a rule for each port that has hosts, and the first one that matches wins:
-// larger weights first, then by name of the app, then by service port. HAProxy's map_beg finds the
-// longest prefix instead. So each prefix that any rule of a host names gets an entry, which says
-// what the first of all rules does that match there.
+// marathon-lb writes one rule for each port with hosts, and the first match wins: by descending
+// weight, then app name, then service port. HAProxy's map_beg finds the longest prefix instead.
+// Therefore each prefix in any rule of a host gets an entry with the first rule that matches it.
 //
-// Paths of any letter case cannot stand in one map with others. They divide a host into zones: the
-// map of zones is asked in lower case, and says what stands before the path in the map of paths.
+// Case-insensitive paths cannot share a map with case-sensitive ones, so they divide a host into
+// zones. The zone map is looked up in lowercase and returns the key prefix for the path map.
 //
 //   zones   www.example.org/      → www.example.org>
 //           www.example.org/api   → www.example.org>/api>       a rule has `-i /api`
 //   paths   www.example.org>/     → /shop/web, port 0
 //           www.example.org>/api>/ → /shop/api, port 0
 //
-// A host without them has neither a bar in its keys nor a need for the first map: see find_lines().
+// A host without such paths has no `>` in its keys and skips the zone map; see find_lines().
 //
-// A change costs the hosts of the app that it is about, and nothing of others.
+// A change rebuilds only the hosts of the affected app.
 
 #include <compare>
 #include <cstddef>
@@ -35,7 +34,7 @@
 
 namespace muster::edge {
 
-/// What has a backend in HAProxy: port {n} of an app, or of a deployment group.
+/// The owner of an HAProxy backend: port {n} of an app or deployment group.
 struct AppPort {
   std::string app;  // AppRules::name
   std::size_t index = 0;
@@ -51,24 +50,24 @@ struct Canary {
 
 struct Route {
   AppPort to;
-  /// Asked by plain http it answers with https. Any rule that matches can say so, as marathon-lb
-  /// has it, and not the one alone that gets the request.
+  /// Redirects HTTP to HTTPS. As in marathon-lb, any matching rule can enable this, not only the
+  /// winning one.
   bool to_https = false;
-  /// The same with passwords: where `to` has no AUTH, that of the first rule which has one.
+  /// If `to` has no AUTH, the first matching rule that has one.
   std::optional<AppPort> guard;
-  std::string root_redirect;  // where exactly "/" leads instead; empty: nowhere else
+  std::string root_redirect;  // redirect target for exactly "/", or empty
   std::optional<Canary> canary = {};
   friend auto operator<=>(const Route&, const Route&) = default;
 };
 
-/// Where a service port listens.
+/// The listen address of a service port.
 struct Bind {
   Port port;
-  std::optional<IpAddress> address;  // none: all
+  std::optional<IpAddress> address;  // if unset, all of the edge node's addresses
   friend auto operator<=>(const Bind&, const Bind&) = default;
 };
 
-/// An app that gets no request of what it wants, as another comes before it.
+/// A route that receives no requests because another app takes precedence.
 struct Shadowed {
   AppPort loser;
   AppPort winner;
@@ -76,7 +75,7 @@ struct Shadowed {
   friend auto operator<=>(const Shadowed&, const Shadowed&) = default;
 };
 
-/// What port {n} of an app wants of a host. Sorted as marathon-lb has its rules.
+/// An app port's rule for one host. Claims sort in marathon-lb's rule order.
 struct Claim {
   AppPort to;
   const PortRules* rules;
@@ -87,34 +86,34 @@ struct HostTable;
 
 class Routes {
  public:
-  /// Keys whose entry is new, another, or gone.
+  /// The keys that were added, changed or removed.
   struct Changes {
     std::set<std::string> zones;
     std::set<std::string> paths;
     std::set<Bind> ports;
     bool empty() const noexcept { return zones.empty() && paths.empty() && ports.empty(); }
   };
-  /// What HAProxy's maps are made of.
+  /// The source data of HAProxy's maps.
   struct Tables {
     std::map<std::string, std::string> zones;
     std::map<std::string, Route> paths;
     std::map<Bind, AppPort> ports;
   };
 
-  /// In the place of what the app had. Equal rules cost a comparison.
+  /// Replaces the app's rules. Unchanged rules cost only a comparison.
   void set(const AppRules&);
   void erase(std::string_view app);
 
   const Tables& tables() const noexcept { return tables_; }
-  /// As if `absent` wanted nothing: other apps get what it would have got.
+  /// Returns the tables without the rules of `absent`, so the next matching rules apply.
   Tables without(const std::set<AppPort>& absent) const;
   const std::map<std::string, std::string>& zones() const noexcept { return tables_.zones; }
   const std::map<std::string, Route>& paths() const noexcept { return tables_.paths; }
   const std::map<Bind, AppPort>& ports() const noexcept { return tables_.ports; }
-  /// Since the last call.
+  /// Returns the changes since the last call.
   Changes take_changes() { return std::exchange(changes_, {}); }
 
-  /// What a request gets; null: no rule matches. `host` may have a port behind it.
+  /// Returns the route for a request, or null if no rule matches. `host` may include a port.
   const Route* find(std::string_view host, std::string_view path) const;
   std::vector<Shadowed> shadowed() const;
 
@@ -130,7 +129,7 @@ class Routes {
   void rebuild(const std::string& host);
   void rebuild(const Bind&);
 
-  // The claims point into this one.
+  // Owns the rules that the claims point to.
   std::map<std::string, std::vector<PortRules>, std::less<>> apps_;
   std::map<std::string, Host, std::less<>> hosts_;
   std::map<Bind, std::set<AppPort>> binds_;

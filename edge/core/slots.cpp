@@ -5,23 +5,24 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::size_t kFarTooMany = 4;  // times what is needed
+constexpr std::size_t kMaxOversize = 4;  // a multiple of the required size
 
 }  // namespace
 
 SlotPlan place(const std::set<Endpoint>& wanted, Slots& slots) {
   SlotPlan plan;
-  std::set<Endpoint> left = wanted;
-  std::vector<std::size_t> ending;
+  std::set<Endpoint> unplaced = wanted;
+  std::vector<std::size_t> draining;
   std::vector<std::size_t> unused;
   std::vector<std::size_t> idle;
   for (std::size_t i = 0; i < slots.size(); ++i) {
-    if (slots[i].serves && (!slots[i].at || left.erase(*slots[i].at) == 0)) ending.push_back(i);
+    if (slots[i].serves && (!slots[i].at || unplaced.erase(*slots[i].at) == 0))
+      draining.push_back(i);
   }
   for (std::size_t i = 0; i < slots.size(); ++i) {
     Slot& slot = slots[i];
     if (slot.serves) continue;
-    if (slot.at && left.erase(*slot.at) > 0) {
+    if (slot.at && unplaced.erase(*slot.at) > 0) {
       slot.serves = true;
       slot.busy = false;
       plan.changes.push_back({i, false});
@@ -31,13 +32,13 @@ SlotPlan place(const std::set<Endpoint>& wanted, Slots& slots) {
   }
   unused.insert(unused.end(), idle.begin(), idle.end());
   std::size_t next = 0;
-  for (const Endpoint& at : left) {
+  for (const Endpoint& at : unplaced) {
     if (next == unused.size()) break;
     slots[unused[next]] = {at, true, false};
     plan.changes.push_back({unused[next++], true});
   }
-  plan.missing = left.size() - next;
-  for (const std::size_t i : ending) {
+  plan.missing = unplaced.size() - next;
+  for (const std::size_t i : draining) {
     slots[i].serves = false;
     slots[i].busy = true;
     plan.changes.push_back({i, false});
@@ -47,7 +48,7 @@ SlotPlan place(const std::set<Endpoint>& wanted, Slots& slots) {
 
 std::size_t slots_for(std::size_t instances, std::size_t now) noexcept {
   const std::size_t needed = std::max(kSpareSlots, 2 * instances + 2);
-  return now >= needed && now <= kFarTooMany * needed ? now : needed;
+  return now >= needed && now <= kMaxOversize * needed ? now : needed;
 }
 
 }  // namespace muster::edge

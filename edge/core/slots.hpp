@@ -9,24 +9,24 @@
 
 namespace muster::edge {
 
-/// One change of a slot. Those that begin to serve come before those that end.
+/// A change to one slot. Activations are ordered before deactivations.
 struct SlotChange {
   std::size_t slot = 0;
-  bool moves = false;  // it gets an address first
+  bool moves = false;  // the slot needs a new address first
   friend auto operator<=>(const SlotChange&, const SlotChange&) = default;
 };
 
 struct SlotPlan {
-  std::vector<SlotChange> changes;  // to what `slots` has of each then
-  std::size_t missing = 0;          // instances that have found no slot
+  std::vector<SlotChange> changes;  // the new values are in `slots`
+  std::size_t missing = 0;          // instances without a slot
 };
 
-/// Puts `wanted` into `slots`. An instance that has a slot keeps it, and one that comes back gets
-/// its old one. Others take one that was never used, or whose last connection has ended.
+/// Assigns `wanted` to `slots`. An instance keeps its slot, and a returning instance gets its
+/// previous slot. New instances take unused or fully drained slots.
 SlotPlan place(const std::set<Endpoint>& wanted, Slots& slots);
 
-/// Slots for so many instances: a deploy runs old and new ones side by side. `now`: as it has been.
-/// That stays while it is enough, and not far too many.
+/// Returns a backend size that fits old and new instances during a deployment. Keeps the current
+/// size, `now`, unless it is too small or far too large.
 std::size_t slots_for(std::size_t instances, std::size_t now) noexcept;
 
 }  // namespace muster::edge

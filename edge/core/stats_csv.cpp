@@ -12,7 +12,7 @@ std::string with_underscores(std::string_view text) {
   return out;
 }
 
-/// The one of `backend` that HAProxy calls `server`; empty: nobody is there.
+/// Returns marathon-lb's name for a server, or an empty string if the slot is empty.
 std::string server_name(const Slots& slots, std::string_view server) {
   for (std::size_t i = 0; i < slots.size(); ++i) {
     if (slot_name(i) != server) continue;
@@ -30,12 +30,12 @@ std::string marathon_lb_name(std::string_view app, std::size_t port) {
   return with_underscores(app) + '_' + std::to_string(port);
 }
 
-std::string stats_csv(std::string_view answer, const std::map<std::string, std::string>& names,
+std::string stats_csv(std::string_view response, const std::map<std::string, std::string>& names,
                       const Backends& backends) {
   std::string out;
-  while (!answer.empty()) {
-    const std::string_view line = answer.substr(0, answer.find('\n'));
-    answer.remove_prefix(std::min(line.size() + 1, answer.size()));
+  while (!response.empty()) {
+    const std::string_view line = response.substr(0, response.find('\n'));
+    response.remove_prefix(std::min(line.size() + 1, response.size()));
     const std::size_t first = line.find(',');
     const std::size_t second = line.find(',', first + 1);
     if (second == std::string_view::npos) continue;

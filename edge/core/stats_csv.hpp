@@ -9,14 +9,13 @@
 
 namespace muster::edge {
 
-/// The name that marathon-lb gives a backend: "shop_web_10001"; `port` is the service port, or the
-/// place of the port where that is not known.
+/// Returns marathon-lb's name for a backend, such as "shop_web_10001". `port` is the service port,
+/// or the port index if the service port is unknown.
 std::string marathon_lb_name(std::string_view app, std::size_t port);
 
-/// `show stat` as marathon-lb's `/haproxy?stats;csv` has it, for scripts that read that: backends
-/// by marathon_lb_name() and servers by their addresses, "10_0_0_1_31000". What nobody has is left
-/// out.
-std::string stats_csv(std::string_view answer, const std::map<std::string, std::string>& names,
+/// Converts `show stat` to marathon-lb's `/haproxy?stats;csv`, which names servers by address
+/// ("10_0_0_1_31000"). Omits unassigned backends and empty slots.
+std::string stats_csv(std::string_view response, const std::map<std::string, std::string>& names,
                       const Backends& backends);
 
 }  // namespace muster::edge

@@ -20,7 +20,7 @@ namespace {
 
 namespace errc = boost::system::errc;
 
-constexpr std::size_t kMaxAnswer = std::size_t{64} << 20;
+constexpr std::size_t kMaxResponse = std::size_t{64} << 20;
 constexpr std::size_t kMaxOutput = std::size_t{64} << 10;
 
 class Descriptor {
@@ -52,7 +52,7 @@ Result<void> connect_to(const std::string& socket, const Descriptor& fd) {
   if (::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0) {
     return {};
   }
-  // EAGAIN: so many wait already that it hangs.
+  // EAGAIN means that the backlog is full, so the process is not accepting connections.
   return errno == EAGAIN ? make_error_code(errc::timed_out) : last_error();
 }
 
@@ -68,7 +68,7 @@ Result<void> await(int fd, short events, TimePoint end) {
   }
 }
 
-/// Reads to the end; what is beyond `most` is thrown away.
+/// Reads until end of file, and discards data beyond `most` bytes.
 Result<std::string> read_all(int fd, std::size_t most, TimePoint end) {
   std::string all;
   std::array<char, 65536> part{};
@@ -82,7 +82,7 @@ Result<std::string> read_all(int fd, std::size_t most, TimePoint end) {
   }
 }
 
-int end_of(pid_t child, bool in_time) {
+int wait_for_exit(pid_t child, bool in_time) {
   if (!in_time) ::kill(child, SIGKILL);
   int status = 0;
   while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
@@ -104,12 +104,12 @@ Result<std::string> ask(const std::string& socket, std::string_view line, Durati
     if (sent < 0 && errno != EINTR && errno != EAGAIN) return last_error();
     if (sent > 0) left.remove_prefix(static_cast<std::size_t>(sent));
   }
-  // The master's socket stays open until this side has ended.
+  // The master process keeps the connection open until the client shuts it down.
   ::shutdown(fd.get(), SHUT_WR);
-  return read_all(fd.get(), kMaxAnswer, end);
+  return read_all(fd.get(), kMaxResponse, end);
 }
 
-bool is_deserted(const std::string& socket) {
+bool has_no_listener(const std::string& socket) {
   const Descriptor fd{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
   const auto done = connect_to(socket, fd);
   return !done && (done.error() == errc::connection_refused ||
@@ -137,7 +137,7 @@ ProgramResult run_program(const std::vector<std::string>& arguments, Duration li
   to.close();
   if (failed != 0) return {-1, std::strerror(failed)};
   const auto output = read_all(from.get(), kMaxOutput, Clock::now() + limit);
-  return {end_of(child, output.has_value()), output ? *output : output.error().message()};
+  return {wait_for_exit(child, output.has_value()), output ? *output : output.error().message()};
 }
 
 }  // namespace muster::edge

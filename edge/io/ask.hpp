@@ -9,22 +9,22 @@
 
 namespace muster::edge {
 
-/// A HAProxy that takes longer than this for an answer hangs.
-inline constexpr Duration kPatience{3'000};
+/// HAProxy counts as unresponsive after this time.
+inline constexpr Duration kSocketTimeout{3'000};
 
-/// Tells a socket of HAProxy one line and returns all that it says until it closes. Blocks, for
-/// `limit` at most: for a worker thread. Errors: what connect(2) says; timed_out.
+/// Sends one line to an HAProxy socket and returns the complete response. Blocks for up to `limit`,
+/// so call it on a worker thread. Errors: those of connect(2), and timed_out.
 Result<std::string> ask(const std::string& socket, std::string_view line,
-                        Duration limit = kPatience);
+                        Duration limit = kSocketTimeout);
 
-/// Nobody listens at that socket, not even a process that hangs.
-bool is_deserted(const std::string& socket);
+/// Returns true if no process, not even an unresponsive one, listens on the socket.
+bool has_no_listener(const std::string& socket);
 
 struct ProgramResult {
-  int status = -1;     // -1: it could not be started, or took too long
-  std::string output;  // of both streams; its beginning
+  int status = -1;     // -1 if the program did not start, crashed or timed out
+  std::string output;  // the beginning of stdout and stderr
 };
-/// Runs a program without a shell. Blocks, for `limit` at most, and then ends it.
+/// Runs a program without a shell, and kills it after `limit`. Blocks.
 ProgramResult run_program(const std::vector<std::string>& arguments, Duration limit);
 
 }  // namespace muster::edge

@@ -9,36 +9,36 @@
 namespace muster::edge {
 namespace {
 
-constexpr std::size_t kLargestReport = std::size_t{16} << 20;
+constexpr std::size_t kMaxReportBytes = std::size_t{16} << 20;
 
 }  // namespace
 
 CertificateWatch::CertificateWatch(boost::asio::any_io_executor control,
                                    boost::asio::thread_pool& disk, std::filesystem::path folder,
-                                   prometheus::Registry& registry, std::function<void()> on_news)
+                                   prometheus::Registry& registry, std::function<void()> on_change)
     : control_{std::move(control)},
       disk_{disk},
-      folder_{std::move(folder)},
-      on_news_{std::move(on_news)},
+      directory_{std::move(folder)},
+      on_change_{std::move(on_change)},
       ends_{prometheus::BuildGauge()
                 .Name("muster_edge_certificate_ends_timestamp_seconds")
                 .Help("Expiry time of an ingress TLS certificate, in seconds since the Unix epoch")
                 .Register(registry)} {}
 
-void CertificateWatch::look() {
-  if (std::exchange(looking_, true)) return;
-  boost::asio::post(disk_, [this, file = folder_ / certs::kReportFile] {
-    const auto octets = read_file(file, kLargestReport);
+void CertificateWatch::refresh() {
+  if (std::exchange(reading_, true)) return;
+  boost::asio::post(disk_, [this, file = directory_ / certs::kReportFile] {
+    const auto bytes = read_file(file, kMaxReportBytes);
     std::string text;
-    if (octets) text.assign(reinterpret_cast<const char*>(octets->data()), octets->size());
+    if (bytes) text.assign(reinterpret_cast<const char*>(bytes->data()), bytes->size());
     boost::asio::post(control_, [this, text = std::move(text)]() mutable {
-      looking_ = false;
-      take(std::move(text));
+      reading_ = false;
+      update(std::move(text));
     });
   });
 }
 
-void CertificateWatch::take(std::string text) {
+void CertificateWatch::update(std::string text) {
   if (text == text_) return;
   auto report = certs::read_report(text);
   if (!report) return;
@@ -49,7 +49,7 @@ void CertificateWatch::take(std::string text) {
     gauges_.push_back(&ends_.Add({{"file", one.file}}));
     gauges_.back()->Set(static_cast<double>(one.ends));
   }
-  on_news_();
+  on_change_();
 }
 
 }  // namespace muster::edge

@@ -15,28 +15,28 @@
 
 namespace muster::edge {
 
-/// What muster-edge-certs has made of the certificates: its report.
-/// No key is read here. Control thread only; the disk is read on `disk`.
+/// Watches the report of muster-edge-certs, without reading any private key. Use it on the control
+/// thread only; it reads files on `disk`.
 class CertificateWatch {
  public:
-  /// `on_news` is called after report() has become another.
+  /// Calls `on_change` whenever report() changes.
   CertificateWatch(boost::asio::any_io_executor control, boost::asio::thread_pool& disk,
                    std::filesystem::path folder, prometheus::Registry& registry,
-                   std::function<void()> on_news);
+                   std::function<void()> on_change);
 
-  /// Reads it again.
-  void look();
-  /// Nothing: it has not run yet, and there is no list.
+  /// Rereads the report asynchronously.
+  void refresh();
+  /// Returns nothing until muster-edge-certs has run.
   const std::optional<certs::Report>& report() const noexcept { return report_; }
 
  private:
-  void take(std::string text);
+  void update(std::string text);
 
   boost::asio::any_io_executor control_;
   boost::asio::thread_pool& disk_;
-  const std::filesystem::path folder_;
-  std::function<void()> on_news_;
-  bool looking_ = false;
+  const std::filesystem::path directory_;
+  std::function<void()> on_change_;
+  bool reading_ = false;
   std::string text_;
   std::optional<certs::Report> report_;
   prometheus::Family<prometheus::Gauge>& ends_;

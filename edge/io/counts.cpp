@@ -10,7 +10,7 @@
 namespace muster::edge {
 namespace {
 
-constexpr Duration kCountPatience{1'000};  // whoever scrapes waits for others, too
+constexpr Duration kScrapeTimeout{1'000};  // this delays the whole scrape
 
 using Family = prometheus::MetricFamily;
 
@@ -30,7 +30,7 @@ void put(Family& to, const AppPort& port, double value, const std::string& code 
   to.metric.push_back(std::move(metric));
 }
 
-/// HAProxy began anew if it has counted less than before.
+/// A lower value means that HAProxy has reset its counters.
 std::uint64_t growth(std::uint64_t before, std::uint64_t now) {
   return now >= before ? now - before : now;
 }
@@ -68,7 +68,7 @@ void Counter::add(const Counts& now) const {
 }
 
 std::map<AppPort, Totals> Counter::read() const {
-  const auto answer = ask(socket_, "show stat -1 2 -1", kCountPatience);
+  const auto answer = ask(socket_, "show stat -1 2 -1", kScrapeTimeout);
   const std::lock_guard lock{mutex_};
   if (answer) {
     for (const Counts& backend : read_counts(*answer)) add(backend);

@@ -15,28 +15,28 @@
 
 namespace muster::edge {
 
-/// What an app's port has served since this process looked first. Backends change hands, and a
-/// reload begins to count anew: neither makes any of it fall.
+/// An app port's traffic since the daemon first read the statistics. The counters never decrease,
+/// even after a reload or when a backend is reassigned.
 struct Totals {
-  std::uint64_t sessions = 0;  // requests, with mode http
+  std::uint64_t sessions = 0;  // requests, in HTTP mode
   std::uint64_t bytes_in = 0;
   std::uint64_t bytes_out = 0;
   std::uint64_t connect_errors = 0;
   std::uint64_t retries = 0;
   std::map<std::string, std::uint64_t> responses;  // by class, "2xx"
-  std::uint64_t open = 0;                          // now
+  std::uint64_t open = 0;                          // current sessions
   std::uint64_t response_milliseconds = 0;         // the mean of the last 1,024
   std::uint64_t per_second = 0;                    // new sessions in the last second
 };
 
-/// Asks HAProxy what it has counted, while somebody looks. Any thread; blocks for a second at most.
+/// Reads HAProxy's statistics on demand. Thread-safe; blocks for at most one second.
 class Counter final : public prometheus::Collectable {
  public:
   explicit Counter(std::string socket) : socket_{std::move(socket)} {}
 
-  /// Which app has which backend now.
+  /// Sets the app port that each backend is assigned to.
   void set_owners(const std::map<std::string, AppPort>& owners);
-  /// Those of apps that are served. Without an answer: as they were.
+  /// Returns the totals of all served ports, or the previous totals if HAProxy does not respond.
   std::map<AppPort, Totals> read() const;
   std::vector<prometheus::MetricFamily> Collect() const override;
 

@@ -17,13 +17,13 @@ namespace {
 
 namespace asio = boost::asio;
 
-constexpr Duration kLook{2'000};       // whether it is still the same process
-constexpr Duration kReadBack{30'000};  // what it has against what it should have
-constexpr Duration kWrite{500};        // at most so often
-constexpr Duration kRound{1'000};
-constexpr Duration kRoundNow{100};  // while something is under way
+constexpr Duration kPollInterval{2'000};        // detects a new process
+constexpr Duration kStateReadInterval{30'000};  // detects drift
+constexpr Duration kWriteInterval{500};         // the minimum
+constexpr Duration kIdleTick{1'000};
+constexpr Duration kBusyTick{100};  // while a write or reload is pending
 
-/// What a HAProxy that runs has.
+/// Reads the servers and maps of the running HAProxy.
 Result<Found> read_haproxy(const MainSettings& settings) {
   const auto servers = ask(settings.stats_socket, "show servers state");
   if (!servers) return servers.error();
@@ -37,14 +37,15 @@ Result<Found> read_haproxy(const MainSettings& settings) {
   return found;
 }
 
-Result<std::string> tell(const std::string& socket, const std::vector<std::string>& lines) {
-  std::string complaint;
+Result<std::string> send_commands(const std::string& socket,
+                                  const std::vector<std::string>& lines) {
+  std::string rejection;
   for (const std::string& line : lines) {
     const auto answer = ask(socket, line);
     if (!answer) return answer.error();
-    if (complaint.empty()) complaint = complaint_in(*answer);
+    if (rejection.empty()) rejection = complaint_in(*answer);
   }
-  return complaint;
+  return rejection;
 }
 
 }  // namespace
@@ -56,7 +57,7 @@ Edge::Edge(asio::any_io_executor control, asio::thread_pool& disk, EdgeOptions o
       options_{std::move(options)},
       apps_{options_.scope},
       proxy_{options_.settings},
-      folder_{std::make_shared<Folder>(options_.settings.folder)},
+      directory_{std::make_shared<ConfigDirectory>(options_.settings.folder)},
       counter_{std::make_shared<Counter>(options_.settings.stats_socket)},
       reload_pause_{kReloadPause},
       timer_{control_},
@@ -84,10 +85,10 @@ void Edge::apply(const ClusterDelta& delta) {
   timer_.cancel();
 }
 
-void Edge::set_known(Known known) {
-  if (std::exchange(known_, known) == known) return;
-  spdlog::debug("edge: cluster state is {}", known == Known::all ? "complete"
-                                             : known == Known::nothing
+void Edge::set_knowledge(ClusterKnowledge known) {
+  if (std::exchange(knowledge_, known) == known) return;
+  spdlog::debug("edge: cluster state is {}", known == ClusterKnowledge::all ? "complete"
+                                             : known == ClusterKnowledge::nothing
                                                  ? "unknown"
                                                  : "missing the Marathon apps");
   timer_.cancel();
@@ -100,24 +101,24 @@ void Edge::set_certificate_files(std::set<std::string> files) {
   timer_.cancel();
 }
 
-void Edge::read_folder() {
-  asio::post(disk_, [this, folder = folder_] {
+void Edge::load_directory() {
+  asio::post(disk_, [this, folder = directory_] {
     asio::post(control_, [this, found = folder->read(), binds = folder->binds()]() mutable {
       opened_ = std::move(binds);
-      proxy_.take(std::move(found));
-      has_read_folder_ = true;
+      proxy_.adopt_haproxy_state(std::move(found));
+      directory_loaded_ = true;
       timer_.cancel();
     });
   });
 }
 
 asio::awaitable<void> Edge::run() {
-  read_folder();
+  load_directory();
   for (;;) {
-    look_at_settings();
-    if (has_read_folder_ && additions_) {
-      if (Clock::now() >= next_look_) co_await look();
-      if (known_ != Known::nothing) {
+    check_settings();
+    if (directory_loaded_ && additions_) {
+      if (Clock::now() >= next_poll_) co_await poll_haproxy();
+      if (knowledge_ != ClusterKnowledge::nothing) {
         co_await steer();
         if (status_.answers) co_await reload_if_due();
       }
@@ -127,51 +128,50 @@ asio::awaitable<void> Edge::run() {
 }
 
 asio::awaitable<void> Edge::wait() {
-  const bool soon = reload_ != nullptr || !status_.wants_reload.empty() || !written_all_;
-  timer_.expires_after(soon ? kRoundNow : kRound);
+  const bool soon = reload_ != nullptr || !status_.wants_reload.empty() || !files_current_;
+  timer_.expires_after(soon ? kBusyTick : kIdleTick);
   (void)co_await timer_.async_wait(kToken);
   co_await leave_if_cancelled();
 }
 
-/// Whether it is there, and still the one that was told all that it should have.
-asio::awaitable<void> Edge::look() {
-  next_look_ = Clock::now() + (reload_ == nullptr ? kLook : kRoundNow);
+/// Checks that HAProxy responds, and reads its state if the process has changed.
+asio::awaitable<void> Edge::poll_haproxy() {
+  next_poll_ = Clock::now() + (reload_ == nullptr ? kPollInterval : kBusyTick);
   auto work = [socket = options_.settings.stats_socket] { return ask(socket, "show info"); };
   auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
   const auto answer = co_await std::move(working);
   const auto info = answer ? read_info(*answer) : std::nullopt;
   if (!info) {
     const auto nothing = make_error_code(boost::system::errc::protocol_error);
-    co_return co_await explain_silence(answer ? nothing : answer.error());
+    co_return co_await report_unreachable(answer ? nothing : answer.error());
   }
   const bool other = info->pid != status_.pid || !status_.answers;
   status_.version = info->version;
   status_.mark = info->description;
   status_.pid = info->pid;
-  if (other || Clock::now() >= next_read_) co_await read_back();
+  if (other || Clock::now() >= next_read_) co_await read_haproxy_state();
   if (reload_ != nullptr) co_await follow_reload();
 }
 
-asio::awaitable<void> Edge::read_back() {
-  next_read_ = Clock::now() + kReadBack;
+asio::awaitable<void> Edge::read_haproxy_state() {
+  next_read_ = Clock::now() + kStateReadInterval;
   auto work = [settings = options_.settings] { return read_haproxy(settings); };
   auto working = on_worker<Result<Found>>(sockets_, std::move(work));
   auto found = co_await std::move(working);
-  if (!found) co_return co_await explain_silence(found.error());
+  if (!found) co_return co_await report_unreachable(found.error());
   if (!status_.answers) {
     spdlog::info("edge: connected to HAProxy {}, pid {}", status_.version, status_.pid);
     if (reload_ == nullptr) status_.error.clear();
   }
   status_.answers = true;
   up_.Set(1);
-  proxy_.take(*std::move(found));
-  co_await find_idle();
+  proxy_.adopt_haproxy_state(*std::move(found));
+  co_await find_idle_slots();
 }
 
-/// Slots that were used before: those without connections can be used again. Each question costs
-/// HAProxy a look at one backend only.
-asio::awaitable<void> Edge::find_idle() {
-  std::vector<std::string> questions = proxy_.short_of_slots();
+/// Frees the drained slots. Each query covers one backend, which keeps it cheap for HAProxy.
+asio::awaitable<void> Edge::find_idle_slots() {
+  std::vector<std::string> questions = proxy_.backends_short_of_slots();
   if (questions.empty()) co_return;
   for (std::string& question : questions) question = "show stat " + question + " 4 -1";
   auto work = [lines = lines_of(questions), socket = options_.settings.stats_socket] {
@@ -185,47 +185,48 @@ asio::awaitable<void> Edge::find_idle() {
   };
   auto working = on_worker<std::vector<Counts>>(sockets_, std::move(work));
   const auto servers = co_await std::move(working);
-  proxy_.take_idle(servers);
+  proxy_.release_idle_slots(servers);
 }
 
 asio::awaitable<void> Edge::steer() {
-  const std::vector<std::string> commands = proxy_.steer(apps_, known_ == Known::without_marathon);
-  if (proxy_.take_new_owners()) counter_->set_owners(proxy_.owners());
+  const std::vector<std::string> commands =
+      proxy_.steer(apps_, knowledge_ == ClusterKnowledge::without_marathon);
+  if (proxy_.consume_owners_changed()) counter_->set_owners(proxy_.owners());
   write();  // before any wait: by the end of one there may be other apps
   look_for_refused();
   if (commands.empty() || !status_.answers) co_return;
   commands_.Increment(static_cast<double>(commands.size()));
   for (const std::string& command : commands) spdlog::debug("edge: {}", command);
   auto work = [socket = options_.settings.stats_socket, lines = lines_of(commands)] {
-    return tell(socket, lines);
+    return send_commands(socket, lines);
   };
   auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
-  const auto complaint = co_await std::move(working);
-  if (!complaint) co_return co_await explain_silence(complaint.error());
-  if (complaint->empty()) co_return;
-  log_once_.warn("edge: HAProxy rejected a command: " + *complaint + "; reading its state again");
-  next_look_ = next_read_ = {};
+  const auto rejection = co_await std::move(working);
+  if (!rejection) co_return co_await report_unreachable(rejection.error());
+  if (rejection->empty()) co_return;
+  log_once_.warn("edge: HAProxy rejected a command: " + *rejection + "; reading its state again");
+  next_poll_ = next_read_ = {};
 }
 
 void Edge::write() {
   if (writing_ || Clock::now() < next_write_) return;
-  look_at_ports();
+  check_ports();
   Files files = proxy_.take_files(apps_);
   if (files.texts.empty()) {
-    written_all_ = true;
+    files_current_ = true;
     return;
   }
-  next_write_ = Clock::now() + kWrite;
+  next_write_ = Clock::now() + kWriteInterval;
   writing_ = true;
-  written_all_ = false;
-  asio::post(disk_, [this, folder = folder_, files = std::move(files)] {
+  files_current_ = false;
+  asio::post(disk_, [this, folder = directory_, files = std::move(files)] {
     const auto done = folder->write(files);
     asio::post(control_, [this, done] {
       writing_ = false;
       status_.disk_error = done ? std::string{} : done.error().message();
       if (done) return;
-      proxy_.write_again();
-      next_write_ = Clock::now() + kLook;
+      proxy_.mark_all_dirty();
+      next_write_ = Clock::now() + kPollInterval;
       log_once_.warn("edge: cannot write to " + options_.settings.folder + ": " +
                      done.error().message());
     });

@@ -37,7 +37,7 @@ struct EdgeOptions {
   std::string crt_list;   // of the certificates that are good; may come later
   std::string additions;  // the folder of the operator's own files
   Reach reach;            // of HAProxy
-  Duration look_at_settings{5'000};
+  Duration check_settings{5'000};
   /// What HAProxy has refused of the operator's may be good by now: a file that it names is there.
   Duration try_refused{60'000};
 };
@@ -46,7 +46,7 @@ struct EdgeOptions {
 inline constexpr Duration kReloadPause{5'000};
 
 /// How much of the cluster is known. What HAProxy has from before stays until more is.
-enum class Known : std::uint8_t {
+enum class ClusterKnowledge : std::uint8_t {
   nothing,           // nothing is touched
   without_marathon,  // no service port is taken out
   all,
@@ -64,7 +64,7 @@ class Edge {
   Edge& operator=(const Edge&) = delete;
 
   void apply(const ClusterDelta& delta);
-  void set_known(Known known);
+  void set_knowledge(ClusterKnowledge known);
   /// Those that a port can name: HAProxy would not start with another.
   void set_certificate_files(std::set<std::string> files);
   /// Until cancelled. HAProxy goes on as it is.
@@ -85,7 +85,7 @@ class Edge {
   const Status& status() const noexcept { return status_; }
   /// Of the ports where hosts are asked for, those that another program has.
   std::vector<Port> lost_ports() const;
-  /// Clients find here what they look for.
+  /// Clients find here what they poll_haproxy for.
   bool serves() const { return status_.answers && lost_ports().empty(); }
   const Apps& apps() const noexcept { return apps_; }
   const Proxy& proxy() const noexcept { return proxy_; }
@@ -106,17 +106,17 @@ class Edge {
   };
 
   static Tried try_additions(AdditionFiles files, const EdgeOptions& options);
-  void look_at_settings();
-  void take_settings(bool tls, AdditionFiles files, std::optional<Tried> tried);
-  void look_at_ports();
+  void check_settings();
+  void apply_settings(bool tls, AdditionFiles files, std::optional<Tried> tried);
+  void check_ports();
   void look_for_refused();
   void take_refused(Refused found);
-  void read_folder();
-  boost::asio::awaitable<void> look();
-  boost::asio::awaitable<void> read_back();
+  void load_directory();
+  boost::asio::awaitable<void> poll_haproxy();
+  boost::asio::awaitable<void> read_haproxy_state();
   boost::asio::awaitable<void> steer();
-  boost::asio::awaitable<void> find_idle();
-  boost::asio::awaitable<void> explain_silence(ErrorCode error);
+  boost::asio::awaitable<void> find_idle_slots();
+  boost::asio::awaitable<void> report_unreachable(ErrorCode error);
   void write();
   boost::asio::awaitable<void> reload_if_due();
   boost::asio::awaitable<void> follow_reload();
@@ -129,21 +129,21 @@ class Edge {
   EdgeOptions options_;
   Apps apps_;
   Proxy proxy_;
-  std::shared_ptr<Folder> folder_;  // the disk thread's
+  std::shared_ptr<ConfigDirectory> directory_;  // the disk thread's
   std::shared_ptr<Counter> counter_;
-  Known known_ = Known::nothing;
-  bool has_read_folder_ = false;
+  ClusterKnowledge knowledge_ = ClusterKnowledge::nothing;
+  bool directory_loaded_ = false;
   std::optional<AdditionFiles> additions_;  // as they were when last looked at; none: not yet
-  bool looking_at_settings_ = false;
+  bool checking_settings_ = false;
   std::set<Bind> opened_;      // of Proxy::wanted_binds(), as HAProxy's files have them
-  std::set<Bind> last_taken_;  // at the last look while HAProxy was away
+  std::set<Bind> last_taken_;  // at the last poll_haproxy while HAProxy was away
   TimePoint next_settings_{};
   TimePoint next_trial_{};  // of the operator's files, if any is refused
   bool suspects_ = false;   // that an app's section is what HAProxy refuses
   bool searching_ = false;  // for it
   bool writing_ = false;
-  bool written_all_ = false;  // HAProxy could start with what is there
-  TimePoint next_look_{};
+  bool files_current_ = false;  // HAProxy could start with what is there
+  TimePoint next_poll_{};
   TimePoint next_read_{};
   TimePoint next_write_{};
   TimePoint next_reload_{};

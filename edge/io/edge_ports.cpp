@@ -47,8 +47,8 @@ bool is_free(const IpAddress& address, Port port) {
 }  // namespace
 
 /// What HAProxy has opened is its own for as long as it is wanted, and HAProxy is there.
-void Edge::look_at_ports() {
-  const bool away = !status_.answers && is_deserted(options_.settings.stats_socket);
+void Edge::check_ports() {
+  const bool away = !status_.answers && has_no_listener(options_.settings.stats_socket);
   // Who has a port of the range may be started anew, and is to find it free unless an app wants it.
   const auto stays_taken = [this](const Bind& bind) {
     return status_.taken.contains(bind) && options_.settings.ports.contains(bind.port) &&

@@ -1,4 +1,4 @@
-// When HAProxy has to be started anew, what comes of it, and why it says nothing.
+// Reloads HAProxy, tracks the result, and diagnoses an unreachable HAProxy.
 
 #include <algorithm>
 #include <chrono>
@@ -17,13 +17,13 @@ namespace {
 namespace asio = boost::asio;
 namespace errc = boost::system::errc;
 
-constexpr Duration kCollect{1'000};         // what else comes goes into the same reload
-constexpr Duration kLongestPause{300'000};  // between reloads that are refused
-constexpr Duration kReloadLimit{60'000};    // a large configuration takes a second to read
-constexpr Duration kAskForVersion{60'000};
-constexpr int kOldestMinor = 6;  // of HAProxy 2: `defaults` with rules, and names for them
+constexpr Duration kReloadDelay{1'000};       // batches changes into one reload
+constexpr Duration kMaxReloadPause{300'000};  // backoff after failed reloads
+constexpr Duration kReloadTimeout{60'000};    // a large configuration loads in seconds
+constexpr Duration kVersionCheckInterval{60'000};
+constexpr int kOldestMinor = 6;  // 2.6 has named `defaults` with rules
 
-/// "HAProxy version 2.6.12-1+deb12u4 2026/10/17 …"; empty: not known.
+/// Extracts the version from "HAProxy version 2.6.12-1 …", or returns an empty string.
 std::string version_in(const std::string& text) {
   constexpr std::string_view kVersion = " version ";
   const std::size_t at = text.find(kVersion);
@@ -32,8 +32,8 @@ std::string version_in(const std::string& text) {
   return text.substr(start, text.find_first_of(" \n", start) - start);
 }
 
-/// Few are awake, wherever this node is.
-bool is_quiet() {
+/// Returns true between 03:00 and 04:00 local time.
+bool is_quiet_hour() {
   constexpr int kQuietHour = 3;
   const std::time_t now = std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
   std::tm parts{};
@@ -49,10 +49,10 @@ bool is_too_old(const std::string& version) {
 
 }  // namespace
 
-asio::awaitable<void> Edge::explain_silence(ErrorCode error) {
+asio::awaitable<void> Edge::report_unreachable(ErrorCode error) {
   const bool was_up = std::exchange(status_.answers, false);
   up_.Set(0);
-  if (reload_ != nullptr && Clock::now() - reload_->since < kReloadLimit) co_return;
+  if (reload_ != nullptr && Clock::now() - reload_->since < kReloadTimeout) co_return;
   if (error == errc::timed_out) {
     status_.error =
         "HAProxy is unresponsive: timed out on its stats socket " + options_.settings.stats_socket;
@@ -60,9 +60,9 @@ asio::awaitable<void> Edge::explain_silence(ErrorCode error) {
     status_.error = "muster has no permission to open the HAProxy stats socket " +
                     options_.settings.stats_socket;
   } else if (was_up || Clock::now() >= next_version_) {
-    next_version_ = Clock::now() + kAskForVersion;
+    next_version_ = Clock::now() + kVersionCheckInterval;
     auto working = on_worker<ProgramResult>(sockets_, [] {
-      return run_program({"haproxy", "-v"}, kPatience);
+      return run_program({"haproxy", "-v"}, kSocketTimeout);
     });
     const auto program = co_await std::move(working);
     const std::string version = version_in(program.output);
@@ -82,7 +82,7 @@ asio::awaitable<void> Edge::reload_if_due() {
   if (reload_ != nullptr || searching_) co_return;
   const TimePoint now = Clock::now();
   status_.wants_reload = proxy_.reload_reason(status_.mark);
-  if (status_.wants_reload.empty() && proxy_.short_of_spares() && is_quiet()) {
+  if (status_.wants_reload.empty() && proxy_.short_of_spares() && is_quiet_hour()) {
     status_.wants_reload = "spares";
   }
   if (status_.wants_reload.empty()) {
@@ -91,33 +91,35 @@ asio::awaitable<void> Edge::reload_if_due() {
   }
   if (wanted_since_ == TimePoint{}) {
     wanted_since_ = now;
-    if (!proxy_.crowded().empty()) co_await find_idle();
+    if (!proxy_.backends_waiting_for_slots().empty()) co_await find_idle_slots();
   }
-  if (now - wanted_since_ < kCollect || now < next_reload_ || writing_ || !written_all_) co_return;
-  struct Begun {
+  if (now - wanted_since_ < kReloadDelay || now < next_reload_ || writing_ || !files_current_)
+    co_return;
+  struct ReloadRequest {
     Reloads before;
     ErrorCode error;
   };
   auto work = [socket = options_.master_socket] {
     const auto before = ask(socket, "show proc");
-    if (!before) return Begun{{}, before.error()};
+    if (!before) return ReloadRequest{{}, before.error()};
     const auto told = ask(socket, "reload");
-    // Since 2.7 it answers once it has read the new configuration, and that may take long.
+    // Since 2.7, the response arrives only after the configuration is loaded, which can be slow.
     const bool begins = told || told.error() == errc::timed_out;
-    return Begun{read_reloads(*before).value_or(Reloads{}), begins ? ErrorCode{} : told.error()};
+    return ReloadRequest{read_reloads(*before).value_or(Reloads{}),
+                         begins ? ErrorCode{} : told.error()};
   };
-  auto working = on_worker<Begun>(sockets_, std::move(work));
-  const auto begun = co_await std::move(working);
-  if (begun.error && begun.error != errc::connection_reset) {
+  auto working = on_worker<ReloadRequest>(sockets_, std::move(work));
+  const auto request = co_await std::move(working);
+  if (request.error && request.error != errc::connection_reset) {
     co_return end_reload("cannot reach the HAProxy master process at " + options_.master_socket +
-                         ": " + begun.error.message());
+                         ": " + request.error.message());
   }
-  reload_ =
-      std::make_unique<Reload>(Reload{status_.wants_reload, status_.pid, begun.before.failed, now});
-  next_look_ = {};
+  reload_ = std::make_unique<Reload>(
+      Reload{status_.wants_reload, status_.pid, request.before.failed, now});
+  next_poll_ = {};
 }
 
-/// A new process answers, or the master has counted a failure. Until then the old one serves.
+/// A reload has finished when a new process responds or the master counts a failure.
 asio::awaitable<void> Edge::follow_reload() {
   if (status_.pid != reload_->pid) {
     spdlog::info("edge: reloaded HAProxy (reason: {}), pid {}", reload_->reason, status_.pid);
@@ -133,7 +135,7 @@ asio::awaitable<void> Edge::follow_reload() {
     end_reload(
         "HAProxy rejected the new configuration and continues with the previous one; run `haproxy "
         "-c` on its configuration files for details");
-  } else if (Clock::now() - reload_->since > kReloadLimit) {
+  } else if (Clock::now() - reload_->since > kReloadTimeout) {
     end_reload("HAProxy did not load the new configuration within one minute");
   }
 }
@@ -142,7 +144,7 @@ void Edge::end_reload(std::string error) {
   reload_.reset();
   wanted_since_ = {};
   status_.last_reload = Clock::now();
-  reload_pause_ = error.empty() ? kReloadPause : std::min(reload_pause_ * 2, kLongestPause);
+  reload_pause_ = error.empty() ? kReloadPause : std::min(reload_pause_ * 2, kMaxReloadPause);
   next_reload_ = Clock::now() + reload_pause_;
   if (!error.empty() && error != status_.error) spdlog::error("edge: {}", error);
   status_.error = std::move(error);

@@ -52,9 +52,9 @@ bool all_in(const std::map<std::string, std::string>& some,
 Edge::Tried Edge::try_additions(AdditionFiles files, const EdgeOptions& options) {
   Tried out;
   std::erase_if(files, [&](const auto& file) {
-    std::string complaint = beyond_reach(file.second, options.reach);
-    if (complaint.empty()) return false;
-    out.refused.emplace(file.first, std::move(complaint));
+    std::string rejection = beyond_reach(file.second, options.reach);
+    if (rejection.empty()) return false;
+    out.refused.emplace(file.first, std::move(rejection));
     return true;
   });
   const MainSettings& settings = options.settings;
@@ -69,21 +69,21 @@ Edge::Tried Edge::try_additions(AdditionFiles files, const EdgeOptions& options)
       if (out.good.contains(name)) continue;
       AdditionFiles more = out.good;
       more.emplace(name, text);
-      const std::string complaint = complaint_about(more, settings);
-      if (complaint.empty()) {
+      const std::string rejection = complaint_about(more, settings);
+      if (rejection.empty()) {
         out.good = std::move(more);
         out.refused.erase(name);
       } else {
-        out.refused[name] = complaint;
+        out.refused[name] = rejection;
       }
     }
   }
   return out;
 }
 
-void Edge::look_at_settings() {
-  if (looking_at_settings_ || Clock::now() < next_settings_) return;
-  looking_at_settings_ = true;
+void Edge::check_settings() {
+  if (checking_settings_ || Clock::now() < next_settings_) return;
+  checking_settings_ = true;
   const bool again = !status_.refused_files.empty() && Clock::now() >= next_trial_;
   if (again) next_trial_ = Clock::now() + options_.try_refused;
   asio::post(disk_, [this, again, options = options_, known = additions_,
@@ -97,14 +97,14 @@ void Edge::look_at_settings() {
     // HAProxy may have been too slow to say anything: what counts stays.
     if (!changed && again && !all_in(tried->refused, refused)) tried.reset();
     asio::post(control_, [this, tls, files = std::move(files), tried = std::move(tried)]() mutable {
-      take_settings(tls, std::move(files), std::move(tried));
+      apply_settings(tls, std::move(files), std::move(tried));
     });
   });
 }
 
-void Edge::take_settings(bool tls, AdditionFiles files, std::optional<Tried> tried) {
-  looking_at_settings_ = false;
-  next_settings_ = Clock::now() + options_.look_at_settings;
+void Edge::apply_settings(bool tls, AdditionFiles files, std::optional<Tried> tried) {
+  checking_settings_ = false;
+  next_settings_ = Clock::now() + options_.check_settings;
   MainSettings settings = proxy_.settings();
   settings.crt_list = tls ? options_.crt_list : std::string{};
   if (tried) {

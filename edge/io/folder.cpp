@@ -52,7 +52,7 @@ Result<void> write_text(const fs::path& file, const std::string& text) {
 
 }  // namespace
 
-Found Folder::read() {
+Found ConfigDirectory::read() {
   texts_.clear();
   Found found;
   std::error_code ignored;
@@ -71,7 +71,7 @@ Found Folder::read() {
   return found;
 }
 
-std::set<Bind> Folder::binds() const {
+std::set<Bind> ConfigDirectory::binds() const {
   std::set<Bind> binds;
   for (const auto& [name, text] : texts_) {
     if (name.ends_with(".cfg")) binds.merge(read_binds(text));
@@ -79,7 +79,7 @@ std::set<Bind> Folder::binds() const {
   return binds;
 }
 
-Result<void> Folder::put(const std::string& name, const std::string& text) {
+Result<void> ConfigDirectory::put(const std::string& name, const std::string& text) {
   const auto known = texts_.find(name);
   if (known != texts_.end() && known->second == text && !text.empty()) return {};
   if (const auto done = write_text(path_ / name, text); !done) return done;
@@ -87,7 +87,7 @@ Result<void> Folder::put(const std::string& name, const std::string& text) {
   return {};
 }
 
-void Folder::remove_others(const Files& files) {
+void ConfigDirectory::remove_others(const Files& files) {
   std::erase_if(texts_, [&](const auto& known) {
     const bool goes =
         known.first.starts_with(kBackendsFolder) && !files.texts.contains(known.first);
@@ -96,7 +96,7 @@ void Folder::remove_others(const Files& files) {
   });
 }
 
-Result<void> Folder::write(const Files& files) {
+Result<void> ConfigDirectory::write(const Files& files) {
   std::error_code error;
   fs::create_directories(path_ / kBackendsFolder, error);
   if (error) return ErrorCode{error.value(), boost::system::system_category()};

@@ -14,9 +14,9 @@ namespace muster::edge {
 ///
 /// Files belong to the folder's group and nobody else may read them: there are passwords in them,
 /// as crypt(3) has them.
-class Folder {
+class ConfigDirectory {
  public:
-  explicit Folder(std::filesystem::path path) : path_{std::move(path)} {}
+  explicit ConfigDirectory(std::filesystem::path path) : path_{std::move(path)} {}
 
   /// What a HAProxy that starts now would have. Without files: nothing.
   Found read();

@@ -21,21 +21,21 @@ constexpr mode_t kMayRead = 4;
 constexpr mode_t kMayWrite = 2;
 constexpr mode_t kMayEnter = 1;
 
-/// What deploy/package/muster-edge.service hides, but for the folder that is made for HAProxy.
+/// Directories that muster-edge.service hides, except for the generated configuration.
 constexpr auto kHidden = std::to_array<const char*>({"/etc/muster", "/var/lib/muster"});
 
 bool is_in(const fs::path& path, const fs::path& folder) {
   return std::ranges::mismatch(folder, path).in1 == folder.end();
 }
 
-/// False also for what is not there.
+/// Returns false for a missing file, too.
 bool may(const HaproxyUser& user, const fs::path& path, mode_t wanted) {
   struct stat found {};
   if (::stat(path.c_str(), &found) != 0) return false;
   const bool of_group = std::ranges::find(user.groups, found.st_gid) != user.groups.end();
   const unsigned shift = found.st_uid == user.id ? 6 : of_group ? 3 : 0;
   if ((found.st_mode >> shift & wanted) == wanted) return true;
-  // A list of its own may name HAProxy.
+  // An ACL may grant HAProxy access.
   return ::getxattr(path.c_str(), "system.posix_acl_access", nullptr, 0) > 0;
 }
 
@@ -47,8 +47,8 @@ bool may_reach(const HaproxyUser& user, const fs::path& path) {
   return true;
 }
 
-/// Root in a container has only the rights that the container was given.
-bool has_roots_rights() {
+/// In a container, root has only the container's capabilities.
+bool has_root_capabilities() {
   return std::ranges::all_of(std::to_array({CAP_SETGID, CAP_SETUID, CAP_SYS_CHROOT}),
                              [](int right) { return ::prctl(PR_CAPBSET_READ, right) == 1; });
 }
@@ -63,7 +63,7 @@ std::optional<HaproxyUser> haproxy_user() {
 
 Reach reach_of(const std::optional<HaproxyUser>& user, const fs::path& folder) {
   if (!user) {
-    return {::geteuid() == 0 && has_roots_rights(), [](const std::string&) { return true; },
+    return {::geteuid() == 0 && has_root_capabilities(), [](const std::string&) { return true; },
             [](const std::string& path) {
               return ::access(fs::path{path}.parent_path().c_str(), W_OK) == 0;
             }};
@@ -72,7 +72,7 @@ Reach reach_of(const std::optional<HaproxyUser>& user, const fs::path& folder) {
     const fs::path path = fs::path{name}.lexically_normal();
     const auto hides = [&path](const char* hidden) { return is_in(path, hidden); };
     if (!is_in(path, folder) && std::ranges::any_of(kHidden, hides)) return false;
-    // What muster cannot read either, `haproxy -c` says.
+    // `haproxy -c` reports the files that the daemon cannot read either.
     if (::access(path.c_str(), R_OK) != 0) return true;
     return may_reach(user, path) && may(user, path, kMayRead);
   };

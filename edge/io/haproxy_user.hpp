@@ -15,11 +15,12 @@ struct HaproxyUser {
   std::vector<gid_t> groups;
 };
 
-/// That of the unit muster-edge. None: HAProxy runs as muster does, as in a container, where both
-/// are root.
+/// Returns the user of muster-edge.service, or nothing if HAProxy runs as the daemon's user, as in
+/// the container image.
 std::optional<HaproxyUser> haproxy_user();
 
-/// Of a HAProxy whose configuration is in `folder`. Its functions look at the disk.
+/// Returns the permissions of an HAProxy whose configuration is in `folder`. The returned functions
+/// access the disk.
 Reach reach_of(const std::optional<HaproxyUser>& user, const std::filesystem::path& folder);
 
 }  // namespace muster::edge

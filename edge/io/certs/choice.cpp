@@ -14,7 +14,7 @@
 namespace muster::edge::certs {
 namespace {
 
-constexpr std::size_t kLongestChain = 8;
+constexpr std::size_t kMaxChainLength = 8;
 
 struct File {
   const Source* source = nullptr;
@@ -22,14 +22,14 @@ struct File {
 };
 using Folder = std::vector<File>;
 
-/// A certificate with its key, and what leads from it to an authority.
+/// A certificate with its key and chain.
 struct Pair {
   X509* leaf = nullptr;
   EVP_PKEY* key = nullptr;
   std::vector<X509*> chain;
 };
 
-bool belong_together(X509* certificate, EVP_PKEY* key) {
+bool key_matches(X509* certificate, EVP_PKEY* key) {
   const bool fit = X509_check_private_key(certificate, key) == 1;
   ERR_clear_error();
   return fit;
@@ -41,14 +41,14 @@ bool issued(X509* issuer, X509* subject) {
   return !by_itself && X509_check_issued(issuer, subject) == X509_V_OK;
 }
 
-/// The file's own key goes first.
+/// Prefers a key in the same file.
 EVP_PKEY* find_key(X509* certificate, const File& file, const Folder& folder) {
   for (const Key& key : file.pem.keys) {
-    if (belong_together(certificate, key.get())) return key.get();
+    if (key_matches(certificate, key.get())) return key.get();
   }
   for (const File& other : folder) {
     for (const Key& key : other.pem.keys) {
-      if (belong_together(certificate, key.get())) return key.get();
+      if (key_matches(certificate, key.get())) return key.get();
     }
   }
   return nullptr;
@@ -73,7 +73,7 @@ Pair pair_up(const File& file, const Folder& folder) {
     }
   }
   X509* last = pair.leaf;
-  while (pair.chain.size() < kLongestChain && file.pem.certificates.size() == 1 &&
+  while (pair.chain.size() < kMaxChainLength && file.pem.certificates.size() == 1 &&
          last != nullptr) {
     last = find_issuer(last, folder);
     if (last != nullptr) pair.chain.push_back(last);
@@ -89,16 +89,15 @@ bool is_issuer_of_another(X509* certificate, const Folder& folder) {
   });
 }
 
-std::string why_no_key(const File& file, const Folder& folder) {
-  // Certificates of authorities lie beside those that they have signed.
+std::string missing_key_reason(const File& file, const Folder& folder) {
+  // A CA certificate next to a certificate that it issued needs no key.
   if (is_issuer_of_another(file.pem.certificates.front().get(), folder)) return {};
   if (!file.pem.keys.empty()) return "the private key does not match the certificate";
   return "no private key was found for the certificate";
 }
 
-/// What HAProxy does with it at its start, where a refusal would keep all of it from starting: a
-/// key that is too short, for one.
-std::string why_openssl_refuses(const Pair& pair) {
+/// Loads the certificate as HAProxy does at startup. This detects a weak key, for example.
+std::string openssl_rejection(const Pair& pair) {
   const std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> context{SSL_CTX_new(TLS_server_method()),
                                                                   SSL_CTX_free};
   bool good = context && SSL_CTX_use_certificate(context.get(), pair.leaf) == 1 &&
@@ -113,12 +112,12 @@ std::string why_openssl_refuses(const Pair& pair) {
          std::string{reason == nullptr ? "no reason given" : reason};
 }
 
-std::string why_not(const Pair& pair, std::int64_t now) {
+std::string rejection_reason(const Pair& pair, std::int64_t now) {
   const std::int64_t begins = unix_time(X509_get0_notBefore(pair.leaf));
   const std::int64_t ends = unix_time(X509_get0_notAfter(pair.leaf));
   if (ends <= now) return "the certificate expired on " + day_of(ends);
   if (begins > now) return "the certificate is not valid until " + day_of(begins);
-  return why_openssl_refuses(pair);
+  return openssl_rejection(pair);
 }
 
 void choose_in(const Folder& folder, std::int64_t now, Choice& choice) {
@@ -127,8 +126,8 @@ void choose_in(const Folder& folder, std::int64_t now, Choice& choice) {
     if (!file.pem.certificates.empty()) {
       const Pair pair = pair_up(file, folder);
       if (pair.leaf == nullptr) {
-        if (why.empty()) why = why_no_key(file, folder);
-      } else if (why = why_not(pair, now); why.empty()) {
+        if (why.empty()) why = missing_key_reason(file, folder);
+      } else if (why = rejection_reason(pair, now); why.empty()) {
         choice.served.push_back({.file = file.source->file,
                                  .pem = pem_text(pair.leaf, pair.chain, pair.key),
                                  .hosts = hosts_of(pair.leaf),
@@ -141,8 +140,8 @@ void choose_in(const Folder& folder, std::int64_t now, Choice& choice) {
   }
 }
 
-/// A host may have a certificate for each kind of key: clients choose.
-bool takes_place_of(const Served& other, const Served& served) {
+/// A host can have one certificate for each key type.
+bool supersedes(const Served& other, const Served& served) {
   return other.key_kind == served.key_kind && !served.hosts.empty() &&
          std::ranges::includes(other.hosts, served.hosts);
 }
@@ -154,7 +153,7 @@ Choice choose(const std::vector<Source>& sources, std::int64_t now) {
   for (const Source& source : sources) {
     const std::size_t slash = source.file.rfind('/');
     const std::string folder = slash == std::string::npos ? "" : source.file.substr(0, slash);
-    folders[folder].push_back({&source, read_pem(source.octets)});
+    folders[folder].push_back({&source, read_pem(source.bytes)});
   }
   Choice choice;
   for (const auto& [name, folder] : folders) choose_in(folder, now, choice);
@@ -162,16 +161,15 @@ Choice choose(const std::vector<Source>& sources, std::int64_t now) {
   return choice;
 }
 
-/// Of those for the same hosts the one that ends last is listed; of the same in two files the
-/// first.
+/// Among certificates for the same hosts, lists the one that expires last, then the first by name.
 void arrange(Choice& choice) {
   std::ranges::sort(choice.served, {}, &Served::file);
   std::ranges::sort(choice.refused, {}, &Refused::file);
   for (Served& served : choice.served) {
     served.listed = std::ranges::none_of(choice.served, [&served](const Served& other) {
-      const bool goes_before =
+      const bool preferred =
           other.ends != served.ends ? other.ends > served.ends : &other < &served;
-      return goes_before && takes_place_of(other, served);
+      return preferred && supersedes(other, served);
     });
   }
 }

@@ -1,8 +1,7 @@
 #pragma once
 
-// Which certificates of a folder HAProxy gets. A key is found by what it is, not by its file's
-// name: a file may hold all, as HAProxy wants it, or lie beside its key, as certbot and lego leave
-// them.
+// Selects the certificates that HAProxy gets. Keys are matched by content rather than file name, so
+// a key can be in the certificate's file or, as with certbot and lego, next to it.
 
 #include <cstdint>
 #include <string>
@@ -11,24 +10,24 @@
 namespace muster::edge::certs {
 
 struct Source {
-  std::string file;  // in the folder that is read: "www.pem", "www.example.org/fullchain.pem"
-  std::string octets;
+  std::string file;  // relative path: "www.pem", "www.example.org/fullchain.pem"
+  std::string bytes;
 };
 
 struct Served {
   std::string file;
   std::string pem;                 // certificate, chain and key, as HAProxy reads them
-  std::vector<std::string> hosts;  // in order; those of *.example.org, too
+  std::vector<std::string> hosts;  // sorted, including wildcards
   std::int64_t begins = 0;         // Unix time
   std::int64_t ends = 0;
-  int key_kind = 0;  // OpenSSL's number
-  /// Clients get it by its hosts. False: another one has them all, and ends later.
+  int key_kind = 0;  // EVP_PKEY base ID
+  /// The certificate is in the crt-list. False if another one covers its hosts and expires later.
   bool listed = true;
 };
 
 struct Refused {
   std::string file;
-  std::string why;  // to follow "www.pem: "
+  std::string why;  // shown after the file name
 };
 
 struct Choice {
@@ -42,7 +41,7 @@ Choice choose(const std::vector<Source>& sources, std::int64_t now);
 /// Sorts by file, and decides which are listed.
 void arrange(Choice& choice);
 
-/// For clients while there is no other: for no host, made anew each time.
-std::string make_stand_in();
+/// Generates a self-signed certificate for no host, for use while there is no other certificate.
+std::string make_placeholder_certificate();
 
 }  // namespace muster::edge::certs

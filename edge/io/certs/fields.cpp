@@ -12,8 +12,8 @@ namespace muster::edge::certs {
 namespace {
 
 std::string lower_text(const ASN1_STRING* string) {
-  const auto* const octets = reinterpret_cast<const char*>(ASN1_STRING_get0_data(string));
-  std::string out(octets, static_cast<std::size_t>(ASN1_STRING_length(string)));
+  const auto* const bytes = reinterpret_cast<const char*>(ASN1_STRING_get0_data(string));
+  std::string out(bytes, static_cast<std::size_t>(ASN1_STRING_length(string)));
   for (char& c : out) {
     if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
   }
@@ -57,9 +57,9 @@ std::string pem_text(X509* certificate, const std::vector<X509*>& chain, EVP_PKE
   PEM_write_bio_X509(out.get(), certificate);
   for (X509* const next : chain) PEM_write_bio_X509(out.get(), next);
   PEM_write_bio_PrivateKey(out.get(), key, nullptr, nullptr, 0, nullptr, nullptr);
-  char* octets = nullptr;
-  const long size = BIO_get_mem_data(out.get(), &octets);
-  return {octets, static_cast<std::size_t>(size)};
+  char* bytes = nullptr;
+  const long size = BIO_get_mem_data(out.get(), &bytes);
+  return {bytes, static_cast<std::size_t>(size)};
 }
 
 }  // namespace muster::edge::certs

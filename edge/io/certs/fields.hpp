@@ -7,16 +7,16 @@
 
 namespace muster::edge::certs {
 
-/// The names that HAProxy finds a certificate by, in order and lower case.
+/// Returns the names by which HAProxy selects a certificate, sorted and in lowercase.
 std::vector<std::string> hosts_of(const X509* certificate);
 
-/// Unix time; 0 if it cannot be told.
+/// Returns Unix time, or 0 if the value is invalid.
 std::int64_t unix_time(const ASN1_TIME* time);
 
 /// "2026-12-31", in UTC.
 std::string day_of(std::int64_t unix_time);
 
-/// A certificate, what leads from it to an authority, and its key.
+/// Encodes a certificate, its chain and its key as PEM.
 std::string pem_text(X509* certificate, const std::vector<X509*>& chain, EVP_PKEY* key);
 
 }  // namespace muster::edge::certs

@@ -16,16 +16,16 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::size_t kLargestFile = std::size_t{1} << 20;
-constexpr std::size_t kMostFiles = 10'000;
-constexpr std::string_view kStandIn = "none";  // no file's name can be it: see path_of()
+constexpr std::size_t kMaxFileBytes = std::size_t{1} << 20;
+constexpr std::size_t kMaxFiles = 10'000;
+constexpr std::string_view kPlaceholderName = "none";  // reserved; see path_of()
 
-std::string text_of(const std::vector<std::byte>& octets) {
-  return {reinterpret_cast<const char*>(octets.data()), octets.size()};
+std::string text_of(const std::vector<std::byte>& bytes) {
+  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
-/// Others, such as a README of certbot's, are read only if there is PEM in them.
-bool has_a_certificates_name(const fs::path& file) {
+/// Other files, such as certbot's README, are used only if they contain PEM data.
+bool has_certificate_extension(const fs::path& file) {
   static const std::set<std::string> endings{".pem", ".crt", ".cer", ".cert", ".key"};
   return endings.contains(file.extension().string());
 }
@@ -52,7 +52,7 @@ std::vector<fs::path> all_files(const fs::path& folder) {
       if (!fs::is_directory(inner, error)) all.push_back(inner);
     }
   }
-  if (all.size() > kMostFiles) all.resize(kMostFiles);
+  if (all.size() > kMaxFiles) all.resize(kMaxFiles);
   return all;
 }
 
@@ -62,15 +62,15 @@ Found read_sources(const fs::path& folder) {
   Found found;
   for (const fs::path& path : all_files(folder)) {
     const std::string file = path.lexically_relative(folder).string();
-    auto octets = read_file(path, kLargestFile);
-    if (!octets) {
-      if (has_a_certificates_name(path)) {
-        found.refused.push_back({file, "cannot read the file: " + octets.error().message()});
+    auto bytes = read_file(path, kMaxFileBytes);
+    if (!bytes) {
+      if (has_certificate_extension(path)) {
+        found.refused.push_back({file, "cannot read the file: " + bytes.error().message()});
       }
       continue;
     }
-    std::string text = text_of(*octets);
-    if (has_a_certificates_name(path) || text.find("-----BEGIN ") != std::string::npos) {
+    std::string text = text_of(*bytes);
+    if (has_certificate_extension(path) || text.find("-----BEGIN ") != std::string::npos) {
       found.sources.push_back({file, std::move(text)});
     }
   }
@@ -93,26 +93,26 @@ fs::path Copies::path_of(const std::string& file) const {
   std::string name = file;
   std::ranges::replace_if(
       name, [](char c) { return c == '/' || static_cast<unsigned char>(c) <= ' '; }, '_');
-  if (name == kStandIn) name += '_';
+  if (name == kPlaceholderName) name += '_';
   return folder_ / kCopiesFolder / name;
 }
 
-/// Of what is there owner and mode stay.
+/// Keeps the owner and mode of an existing file.
 Result<void> Copies::put(const fs::path& path, const std::string& text) {
-  const auto old = read_file(path, kLargestFile * 4);
+  const auto old = read_file(path, kMaxFileBytes * 4);
   if (old && text_of(*old) == text) return {};
   changed_ = true;
   return replace_file(path, std::as_bytes(std::span{text}));
 }
 
-void Copies::recall(Choice& choice, std::int64_t now) const {
+void Copies::restore_previous(Choice& choice, std::int64_t now) const {
   std::vector<Source> before;
   for (const Refused& refused : choice.refused) {
-    const auto copy = read_file(path_of(refused.file), kLargestFile * 4);
+    const auto copy = read_file(path_of(refused.file), kMaxFileBytes * 4);
     if (copy) before.push_back({refused.file, text_of(*copy)});
   }
   for (Served& served : choose(before, now).served) {
-    if (served.hosts.empty()) continue;  // a stand-in
+    if (served.hosts.empty()) continue;  // a placeholder
     const auto refused = std::ranges::find(choice.refused, served.file, &Refused::file);
     refused->why += "; the previous certificate from this file remains in use";
     choice.served.push_back(std::move(served));
@@ -120,14 +120,14 @@ void Copies::recall(Choice& choice, std::int64_t now) const {
   arrange(choice);
 }
 
-/// Copies whose files are gone.
-Result<void> Copies::retire_others(const Choice& choice, const std::string& stand_in) {
-  std::set<fs::path> kept{folder_ / kCopiesFolder / kStandIn};
+/// Overwrites the copies of deleted files with the placeholder.
+Result<void> Copies::retire_unused_copies(const Choice& choice, const std::string& placeholder) {
+  std::set<fs::path> kept{folder_ / kCopiesFolder / kPlaceholderName};
   for (const Served& served : choice.served) kept.insert(path_of(served.file));
   for (const Refused& refused : choice.refused) kept.insert(path_of(refused.file));
   for (const fs::path& path : files_of(folder_ / kCopiesFolder)) {
     if (kept.contains(path)) continue;
-    if (const auto done = put(path, stand_in); !done) return done;
+    if (const auto done = put(path, placeholder); !done) return done;
   }
   return {};
 }
@@ -137,28 +137,28 @@ Result<void> Copies::write(const Choice& choice) {
   std::error_code error;
   fs::create_directories(copies, error);
   if (error) return ErrorCode{error.value(), boost::system::system_category()};
-  ::chmod(copies.c_str(), 0750);  // the daemon looks which names there are
-  const auto old = read_file(copies / kStandIn, kLargestFile);
-  const std::string stand_in = old ? text_of(*old) : make_stand_in();
+  ::chmod(copies.c_str(), 0750);  // the daemon may list the names
+  const auto old = read_file(copies / kPlaceholderName, kMaxFileBytes);
+  const std::string placeholder = old ? text_of(*old) : make_placeholder_certificate();
   std::string list;
-  std::vector<std::pair<fs::path, std::string>> texts{{copies / kStandIn, stand_in}};
+  std::vector<std::pair<fs::path, std::string>> texts{{copies / kPlaceholderName, placeholder}};
   for (const Served& served : choice.served) {
     texts.emplace_back(path_of(served.file), served.pem);
     if (served.listed) list += path_of(served.file).string() + '\n';
   }
-  if (list.empty()) list = (copies / kStandIn).string() + '\n';
+  if (list.empty()) list = (copies / kPlaceholderName).string() + '\n';
   texts.emplace_back(folder_ / kListFile, list);
   for (const auto& [path, text] : texts) {
     if (const auto done = put(path, text); !done) return done;
   }
-  if (const auto done = retire_others(choice, stand_in); !done) return done;
+  if (const auto done = retire_unused_copies(choice, placeholder); !done) return done;
   const bool changed = changed_;
   const fs::path report = folder_ / kReportFile;
   std::vector<std::string> names;
   for (const fs::path& path : files_of(copies))
     names.push_back(printable(path.filename().string()));
   if (const auto done = put(report, report_text(choice, names)); !done) return done;
-  changed_ = changed;  // HAProxy does not read that
+  changed_ = changed;  // HAProxy does not read the report
   for (const fs::path& shown : {folder_ / kListFile, report}) ::chmod(shown.c_str(), 0640);
   return {};
 }

@@ -9,32 +9,33 @@
 
 namespace muster::edge::certs {
 
-/// Files of the folder and of the folders in it, links among them. What cannot be read is named.
+/// The files in a directory and its direct subdirectories, following symbolic links. Unreadable
+/// files are listed in `refused`.
 struct Found {
   std::vector<Source> sources;
   std::vector<Refused> refused;
 };
 Found read_sources(const std::filesystem::path& folder);
 
-/// Changes whenever a file does.
+/// Returns a string that changes whenever a file changes.
 std::string signature_of(const std::filesystem::path& folder);
 
-/// What HAProxy and the daemon read. A copy that was good once stays while its file is broken, and
-/// the name of a copy stays for ever: HAProxy's configuration may hold it.
+/// The installed copies that HAProxy reads. A valid copy stays while its source file is invalid.
+/// Copies are never deleted, because HAProxy's configuration may refer to them.
 class Copies {
  public:
   explicit Copies(std::filesystem::path folder) : folder_{std::move(folder)} {}
 
-  /// Serves in the place of broken files what they held before.
-  void recall(Choice& choice, std::int64_t now) const;
+  /// Substitutes the previous copy for each invalid file.
+  void restore_previous(Choice& choice, std::int64_t now) const;
   Result<void> write(const Choice& choice);
-  /// Whether HAProxy has to read anything anew.
+  /// Returns true if HAProxy needs a reload.
   bool changed() const noexcept { return changed_; }
 
  private:
   std::filesystem::path path_of(const std::string& file) const;
   Result<void> put(const std::filesystem::path& path, const std::string& text);
-  Result<void> retire_others(const Choice& choice, const std::string& stand_in);
+  Result<void> retire_unused_copies(const Choice& choice, const std::string& placeholder);
 
   std::filesystem::path folder_;
   bool changed_ = false;

@@ -10,12 +10,12 @@ namespace {
 constexpr std::string_view kBegin = "-----BEGIN ";
 constexpr std::string_view kDashes = "-----";
 
-/// All that matters here is ASCII: of UTF-16 every other octet.
-std::string without_utf16(std::string_view octets) {
-  const bool little = octets.starts_with("\xff\xfe");
-  if (!little && !octets.starts_with("\xfe\xff")) return std::string{octets};
+/// PEM is ASCII, so UTF-16 is decoded by taking every other byte.
+std::string without_utf16(std::string_view bytes) {
+  const bool little = bytes.starts_with("\xff\xfe");
+  if (!little && !bytes.starts_with("\xfe\xff")) return std::string{bytes};
   std::string out;
-  for (std::size_t i = little ? 2 : 3; i < octets.size(); i += 2) out += octets[i];
+  for (std::size_t i = little ? 2 : 3; i < bytes.size(); i += 2) out += bytes[i];
   return out;
 }
 
@@ -61,18 +61,18 @@ void read_block(std::string_view label, std::string_view body, Pem& pem) {
                        : "the file contains a corrupt certificate";
 }
 
-std::string why_nothing(std::string_view octets, std::string_view text) {
+std::string why_nothing(std::string_view bytes, std::string_view text) {
   if (std::ranges::all_of(text, is_space)) return "the file is empty";
-  if (octets.starts_with('\x30'))
+  if (bytes.starts_with('\x30'))
     return "the file is in DER or PKCS #12 format; convert it to PEM with `openssl`";
   return "the file contains no PEM certificate";
 }
 
 }  // namespace
 
-Pem read_pem(std::string_view octets) {
+Pem read_pem(std::string_view bytes) {
   Pem pem;
-  const std::string text = without_utf16(octets);
+  const std::string text = without_utf16(bytes);
   std::string_view rest = text;
   while (true) {
     const std::size_t begin = rest.find(kBegin);
@@ -90,7 +90,7 @@ Pem read_pem(std::string_view octets) {
     rest.remove_prefix(end + last.size());
   }
   if (pem.problem.empty() && pem.certificates.empty() && pem.keys.empty()) {
-    pem.problem = why_nothing(octets, text);
+    pem.problem = why_nothing(bytes, text);
   }
   return pem;
 }

@@ -16,15 +16,15 @@ struct Freer {
 using Certificate = std::unique_ptr<X509, Freer>;
 using Key = std::unique_ptr<EVP_PKEY, Freer>;
 
-/// What a file holds in PEM form, in its order.
+/// The PEM objects in a file, in order.
 struct Pem {
   std::vector<Certificate> certificates;
   std::vector<Key> keys;
-  /// What of it cannot be used; empty: nothing.
+  /// Describes the unusable content, if any.
   std::string problem;
 };
 
-/// Takes it as people save it: with any line ends, indented, in one line, in UTF-8 or UTF-16.
-Pem read_pem(std::string_view octets);
+/// Accepts any line endings, indentation, single-line PEM, UTF-8 and UTF-16.
+Pem read_pem(std::string_view bytes);
 
 }  // namespace muster::edge::certs

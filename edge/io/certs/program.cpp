@@ -1,7 +1,6 @@
-// muster-edge-certs FOLDER STATE [MASTER-SOCKET]: tries the certificates of FOLDER, gives HAProxy
-// those that are good, in STATE, and has it read them. It alone reads private keys, so that neither
-// the daemon has to, nor a broken file keeps HAProxy from starting. muster-edge-certs --thumbprint
-// PATH: of an ACME account, for edge.acme_thumbprint; PATH is its key, or the client's folder.
+// muster-edge-certs validates certificates, installs the valid ones for HAProxy and reloads it. It
+// is a separate program so that the daemon never reads private keys. With --thumbprint, it prints
+// an ACME account's thumbprint for edge.acme_thumbprint.
 
 #include <algorithm>
 #include <chrono>
@@ -30,8 +29,8 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr auto kSettle = std::chrono::milliseconds{300};  // while files are still being copied
-constexpr int kMostTurns = 100;
-constexpr int kPatienceSeconds = 30;
+constexpr int kMaxPasses = 100;
+constexpr int kReloadTimeoutSeconds = 30;
 
 std::int64_t now() {
   return std::chrono::duration_cast<std::chrono::seconds>(
@@ -39,15 +38,15 @@ std::int64_t now() {
       .count();
 }
 
-/// HAProxy's master process closes when it has done it. Without one there is nothing to do.
-bool ask_for_reload(const std::string& socket) {
+/// Returns false if HAProxy is not running. The master closes the connection after the reload.
+bool request_reload(const std::string& socket) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (socket.size() >= sizeof address.sun_path) return false;
   std::memcpy(address.sun_path, socket.data(), socket.size());
   const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  const timeval patience{.tv_sec = kPatienceSeconds, .tv_usec = 0};
-  ::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+  const timeval timeout{.tv_sec = kReloadTimeoutSeconds, .tv_usec = 0};
+  ::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   constexpr std::string_view kAsk = "reload\n";
   const bool sent =
       ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
@@ -60,7 +59,7 @@ bool ask_for_reload(const std::string& socket) {
   return sent;
 }
 
-void say(const Choice& choice) {
+void print_summary(const Choice& choice) {
   for (const Refused& refused : choice.refused) {
     std::fprintf(stderr, "%s: %s\n", printable(refused.file).c_str(), refused.why.c_str());
   }
@@ -74,16 +73,16 @@ int serve(const std::string& folder, const std::string& state, const std::string
   bool changed = false;
   std::string seen;
   Choice choice;
-  // systemd does not start it anew for what changes meanwhile.
-  for (int turn = 0; turn < kMostTurns; ++turn) {
+  // systemd does not run the program again for changes during this run, so repeat until stable.
+  for (int pass = 0; pass < kMaxPasses; ++pass) {
     const std::string signature = signature_of(folder);
-    if (turn > 0 && signature == seen) break;
+    if (pass > 0 && signature == seen) break;
     seen = signature;
     Found found = read_sources(folder);
     choice = choose(found.sources, now());
     for (Refused& refused : found.refused) choice.refused.push_back(std::move(refused));
     Copies copies{state};
-    copies.recall(choice, now());
+    copies.restore_previous(choice, now());
     if (const auto written = copies.write(choice); !written) {
       std::fprintf(stderr, "cannot write to %s: %s\n", state.c_str(),
                    written.error().message().c_str());
@@ -92,15 +91,15 @@ int serve(const std::string& folder, const std::string& state, const std::string
     changed = changed || copies.changed();
     std::this_thread::sleep_for(kSettle);
   }
-  say(choice);
-  if (changed && !master.empty() && ask_for_reload(master)) {
+  print_summary(choice);
+  if (changed && !master.empty() && request_reload(master)) {
     std::fprintf(stderr, "requested an HAProxy reload\n");
   }
   return 0;
 }
 
-/// All files below a folder, or the file itself. A client's folder has its accounts in one of that
-/// name, beside keys of certificates.
+/// Returns the file itself, or all files below a directory. In an ACME client's directory, only
+/// `accounts` is searched, because the rest contains certificate keys.
 std::vector<fs::path> files_at(const fs::path& path, std::error_code& error) {
   std::error_code none;
   if (!fs::is_directory(path, none)) return {path};
@@ -114,19 +113,19 @@ std::vector<fs::path> files_at(const fs::path& path, std::error_code& error) {
   return files;
 }
 
-/// Of several accounts each one's file is named, too: a client has one at each authority.
+/// With several accounts (a client has one for each CA), also prints the file names.
 int show_thumbprints(const char* path) {
   std::error_code error;
   const std::vector<fs::path> files = files_at(path, error);
   std::string why = error ? error.message() : "no ACME account key found";
   std::vector<std::pair<std::string, fs::path>> found;
   for (const fs::path& file : files) {
-    const auto octets = read_file(file, std::size_t{1} << 20);
-    if (!octets) {
-      why = octets.error().message();
+    const auto bytes = read_file(file, std::size_t{1} << 20);
+    if (!bytes) {
+      why = bytes.error().message();
       continue;
     }
-    const std::string_view text{reinterpret_cast<const char*>(octets->data()), octets->size()};
+    const std::string_view text{reinterpret_cast<const char*>(bytes->data()), bytes->size()};
     if (const auto thumbprint = thumbprint_of(text)) found.emplace_back(*thumbprint, file);
   }
   if (found.empty()) {

@@ -11,7 +11,7 @@
 
 namespace muster::edge::certs {
 
-/// What the daemon is told, which reads no key: beside the list that HAProxy reads.
+/// The certificate summary for the daemon, which reads no keys. It is stored next to the crt-list.
 struct Report {
   struct Certificate {
     std::string file;
@@ -21,16 +21,16 @@ struct Report {
   };
   std::vector<Certificate> certificates;
   std::vector<Refused> refused;
-  /// Files that can be named for a port of an app.
+  /// The file names that an SSL_CERT label can refer to.
   std::set<std::string> copies;
 };
 
 inline constexpr std::string_view kReportFile = "certificates.json";
 inline constexpr std::string_view kListFile = "crt-list";
-/// The folder of the copies that HAProxy reads: each has its file's name, with '_' for '/'.
+/// The directory of the installed copies. A copy has its source's name, with '_' for '/'.
 inline constexpr std::string_view kCopiesFolder = "certificates";
 
-/// `copies`: the names of all that there are, as Report has them.
+/// `copies` lists the names of all installed copies.
 std::string report_text(const Choice& choice, const std::vector<std::string>& copies);
 std::optional<Report> read_report(std::string_view text);
 

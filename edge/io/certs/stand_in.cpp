@@ -25,7 +25,7 @@ Key make_key() {
 
 }  // namespace
 
-std::string make_stand_in() {
+std::string make_placeholder_certificate() {
   const Key key = make_key();
   const Certificate certificate{X509_new()};
   if (!key || !certificate) return {};

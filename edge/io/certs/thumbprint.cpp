@@ -20,10 +20,10 @@ namespace {
 namespace json = boost::json;
 using Octets = std::vector<unsigned char>;
 
-std::string base64url(std::span<const unsigned char> octets) {
-  std::string out((octets.size() + 2) / 3 * 4 + 1, '\0');
-  const int size = EVP_EncodeBlock(reinterpret_cast<unsigned char*>(out.data()), octets.data(),
-                                   static_cast<int>(octets.size()));
+std::string base64url(std::span<const unsigned char> bytes) {
+  std::string out((bytes.size() + 2) / 3 * 4 + 1, '\0');
+  const int size = EVP_EncodeBlock(reinterpret_cast<unsigned char*>(out.data()), bytes.data(),
+                                   static_cast<int>(bytes.size()));
   out.resize(static_cast<std::size_t>(size));
   out.resize(out.find_last_not_of('=') + 1);
   std::ranges::replace(out, '+', '-');
@@ -31,7 +31,7 @@ std::string base64url(std::span<const unsigned char> octets) {
   return out;
 }
 
-/// The members that count, in the order that the RFC wants.
+/// Uses the required members, in the order of RFC 7638.
 std::optional<std::string> digest(const json::object& key) {
   const json::value* const type = key.if_contains("kty");
   if (type == nullptr || !type->is_string()) return std::nullopt;
@@ -59,7 +59,7 @@ Octets public_part(EVP_PKEY* key) {
   return out;
 }
 
-/// An RSA key's: a sequence of the modulus and the exponent.
+/// An RSA public key is a sequence of the modulus and the exponent.
 std::optional<json::object> rsa_members(const Octets& der) {
   const unsigned char* at = der.data();
   const std::unique_ptr<ASN1_SEQUENCE_ANY, void (*)(ASN1_SEQUENCE_ANY*)> numbers{
@@ -72,14 +72,14 @@ std::optional<json::object> rsa_members(const Octets& der) {
     if (number->type != V_ASN1_INTEGER) return std::nullopt;
     const std::unique_ptr<BIGNUM, decltype(&BN_free)> value{
         ASN1_INTEGER_to_BN(number->value.integer, nullptr), BN_free};
-    Octets octets(static_cast<std::size_t>(BN_num_bytes(value.get())));
-    BN_bn2bin(value.get(), octets.data());
-    out.emplace(name, base64url(octets));
+    Octets bytes(static_cast<std::size_t>(BN_num_bytes(value.get())));
+    BN_bn2bin(value.get(), bytes.data());
+    out.emplace(name, base64url(bytes));
   }
   return out;
 }
 
-/// An elliptic curve's: 4, and then both coordinates.
+/// An EC public key is the byte 4, followed by both coordinates.
 std::optional<json::object> curve_members(const Octets& point) {
   if (point.size() % 2 == 0 || point.empty() || point.front() != 4) return std::nullopt;
   const std::size_t half = point.size() / 2;
@@ -100,9 +100,9 @@ std::optional<std::string> thumbprint_of(std::string_view key_file) {
   const Pem pem = read_pem(key_file);
   if (pem.keys.empty()) return std::nullopt;
   EVP_PKEY* const key = pem.keys.front().get();
-  const Octets octets = public_part(key);
+  const Octets bytes = public_part(key);
   const auto members =
-      EVP_PKEY_base_id(key) == EVP_PKEY_RSA ? rsa_members(octets) : curve_members(octets);
+      EVP_PKEY_base_id(key) == EVP_PKEY_RSA ? rsa_members(bytes) : curve_members(bytes);
   return members ? digest(*members) : std::nullopt;
 }
 

@@ -6,7 +6,7 @@
 
 namespace muster::edge::certs {
 
-/// Of an ACME account's key (RFC 7638), from the file where a client keeps it: PEM, or certbot's
+/// Returns the thumbprint (RFC 7638) of an ACME account key, given as PEM or as certbot's
 /// private_key.json.
 std::optional<std::string> thumbprint_of(std::string_view key_file);
 

@@ -61,10 +61,10 @@ struct Node {
   }
   void reload() {
     haproxy.start(files);
-    read_back();
+    read_haproxy_state();
   }
-  std::vector<std::string> read_back() {
-    proxy.take(haproxy.found());
+  std::vector<std::string> read_haproxy_state() {
+    proxy.adopt_haproxy_state(haproxy.found());
     return steer({});
   }
   void rest_slots() {
@@ -77,7 +77,7 @@ struct Node {
         idle.back().server = slot_name(i);
       }
     }
-    proxy.take_idle(idle);
+    proxy.release_idle_slots(idle);
   }
   std::string backend_of(const std::string& host, const std::string& path = "/") const {
     const Route* route = apps.routes().find(host, path);
@@ -125,7 +125,7 @@ TEST_CASE("edge: HAProxy knows all maps, whatever it listens to") {
 TEST_CASE("edge proxy: what HAProxy starts with is what it should have") {
   Cluster cluster;
   Node node = started(cluster, 3);
-  CHECK(node.read_back().empty());
+  CHECK(node.read_haproxy_state().empty());
   CHECK(node.proxy.reload_reason(node.haproxy.mark()).empty());
   CHECK(node.haproxy.serving(node.backend_of("app1.example.org")) ==
         std::set{at(11, 31000), at(12, 31000)});
@@ -136,13 +136,13 @@ TEST_CASE("edge proxy: a HAProxy that is as it was told costs no new layout and 
   Node node = started(cluster, 3);
   cluster.erase(task_of("/app1", 11, {}));
   node.steer(cluster.take());
-  CHECK(node.proxy.short_of_slots().empty());  // there are others
+  CHECK(node.proxy.backends_short_of_slots().empty());  // there are others
   node.rest_slots();
   node.steer({});
-  node.read_back();
+  node.read_haproxy_state();
   CHECK(node.last_made == 0);
   node.haproxy.state().backends.begin()->second.front().serves ^= true;
-  CHECK(!node.read_back().empty());
+  CHECK(!node.read_haproxy_state().empty());
 }
 
 TEST_CASE(
@@ -153,15 +153,15 @@ TEST_CASE(
   const std::string second = node.backend_of("app1.example.org");
   for (const unsigned j : {11U, 12U}) cluster.erase(task_of("/app1", j, {}));
   node.steer(cluster.take());
-  CHECK(node.proxy.short_of_slots() == std::vector{second});
+  CHECK(node.proxy.backends_short_of_slots() == std::vector{second});
   for (unsigned i = 0; i < kSpareSlots - 2; ++i) {
     cluster.put(task_of("/app0", 50 + i, labels_of("app0.example.org")));
     cluster.erase(task_of("/app0", i == 0 ? 1 : 49 + i, {}));
     node.steer(cluster.take());
   }
-  CHECK(node.proxy.short_of_slots() == std::vector{first, second});
+  CHECK(node.proxy.backends_short_of_slots() == std::vector{first, second});
   node.rest_slots();
-  CHECK(node.proxy.short_of_slots().empty());
+  CHECK(node.proxy.backends_short_of_slots().empty());
 }
 
 TEST_CASE(
@@ -171,7 +171,7 @@ TEST_CASE(
   for (const std::string_view map : {kHostsMap, kTlsHostsMap, kAppsMap}) {
     REQUIRE(node.haproxy.state().maps.erase(std::string{map}) == 1);
   }
-  node.read_back();
+  node.read_haproxy_state();
   cluster.put(task_of("/new", 70, labels_of("new.example.org")));
   node.steer(cluster.take());  // the emulated HAProxy fails a command for such a map
   CHECK(node.haproxy.serving(node.backend_of("new.example.org")) == std::set{at(70, 31000)});
@@ -236,7 +236,7 @@ TEST_CASE("edge proxy: among 1,000 apps an instance costs its own app's file and
   Node node;
   node.steer(cluster.take());
   node.reload();
-  CHECK(node.proxy.take_new_owners());
+  CHECK(node.proxy.consume_owners_changed());
   for (const unsigned more : {1U, 2U, 3U}) {  // a fifth instance wants more slots than there are
     cluster.put(task_of("/app500", 4'000 + more, labels_of("app500.example.org")));
     CHECK(node.steer(cluster.take()).size() == 2);
@@ -247,7 +247,7 @@ TEST_CASE("edge proxy: among 1,000 apps an instance costs its own app's file and
     CHECK(node.steer(cluster.take()).size() == 1);
     CHECK(node.last_made == 1);
   }
-  CHECK_FALSE(node.proxy.take_new_owners());
+  CHECK_FALSE(node.proxy.consume_owners_changed());
 }
 
 TEST_CASE("edge proxy: thirty new apps need no reload") {
@@ -276,7 +276,7 @@ TEST_CASE("edge proxy: a new muster finds all as it should be, with HAProxy or w
     next.haproxy = node.haproxy;
     next.files = node.files;
     if (!runs) next.haproxy.start(node.files);
-    next.proxy.take(next.haproxy.found());
+    next.proxy.adopt_haproxy_state(next.haproxy.found());
     CHECK(next.steer(cluster.all()).empty());
     CHECK(next.last_written == 0);
     CHECK(next.proxy.reload_reason(next.haproxy.mark()).empty());
@@ -416,7 +416,7 @@ TEST_CASE("edge proxy: no service port goes while Marathon has yet to say which 
   task.app = {};
   Node next;
   next.haproxy = node.haproxy;
-  next.proxy.take(next.haproxy.found());
+  next.proxy.adopt_haproxy_state(next.haproxy.found());
   cluster.put(task);
   next.apps.apply(cluster.all());
   CHECK(next.proxy.steer(next.apps, true).empty());
@@ -565,7 +565,7 @@ TEST_CASE("edge proxy: whatever happens, HAProxy serves what there is") {
       node.steer(cluster.take());
       if (below(5) == 0) node.rest_slots();
       if (what == 10) node.reload();
-      if (what == 11) node.read_back();
+      if (what == 11) node.read_haproxy_state();
       const bool waits = !node.proxy.reload_reason(node.haproxy.mark()).empty();
       for (const auto& [port, served] : node.apps.ports()) {
         const Proxy::Place place = node.proxy.place_of(port);
@@ -579,6 +579,6 @@ TEST_CASE("edge proxy: whatever happens, HAProxy serves what there is") {
     for (const auto& [port, served] : node.apps.ports()) {
       CHECK(node.haproxy.serving(node.proxy.place_of(port).backend) == served.serving);
     }
-    CHECK(node.read_back().empty());
+    CHECK(node.read_haproxy_state().empty());
   });
 }

@@ -23,27 +23,27 @@ namespace fs = std::filesystem;
 class Rig {
  public:
   Rig() {
-    const std::string program = folder_.put(
+    const std::string program = directory_.put(
         "haproxy",
         "#!/bin/sh\n[ \"$1\" = -c ] || exit 1\necho >>\"${0%/*}/trials\"\n"
         "for file in $(sed -n 's/^ *errorfile 503 //p' \"$3\"); do\n"
         "  [ -e \"$file\" ] || { echo \"[ALERT] (1) : no file $file\"; exit 1; }\ndone\n");
     fs::permissions(program, fs::perms{0755});
     path_ = std::getenv("PATH");
-    ::setenv("PATH", (folder_.path().string() + ':' + path_).c_str(), 1);
-    fs::create_directories(folder_.path() / "edge.d");
+    ::setenv("PATH", (directory_.path().string() + ':' + path_).c_str(), 1);
+    fs::create_directories(directory_.path() / "edge.d");
   }
   Rig(const Rig&) = delete;
   Rig& operator=(const Rig&) = delete;
   ~Rig() { ::setenv("PATH", path_.c_str(), 1); }
 
   std::string put(const std::string& name, const std::string& text) const {
-    return folder_.put(name, text);
+    return directory_.put(name, text);
   }
-  std::string path(const std::string& name) const { return (folder_.path() / name).string(); }
+  std::string path(const std::string& name) const { return (directory_.path() / name).string(); }
   std::size_t trials() const {
     std::error_code none;
-    const auto size = fs::file_size(folder_.path() / "trials", none);
+    const auto size = fs::file_size(directory_.path() / "trials", none);
     return none ? 0 : size;
   }
 
@@ -60,7 +60,7 @@ class Rig {
     options.additions = path("edge.d");
     options.reach = {false, [](const std::string& file) { return !file.ends_with(".secret"); },
                      [](const std::string&) { return true; }};
-    options.look_at_settings = options.try_refused = Duration{10};
+    options.check_settings = options.try_refused = Duration{10};
     Edge edge{context.get_executor(), disk, options, registry};
     TaskGroup tasks{context.get_executor()};
     tasks.spawn(edge.run());
@@ -81,7 +81,7 @@ class Rig {
     context.run();
   }
 
-  muster::testing::TestFolder folder_;
+  muster::testing::TestFolder directory_;
   std::string path_;
 };
 
