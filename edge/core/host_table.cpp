@@ -54,6 +54,7 @@ class HostTableBuilder {
   HostTable make(std::size_t own) && {
     if (claims_.empty()) return {};
     canaries_ = Canaries{claims_, own};
+    own_claims_ = own;
     out_.zones.emplace(host_ + '/', base());
     for (const auto& [path, match] : exact_) add(zone_of(path), path, match);
     add_zones();
@@ -82,6 +83,7 @@ class HostTableBuilder {
       match |= zone->second;
       key = inside(zone->first);
     }
+    if (match.first >= own_claims_) return;  // the lookup falls back to the wildcard
     const Claim& first = *claims_[match.first];
     Route route{first.to, match.to_https, std::nullopt, {}};
     if (!first.rules->own.auth && match.guard != kNoClaim) route.guard = claims_[match.guard]->to;
@@ -125,6 +127,7 @@ class HostTableBuilder {
 
   const std::string& host_;
   const std::vector<const Claim*>& claims_;
+  std::size_t own_claims_ = 0;  // the other claims are inherited from the wildcard
   Matches exact_;
   Matches any_case_;  // in lower case
   Canaries canaries_;

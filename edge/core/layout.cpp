@@ -32,6 +32,11 @@ class Planner {
       layout_.now.emplace(port, backend);
     }
     for (const auto& [port, backend] : layout_.now) assigned_.insert(backend);
+    for (const auto& [name, slots] : running) {
+      if (assigned_.contains(name) || !is_free(slots)) continue;
+      if (const auto ordinary = ordinary_name(name))
+        free_[ordinary->kind].emplace(slots.size(), name);
+    }
   }
 
   Layout plan() {
@@ -57,27 +62,18 @@ class Planner {
     return found == running_.end() ? 0 : found->second.size();
   }
 
-  /// Returns the smallest free backend that is large enough, or else the largest.
-  std::optional<std::string> free_backend(const Kind& kind, std::size_t instances) const {
-    const std::string* best = nullptr;
-    const std::size_t needed = slots_for(instances, 0);
-    const auto rank = [&](std::size_t size) {
-      return size >= needed ? std::pair{1, -static_cast<long>(size)}
-                            : std::pair{0, static_cast<long>(size)};
-    };
-    for (const auto& [name, slots] : running_) {
-      const auto ordinary = ordinary_name(name);
-      if (!ordinary || ordinary->kind != kind || assigned_.contains(name) || !is_free(slots))
-        continue;
-      if (best == nullptr || rank(slots.size()) > rank(size_of(*best))) best = &name;
-    }
-    return best == nullptr ? std::nullopt : std::optional{*best};
+  /// Takes the smallest free backend that is large enough, or else the largest.
+  std::optional<std::string> take_free_backend(const Kind& kind, std::size_t instances) {
+    auto& candidates = free_[kind];
+    if (candidates.empty()) return std::nullopt;
+    const std::size_t size = std::min(slots_for(instances, 0), candidates.rbegin()->first);
+    return candidates.extract(candidates.lower_bound({size, {}})).value().second;
   }
 
   void assign_backend(const AppPort& port, const Need& need) {
     std::optional<std::string> found;
     if (need.definition.kind) {
-      found = free_backend(*need.definition.kind, need.instances);
+      found = take_free_backend(*need.definition.kind, need.instances);
     } else if (running_.contains(need.definition.own)) {
       found = need.definition.own;
     }
@@ -120,6 +116,7 @@ class Planner {
   const std::map<AppPort, Need>& needs_;
   std::set<std::string> assigned_;
   std::map<Kind, std::size_t> numbers_;  // the last number used for a name
+  std::map<Kind, std::set<std::pair<std::size_t, std::string>>> free_;  // size and name
   Layout layout_;
 };
 

@@ -96,9 +96,64 @@ void Routes::put(std::string app, std::vector<PortRules> ports) {
   }
   if (!ports.empty()) each(apps_.emplace(app, std::move(ports)).first->second, join, join);
 
-  add_covered(hosts);
-  for (const std::string& host : hosts) rebuild(host);
+  stale_hosts_.merge(hosts);
   for (const Bind& bind : binds) rebuild(bind);
+}
+
+const Routes::Tables& Routes::tables() const {
+  rebuild_stale_hosts();
+  return tables_;
+}
+
+Routes::Changes Routes::take_changes() {
+  rebuild_stale_hosts();
+  return std::exchange(changes_, {});
+}
+
+void Routes::rebuild_stale_hosts() const {
+  if (stale_hosts_.empty()) return;
+  update_inheritance();
+  add_covered(stale_hosts_);
+  for (const std::string& host : std::exchange(stale_hosts_, {})) rebuild(host);
+}
+
+/// Selects the inherited claims of each wildcard that is stale or has a stale host below it.
+void Routes::update_inheritance() const {
+  std::map<std::string, std::size_t> host_counts;  // by wildcard
+  for (const std::string& host : stale_hosts_) {
+    const std::string wildcard = host.starts_with('*') ? host : wildcard_of(host);
+    if (!wildcard.empty() && hosts_.contains(wildcard)) host_counts.emplace(wildcard, 0);
+  }
+  if (host_counts.empty()) return;
+  for (const auto& [name, host] : hosts_) {
+    const auto count = host_counts.find(wildcard_of(name));
+    if (count != host_counts.end() && !host.claims.empty()) ++count->second;
+  }
+  for (const auto& [name, count] : host_counts) {
+    Host& wildcard = hosts_.at(name);
+    const std::set<AppPort> before = std::exchange(wildcard.uninherited, {});
+    wildcard.inherited.clear();
+    std::size_t budget = kFreeInheritedPaths + kMaxPortRoutes / std::max<std::size_t>(count, 1);
+    for (const Claim& claim : wildcard.claims) {
+      if (!claim.rules->own.auth && !claim.rules->redirect_to_https) continue;
+      if (claim.rules->paths.size() > budget) {
+        wildcard.uninherited.insert(claim.to);
+        continue;
+      }
+      budget -= claim.rules->paths.size();
+      wildcard.inherited.push_back(claim);
+    }
+    if (wildcard.uninherited != before) stale_hosts_.insert(name);
+  }
+}
+
+std::map<AppPort, std::string> Routes::uninherited() const {
+  rebuild_stale_hosts();
+  std::map<AppPort, std::string> out;
+  for (const auto& [name, host] : hosts_) {
+    for (const AppPort& port : host.uninherited) out.emplace(port, name);
+  }
+  return out;
 }
 
 /// Adds the hosts that the wildcards among `hosts` match, because they inherit rules.
@@ -111,20 +166,19 @@ void Routes::add_covered(std::set<std::string>& hosts) const {
 
 HostTable Routes::table_of(const std::string& host, const std::set<AppPort>& absent) const {
   std::vector<const Claim*> claims;
-  const auto add = [&](const std::string& from) {
-    const auto found = hosts_.find(from);
-    if (found == hosts_.end()) return;
-    for (const Claim& claim : found->second.claims) {
+  const auto add = [&](const auto& candidates) {
+    for (const Claim& claim : candidates) {
       if (!absent.contains(claim.to)) claims.push_back(&claim);
     }
   };
-  add(host);
+  if (const auto found = hosts_.find(host); found != hosts_.end()) add(found->second.claims);
   const std::size_t own = claims.size();
-  if (own > 0) add(wildcard_of(host));
+  const auto wildcard = own > 0 ? hosts_.find(wildcard_of(host)) : hosts_.end();
+  if (wildcard != hosts_.end()) add(wildcard->second.inherited);
   return make_host_table(host, claims, own);
 }
 
-void Routes::rebuild(const std::string& host) {
+void Routes::rebuild(const std::string& host) const {
   HostTable table = table_of(host, {});
   replace(tables_.zones, host, std::move(table.zones), changes_.zones);
   replace(tables_.paths, host, std::move(table.paths), changes_.paths);
@@ -134,6 +188,7 @@ void Routes::rebuild(const std::string& host) {
 }
 
 Routes::Tables Routes::without(const std::set<AppPort>& absent) const {
+  rebuild_stale_hosts();
   std::set<std::string> hosts;
   std::set<Bind> binds;
   for (const AppPort& port : absent) {
@@ -200,6 +255,7 @@ const Route* Routes::find(std::string_view host, std::string_view path) const {
 }
 
 std::vector<Shadowed> Routes::shadowed() const {
+  rebuild_stale_hosts();
   std::vector<Shadowed> out;
   for (const auto& [name, host] : hosts_) {
     out.insert(out.end(), host.shadowed.begin(), host.shadowed.end());

@@ -16,7 +16,11 @@
 //
 // A host without such paths has no `>` in its keys and skips the zone map; see find_lines().
 //
-// A change rebuilds only the hosts of the affected app.
+// A request that matches no rule of its host falls back to the wildcard's entries. A host inherits
+// only the wildcard rules that restrict access (AUTH and redirects to HTTPS).
+//
+// Changes mark the affected hosts as stale, and the next read rebuilds each of them once. Reads
+// therefore modify the object, and are not thread-safe.
 
 #include <compare>
 #include <cstddef>
@@ -84,6 +88,10 @@ struct Claim {
 
 struct HostTable;
 
+/// Hosts always inherit this many paths from their wildcard's restricting rules. Further paths,
+/// multiplied by the number of hosts, count toward kMaxPortRoutes.
+inline constexpr std::size_t kFreeInheritedPaths = 4;
+
 class Routes {
  public:
   /// The keys that were added, changed or removed.
@@ -104,38 +112,46 @@ class Routes {
   void set(const AppRules&);
   void erase(std::string_view app);
 
-  const Tables& tables() const noexcept { return tables_; }
+  const Tables& tables() const;
   /// Returns the tables without the rules of `absent`, so the next matching rules apply.
   Tables without(const std::set<AppPort>& absent) const;
-  const std::map<std::string, std::string>& zones() const noexcept { return tables_.zones; }
-  const std::map<std::string, Route>& paths() const noexcept { return tables_.paths; }
-  const std::map<Bind, AppPort>& ports() const noexcept { return tables_.ports; }
+  const std::map<std::string, std::string>& zones() const { return tables().zones; }
+  const std::map<std::string, Route>& paths() const { return tables().paths; }
+  const std::map<Bind, AppPort>& ports() const { return tables().ports; }
   /// Returns the changes since the last call.
-  Changes take_changes() { return std::exchange(changes_, {}); }
+  Changes take_changes();
 
   /// Returns the route for a request, or null if no rule matches. `host` may include a port.
   const Route* find(std::string_view host, std::string_view path) const;
   std::vector<Shadowed> shadowed() const;
+  /// Returns the ports whose wildcard rules exceed the limit for inheritance, with the wildcard.
+  std::map<AppPort, std::string> uninherited() const;
 
  private:
   struct Host {
     std::set<Claim> claims;
     std::vector<Shadowed> shadowed;
+    // For a wildcard: its restricting claims, split by whether the hosts below it inherit them.
+    std::vector<Claim> inherited;
+    std::set<AppPort> uninherited;
   };
 
   void put(std::string app, std::vector<PortRules> ports);
   void add_covered(std::set<std::string>& hosts) const;
   HostTable table_of(const std::string& host, const std::set<AppPort>& absent) const;
-  void rebuild(const std::string& host);
+  void rebuild_stale_hosts() const;
+  void update_inheritance() const;
+  void rebuild(const std::string& host) const;
   void rebuild(const Bind&);
 
   // Owns the rules that the claims point to.
   std::map<std::string, std::vector<PortRules>, std::less<>> apps_;
-  std::map<std::string, Host, std::less<>> hosts_;
+  mutable std::map<std::string, Host, std::less<>> hosts_;
+  mutable std::set<std::string> stale_hosts_;
   std::map<Bind, std::set<AppPort>> binds_;
 
-  Tables tables_;
-  Changes changes_;
+  mutable Tables tables_;
+  mutable Changes changes_;
 };
 
 }  // namespace muster::edge

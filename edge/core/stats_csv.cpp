@@ -14,13 +14,10 @@ std::string with_underscores(std::string_view text) {
 
 /// Returns marathon-lb's name for a server, or an empty string if the slot is empty.
 std::string server_name(const Slots& slots, std::string_view server) {
-  for (std::size_t i = 0; i < slots.size(); ++i) {
-    if (slot_name(i) != server) continue;
-    const auto& at = slots[i].at;
-    if (!at) return {};
-    return with_underscores(at->address.to_string() + '_' + std::to_string(at->port.number()));
-  }
-  return {};
+  const auto index = slot_index(server);
+  if (!index || *index >= slots.size() || !slots[*index].at) return {};
+  const Endpoint& at = *slots[*index].at;
+  return with_underscores(at.address.to_string() + '_' + std::to_string(at.port.number()));
 }
 
 }  // namespace

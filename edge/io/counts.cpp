@@ -1,6 +1,6 @@
 #include "edge/io/counts.hpp"
 
-#include <algorithm>
+#include <set>
 #include <utility>
 
 #include <prometheus/metric_family.h>
@@ -41,10 +41,9 @@ void Counter::set_owners(const std::map<std::string, AppPort>& owners) {
   const std::lock_guard lock{mutex_};
   if (owners_ == owners) return;
   owners_ = owners;
-  std::erase_if(totals_, [&](const auto& known) {
-    return std::ranges::none_of(owners_,
-                                [&](const auto& owner) { return owner.second == known.first; });
-  });
+  std::set<AppPort> served;
+  for (const auto& [backend, port] : owners_) served.insert(port);
+  std::erase_if(totals_, [&](const auto& total) { return !served.contains(total.first); });
 }
 
 void Counter::add(const Counts& now) const {

@@ -71,7 +71,7 @@ TEST_CASE("edge routes: a name goes before the wildcard that covers it") {
   CHECK(routes.find("x.www.a.org", "/x") == nullptr);  // as with certificates
   (void)routes.take_changes();
   routes.erase("/any");
-  CHECK(routes.take_changes().paths == std::set<std::string>{"*.a.org/", "www.a.org/"});
+  CHECK(routes.take_changes().paths == std::set<std::string>{"*.a.org/"});
 }
 
 TEST_CASE("edge routes: changes name what is new, another, or gone") {
