@@ -65,6 +65,7 @@ std::size_t count_serving(const boost::json::value& app) {
 std::string state_of_app(const boost::json::value& app) {
   if (!text(app, "left_out").empty()) return "left out";
   std::vector<std::string> parts;
+  if (!text(app, "service_port_error").empty()) parts.emplace_back("service port closed");
   if (is_true(app, "waits_for_reload")) parts.emplace_back("reload pending");
   if (number(app, "without_slot") > 0) {
     parts.push_back(text(app, "without_slot") + " waiting for a reload");

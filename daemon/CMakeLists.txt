@@ -6,7 +6,7 @@ muster_library(daemon::config
   HEADERS config.hpp config_section.hpp config_values.hpp
   SOURCES config.cpp config_dns.cpp config_document.cpp config_edge.cpp config_marathon.cpp config_networks.cpp config_overrides.cpp config_section.cpp
     config_together.cpp config_values.cpp config_vips.cpp
-  DEPENDS muster::base muster::cluster::core muster::dns::core muster::lb::core muster::mesos::io muster::network::core)
+  DEPENDS muster::base muster::cluster::core muster::dns::core muster::edge::core muster::lb::core muster::mesos::io muster::network::core)
 
 muster_library(daemon::parts
   HEADERS access_of.hpp agent_place.hpp changes.hpp control.hpp identity.hpp kept_names.hpp key_rings.hpp notify.hpp only_one.hpp
@@ -58,7 +58,7 @@ target_link_libraries(muster_version PRIVATE muster_options)
 add_dependencies(muster_version muster_revision)
 
 add_executable(muster api.cpp api_arrived.cpp api_calls.cpp api_connections.cpp api_connectivity.cpp api_edge.cpp api_marathon.cpp api_mesos_dns.cpp api_networks.cpp api_status.cpp api_vip_changes.cpp
-  command_help.cpp command_line.cpp container_settings.cpp daemon.cpp
+  command_help.cpp command_line.cpp container_settings.cpp daemon.cpp node_listeners.cpp
   daemon_edge.cpp daemon_problems.cpp daemon_requests.cpp daemon_state.cpp daemon_watch.cpp logging.cpp main.cpp marathons.cpp mesh.cpp
   mesh_agent.cpp mesh_keys.cpp mesh_place.cpp network_adoption.cpp networks.cpp networks_status.cpp next_start.cpp node_calls.cpp open_connections.cpp options.cpp path_watch.cpp
   preflight.cpp preflight_networks.cpp questions.cpp reach.cpp served_folders.cpp

@@ -42,7 +42,7 @@ json::array paths_of(const edge::PortRules& rules, bool any_case) {
 
 json::object port_json(const AppPort& port, const ServedPort& served,
                        const edge::Proxy::Place& place, const std::string& left_out,
-                       const edge::Totals& totals) {
+                       const std::string& port_error, const edge::Totals& totals) {
   const edge::PortRules& rules = served.rules;
   json::object responses;
   for (const auto& [code, count] : totals.responses) responses[code] = count;
@@ -68,6 +68,7 @@ json::object port_json(const AppPort& port, const ServedPort& served,
       {"waits_for_reload", place.waiting},
       {"without_slot", place.missing},
       {"left_out", left_out},
+      {"service_port_error", port_error},
       {"instances", instances(served)},
       {"sessions", totals.sessions},
       {"open_sessions", totals.open},
@@ -121,25 +122,40 @@ json::object certificates_part(const edge::CertificateWatch& certificates) {
   return {{"served", std::move(served)}, {"refused", std::move(refused)}};
 }
 
-/// A port with an SSL_CERT label stays closed while that certificate is missing.
-void add_missing_certificates(const edge::Edge& edge, json::array& out) {
-  const auto& files = edge.proxy().settings().certificate_files;
-  for (const auto& [port, served] : edge.apps().ports()) {
-    const std::string& file = served.rules.own.certificate;
-    if (file.empty() || files.contains(file)) continue;
+void add_port_problems(const edge::Edge& edge, json::array& out) {
+  for (const auto& [port, reason] : edge.proxy().closed_ports()) {
+    const auto served = edge.apps().ports().find(port);
+    if (served == edge.apps().ports().end() || !served->second.rules.port) continue;
+    const edge::PortRules& rules = served->second.rules;
+    const bool certificate_missing =
+        !rules.own.certificate.empty() &&
+        !edge.proxy().settings().certificate_files.contains(rules.own.certificate);
+    const std::string name = "service port " + std::to_string(rules.port->number());
     out.push_back(json::object{
         {"app", port.app},
-        {"label", "SSL_CERT"},
+        {"label", certificate_missing ? "SSL_CERT" : name},
         {"what",
-         "refers to " + file +
-             ", which is missing from /etc/muster/certs or invalid; the port stays closed"}});
+         (certificate_missing ? "is unusable, so " + name + ' ' : "") + "is closed: " + reason}});
+  }
+  for (const auto& [port, excluded] : edge.proxy().left_out()) {
+    out.push_back(json::object{{"app", port.app},
+                               {"label", "port " + std::to_string(port.index)},
+                               {"what", "is not served: " + excluded.why}});
+  }
+  for (const auto& [port, wildcard] : edge.apps().routes().uninherited()) {
+    out.push_back(json::object{
+        {"app", port.app},
+        {"label", "HAPROXY_" + std::to_string(port.index) + "_PATH"},
+        {"what",
+         "has too many paths for the hosts below " + wildcard +
+             ", so its AUTH and redirect apply only to the app's own requests; use fewer paths"}});
   }
 }
 
 std::string setting_of(Port port, const edge::MainSettings& settings) {
   if (port.number() == settings.http) return "edge.http_port";
   if (port.number() == settings.https) return "edge.https_port";
-  return port.number() == settings.app_ids ? "edge.app_id_port" : "service port";
+  return "edge.app_id_port";
 }
 
 json::array problems_part(const edge::Edge& edge, const std::string& health_error) {
@@ -149,35 +165,17 @@ json::array problems_part(const edge::Edge& edge, const std::string& health_erro
         {"app", ""}, {"label", "edge.health_port"}, {"what", "is not open: " + health_error}});
   }
   const edge::MainSettings& settings = edge.proxy().settings();
-  for (const edge::Bind& bind : edge.status().taken) {
-    const auto taker = edge.apps().routes().ports().find(bind);
-    const bool known = taker != edge.apps().routes().ports().end();
-    if (!known && settings.ports.contains(bind.port)) continue;  // no app misses it
-    const std::string number = std::to_string(bind.port.number());
-    out.push_back(
-        json::object{{"app", known ? taker->second.app : ""},
-                     {"label", setting_of(bind.port, settings) + ' ' + number},
-                     {"what", "is skipped because another process on this node uses it"}});
-  }
-  for (const auto& [bind, port] : edge.apps().routes().ports()) {
-    if (!settings.has(bind.port)) continue;
+  for (const auto& [bind, reason] : edge.status().unavailable_binds) {
+    if (!settings.has(bind.port)) continue;  // service ports are reported for their apps
     out.push_back(json::object{
-        {"app", port.app},
-        {"label", "service port " + std::to_string(bind.port.number())},
-        {"what",
-         "is reserved by the edge node and does not route to the app; use a different port"}});
+        {"app", ""},
+        {"label", setting_of(bind.port, settings) + ' ' + std::to_string(bind.port.number())},
+        {"what", "is skipped because " + reason}});
   }
   for (const auto& [file, why] : edge.status().refused_files) {
     out.push_back(json::object{{"app", ""}, {"label", file}, {"what", "is ignored: " + why}});
   }
-  for (const auto& [port, refused] : edge.proxy().left_out()) {
-    out.push_back(json::object{
-        {"app", port.app},
-        {"label", "port " + std::to_string(port.index)},
-        {"what", "is not served because HAProxy rejects the configuration from its labels: " +
-                     refused.why}});
-  }
-  add_missing_certificates(edge, out);
+  add_port_problems(edge, out);
   for (const auto& [app, problems] : edge.apps().problems()) {
     for (const edge::LabelProblem& one : problems) {
       out.push_back(json::object{{"app", app},
@@ -229,18 +227,19 @@ Answer edge_answer(const ApiSources& from) {
                    {"certificates", certificates_part(*from.certificates)},
                    {"shadowed", shadowed_part(edge.apps())},
                    {"problems", problems_part(edge, from.health_error)}};
-  return {
-      [out = std::move(out), ports = edge.apps().ports(), places = std::move(places),
-       left_out = std::move(left_out), counter = edge.counter()]() mutable {
-        auto totals = counter->read();
-        json::array apps;
-        for (const auto& [port, served] : ports) {
-          apps.push_back(port_json(port, served, places.at(port), left_out[port], totals[port]));
-        }
-        out.emplace("apps", std::move(apps));
-        return as_list(out);
-      },
-      Cost::listing};
+  return {[out = std::move(out), ports = edge.apps().ports(), places = std::move(places),
+           left_out = std::move(left_out), closed = edge.proxy().closed_ports(),
+           counter = edge.counter()]() mutable {
+            auto totals = counter->read();
+            json::array apps;
+            for (const auto& [port, served] : ports) {
+              apps.push_back(port_json(port, served, places.at(port), left_out[port], closed[port],
+                                       totals[port]));
+            }
+            out.emplace("apps", std::move(apps));
+            return as_list(out);
+          },
+          Cost::listing};
 }
 
 metrics::Handler make_edge_api(ApiSources from) {

@@ -19,7 +19,6 @@ namespace muster::daemon {
 namespace {
 
 constexpr std::size_t kMaxScheduler = 16;  // linux/ip_vs.h, IP_VS_SCHEDNAME_MAXLEN
-constexpr std::uint16_t kGossipPort = 61420;
 constexpr std::size_t kKeyDigits = 64;
 constexpr std::size_t kMaxPublishers = 1024;  // some are enough; one for each node, if need be
 

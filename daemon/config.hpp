@@ -6,6 +6,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/container_network.hpp"
@@ -17,6 +18,7 @@
 namespace muster::daemon {
 
 inline constexpr std::uint16_t kAgentPort = 5051;  // of a Mesos agent that says no other
+inline constexpr std::uint16_t kGossipPort = 61420;
 
 /// What is wrong with a configuration: one line, `file:line: key: what was expected, what is
 /// there`. Thrown before the first socket is opened; main() prints it and exits with 2.
@@ -136,6 +138,9 @@ struct Config {
     std::uint16_t app_id_port = 9091;
     std::uint16_t first_port = 10000;  // service ports that are always bound
     std::uint16_t last_port = 10100;
+    /// The first and last port of each range that no app may open: SSH, Mesos and its tasks.
+    std::vector<std::pair<std::uint16_t, std::uint16_t>> reserved_ports{
+        {22, 22}, {5050, 5051}, {31000, 32000}};
     std::filesystem::path directory = "/var/lib/muster/edge";
     std::filesystem::path sockets = "/run/muster-edge";
     std::filesystem::path certificates = "/var/lib/muster-edge";

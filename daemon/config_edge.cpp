@@ -1,7 +1,10 @@
 #include <algorithm>
-#include <charconv>
+#include <optional>
+#include <tuple>
+#include <utility>
 
 #include "daemon/config_values.hpp"
+#include "edge/core/words.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -9,15 +12,35 @@ namespace {
 constexpr std::size_t kMaxPorts = 1000;  // HAProxy opens a socket for each
 
 /// Parses a range such as `10000-10100`, or a single port.
-bool read_range(std::string_view text, Config::Edge& out) {
+std::optional<std::pair<std::uint16_t, std::uint16_t>> parse_port_range(std::string_view text) {
   const std::size_t dash = text.find('-');
   const auto first = Port::parse(text.substr(0, dash));
   const auto last = dash == std::string_view::npos ? first : Port::parse(text.substr(dash + 1));
-  if (!first || !last || *last < *first) return false;
-  if (static_cast<std::size_t>(last->number() - first->number()) >= kMaxPorts) return false;
-  out.first_port = first->number();
-  out.last_port = last->number();
+  if (!first || !last || *last < *first) return std::nullopt;
+  return std::pair{first->number(), last->number()};
+}
+
+bool read_range(std::string_view text, Config::Edge& out) {
+  const auto range = parse_port_range(text);
+  if (!range || static_cast<std::size_t>(range->second - range->first) >= kMaxPorts) return false;
+  std::tie(out.first_port, out.last_port) = *range;
   return true;
+}
+
+void read_reserved_ports(Section& edge, Config::Edge& out) {
+  edge.one_text(
+      "reserved_ports", "ports and ranges separated by commas, like \"22, 31000-32000\"",
+      {"Ports that apps cannot use as service ports (`\"\"`: none), in addition to muster's own",
+       "`\"22, 5050-5051, 31000-32000\"`"},
+      [&](const std::string& text) {
+        out.reserved_ports.clear();
+        for (const std::string_view item : muster::edge::split(text, ", ")) {
+          const auto range = parse_port_range(item);
+          if (!range) return false;
+          out.reserved_ports.push_back(*range);
+        }
+        return true;
+      });
 }
 
 /// Accepts a SHA-256 hash in base64url, or an empty string.
@@ -76,6 +99,7 @@ void read_edge(Section edge, bool there, Config::Edge& out) {
       "unlabeled_apps", out.unlabeled_apps,
       {"With the group `\"*\"`, also open the service ports of Marathon apps without labels"});
   read_ports(edge, out);
+  read_reserved_ports(edge, out);
   edge.path("directory", out.directory, {"Directory of the generated HAProxy configuration"});
   edge.path("sockets", out.sockets, {"Directory of HAProxy's `stats.sock` and `master.sock`"});
   edge.path("certificates", out.certificates,

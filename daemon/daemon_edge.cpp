@@ -65,6 +65,7 @@ void Daemon::Impl::prepare_health(const ApiSources& sources) {
     metrics::HttpOptions options{.listen = at, .allowed_hosts = config_.metrics.allowed_hosts};
     options.allowed_hosts.push_back('.' + config_.dns.domain);
     options.machine_name = true;
+    options.any_host_paths = {"/_haproxy_health_check"};
     health_.push_back({std::make_unique<metrics::HttpServer>(context_.get_executor(), answers_,
                                                              std::move(options), registry_,
                                                              make_edge_api(sources)),
@@ -146,6 +147,9 @@ std::optional<EdgeState> Daemon::Impl::edge_state() const {
   const edge::Edge::Status& status = edge_->status();
   EdgeState state{status.answers, status.error, status.disk_error, {}};
   for (const auto& [port, refused] : edge_->proxy().left_out()) state.left_out.insert(port.app);
+  for (const auto& [port, reason] : edge_->proxy().closed_ports())
+    state.closed_apps.insert(port.app);
+  for (const auto& [file, reason] : status.refused_files) state.refused_files.insert(file);
   state.lost_ports = edge_->lost_ports();
   state.health_error = health_error_;
   // Marathon provides the labels, too.

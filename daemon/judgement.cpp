@@ -274,6 +274,17 @@ void judge_certificates(const Parts& parts, Findings& found) {
   if (!text.empty()) add(found, "certificates", level, std::move(text));
 }
 
+std::string first_names(const std::set<std::string>& names) {
+  constexpr std::size_t kMaxShown = 5;
+  std::string out;
+  std::size_t shown = 0;
+  for (const std::string& name : names) {
+    if (shown == kMaxShown) return out + " and " + std::to_string(names.size() - shown) + " more";
+    out += (shown++ == 0 ? "" : ", ") + name;
+  }
+  return out;
+}
+
 void judge_edge(const EdgeState& edge, Findings& found) {
   if (!edge.answers) {
     add(found, "edge", Level::bad, "Ingress is down on this node" + because(edge.error));
@@ -304,6 +315,14 @@ void judge_edge(const EdgeState& edge, Findings& found) {
   } else if (!edge.health_error.empty()) {
     add(found, "edge", Level::warn,
         "The ingress health check endpoint is unavailable: " + edge.health_error);
+  } else if (!edge.closed_apps.empty()) {
+    add(found, "edge", Level::warn,
+        "The ingress cannot open the service port of " + first_names(edge.closed_apps) +
+            "; run `muster edge` for details");
+  } else if (!edge.refused_files.empty()) {
+    add(found, "edge", Level::warn,
+        "The ingress ignores " + first_names(edge.refused_files) +
+            " in edge.d; run `muster edge` for details");
   }
 }
 

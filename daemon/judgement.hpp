@@ -105,6 +105,8 @@ struct EdgeState {
   std::vector<Port> lost_ports = {};    // for hosts, that another program has
   std::string health_error = {};        // why edge.health_port is not open
   std::string unlabelled = {};          // who tells what runs, if its muster leaves out the labels
+  std::set<std::string> closed_apps = {};    // apps whose service port cannot be opened
+  std::set<std::string> refused_files = {};  // in edge.d
 };
 
 /// How the state gets to the disk.

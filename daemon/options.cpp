@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/io/http/secret.hpp"
+#include "daemon/node_listeners.hpp"
 #include "daemon/upstreams.hpp"
 #include "edge/io/haproxy_user.hpp"
 
@@ -202,6 +203,10 @@ edge::EdgeOptions edge_options(const Config& config) {
   out.settings.https = from.https_port;
   out.settings.app_ids = from.app_id_port;
   out.settings.ports = {from.first_port, from.last_port};
+  out.settings.node_listeners = node_listeners(config);
+  for (const auto& [first, last] : from.reserved_ports) {
+    out.settings.reserved_ports.push_back({first, last});
+  }
   out.settings.certificates = (from.certificates / "certificates").string();
   out.crt_list = (from.certificates / "crt-list").string();
   out.additions = from.additions.string();

@@ -25,7 +25,6 @@ constexpr IpAddress kAnybodyV4{IpAddress::V4{192, 0, 2, 1}};
 constexpr IpAddress kAnybodyV6{
     IpAddress::V6{0x20, 0x01, 0x0D, 0xB8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}};
 constexpr std::uint16_t kAnyPort = 9;
-constexpr std::uint16_t kGossipPort = 61420;
 
 template <class Address>
 std::optional<Address> bound_towards(int family, Address to) {

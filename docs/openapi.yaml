@@ -1726,6 +1726,9 @@ components:
         left_out:
           description: Reason why HAProxy rejected this port's configuration, or empty.
           type: string
+        service_port_error:
+          description: Reason why the service port is closed, or empty. Routes by host name are unaffected.
+          type: string
         instances:
           description: Tasks of the app.
           type: array

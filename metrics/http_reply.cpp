@@ -136,7 +136,10 @@ Reply HttpServer::Impl::decide(const Parser& parser, const Connection& connectio
   // Without a Host header (HTTP/1.0) it is no browser, and so no rebinding.
   const bool has_host = hosts > 0 || !target->authority.empty();
   const std::string host = host_of(given);
-  if (has_host && !is_own_host(host, own, options.allowed_hosts) &&
+  const auto& exempt = options.any_host_paths;
+  const bool any_host =
+      std::find(exempt.begin(), exempt.end(), target->request.path) != exempt.end();
+  if (has_host && !any_host && !is_own_host(host, own, options.allowed_hosts) &&
       !(options.machine_name && is_own_host(host, {}, {asio::ip::host_name(unknown)}))) {
     return refuse(version, plain(421,
                                  "Host header not allowed: use localhost or the listen address, "

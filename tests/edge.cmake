@@ -3,10 +3,11 @@ muster_test(edge_core_test LABEL unit
   SOURCES unit/edge/answers_test.cpp unit/edge/apps_test.cpp unit/edge/compare_test.cpp unit/edge/haproxy_test.cpp
     unit/edge/proxy_test.cpp unit/edge/reach_test.cpp unit/edge/refused_test.cpp unit/edge/routes_property_test.cpp unit/edge/routes_test.cpp unit/edge/rules_test.cpp
     unit/edge/templates_test.cpp unit/edge/grouping_test.cpp unit/edge/recipes_test.cpp
-  DEPENDS muster::edge::core OpenSSL::Crypto)
+  DEPENDS muster::edge::core muster::edge::certs OpenSSL::Crypto)
 
 muster_test(edge_io_test LABEL unit
   SOURCES unit/edge/folder_test.cpp unit/edge/haproxy_user_test.cpp unit/edge/settings_test.cpp
+    unit/edge/config_directory_test.cpp unit/edge/isolation_test.cpp unit/edge/scale_test.cpp
   DEPENDS muster::edge::io)
 
 muster_fuzzer(edge_labels_fuzz muster::edge::core)
@@ -21,6 +22,14 @@ muster_script_test("edge: retries, marathon-lb recipes, gRPC, TLS passthrough an
   COMMAND e2e/edge_labels_test.py ${muster} ${edge_certs})
 muster_script_test("edge: valid certificates are served in every format, and invalid ones are reported" LABELS e2e asan TIMEOUT 120
   COMMAND e2e/certificates_test.py ${edge_certs})
+muster_script_test("edge: hostile labels affect only their own app"
+  COMMAND e2e/edge_hostile_labels_test.py ${muster})
+muster_script_test("edge: invalid, deleted and unwritable files do not interrupt the ingress"
+  COMMAND e2e/edge_files_test.py ${muster})
+muster_script_test("edge: the cause of a failed reload or start is found and excluded"
+  COMMAND e2e/edge_recovery_test.py ${muster})
+muster_script_test("edge: 10,000 apps are served, on separate hosts and on one host" LABELS long TIMEOUT 600
+  COMMAND e2e/edge_scale_test.py ${muster})
 muster_script_test("edge: certbot and lego obtain and renew certificates as documented" LABELS long
   COMMAND e2e/edge_authority_test.py ${dev_and_muster} ${edge_certs})
 muster_script_test("edge: an unsupported HAProxy version is reported" TIMEOUT 120

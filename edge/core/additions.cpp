@@ -56,16 +56,6 @@ std::string_view without_mark(std::string_view text) noexcept {
   return text;
 }
 
-std::string without_tls(const std::string& main_text) {
-  std::string out;
-  each_line(main_text, [&out](std::string_view line) {
-    const bool tls =
-        trim(line).starts_with("bind ") && line.find(" ssl ") != std::string_view::npos;
-    if (!tls) out.append(line).append("\n");
-  });
-  return out;
-}
-
 std::string first_alert(const std::string& output) {
   std::string found;
   each_line(output, [&found](std::string_view line) {

@@ -19,10 +19,6 @@ Additions additions_of(const AdditionFiles& files);
 /// Removes a leading byte order mark.
 std::string_view without_mark(std::string_view text) noexcept;
 
-/// The text that a HAProxy without the right to read private keys can try: it opens no port for
-/// TLS.
-std::string without_tls(const std::string& main_text);
-
 /// Returns the first alert in HAProxy's output, without its prefix.
 std::string first_alert(const std::string& output);
 

@@ -6,6 +6,7 @@
 #include "edge/core/lookup.hpp"
 #include "edge/core/passthrough.hpp"
 #include "edge/core/sections.hpp"
+#include "edge/core/slots.hpp"
 #include "edge/core/words.hpp"
 
 namespace muster::edge {
@@ -33,6 +34,16 @@ constexpr std::string_view kTimeoutLines =
     // All instances but one may have terminated before muster notices; see backend_text().
     "  retries 10\n";
 
+/// Without `maxconn`, HAProxy sizes its tables by the file descriptor limit, which is a billion in
+/// some containers. The cap is HAProxy 3.0's default.
+std::string descriptor_cap(const std::string& custom_global) {
+  for (const std::string_view line : split(custom_global, "\n")) {
+    const auto words = split(line);
+    if (!words.empty() && (words[0] == "maxconn" || words[0] == "ulimit-n")) return {};
+  }
+  return "  fd-hard-limit 1048576\n";
+}
+
 std::string global_lines(const MainSettings& settings) {
   return "  stats socket " + settings.stats_socket +
          // Only one thread needs to wake up for a command.
@@ -45,7 +56,7 @@ std::string global_lines(const MainSettings& settings) {
          "ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:"
          "ECDHE-RSA-CHACHA20-POLY1305:DHE-RSA-AES128-GCM-SHA256:DHE-RSA-AES256-GCM-SHA384\n"
          "  tune.ssl.default-dh-param 2048\n" +
-         settings.additions.global;
+         descriptor_cap(settings.additions.global) + settings.additions.global;
 }
 
 /// Backends have a separate section, because HAProxy rejects defaults with rules that both
@@ -169,10 +180,8 @@ std::string tcp_frontend(const MainSettings& settings, const ServicePorts& open)
   std::vector<std::string> ports = split_range(settings.ports, open.apart);
   for (const Port port : open.more) ports.push_back(std::to_string(port.number()));
   std::string out;
-  for (const Bind& bind : open.taken) {
-    out += "\n# Another program has " + (bind.address ? bind.address->to_string() : "") + ':' +
-           std::to_string(bind.port.number()) + '\n';
-  }
+  // Opening or closing one of these listeners must change the digest, which triggers a reload.
+  if (!open.dedicated.empty()) out += "\n# Dedicated listeners: " + open.dedicated + '\n';
   if (ports.empty()) return out;
   out += "\nfrontend muster_ports from muster_tcp\n";
   for (const IpAddress& address : settings.addresses) {
@@ -271,7 +280,7 @@ std::string mark_of(std::string_view text) {
 
 std::string backend_text(const std::string& name, std::size_t slots,
                          const std::set<Endpoint>& instances, const PortRules* rules,
-                         const MainSettings& settings) {
+                         const MainSettings& settings, const Slots& running) {
   SectionText own;
   std::string binds;
   const auto ordinary = ordinary_name(name);
@@ -293,10 +302,10 @@ std::string backend_text(const std::string& name, std::size_t slots,
   // A connection may be attempted to every instance before the request fails.
   if (slots > kSpareSlots) out += "  retries " + std::to_string(slots) + '\n';
   std::size_t slot = 0;
-  for (const Endpoint& at : instances) {
-    out += "  server " + slot_name(slot++) + ' ' + to_string(at) + '\n';
+  for (const std::optional<Endpoint>& at : slot_addresses(instances, running, slots)) {
+    out +=
+        "  server " + slot_name(slot++) + ' ' + (at ? to_string(*at) : "0.0.0.0:0 disabled") + '\n';
   }
-  for (; slot < slots; ++slot) out += "  server " + slot_name(slot) + " 0.0.0.0:0 disabled\n";
   if (binds.empty()) return out;
   const bool tls = http && !rules->own.certificate.empty();
   return out + "frontend " + name + "_port from " + (http ? "muster_http\n" : "muster_tcp\n") +

@@ -43,6 +43,14 @@ struct PortRange {
   friend bool operator==(const PortRange&, const PortRange&) = default;
 };
 
+/// A listener on this node that belongs to muster, Mesos or a file in edge.d.
+struct NodeListener {
+  IpAddress address;
+  PortRange ports;
+  std::string owner;  // for messages: "edge.health_port", "stats.cfg"
+  friend bool operator==(const NodeListener&, const NodeListener&) = default;
+};
+
 struct MainSettings {
   std::string folder;                // directory of the generated files
   std::string stats_socket;          // path of HAProxy's runtime API
@@ -56,6 +64,8 @@ struct MainSettings {
   std::string acme_thumbprint;              // ACME account; empty disables responses to challenges
   PortRange ports;                          // service ports that are always bound
   Additions additions;
+  std::vector<NodeListener> node_listeners;
+  std::vector<PortRange> reserved_ports;  // closed to apps, unless they are in `ports`
 
   /// The edge has that port for itself: it can be no app's.
   bool has(Port port) const noexcept {
@@ -66,9 +76,10 @@ struct MainSettings {
 
 /// The service ports to bind in addition to the range, and the ports to omit.
 struct ServicePorts {
-  std::set<Port> more;   // outside the range
-  std::set<Port> apart;  // in the range, but bound by an app's section or in use
-  std::set<Bind> taken;  // by other programs, so that HAProxy would not start with them
+  std::set<Port> more;         // outside the range
+  std::set<Port> apart;        // in the range, but bound by an app's section or in use
+  std::set<Bind> taken;        // by other programs, so that HAProxy would not start with them
+  std::string dedicated = {};  // digest of the backends that have a listener in their section
 };
 
 /// Returns the main configuration file. `guards` are the SectionText::frontend lines of all apps.
@@ -82,11 +93,11 @@ std::set<Bind> read_binds(std::string_view text);
 /// Returns the description of a main configuration file.
 std::string mark_of(std::string_view main_text);
 
-/// The section of an ordinary backend, or of one of its own where `rules` say so. The instances are
-/// in its first slots.
+/// Returns the section of an ordinary or dedicated backend. Instances keep their slots in
+/// `running`.
 std::string backend_text(const std::string& name, std::size_t slots,
                          const std::set<Endpoint>& instances, const PortRules* rules,
-                         const MainSettings&);
+                         const MainSettings&, const Slots& running = {});
 
 /// Returns the backends and slots that HAProxy has after loading the text.
 Backends read_backends(std::string_view text);

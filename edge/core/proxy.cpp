@@ -59,14 +59,19 @@ void Proxy::release_idle_slots(const std::vector<Counts>& servers) {
 void Proxy::set_settings(MainSettings settings) {
   if (settings == settings_) return;
   settings_ = std::move(settings);
+  retry_excluded();
+}
+
+void Proxy::retry_excluded() {
   write_all_ = send_maps_ = true;
+  pending_exclusions_.clear();
   for (const auto& [port, why] : std::exchange(excluded_, {})) ports_to_retry_.insert(port);
 }
 
-void Proxy::set_taken(std::set<Bind> taken) {
-  if (taken == unavailable_binds_) return;
-  unavailable_binds_ = std::move(taken);
-  write_all_ = true;
+void Proxy::set_unavailable(std::map<Bind, std::string> binds) {
+  if (binds == unavailable_binds_) return;
+  unavailable_binds_ = std::move(binds);
+  write_all_ = send_maps_ = true;
 }
 
 /// Excludes the ports that HAProxy rejected. Returns true if there were any.
@@ -147,8 +152,10 @@ std::vector<std::string> Proxy::steer(Apps& apps, bool keep_ports) {
   bool rearrange = std::exchange(needs_layout_, false);
   rearrange = apply_exclusions() || rearrange;
   for (const AppPort& port : changed) rearrange = update_need(apps, port) || rearrange;
+  for (const AppPort& port : std::exchange(ports_to_place_, {})) {
+    if (unplaced_instances_.contains(port)) changed.insert(port);
+  }
   dirty_ports_.insert(changed.begin(), changed.end());
-  changed.merge(std::exchange(ports_to_place_, {}));
   bool routes = !apps.routes().take_changes().empty();
   routes = std::exchange(keep_ports_, keep_ports) != keep_ports || rearrange || routes;
   routes = std::exchange(send_maps_, false) || routes;
@@ -166,7 +173,9 @@ std::vector<std::string> Proxy::steer(Apps& apps, bool keep_ports) {
     }
   }
   if (routes) {
+    const auto previous_owners = std::exchange(bind_owners_, {});
     assign_binds(apps);
+    if (bind_owners_ != previous_owners) write_all_ = true;
     send_maps(apps, commands);
     write_maps_ = true;
   }

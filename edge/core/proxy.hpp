@@ -48,8 +48,8 @@ class Proxy {
   void release_idle_slots(const std::vector<Counts>& servers);
   void set_settings(MainSettings settings);
   const MainSettings& settings() const noexcept { return settings_; }
-  /// Sets the subset of wanted_binds() that HAProxy cannot open.
-  void set_taken(std::set<Bind> taken);
+  /// Sets the subset of wanted_binds() that HAProxy cannot open, with the reasons.
+  void set_unavailable(std::map<Bind, std::string> binds);
 
   /// Returns the commands that bring HAProxy in line with `apps`, and assumes that they succeed.
   /// With `keep_ports`, no service port is removed, because Marathon has not reported them yet.
@@ -59,10 +59,24 @@ class Proxy {
   /// Makes the next take_files() return all files.
   void mark_all_dirty() { write_all_ = true; }
 
+  /// Returns true if take_files() would return more than changes of instances.
+  bool has_structural_changes() const noexcept { return write_all_ || write_maps_; }
+  bool has_unwritten_changes() const noexcept {
+    return has_structural_changes() || !dirty_ports_.empty();
+  }
+  /// Returns true if a call since the last steer() requires another one before take_files().
+  bool needs_steer() const noexcept {
+    return needs_layout_ || send_maps_ || !pending_exclusions_.empty() || !ports_to_retry_.empty();
+  }
+  /// Returns the digest of the main file from the last take_files().
+  const std::string& config_digest() const noexcept { return config_digest_; }
+
   /// Returns the dedicated sections of all apps. Call it directly after steer().
   std::vector<OwnPart> own_parts(const Apps& apps) const;
   /// Excludes these ports from the next steer() until their labels or the settings change.
   void leave_out(std::map<AppPort, LeftOut> refused) { pending_exclusions_ = std::move(refused); }
+  /// Ends all exclusions at the next steer().
+  void retry_excluded();
   const std::map<AppPort, LeftOut>& left_out() const noexcept { return excluded_; }
 
   /// Returns a one-word reason for a reload, or an empty string if none is needed. `mark` is the
@@ -86,6 +100,11 @@ class Proxy {
   bool consume_owners_changed() { return std::exchange(owners_changed_, false); }
   /// Returns the listeners that were requested as of the last steer().
   const std::set<Bind>& wanted_binds() const noexcept { return wanted_binds_; }
+  /// Returns the app ports whose service port is closed, with the reason.
+  const std::map<AppPort, std::string>& closed_ports() const noexcept { return closed_ports_; }
+  /// Returns the port numbers that the generated listeners use.
+  std::set<Port> open_ports() const;
+  ServicePorts service_ports(const Apps& apps) const;
 
  private:
   using Assignment = std::map<AppPort, std::string>;
@@ -95,19 +114,22 @@ class Proxy {
   bool apply_exclusions();
   bool matches_known_state(const Found& found) const;
   void assign_binds(const Apps& apps);
-  ServicePorts service_ports(const Apps& apps) const;
+  std::string claim_bind(const Apps& apps, const AppPort& port, const PortRules& rules);
   bool opens_own_port(const AppPort& port, const PortRules& rules) const;
   void place_port(const Apps& apps, const AppPort& port, std::vector<std::string>& commands);
   void drain_unassigned_backends(std::vector<std::string>& commands);
   std::map<std::string, Map, std::less<>> maps_of(const Apps& apps, const Assignment& places) const;
   void send_maps(const Apps& apps, std::vector<std::string>& commands);
   std::string backend_file(const Apps& apps, const std::string& backend, const AppPort* port) const;
+  std::string port_text(const AppPort& port, const PortRules& rules, const std::string& backend,
+                        std::size_t size, const std::set<Endpoint>& instances) const;
   std::string main_file(const Apps& apps) const;
 
   MainSettings settings_;
   std::map<Bind, AppPort> bind_owners_;  // the winning app port of each listener
   std::set<Bind> wanted_binds_;
-  std::set<Bind> unavailable_binds_;
+  std::map<Bind, std::string> unavailable_binds_;  // with the reason
+  std::map<AppPort, std::string> closed_ports_;
   Found state_;
   std::map<std::string, AppPort> owners_;
   std::map<AppPort, Need> needs_;

@@ -3,53 +3,97 @@
 #include <algorithm>
 #include <utility>
 
+#include "edge/core/listeners.hpp"
 #include "edge/core/proxy.hpp"
 #include "edge/core/sections.hpp"
 
 namespace muster::edge {
 
-/// An app keeps its service port while it has no healthy instance, which avoids a reload. Listeners
-/// on the same address would share connections, so the first app by name wins.
+/// Assigns the port's listener to it, or returns why the service port stays closed.
+std::string Proxy::claim_bind(const Apps& apps, const AppPort& port, const PortRules& rules) {
+  const Bind bind{*rules.port, rules.own.bind_address};
+  if (std::string reason = reservation_reason(bind, settings_); !reason.empty()) return reason;
+  const std::string& certificate = rules.own.certificate;
+  if (!certificate.empty() && !settings_.certificate_files.contains(certificate)) {
+    return "its SSL_CERT label refers to " + certificate +
+           ", which is missing from /etc/muster/certs or invalid";
+  }
+  wanted_binds_.insert(bind);
+  const auto unavailable = unavailable_binds_.find(bind);
+  if (unavailable != unavailable_binds_.end()) return unavailable->second;
+  for (auto other = bind_owners_.lower_bound({bind.port, {}});
+       other != bind_owners_.end() && other->first.port == bind.port; ++other) {
+    if (!binds_overlap(bind, other->first, settings_)) continue;
+    // The shared frontend falls back to this app while the owner has no healthy instance.
+    const auto route = apps.routes().ports().find(bind);
+    const bool shared =
+        !rules.own.has_own_bind() && !apps.ports().at(other->second).rules.own.has_own_bind();
+    if (shared && route != apps.routes().ports().end() && route->second == port) return {};
+    return "it belongs to the app " + other->second.app + "; use a different port";
+  }
+  bind_owners_.emplace(bind, port);
+  return {};
+}
+
+/// An app keeps its service port while it has no healthy instance, which avoids a reload.
+/// Overlapping listeners would share connections, so the first app by name wins.
 void Proxy::assign_binds(const Apps& apps) {
-  bind_owners_.clear();
   wanted_binds_.clear();
+  closed_ports_.clear();
+  bool needs_https = !settings_.crt_list.empty();
   for (const auto& [port, served] : apps.ports()) {
-    const auto number = served.rules.port;
-    if (!number || settings_.has(*number) || excluded_.contains(port)) continue;
-    const Bind bind{*number, served.rules.own.bind_address};
-    bind_owners_.emplace(bind, port);
-    if (!settings_.ports.contains(*number)) wanted_binds_.insert(bind);
+    if (excluded_.contains(port)) continue;
+    needs_https = needs_https || served.rules.own.tls_passthrough;
+    if (!served.rules.port) continue;
+    std::string reason = claim_bind(apps, port, served.rules);
+    if (!reason.empty()) closed_ports_.emplace(port, std::move(reason));
   }
   for (std::size_t number = settings_.ports.first; number <= settings_.ports.last; ++number) {
-    if (const auto port = Port::from(number)) wanted_binds_.insert({*port, {}});
+    const auto port = Port::from(number);
+    if (port && reservation_reason({*port, {}}, settings_).empty())
+      wanted_binds_.insert({*port, {}});
   }
-  const std::uint16_t https = settings_.crt_list.empty() ? 0 : settings_.https;
+  const std::uint16_t https = needs_https ? settings_.https : 0;
   for (const std::uint16_t number : {settings_.http, https, settings_.app_ids}) {
     if (const auto port = Port::from(number)) wanted_binds_.insert({*port, {}});
   }
 }
 
+std::set<Port> Proxy::open_ports() const {
+  std::set<Port> ports;
+  for (const Bind& bind : wanted_binds_) {
+    if (!unavailable_binds_.contains(bind)) ports.insert(ports.end(), bind.port);
+  }
+  return ports;
+}
+
 ServicePorts Proxy::service_ports(const Apps& apps) const {
-  ServicePorts out{{}, {}, unavailable_binds_};
+  ServicePorts out;
+  for (const auto& [bind, reason] : unavailable_binds_) out.taken.insert(bind);
+  std::string dedicated;
   for (const auto& [bind, port] : bind_owners_) {
     const auto served = apps.ports().find(port);
-    if (served == apps.ports().end() || unavailable_binds_.contains(bind) || bind.address) continue;
+    if (served == apps.ports().end()) continue;
     const bool in_range = settings_.ports.contains(bind.port);
     const bool own = served->second.rules.own.has_own_bind();
+    if (own) dedicated += layout_.next.at(port);
     if (own && in_range) out.apart.insert(bind.port);
     if (!own && !in_range) out.more.insert(bind.port);
   }
-  for (const Bind& bind : unavailable_binds_) {
-    if (!bind.address && settings_.ports.contains(bind.port)) out.apart.insert(bind.port);
+  if (!dedicated.empty()) out.dedicated = digest(dedicated);
+  for (std::size_t number = settings_.ports.first; number <= settings_.ports.last; ++number) {
+    const auto port = Port::from(number);
+    if (!port) continue;
+    const Bind bind{*port, {}};
+    if (!wanted_binds_.contains(bind) || out.taken.contains(bind)) out.apart.insert(*port);
   }
   return out;
 }
 
 bool Proxy::opens_own_port(const AppPort& port, const PortRules& rules) const {
   if (!rules.port) return false;
-  const Bind bind{*rules.port, rules.own.bind_address};
-  const auto first = bind_owners_.find(bind);
-  return first != bind_owners_.end() && first->second == port && !unavailable_binds_.contains(bind);
+  const auto owner = bind_owners_.find({*rules.port, rules.own.bind_address});
+  return owner != bind_owners_.end() && owner->second == port;
 }
 
 std::string Proxy::main_file(const Apps& apps) const {
@@ -58,17 +102,27 @@ std::string Proxy::main_file(const Apps& apps) const {
   return main_text(settings_, service_ports(apps), guards);
 }
 
+std::string Proxy::port_text(const AppPort& port, const PortRules& rules,
+                             const std::string& backend, std::size_t size,
+                             const std::set<Endpoint>& instances) const {
+  static const Slots none;
+  const auto current = layout_.now.find(port);
+  const bool running = current != layout_.now.end() && !instances.empty();
+  const Slots& slots = running ? state_.backends.at(current->second) : none;
+  if (!rules.own.has_own_bind() || opens_own_port(port, rules)) {
+    return backend_text(backend, size, instances, &rules, settings_, slots);
+  }
+  PortRules closed = rules;
+  closed.port.reset();
+  return backend_text(backend, size, instances, &closed, settings_, slots);
+}
+
 std::string Proxy::backend_file(const Apps& apps, const std::string& backend,
                                 const AppPort* port) const {
   const std::size_t size = layout_.sizes.at(backend);
   if (port == nullptr) return backend_text(backend, size, {}, nullptr, settings_);
   const ServedPort& served = apps.ports().at(*port);
-  if (!served.rules.own.has_own_bind() || opens_own_port(*port, served.rules)) {
-    return backend_text(backend, size, served.serving, &served.rules, settings_);
-  }
-  PortRules closed = served.rules;
-  closed.port.reset();
-  return backend_text(backend, size, served.serving, &closed, settings_);
+  return port_text(*port, served.rules, backend, size, served.serving);
 }
 
 std::vector<OwnPart> Proxy::own_parts(const Apps& apps) const {
@@ -76,8 +130,8 @@ std::vector<OwnPart> Proxy::own_parts(const Apps& apps) const {
   for (const auto& [port, backend] : layout_.next) {
     if (!is_own_name(backend)) continue;
     const PortRules& rules = apps.ports().at(port).rules;
-    parts.push_back(
-        {port, backend, section_text(rules, backend).frontend, backend_file(apps, backend, &port)});
+    parts.push_back({port, backend, section_text(rules, backend).frontend,
+                     port_text(port, rules, backend, 1, {})});
   }
   return parts;
 }

@@ -1,13 +1,14 @@
 #pragma once
 
-// HAProxy takes a configuration whole or not at all. The sections that apps have of their own are
-// the only text that differs from app to app. So these are tried without the rest, in halves, until
-// those are found that it refuses.
+// HAProxy accepts or rejects a configuration as a whole. Dedicated sections are the only text that
+// comes from an app's labels, so they are validated before they are written, and bisected if
+// validation fails.
 
 #include <cstddef>
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 
@@ -16,34 +17,39 @@
 
 namespace muster::edge {
 
-/// What one port of an app adds to HAProxy's configuration.
+/// The configuration that one app port adds, without its instances.
 struct OwnPart {
   AppPort port;
-  std::string backend;  // its name
-  std::string guard;    // lines for the http frontend
+  std::string backend;  // name of the backend
+  std::string guard;    // lines for the HTTP frontends
   std::string text;     // the sections
 };
 
-/// What HAProxy says against a configuration; empty: nothing; none: it could not be asked.
+/// HAProxy's objection to a configuration: empty if it is valid, unset if validation did not run.
 using Verdict = std::optional<std::string>;
 using TryParts = std::function<Verdict(std::span<const OwnPart>)>;
 
-/// So often HAProxy is asked at most. What is not found by then the next refusal brings up.
+/// Limits the validation runs of one search, which blocks the disk thread. The next search
+/// continues with the undecided parts.
 inline constexpr std::size_t kMostTries = 100;
 
 struct LeftOut {
-  std::string backend;  // another text of the app has another name, and is tried again
+  std::string backend;  // changes with the labels, which ends the exclusion
   std::string why;
   friend bool operator==(const LeftOut&, const LeftOut&) = default;
 };
 struct Refused {
   std::map<AppPort, LeftOut> parts;
-  std::string rest;  // why HAProxy refuses what is no app's; empty: it does not
+  std::set<AppPort> undecided;  // because the search reached kMostTries
+  std::string rest;             // the objection to the configuration without any part
 };
+/// Blames no part if validation cannot be run.
 Refused find_refused(std::span<const OwnPart> parts, const TryParts& attempt);
 
-/// A configuration with these parts alone, for a HAProxy in muster's own unit: without private
-/// keys, and without regular expressions, which need memory that can be written and executed.
-std::string trial_text(const MainSettings&, std::span<const OwnPart> parts);
+/// Returns a configuration with only these parts, for `haproxy -c` in the daemon's sandbox. It uses
+/// the file `certificate` instead of private keys, and omits regular expressions, which need
+/// writable and executable memory.
+std::string trial_text(const MainSettings&, std::span<const OwnPart> parts,
+                       const std::string& certificate);
 
 }  // namespace muster::edge

@@ -46,6 +46,25 @@ SlotPlan place(const std::set<Endpoint>& wanted, Slots& slots) {
   return plan;
 }
 
+std::vector<std::optional<Endpoint>> slot_addresses(const std::set<Endpoint>& instances,
+                                                    const Slots& running, std::size_t size) {
+  std::set<Endpoint> unplaced = instances;
+  std::vector<std::optional<Endpoint>> addresses;
+  addresses.reserve(std::max(size, running.size()));
+  for (const Slot& slot : running) {
+    const bool stays = slot.serves && slot.at && unplaced.erase(*slot.at) > 0;
+    addresses.push_back(stays ? slot.at : std::nullopt);
+  }
+  while (!addresses.empty() && !addresses.back()) addresses.pop_back();
+  if (addresses.size() > size) std::erase(addresses, std::nullopt);
+  addresses.resize(std::max(size, instances.size()));
+  auto next = unplaced.begin();
+  for (std::optional<Endpoint>& address : addresses) {
+    if (!address && next != unplaced.end()) address = *next++;
+  }
+  return addresses;
+}
+
 std::size_t slots_for(std::size_t instances, std::size_t now) noexcept {
   const std::size_t needed = std::max(kSpareSlots, 2 * instances + 2);
   return now >= needed && now <= kMaxOversize * needed ? now : needed;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <set>
 #include <vector>
 
@@ -28,5 +29,11 @@ SlotPlan place(const std::set<Endpoint>& wanted, Slots& slots);
 /// Returns a backend size that fits old and new instances during a deployment. Keeps the current
 /// size, `now`, unless it is too small or far too large.
 std::size_t slots_for(std::size_t instances, std::size_t now) noexcept;
+
+/// Returns the address of each of `size` slots for the configuration file. Hash-based balancing
+/// depends on the order of servers, so instances keep their slots in `running`, or at least their
+/// order if the backend shrinks.
+std::vector<std::optional<Endpoint>> slot_addresses(const std::set<Endpoint>& instances,
+                                                    const Slots& running, std::size_t size);
 
 }  // namespace muster::edge

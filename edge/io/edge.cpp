@@ -7,10 +7,12 @@
 
 #include <boost/asio/post.hpp>
 
+#include "base/io/bulk.hpp"
 #include "base/io/either.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "edge/io/ask.hpp"
+#include "edge/io/controller.hpp"
 
 namespace muster::edge {
 namespace {
@@ -22,15 +24,18 @@ constexpr Duration kStateReadInterval{30'000};  // detects drift
 constexpr Duration kWriteInterval{500};         // the minimum
 constexpr Duration kIdleTick{1'000};
 constexpr Duration kBusyTick{100};  // while a write or reload is pending
+constexpr Duration kRepairInterval{2'000};
+constexpr Duration kStateTimeout{15'000};    // the state of 10,000 apps is 7 MB
+constexpr std::size_t kTasksPerSlice = 250;  // a few milliseconds of the control thread
 
 /// Reads the servers and maps of the running HAProxy.
 Result<Found> read_haproxy(const MainSettings& settings) {
-  const auto servers = ask(settings.stats_socket, "show servers state");
+  const auto servers = ask(settings.stats_socket, "show servers state", kStateTimeout);
   if (!servers) return servers.error();
   Found found{read_servers(*servers), {}};
   for (const std::string_view name : all_maps()) {
-    const auto map =
-        ask(settings.stats_socket, "show map " + settings.folder + '/' + std::string{name});
+    const auto map = ask(settings.stats_socket,
+                         "show map " + settings.folder + '/' + std::string{name}, kStateTimeout);
     if (!map) return map.error();
     if (!map->starts_with("Unknown map")) found.maps.emplace(name, read_map(*map));
   }
@@ -41,26 +46,26 @@ Result<std::string> send_commands(const std::string& socket,
                                   const std::vector<std::string>& lines) {
   std::string rejection;
   for (const std::string& line : lines) {
-    const auto answer = ask(socket, line);
-    if (!answer) return answer.error();
-    if (rejection.empty()) rejection = complaint_in(*answer);
+    const auto response = ask(socket, line);
+    if (!response) return response.error();
+    if (rejection.empty()) rejection = complaint_in(*response);
   }
   return rejection;
 }
 
 }  // namespace
 
-Edge::Edge(asio::any_io_executor control, asio::thread_pool& disk, EdgeOptions options,
-           prometheus::Registry& registry)
+Edge::Controller::Controller(asio::any_io_executor control, asio::thread_pool& disk,
+                             EdgeOptions options, prometheus::Registry& registry)
     : control_{std::move(control)},
       disk_{disk},
       options_{std::move(options)},
       apps_{options_.scope},
       proxy_{options_.settings},
-      directory_{std::make_shared<ConfigDirectory>(options_.settings.folder)},
       counter_{std::make_shared<Counter>(options_.settings.stats_socket)},
-      reload_pause_{kReloadPause},
       timer_{control_},
+      directory_{std::make_shared<ConfigDirectory>(options_.settings.folder)},
+      start_watch_{options_.settings.folder},
       up_{prometheus::BuildGauge()
               .Name("muster_edge_up")
               .Help("1 if HAProxy responds on its stats socket")
@@ -76,84 +81,136 @@ Edge::Edge(asio::any_io_executor control, asio::thread_pool& disk, EdgeOptions o
                    .Help("HAProxy reloads, by reason")
                    .Register(registry)} {}
 
-Edge::~Edge() {
+Edge::Controller::~Controller() {
   sockets_.join();
 }
 
-void Edge::apply(const ClusterDelta& delta) {
-  apps_.apply(delta);
-  timer_.cancel();
+Edge::Edge(asio::any_io_executor control, asio::thread_pool& disk, EdgeOptions options,
+           prometheus::Registry& registry)
+    : controller_{
+          std::make_unique<Controller>(std::move(control), disk, std::move(options), registry)} {}
+
+Edge::~Edge() = default;
+
+const Edge::Status& Edge::status() const noexcept {
+  return controller_->status_;
 }
 
-void Edge::set_knowledge(ClusterKnowledge known) {
-  if (std::exchange(knowledge_, known) == known) return;
-  spdlog::debug("edge: cluster state is {}", known == ClusterKnowledge::all ? "complete"
-                                             : known == ClusterKnowledge::nothing
+const Apps& Edge::apps() const noexcept {
+  return controller_->apps_;
+}
+
+const Proxy& Edge::proxy() const noexcept {
+  return controller_->proxy_;
+}
+
+const std::shared_ptr<Counter>& Edge::counter() const noexcept {
+  return controller_->counter_;
+}
+
+asio::awaitable<void> Edge::run() {
+  return controller_->run();
+}
+
+void Edge::apply(const ClusterDelta& delta) {
+  std::deque<ClusterDelta>& deltas = controller_->deltas_;
+  deltas.push_back(delta);
+  if (delta.tasks.size() > kTasksPerSlice) {
+    deltas.back().tasks = {};
+    for (std::size_t i = 0; i < delta.tasks.size(); ++i) {
+      if (i % kTasksPerSlice == 0) deltas.emplace_back().complete = delta.complete;
+      deltas.back().tasks.push_back(delta.tasks[i]);
+    }
+  }
+  controller_->timer_.cancel();
+}
+
+void Edge::set_knowledge(ClusterKnowledge knowledge) {
+  if (std::exchange(controller_->knowledge_, knowledge) == knowledge) return;
+  spdlog::debug("edge: cluster state is {}", knowledge == ClusterKnowledge::all ? "complete"
+                                             : knowledge == ClusterKnowledge::nothing
                                                  ? "unknown"
                                                  : "missing the Marathon apps");
-  timer_.cancel();
+  controller_->timer_.cancel();
 }
 
 void Edge::set_certificate_files(std::set<std::string> files) {
-  MainSettings settings = proxy_.settings();
+  MainSettings settings = proxy().settings();
   settings.certificate_files = std::move(files);
-  proxy_.set_settings(std::move(settings));
-  timer_.cancel();
+  controller_->proxy_.set_settings(std::move(settings));
+  controller_->timer_.cancel();
 }
 
-void Edge::load_directory() {
-  asio::post(disk_, [this, folder = directory_] {
-    asio::post(control_, [this, found = folder->read(), binds = folder->binds()]() mutable {
-      opened_ = std::move(binds);
-      proxy_.adopt_haproxy_state(std::move(found));
+void Edge::Controller::load_directory() {
+  asio::post(disk_, [this, directory = directory_] {
+    asio::post(control_, [this, contents = directory->read()]() mutable {
+      configured_ports_ = loaded_ports_ = contents.ports;
+      ports_unknown_ = contents.ports.empty();
+      additions_.active = additions_.loaded = contents.loaded_additions;
+      proxy_.adopt_haproxy_state(std::move(contents.state));
       directory_loaded_ = true;
       timer_.cancel();
     });
   });
 }
 
-asio::awaitable<void> Edge::run() {
+asio::awaitable<void> Edge::Controller::run() {
   load_directory();
   for (;;) {
-    check_settings();
-    if (directory_loaded_ && additions_) {
-      if (Clock::now() >= next_poll_) co_await poll_haproxy();
-      if (knowledge_ != ClusterKnowledge::nothing) {
-        co_await steer();
-        if (status_.answers) co_await reload_if_due();
-      }
+    if (directory_loaded_) check_settings();
+    if (settings_loaded_ && Clock::now() >= next_poll_) co_await poll_haproxy();
+    co_await apply_deltas();
+    if (settings_loaded_ && knowledge_ != ClusterKnowledge::nothing) {
+      co_await update_running_process();
+      if (proxy_.has_structural_changes()) co_await yield_to_others(control_);
+      watch_starts();
+      write_files();
+      if (status_.answers) co_await reload_if_due();
     }
     co_await wait();
   }
 }
 
-asio::awaitable<void> Edge::wait() {
-  const bool soon = reload_ != nullptr || !status_.wants_reload.empty() || !files_current_;
-  timer_.expires_after(soon ? kBusyTick : kIdleTick);
+/// Only this function changes `apps_`, so the rest of an iteration sees a consistent state.
+asio::awaitable<void> Edge::Controller::apply_deltas() {
+  for (std::size_t tasks = 0; !deltas_.empty();) {
+    tasks += deltas_.front().tasks.size();
+    apps_.apply(deltas_.front());
+    deltas_.pop_front();
+    if (tasks < kTasksPerSlice) continue;
+    tasks = 0;
+    co_await yield_to_others(control_);
+  }
+}
+
+asio::awaitable<void> Edge::Controller::wait() {
+  const bool busy = reload_ || !status_.wants_reload.empty() || proxy_.has_unwritten_changes();
+  timer_.expires_after(!deltas_.empty() ? Duration{0} : busy ? kBusyTick : kIdleTick);
   (void)co_await timer_.async_wait(kToken);
   co_await leave_if_cancelled();
 }
 
 /// Checks that HAProxy responds, and reads its state if the process has changed.
-asio::awaitable<void> Edge::poll_haproxy() {
-  next_poll_ = Clock::now() + (reload_ == nullptr ? kPollInterval : kBusyTick);
+asio::awaitable<void> Edge::Controller::poll_haproxy() {
+  next_poll_ = Clock::now() + (!reload_ ? kPollInterval : kBusyTick);
   auto work = [socket = options_.settings.stats_socket] { return ask(socket, "show info"); };
   auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
-  const auto answer = co_await std::move(working);
-  const auto info = answer ? read_info(*answer) : std::nullopt;
+  const auto response = co_await std::move(working);
+  const auto info = response ? read_info(*response) : std::nullopt;
   if (!info) {
     const auto nothing = make_error_code(boost::system::errc::protocol_error);
-    co_return co_await report_unreachable(answer ? nothing : answer.error());
+    co_return co_await report_unreachable(response ? nothing : response.error());
   }
-  const bool other = info->pid != status_.pid || !status_.answers;
+  const bool new_process = info->pid != status_.pid || !status_.answers;
   status_.version = info->version;
   status_.mark = info->description;
   status_.pid = info->pid;
-  if (other || Clock::now() >= next_read_) co_await read_haproxy_state();
-  if (reload_ != nullptr) co_await follow_reload();
+  if (new_process) loaded_items_current_ = false;
+  if (new_process || Clock::now() >= next_read_) co_await read_haproxy_state();
+  co_await follow_reload();
 }
 
-asio::awaitable<void> Edge::read_haproxy_state() {
+asio::awaitable<void> Edge::Controller::read_haproxy_state() {
   next_read_ = Clock::now() + kStateReadInterval;
   auto work = [settings = options_.settings] { return read_haproxy(settings); };
   auto working = on_worker<Result<Found>>(sockets_, std::move(work));
@@ -161,7 +218,7 @@ asio::awaitable<void> Edge::read_haproxy_state() {
   if (!found) co_return co_await report_unreachable(found.error());
   if (!status_.answers) {
     spdlog::info("edge: connected to HAProxy {}, pid {}", status_.version, status_.pid);
-    if (reload_ == nullptr) status_.error.clear();
+    if (!reload_) status_.error.clear();
   }
   status_.answers = true;
   up_.Set(1);
@@ -170,16 +227,16 @@ asio::awaitable<void> Edge::read_haproxy_state() {
 }
 
 /// Frees the drained slots. Each query covers one backend, which keeps it cheap for HAProxy.
-asio::awaitable<void> Edge::find_idle_slots() {
-  std::vector<std::string> questions = proxy_.backends_short_of_slots();
-  if (questions.empty()) co_return;
-  for (std::string& question : questions) question = "show stat " + question + " 4 -1";
-  auto work = [lines = lines_of(questions), socket = options_.settings.stats_socket] {
+asio::awaitable<void> Edge::Controller::find_idle_slots() {
+  std::vector<std::string> queries = proxy_.backends_short_of_slots();
+  if (queries.empty()) co_return;
+  for (std::string& query : queries) query = "show stat " + query + " 4 -1";
+  auto work = [lines = lines_of(queries), socket = options_.settings.stats_socket] {
     std::vector<Counts> servers;
     for (const std::string& line : lines) {
-      const auto answer = ask(socket, line);
-      if (!answer) break;
-      std::ranges::move(read_counts(*answer), std::back_inserter(servers));
+      const auto response = ask(socket, line);
+      if (!response) break;
+      std::ranges::move(read_counts(*response), std::back_inserter(servers));
     }
     return servers;
   };
@@ -188,12 +245,10 @@ asio::awaitable<void> Edge::find_idle_slots() {
   proxy_.release_idle_slots(servers);
 }
 
-asio::awaitable<void> Edge::steer() {
+asio::awaitable<void> Edge::Controller::update_running_process() {
   const std::vector<std::string> commands =
       proxy_.steer(apps_, knowledge_ == ClusterKnowledge::without_marathon);
   if (proxy_.consume_owners_changed()) counter_->set_owners(proxy_.owners());
-  write();  // before any wait: by the end of one there may be other apps
-  look_for_refused();
   if (commands.empty() || !status_.answers) co_return;
   commands_.Increment(static_cast<double>(commands.size()));
   for (const std::string& command : commands) spdlog::debug("edge: {}", command);
@@ -208,27 +263,34 @@ asio::awaitable<void> Edge::steer() {
   next_poll_ = next_read_ = {};
 }
 
-void Edge::write() {
-  if (writing_ || Clock::now() < next_write_) return;
-  check_ports();
+void Edge::Controller::write_files() {
+  const TimePoint now = Clock::now();
+  // HAProxy reads the files during a reload.
+  if (writing_ || reload_ || now < next_write_ || !validate_changes()) return;
+  files_as_of_ = now;
   Files files = proxy_.take_files(apps_);
-  if (files.texts.empty()) {
-    files_current_ = true;
-    return;
+  if (!files.texts.empty()) {
+    next_write_ = now + kWriteInterval;
+    run_on_directory([files = std::move(files)](ConfigDirectory& directory) mutable {
+      return directory.write(std::move(files));
+    });
+  } else if (now >= next_repair_) {
+    next_repair_ = now + kRepairInterval;
+    run_on_directory([](ConfigDirectory& directory) { return directory.repair(); });
   }
-  next_write_ = Clock::now() + kWriteInterval;
+}
+
+/// After an error, the directory keeps the pending changes and retries them in the next call.
+void Edge::Controller::run_on_directory(std::function<Result<void>(ConfigDirectory&)> work) {
   writing_ = true;
-  files_current_ = false;
-  asio::post(disk_, [this, folder = directory_, files = std::move(files)] {
-    const auto done = folder->write(files);
-    asio::post(control_, [this, done] {
+  asio::post(disk_, [this, directory = directory_, work = std::move(work)] {
+    asio::post(control_, [this, result = work(*directory)] {
       writing_ = false;
-      status_.disk_error = done ? std::string{} : done.error().message();
-      if (done) return;
-      proxy_.mark_all_dirty();
-      next_write_ = Clock::now() + kPollInterval;
+      status_.disk_error = result ? std::string{} : result.error().message();
+      if (result) return;
+      next_write_ = Clock::now() + kRepairInterval;
       log_once_.warn("edge: cannot write to " + options_.settings.folder + ": " +
-                     done.error().message());
+                     status_.disk_error);
     });
   });
 }

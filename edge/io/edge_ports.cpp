@@ -1,90 +1,86 @@
-// HAProxy would not start with a port that another program has.
+// Finds the listeners that HAProxy cannot open. One such listener would prevent a start, and would
+// make a reload pause all other listeners for two seconds.
 
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
-#include <netinet/in.h>
 #include <spdlog/spdlog.h>
-#include <sys/socket.h>
-#include <unistd.h>
 #include <utility>
 
 #include "edge/io/ask.hpp"
-#include "edge/io/edge.hpp"
+#include "edge/io/controller.hpp"
+#include "edge/io/port_probe.hpp"
 
 namespace muster::edge {
 namespace {
 
-/// Whether HAProxy could listen there. What only it may open counts as free.
-bool is_free(const IpAddress& address, Port port) {
-  sockaddr_storage at{};
-  socklen_t size = sizeof(sockaddr_in);
-  if (address.is_v4()) {
-    sockaddr_in v4{};
-    v4.sin_family = AF_INET;
-    v4.sin_port = htons(port.number());
-    std::memcpy(&v4.sin_addr, address.octets().data(), sizeof v4.sin_addr);
-    std::memcpy(&at, &v4, sizeof v4);
-  } else {
-    sockaddr_in6 v6{};
-    v6.sin6_family = AF_INET6;
-    v6.sin6_port = htons(port.number());
-    std::memcpy(&v6.sin6_addr, address.octets().data(), sizeof v6.sin6_addr);
-    std::memcpy(&at, &v6, sizeof v6);
-    size = sizeof v6;
-  }
-  const int fd = ::socket(address.is_v4() ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return true;
-  const int on = 1;
-  (void)::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);  // as HAProxy does
-  if (address.is_v6()) (void)::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
-  const bool taken =
-      ::bind(fd, reinterpret_cast<const sockaddr*>(&at), size) != 0 && errno == EADDRINUSE;
-  ::close(fd);
-  return !taken;
-}
+constexpr Duration kPortCheckInterval{1'000};
 
 }  // namespace
 
-/// What HAProxy has opened is its own for as long as it is wanted, and HAProxy is there.
-void Edge::check_ports() {
-  const bool away = !status_.answers && has_no_listener(options_.settings.stats_socket);
-  // Who has a port of the range may be started anew, and is to find it free unless an app wants it.
-  const auto stays_taken = [this](const Bind& bind) {
-    return status_.taken.contains(bind) && options_.settings.ports.contains(bind.port) &&
-           !apps_.routes().ports().contains(bind);
-  };
-  std::set<Bind> opened;
-  std::set<Bind> taken;
+/// Returns an empty string if HAProxy can open `bind`. Adds it to `busy` if its port is in use.
+std::string Edge::Controller::unavailable_reason(const Bind& bind, bool haproxy_down,
+                                                 std::set<Bind>& busy) const {
+  const ConfigItem item{ConfigItem::Kind::port, std::to_string(bind.port.number()), {}};
+  if (search_.is_culprit(item)) return std::string{kCulpritReason};
+  if (search_.is_withheld(item)) return std::string{kWithheldReason};
+  const auto known = status_.unavailable_binds.find(bind);
+  const bool was_unavailable = known != status_.unavailable_binds.end();
+  // The process that had a port of edge.ports may be restarting. Leave the port to it, unless an
+  // app needs it.
+  if (was_unavailable && !bind.address && options_.settings.ports.contains(bind.port) &&
+      !apps_.routes().ports().contains(bind)) {
+    return known->second;
+  }
+  const bool configured =
+      configured_ports_.contains(bind.port) || loaded_ports_.contains(bind.port);
+  if (configured && !haproxy_down) {
+    const auto failure = bind.address ? probe_bind(*bind.address, std::nullopt) : std::nullopt;
+    if (failure) return failure->reason;
+    // With a listener on another address, a port can be configured and still be in use here.
+    if (!was_unavailable || loaded_ports_.contains(bind.port)) return {};
+  }
+  for (const IpAddress& address :
+       bind.address ? std::vector{*bind.address} : options_.settings.addresses) {
+    const auto failure = probe_bind(address, bind.port);
+    if (!failure) continue;
+    if (!failure->in_use) return failure->reason;
+    busy.insert(bind);
+    // A starting HAProxy has its ports before its stats socket responds, so require two checks.
+    if (!configured || was_unavailable || busy_binds_.contains(bind)) return failure->reason;
+  }
+  return {};
+}
+
+void Edge::Controller::check_ports() {
+  if (!proxy_.has_structural_changes() && !failure_ && Clock::now() < next_port_check_) return;
+  next_port_check_ = Clock::now() + kPortCheckInterval;
+  const bool haproxy_down = !status_.answers && has_no_listener(options_.settings.stats_socket);
+  if (haproxy_down) loaded_ports_ = configured_ports_;
+  // If the files were deleted while the daemon was down, HAProxy still has its ports.
+  if (std::exchange(ports_unknown_, false) && !haproxy_down) loaded_ports_ = proxy_.open_ports();
+  std::map<Bind, std::string> unavailable;
+  std::set<Bind> busy;
   for (const Bind& bind : proxy_.wanted_binds()) {
-    if (!away && opened_.contains(bind)) {
-      opened.insert(opened.end(), bind);
-      continue;
-    }
-    const auto can_listen = [&bind](const IpAddress& at) { return is_free(at, bind.port); };
-    const bool free = !stays_taken(bind) &&
-                      (bind.address ? can_listen(*bind.address)
-                                    : std::ranges::all_of(options_.settings.addresses, can_listen));
-    (free ? opened : taken).insert(bind);
+    std::string reason = unavailable_reason(bind, haproxy_down, busy);
+    if (!reason.empty()) unavailable.emplace(bind, std::move(reason));
   }
-  // systemd starts it again and again. Each time it has its ports for a moment: two looks in a row
-  // have to find the same.
-  if (away && std::exchange(last_taken_, taken) != taken) return;
-  opened_ = std::move(opened);
-  for (const Bind& bind : taken) {
-    if (status_.taken.contains(bind)) continue;
-    spdlog::warn("edge: skipping port {}: another process is listening on it", bind.port.number());
+  // If HAProxy came up during the check, the ports in use are its own.
+  if (haproxy_down && !has_no_listener(options_.settings.stats_socket)) return;
+  busy_binds_ = std::move(busy);
+  for (const auto& [bind, reason] : unavailable) {
+    if (status_.unavailable_binds.contains(bind)) continue;
+    spdlog::warn("edge: skipping port {}: {}", bind.port.number(), reason);
+    ++exclusions_;
   }
-  status_.taken = taken;
-  proxy_.set_taken(std::move(taken));
+  status_.unavailable_binds = unavailable;
+  proxy_.set_unavailable(std::move(unavailable));
 }
 
 std::vector<Port> Edge::lost_ports() const {
-  const MainSettings& settings = options_.settings;
+  const MainSettings& settings = proxy().settings();
   std::vector<Port> out;
   for (const std::uint16_t number : {settings.http, settings.https}) {
     const auto port = Port::from(number);
-    if (port && status_.taken.contains({*port, {}})) out.push_back(*port);
+    if (port && status().unavailable_binds.contains({*port, {}})) out.push_back(*port);
   }
   return out;
 }

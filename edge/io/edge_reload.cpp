@@ -9,7 +9,7 @@
 
 #include "base/io/worker.hpp"
 #include "edge/io/ask.hpp"
-#include "edge/io/edge.hpp"
+#include "edge/io/controller.hpp"
 
 namespace muster::edge {
 namespace {
@@ -49,10 +49,15 @@ bool is_too_old(const std::string& version) {
 
 }  // namespace
 
-asio::awaitable<void> Edge::report_unreachable(ErrorCode error) {
+asio::awaitable<void> Edge::Controller::report_unreachable(ErrorCode error) {
   const bool was_up = std::exchange(status_.answers, false);
   up_.Set(0);
-  if (reload_ != nullptr && Clock::now() - reload_->since < kReloadTimeout) co_return;
+  if (reload_ && has_no_listener(options_.settings.stats_socket) &&
+      has_no_listener(options_.master_socket)) {
+    end_reload("HAProxy exited during a reload");
+    record_failure(false);
+  }
+  if (reload_ && Clock::now() - reload_->since < kReloadTimeout) co_return;
   if (error == errc::timed_out) {
     status_.error =
         "HAProxy is unresponsive: timed out on its stats socket " + options_.settings.stats_socket;
@@ -72,16 +77,20 @@ asio::awaitable<void> Edge::report_unreachable(ErrorCode error) {
       status_.error = "HAProxy " + version + " is too old; install 2.6 or later";
     } else {
       status_.error = "HAProxy is not running";
-      suspects_ = true;  // it may be the files that keep it from starting
+      if (!reload_) revalidate();  // a change on the node may have made the files invalid
     }
   }
   if (was_up) spdlog::warn("edge: {}", status_.error);
 }
 
-asio::awaitable<void> Edge::reload_if_due() {
-  if (reload_ != nullptr || searching_) co_return;
+asio::awaitable<void> Edge::Controller::reload_if_due() {
+  if (reload_ || proxy_.needs_steer()) co_return;
+  if (!loaded_items_current_ && runs_written_config()) record_loaded_config();
   const TimePoint now = Clock::now();
   status_.wants_reload = proxy_.reload_reason(status_.mark);
+  if (status_.wants_reload.empty() && search_.needs_confirmation())
+    status_.wants_reload = "settings";
+  continue_search();
   if (status_.wants_reload.empty() && proxy_.short_of_spares() && is_quiet_hour()) {
     status_.wants_reload = "spares";
   }
@@ -93,8 +102,22 @@ asio::awaitable<void> Edge::reload_if_due() {
     wanted_since_ = now;
     if (!proxy_.backends_waiting_for_slots().empty()) co_await find_idle_slots();
   }
-  if (now - wanted_since_ < kReloadDelay || now < next_reload_ || writing_ || !files_current_)
+  if (now - wanted_since_ < kReloadDelay || now < next_reload_ || files_as_of_ < wanted_since_ ||
+      writing_ || failure_ || !status_.disk_error.empty()) {
     co_return;
+  }
+  // A reload from incomplete files would succeed, and drop apps.
+  auto repair = [directory = directory_] { return directory->repair(); };
+  auto repairing = on_worker<Result<void>>(disk_, std::move(repair));
+  if (const auto repaired = co_await std::move(repairing); !repaired) {
+    status_.disk_error = repaired.error().message();
+    co_return;
+  }
+  co_await start_reload();
+}
+
+asio::awaitable<void> Edge::Controller::start_reload() {
+  const TimePoint now = Clock::now();
   struct ReloadRequest {
     Reloads before;
     ErrorCode error;
@@ -114,33 +137,37 @@ asio::awaitable<void> Edge::reload_if_due() {
     co_return end_reload("cannot reach the HAProxy master process at " + options_.master_socket +
                          ": " + request.error.message());
   }
-  reload_ = std::make_unique<Reload>(
-      Reload{status_.wants_reload, status_.pid, request.before.failed, now});
+  reload_ = Reload{status_.wants_reload, status_.pid, request.before.failed, now};
   next_poll_ = {};
 }
 
 /// A reload has finished when a new process responds or the master counts a failure.
-asio::awaitable<void> Edge::follow_reload() {
+asio::awaitable<void> Edge::Controller::follow_reload() {
+  if (!reload_) co_return;
   if (status_.pid != reload_->pid) {
     spdlog::info("edge: reloaded HAProxy (reason: {}), pid {}", reload_->reason, status_.pid);
     reloads_.Add({{"reason", reload_->reason}}).Increment();
-    co_return end_reload({});
+    end_reload({});
+    if (runs_written_config()) record_loaded_config();
+    batch_loaded_ = true;
+    if (search_.record_success()) apply_search_state();
+    co_return;
   }
   auto work = [socket = options_.master_socket] { return ask(socket, "show proc"); };
   auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
-  const auto answer = co_await std::move(working);
-  const auto reloads = answer ? read_reloads(*answer) : std::nullopt;
+  const auto response = co_await std::move(working);
+  const auto reloads = response ? read_reloads(*response) : std::nullopt;
   if (reloads && reloads->failed > reload_->failed) {
-    suspects_ = true;
+    record_failure(false);
     end_reload(
-        "HAProxy rejected the new configuration and continues with the previous one; run `haproxy "
-        "-c` on its configuration files for details");
+        "HAProxy rejected the new configuration and continues with the previous one; see "
+        "`journalctl -u muster-edge` for details");
   } else if (Clock::now() - reload_->since > kReloadTimeout) {
     end_reload("HAProxy did not load the new configuration within one minute");
   }
 }
 
-void Edge::end_reload(std::string error) {
+void Edge::Controller::end_reload(std::string error) {
   reload_.reset();
   wanted_since_ = {};
   status_.last_reload = Clock::now();

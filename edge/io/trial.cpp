@@ -1,34 +1,60 @@
 #include "edge/io/trial.hpp"
 
+#include <filesystem>
 #include <fstream>
 #include <system_error>
 
+#include "edge/core/additions.hpp"
 #include "edge/core/proxy.hpp"
+#include "edge/io/ask.hpp"
+#include "edge/io/certs/choice.hpp"
 
 namespace muster::edge {
 namespace {
 
 namespace fs = std::filesystem;
 
-constexpr Duration kTryLimit{20'000};
+constexpr Duration kValidationTimeout{60'000};  // 10,000 sections take about a second of CPU time
+
+bool write_trial_file(const fs::path& path, const std::string& text) {
+  std::ofstream file{path, std::ios::binary};
+  file << text;
+  file.close();
+  return !file.fail();
+}
+
+Verdict validate_in(const fs::path& directory, const MainSettings& settings,
+                    std::span<const OwnPart> parts) {
+  static const std::string placeholder = certs::make_placeholder_certificate();
+  const fs::path certificate = directory / "placeholder.pem";
+  const fs::path config = directory / "try.cfg";
+  for (const std::string_view map : all_maps()) {
+    if (!write_trial_file(directory / map, {})) return std::nullopt;
+  }
+  if (!write_trial_file(certificate, placeholder) ||
+      !write_trial_file(config, trial_text(settings, parts, certificate.string()))) {
+    return std::nullopt;
+  }
+  const ProgramResult result =
+      run_program({"haproxy", "-c", "-f", config.string()}, kValidationTimeout);
+  if (result.status < 0) return std::nullopt;
+  if (result.status == 0) return std::string{};
+  const std::string alert = first_alert(result.output);
+  return alert.empty() ? "`haproxy -c` exited with status " + std::to_string(result.status) : alert;
+}
 
 }  // namespace
 
-ProgramResult try_text(const fs::path& folder, const std::string& text) {
-  const fs::path file = folder / "try.cfg";
-  std::error_code ignored;
-  fs::create_directories(folder, ignored);
-  for (const std::string_view map : all_maps()) {  // before the first start there are none
-    if (!fs::exists(folder / map, ignored)) std::ofstream{folder / map};
-  }
-  fs::remove(file, ignored);
-  std::ofstream out{file, std::ios::binary};
-  fs::permissions(file, fs::perms::owner_read | fs::perms::owner_write, ignored);  // passwords
-  out << text;
-  out.close();
-  ProgramResult tried = run_program({"haproxy", "-c", "-f", file.string()}, kTryLimit);
-  fs::remove(file, ignored);
-  return tried;
+Verdict validate_config(MainSettings settings, std::span<const OwnPart> parts) {
+  const fs::path directory = fs::path{settings.folder} / "trial";
+  settings.folder = directory.string();
+  std::error_code error;
+  fs::create_directories(directory, error);
+  // The configuration contains password hashes.
+  if (!error) fs::permissions(directory, fs::perms::owner_all, error);
+  Verdict verdict = error ? std::nullopt : validate_in(directory, settings, parts);
+  fs::remove_all(directory, error);
+  return verdict;
 }
 
 }  // namespace muster::edge

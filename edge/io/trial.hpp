@@ -1,14 +1,14 @@
 #pragma once
 
-#include <filesystem>
-#include <string>
+#include <span>
 
-#include "edge/io/ask.hpp"
+#include "edge/core/refused.hpp"
 
 namespace muster::edge {
 
-/// What `haproxy -c` says of a configuration that names files in `folder`. Blocks for 20 s at most.
-/// Status 0: HAProxy would start with it; -1: it could not be asked.
-ProgramResult try_text(const std::filesystem::path& folder, const std::string& text);
+/// Runs `haproxy -c` on the main configuration with `parts`, in a subdirectory of
+/// `settings.folder`. Blocks for up to a minute. Returns no verdict if the files cannot be written,
+/// or if HAProxy is not installed or times out.
+Verdict validate_config(MainSettings settings, std::span<const OwnPart> parts);
 
 }  // namespace muster::edge

@@ -111,6 +111,21 @@ def forms(room):
     check("keys are for HAProxy's user alone", modes == {0o600}, modes)
 
 
+def file_names(room):
+    """No file name keeps a certificate, or the others, from being served."""
+    other = Room(pathlib.Path(tempfile.mkdtemp(dir=room.scratch)))
+    names = ["b[1].pem", "c#.pem", "é!*.pem", "x" * 251 + ".pem", "a_b.pem", "a/b.pem", "a b.pem", "a_b.pem.ocsp"]
+    for number, name in enumerate(names):
+        other.put(name, "".join(other.make(f"name{number}.example")))
+    served, refused = other.run()
+    check("certificates with unusual file names are served", len(served) == len(set(other.listed())) == len(names) and not refused, refused)
+    check("a file keeps its plain name for SSL_CERT labels", "a_b.pem" in other.listed(), other.listed())
+    config = other.scratch / "check.cfg"
+    config.write_text(f"frontend tls\n  timeout client 1s\n  bind abns@names ssl crt-list {other.state}/crt-list\n")
+    done = subprocess.run([find_program("haproxy"), "-c", "-f", config], capture_output=True, text=True, timeout=LIMIT, check=False)
+    check("HAProxy accepts their list", done.returncode == 0, done.stderr)
+
+
 def faults(room):
     """Each is named with its fault, and costs itself only."""
     cert, key = room.make("good.example")
@@ -258,7 +273,7 @@ def thumbprints(room):
 require_programs("openssl", "haproxy")
 with tempfile.TemporaryDirectory(prefix="muster-certs") as name:
     here = Room(pathlib.Path(name))
-    for step in (without_any, forms, faults, two_of_one_host, with_haproxy, thumbprints):
+    for step in (without_any, forms, file_names, faults, two_of_one_host, with_haproxy, thumbprints):
         step(here)
 print(f"{len(failures)} failed" + "".join(f"\n  {what}" for what in failures))
 sys.exit(1 if failures else 0)

@@ -1,6 +1,7 @@
 #include "edge/io/certs/folders.hpp"
 
 #include <algorithm>
+#include <array>
 #include <set>
 #include <span>
 #include <sys/stat.h>
@@ -8,6 +9,7 @@
 #include <utility>
 
 #include "base/io/state_file.hpp"
+#include "base/sha1.hpp"
 #include "base/shown_text.hpp"
 #include "edge/io/certs/report.hpp"
 
@@ -56,6 +58,34 @@ std::vector<fs::path> all_files(const fs::path& folder) {
   return all;
 }
 
+std::string flat_name(const std::string& file) {
+  std::string name = file;
+  std::ranges::replace_if(
+      name, [](char c) { return c == '/' || static_cast<unsigned char>(c) <= ' '; }, '_');
+  return name == kPlaceholderName ? name + '_' : name;
+}
+
+bool is_safe_name(const std::string& name) {
+  constexpr std::size_t kMaxNameBytes = 200;  // leaves room for the suffix of a temporary file
+  // HAProxy would load these as supplements to the certificate whose name they extend.
+  constexpr auto kSupplements = std::to_array<std::string_view>({".issuer", ".ocsp", ".sctl"});
+  const auto is_safe = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
+           c == '_' || c == '.';
+  };
+  return name.size() <= kMaxNameBytes && std::ranges::all_of(name, is_safe) &&
+         std::ranges::none_of(kSupplements, [&](auto suffix) { return name.ends_with(suffix); });
+}
+
+/// The `+` is not in any safe name, so this cannot collide with one.
+std::string hashed_name(const std::string& file) {
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  std::string name = "sha1+";
+  for (const std::uint8_t byte : sha1(file))
+    name.append({kDigits[byte >> 4U], kDigits[byte & 15U]});
+  return name + ".pem";
+}
+
 }  // namespace
 
 Found read_sources(const fs::path& folder) {
@@ -89,11 +119,12 @@ std::string signature_of(const fs::path& folder) {
   return out;
 }
 
+/// A copy has its source's name, so that SSL_CERT labels can refer to it. If that name is unsafe in
+/// a crt-list, or another file has it, the copy is named after a hash instead.
 fs::path Copies::path_of(const std::string& file) const {
-  std::string name = file;
-  std::ranges::replace_if(
-      name, [](char c) { return c == '/' || static_cast<unsigned char>(c) <= ' '; }, '_');
-  if (name == kPlaceholderName) name += '_';
+  std::string name = flat_name(file);
+  const bool collides = name != file && ambiguous_names_.contains(name);
+  if (collides || !is_safe_name(name)) name = hashed_name(file);
   return folder_ / kCopiesFolder / name;
 }
 
@@ -103,6 +134,15 @@ Result<void> Copies::put(const fs::path& path, const std::string& text) {
   if (old && text_of(*old) == text) return {};
   changed_ = true;
   return replace_file(path, std::as_bytes(std::span{text}));
+}
+
+Copies::Copies(fs::path folder, const Choice& choice) : folder_{std::move(folder)} {
+  std::set<std::string> names;
+  const auto add = [&](const std::string& file) {
+    if (!names.insert(flat_name(file)).second) ambiguous_names_.insert(flat_name(file));
+  };
+  for (const Served& served : choice.served) add(served.file);
+  for (const Refused& refused : choice.refused) add(refused.file);
 }
 
 void Copies::restore_previous(Choice& choice, std::int64_t now) const {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <filesystem>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -24,7 +25,7 @@ std::string signature_of(const std::filesystem::path& folder);
 /// Copies are never deleted, because HAProxy's configuration may refer to them.
 class Copies {
  public:
-  explicit Copies(std::filesystem::path folder) : folder_{std::move(folder)} {}
+  Copies(std::filesystem::path folder, const Choice& choice);
 
   /// Substitutes the previous copy for each invalid file.
   void restore_previous(Choice& choice, std::int64_t now) const;
@@ -38,6 +39,7 @@ class Copies {
   Result<void> retire_unused_copies(const Choice& choice, const std::string& placeholder);
 
   std::filesystem::path folder_;
+  std::set<std::string> ambiguous_names_;  // such as a_b.pem, if a/b.pem exists too
   bool changed_ = false;
 };
 

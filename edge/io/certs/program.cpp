@@ -21,6 +21,7 @@
 #include "base/io/state_file.hpp"
 #include "base/shown_text.hpp"
 #include "edge/io/certs/folders.hpp"
+#include "edge/io/certs/haproxy_check.hpp"
 #include "edge/io/certs/thumbprint.hpp"
 
 namespace muster::edge::certs {
@@ -81,7 +82,8 @@ int serve(const std::string& folder, const std::string& state, const std::string
     Found found = read_sources(folder);
     choice = choose(found.sources, now());
     for (Refused& refused : found.refused) choice.refused.push_back(std::move(refused));
-    Copies copies{state};
+    exclude_rejected_by_haproxy(choice, state);
+    Copies copies{state, choice};
     copies.restore_previous(choice, now());
     if (const auto written = copies.write(choice); !written) {
       std::fprintf(stderr, "cannot write to %s: %s\n", state.c_str(),

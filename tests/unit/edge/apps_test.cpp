@@ -197,7 +197,6 @@ TEST_CASE("edge additions: files as people save them") {
   CHECK(got.global == "  # global.cfg\n  maxconn 5\n");
   CHECK(got.defaults == "  # defaults.cfg\n  log global\n");
   CHECK(got.sections == "\n# old.cfg\nbackend old\n  server a 10.0.0.1:80\n");
-  CHECK(without_tls("  bind :443 ssl crt x\n  bind :80\n") == "  bind :80\n");
   CHECK(first_alert("[NOTICE]   (1) : v\n[ALERT]    (1) : config : unknown keyword 'x'\n") ==
         "config : unknown keyword 'x'");
 }

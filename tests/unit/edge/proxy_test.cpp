@@ -438,7 +438,7 @@ TEST_CASE("edge proxy: a service port beyond the range is opened, unless another
   cluster.put(task);
   node.steer(cluster.take());
   CHECK(read_binds(node.files.at("haproxy.cfg")).contains({port(5432), {}}));
-  node.proxy.set_taken({{port(5432), {}}});
+  node.proxy.set_unavailable({{Bind{port(5432), {}}, "in use"}});
   node.steer({});
   CHECK(!read_binds(node.files.at("haproxy.cfg")).contains({port(5432), {}}));
 }
@@ -451,7 +451,7 @@ TEST_CASE("edge proxy: a port of the range that another program has is left out 
   };
   CHECK(node.proxy.wanted_binds().contains({port(10050), {}}));
   CHECK(opens(10050));
-  node.proxy.set_taken({{port(10050), {}}});
+  node.proxy.set_unavailable({{Bind{port(10050), {}}, "in use"}});
   node.steer({});
   CHECK(!opens(10050));
   CHECK((opens(10000) && opens(10049) && opens(10051) && opens(10100)));
@@ -470,7 +470,7 @@ TEST_CASE("edge proxy: a way in for hosts that another program has is left out a
   const Bind https{port(443), {}};
   for (const auto& [lost, other] : {std::pair{http, https}, std::pair{https, http}}) {
     CHECK(node.proxy.wanted_binds().contains(lost));
-    node.proxy.set_taken({lost});
+    node.proxy.set_unavailable({{lost, "in use"}});
     node.steer({});
     const auto opened = read_binds(node.files.at("haproxy.cfg"));
     CHECK(!opened.contains(lost));
@@ -534,7 +534,7 @@ TEST_CASE("edge proxy: a port that an app opens by itself is opened once, and by
   const Bind taken{port(7000), IpAddress{IpAddress::V4{10, 0, 0, 9}}};
   CHECK(node.proxy.wanted_binds().contains(taken));
   node.reload();
-  node.proxy.set_taken({taken});
+  node.proxy.set_unavailable({{taken, "in use"}});
   node.steer({});
   CHECK(std::ranges::count(opened(), '\n') == 1);
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "settings");

@@ -10,6 +10,7 @@
 
 #include "edge/core/proxy.hpp"
 #include "edge/core/sections.hpp"
+#include "edge/io/certs/choice.hpp"
 #include "tests/support/skip.hpp"
 #include "tests/unit/edge/haproxy.hpp"
 #include "tests/unit/edge/samples.hpp"
@@ -62,6 +63,7 @@ TEST_CASE(
       find_refused(parts_of(5'000), [&](auto some) { return ++tries, some.empty() ? "" : "bad"; });
   CHECK(tries == kMostTries);
   CHECK(!all.parts.empty());
+  CHECK(all.parts.size() + all.undecided.size() == 5'000);
 }
 
 TEST_CASE(
@@ -90,15 +92,20 @@ TEST_CASE(
   add("/long", {{"HAPROXY_0_BACKEND_HEAD", "backend {backend}\n  timeout server 999999999d\n"}});
   add("/path", {{"HAPROXY_0_HTTP_BACKEND_PROXYPASS_PATH", "/path"}});
   add("/tls", {{"HAPROXY_0_SSL_CERT", "/etc/ssl/a.pem"}});
+  add("/cipher", {{"HAPROXY_0_SSL_CERT", "a.pem"},
+                  {"HAPROXY_0_PORT", "7001"},
+                  {"HAPROXY_0_BIND_OPTIONS", "ciphers NOSUCH"}});
+  haproxy.put("trial.pem", certs::make_placeholder_certificate());
   const Refused found = find_refused(parts, [&](std::span<const OwnPart> some) -> Verdict {
-    const std::string text = trial_text(settings, some);
-    CHECK(text.find(" ssl crt ") == std::string::npos);
+    const std::string text = trial_text(settings, some, haproxy.path() + "/trial.pem");
+    CHECK(text.find("/a.pem") == std::string::npos);
     CHECK(text.find(" replace-") == std::string::npos);
     return haproxy.refuses(text) ? "[x] : refused" : "";
   });
   CHECK(found.rest.empty());
-  REQUIRE(found.parts.size() == 1);
-  CHECK(found.parts.begin()->first.app == "/long");
+  CHECK(found.parts.size() == 2);
+  CHECK(found.parts.contains({"/long", 0}));
+  CHECK(found.parts.contains({"/cipher", 0}));
 }
 
 }  // namespace

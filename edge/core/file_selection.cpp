@@ -1,0 +1,126 @@
+#include "edge/core/file_selection.hpp"
+
+#include <optional>
+#include <utility>
+
+namespace muster::edge {
+namespace {
+
+class FileSelector {
+ public:
+  FileSelector(const FileVersions& versions, const FileChecks& checks)
+      : versions_{versions}, checks_{checks} {}
+
+  FileSelection run() && {
+    screen_files();
+    if (passes(wanted_)) {
+      result_.active = wanted_;
+    } else {
+      apply_changes_separately();
+    }
+    if (!result_.validated) keep_previous();
+    for (auto& [name, reason] : result_.refused) {
+      if (result_.active.contains(name)) reason += "; its previous version stays in force";
+    }
+    return std::move(result_);
+  }
+
+ private:
+  void screen_files() {
+    const auto add_previous = [this](const std::string& name, const std::string& text) {
+      if (!previous_.contains(name) && checks_.screen(name, text).empty()) previous_[name] = text;
+    };
+    for (const auto& [name, text] : versions_.active) {
+      add_previous(name, text);
+      const auto loaded = versions_.loaded.find(name);
+      if (loaded != versions_.loaded.end()) add_previous(name, loaded->second);
+    }
+    result_.refused = versions_.unreadable;
+    for (const auto& [name, text] : versions_.current) {
+      std::string reason = checks_.screen(name, text);
+      if (reason.empty()) {
+        wanted_.emplace(name, text);
+      } else {
+        result_.refused.emplace(name, std::move(reason));
+      }
+    }
+    for (const auto& [name, text] : previous_) {
+      if (result_.refused.contains(name)) wanted_.emplace(name, text);
+    }
+  }
+
+  bool passes(const AdditionFiles& files) {
+    const Verdict verdict = result_.validated ? checks_.validate(files) : std::nullopt;
+    result_.validated = verdict.has_value();
+    alert_ = verdict.value_or(std::string{});
+    return verdict && verdict->empty();
+  }
+
+  /// Replaces one file, or removes it if `text` is unset, provided that the result is valid.
+  bool try_change(const std::string& name, const std::optional<std::string>& text) {
+    AdditionFiles files = result_.active;
+    files.erase(name);
+    if (text) files.emplace(name, *text);
+    if (files == result_.active || !passes(files)) return false;
+    result_.active = std::move(files);
+    return true;
+  }
+
+  /// Files can depend on each other, so rejected changes are retried while any change succeeds.
+  void apply_changes_separately() {
+    if (passes(previous_)) {
+      result_.active = previous_;
+    } else if (!passes({})) {
+      result_.validated = false;  // HAProxy rejects the configuration without any file, too
+    }
+    std::map<std::string, std::string> rejected;
+    for (bool progress = true; progress && result_.validated;) {
+      progress = false;
+      rejected.clear();
+      for (const auto& [name, text] : wanted_) {
+        const auto active = result_.active.find(name);
+        if (active != result_.active.end() && active->second == text) continue;
+        if (try_change(name, text)) {
+          progress = true;
+          continue;
+        }
+        rejected[name] = alert_;
+        const auto previous = previous_.find(name);
+        if (previous == previous_.end() || previous->second == text) continue;
+        progress = try_change(name, previous->second) || progress;
+      }
+      for (const auto& [name, text] : previous_) {
+        if (wanted_.contains(name) || !result_.active.contains(name)) continue;
+        if (try_change(name, std::nullopt)) {
+          progress = true;
+        } else {
+          rejected[name] = "it was removed, but another file depends on it: " + alert_;
+        }
+      }
+    }
+    if (result_.validated) result_.refused.merge(rejected);
+  }
+
+  void keep_previous() {
+    result_.active = wanted_;
+    for (const auto& [name, text] : previous_) {
+      if (std::exchange(result_.active[name], text) == text) continue;
+      result_.refused.emplace(name, "`haproxy -c` could not be run to validate the change");
+    }
+  }
+
+  const FileVersions& versions_;
+  const FileChecks& checks_;
+  AdditionFiles wanted_;    // the current files, with the previous version of unusable ones
+  AdditionFiles previous_;  // the newest usable version that has been active
+  std::string alert_;       // from the last validation
+  FileSelection result_;
+};
+
+}  // namespace
+
+FileSelection select_files(const FileVersions& versions, const FileChecks& checks) {
+  return FileSelector{versions, checks}.run();
+}
+
+}  // namespace muster::edge

@@ -1,0 +1,161 @@
+#pragma once
+
+// The implementation of Edge, private to this directory.
+
+#include <deque>
+#include <functional>
+#include <optional>
+
+#include <boost/asio/steady_timer.hpp>
+#include <prometheus/counter.h>
+#include <prometheus/gauge.h>
+
+#include "base/io/log_once.hpp"
+#include "edge/core/culprit_search.hpp"
+#include "edge/core/file_selection.hpp"
+#include "edge/io/edge.hpp"
+#include "edge/io/folder.hpp"
+#include "edge/io/start_watch.hpp"
+
+namespace muster::edge {
+
+/// The minimum time between reloads. Each one leaves a process behind until its connections close.
+inline constexpr Duration kReloadPause{5'000};
+
+inline constexpr std::string_view kWithheldReason =
+    "it is withheld while muster looks for the cause of a failed HAProxy reload or start";
+inline constexpr std::string_view kCulpritReason =
+    "HAProxy failed to reload with it, although `haproxy -c` accepts it (see `journalctl -u "
+    "muster-edge`; to retry, change it or restart muster)";
+
+class Edge::Controller {
+ public:
+  Controller(boost::asio::any_io_executor control, boost::asio::thread_pool& disk,
+             EdgeOptions options, prometheus::Registry& registry);
+  ~Controller();
+  Controller(const Controller&) = delete;
+  Controller& operator=(const Controller&) = delete;
+
+ private:
+  friend class Edge;
+
+  struct Reload {
+    std::string reason;
+    std::uint64_t pid = 0;     // of the process to be replaced
+    std::uint64_t failed = 0;  // the master's failure count before this reload
+    TimePoint since{};
+  };
+  /// A failed reload or start whose cause is not known yet.
+  struct Failure {
+    bool at_start = false;
+    std::uint64_t exclusions = 0;  // the value of exclusions_ at the time
+  };
+
+  // edge.cpp: the main loop, runtime commands and file writes.
+  boost::asio::awaitable<void> run();
+  boost::asio::awaitable<void> apply_deltas();
+  void load_directory();
+  boost::asio::awaitable<void> poll_haproxy();
+  boost::asio::awaitable<void> read_haproxy_state();
+  boost::asio::awaitable<void> find_idle_slots();
+  boost::asio::awaitable<void> update_running_process();
+  void write_files();
+  void run_on_directory(std::function<Result<void>(ConfigDirectory&)> work);
+  boost::asio::awaitable<void> wait();
+
+  // edge_settings.cpp: the files in edge.d, and the certificate list.
+  void check_settings();
+  void invalidate_settings();
+  void apply_settings(bool tls, FileVersions versions, std::optional<FileSelection> selection);
+
+  // edge_ports.cpp: listeners.
+  void check_ports();
+  std::string unavailable_reason(const Bind& bind, bool haproxy_down, std::set<Bind>& busy) const;
+
+  // edge_refused.cpp: validation before each write.
+  bool validate_changes();
+  void validate_sections(std::vector<OwnPart> parts);
+  void apply_validation(const std::vector<OwnPart>& parts, Refused result);
+
+  // edge_reload.cpp: reloads.
+  boost::asio::awaitable<void> report_unreachable(ErrorCode error);
+  boost::asio::awaitable<void> reload_if_due();
+  boost::asio::awaitable<void> start_reload();
+  boost::asio::awaitable<void> follow_reload();
+  void end_reload(std::string error);
+
+  // edge_recovery.cpp: failed reloads and starts.
+  void revalidate();
+  void record_failure(bool at_start);
+  void watch_starts();
+  bool runs_written_config() const;
+  void record_loaded_config();
+  ConfigItems untested_items(bool at_start) const;
+  void resolve_failure();
+  void continue_search();
+  void apply_search_state();
+
+  boost::asio::any_io_executor control_;
+  boost::asio::thread_pool& disk_;
+  boost::asio::thread_pool sockets_{1};
+  EdgeOptions options_;
+  std::deque<ClusterDelta> deltas_;  // not yet applied; run() empties this in every iteration
+  Apps apps_;
+  Proxy proxy_;
+  std::shared_ptr<Counter> counter_;
+  ClusterKnowledge knowledge_ = ClusterKnowledge::nothing;
+  boost::asio::steady_timer timer_;
+  TimePoint next_poll_{};
+  TimePoint next_read_{};
+  TimePoint next_version_{};
+
+  std::shared_ptr<ConfigDirectory> directory_;  // used on the disk thread
+  bool directory_loaded_ = false;
+  bool writing_ = false;
+  TimePoint files_as_of_{};  // the files contain all changes up to this time
+  TimePoint next_write_{};
+  TimePoint next_repair_{};
+
+  FileVersions additions_;
+  bool settings_loaded_ = false;
+  bool checking_settings_ = false;
+  bool settings_stale_ = true;  // the files in edge.d must be selected again before the next write
+  std::uint64_t settings_generation_ = 0;  // discards a selection that began before invalidation
+  TimePoint next_settings_{};
+  TimePoint next_file_retry_{};
+
+  // HAProxy itself may be listening on these ports, so probing them would be meaningless.
+  std::set<Port> configured_ports_;  // in the files
+  std::set<Port> loaded_ports_;      // in the running process
+  std::set<Bind> busy_binds_;        // in use at the last check while HAProxy was down
+  bool ports_unknown_ = false;       // there were no files when the daemon started
+  TimePoint next_port_check_{};
+
+  ConfigItems valid_sections_;
+  bool validating_ = false;
+  std::uint64_t exclusions_ = 0;  // counts the changes that validation made to the configuration
+
+  ConfigItems written_items_;
+  AdditionFiles written_additions_;
+  std::optional<ConfigItems> loaded_items_;  // unset until HAProxy has run this daemon's files
+  bool loaded_items_current_ = false;
+  std::optional<Failure> failure_;
+  CulpritSearch search_;
+  bool batch_loaded_ = false;  // a reload has succeeded since the search last changed the files
+  StartWatch start_watch_;
+  TimePoint start_seen_{};
+  unsigned failed_starts_ = 0;
+
+  std::optional<Reload> reload_;  // in progress
+  TimePoint wanted_since_{};
+  TimePoint next_reload_{};
+  Duration reload_pause_ = kReloadPause;
+
+  Status status_;
+  LogOnce log_once_;
+  prometheus::Gauge& up_;
+  prometheus::Counter& commands_;
+  prometheus::Family<prometheus::Counter>& reloads_;
+};
+
+}  // namespace muster::edge
