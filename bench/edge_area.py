@@ -15,6 +15,7 @@ from typing import Any
 
 import edge_checked
 import edge_request
+import edge_scale
 import edge_ten
 from edge_cluster import EdgeCluster
 from edge_load import Load, answers, first_answer
@@ -24,7 +25,7 @@ from one_daemon import READY, Daemon, Namespace
 
 Row: Any = None  # bench/run puts its own here
 HERE = ["edge.change", "edge.first", "edge.deploys", "edge.reloads", "edge.request", "edge.latency", "edge.memory", "edge.muster"]
-ROWS = [*HERE, *edge_checked.ROWS, *edge_ten.ROWS]
+ROWS = [*HERE, *edge_checked.ROWS, *edge_ten.ROWS, *edge_scale.ROWS]
 APPS, LIVE = 1000, 50
 HTTP = 8080
 SETTLES = 5  # seconds
@@ -145,7 +146,7 @@ def run(bench: Any) -> list[Any]:
         bench.skip(ROWS, "haproxy is not installed")
         return []
     rows = one_edge(bench) if any(bench.only in row for row in HERE) else []
-    for more in (edge_checked, edge_ten):
+    for more in (edge_checked, edge_ten, edge_scale):
         rows += more.run(bench, Row) if any(bench.only in row for row in more.ROWS) else []
     return rows
 

@@ -64,11 +64,12 @@ class Instance:
 class EdgeCluster:
     """`apps` apps of four; those from 0 to `live` have instances that answer. A thread of its own runs them."""
 
-    def __init__(self, address: tuple[str, int], apps: int, live: int) -> None:
+    def __init__(self, address: tuple[str, int], apps: int, live: int, tasks: list[dict[str, Any]] | None = None) -> None:
+        """If given, `tasks` replaces the master's initial state."""
         self.next = apps * 4
         self.version: dict[int, int] = {}  # of an instance; 0 if it is not there
         self.running: dict[int, list[int]] = {app: [app + apps * i for i in range(4)] for app in range(apps)}
-        self.master = StreamingMaster(address, [edge_task(number, app) for app, numbers in self.running.items() for number in numbers])
+        self.master = StreamingMaster(address, tasks or [edge_task(number, app) for app, numbers in self.running.items() for number in numbers])
         self.instances: dict[int, Instance] = {}
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()

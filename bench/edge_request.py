@@ -93,7 +93,7 @@ def by_hand(folder: pathlib.Path, app: int, numbers: list[int]) -> Iterator[list
     try:
         for port, text in texts.items():
             place = folder / f"by-hand-{port}"
-            place.mkdir()
+            place.mkdir(exist_ok=True)
             (place / "cfg").write_text(text)
             started.append((Proxy(place, ["-f", str(place / "cfg")]), port))
         yield started[1:]
