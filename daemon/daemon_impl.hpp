@@ -170,7 +170,7 @@ class Daemon::Impl {
   std::function<bool()> is_ready_;  // evaluates the conditions of /readyz
   bool logged_ready_ = false;
   TimePoint serves_since_{};
-  TimePoint edge_first_update_{};  // when it was first known anew what there is
+  TimePoint edge_first_update_{};  // when the first fresh cluster state arrived
   struct Health {
     std::unique_ptr<metrics::HttpServer> server;
     Endpoint at;

@@ -75,13 +75,17 @@ class HostTableBuilder {
   /// Returns the key prefix for paths outside all zones. The `>` prevents a direct match that would
   /// skip the zone lookup.
   std::string base() const { return any_case_.empty() ? host_ : host_ + '>'; }
-  std::string inside(const std::string& zone) const { return host_ + '>' + zone + '>'; }
+  /// Returns the key prefix for paths in a zone. An inherited zone may have no entry for "/", so
+  /// its second `>` keeps a lookup from matching a key outside the zone.
+  std::string inside(Matches::const_iterator zone) const {
+    return host_ + (zone->second.first < own_claims_ ? ">" : ">>") + zone->first + '>';
+  }
 
   void add(Matches::const_iterator zone, const std::string& path, Match match) {
     std::string key = base();
     if (zone != any_case_.end()) {
       match |= zone->second;
-      key = inside(zone->first);
+      key = inside(zone);
     }
     if (match.first >= own_claims_) return;  // the lookup falls back to the wildcard
     const Claim& first = *claims_[match.first];
@@ -102,7 +106,7 @@ class HostTableBuilder {
     const auto root = exact_.find("/");
     for (auto zone = any_case_.cbegin(); zone != any_case_.cend(); ++zone) {
       const std::string& prefix = zone->first;
-      out_.zones.emplace(host_ + prefix, inside(prefix));
+      out_.zones.emplace(host_ + prefix, inside(zone));
       add(zone, "/", root == exact_.end() ? Match{} : root->second);
       for (std::size_t length = 2; length < prefix.size(); ++length) {
         const auto [begin, end] = lowered.equal_range(prefix.substr(0, length));

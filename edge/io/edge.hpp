@@ -13,6 +13,7 @@
 #include <prometheus/registry.h>
 
 #include "base/cluster_delta.hpp"
+#include "base/time.hpp"
 #include "edge/core/additions.hpp"
 #include "edge/core/apps.hpp"
 #include "edge/core/proxy.hpp"

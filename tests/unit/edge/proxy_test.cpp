@@ -466,6 +466,7 @@ TEST_CASE("edge proxy: a way in for hosts that another program has is left out a
   secure.crt_list = "/certs/list";
   node.proxy.set_settings(secure);
   node.steer({});
+  node.reload();
   const Bind http{port(80), {}};
   const Bind https{port(443), {}};
   for (const auto& [lost, other] : {std::pair{http, https}, std::pair{https, http}}) {

@@ -56,9 +56,9 @@ TEST_CASE("edge routes: a wildcard's paths are not multiplied by the hosts below
 
 TEST_CASE("edge slots: the configuration keeps the running order of servers") {
   using Addresses = std::vector<std::optional<Endpoint>>;
-  const Endpoint a = testing::at(1, 80);
-  const Endpoint b = testing::at(2, 80);
-  const Endpoint c = testing::at(3, 80);
+  const Endpoint a = edge::testing::at(1, 80);
+  const Endpoint b = edge::testing::at(2, 80);
+  const Endpoint c = edge::testing::at(3, 80);
   const Slots running{{c, false, true}, {b, true, false}, {}, {a, true, false}};
   CHECK((slot_addresses({a, b}, running, 5) == Addresses{{}, b, {}, a, {}}));
   CHECK((slot_addresses({a, b, c}, running, 4) == Addresses{c, b, {}, a}));
