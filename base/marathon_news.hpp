@@ -10,26 +10,25 @@
 
 namespace muster {
 
-/// What Marathon's own health checks say of a task. Mesos never hears of them.
+/// The result of Marathon's own checks of a task. Marathon does not report it to Mesos.
 struct CheckedTask {
   TaskKey key;
-  Health health = Health::pending;  // healthy, unhealthy, or pending: no check has answered yet
-  std::int64_t since_seconds = 0;   // Unix time from which on this holds
-  std::string cause;                // of the last failure, in Marathon's words; may be empty
+  Health health = Health::pending;  // pending: no result yet
+  std::int64_t since_seconds = 0;   // Unix time of the last change of `health`
+  std::string cause;                // Marathon's reason for the failure; may be empty
   friend auto operator<=>(const CheckedTask&, const CheckedTask&) = default;
 };
 
-/// What one Marathon has just told: all there is, or what changed since. Everything in it is valid
-/// by itself.
-struct MarathonNews {
+/// A snapshot of one Marathon's state, or the changes since the previous update.
+struct MarathonUpdate {
   FrameworkId framework;
-  /// The vectors name all there is; what they leave out is over.
+  /// If true, tasks and apps that the update does not list no longer exist.
   bool snapshot = false;
   std::vector<CheckedTask> tasks;
-  std::vector<TaskKey> tasks_gone;  // ended, or not checked by Marathon, or there is no verdict
+  std::vector<TaskKey> tasks_gone;  // tasks that no longer have a result
   std::vector<MarathonApp> apps;
   std::vector<std::string> apps_gone;
-  friend bool operator==(const MarathonNews&, const MarathonNews&) = default;
+  friend bool operator==(const MarathonUpdate&, const MarathonUpdate&) = default;
 };
 
 }  // namespace muster

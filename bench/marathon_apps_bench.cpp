@@ -6,9 +6,9 @@
 #include <ctime>
 #include <string>
 
-#include "marathon/core/agenda.hpp"
+#include "marathon/core/health_tracker.hpp"
 #include "marathon/core/hints.hpp"
-#include "marathon/core/verdicts.hpp"
+#include "marathon/core/refresh_queue.hpp"
 
 namespace {
 
@@ -55,11 +55,11 @@ double burst(std::size_t apps) {
         "\r\n\r\n";
   }
   const double before = cpu_seconds();
-  Agenda agenda;
+  RefreshQueue queue;
   SseDecoder decoder;
   decoder.feed(stream);
   while (const auto event = decoder.next()) {
-    for (const std::string& app : hint_of(*event).apps) agenda.want(app, TimePoint{});
+    for (const std::string& app : parse_hint(*event).apps) queue.add(app, TimePoint{});
   }
   return cpu_seconds() - before;
 }
@@ -73,7 +73,7 @@ int main(int argc, char** argv) {
   all += "]}";
   const std::string one = "{\"app\":" + app_text(0, false) + "}";
 
-  Verdicts verdicts{FrameworkId{"28b00233-9022-4f32-a250-02bd9c669185-0001"}, {}};
+  HealthTracker tracker{FrameworkId{"28b00233-9022-4f32-a250-02bd9c669185-0001"}, {}};
   double before = cpu_seconds();
   auto read = parse_apps(all);
   if (!read || !read->problems.empty()) {
@@ -81,14 +81,14 @@ int main(int argc, char** argv) {
     return 1;
   }
   const double parse = cpu_seconds() - before;
-  const std::size_t told = verdicts.take_all(std::move(read->list), true).tasks.size();
+  const std::size_t told = tracker.apply_all(std::move(read->list), true).tasks.size();
   const double whole = cpu_seconds() - before;
 
   constexpr int kTimes = 1000;
   before = cpu_seconds();
   for (int i = 0; i < kTimes; ++i) {
     auto again = parse_app(one);
-    static_cast<void>(verdicts.take(std::move(again->list.front())));
+    static_cast<void>(tracker.apply(std::move(again->list.front())));
   }
   const double each = (cpu_seconds() - before) / kTimes;
   std::printf(

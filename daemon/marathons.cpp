@@ -18,9 +18,9 @@ Marathons::Marathons(asio::any_io_executor control, asio::thread_pool& workers,
   status_.wanted = true;
   client_ = std::make_unique<marathon::Client>(
       std::move(control), workers, marathon_options(config.marathon), registry,
-      [this](const MarathonNews& news) { on_news(news); },
+      [this](const MarathonUpdate& update) { on_update(update); },
       [this](const FrameworkId& framework) { return checks_.known(framework); });
-  if (config.gossip.enabled) return;  // set_self() and decide() say when
+  if (config.gossip.enabled) return;  // decide() activates the client
   checks_.elect(true);
   client_->set_active(true);
 }
@@ -29,15 +29,15 @@ asio::awaitable<void> Marathons::run() {
   if (client_ != nullptr) co_await client_->run();
 }
 
-void Marathons::on_news(const MarathonNews& news) {
-  deliver(checks_.observe(news, Clock::now()));
+void Marathons::on_update(const MarathonUpdate& update) {
+  deliver(checks_.observe(update, Clock::now()));
 }
 
 void Marathons::deliver(const cluster::Checks::Changes& changes) {
   for (const Problem& problem : checks_.take_problems()) {
     log_once_.warn(problem.where + ": " + problem.what);
   }
-  // Always: what is written for the others may be no change here.
+  // Called even for an empty delta, because it also flushes this node's records.
   on_delta_(cluster_.set_checked(changes));
   const auto apps = checks_.take_apps();
   if (!apps.empty()) on_delta_(cluster_.set_apps(apps));
@@ -78,34 +78,34 @@ std::string Marathons::decide(std::span<const Member> members, const NodeId& pub
     for (const auto& [framework, marathon] : checks_.marathons()) {
       if (marathon.counts) watcher = NodeId{marathon.watcher.node};
     }
-    checks_.elect(watch_->decide(members, {publisher, watcher, client_->status().reaches}, now));
+    checks_.elect(watch_->decide(members, {publisher, watcher, client_->status().reachable}, now));
     if (checks_.take_wants_snapshot(now)) client_->set_active(false);
     client_->set_active(checks_.is_watching());
   }
-  note_status(members);
+  update_status(members);
   return watch_ == nullptr ? std::string{} : std::string{watch_->says()};
 }
 
 Marathons::Status Marathons::status() const {
   Status out = status_;
-  out.answered = out.answered || (client_ != nullptr && client_->status().reaches);
+  out.answered = out.answered || (client_ != nullptr && client_->status().reachable);
   return out;
 }
 
-/// Another node is answered if it says "yes" and has written what it heard: a node that has yet to
-/// try says "yes", too.
-void Marathons::note_status(std::span<const Member> members) {
+/// A remote watcher counts as connected only once it has also written records, because a node
+/// advertises "yes" before its first request.
+void Marathons::update_status(std::span<const Member> members) {
   Status status;
   status.wanted = watch_ != nullptr;
   for (const Member& member : members) {
     if (member.status != MemberStatus::alive) continue;
-    const auto said = member.metadata.find(std::string{cluster::kMarathonKey});
-    if (said != member.metadata.end()) {
+    const auto advertised = member.metadata.find(std::string{cluster::kMarathonKey});
+    if (advertised != member.metadata.end()) {
       status.wanted = true;
       const bool watches = std::ranges::any_of(checks_.marathons(), [&member](const auto& entry) {
         return entry.second.watcher.node == member.id.str() && !entry.second.own;
       });
-      status.answered = status.answered || (watches && said->second == "yes");
+      status.answered = status.answered || (watches && advertised->second == "yes");
     }
     if (!member.metadata.contains(std::string{kAbilitiesKey})) {
       status.unable.push_back(member.endpoints.empty()
@@ -118,7 +118,7 @@ void Marathons::note_status(std::span<const Member> members) {
 }
 
 std::map<TaskKey, std::string> Marathons::reasons(std::chrono::system_clock::time_point now) const {
-  const std::int64_t today =
+  const std::int64_t now_seconds =
       std::chrono::duration_cast<std::chrono::seconds>(now.time_since_epoch()).count();
   std::map<TaskKey, std::string> out;
   for (const auto& [framework, marathon] : checks_.marathons()) {
@@ -127,7 +127,7 @@ std::map<TaskKey, std::string> Marathons::reasons(std::chrono::system_clock::tim
       if (task.health == Health::pending) {
         out.emplace(task.key, "waiting for the first Marathon health check");
       } else if (task.health == Health::unhealthy) {
-        const auto ago = std::max<std::int64_t>(today - task.since_seconds, 0);
+        const auto ago = std::max<std::int64_t>(now_seconds - task.since_seconds, 0);
         out.emplace(task.key, "Marathon health check failed " + std::to_string(ago) + " s ago" +
                                   (task.cause.empty() ? "" : ": " + task.cause));
       }

@@ -28,57 +28,58 @@ class Registry;
 
 namespace muster::daemon {
 
-/// What the others are told that this node can do: Member::metadata, words separated by spaces.
+/// The Member::metadata entry that lists this node's capabilities, separated by spaces.
 inline constexpr std::string_view kAbilitiesKey = "can";
 inline constexpr std::string_view kAbilities = "marathon questions networks edge";
 
-/// Ties what Marathons say to the view of the cluster: from the client, where this node is the one
-/// that asks, and from the others' records. Control thread only.
+/// Applies Marathon's state to the cluster view, from the local client if this node is the watcher
+/// and from replicated records otherwise. Control thread only.
 class Marathons {
  public:
-  /// What changed in the view; called on the control thread.
+  /// Receives changes of the view, on the control thread.
   using OnDelta = std::function<void(const ClusterDelta&)>;
 
   /// Throws ConfigError for secrets that cannot be read.
   Marathons(boost::asio::any_io_executor control, boost::asio::thread_pool& workers, const Config&,
             cluster::Cluster&, prometheus::Registry&, OnDelta);
 
-  /// Asks for as long as this node is to; until cancelled.
+  /// Runs the client until it is canceled.
   boost::asio::awaitable<void> run();
 
   // ---- with gossip ----
-  /// Who this node is to the others; before anything else. `may_write`: they believe its records.
+  /// Sets this node's identity; call it first. `may_write` is true if other nodes accept its
+  /// records.
   void set_self(const NodeId& self, std::uint32_t epoch, bool may_write);
   void hear(std::span<const cluster::RecordWrite>);
   void set_members(std::span<const Member>);
   void lost(const cluster::ShardId&);
   cluster::OwnShards take_own() { return checks_.take_own(); }
-  /// Twice a second: whether this node asks. Returns what to tell the others as
-  /// cluster::kMarathonKey; empty: nothing.
+  /// Runs the watcher election; call it twice a second. Returns the value to advertise as
+  /// cluster::kMarathonKey, or an empty string.
   std::string decide(std::span<const Member>, const NodeId& publisher);
 
   struct Status {
-    bool wanted = false;              // some node is configured to ask Marathon
-    bool answered = false;            // and one of them reaches a Marathon
-    std::vector<std::string> unable;  // nodes whose muster knows nothing of it, by address
+    bool wanted = false;              // some node has a [marathon] section
+    bool answered = false;            // such a node can reach a Marathon
+    std::vector<std::string> unable;  // addresses of nodes too old to use the results
   };
   Status status() const;
   const cluster::Checks& checks() const noexcept { return checks_; }
-  /// Why Marathon's checks keep tasks from new connections, in words, for each that they do.
+  /// Returns the reason for each task that Marathon's checks exclude from new connections.
   std::map<TaskKey, std::string> reasons(std::chrono::system_clock::time_point now) const;
-  /// Null: this node is not configured to ask.
+  /// Returns null if this node has no [marathon] section.
   const marathon::Client* client() const noexcept { return client_.get(); }
 
  private:
   void deliver(const cluster::Checks::Changes&);
-  void on_news(const MarathonNews&);
-  void note_status(std::span<const Member>);
+  void on_update(const MarathonUpdate&);
+  void update_status(std::span<const Member>);
 
   cluster::Cluster& cluster_;
   OnDelta on_delta_;
   cluster::Checks checks_;
   std::unique_ptr<marathon::Client> client_;
-  std::unique_ptr<cluster::Watch> watch_;  // null: without gossip, or not configured to ask
+  std::unique_ptr<cluster::Watch> watch_;  // null without gossip or without a client
   Status status_;
   LogOnce log_once_;
 };

@@ -1,6 +1,6 @@
 muster_test(marathon_core_test LABEL unit
-  SOURCES unit/marathon/agenda_test.cpp unit/marathon/documents_test.cpp unit/marathon/emulated_test.cpp unit/marathon/events_test.cpp
-    unit/marathon/settled_test.cpp unit/marathon/verdicts_test.cpp
+  SOURCES unit/marathon/refresh_queue_test.cpp unit/marathon/documents_test.cpp unit/marathon/emulated_test.cpp unit/marathon/events_test.cpp
+    unit/marathon/version_cache_test.cpp unit/marathon/health_tracker_test.cpp
   DEPENDS muster::marathon::core muster::dev::core)
 muster_test(marathon_test LABEL unit THREADS
   SOURCES unit/marathon/client_faults_test.cpp unit/marathon/client_test.cpp

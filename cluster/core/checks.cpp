@@ -213,7 +213,7 @@ bool Checks::take(Entry& entry, bool snapshot) {
   return true;
 }
 
-Checks::Changes Checks::observe(const MarathonNews& news, TimePoint now) {
+Checks::Changes Checks::observe(const MarathonUpdate& news, TimePoint now) {
   Changes changes;
   if (!marathons_.contains(news.framework) && marathons_.size() >= kMaxMarathons) return changes;
   Entry& entry = *marathons_.try_emplace(news.framework).first;
@@ -245,7 +245,7 @@ Checks::Changes Checks::observe(const MarathonNews& news, TimePoint now) {
   return changes;
 }
 
-void Checks::put_apps(Entry& entry, const MarathonNews& news) {
+void Checks::put_apps(Entry& entry, const MarathonUpdate& news) {
   auto& apps = entry.second.apps;
   std::vector<std::string> gone = news.apps_gone;
   if (news.snapshot) {

@@ -74,7 +74,7 @@ class Checks {
   /// It has to go on asking: it is elected, or its successor has yet to take over.
   bool is_watching() const;
   /// What a Marathon has just told this node. The first news of each has to be a snapshot.
-  Changes observe(const MarathonNews&, TimePoint now);
+  Changes observe(const MarathonUpdate&, TimePoint now);
   /// Another node writes this shard of take_own() under a higher term.
   void lost(const ShardId&, TimePoint now);
   /// True when Marathons should be asked anew, so that the next news is a snapshot.
@@ -106,7 +106,7 @@ class Checks {
   void write_end(const Entry&, RecordKey);
   bool take(Entry&, bool snapshot);
   void put_app(Entry&, const std::string& id, std::optional<MarathonApp>);
-  void put_apps(Entry&, const MarathonNews&);
+  void put_apps(Entry&, const MarathonUpdate&);
   bool lives(const WatcherRecord&) const;
   void weigh(Entry&, TimePoint now, Changes&);
   void refuse(std::string where, std::string what);

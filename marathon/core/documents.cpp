@@ -17,7 +17,7 @@ namespace dom = simdjson::dom;
 
 namespace {
 
-/// The member as text; empty if it is absent, null or something else.
+/// Returns a string member, or an empty string if it is missing or has another type.
 std::string_view text_of(dom::object object, std::string_view key) {
   std::string_view text;
   return object[key].get(text) == simdjson::SUCCESS ? text : std::string_view{};
@@ -27,7 +27,7 @@ std::int64_t time_of(dom::object object, std::string_view key) {
   return parse_timestamp(text_of(object, key));
 }
 
-/// What one app is read into, and what is said of it.
+/// Converts one app's JSON and reports invalid parts.
 class AppReader {
  public:
   AppReader(dom::object json, Problems& problems) : json_{json}, problems_{problems} {}
@@ -39,30 +39,30 @@ class AppReader {
                     "ignored: expected an ID such as \"/shop/web\", got " + in_quotes(id));
       return std::nullopt;
     }
-    app_.facts.id = id;
+    app_.definition.id = id;
     app_.version = time_of(json_, "version");
     read_labels();
     read_service_ports();
     read_checks();
-    each("tasks", [this](dom::element task) { read_task(task); });
+    for_each_element("tasks", [this](dom::element task) { read_task(task); });
     return std::move(app_);
   }
 
  private:
   void problem(std::string_view kind, std::string what) {
-    problems_.add(kind, "app " + in_quotes(app_.facts.id), std::move(what));
+    problems_.add(kind, "app " + in_quotes(app_.definition.id), std::move(what));
   }
 
-  /// The elements of an array that may be absent or null: Marathon leaves out what is empty.
-  template <class Take>
-  void each(std::string_view key, Take take) {
+  /// Visits the elements of an optional array. Marathon omits empty arrays.
+  template <class Visitor>
+  void for_each_element(std::string_view key, Visitor visit) {
     dom::element found;
     dom::array array;
     if (json_[key].get(found) != simdjson::SUCCESS || found.is_null()) return;
     if (found.get(array) != simdjson::SUCCESS) {
       return problem("app", std::string{key} + " is not a JSON array");
     }
-    for (const dom::element element : array) take(element);
+    for (const dom::element element : array) visit(element);
   }
 
   void read_labels() {
@@ -76,49 +76,49 @@ class AppReader {
       if (value.get(text) != simdjson::SUCCESS) {
         problem("label", "label " + in_quotes(key) + " is not a string");
       } else if (!is_edge_label(key) &&  // keep_edge_label() bounds them
-                 (key.size() + text.size() > kMaxLabel || app_.facts.labels.size() >= kMaxLabels)) {
-        // DC/OS keeps whole packages there.
+                 (key.size() + text.size() > kMaxLabel ||
+                  app_.definition.labels.size() >= kMaxLabels)) {
+        // DC/OS stores entire package definitions in these labels, so they are not reported.
         if (!key.starts_with("DCOS_PACKAGE_")) {
           problem("limit",
                   "label " + in_quotes(key) +
                       " is ignored: the limit is 1024 labels per app and 4096 bytes per label");
         }
       } else {
-        app_.facts.labels.emplace(key, text);
+        app_.definition.labels.emplace(key, text);
       }
     }
   }
 
-  /// Where an app maps ports, service ports are told there; else beside its port definitions, or by
-  /// themselves (to 1.4 `ports`).
+  /// Service ports are in the port mappings, the port definitions, or `ports` (up to Marathon 1.4).
   void read_service_ports() {
     dom::array ports;
-    const auto some = [&ports](auto found) {
+    const auto has_ports = [&ports](auto found) {
       return found.get(ports) == simdjson::SUCCESS && ports.size() > 0;
     };
-    if (some(json_["container"]["portMappings"]) ||
-        some(json_["container"]["docker"]["portMappings"])) {
-      return take_service_ports(ports, "servicePort");
+    if (has_ports(json_["container"]["portMappings"]) ||
+        has_ports(json_["container"]["docker"]["portMappings"])) {
+      return add_service_ports(ports, "servicePort");
     }
-    if (some(json_["portDefinitions"])) return take_service_ports(ports, "port");
-    if (some(json_["ports"])) take_service_ports(ports, {});
+    if (has_ports(json_["portDefinitions"])) return add_service_ports(ports, "port");
+    if (has_ports(json_["ports"])) add_service_ports(ports, {});
   }
 
-  void take_service_ports(dom::array ports, std::string_view key) {
+  void add_service_ports(dom::array ports, std::string_view key) {
     for (const dom::element each : ports) {
       std::int64_t number = 0;
       const auto found = key.empty() ? each.get(number) : each[key].get(number);
       const auto port = found == simdjson::SUCCESS ? Port::from(static_cast<std::uint64_t>(number))
                                                    : std::nullopt;
-      // A port's place in the list is its index: behind one that has none they would be wrong.
-      if (!port || app_.facts.service_ports.size() >= kMaxPorts) return;
-      app_.facts.service_ports.push_back(*port);
+      // Labels refer to ports by index, so skipping an invalid port would shift the rest.
+      if (!port || app_.definition.service_ports.size() >= kMaxPorts) return;
+      app_.definition.service_ports.push_back(*port);
     }
   }
 
   void read_checks() {
     std::vector<PortCheck> checks;
-    each("healthChecks", [this, &checks](dom::element check) {
+    for_each_element("healthChecks", [this, &checks](dom::element check) {
       dom::object object;
       if (check.get(object) != simdjson::SUCCESS) {
         return problem("health_check", "a health check is not a JSON object");
@@ -133,11 +133,11 @@ class AppReader {
       checks.push_back({protocol.empty() ? "HTTP" : protocol,
                         own_port ? std::nullopt : std::optional<std::size_t>{number}});
     });
-    add_modes(checks, app_.facts);
+    add_modes(checks, app_.definition);
     dom::object versions;
     if (json_["versionInfo"].get(versions) == simdjson::SUCCESS) {
-      app_.checks_since = time_of(versions, "lastConfigChangeAt");
-      add_scaling_time(text_of(versions, "lastScalingAt"), app_.facts);
+      app_.config_version = time_of(versions, "lastConfigChangeAt");
+      add_scaling_time(text_of(versions, "lastScalingAt"), app_.definition);
     }
   }
 
@@ -163,7 +163,7 @@ class AppReader {
     app_.tasks.push_back(std::move(task));
   }
 
-  /// For good. What is lost or unreachable can come back, and is checked then as before.
+  /// Returns true for final states. A lost or unreachable task can return and keeps its checks.
   static bool has_ended(TaskState state) {
     return is_terminal(state) && state != TaskState::lost && state != TaskState::unreachable &&
            state != TaskState::unknown;
@@ -178,7 +178,7 @@ class AppReader {
     }
     for (const dom::element element : results) {
       dom::object json;
-      if (element.is_null()) continue;  // no result yet, to 0.8
+      if (element.is_null()) continue;  // no result yet, up to Marathon 0.8
       if (element.get(json) != simdjson::SUCCESS) {
         problem("health", "an entry of healthCheckResults is not a JSON object");
       } else if (auto result = result_of(json, started_at)) {
@@ -193,10 +193,10 @@ class AppReader {
     out.last_success = time_of(json, "lastSuccess");
     out.last_failure = time_of(json, "lastFailure");
     bool alive = false;
-    const bool says = json["alive"].get(alive) == simdjson::SUCCESS;
+    const bool has_alive = json["alive"].get(alive) == simdjson::SUCCESS;
     const std::int64_t newest = std::max(out.last_success, out.last_failure);
     if (newest == 0 ? !alive : newest < started_at) return std::nullopt;
-    out.failing = says ? !alive : out.last_failure >= out.last_success;
+    out.failing = has_alive ? !alive : out.last_failure >= out.last_success;
     if (out.failing) out.cause = cut_text(text_of(json, "lastFailureCause"), kMaxCause);
     return out;
   }
@@ -217,7 +217,7 @@ void read_app(std::string_view json, JsonReader& reader, Apps& out) {
   if (auto app = AppReader{object, out.problems}.read()) out.list.push_back(std::move(*app));
 }
 
-/// The value of `key` at the top of `json`. Errors: it is cut short, or has no such member.
+/// Returns a top-level member. Fails if the document is truncated or the member is missing.
 Result<std::string_view, ParseError> member(std::string_view json, std::string_view key) {
   JsonScan scan{json};
   std::string_view value;
@@ -241,7 +241,7 @@ Result<Info, ParseError> parse_info(std::string_view json) {
   out.version = text_of(object, "version");
   if (out.framework.empty() && out.version.empty()) return ParseError::unexpected_shape;
   bool elected = true;
-  if (object["elected"].get(elected) == simdjson::SUCCESS) out.leads = elected;
+  if (object["elected"].get(elected) == simdjson::SUCCESS) out.is_leader = elected;
   return out;
 }
 
@@ -264,7 +264,7 @@ Result<Apps, ParseError> parse_app(std::string_view json) {
   return out;
 }
 
-bool says_no_such_app(std::string_view json) {
+bool is_app_not_found(std::string_view json) {
   const auto message = member(json, "message");
   return message && message->find("does not exist") != std::string_view::npos;
 }

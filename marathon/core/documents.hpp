@@ -12,26 +12,26 @@
 
 namespace muster::marathon {
 
-// Bounds of one app. Far above what people make; what is beyond is left out with a Problem.
+// Limits per app. Excess entries are skipped and reported as a Problem.
 inline constexpr std::size_t kMaxLabels = 1024;
-inline constexpr std::size_t kMaxLabel = 4096;  // octets of key and value
+inline constexpr std::size_t kMaxLabel = 4096;  // bytes of key and value
 inline constexpr std::size_t kMaxPorts = 256;
-inline constexpr std::size_t kMaxCause = 200;  // octets; more is cut
+inline constexpr std::size_t kMaxCause = 200;  // bytes; longer text is truncated
 
-/// What /v2/info says. A Marathon that has never registered with Mesos has no framework yet.
+/// The response to /v2/info. `framework` is empty until Marathon has registered with Mesos.
 struct Info {
   FrameworkId framework;
   std::string version;
-  bool leads = true;  // or is a standby that cannot say who does; one that can passes questions on
+  bool is_leader = true;  // false for a standby that knows no leader to forward to
 };
 
-/// What one health check says of a task. Times are Unix time in milliseconds, of Marathon's clock;
-/// 0: never.
+/// The result of one health check of a task. Times are Unix milliseconds on Marathon's clock, or 0
+/// if the event never occurred.
 struct CheckResult {
   std::int64_t first_success = 0;
   std::int64_t last_success = 0;
   std::int64_t last_failure = 0;
-  bool failing = false;  // the newest is a failure
+  bool failing = false;  // the latest result is a failure
   std::string cause;     // of the last failure; may be empty
   friend bool operator==(const CheckResult&, const CheckResult&) = default;
 };
@@ -39,21 +39,20 @@ struct CheckResult {
 struct AppTask {
   TaskId id;
   std::int64_t staged_at = 0;
-  std::int64_t version = 0;  // of the app, with whose checks it is checked
-  bool started = false;      // it has been running, or still is
-  /// Only of checks that have said something of this very task: not of one whose failure was
-  /// passed over in the grace period, nor what an instance before it left behind.
+  std::int64_t version = 0;  // the app version that defines its checks
+  bool started = false;      // it has reached TASK_RUNNING
+  /// Excludes failures in the grace period and results of the instance's previous task.
   std::vector<CheckResult> results;
   friend bool operator==(const AppTask&, const AppTask&) = default;
 };
 
-/// An app with its tasks that have not ended.
+/// An app and its non-terminal tasks.
 struct App {
-  MarathonApp facts;
-  std::int64_t version = 0;       // each change makes another one, also of the number of instances
-  std::int64_t checks_since = 0;  // the version that brought the checks that it has now; 0: any
-  std::size_t checks = 0;         // whoever runs them
-  bool checked = false;           // Marathon itself runs one of them at least
+  MarathonApp definition;
+  std::int64_t version = 0;         // changes with the definition, including scaling
+  std::int64_t config_version = 0;  // version of the last configuration change, or 0
+  std::size_t checks = 0;           // health checks, run by Marathon or Mesos
+  bool checked = false;             // Marathon runs at least one health check
   std::vector<AppTask> tasks;
   friend bool operator==(const App&, const App&) = default;
 };
@@ -64,11 +63,11 @@ struct Apps {
 };
 
 Result<Info, ParseError> parse_info(std::string_view json);
-/// The answer to /v2/apps?embed=apps.tasks.
+/// Parses the response to /v2/apps.
 Result<Apps, ParseError> parse_apps(std::string_view json);
-/// That to /v2/apps/{id}?embed=app.tasks: one app, or none where it is no good.
+/// Parses the response to /v2/apps/{id}. The list is empty if the app is invalid.
 Result<Apps, ParseError> parse_app(std::string_view json);
-/// Whether a 404 is Marathon's own, which knows no such app, and not that of a server in between.
-bool says_no_such_app(std::string_view json);
+/// Returns true if the body of a 404 is Marathon's error for an unknown app, not a proxy's page.
+bool is_app_not_found(std::string_view json);
 
 }  // namespace muster::marathon

@@ -9,10 +9,10 @@ namespace muster::marathon {
 namespace {
 
 constexpr std::size_t kMaxAppId = 1024;
-constexpr std::size_t kMaxNamed = 100;  // of one deployment; more: all are read again
+constexpr std::size_t kMaxDeploymentApps = 100;  // with more, the app list is fetched
 
-/// A JSON string without escapes, which is what ids and types are.
-std::string_view plain(std::string_view json) noexcept {
+/// Removes the quotes of a JSON string. IDs and event types contain no escapes.
+std::string_view unquoted(std::string_view json) noexcept {
   const bool quoted = json.size() >= 2 && json.front() == '"' && json.back() == '"';
   return quoted ? json.substr(1, json.size() - 2) : std::string_view{};
 }
@@ -22,28 +22,27 @@ void add_app(Hint& hint, std::string_view id) {
     return;
   }
   hint.apps.emplace_back(id);
-  hint.all = hint.all || hint.apps.size() > kMaxNamed;
+  hint.all = hint.all || hint.apps.size() > kMaxDeploymentApps;
 }
 
-/// `{"app":"/a"}`, or `{"actions":[{"app":"/a"}]}` around it: versions differ.
+/// A step is `{"app":"/a"}` or `{"actions":[{"app":"/a"}]}`, depending on the Marathon version.
 void read_step(JsonScan& scan, Hint& hint) {
   scan.object([&](std::string_view key) {
     if (key == "app") {
-      add_app(hint, plain(scan.skip()));
+      add_app(hint, unquoted(scan.skip()));
     } else if (key == "actions") {
       scan.array([&] { read_step(scan, hint); });
     }
   });
 }
 
-/// Of a deployment only its steps and its version are looked at; the groups beside them can be
-/// large.
+/// Reads only the steps and the version, because a plan's group trees can be large.
 void read_plan(JsonScan& scan, Hint& hint) {
   scan.object([&](std::string_view key) {
     if (key == "steps") {
       scan.array([&] { read_step(scan, hint); });
     } else if (key == "version") {
-      hint.version = parse_timestamp(plain(scan.skip()));
+      hint.version = parse_timestamp(unquoted(scan.skip()));
     }
   });
 }
@@ -51,26 +50,26 @@ void read_plan(JsonScan& scan, Hint& hint) {
 }  // namespace
 
 bool is_app_id(std::string_view id) noexcept {
-  const auto fits = [](char c) {
+  const auto is_allowed = [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') || c == '-' ||
            c == '.' || c == '_' || c == '/';
   };
   return id.size() > 1 && id.size() <= kMaxAppId && id.front() == '/' && id.back() != '/' &&
          id.find("//") == std::string_view::npos && id.find("/.") == std::string_view::npos &&
-         std::all_of(id.begin(), id.end(), fits);
+         std::all_of(id.begin(), id.end(), is_allowed);
 }
 
-Hint hint_of(const SseEvent& event) {
+Hint parse_hint(const SseEvent& event) {
   Hint hint;
   std::string_view type = event.type;
   JsonScan scan{event.data};
   scan.object([&](std::string_view key) {
     if (key == "appId" || key == "runSpecId") {
-      add_app(hint, plain(scan.skip()));
+      add_app(hint, unquoted(scan.skip()));
     } else if (key == "eventType") {
-      type = plain(scan.skip());
+      type = unquoted(scan.skip());
     } else if (key == "version" || key == "runSpecVersion") {
-      hint.version = parse_timestamp(plain(scan.skip()));
+      hint.version = parse_timestamp(unquoted(scan.skip()));
     } else if (key == "plan") {
       read_plan(scan, hint);
     }
@@ -78,7 +77,7 @@ Hint hint_of(const SseEvent& event) {
   const bool wanted = std::find(kEventTypes.begin(), kEventTypes.end(), type) != kEventTypes.end();
   if (!wanted) return {};
   hint.type = type;
-  // A deployment that names none, or more than is kept, says all the same that something changed.
+  // A deployment without app IDs may have changed any app.
   const bool deployed = type == "deployment_success";
   hint.all = hint.all || (deployed && hint.apps.empty());
   if (hint.all) hint.apps.clear();

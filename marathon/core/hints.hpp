@@ -10,29 +10,27 @@
 
 namespace muster::marathon {
 
-/// The events that Marathon is asked for: what changes tasks, their health or an app. The first is
-/// what tells a new subscriber that it is one.
-///
-/// Not `instance_health_changed_event`: it repeats `health_status_changed_event`.
+/// The subscribed event types, which report changes of tasks, health and apps. The first confirms
+/// the subscription. `instance_health_changed_event` is omitted because it duplicates
+/// `health_status_changed_event`.
 inline constexpr std::array<std::string_view, 7> kEventTypes{
     "event_stream_attached",     "status_update_event",  "instance_changed_event",
     "failed_health_check_event", "app_terminated_event", "health_status_changed_event",
     "deployment_success"};
 
-/// Which apps an event says something of. Their order is not to be relied on, and some get lost, so
-/// what else they say is not believed: the apps are read again.
+/// The apps that an event refers to. Events can be lost or reordered, so they only trigger requests
+/// for the current state.
 struct Hint {
-  std::string type;  // one of kEventTypes; empty: another one
+  std::string type;  // one of kEventTypes, or empty for other events
   std::vector<std::string> apps;
-  /// Of the app, when what the event tells of came about; Unix time in milliseconds, 0: not said.
+  /// The app version in the event, in Unix milliseconds; 0 if it has none.
   std::int64_t version = 0;
-  bool all = false;  // it may be about any app
+  bool all = false;  // any app may have changed
 };
 
-Hint hint_of(const SseEvent& event);
+Hint parse_hint(const SseEvent& event);
 
-/// Whether `id` is one that Marathon gives an app or a pod: "/shop/web". Nothing else gets into a
-/// question.
+/// Returns true for a valid app or pod ID, such as "/shop/web". Only valid IDs are used in URLs.
 bool is_app_id(std::string_view id) noexcept;
 
 }  // namespace muster::marathon

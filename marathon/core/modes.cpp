@@ -8,7 +8,7 @@
 namespace muster::marathon {
 namespace {
 
-/// By a name that people may have written in any letter case.
+/// Finds a label in any letter case. `name` is uppercase.
 Labels::iterator find_label(Labels& labels, std::string_view name) {
   return std::ranges::find_if(labels, [name](const auto& label) {
     return std::ranges::equal(label.first, name, {}, [](char c) {
@@ -26,9 +26,9 @@ const PortCheck* check_of(const std::vector<PortCheck>& checks, std::size_t port
 }  // namespace
 
 void add_modes(const std::vector<PortCheck>& checks, MarathonApp& app) {
-  const bool concerned =
+  const bool has_edge_labels =
       std::ranges::any_of(app.labels, [](const auto& label) { return is_edge_label(label.first); });
-  if (checks.empty() || !concerned) return;
+  if (checks.empty() || !has_edge_labels) return;
   for (std::size_t port = 0; port < app.service_ports.size(); ++port) {
     const std::string prefix = "HAPROXY_" + std::to_string(port) + '_';
     const auto mode = find_label(app.labels, prefix + "MODE");
@@ -36,7 +36,7 @@ void add_modes(const std::vector<PortCheck>& checks, MarathonApp& app) {
       if (own->protocol == "HTTP" && mode == app.labels.end()) app.labels[prefix + "MODE"] = "http";
       continue;
     }
-    // The check of another port, which a label names, counts more than the label MODE.
+    // A label that selects another port's check overrides the MODE label.
     const auto other = find_label(app.labels, prefix + "BACKEND_HEALTHCHECK_PORT_INDEX");
     if (other == app.labels.end()) continue;
     const std::string& text = other->second;

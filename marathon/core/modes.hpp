@@ -9,20 +9,18 @@
 
 namespace muster::marathon {
 
-/// A health check, for what it says of a port.
+/// The protocol and target port of a health check.
 struct PortCheck {
   std::string_view protocol;              // "HTTP", "MESOS_HTTP", "TCP", …
-  std::optional<std::size_t> port_index;  // none: it has a port of its own, and speaks for all
+  std::optional<std::size_t> port_index;  // unset: a fixed port; applies to all ports
 };
 
-/// marathon-lb speaks http with a port that Marathon checks by it, and tcp with others, where the
-/// label HAPROXY_{n}_MODE says nothing. Mesos knows nothing of these checks: the label is added
-/// here, to apps that have others of marathon-lb's.
+/// Adds HAPROXY_{n}_MODE=http for ports with an HTTP check, which is marathon-lb's default. Mesos
+/// does not know these checks. Apps without marathon-lb labels are unchanged.
 void add_modes(const std::vector<PortCheck>& checks, MarathonApp& app);
 
-/// When an app's number of instances was last changed says which of two versions is the newer one
-/// where both stay. That is added as a label, HAPROXY_DEPLOYMENT_SCALED_AT, to apps that have a
-/// deployment group.
+/// Adds HAPROXY_DEPLOYMENT_SCALED_AT to apps in a deployment group. The ingress uses the time of
+/// the last scaling to identify the newer app.
 void add_scaling_time(std::string_view time, MarathonApp& app);
 
 }  // namespace muster::marathon

@@ -5,7 +5,7 @@
 namespace muster::marathon {
 namespace {
 
-// "data: " stands before what is kept.
+// Room for the field name, such as "data: ".
 constexpr std::size_t kMaxField = 16;
 
 }  // namespace
@@ -17,7 +17,7 @@ std::optional<SseEvent> SseDecoder::next() {
       continue;
     }
     const std::size_t end = rest_.find_first_of("\r\n");
-    take(rest_.substr(0, end));
+    append_to_line(rest_.substr(0, end));
     if (end == std::string_view::npos) {
       rest_ = {};
       break;
@@ -28,18 +28,18 @@ std::optional<SseEvent> SseDecoder::next() {
       end_line();
       continue;
     }
-    SseEvent whole = std::exchange(event_, {});
-    if (std::exchange(has_data_, false)) return whole;
+    SseEvent event = std::exchange(event_, {});
+    if (std::exchange(has_data_, false)) return event;
   }
   return std::nullopt;
 }
 
-void SseDecoder::take(std::string_view part) {
-  const std::size_t most = max_event_ + kMaxField;  // one octet more says that it is too long
-  if (line_.size() <= most) line_.append(part.substr(0, most + 1 - line_.size()));
+void SseDecoder::append_to_line(std::string_view part) {
+  const std::size_t limit = max_event_ + kMaxField;  // one more byte marks an oversized line
+  if (line_.size() <= limit) line_.append(part.substr(0, limit + 1 - line_.size()));
 }
 
-/// One line that is not empty is whole.
+/// Processes a complete, non-empty line.
 void SseDecoder::end_line() {
   const std::string_view line = line_;
   const std::size_t colon = line.find(':');
@@ -49,10 +49,10 @@ void SseDecoder::end_line() {
   if (field == "event") {
     event_.type = value.substr(0, kMaxType);
   } else if (field == "data") {
-    if (has_data_ && !event_.cut) event_.data += '\n';
+    if (has_data_ && !event_.oversized) event_.data += '\n';
     has_data_ = true;
-    event_.cut = event_.cut || event_.data.size() + value.size() > max_event_;
-    if (event_.cut) {
+    event_.oversized = event_.oversized || event_.data.size() + value.size() > max_event_;
+    if (event_.oversized) {
       event_.data = {};
     } else if (event_.data.empty() && value.size() > line_.size() / 2) {
       line_.erase(0, line_.size() - value.size());

@@ -8,16 +8,16 @@
 namespace muster::marathon {
 
 struct SseEvent {
-  std::string type;  // of the `event:` line; empty: none, as Marathon 0.9 and 0.10 have it
+  std::string type;  // empty in Marathon 0.9 and 0.10, which send no `event:` line
   std::string data;
-  bool cut = false;  // the data was longer than is kept, and is left out
+  bool oversized = false;  // the data exceeded the limit and was dropped
 };
 
-/// Takes a stream of server-sent events apart (HTML Standard, 9.2). Feed it pieces of any size,
-/// then take events until none is left. Whatever comes, it goes on: this format has no errors.
+/// Decodes server-sent events (HTML Standard, 9.2). Call feed() with chunks of any size, then
+/// next() until it returns nothing. The format has no syntax errors.
 ///
-/// Marathon's heartbeat is an empty line whose CR and LF often come in two pieces: that is one line
-/// end, and no event. Memory: one event, at most `max_event` octets.
+/// The CR and LF of Marathon's heartbeat often arrive separately and count as one line ending. The
+/// decoder buffers one event of at most `max_event` bytes.
 class SseDecoder {
  public:
   static constexpr std::size_t kMaxType = 100;
@@ -25,17 +25,17 @@ class SseDecoder {
 
   explicit SseDecoder(std::size_t max_event = kDefaultMaxEvent) noexcept : max_event_{max_event} {}
 
-  /// The bytes must stay where they are until next() has returned nothing.
+  /// The bytes must remain valid until next() returns nothing.
   void feed(std::string_view bytes) noexcept { rest_ = bytes; }
   std::optional<SseEvent> next();
 
  private:
-  void take(std::string_view part);
+  void append_to_line(std::string_view part);
   void end_line();
 
   std::size_t max_event_;
   std::string_view rest_;
-  std::string line_;  // as far as it has come; longer than max_event_: of no use
+  std::string line_;  // the incomplete line; truncated if it is oversized
   bool after_cr_ = false;
   bool has_data_ = false;
   SseEvent event_;

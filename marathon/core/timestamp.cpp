@@ -5,7 +5,7 @@
 namespace muster::marathon {
 namespace {
 
-/// The number that all of `digits` are; -1: they are none.
+/// Parses decimal digits. Returns -1 for any other character.
 int number(std::string_view digits) noexcept {
   int value = 0;
   for (const char c : digits) {
@@ -15,7 +15,7 @@ int number(std::string_view digits) noexcept {
   return value;
 }
 
-/// Of ".067", ".5" or "", which Java can make of the same.
+/// Parses a fraction such as ".067", ".5" or "". Java omits trailing zeros.
 int milliseconds(std::string_view decimals) noexcept {
   if (decimals.empty()) return 0;
   if (decimals.front() != '.' || decimals.size() < 2 || decimals.size() > 10) return -1;
@@ -35,8 +35,8 @@ int milliseconds(std::string_view decimals) noexcept {
 
 std::int64_t parse_timestamp(std::string_view text) noexcept {
   // 2016-10-13T13:31:39
-  constexpr std::size_t kWhole = 19;
-  if (text.size() <= kWhole || text.back() != 'Z' || text[4] != '-' || text[7] != '-' ||
+  constexpr std::size_t kSecondsLength = 19;
+  if (text.size() <= kSecondsLength || text.back() != 'Z' || text[4] != '-' || text[7] != '-' ||
       text[10] != 'T' || text[13] != ':' || text[16] != ':') {
     return 0;
   }
@@ -46,7 +46,7 @@ std::int64_t parse_timestamp(std::string_view text) noexcept {
   const int hour = number(text.substr(11, 2));
   const int minute = number(text.substr(14, 2));
   const int second = number(text.substr(17, 2));
-  const int rest = milliseconds(text.substr(kWhole, text.size() - kWhole - 1));
+  const int rest = milliseconds(text.substr(kSecondsLength, text.size() - kSecondsLength - 1));
   if (year < 0 || month < 0 || day < 0 || rest < 0) return 0;
   const std::chrono::year_month_day date{std::chrono::year{year},
                                          std::chrono::month{static_cast<unsigned>(month)},

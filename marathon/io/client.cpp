@@ -14,32 +14,34 @@ namespace muster::marathon {
 namespace asio = boost::asio;
 
 Marathon& Shared::marathon_of(const FrameworkId& framework) {
-  auto& known_one = marathons[framework];
-  if (!known_one) known_one = std::make_unique<Marathon>(control, framework, known(framework));
-  return *known_one;
+  auto& marathon = marathons[framework];
+  if (!marathon) marathon = std::make_unique<Marathon>(control, framework, known(framework));
+  return *marathon;
 }
 
-void Shared::tell(const MarathonNews& news) const {
-  if (active && !is_empty(news)) on_news(news);
+void Shared::publish(const MarathonUpdate& update) const {
+  if (active && !is_empty(update)) on_update(update);
 }
 
-void Shared::let_in() {
+void Shared::release_pending() {
   for (const auto& [framework, marathon] : marathons) {
-    const bool away = !marathon->followed && Clock::now() - marathon->read >= options.let_in;
-    if (away && !marathon->verdicts.pending().empty()) tell(marathon->verdicts.let_in());
+    const bool unreachable =
+        !marathon->followed && Clock::now() - marathon->read >= options.release_pending;
+    if (unreachable && !marathon->tracker.pending().empty())
+      publish(marathon->tracker.release_pending());
   }
 }
 
-void Shared::show() {
-  status.reaches = false;
+void Shared::update_status() {
+  status.reachable = false;
   std::uint64_t apps = 0;
   std::uint64_t checked = 0;
   for (const Client::Server& server : status.servers) {
-    status.reaches = status.reaches || server.answers;
+    status.reachable = status.reachable || server.answers;
     apps += server.apps;
     checked += server.checked;
   }
-  metrics.answering.Set(status.reaches ? 1 : 0);
+  metrics.answering.Set(status.reachable ? 1 : 0);
   metrics.apps.Set(static_cast<double>(apps));
   metrics.checked.Set(static_cast<double>(checked));
 }
@@ -47,18 +49,18 @@ void Shared::show() {
 class Client::Impl {
  public:
   Impl(asio::any_io_executor control, asio::thread_pool& workers, ClientOptions options,
-       prometheus::Registry& registry, OnNews on_news, Known known)
+       prometheus::Registry& registry, OnUpdate on_update, Known known)
       : options_{std::move(options)},
         shared_{.control = control,
                 .workers = workers,
                 .options = options_,
                 .metrics = ClientMetrics{registry},
                 .resolver = Resolver{control},
-                .on_news = std::move(on_news),
+                .on_update = std::move(on_update),
                 .known = std::move(known)},
         change_{control, asio::steady_timer::time_point::max()} {
     MUSTER_ASSERT(!options_.urls.empty());
-    forget();
+    reset();
   }
 
   asio::awaitable<void> run() {
@@ -70,7 +72,7 @@ class Client::Impl {
         followers.push_back(std::make_unique<Follower>(shared_, i));
       }
       co_await either(until_inactive(), run_from(followers, 0));
-      forget();
+      reset();
     }
   }
 
@@ -84,7 +86,7 @@ class Client::Impl {
   const Status& status() const { return shared_.status; }
 
  private:
-  /// None ends by itself.
+  /// Runs the followers from index `first` on until they are canceled.
   static asio::awaitable<void> run_from(std::vector<std::unique_ptr<Follower>>& followers,
                                         std::size_t first) {
     if (first + 1 == followers.size()) {
@@ -94,14 +96,14 @@ class Client::Impl {
     }
   }
 
-  /// Also where it is active again by now: it begins anew then.
+  /// Returns after a deactivation, even if the client has been reactivated since.
   asio::awaitable<void> until_inactive() {
     for (const unsigned before = changes_; changes_ == before;) {
       co_await change_.async_wait(kToken);
     }
   }
 
-  void forget() {
+  void reset() {
     shared_.marathons.clear();
     shared_.status.servers.clear();
     for (const http::Url& url : options_.urls) {
@@ -109,19 +111,19 @@ class Client::Impl {
       server.url = to_string(url);
       server.state = "inactive";
     }
-    shared_.show();
+    shared_.update_status();
   }
 
   const ClientOptions options_;
   Shared shared_;
   unsigned changes_ = 0;
-  asio::steady_timer change_;  // cancelled when it has become active, or no longer is
+  asio::steady_timer change_;  // canceled by set_active()
 };
 
 Client::Client(asio::any_io_executor control, asio::thread_pool& workers, ClientOptions options,
-               prometheus::Registry& registry, OnNews on_news, Known known)
+               prometheus::Registry& registry, OnUpdate on_update, Known known)
     : impl_{std::make_unique<Impl>(std::move(control), workers, std::move(options), registry,
-                                   std::move(on_news), std::move(known))} {}
+                                   std::move(on_update), std::move(known))} {}
 Client::~Client() = default;
 
 asio::awaitable<void> Client::run() {

@@ -33,12 +33,12 @@ void ClientMetrics::count_request(const std::string& result) {
 }
 
 void ClientMetrics::count_event(const std::string& type) {
-  prometheus::Counter*& counter = of_types_[type];  // Add() is dear in a burst
+  prometheus::Counter*& counter = event_counters_[type];  // Add() is too slow for bursts
   if (counter == nullptr) counter = &events_.Add({{"type", type.empty() ? "other" : type}});
   counter->Increment();
 }
 
-void ClientMetrics::note_answer() {
+void ClientMetrics::record_response_time() {
   const auto unix_time = std::chrono::system_clock::now().time_since_epoch();
   last_answer_.Set(std::chrono::duration<double>(unix_time).count());
 }

@@ -12,7 +12,7 @@
 
 namespace muster::marathon {
 
-/// What is counted of asking Marathons. Control thread only.
+/// Metrics of the Marathon client. Control thread only.
 class ClientMetrics : public http::AskMetrics {
  public:
   explicit ClientMetrics(prometheus::Registry& registry);
@@ -20,12 +20,12 @@ class ClientMetrics : public http::AskMetrics {
   /// `result`: "ok", "failed" or "denied".
   void count_request(const std::string& result);
   void count_event(const std::string& type);
-  void note_answer();
+  void record_response_time();
 
  private:
   prometheus::Family<prometheus::Counter>& requests_;
   prometheus::Family<prometheus::Counter>& events_;
-  std::map<std::string, prometheus::Counter*> of_types_;  // of events_
+  std::map<std::string, prometheus::Counter*> event_counters_;  // by event type
   prometheus::Gauge& last_answer_;
 
  public:

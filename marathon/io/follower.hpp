@@ -18,51 +18,51 @@
 #include "base/io/http/ask.hpp"
 #include "base/io/resolver.hpp"
 #include "base/rng.hpp"
-#include "marathon/core/agenda.hpp"
+#include "marathon/core/health_tracker.hpp"
 #include "marathon/core/hints.hpp"
-#include "marathon/core/settled.hpp"
-#include "marathon/core/verdicts.hpp"
+#include "marathon/core/refresh_queue.hpp"
+#include "marathon/core/version_cache.hpp"
 #include "marathon/io/client.hpp"
 #include "marathon/io/client_metrics.hpp"
 
 namespace muster::marathon {
 
-/// One Marathon, whichever of its servers answers for it.
+/// The state of one Marathon framework, shared by its servers.
 struct Marathon {
   Marathon(const boost::asio::any_io_executor& executor, FrameworkId framework,
            std::vector<CheckedTask> known)
-      : verdicts{std::move(framework), std::move(known)},
-        left{executor, boost::asio::steady_timer::time_point::max()} {}
+      : tracker{std::move(framework), std::move(known)},
+        released{executor, boost::asio::steady_timer::time_point::max()} {}
 
-  Verdicts verdicts;
-  bool followed = false;           // by one of the followers
-  boost::asio::steady_timer left;  // cancelled when that one gives up
-  TimePoint read{};                // when it answered last
-  std::string said;                // the log's last word on the followed server
+  HealthTracker tracker;
+  bool followed = false;               // a follower has claimed it
+  boost::asio::steady_timer released;  // canceled when the claim ends
+  TimePoint last_contact{};            // time of the last successful response
+  std::string last_logged;             // prevents repeated log lines
 };
 
-/// What the followers of all servers have in common.
+/// State shared by all followers.
 struct Shared {
   boost::asio::any_io_executor control;
   boost::asio::thread_pool& workers;
   const ClientOptions& options;
   ClientMetrics metrics;
   Resolver resolver;
-  Client::OnNews on_news;
+  Client::OnUpdate on_update;
   Client::Known known;
   Client::Status status{};
   bool active = false;
   std::map<FrameworkId, std::unique_ptr<Marathon>> marathons{};
 
   Marathon& marathon_of(const FrameworkId& framework);
-  void tell(const MarathonNews& news) const;
-  /// Lets in what waits for a Marathon that nobody can reach.
-  void let_in();
-  /// Adds up what the servers have come to.
-  void show();
+  void publish(const MarathonUpdate& update) const;
+  /// Admits the pending tasks of Marathons that have been unreachable for too long.
+  void release_pending();
+  /// Recomputes the overall status and gauges from the servers' states.
+  void update_status();
 };
 
-/// Asks one server, for as long as it runs, and follows its Marathon unless another one does.
+/// Connects to one server and follows its Marathon, unless another follower already does.
 class Follower {
  public:
   Follower(Shared& shared, std::size_t index);
@@ -70,54 +70,54 @@ class Follower {
   boost::asio::awaitable<void> run();
 
  private:
-  /// What one question came to.
-  struct Answered {
-    unsigned status = 0;  // 0: no answer came
+  /// The result of one request.
+  struct Response {
+    unsigned status = 0;  // 0 if there was no response
     std::string body{};
-    std::string error{};  // one sentence; empty: all of a 200
+    std::string error{};  // empty after a complete 200 response
   };
-  struct Ending {
-    std::string error{};  // one sentence; empty: nothing is wrong
+  struct Outcome {
+    std::string error{};  // empty if the session ended normally
     Visit visit = Visit::vain;
   };
 
-  boost::asio::awaitable<Ending> visit();
-  boost::asio::awaitable<Ending> follow(Marathon& marathon);
-  boost::asio::awaitable<Result<http::Asker::Answer, Answered>> open_events();
-  boost::asio::awaitable<void> hear(http::HttpSession& session, Ending& ending);
-  void hear(const SseEvent& event);
-  boost::asio::awaitable<void> read_apps(Marathon& marathon, bool streams, Ending& ending);
-  boost::asio::awaitable<Answered> read(Marathon& marathon, std::string app);
-  boost::asio::awaitable<Answered> get(std::string target);
-  boost::asio::awaitable<Result<http::Asker::Answer, std::string>> ask(http::Url url,
-                                                                       http::HttpRequest request);
-  boost::asio::awaitable<void> rest_until(TimePoint time);
+  boost::asio::awaitable<Outcome> run_session();
+  boost::asio::awaitable<Outcome> follow(Marathon& marathon);
+  boost::asio::awaitable<Result<http::Asker::Answer, Response>> open_events();
+  boost::asio::awaitable<void> read_events(http::HttpSession& session, Outcome& outcome);
+  void on_event(const SseEvent& event);
+  boost::asio::awaitable<void> refresh_apps(Marathon& marathon, bool streams, Outcome& outcome);
+  boost::asio::awaitable<Response> fetch_apps(Marathon& marathon, std::string app);
+  boost::asio::awaitable<Response> get(std::string target);
+  boost::asio::awaitable<Result<http::Asker::Answer, std::string>> send(http::Url url,
+                                                                        http::HttpRequest request);
+  boost::asio::awaitable<void> wait_until(TimePoint time);
 
-  void ask_again(const std::string& app);
-  void look_at_pending(const Marathon& marathon, TimePoint now);
+  void schedule_refresh(const std::string& app);
+  void poll_pending_apps(const Marathon& marathon, TimePoint now);
   bool is_configured(const http::Url& url) const;
-  Answered refused(const http::Url& url, unsigned status, std::string what) const;
-  void answered();
-  void show_followed(Marathon& marathon, const char* state);
+  Response error_response(const http::Url& url, unsigned status, std::string what) const;
+  void record_response();
+  void record_success(Marathon& marathon, const char* state);
   Client::Server& server() { return shared_.status.servers[index_]; }
 
   Shared& shared_;
   const std::size_t index_;
   const http::Url url_;
-  http::Asker asker_;  // its own: certificates are read while nothing else is asked with them
-  http::Url asked_;    // where questions go: the leader if it is in the list, else url_
-  std::map<std::string, std::vector<IpAddress>> addresses_;  // of hosts; looked up once a visit
+  http::Asker asker_;     // not shared, because each request reloads its certificates
+  http::Url active_url_;  // the leader if it is configured, otherwise url_
+  std::map<std::string, std::vector<IpAddress>> addresses_;  // DNS cache of one session
   Rng rng_;
   Backoff backoff_;
   Backoff denied_;
-  Agenda agenda_;
-  Settled settled_;
-  std::string asked_for_;           // the app that is being read; empty: none
-  std::vector<Hint> meanwhile_;     // what was heard of it since
-  boost::asio::steady_timer wake_;  // cancelled when there is something new on the agenda
-  TimePoint looked_{};              // at the apps that have pending tasks
-  bool heard_ = false;              // an event of this stream
-  bool interrupted_ = true;         // there may be another leader since all was read last
+  RefreshQueue queue_;
+  VersionCache version_cache_;
+  std::string current_app_;           // the app being fetched, or empty
+  std::vector<Hint> deferred_hints_;  // its events during that request
+  boost::asio::steady_timer wake_;    // canceled when a request is queued
+  TimePoint last_pending_poll_{};
+  bool received_event_ = false;  // the current stream has delivered an event
+  bool interrupted_ = true;      // the leader may have changed since the last app list
 };
 
 }  // namespace muster::marathon

@@ -3,14 +3,14 @@
 #include <string_view>
 
 #include "base/assert.hpp"
-#include "marathon/core/verdicts.hpp"
+#include "marathon/core/health_tracker.hpp"
 
 using namespace muster;
 using namespace muster::marathon;
 
 namespace {
 
-void check(const MarathonNews& news) {
+void check(const MarathonUpdate& news) {
   for (const CheckedTask& task : news.tasks) {
     MUSTER_ASSERT(!task.key.task.empty() && task.health != Health::unchecked);
     MUSTER_ASSERT(task.cause.size() <= kMaxCause);
@@ -27,19 +27,19 @@ void check(const MarathonNews& news) {
 // NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   std::string_view rest{reinterpret_cast<const char*>(data), size};
-  Verdicts verdicts{FrameworkId{"F"}, {}};
+  HealthTracker tracker{FrameworkId{"F"}, {}};
   bool interrupted = true;
   while (!rest.empty()) {
     const std::size_t end = rest.find('\n');
     const std::string_view line = rest.substr(0, end);
     if (auto all = parse_apps(line)) {
-      check(verdicts.take_all(std::move(all->list), interrupted));
+      check(tracker.apply_all(std::move(all->list), interrupted));
       interrupted = !interrupted;
     } else if (auto one = parse_app(line)) {
-      for (App& app : one->list) check(verdicts.take(std::move(app)));
+      for (App& app : one->list) check(tracker.apply(std::move(app)));
     } else {
       static_cast<void>(parse_info(line));
-      if (says_no_such_app(line)) check(verdicts.forget("/a"));
+      if (is_app_not_found(line)) check(tracker.remove("/a"));
     }
     rest.remove_prefix(end == std::string_view::npos ? rest.size() : end + 1);
   }

@@ -22,7 +22,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     decoder.feed(rest.substr(0, piece));
     while (const auto event = decoder.next()) {
       MUSTER_ASSERT(event->data.size() <= kMaxEvent && event->type.size() <= SseDecoder::kMaxType);
-      for (const std::string& app : hint_of(*event).apps) MUSTER_ASSERT(is_app_id(app));
+      for (const std::string& app : parse_hint(*event).apps) MUSTER_ASSERT(is_app_id(app));
     }
     rest.remove_prefix(piece < rest.size() ? piece : rest.size());
   }

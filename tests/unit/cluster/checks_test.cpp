@@ -20,8 +20,8 @@ CheckedTask checked(const std::string& task, Health health) {
   return {key(task), health, 1'700'000'000, health == Health::unhealthy ? "refused" : ""};
 }
 
-MarathonNews snapshot(std::vector<CheckedTask> tasks) {
-  MarathonNews news;
+MarathonUpdate snapshot(std::vector<CheckedTask> tasks) {
+  MarathonUpdate news;
   news.framework = kMarathon;
   news.snapshot = true;
   news.tasks = std::move(tasks);
@@ -81,7 +81,7 @@ TEST_CASE("what the watcher hears of Marathon counts on all nodes") {
   CHECK(nodes.b.take_apps().empty());
 
   SUBCASE("a change writes what changed and nothing else") {
-    MarathonNews news;
+    MarathonUpdate news;
     news.framework = kMarathon;
     news.tasks = {checked("one", Health::healthy), checked("two", Health::healthy)};
     CHECK(nodes.a.observe(news, kStart).size() == 1);
@@ -133,7 +133,7 @@ TEST_CASE(
   nodes.b.elect(true);
   CHECK(nodes.a.is_watching());  // nobody has taken over
   CHECK(nodes.b.known(kMarathon).size() == 2);
-  MarathonNews change;
+  MarathonUpdate change;
   change.framework = kMarathon;
   change.tasks = {checked("one", Health::unhealthy)};
   CHECK(nodes.b.observe(change, kStart).empty());  // no snapshot: it does not know the rest

@@ -31,7 +31,7 @@ TEST_CASE("verdicts stay while Marathon is away, hangs, breaks off or answers so
     followed.server().event("health_status_changed_event", "/a");
     REQUIRE(followed.until([&] { return followed.status().state == "waiting"; }));
     CHECK(followed.status().last_error.starts_with(followed.server().url() + ": "));
-    CHECK_FALSE(followed.client->status().reaches);
+    CHECK_FALSE(followed.client->status().reachable);
     CHECK(followed.shown() == "a=unhealthy");
     followed.server().apps = {{"/a", app_text("a", Says::yes)}};
     followed.server().instead = nullptr;
@@ -103,7 +103,7 @@ TEST_CASE("a silent stream is left, and one that ends at once is tried again wit
 
 TEST_CASE("an instance that waits for a Marathon that is away is let in after some time") {
   Followed followed;
-  followed.options.let_in = Duration{200};
+  followed.options.release_pending = Duration{200};
   followed.server().apps = {{"/a", app_text("a", Says::no)}};
   followed.start();
   REQUIRE(followed.comes_to("a=unhealthy"));

@@ -20,7 +20,7 @@ TEST_CASE("all apps are read once, and then the one that an event names") {
   CHECK(followed.apps.at("/b").service_ports == std::vector{*Port::from(10'000)});
   CHECK(followed.asked_for == std::vector<std::string>{"F"});
   REQUIRE(followed.until([&] { return followed.status().state == "following"; }));
-  CHECK(followed.client->status().reaches);
+  CHECK(followed.client->status().reachable);
   CHECK(followed.status().framework.str() == "F");
   CHECK(followed.status().version == "1.8.222");
   CHECK(followed.status().apps == 2);
@@ -102,7 +102,7 @@ TEST_CASE("until it is active nobody is asked anything, and each time it begins 
   const std::size_t asked = followed.server().requests.size();
   followed.run_for(Duration{50});
   CHECK(followed.server().requests.size() == asked);
-  CHECK_FALSE(followed.client->status().reaches);
+  CHECK_FALSE(followed.client->status().reachable);
   CHECK(followed.shown() == "a=healthy");  // what was said stays
   followed.client->set_active(true);
   REQUIRE(followed.until([&] { return followed.snapshots == 2; }));
@@ -136,7 +136,7 @@ TEST_CASE("a new leader takes nothing out, whatever it has forgotten") {
   followed.server(leader).cut();
   REQUIRE(followed.comes_to("bad=unhealthy good=healthy"));
   CHECK(followed.snapshots == 1);
-  CHECK(followed.client->status().reaches);
+  CHECK(followed.client->status().reachable);
   CHECK(followed.until([&] {
     const std::string error = followed.status(leader).last_error;
     return error.starts_with(followed.server(leader).url() + ": 503: ") &&

@@ -59,9 +59,9 @@ TEST_CASE("/v2/info says whose a server is") {
   REQUIRE(info.has_value());
   CHECK(info->framework.str() == "F-0000");
   CHECK(info->version == "1.4.8");
-  CHECK(info->leads);
+  CHECK(info->is_leader);
   CHECK(parse_info(R"({"version":"1.4.8","frameworkId":null})")->framework.empty());
-  CHECK_FALSE(parse_info(R"({"version":"1.4.8","elected":false,"frameworkId":"F"})")->leads);
+  CHECK_FALSE(parse_info(R"({"version":"1.4.8","elected":false,"frameworkId":"F"})")->is_leader);
   CHECK(parse_info("<html>").error() == ParseError::not_json);
   CHECK(parse_info("[]").error() == ParseError::not_json);
   CHECK(parse_info(R"({"message":"x"})").error() == ParseError::unexpected_shape);
@@ -89,7 +89,7 @@ TEST_CASE("service ports are where each version and network mode has them, in th
   };
   for (const Row& row : rows) {
     CAPTURE(row.members);
-    CHECK(shown(app(row.members).facts.service_ports) == row.ports);
+    CHECK(shown(app(row.members).definition.service_ports) == row.ports);
   }
 }
 
@@ -170,11 +170,11 @@ TEST_CASE("what is wrong costs itself alone, and is named") {
     {"id":"/last"}],"more":[1]})");
   REQUIRE(read.has_value());
   std::string ids;
-  for (const App& each : read->list) ids += each.facts.id + " ";
+  for (const App& each : read->list) ids += each.definition.id + " ";
   CHECK(ids.starts_with("/good /bad list /half "));
   CHECK(ids.ends_with(" /last "));
   const App& good = read->list.front();
-  CHECK(good.facts.labels == std::map<std::string, std::string>{{"a", "1"}});
+  CHECK(good.definition.labels == std::map<std::string, std::string>{{"a", "1"}});
   CHECK(good.checked);
   REQUIRE(good.tasks.size() == 1);
   CHECK(good.tasks.front().id.str() == "t");
@@ -194,9 +194,9 @@ TEST_CASE("an answer that is cut short or something else is refused as a whole")
 }
 
 TEST_CASE("only Marathon's own 404 says that there is no such app") {
-  CHECK(says_no_such_app(R"({"message":"App '/a' does not exist"})"));
-  CHECK_FALSE(says_no_such_app("<html>404</html>"));
-  CHECK_FALSE(says_no_such_app(R"({"message":"no route"})"));
+  CHECK(is_app_not_found(R"({"message":"App '/a' does not exist"})"));
+  CHECK_FALSE(is_app_not_found("<html>404</html>"));
+  CHECK_FALSE(is_app_not_found(R"({"message":"no route"})"));
 }
 
 TEST_CASE("an app has so many labels, each as long as that, and whole packages are left out") {
@@ -204,14 +204,14 @@ TEST_CASE("an app has so many labels, each as long as that, and whole packages a
   const auto read = parse_app(R"({"app":{"id":"/a","labels":{"fits":")" + fits + R"(","more":"x)" +
                               fits + R"(","DCOS_PACKAGE_METADATA":")" + fits + "\"}}}");
   REQUIRE(read.has_value());
-  CHECK(read->list.front().facts.labels == std::map<std::string, std::string>{{"fits", fits}});
+  CHECK(read->list.front().definition.labels == std::map<std::string, std::string>{{"fits", fits}});
   CHECK(read->problems.kept().size() == 1);
   for (const std::size_t count : {kMaxLabels, kMaxLabels + 1}) {
     std::string labels;
     for (std::size_t i = 0; i < count; ++i) {
       labels += (i > 0 ? ",\"" : "\"") + std::to_string(i) + R"(":"x")";
     }
-    CHECK(app("\"labels\":{" + labels + "}").facts.labels.size() == kMaxLabels);
+    CHECK(app("\"labels\":{" + labels + "}").definition.labels.size() == kMaxLabels);
   }
 }
 
@@ -240,7 +240,7 @@ TEST_CASE("an app behind marathon-lb speaks http where Marathon checks it by tha
     CAPTURE(row.labels);
     const Labels labels = app(R"("portDefinitions":[{"port":10000},{"port":10001}],"labels":{)" +
                               row.labels + R"(},"healthChecks":[)" + row.checks + "]")
-                              .facts.labels;
+                              .definition.labels;
     const auto mode = [&labels](const char* name) {
       const auto found = labels.find(name);
       return found == labels.end() ? "-" : found->second;
@@ -252,7 +252,7 @@ TEST_CASE("an app behind marathon-lb speaks http where Marathon checks it by tha
 TEST_CASE("an app of a deployment group says when it was scaled") {
   const std::string versions = R"("versionInfo":{"lastScalingAt":"2026-12-22T10:00:00.000Z"})";
   const auto labels = [&](const std::string& text) {
-    return app(R"("labels":{)" + text + "}," + versions).facts.labels;
+    return app(R"("labels":{)" + text + "}," + versions).definition.labels;
   };
   const Labels kept = labels(R"("haproxy_deployment_group":"web")");
   REQUIRE(kept.contains("HAPROXY_DEPLOYMENT_SCALED_AT"));

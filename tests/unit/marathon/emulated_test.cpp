@@ -9,8 +9,8 @@
 
 #include "base/rng.hpp"
 #include "dev/marathon_json.hpp"
+#include "marathon/core/health_tracker.hpp"
 #include "marathon/core/hints.hpp"
-#include "marathon/core/verdicts.hpp"
 #include "tests/support/seeds.hpp"
 #include "tests/unit/dev/marathon_life.hpp"
 
@@ -34,18 +34,18 @@ class Watcher {
     auto apps = parse_apps(dev::marathon_apps(life_.marathon, true));
     REQUIRE(apps.has_value());
     CHECK(apps->problems.empty());
-    take(verdicts_.take_all(std::move(apps->list), interrupted));
+    take(tracker_.apply_all(std::move(apps->list), interrupted));
   }
   /// Those that have instances waiting, whatever the events say.
   void look_at_pending() {
-    for (const std::string& id : std::set<std::string>{verdicts_.pending()}) read(id);
+    for (const std::string& id : std::set<std::string>{tracker_.pending()}) read(id);
   }
   void hear_events() {
     SseDecoder decoder;
     for (const std::string& text : life_.marathon.take_events()) {
       decoder.feed(text);
       while (const auto event = decoder.next()) {
-        const Hint hint = hint_of(*event);
+        const Hint hint = parse_hint(*event);
         CHECK_FALSE(hint.all);
         for (const std::string& id : hint.apps) read(id);
       }
@@ -62,10 +62,10 @@ class Watcher {
     REQUIRE(app.has_value());
     REQUIRE(app->list.size() == 1);
     CHECK(app->problems.empty());
-    CHECK(app->list.front().facts.service_ports.size() == 1);
-    take(verdicts_.take(std::move(app->list.front())));
+    CHECK(app->list.front().definition.service_ports.size() == 1);
+    take(tracker_.apply(std::move(app->list.front())));
   }
-  void take(const MarathonNews& news) {
+  void take(const MarathonUpdate& news) {
     for (const CheckedTask& task : news.tasks) {
       told_.insert_or_assign(task.key.task.str(), task.health);
     }
@@ -73,7 +73,7 @@ class Watcher {
   }
 
   MarathonLife& life_;
-  Verdicts verdicts_{FrameworkId{"F"}, {}};
+  HealthTracker tracker_{FrameworkId{"F"}, {}};
   std::map<std::string, Health> told_;
 };
 

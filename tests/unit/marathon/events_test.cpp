@@ -21,7 +21,7 @@ Lines decode(std::string_view stream, std::size_t piece, SseDecoder decoder = Ss
   for (std::size_t at = 0; at < stream.size(); at += piece) {
     decoder.feed(stream.substr(at, piece));
     while (const auto event = decoder.next()) {
-      out.push_back(event->type + (event->cut ? "|cut" : "|" + event->data));
+      out.push_back(event->type + (event->oversized ? "|cut" : "|" + event->data));
     }
   }
   return out;
@@ -88,7 +88,7 @@ TEST_CASE("any stream gives the same events in any pieces") {
       at += piece.size();
       decoder.feed(piece);
       while (const auto event = decoder.next()) {
-        pieces.push_back(event->type + (event->cut ? "|cut" : "|" + event->data));
+        pieces.push_back(event->type + (event->oversized ? "|cut" : "|" + event->data));
         CHECK(event->data.size() <= 10);
       }
     }
@@ -129,7 +129,7 @@ TEST_CASE("an event names the apps that are to be read again, in the spelling of
   };
   for (const Row& row : rows) {
     CAPTURE(row.event.data);
-    CHECK(shown(hint_of(row.event)) == row.hint);
+    CHECK(shown(parse_hint(row.event)) == row.hint);
   }
 }
 
@@ -137,7 +137,7 @@ TEST_CASE("a deployment of very many apps is one of all") {
   std::string steps;
   for (int i = 0; i < 200; ++i)
     steps += (i > 0 ? "," : "") + (R"({"app":"/a)" + std::to_string(i)) + "\"}";
-  const Hint hint = hint_of({"deployment_success", R"({"plan":{"steps":[)" + steps + "]}}"});
+  const Hint hint = parse_hint({"deployment_success", R"({"plan":{"steps":[)" + steps + "]}}"});
   CHECK(shown(hint) == "deployment_success: all");
 }
 

@@ -72,7 +72,7 @@ class Followed {
     }
     client = std::make_unique<Client>(
         context.get_executor(), workers, options, registry,
-        [this](const MarathonNews& news) { hear(news); },
+        [this](const MarathonUpdate& news) { hear(news); },
         [this](const FrameworkId& framework) {
           asked_for.push_back(framework.str());
           return known;
@@ -134,7 +134,7 @@ class Followed {
   TaskGroup group{context.get_executor()};
 
  private:
-  void hear(const MarathonNews& news) {
+  void hear(const MarathonUpdate& news) {
     ++news_heard;
     if (news.snapshot) {
       ++snapshots;

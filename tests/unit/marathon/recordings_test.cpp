@@ -10,8 +10,8 @@
 
 #include <doctest/doctest.h>
 
+#include "marathon/core/health_tracker.hpp"
 #include "marathon/core/hints.hpp"
-#include "marathon/core/verdicts.hpp"
 #include "tests/support/skip.hpp"
 
 // What real Marathons said, where MUSTER_FIXTURES names a folder of recordings.
@@ -69,7 +69,7 @@ App app_with(const std::string& tasks) {
 
 std::map<std::string, Health> verdicts_of(const std::vector<App>& apps) {
   std::map<std::string, Health> out;
-  for (const CheckedTask& task : Verdicts{FrameworkId{"F"}, {}}.take_all(apps, true).tasks) {
+  for (const CheckedTask& task : HealthTracker{FrameworkId{"F"}, {}}.apply_all(apps, true).tasks) {
     out.emplace(task.key.task.str(), task.health);
   }
   return out;
@@ -80,7 +80,7 @@ std::map<std::string, std::size_t> types_of(const std::string& stream, std::size
   SseDecoder decoder;
   for (std::size_t at = 0; at < stream.size(); at += piece) {
     decoder.feed(std::string_view{stream}.substr(at, piece));
-    while (const auto event = decoder.next()) ++out[hint_of(*event).type];
+    while (const auto event = decoder.next()) ++out[parse_hint(*event).type];
   }
   return out;
 }
@@ -90,7 +90,7 @@ std::set<std::string> apps_named(const std::string& stream) {
   SseDecoder decoder;
   decoder.feed(stream);
   while (const auto event = decoder.next()) {
-    const Hint hint = hint_of(*event);
+    const Hint hint = parse_hint(*event);
     out.insert(hint.apps.begin(), hint.apps.end());
   }
   return out;
@@ -168,7 +168,7 @@ TEST_CASE("service ports are found in the form of every version") {
     const std::vector<App> apps = apps_of(recordings() / row.file);
     REQUIRE_FALSE(apps.empty());
     std::string ports;
-    for (const Port port : apps.front().facts.service_ports) {
+    for (const Port port : apps.front().definition.service_ports) {
       ports += (ports.empty() ? "" : " ") + std::to_string(port.number());
     }
     CHECK(ports == row.ports);

@@ -1,4 +1,4 @@
-#include "marathon/core/verdicts.hpp"
+#include "marathon/core/health_tracker.hpp"
 
 #include <string>
 #include <utility>
@@ -28,7 +28,7 @@ AppTask task(const std::string& id, std::int64_t staged, std::vector<CheckResult
 }
 App app(const std::string& id, std::vector<AppTask> tasks) {
   App out;
-  out.facts.id = id;
+  out.definition.id = id;
   out.checks = 1;
   out.checked = true;
   out.tasks = std::move(tasks);
@@ -36,7 +36,7 @@ App app(const std::string& id, std::vector<AppTask> tasks) {
 }
 
 /// `task health since cause` of each, then who is gone, then apps.
-std::string shown(const MarathonNews& news) {
+std::string shown(const MarathonUpdate& news) {
   std::string out = news.snapshot ? "all:" : "";
   for (const CheckedTask& each : news.tasks) {
     CHECK(each.key.framework == kMarathon);
@@ -51,49 +51,49 @@ std::string shown(const MarathonNews& news) {
 
 }  // namespace
 
-TEST_SUITE_BEGIN("marathon/core/verdicts");
+TEST_SUITE_BEGIN("marathon/core/health_tracker");
 
 TEST_CASE("the first reading tells what checks say, and takes out nothing that has no result") {
-  Verdicts verdicts{kMarathon, {}};
+  HealthTracker tracker{kMarathon, {}};
   App unchecked = app("/plain", {task("p", 1, {failed(2)})});
   unchecked.checked = false;
-  CHECK(shown(verdicts.take_all({app("/a", {task("good", 1, {passed(5)}),
+  CHECK(shown(tracker.apply_all({app("/a", {task("good", 1, {passed(5)}),
                                             task("bad", 1, {failed(7)}), task("none", 1)}),
                                  unchecked},
                                 true)) == "all: good=healthy@5 bad=unhealthy@7refused /a /plain");
-  CHECK(verdicts.checked() == 2);
-  CHECK(verdicts.apps() == 2);
-  CHECK(is_empty(verdicts.take(
+  CHECK(tracker.checked() == 2);
+  CHECK(tracker.apps() == 2);
+  CHECK(is_empty(tracker.apply(
       app("/a", {task("good", 1, {passed(5, 9)}), task("bad", 1, {failed(9)}), task("none", 1)}))));
 }
 
 TEST_CASE("a task that starts while Marathon is followed is pending until its check answers") {
-  Verdicts verdicts{kMarathon, {}};
-  verdicts.take_all({app("/a", {task("old", 10)})}, true);
-  CHECK(shown(verdicts.take(app("/a", {task("old", 10), task("new", 20)}))) == " new=pending@20");
-  CHECK(is_empty(verdicts.take_all({app("/a", {task("old", 10), task("new", 20)})}, false)));
-  CHECK(shown(verdicts.take(app("/a", {task("old", 10), task("new", 20, {passed(25)})}))) ==
+  HealthTracker tracker{kMarathon, {}};
+  tracker.apply_all({app("/a", {task("old", 10)})}, true);
+  CHECK(shown(tracker.apply(app("/a", {task("old", 10), task("new", 20)}))) == " new=pending@20");
+  CHECK(is_empty(tracker.apply_all({app("/a", {task("old", 10), task("new", 20)})}, false)));
+  CHECK(shown(tracker.apply(app("/a", {task("old", 10), task("new", 20, {passed(25)})}))) ==
         " new=healthy@25");
-  CHECK(shown(verdicts.take(app("/a", {task("old", 10)}))) == " -new");
-  CHECK(verdicts.checked() == 0);
+  CHECK(shown(tracker.apply(app("/a", {task("old", 10)}))) == " -new");
+  CHECK(tracker.checked() == 0);
 }
 
 TEST_CASE("a task that was there but not running yet at the first reading is pending as well") {
-  Verdicts verdicts{kMarathon, {}};
+  HealthTracker tracker{kMarathon, {}};
   AppTask staging = task("t", 10);
   staging.started = false;
-  CHECK(shown(verdicts.take_all({app("/a", {staging})}, true)) == "all: t=pending@10 /a");
-  CHECK(is_empty(verdicts.take(app("/a", {task("t", 10)}))));
+  CHECK(shown(tracker.apply_all({app("/a", {staging})}, true)) == "all: t=pending@10 /a");
+  CHECK(is_empty(tracker.apply(app("/a", {task("t", 10)}))));
 }
 
 TEST_CASE("a failure takes a task out, and only a new result brings it back") {
-  Verdicts verdicts{kMarathon, {}};
-  verdicts.take_all({app("/a", {task("t", 1, {passed(5)})})}, true);
-  CHECK(shown(verdicts.take(app("/a", {task("t", 1, {failed(9, "500", 8)})}))) ==
+  HealthTracker tracker{kMarathon, {}};
+  tracker.apply_all({app("/a", {task("t", 1, {passed(5)})})}, true);
+  CHECK(shown(tracker.apply(app("/a", {task("t", 1, {failed(9, "500", 8)})}))) ==
         " t=unhealthy@9500");
-  CHECK(is_empty(verdicts.take(app("/a", {task("t", 1, {failed(19, "500", 8)})}))));
-  CHECK(is_empty(verdicts.take(app("/a", {task("t", 1)}))));  // as after a change of leader
-  CHECK(shown(verdicts.take(app("/a", {task("t", 1, {passed(30, 31, 29)})}))) == " t=healthy@31");
+  CHECK(is_empty(tracker.apply(app("/a", {task("t", 1, {failed(19, "500", 8)})}))));
+  CHECK(is_empty(tracker.apply(app("/a", {task("t", 1)}))));  // as after a change of leader
+  CHECK(shown(tracker.apply(app("/a", {task("t", 1, {passed(30, 31, 29)})}))) == " t=healthy@31");
 }
 
 TEST_CASE(
@@ -103,31 +103,31 @@ TEST_CASE(
       app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)}), task("new", 20)})};
   const std::vector<App> lost{
       app("/a", {task("good", 1), task("bad", 1), task("new", 20), task("unseen", 30)})};
-  Verdicts verdicts{kMarathon, {}};
-  verdicts.take_all({app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)})})}, true);
-  REQUIRE(shown(verdicts.take(before.front())) == " new=pending@20");
+  HealthTracker tracker{kMarathon, {}};
+  tracker.apply_all({app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)})})}, true);
+  REQUIRE(shown(tracker.apply(before.front())) == " new=pending@20");
   SUBCASE("after an interruption") {
-    CHECK(shown(verdicts.take_all(lost, true)) == " -new");
-    CHECK(is_empty(verdicts.take_all(lost, false)));
+    CHECK(shown(tracker.apply_all(lost, true)) == " -new");
+    CHECK(is_empty(tracker.apply_all(lost, false)));
     // It was not followed when they started, but from now on the new one is.
-    CHECK(shown(verdicts.take(app("/a", {task("good", 1), task("bad", 1), task("new", 20),
+    CHECK(shown(tracker.apply(app("/a", {task("good", 1), task("bad", 1), task("new", 20),
                                          task("unseen", 30), task("next", 40)}))) ==
           " next=pending@40");
   }
   SUBCASE("or with none, as seen by polls") {
-    CHECK(shown(verdicts.take_all(lost, false)) == " -new");
+    CHECK(shown(tracker.apply_all(lost, false)) == " -new");
   }
   SUBCASE("the same leader is followed on, and what started meanwhile is pending") {
     std::vector<App> same = before;
     same.front().tasks.push_back(task("unseen", 30));
-    CHECK(shown(verdicts.take_all(same, true)) == " unseen=pending@30");
+    CHECK(shown(tracker.apply_all(same, true)) == " unseen=pending@30");
   }
   SUBCASE("a leader that had no result to be known by may be another one") {
-    Verdicts young{kMarathon, {}};
-    young.take_all({}, true);
-    CHECK(shown(young.take(app("/a", {task("new", 20)}))) == " new=pending@20 /a");
-    CHECK(is_empty(young.take_all({app("/a", {task("new", 20)})}, false)));
-    CHECK(shown(young.take_all({app("/a", {task("new", 20)})}, true)) == " -new");
+    HealthTracker young{kMarathon, {}};
+    young.apply_all({}, true);
+    CHECK(shown(young.apply(app("/a", {task("new", 20)}))) == " new=pending@20 /a");
+    CHECK(is_empty(young.apply_all({app("/a", {task("new", 20)})}, false)));
+    CHECK(shown(young.apply_all({app("/a", {task("new", 20)})}, true)) == " -new");
   }
 }
 
@@ -141,14 +141,14 @@ TEST_CASE("what another node was told is gone on with") {
       known("new", Health::pending, 20),
       known("over", Health::unhealthy, 3),
       {{FrameworkId{"G"}, TaskId{"none"}}, Health::unhealthy, 3, ""}};
-  Verdicts verdicts{kMarathon, before};
+  HealthTracker tracker{kMarathon, before};
   SUBCASE("the leader is another one: who was pending is let in") {
-    CHECK(shown(verdicts.take_all(
+    CHECK(shown(tracker.apply_all(
               {app("/a", {task("bad", 1), task("good", 1), task("new", 20), task("none", 1)})},
               true)) == "all: bad=unhealthy@3 good=healthy@5 /a");
   }
   SUBCASE("the leader is the same one") {
-    CHECK(shown(verdicts.take_all(
+    CHECK(shown(tracker.apply_all(
               {app("/a", {task("bad", 1, {failed(30)}), task("good", 1, {passed(5, 31)}),
                           task("new", 20), task("none", 1)})},
               true)) == "all: bad=unhealthy@3refused good=healthy@5 new=pending@20 /a");
@@ -156,79 +156,79 @@ TEST_CASE("what another node was told is gone on with") {
 }
 
 TEST_CASE("of several checks all have to succeed") {
-  Verdicts verdicts{kMarathon, {}};
+  HealthTracker tracker{kMarathon, {}};
   const auto two = [](std::vector<CheckResult> results, std::int64_t version = 0) {
     App out = app("/a", {task("t", 10, std::move(results))});
     out.checks = 2;
-    out.checks_since = 1000;
+    out.config_version = 1000;
     out.tasks.front().version = 1000 + version;
     return out;
   };
-  verdicts.take_all({}, true);
-  CHECK(shown(verdicts.take(two({}))) == " t=pending@10 /a");
-  CHECK(is_empty(verdicts.take(two({passed(11)}))));
-  CHECK(shown(verdicts.take(two({passed(11), passed(12)}))) == " t=healthy@12");
-  CHECK(shown(verdicts.take(two({passed(11), failed(13)}))) == " t=unhealthy@13refused");
-  CHECK(is_empty(verdicts.take(two({passed(20)}))));  // the other one has not answered
+  tracker.apply_all({}, true);
+  CHECK(shown(tracker.apply(two({}))) == " t=pending@10 /a");
+  CHECK(is_empty(tracker.apply(two({passed(11)}))));
+  CHECK(shown(tracker.apply(two({passed(11), passed(12)}))) == " t=healthy@12");
+  CHECK(shown(tracker.apply(two({passed(11), failed(13)}))) == " t=unhealthy@13refused");
+  CHECK(is_empty(tracker.apply(two({passed(20)}))));  // the other one has not answered
   // An older version had one check, and is checked by that one.
-  CHECK(shown(verdicts.take(two({passed(20)}, -1))) == " t=healthy@20");
+  CHECK(shown(tracker.apply(two({passed(20)}, -1))) == " t=healthy@20");
 }
 
 TEST_CASE("an app that gets a check keeps the instances it has") {
-  Verdicts verdicts{kMarathon, {}};
-  verdicts.take_all({}, true);
+  HealthTracker tracker{kMarathon, {}};
+  tracker.apply_all({}, true);
   App plain = app("/a", {task("t", 10)});
   plain.checked = false;
-  CHECK(shown(verdicts.take(plain)) == " /a");
-  CHECK(is_empty(verdicts.take(app("/a", {task("t", 10)}))));
+  CHECK(shown(tracker.apply(plain)) == " /a");
+  CHECK(is_empty(tracker.apply(app("/a", {task("t", 10)}))));
   // And those that started before the version that has the check.
   App newer = app("/b", {task("u", 20)});
-  newer.checks_since = 30'000;
+  newer.config_version = 30'000;
   newer.tasks.front().version = 15'000;
-  CHECK(shown(verdicts.take(newer)) == " /b");
+  CHECK(shown(tracker.apply(newer)) == " /b");
 }
 
 TEST_CASE("instances that an answer forgot, and the next one has again, serve on") {
-  Verdicts verdicts{kMarathon, {}};
+  HealthTracker tracker{kMarathon, {}};
   const std::vector<App> all{app("/a", {task("t", 10), task("u", 11, {passed(12)})})};
-  verdicts.take_all(all, true);
-  CHECK(shown(verdicts.take_all({}, false)) == " -u -/a");
-  CHECK(shown(verdicts.take_all(all, false)) == " u=healthy@12 /a");
+  tracker.apply_all(all, true);
+  CHECK(shown(tracker.apply_all({}, false)) == " -u -/a");
+  CHECK(shown(tracker.apply_all(all, false)) == " u=healthy@12 /a");
 }
 
 TEST_CASE("an app that is gone takes its verdicts along") {
-  Verdicts verdicts{kMarathon, {}};
-  verdicts.take_all({app("/a", {task("t", 1, {failed(7)}), task("none", 1)})}, true);
-  CHECK(is_empty(verdicts.forget("/b")));
-  CHECK(shown(verdicts.forget("/a")) == " -t -/a");
-  CHECK(verdicts.checked() == 0);
+  HealthTracker tracker{kMarathon, {}};
+  tracker.apply_all({app("/a", {task("t", 1, {failed(7)}), task("none", 1)})}, true);
+  CHECK(is_empty(tracker.remove("/b")));
+  CHECK(shown(tracker.remove("/a")) == " -t -/a");
+  CHECK(tracker.checked() == 0);
 }
 
 TEST_CASE("what waits for its check is let in where nobody answers, and stays in") {
-  Verdicts verdicts{kMarathon, {}};
+  HealthTracker tracker{kMarathon, {}};
   const App all = app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)})});
-  verdicts.take_all({all}, true);
-  CHECK(verdicts.pending().empty());
+  tracker.apply_all({all}, true);
+  CHECK(tracker.pending().empty());
   App with_new = all;
   with_new.tasks.push_back(task("new", 20));
-  verdicts.take(with_new);
-  CHECK(verdicts.pending() == std::set<std::string>{"/a"});
-  CHECK(shown(verdicts.let_in()) == " -new");
-  CHECK(verdicts.pending().empty());
-  CHECK(verdicts.checked() == 2);
-  CHECK(is_empty(verdicts.let_in()));
-  CHECK(is_empty(verdicts.take_all({with_new}, true)));
+  tracker.apply(with_new);
+  CHECK(tracker.pending() == std::set<std::string>{"/a"});
+  CHECK(shown(tracker.release_pending()) == " -new");
+  CHECK(tracker.pending().empty());
+  CHECK(tracker.checked() == 2);
+  CHECK(is_empty(tracker.release_pending()));
+  CHECK(is_empty(tracker.apply_all({with_new}, true)));
 }
 
 TEST_CASE("what an app declares is told when it changes") {
-  Verdicts verdicts{kMarathon, {}};
+  HealthTracker tracker{kMarathon, {}};
   App one = app("/a", {});
-  one.facts.labels = {{"HAPROXY_GROUP", "external"}};
-  verdicts.take_all({one}, true);
-  CHECK(is_empty(verdicts.take(one)));
-  one.facts.service_ports = {*Port::from(10'000)};
-  const MarathonNews news = verdicts.take(one);
-  CHECK(news.apps == std::vector{one.facts});
+  one.definition.labels = {{"HAPROXY_GROUP", "external"}};
+  tracker.apply_all({one}, true);
+  CHECK(is_empty(tracker.apply(one)));
+  one.definition.service_ports = {*Port::from(10'000)};
+  const MarathonUpdate news = tracker.apply(one);
+  CHECK(news.apps == std::vector{one.definition});
 }
 
 // Whatever Marathon answers, its consumer has in the end what the last reading says, and no task
@@ -237,7 +237,7 @@ TEST_CASE("whatever is read, the news add up, and only failures take out what se
   muster::testing::for_each_seed(200, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
-    Verdicts verdicts{kMarathon, {}};
+    HealthTracker tracker{kMarathon, {}};
     std::map<TaskId, Health> told;
     std::int64_t now = 100;
     const auto random_app = [&rng, &now](std::uint64_t name) {
@@ -255,7 +255,7 @@ TEST_CASE("whatever is read, the news add up, and only failures take out what se
       out.checked = rng.below(5) > 0;
       return out;
     };
-    const auto hear = [&told](const MarathonNews& news, const std::vector<App>& apps) {
+    const auto hear = [&told](const MarathonUpdate& news, const std::vector<App>& apps) {
       if (news.snapshot) told.clear();
       for (const CheckedTask& each : news.tasks) {
         const auto before = told.find(each.key.task);
@@ -279,14 +279,14 @@ TEST_CASE("whatever is read, the news add up, and only failures take out what se
         std::vector<App> all;
         all.reserve(3);
         for (std::uint64_t i = 0; i < 3; ++i) all.push_back(random_app(i));
-        hear(verdicts.take_all(all, rng.below(2) == 0), all);
+        hear(tracker.apply_all(all, rng.below(2) == 0), all);
       } else if (rng.below(6) == 0) {
-        hear(verdicts.forget("/" + std::to_string(name)), {});
+        hear(tracker.remove("/" + std::to_string(name)), {});
       } else {
         const App one = random_app(name);
-        hear(verdicts.take(one), {one});
+        hear(tracker.apply(one), {one});
       }
-      CHECK(told.size() == verdicts.checked());
+      CHECK(told.size() == tracker.checked());
     }
   });
 }

@@ -1,4 +1,4 @@
-#include "marathon/core/settled.hpp"
+#include "marathon/core/version_cache.hpp"
 
 #include <doctest/doctest.h>
 
@@ -11,33 +11,33 @@ constexpr const char* kOld = "2018-04-15T14:39:38.264Z";
 constexpr const char* kRead = "2018-04-15T14:40:00.621Z";
 constexpr const char* kNew = "2018-04-15T14:41:07.003Z";
 
-Settled read(const std::string& more) {
+VersionCache read(const std::string& more) {
   const auto apps =
       parse_app(R"({"app":{"id":"/a","version":")" + std::string{kRead} + '"' + more + "}}");
   REQUIRE(apps.has_value());
-  Settled out;
-  for (const App& app : apps->list) out.take(app);
+  VersionCache out;
+  for (const App& app : apps->list) out.add(app);
   return out;
 }
 
 Hint of_instance(const char* type, const char* key, const char* version) {
   const std::string app = std::string{key} == "version" ? "appId" : "runSpecId";
-  return hint_of(
+  return parse_hint(
       {type, "{\"" + app + R"(":"/a",")" + std::string{key} + R"(":")" + version + "\"}"});
 }
 
 Hint deployed(const char* version) {
-  return hint_of(
+  return parse_hint(
       {"deployment_success", R"({"plan":{"steps":[{"actions":[{"app":"/a"}]}],"version":")" +
                                  std::string{version} + "\"}}"});
 }
 
 }  // namespace
 
-TEST_SUITE_BEGIN("marathon/core/settled");
+TEST_SUITE_BEGIN("marathon/core/version_cache");
 
 TEST_CASE("what happens to instances of a version that was read is Mesos's to say") {
-  const Settled settled = read("");
+  const VersionCache settled = read("");
   struct Row {
     const char* type;
     const char* key;
@@ -45,41 +45,41 @@ TEST_CASE("what happens to instances of a version that was read is Mesos's to sa
   for (const Row row :
        {Row{"status_update_event", "version"}, Row{"instance_changed_event", "runSpecVersion"}}) {
     CAPTURE(row.type);
-    CHECK(settled.knows("/a", of_instance(row.type, row.key, kRead)));
-    CHECK(settled.knows("/a", of_instance(row.type, row.key, kOld)));
-    CHECK_FALSE(settled.knows("/a", of_instance(row.type, row.key, kNew)));
-    CHECK_FALSE(settled.knows("/b", of_instance(row.type, row.key, kRead)));
-    CHECK_FALSE(settled.knows("/a", of_instance(row.type, row.key, "soon")));
+    CHECK(settled.covers("/a", of_instance(row.type, row.key, kRead)));
+    CHECK(settled.covers("/a", of_instance(row.type, row.key, kOld)));
+    CHECK_FALSE(settled.covers("/a", of_instance(row.type, row.key, kNew)));
+    CHECK_FALSE(settled.covers("/b", of_instance(row.type, row.key, kRead)));
+    CHECK_FALSE(settled.covers("/a", of_instance(row.type, row.key, "soon")));
   }
 }
 
 TEST_CASE("a deployment is news unless its very version was read") {
-  const Settled settled = read("");
-  CHECK(settled.knows("/a", deployed(kRead)));
-  CHECK_FALSE(settled.knows("/a", deployed(kOld)));  // by the clock of the next leader
-  CHECK_FALSE(settled.knows("/a", deployed(kNew)));
+  const VersionCache settled = read("");
+  CHECK(settled.covers("/a", deployed(kRead)));
+  CHECK_FALSE(settled.covers("/a", deployed(kOld)));  // by the clock of the next leader
+  CHECK_FALSE(settled.covers("/a", deployed(kNew)));
 }
 
 TEST_CASE("all else is news, and so is everything of an app that Marathon checks") {
-  const Settled settled = read("");
+  const VersionCache settled = read("");
   for (const char* type :
        {"app_terminated_event", "health_status_changed_event", "failed_health_check_event"}) {
-    CHECK_FALSE(settled.knows("/a", of_instance(type, "version", kRead)));
+    CHECK_FALSE(settled.covers("/a", of_instance(type, "version", kRead)));
   }
-  const Settled checked = read(R"(,"healthChecks":[{"protocol":"TCP"}])");
-  CHECK_FALSE(checked.knows("/a", deployed(kRead)));
-  const Settled by_mesos = read(R"(,"healthChecks":[{"protocol":"MESOS_TCP"}])");
-  CHECK(by_mesos.knows("/a", deployed(kRead)));
+  const VersionCache checked = read(R"(,"healthChecks":[{"protocol":"TCP"}])");
+  CHECK_FALSE(checked.covers("/a", deployed(kRead)));
+  const VersionCache by_mesos = read(R"(,"healthChecks":[{"protocol":"MESOS_TCP"}])");
+  CHECK(by_mesos.covers("/a", deployed(kRead)));
 }
 
 TEST_CASE("an app that gets checks is no longer settled") {
-  Settled settled = read("");
+  VersionCache settled = read("");
   settled.update("/a", read(R"(,"healthChecks":[{"protocol":"TCP"}])"));
-  CHECK_FALSE(settled.knows("/a", deployed(kRead)));
+  CHECK_FALSE(settled.covers("/a", deployed(kRead)));
   settled.update("/a", read(""));
-  CHECK(settled.knows("/a", deployed(kRead)));
-  settled.forget("/a");
-  CHECK_FALSE(settled.knows("/a", deployed(kRead)));
+  CHECK(settled.covers("/a", deployed(kRead)));
+  settled.remove("/a");
+  CHECK_FALSE(settled.covers("/a", deployed(kRead)));
 }
 
 TEST_SUITE_END();

@@ -6,7 +6,7 @@
 // GCC 12 does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
-// One question and its answer: redirects, credentials, the body.
+// The follower's HTTP requests: redirects, credentials and response bodies.
 
 namespace muster::marathon {
 
@@ -24,53 +24,53 @@ std::string events_target() {
 
 }  // namespace
 
-/// A standby since 1.7 redirects to its leader for this alone, and passes on everything else.
-asio::awaitable<Result<http::Asker::Answer, Follower::Answered>> Follower::open_events() {
+/// Since Marathon 1.7, a standby redirects this request to the leader and proxies all others.
+asio::awaitable<Result<http::Asker::Answer, Follower::Response>> Follower::open_events() {
   http::Url url = url_;
   for (std::size_t hop = 0; hop <= kMaxRedirects; ++hop) {
     http::HttpRequest request;
     request.target = events_target();
     request.accept = "text/event-stream";
-    auto asking = ask(url, std::move(request));
+    auto asking = send(url, std::move(request));
     auto answer = co_await std::move(asking);
-    if (!answer) co_return Answered{.error = answer.error()};
+    if (!answer) co_return Response{.error = answer.error()};
     const http::HttpHead head = answer->head;
     if (head.status == 200) {
-      if (is_configured(url)) asked_ = url;
+      if (is_configured(url)) active_url_ = url;
       co_return std::move(*answer);
     }
     if (!http::is_redirect(head.status)) {
       std::string what =
           co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
-      co_return refused(url, head.status, "/v2/events: " + what);
+      co_return error_response(url, head.status, "/v2/events: " + what);
     }
     auto next = http::redirected(url, head.location);
-    if (!next) co_return Answered{.error = sentence(url, next.error())};
+    if (!next) co_return Response{.error = sentence(url, next.error())};
     url = std::move(*next);
   }
-  co_return Answered{
+  co_return Response{
       .error = sentence(
           url_, "more than 3 redirects; check that the Marathon servers agree on the leader")};
 }
 
-asio::awaitable<Follower::Answered> Follower::get(std::string target) {
-  const http::Url url = asked_;
+asio::awaitable<Follower::Response> Follower::get(std::string target) {
+  const http::Url url = active_url_;
   http::HttpRequest request;
   request.target = std::move(target);
-  auto asking = ask(url, std::move(request));
+  auto asking = send(url, std::move(request));
   auto answer = co_await std::move(asking);
   if (!answer) {
     shared_.metrics.count_request("failed");
-    co_return Answered{.error = answer.error()};
+    co_return Response{.error = answer.error()};
   }
   const http::HttpHead head = answer->head;
-  Answered out{.status = head.status};
+  Response out{.status = head.status};
   if (head.status == 200 || head.status == 404) {
     const std::string broken = co_await read_answer(
         answer->session, head, out.body,
         {shared_.options.max_response_bytes, shared_.options.response_timeout});
     if (!broken.empty()) {
-      out = Answered{.error = sentence(url, broken)};
+      out = Response{.error = sentence(url, broken)};
     } else if (head.status == 404) {
       out.error = sentence(url, "404: " + in_quotes(out.body));
     }
@@ -79,16 +79,16 @@ asio::awaitable<Follower::Answered> Follower::get(std::string target) {
   } else {
     const std::string what =
         co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
-    out = refused(url, head.status, what);
+    out = error_response(url, head.status, what);
   }
   const bool denied = http::denies(out.status);
   shared_.metrics.count_request(denied ? "denied" : out.status == 200 ? "ok" : "failed");
-  if (out.status == 200) answered();
+  if (out.status == 200) record_response();
   co_return out;
 }
 
-asio::awaitable<Result<http::Asker::Answer, std::string>> Follower::ask(http::Url url,
-                                                                        http::HttpRequest request) {
+asio::awaitable<Result<http::Asker::Answer, std::string>> Follower::send(
+    http::Url url, http::HttpRequest request) {
   std::vector<IpAddress>& addresses = addresses_[url.host];
   if (addresses.empty()) {
     auto found = co_await shared_.resolver.resolve(url.host, shared_.options.connect_timeout);
@@ -100,9 +100,9 @@ asio::awaitable<Result<http::Asker::Answer, std::string>> Follower::ask(http::Ur
   co_return co_await std::move(asking);
 }
 
-/// An answer that is of no use.
-Follower::Answered Follower::refused(const http::Url& url, unsigned status,
-                                     std::string what) const {
+/// Describes an error status.
+Follower::Response Follower::error_response(const http::Url& url, unsigned status,
+                                            std::string what) const {
   if (status == 401) {
     const bool has = !http::authorization(shared_.options.access).empty() ||
                      !shared_.options.access.token_file.empty();
@@ -112,7 +112,7 @@ Follower::Answered Follower::refused(const http::Url& url, unsigned status,
                                 : "401: Marathon requires credentials, which are sent only to the "
                                   "servers in marathon.urls; add this server there";
   } else if (const auto page = what.find(": \"<"); page != std::string::npos) {
-    what.resize(page);  // a web server's page says no more than its status
+    what.resize(page);  // an HTML page adds nothing to the status
     what += status >= 502 && status <= 504 ? ": the Marathon leader is unavailable"
                                            : ": received an HTML page instead of JSON";
   }
@@ -124,11 +124,11 @@ bool Follower::is_configured(const http::Url& url) const {
   return std::find(urls.begin(), urls.end(), url) != urls.end();
 }
 
-void Follower::answered() {
+void Follower::record_response() {
   server().answers = true;
   server().last_answer = Clock::now();
-  shared_.metrics.note_answer();
-  if (!shared_.status.reaches) shared_.show();
+  shared_.metrics.record_response_time();
+  if (!shared_.status.reachable) shared_.update_status();
 }
 
 }  // namespace muster::marathon

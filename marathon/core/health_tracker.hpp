@@ -1,0 +1,80 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/marathon_news.hpp"
+#include "marathon/core/documents.hpp"
+
+namespace muster::marathon {
+
+/// Converts one Marathon's responses to updates of app definitions and task health.
+///
+/// - unhealthy: a check failed most recently. This persists until the next result, even across
+/// leader changes.
+/// - healthy: all checks succeeded most recently. This also persists while a result is missing.
+/// - pending: a check has no result, and the task started under the current leader.
+/// - no result otherwise, so the task receives traffic. A new leader starts without results, and a
+/// missing result never removes an active backend.
+class HealthTracker {
+ public:
+  /// `known` contains the results that this node or another watcher published earlier.
+  HealthTracker(FrameworkId framework, std::vector<CheckedTask> known);
+
+  /// Applies the app list. The first update is a snapshot; later updates contain changes.
+  ///
+  /// `interrupted` means that the leader may have changed since the previous list. The leader is
+  /// considered unchanged if a known result is still present.
+  MarathonUpdate apply_all(std::vector<App> apps, bool interrupted);
+  /// Applies the response for one app.
+  MarathonUpdate apply(App app);
+  /// Removes an app that no longer exists.
+  MarathonUpdate remove(const std::string& id);
+  /// Admits all pending tasks. Called after a long Marathon outage.
+  MarathonUpdate release_pending();
+
+  std::size_t apps() const noexcept { return apps_.size(); }
+  /// Apps with pending tasks. They are polled, because a lost event would block those tasks.
+  const std::set<std::string>& pending() const noexcept { return pending_; }
+  /// The number of tasks with a result.
+  std::size_t checked() const noexcept { return checked_; }
+
+ private:
+  struct TaskEntry {
+    CheckedTask result;              // Health::unchecked if there is no result
+    bool published = false;          // an update contained the result
+    bool is_new = false;             // the task started under the current leader
+    std::int64_t first_success = 0;  // changes when the leader changes
+  };
+  struct AppEntry {
+    MarathonApp definition;
+    bool published = false;
+    std::map<TaskId, TaskEntry> tasks;
+  };
+
+  MarathonUpdate new_update() const;
+  bool is_same_leader(const std::vector<App>& apps, bool interrupted) const;
+  bool matches_inherited_results(const std::vector<App>& apps) const;
+  void apply(App app, MarathonUpdate& update);
+  void remove_tasks(const std::map<TaskId, TaskEntry>& tasks, MarathonUpdate& update);
+  TaskEntry new_entry(const AppTask& task) const;
+  CheckedTask evaluate(const TaskEntry& before, const AppTask& task, const App& app) const;
+  void publish(TaskEntry& entry, CheckedTask result, MarathonUpdate& update);
+
+  const FrameworkId framework_;
+  std::map<TaskId, CheckedTask> inherited_;  // cleared after the first app list
+  std::map<std::string, AppEntry> apps_;
+  std::set<std::string> pending_;
+  std::size_t checked_ = 0;
+  bool has_snapshot_ = false;
+  bool new_leader_ = false;         // the list being applied is a leader's first
+  std::int64_t baseline_time_ = 0;  // the newest time in that list; later tasks are new
+};
+
+bool is_empty(const MarathonUpdate& update) noexcept;
+
+}  // namespace muster::marathon
