@@ -55,6 +55,18 @@ struct AppHealthCheck {
   friend bool operator==(const AppHealthCheck&, const AppHealthCheck&) = default;
 };
 
+/// Marathon runs this check against new tasks during a deployment, until it passes once.
+struct AppReadinessCheck {
+  std::string name = "readinessCheck";
+  bool tls = false;
+  std::string path = "/";
+  std::size_t port_index = 0;
+  double interval_seconds = 30;
+  double timeout_seconds = 10;
+  std::vector<unsigned> ready_statuses{200};
+  friend bool operator==(const AppReadinessCheck&, const AppReadinessCheck&) = default;
+};
+
 struct AppContainer {
   bool docker = false;  // else the Mesos containerizer
   std::string image;
@@ -83,6 +95,7 @@ struct App {
   std::optional<AppContainer> container;
   /// In the order of the definition. Mesos runs the first of its own, Marathon all of its own.
   std::vector<AppHealthCheck> checks;
+  std::optional<AppReadinessCheck> readiness_check;
   double kill_grace_seconds = 3;
   double backoff_seconds = 1;
   double backoff_factor = 1.15;

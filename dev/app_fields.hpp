@@ -30,5 +30,7 @@ void read_network(const JsonPlace& app, App& into);
 void read_ports(const JsonPlace& app, App& into);
 /// After read_ports().
 void read_health(const JsonPlace& app, App& into);
+/// After read_ports().
+void read_readiness(const JsonPlace& app, App& into);
 
 }  // namespace muster::dev

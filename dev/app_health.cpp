@@ -116,6 +116,43 @@ void read_health(const JsonPlace& app, App& into) {
   }
 }
 
+void read_readiness(const JsonPlace& app, App& into) {
+  const auto list = app.find_filled("readinessChecks");
+  if (!list) return;
+  const std::vector<JsonPlace> items = list->items();
+  if (items.size() > 1) list->fail("an app can have only one readiness check");
+  const JsonPlace& place = items.front();
+  place.only({"name", "protocol", "path", "portName", "intervalSeconds", "timeoutSeconds",
+              "httpStatusCodesForReady"},
+             {"preserveLastResponse"});
+  AppReadinessCheck& check = into.readiness_check.emplace();
+  if (const auto name = place.find_filled("name")) check.name = name->text();
+  if (const auto protocol = place.find_filled("protocol")) {
+    check.tls = protocol->one_of({"HTTP", "HTTPS"}) == "HTTPS";
+  }
+  if (const auto path = place.find_filled("path")) check.path = health_path(*path);
+  const auto given_port = place.find_filled("portName");
+  const std::string port_name = given_port ? given_port->text() : "http-api";  // Marathon's default
+  const auto port =
+      std::ranges::find_if(into.ports, [&](const AppPort& one) { return one.name == port_name; });
+  if (port == into.ports.end()) {
+    place.fail("the app has no port named \"" + port_name +
+               "\"; set portName to the name of a port");
+  }
+  check.port_index = static_cast<std::size_t>(port - into.ports.begin());
+  constexpr double kMinSeconds = 0.1;  // as for health checks
+  if (const auto field = place.find("intervalSeconds"))
+    check.interval_seconds = field->number(kMinSeconds, kMaxSeconds);
+  if (const auto field = place.find("timeoutSeconds"))
+    check.timeout_seconds = field->number(kMinSeconds, kMaxSeconds);
+  if (const auto statuses = place.find_filled("httpStatusCodesForReady")) {
+    check.ready_statuses.clear();
+    for (const JsonPlace& status : statuses->items()) {
+      check.ready_statuses.push_back(static_cast<unsigned>(status.integer(100, 999)));
+    }
+  }
+}
+
 const AppHealthCheck* mesos_check(const App& app) noexcept {
   const auto found = std::ranges::find(app.checks, true, &AppHealthCheck::by_mesos);
   return found == app.checks.end() ? nullptr : &*found;

@@ -22,15 +22,14 @@ constexpr unsigned kMaxGroupDepth = 16;  // groups in groups
 void check_fields(const JsonPlace& app) {
   app.only({"id", "cmd", "args", "env", "instances", "cpus", "mem", "disk", "gpus", "ports",
             "portDefinitions", "requirePorts", "networks", "ipAddress", "container", "labels",
-            "healthChecks", "taskKillGracePeriodSeconds", "backoffSeconds", "backoffFactor",
-            "maxLaunchDelaySeconds", "version", "versionInfo",
+            "healthChecks", "readinessChecks", "taskKillGracePeriodSeconds", "backoffSeconds",
+            "backoffFactor", "maxLaunchDelaySeconds", "version", "versionInfo",
             // What Marathon's answers add: how the app is, not what it is.
             "tasksStaged", "tasksRunning", "tasksHealthy", "tasksUnhealthy", "tasks", "taskStats",
             "lastTaskFailure", "deployments", "readinessCheckResults"},
            {"upgradeStrategy", "constraints", "acceptedResourceRoles", "fetch", "uris", "storeUrls",
             "dependencies", "secrets", "user", "executor", "executorResources", "residency",
-            "readinessChecks", "killSelection", "unreachableStrategy", "role", "check", "tty",
-            "resourceLimits"});
+            "killSelection", "unreachableStrategy", "role", "check", "tty", "resourceLimits"});
 }
 
 void read_container(const JsonPlace& container, App& into) {
@@ -173,6 +172,7 @@ class FileReader {
     if (const auto env = place.find("env")) out.env = environment_field(*env);
     if (const auto version = place.find_filled("version")) out.version = version->text();
     read_health(place, out);
+    read_readiness(place, out);
     read_timing(place, out);
     return out;
   }

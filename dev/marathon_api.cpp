@@ -25,6 +25,13 @@ std::vector<std::string> parameters(const std::string& target, std::string_view 
   return out;
 }
 
+/// Marathon accepts both `embed=app.PART` and `embed=apps.PART` on either route.
+bool embeds(const std::string& target, const std::string& part) {
+  return std::ranges::any_of(parameters(target, "embed"), [&part](const std::string& value) {
+    return value == "apps." + part || value == "app." + part;
+  });
+}
+
 bool admits(const MarathonIdentity& identity, const ApiRequest& request) {
   return identity.credentials.empty() ||
          request.authorization == "Basic " + base64(identity.credentials);
@@ -48,14 +55,15 @@ ApiResponse message(int status, std::string_view text) {
   return out;
 }
 
-ApiResponse one_app(const std::string& path, const Marathon& marathon) {
+ApiResponse one_app(const std::string& path, const Marathon& marathon, bool with_readiness) {
   constexpr std::string_view kTasks = "/tasks";
   std::string id = path.substr(kApps.size());
   const bool tasks = id.ends_with(kTasks) && !marathon.apps().contains(id);
   if (tasks) id.resize(id.size() - kTasks.size());
   const auto found = marathon.apps().find(id);
   if (found == marathon.apps().end()) return message(404, "App '" + id + "' does not exist");
-  return json_answer(tasks ? marathon_tasks(marathon, id) : marathon_app(found->second));
+  return json_answer(tasks ? marathon_tasks(marathon, id)
+                           : marathon_app(found->second, with_readiness));
 }
 
 ApiResponse route(const ApiRequest& request, const Marathon& marathon,
@@ -73,13 +81,11 @@ ApiResponse route(const ApiRequest& request, const Marathon& marathon,
   if (path == "/v2/leader") return json_answer("{\"leader\":\"" + identity.leader + "\"}");
   if (path == "/v2/events") return events(request);
   if (path == "/v2/tasks") return json_answer(marathon_tasks(marathon, ""));
+  const bool with_readiness = embeds(request.target, "readiness");
   if (path == kApps) {
-    const std::vector<std::string> embed = parameters(request.target, "embed");
-    const bool tasks = std::ranges::any_of(
-        embed, [](const std::string& what) { return what == "apps.tasks" || what == "app.tasks"; });
-    return json_answer(marathon_apps(marathon, tasks));
+    return json_answer(marathon_apps(marathon, embeds(request.target, "tasks"), with_readiness));
   }
-  if (path.starts_with(std::string{kApps} + "/")) return one_app(path, marathon);
+  if (path.starts_with(std::string{kApps} + "/")) return one_app(path, marathon, with_readiness);
   return message(500, "HTTP 404 Not Found");  // so says Marathon since 1.6
 }
 

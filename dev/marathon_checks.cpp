@@ -109,6 +109,8 @@ bool Marathon::result(const Job& job, const std::optional<std::string>& failure,
 void Marathon::lose_results(WallTime now) {
   for (auto& [id, record] : apps_) {
     for (auto& [instance_id, instance] : record.instances) {
+      instance.ready.reset();
+      instance.next_readiness_check = 0;
       // Those of Mesos' checks come back with the last status of each task.
       std::erase_if(instance.results, [&record = record](const auto& entry) {
         return !record.app.checks[entry.first].by_mesos;

@@ -67,6 +67,28 @@ void port_definitions(JsonWriter& out, const App& app) {
   out.end_array();
 }
 
+void readiness_definition(JsonWriter& out, const App& app) {
+  const AppReadinessCheck& check = *app.readiness_check;
+  out.begin_array("readinessChecks").begin_object().text("name", check.name);
+  out.text("protocol", check.tls ? "HTTPS" : "HTTP").text("path", check.path);
+  out.text("portName", app.ports[check.port_index].name.value_or(""));
+  marathon_number(out, "intervalSeconds", check.interval_seconds);
+  marathon_number(out, "timeoutSeconds", check.timeout_seconds);
+  out.begin_array("httpStatusCodesForReady");
+  for (const unsigned status : check.ready_statuses) out.raw(std::to_string(status));
+  out.end_array().boolean("preserveLastResponse", false).end_object().end_array();
+}
+
+void readiness_results(JsonWriter& out, const Marathon::AppRecord& record) {
+  out.begin_array("readinessCheckResults");
+  for (const auto& [id, instance] : record.instances) {
+    if (!has_readiness_check(record, instance) || !instance.ready) continue;
+    out.begin_object().text("name", record.app.readiness_check->name);
+    out.text("taskId", instance.task_id).boolean("ready", *instance.ready).end_object();
+  }
+  out.end_array();
+}
+
 /// What its definition holds, with Marathon's defaults for what muster-dev does not know.
 void definition(JsonWriter& out, const App& app, const std::string& configured) {
   out.text("id", app.id);
@@ -96,6 +118,7 @@ void definition(JsonWriter& out, const App& app, const std::string& configured) 
   networks(out, app);
   const bool host = app.network == NetworkMode::host;
   if (host) port_definitions(out, app);
+  if (app.readiness_check) readiness_definition(out, app);
   out.boolean("requirePorts", host && std::ranges::any_of(app.ports, [](const AppPort& port) {
                                 return port.fixed_host_port.has_value();
                               }));
@@ -160,13 +183,15 @@ void task_counts(JsonWriter& out, const Marathon::AppRecord& record) {
   out.integer("tasksHealthy", healthy).integer("tasksUnhealthy", unhealthy);
 }
 
-void app_info(JsonWriter& out, const Marathon::AppRecord& record, bool with_tasks) {
+void app_info(JsonWriter& out, const Marathon::AppRecord& record, bool with_tasks,
+              bool with_readiness) {
   out.begin_object();
   definition(out, record.app, record.configured);
   task_counts(out, record);
   out.begin_array("deployments");
   if (record.deployment) out.begin_object().text("id", record.deployment->id).end_object();
   out.end_array();
+  if (with_readiness) readiness_results(out, record);
   if (with_tasks) {
     out.begin_array("tasks");
     for (const auto& [id, instance] : record.instances) app_task(out, record.app, instance, false);
@@ -177,16 +202,17 @@ void app_info(JsonWriter& out, const Marathon::AppRecord& record, bool with_task
 
 }  // namespace
 
-std::string marathon_apps(const Marathon& marathon, bool with_tasks) {
+std::string marathon_apps(const Marathon& marathon, bool with_tasks, bool with_readiness) {
   JsonWriter out;
   out.begin_object().begin_array("apps");
-  for (const auto& [id, record] : marathon.apps()) app_info(out, record, with_tasks);
+  for (const auto& [id, record] : marathon.apps())
+    app_info(out, record, with_tasks, with_readiness);
   return std::move(out.end_array().end_object()).str();
 }
 
-std::string marathon_app(const Marathon::AppRecord& record) {
+std::string marathon_app(const Marathon::AppRecord& record, bool with_readiness) {
   JsonWriter out;
-  app_info(out, record, true);
+  app_info(out, record, true, with_readiness);
   return "{\"app\":" + out.str() + "}";
 }
 

@@ -13,9 +13,9 @@ constexpr std::string_view kMarathonVersion = "1.8.244";
 /// GET /v2/info. `leader` is "host:port".
 std::string marathon_info(const std::string& framework_id, const std::string& leader);
 /// GET /v2/apps.
-std::string marathon_apps(const Marathon&, bool with_tasks);
+std::string marathon_apps(const Marathon&, bool with_tasks, bool with_readiness = false);
 /// GET /v2/apps/{id}, which has always shown tasks.
-std::string marathon_app(const Marathon::AppRecord&);
+std::string marathon_app(const Marathon::AppRecord&, bool with_readiness = false);
 /// GET /v2/apps/{id}/tasks and /v2/tasks: those of `app_id`, or of all. Only there tasks have
 /// service ports.
 std::string marathon_tasks(const Marathon&, const std::string& app_id);

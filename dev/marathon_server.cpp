@@ -124,6 +124,9 @@ asio::awaitable<void> MarathonServer::check_all() {
       for (Marathon::Job& job : context_.marathon.due(wall_now())) {
         tasks_.spawn(check(std::move(job)));
       }
+      for (Marathon::Job& job : context_.marathon.due_readiness_checks(wall_now())) {
+        tasks_.spawn(check_readiness(std::move(job)));
+      }
     }
     nap.expires_after(kLookForChecks);
     co_await nap.async_wait(asio::use_awaitable);
@@ -155,6 +158,32 @@ asio::awaitable<void> MarathonServer::check(Marathon::Job job) {
   const bool kill = context_.marathon.result(job, failure, wall_now());
   publish();
   if (kill) context_.kill(job.task_id);
+}
+
+asio::awaitable<void> MarathonServer::check_readiness(Marathon::Job job) {
+  const auto record = context_.marathon.apps().find(job.app_id);
+  if (record == context_.marathon.apps().end()) co_return;
+  const auto instance = record->second.instances.find(instance_id(job.task_id));
+  if (instance == record->second.instances.end()) co_return;
+  const App& app = record->second.app;
+  const AppReadinessCheck check = *app.readiness_check;
+  AppHealthCheck port_selector;
+  port_selector.port_index = check.port_index;
+  const CheckTarget target = outer_target(app, port_selector, instance->second.at);
+  const tcp::endpoint to{asio::ip::make_address(target.address), target.port};
+  const Probe kind = check.tls && !app.stand_in ? Probe::https : Probe::http;
+  int socket = -1;
+  try {
+    socket = socket_in(context_.net).release();
+  } catch (const std::exception&) {  // out of descriptors: the next round retries
+    co_return;
+  }
+  const std::uint64_t term = term_;
+  const Result<unsigned> status =
+      co_await probe(socket, to, kind, check.path, check.timeout_seconds);
+  if (term != term_ || !checks()) co_return;
+  context_.marathon.readiness_result(job, status ? *status : 0, wall_now());
+  publish();
 }
 
 }  // namespace muster::dev

@@ -63,6 +63,7 @@ class MarathonServer {
   bool checks() const noexcept { return mood_ == Mood::well || mood_ == Mood::unauthorized; }
   boost::asio::awaitable<void> check_all();
   boost::asio::awaitable<void> check(Marathon::Job job);
+  boost::asio::awaitable<void> check_readiness(Marathon::Job job);
 
   Context context_;
   MarathonIdentity identity_;

@@ -130,6 +130,7 @@ void Marathon::end_deployment_if_done(AppRecord& record, WallTime now) {
   if (!record.deployment || record.instances.size() != app.instances) return;
   const bool done = std::ranges::all_of(record.instances, [&](const auto& entry) {
     const Instance& instance = entry.second;
+    if (has_readiness_check(record, instance) && instance.ready != true) return false;
     return instance.state == MesosState::running && health_of(app, instance) == true;
   });
   if (done && !record.removed) end_deployment(record, now);

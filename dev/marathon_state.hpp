@@ -49,6 +49,8 @@ class Marathon {
     WallTime staged = 0;
     std::optional<WallTime> running;             // since then
     std::map<std::size_t, CheckResult> results;  // by the check's place in the app
+    std::optional<bool> ready = {};              // the readiness result in the current deployment
+    WallTime next_readiness_check = 0;
   };
   struct Deployment {
     std::string id;
@@ -99,6 +101,11 @@ class Marathon {
   /// All checks have found this very task good; nothing while one has not asked it.
   std::optional<bool> healthy(const std::string& task_id) const;
 
+  // Readiness checks, in marathon_readiness.cpp.
+  std::vector<Job> due_readiness_checks(WallTime now);
+  /// `status` is the HTTP status of the task's response, or 0 if there was none.
+  void readiness_result(const Job& job, unsigned status, WallTime now);
+
   const std::map<std::string, AppRecord>& apps() const noexcept { return apps_; }
   std::vector<std::string> take_events();
 
@@ -123,5 +130,8 @@ class Marathon {
 
 /// Whether all checks that are run have a result and all are good; nothing while one has none.
 std::optional<bool> health_of(const App& app, const Marathon::Instance& instance);
+
+/// Returns true if the current deployment checks this instance's readiness.
+bool has_readiness_check(const Marathon::AppRecord& record, const Marathon::Instance& instance);
 
 }  // namespace muster::dev
