@@ -41,9 +41,13 @@ std::string_view task_prefix(const TaskId& task) noexcept {
   for (const std::string_view mark : {".instance-", ".marathon-"}) {
     if (const auto at = id.rfind(mark); at != std::string_view::npos) return id.substr(0, at);
   }
-  const auto dot = id.rfind('.');
-  if (dot == std::string_view::npos || !is_uuid(id.substr(dot + 1))) return {};
-  return id.substr(0, dot);
+  // Before Marathon 1.8: `app.UUID`, and `app.UUID.N` for apps with persistent volumes.
+  std::string_view rest = id;
+  const auto last = rest.find_last_not_of("0123456789");
+  if (last != std::string_view::npos && rest[last] == '.') rest = rest.substr(0, last);
+  const auto dot = rest.rfind('.');
+  if (dot == std::string_view::npos || !is_uuid(rest.substr(dot + 1))) return {};
+  return rest.substr(0, dot);
 }
 
 bool is_edge_label(std::string_view name) noexcept {

@@ -7,6 +7,7 @@
 
 #include <boost/json.hpp>
 
+#include "base/app_name.hpp"
 #include "cli/ask.hpp"
 #include "cli/backend_states.hpp"
 #include "cli/balancer_line.hpp"
@@ -268,17 +269,6 @@ std::string show_status(const json::value& status) {
   return problems + (problems.empty() ? "" : "\n") + table(rows);
 }
 
-/// Converts a Marathon app ID to the name of its tasks: `/shop/web` becomes `web.shop`.
-std::string task_name_of_app(std::string_view app) {
-  std::string name;
-  while (!app.empty()) {
-    const std::string_view segment = app.substr(0, app.find('/'));
-    if (!segment.empty()) name.insert(0, std::string{segment} + (name.empty() ? "" : "."));
-    app.remove_prefix(std::min(app.size(), segment.size() + 1));
-  }
-  return name;
-}
-
 bool is_ready(const json::value& status) {
   return is_true(status, "ready");
 }
@@ -299,15 +289,14 @@ int vips(const Target& target) {
   return ask_cluster(target, "/v1/vips", show_vips);
 }
 int tasks(const Target& target, const std::string& app) {
-  const std::string name = task_name_of_app(app);
-  if (name.empty()) return ask_cluster(target, "/v1/tasks", show_tasks);
-  const auto found = ask_daemon(target, "/v1/tasks?app=" + escaped(name));
+  if (marathon_task_name(app).empty()) return ask_cluster(target, "/v1/tasks", show_tasks);
+  const auto found = ask_daemon(target, "/v1/tasks?app=" + escaped(app));
   if (!found) return complain(target, found.error());
   if (target.json) print_json(*found);
   if (items(*found).empty()) {
     const std::string unknown = not_known_yet(target);
     if (!unknown.empty()) return complain(unknown, kTrouble);
-    return complain("no task named \"" + name + "\"; run `muster tasks` to list all tasks");
+    return complain("no task named \"" + app + "\"; run `muster tasks` to list all tasks");
   }
   if (!target.json) print(show_tasks(*found));
   return kGood;

@@ -5,7 +5,9 @@
 
 #include <boost/json.hpp>
 
+#include "base/app_name.hpp"
 #include "base/nearest.hpp"
+#include "base/vip_query.hpp"
 #include "cli/ask.hpp"
 
 namespace muster::cli {
@@ -13,72 +15,14 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr std::string_view kSuffix = ".l4lb.thisdcos.directory";
 constexpr std::size_t kMaxHints = 5;
 
-// `name[:port][/protocol]` taken apart; an IPv6 address keeps its brackets.
-struct Wanted {
-  std::string host;
-  std::string port;
-  std::string protocol;
-  std::string task;  // as Marathon calls those of an app: `web.shop` for `/shop/web`
-};
-
-/// `/shop/web` is the app of that id, or a VIP label: there a slash counts for nothing.
-void read_path(Wanted& out) {
-  std::string_view path = out.host;
-  while (!path.empty()) {
-    const std::size_t from = path.rfind('/') + 1;  // 0: there is none
-    out.task += (out.task.empty() ? "" : ".") + std::string{path.substr(from)};
-    path = path.substr(0, from == 0 ? 0 : from - 1);
-  }
-  std::erase(out.host, '/');
-}
-
-Wanted take_apart(std::string_view text) {
-  Wanted out;
-  if (const auto slash = text.rfind('/'); slash != std::string_view::npos && slash > 0) {
-    const std::string_view last = text.substr(slash + 1);
-    if (last.empty() || last == "tcp" || last == "udp") {
-      out.protocol = last;
-      text = text.substr(0, slash);
-    }
-  }
-  if (text.starts_with('/')) text.remove_prefix(1);  // a label, as people write it
-  const auto colon = text.rfind(':');
-  const bool has_port = colon != std::string_view::npos && !text.ends_with(']') &&
-                        (text.find(':') == colon || text[colon - 1] == ']');
-  if (has_port) {
-    out.port = text.substr(colon + 1);
-    text = text.substr(0, colon);
-  }
-  out.host = text;
-  std::ranges::transform(out.host, out.host.begin(), [](char c) {
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  });
-  if (out.host.ends_with('.')) out.host.pop_back();
-  if (out.host.ends_with(kSuffix)) out.host.resize(out.host.size() - kSuffix.size());
-  read_path(out);
-  return out;
-}
-
-// 3: the name or address itself; 2: its first label; 0: neither.
-int closeness(const json::value& vip, const Wanted& wanted) {
-  const Wanted named = take_apart(text(vip, "vip"));
-  const Wanted address = take_apart(text(vip, "address"));
-  if (!wanted.port.empty() && wanted.port != named.port) return 0;
-  if (!wanted.protocol.empty() && wanted.protocol != text(vip, "protocol")) return 0;
-  if (wanted.host == named.host || wanted.host == address.host ||
-      '[' + wanted.host + ']' == address.host) {
-    return 3;
-  }
-  // As it is printed: an IPv6 address without brackets, and its port.
-  if (wanted.port.empty() &&
-      '[' + wanted.host == named.host.substr(0, named.host.size() - 1) + ':' + named.port) {
-    return 3;
-  }
-  const auto framework = named.host.rfind('.');
-  return framework != std::string::npos && wanted.host == named.host.substr(0, framework) ? 2 : 0;
+VipQuery::Match closeness(const json::value& vip, const VipQuery& wanted) {
+  const VipQuery named = VipQuery::parse(text(vip, "vip"));
+  const VipQuery address = VipQuery::parse(text(vip, "address"));
+  const std::string protocol = text(vip, "protocol");
+  return std::max(wanted.match(named.host, named.port, protocol),
+                  wanted.match(address.host, named.port, protocol));
 }
 
 /// `web` of web.marathon:80/tcp.
@@ -104,19 +48,17 @@ std::optional<MeantTask> task_called(const json::value& tasks, const std::string
 }  // namespace
 
 std::string label_of(const json::value& vip) {
-  const Wanted named = take_apart(text(vip, "vip"));
-  std::string host = named.host;
-  if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
-  return host + ':' + named.port + '/' + text(vip, "protocol");
+  const VipQuery named = VipQuery::parse(text(vip, "vip"));
+  return named.host + ':' + named.port + '/' + text(vip, "protocol");
 }
 
 std::vector<json::value> find_vips(const json::value& vips, std::string_view name) {
-  const Wanted wanted = take_apart(name);
+  const VipQuery wanted = VipQuery::parse(name);
   std::vector<json::value> found;
-  int best = 1;
+  VipQuery::Match best = VipQuery::Match::without_framework;
   for (const json::value& vip : items(vips)) {
-    const int close = closeness(vip, wanted);
-    if (close < best || close == 0) continue;
+    const VipQuery::Match close = closeness(vip, wanted);
+    if (close < best) continue;
     if (close > best) found.clear();
     best = close;
     found.push_back(vip);
@@ -125,7 +67,7 @@ std::vector<json::value> find_vips(const json::value& vips, std::string_view nam
 }
 
 std::string no_such_vip(const json::value& vips, std::string_view name) {
-  const Wanted wanted = take_apart(name);
+  const VipQuery wanted = VipQuery::parse(name);
   const std::string part = wanted.host.substr(0, wanted.host.find('.'));
   const bool whole = part != wanted.host;  // given with its framework
   std::string hints;
@@ -154,10 +96,11 @@ std::string no_such_vip(const json::value& vips, std::string_view name) {
 
 std::optional<MeantTask> find_task(const json::value& tasks, const json::value& vips,
                                    std::string_view name) {
-  const Wanted wanted = take_apart(name);
-  const std::string first = wanted.task.substr(0, wanted.task.find('.'));
-  if (first != wanted.task) {
-    if (auto task = task_called(tasks, wanted.task)) return task;
+  const VipQuery wanted = VipQuery::parse(name);
+  const std::string task_name = marathon_task_name(wanted.path);
+  const std::string first = task_name.substr(0, task_name.find('.'));
+  if (first != task_name) {
+    if (auto task = task_called(tasks, task_name)) return task;
   }
   // It has a VIP, but not with this port, protocol or domain.
   if (std::ranges::any_of(items(vips),

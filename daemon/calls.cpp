@@ -9,6 +9,7 @@
 
 #include <boost/json.hpp>
 
+#include "base/app_name.hpp"
 #include "base/nearest.hpp"
 #include "base/utf8.hpp"
 #include "daemon/listings.hpp"
@@ -50,18 +51,6 @@ bool cut_end(std::string& text, std::string_view end) {
   return has;
 }
 
-/// `web.shop` of /shop/web, as Marathon calls that app's tasks.
-std::string task_name(std::string_view id) {
-  std::string name;
-  while (!id.empty()) {
-    const std::size_t end = std::min(id.find('/'), id.size());
-    const std::string part{id.substr(0, end)};
-    if (!part.empty()) name = part + (name.empty() ? "" : '.' + name);
-    id.remove_prefix(std::min(end + 1, id.size()));
-  }
-  return name;
-}
-
 /// Without what people copy along: scheme, path, protocol, port and the domains of muster's names.
 std::string bare(std::string_view typed) {
   std::string text = lower(typed);
@@ -80,7 +69,7 @@ std::string bare(std::string_view typed) {
       text.find_first_not_of("0123456789", colon + 1) == std::string::npos) {
     text.resize(colon);
   }
-  if (text.find('/') != std::string::npos) text = task_name(text);
+  if (text.find('/') != std::string::npos) text = marathon_task_name(text);
   cut_end(text, ".");
   for (const char* domain : {".thisdcos.directory", ".l4lb", ".mesos"}) cut_end(text, domain);
   return text;

@@ -90,7 +90,7 @@ bool is_of_marathon(const std::string& id, std::string_view name) {
   std::string_view path = task_prefix(task);
   // Marathon makes its UUIDs from the time (version 1), most others at random.
   const std::size_t uuid = path.size() + 1;
-  if (id.size() == uuid + kUuid && id[uuid + kUuidVersion] != '1') return false;
+  if (id.size() >= uuid + kUuid && id[uuid + kUuidVersion] != '1') return false;
   std::string reversed;
   while (!path.empty()) {
     const std::size_t cut = path.rfind('_');

@@ -14,6 +14,7 @@ TEST_CASE("a task's id says which app it belongs to") {
       {"web.old.f2c1f1a2-5b1e-11e9-8647-d663bd873d93", "web.old"},
       {"web.instance-f2c1f1a2-5b1e-11e9-8647-d663bd873d93._app.1", "web"},
       {"web.marathon-f2c1f1a2-5b1e-11e9-8647-d663bd873d93", "web"},
+      {"data_redis.f2c1f1a2-5b1e-11e9-8647-d663bd873d93.4", "data_redis"},
       {"web.1", ""},
       {"compose_web_1", ""},
       {"", ""},

@@ -1,0 +1,76 @@
+#include "base/app_name.hpp"
+
+#include <algorithm>
+
+#include "base/app.hpp"
+#include "base/ascii.hpp"
+
+namespace muster {
+namespace {
+
+/// Returns the part of a Marathon task ID after the UUID and its dot, such as `_app.2`.
+std::string_view after_uuid(const TaskId& task) noexcept {
+  const std::string_view prefix = task_prefix(task);
+  if (prefix.empty()) return {};
+  const std::string_view id = task.str();
+  const std::size_t dot = id.find('.', prefix.size() + 1);
+  return dot == std::string_view::npos ? std::string_view{} : id.substr(dot + 1);
+}
+
+bool is_decimal(std::string_view text) noexcept {
+  return !text.empty() && text.find_first_not_of("0123456789") == std::string_view::npos;
+}
+
+}  // namespace
+
+std::string marathon_task_name(std::string_view app_id) {
+  std::string name;
+  while (!app_id.empty()) {
+    const std::size_t slash = app_id.rfind('/');
+    const std::string_view segment = app_id.substr(slash + 1);  // npos + 1 is 0
+    if (!segment.empty()) name.append(name.empty() ? "" : ".").append(segment);
+    app_id = app_id.substr(0, slash == std::string_view::npos ? 0 : slash);
+  }
+  return name;
+}
+
+bool is_pod_task(const TaskId& task) noexcept {
+  const std::string_view suffix = after_uuid(task);
+  return !suffix.empty() && !suffix.starts_with('_') && !is_decimal(suffix);
+}
+
+bool is_restarted_task(const TaskId& task) noexcept {
+  const std::string_view suffix = after_uuid(task);
+  const std::string_view incarnation = suffix.substr(suffix.rfind('.') + 1);
+  return is_decimal(incarnation) && incarnation != "1";
+}
+
+AppName::AppName(std::string_view text)
+    : text_{ascii::normalize(text)}, task_name_{marathon_task_name(text_)} {
+  std::string_view id = text_;
+  while (id.ends_with('/')) id.remove_suffix(1);
+  prefix_ = task_prefix(id);
+}
+
+void AppName::note(const TaskId& task) noexcept {
+  app_exists_ = app_exists_ || matches_id(task);
+}
+
+bool AppName::matches_id(const TaskId& task) const noexcept {
+  // The first comparison rejects most tasks without parsing their IDs.
+  const std::string_view id = task.str();
+  return !prefix_.empty() && ascii::equals_ignoring_case(id.substr(0, prefix_.size()), prefix_) &&
+         task_prefix(task).size() == prefix_.size();
+}
+
+bool AppName::matches(const TaskId& task, std::string_view task_name) const noexcept {
+  if (empty() || matches_id(task)) return true;
+  const bool same_name = ascii::equals_ignoring_case(task_name, text_);
+  if (!same_name && (task_name_.empty() || !ascii::equals_ignoring_case(task_name, task_name_))) {
+    return false;
+  }
+  // The name matches, but a Marathon task ID would belong to an app or pod with another ID.
+  return task_prefix(task).empty() || (same_name && !app_exists_);
+}
+
+}  // namespace muster
