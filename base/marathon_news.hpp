@@ -2,6 +2,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,24 @@ struct CheckedTask {
   friend auto operator<=>(const CheckedTask&, const CheckedTask&) = default;
 };
 
+/// The parts of a Marathon app that determine when its tasks are ready.
+struct MarathonAppStatus {
+  std::string id;                               // "/shop/web"
+  std::optional<std::uint32_t> instances = {};  // the number that Marathon is asked to run
+  bool has_checks = false;                      // Marathon runs health or readiness checks for it
+  friend bool operator==(const MarathonAppStatus&, const MarathonAppStatus&) = default;
+};
+
+/// The state of the watcher's connection to one Marathon.
+struct MarathonConnection {
+  bool connected = false;
+  std::string polling_reason = {};  // why the event stream is unusable; empty if it works
+  friend bool operator==(const MarathonConnection&, const MarathonConnection&) = default;
+};
+
+/// CheckedTask::cause of a pending task that waits for its readiness check.
+inline constexpr const char* kReadinessCause = "readiness check";
+
 /// A snapshot of one Marathon's state, or the changes since the previous update.
 struct MarathonUpdate {
   FrameworkId framework;
@@ -28,6 +47,11 @@ struct MarathonUpdate {
   std::vector<TaskKey> tasks_gone;  // tasks that no longer have a result
   std::vector<MarathonApp> apps;
   std::vector<std::string> apps_gone;
+  std::vector<MarathonAppStatus> app_statuses;
+  /// Tasks of apps with checks that have no result and need not wait for one.
+  std::vector<TaskKey> exempt;
+  std::vector<TaskKey> exempt_gone;
+  std::optional<MarathonConnection> connection;  // set if it changed
   friend bool operator==(const MarathonUpdate&, const MarathonUpdate&) = default;
 };
 

@@ -17,6 +17,8 @@ std::string marathon_line(const boost::json::value& part) {
     line += (line.empty() ? "" : "; ") + (name.empty() ? text(marathon, "framework_id") : name) +
             ": " + plural(text(marathon, "checked_tasks"), "task") + " checked" +
             (ill == "0" ? "" : ", " + ill + " unhealthy") + ", monitored by " + asks;
+    const std::string polling_reason = text(marathon, "polling_reason");
+    if (!polling_reason.empty()) line += ", which is polling (" + polling_reason + ')';
   }
   if (line.empty()) line = "no response from any Marathon yet";
   for (const auto& server : list(part, "servers")) {

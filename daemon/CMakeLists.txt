@@ -36,8 +36,8 @@ muster_library(daemon::listings
   DEPENDS muster::base muster::cluster::core muster::daemon::programs muster::lb::io Boost::json)
 
 muster_library(daemon::programs
-  HEADERS arrival.hpp connection_sums.hpp failed_checks.hpp watched_lists.hpp
-  SOURCES arrival.cpp connection_sums.cpp failed_checks.cpp watched_lists.cpp
+  HEADERS arrival.hpp connection_sums.hpp failed_checks.hpp restart_times.hpp watched_lists.hpp
+  SOURCES arrival.cpp connection_sums.cpp failed_checks.cpp restart_times.cpp watched_lists.cpp
   DEPENDS muster::base muster::base::io muster::gossip::core muster::metrics)
 
 # Of the parts it judges it needs the headers alone.

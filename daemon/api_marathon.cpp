@@ -36,6 +36,14 @@ std::string name_of(const ApiSources& from, const cluster::Checks::Marathon& mar
 
 }  // namespace
 
+AppName app_name(const ApiSources& from, const std::string& text) {
+  AppName name{text};
+  for (const auto& [id, marathon] : from.marathons.checks().marathons()) {
+    if (marathon.find_app_status(name.prefix()) != nullptr) name.note_app_exists();
+  }
+  return name;
+}
+
 json::object marathon_part(const ApiSources& from, TimePoint now) {
   const Marathons::Status status = from.marathons.status();
   json::array known;
@@ -43,12 +51,17 @@ json::object marathon_part(const ApiSources& from, TimePoint now) {
     const auto framework = from.cluster.view().frameworks().get(id);
     const auto ill = std::ranges::count_if(
         marathon.tasks, [](const auto& task) { return task.second.health == Health::unhealthy; });
+    const auto checked = std::ranges::count_if(
+        marathon.tasks, [](const auto& task) { return task.second.health != Health::unchecked; });
+    const std::string polling_reason =
+        marathon.has_status() ? marathon.connection.connection.polling_reason : std::string{};
     known.push_back(json::object{{"framework_id", id.str()},
                                  {"framework", framework == nullptr ? "" : framework->name},
                                  {"asked_by", name_of(from, marathon)},
                                  {"apps", marathon.apps.size()},
-                                 {"checked_tasks", marathon.tasks.size()},
-                                 {"unhealthy_tasks", ill}});
+                                 {"checked_tasks", checked},
+                                 {"unhealthy_tasks", ill},
+                                 {"polling_reason", polling_reason}});
   }
   return {{"wanted", status.wanted},
           {"answered", status.answered},

@@ -7,6 +7,7 @@
 
 #include <boost/json.hpp>
 
+#include "base/app_name.hpp"
 #include "daemon/api.hpp"
 
 /// What the files of the HTTP API share. An answer is prepared on the control thread, and made
@@ -58,6 +59,8 @@ Answer nodes_answer(const ApiSources&);
 
 /// api_marathon.cpp: a part of /v1/status.
 json::object marathon_part(const ApiSources&, TimePoint now);
+/// Parses an `app` parameter, taking into account Marathon apps that have no tasks.
+AppName app_name(const ApiSources&, const std::string& text);
 
 /// api_arrived.cpp: whether a deploy has arrived on all nodes.
 Answer arrived_answer(const ApiSources&, const HttpRequest&);

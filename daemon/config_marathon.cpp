@@ -11,7 +11,7 @@ void read_marathon(Section marathon, Config::Marathon& out) {
                      [&](const std::string& text) -> Verdict {
                        // What is said of a wrong URL has all of it: none with a password.
                        if (text.find('@') != std::string::npos) return false;
-                       const auto url = http::Url::parse(text);
+                       const auto url = http::Url::parse_with_path(text);
                        if (!url) return url.error();
                        out.urls.push_back(text);
                        return true;

@@ -162,6 +162,7 @@ bool Daemon::Impl::note(const ClusterDelta& delta) {
 // A client must not be given an address that the kernel does not serve: names that go are withdrawn
 // first, then the kernel follows, and only then are new names published.
 void Daemon::Impl::deliver(const ClusterDelta& delta) {
+  if (const auto held = marathons_->hold_new_tasks(delta)) return deliver(*held);
   if (!note(delta)) return;
   ClusterDelta rest = delta;
   ClusterDelta withdrawn;

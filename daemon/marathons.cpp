@@ -4,6 +4,8 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "base/io/either.hpp"
+#include "cluster/core/join_deltas.hpp"
 #include "daemon/options.hpp"
 
 namespace muster::daemon {
@@ -19,21 +21,59 @@ Marathons::Marathons(asio::any_io_executor control, asio::thread_pool& workers,
   client_ = std::make_unique<marathon::Client>(
       std::move(control), workers, marathon_options(config.marathon), registry,
       [this](const MarathonUpdate& update) { on_update(update); },
-      [this](const FrameworkId& framework) { return checks_.known(framework); });
+      [this](const FrameworkId& framework) { return checks_.known(framework); },
+      [this](const std::vector<TaskId>& tasks) { return find_framework(tasks); });
   if (config.gossip.enabled) return;  // decide() activates the client
   checks_.elect(true);
   client_->set_active(true);
 }
 
 asio::awaitable<void> Marathons::run() {
-  if (client_ != nullptr) co_await client_->run();
+  if (client_ != nullptr) co_await either(client_->run(), expire_holds());
+}
+
+/// Needed without gossip, where nothing calls decide().
+asio::awaitable<void> Marathons::expire_holds() {
+  constexpr Duration kInterval{1'000};  // precise enough for timeouts of 10 s and more
+  for (;;) {
+    co_await sleep_for(kInterval);
+    co_await leave_if_cancelled();
+    release_held_tasks();
+  }
+}
+
+void Marathons::release_held_tasks() {
+  const auto changes = gate_.release(checks_, Clock::now());
+  if (!changes.empty()) on_delta_(cluster_.set_checked(changes));
+}
+
+std::optional<ClusterDelta> Marathons::hold_new_tasks(const ClusterDelta& delta) {
+  restart_times_.note(delta,
+                      std::chrono::system_clock::to_time_t(std::chrono::system_clock::now()));
+  const auto changes = gate_.hold(delta, checks_, Clock::now());
+  if (changes.empty()) return std::nullopt;
+  ClusterDelta held = delta;
+  cluster::join(held, cluster_.set_checked(changes));
+  return held;
+}
+
+FrameworkId Marathons::find_framework(const std::vector<TaskId>& tasks) const {
+  const cluster::Table& view = cluster_.view();
+  for (const auto& framework : view.frameworks()) {
+    for (const TaskId& task : tasks) {
+      if (view.rows().contains({framework.first, task})) return framework.first;
+    }
+  }
+  return {};
 }
 
 void Marathons::on_update(const MarathonUpdate& update) {
   deliver(checks_.observe(update, Clock::now()));
 }
 
-void Marathons::deliver(const cluster::Checks::Changes& changes) {
+void Marathons::deliver(cluster::Checks::Changes changes) {
+  for (auto& released : gate_.release(checks_, Clock::now()))
+    changes.push_back(std::move(released));
   for (const Problem& problem : checks_.take_problems()) {
     log_once_.warn(problem.where + ": " + problem.what);
   }
@@ -73,6 +113,7 @@ void Marathons::lost(const cluster::ShardId& shard) {
 std::string Marathons::decide(std::span<const Member> members, const NodeId& publisher) {
   const TimePoint now = Clock::now();
   if (const auto changes = checks_.on_timer(now); !changes.empty()) deliver(changes);
+  release_held_tasks();
   if (watch_ != nullptr) {
     NodeId watcher;
     for (const auto& [framework, marathon] : checks_.marathons()) {
@@ -121,11 +162,15 @@ std::map<TaskKey, std::string> Marathons::reasons(std::chrono::system_clock::tim
   const std::int64_t now_seconds =
       std::chrono::duration_cast<std::chrono::seconds>(now.time_since_epoch()).count();
   std::map<TaskKey, std::string> out;
+  for (const auto& [key, since] : gate_.held())
+    out.emplace(key, "waiting for Marathon to report the task");
   for (const auto& [framework, marathon] : checks_.marathons()) {
     if (!marathon.counts) continue;
     for (const auto& [id, task] : marathon.tasks) {
       if (task.health == Health::pending) {
-        out.emplace(task.key, "waiting for the first Marathon health check");
+        out.emplace(task.key, task.cause == kReadinessCause
+                                  ? "waiting for the Marathon readiness check"
+                                  : "waiting for the first Marathon health check");
       } else if (task.health == Health::unhealthy) {
         const auto ago = std::max<std::int64_t>(now_seconds - task.since_seconds, 0);
         out.emplace(task.key, "Marathon health check failed " + std::to_string(ago) + " s ago" +

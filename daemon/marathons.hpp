@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -18,8 +19,10 @@
 #include "base/member.hpp"
 #include "cluster/core/checks.hpp"
 #include "cluster/core/cluster.hpp"
+#include "cluster/core/task_gate.hpp"
 #include "cluster/core/watch.hpp"
 #include "daemon/config.hpp"
+#include "daemon/restart_times.hpp"
 #include "marathon/io/client.hpp"
 
 namespace prometheus {
@@ -46,6 +49,11 @@ class Marathons {
   /// Runs the client until it is canceled.
   boost::asio::awaitable<void> run();
 
+  /// Call this with every delta before applying it. If it adds tasks that must wait for Marathon,
+  /// returns a replacement in which they are pending.
+  std::optional<ClusterDelta> hold_new_tasks(const ClusterDelta&);
+  const RestartTimes& restart_times() const noexcept { return restart_times_; }
+
   // ---- with gossip ----
   /// Sets this node's identity; call it first. `may_write` is true if other nodes accept its
   /// records.
@@ -71,13 +79,18 @@ class Marathons {
   const marathon::Client* client() const noexcept { return client_.get(); }
 
  private:
-  void deliver(const cluster::Checks::Changes&);
+  void deliver(cluster::Checks::Changes);
+  boost::asio::awaitable<void> expire_holds();
+  void release_held_tasks();
+  FrameworkId find_framework(const std::vector<TaskId>&) const;
   void on_update(const MarathonUpdate&);
   void update_status(std::span<const Member>);
 
   cluster::Cluster& cluster_;
   OnDelta on_delta_;
   cluster::Checks checks_;
+  cluster::TaskGate gate_;
+  RestartTimes restart_times_;
   std::unique_ptr<marathon::Client> client_;
   std::unique_ptr<cluster::Watch> watch_;  // null without gossip or without a client
   Status status_;

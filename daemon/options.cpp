@@ -133,7 +133,7 @@ mesos::AgentPollerOptions agent_options(const Config& config) {
 marathon::ClientOptions marathon_options(const Config::Marathon& config) {
   marathon::ClientOptions options;
   for (const std::string& text : config.urls) {
-    const auto url = http::Url::parse(text);
+    const auto url = http::Url::parse_with_path(text);
     if (!url) throw ConfigError{"marathon.urls: " + url.error()};
     options.urls.push_back(*url);
   }

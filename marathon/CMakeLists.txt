@@ -1,11 +1,11 @@
 muster_library(marathon::core
-  HEADERS core/refresh_queue.hpp core/documents.hpp core/hints.hpp core/modes.hpp core/version_cache.hpp core/sse.hpp core/timestamp.hpp core/health_tracker.hpp
-  SOURCES core/refresh_queue.cpp core/documents.cpp core/hints.cpp core/modes.cpp core/version_cache.cpp core/sse.cpp core/timestamp.cpp core/health_tracker.cpp
+  HEADERS core/refresh_queue.hpp core/documents.hpp core/hints.hpp core/modes.hpp core/readiness.hpp core/version_cache.hpp core/sse.hpp core/timestamp.hpp core/health_tracker.hpp
+  SOURCES core/refresh_queue.cpp core/documents.cpp core/hints.cpp core/modes.cpp core/readiness.cpp core/version_cache.cpp core/sse.cpp core/timestamp.cpp core/health_tracker.cpp
   DEPENDS muster::base::json)
 
 muster_library(marathon::io
   HEADERS io/client.hpp io/client_metrics.hpp io/follower.hpp
-  SOURCES io/client.cpp io/client_metrics.cpp io/follower.cpp io/follower_http.cpp
+  SOURCES io/client.cpp io/client_metrics.cpp io/follower.cpp io/follower_events.cpp io/follower_http.cpp io/follower_identify.cpp
   DEPENDS muster::marathon::core muster::base::http)
 
 add_executable(marathon_apps_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/marathon_apps_bench.cpp)

@@ -22,3 +22,4 @@ target_link_libraries(cluster_bench PRIVATE muster_options muster::allocator mus
 add_executable(restart_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/restart_bench.cpp)
 target_link_libraries(restart_bench PRIVATE muster_options muster::allocator muster::cluster::core
   muster::dns::core muster::lb::core)
+muster_test(cluster_task_gate_test LABEL unit SOURCES unit/cluster/task_gate_test.cpp DEPENDS muster::cluster::core)

@@ -1,9 +1,9 @@
 muster_test(marathon_core_test LABEL unit
-  SOURCES unit/marathon/refresh_queue_test.cpp unit/marathon/documents_test.cpp unit/marathon/emulated_test.cpp unit/marathon/events_test.cpp
+  SOURCES unit/marathon/refresh_queue_test.cpp unit/marathon/documents_test.cpp unit/marathon/emulated_test.cpp unit/marathon/events_test.cpp unit/marathon/readiness_test.cpp
     unit/marathon/version_cache_test.cpp unit/marathon/health_tracker_test.cpp
   DEPENDS muster::marathon::core muster::dev::core)
 muster_test(marathon_test LABEL unit THREADS
-  SOURCES unit/marathon/client_faults_test.cpp unit/marathon/client_test.cpp
+  SOURCES unit/marathon/client_faults_test.cpp unit/marathon/client_proxy_test.cpp unit/marathon/client_test.cpp
   DEPENDS muster::marathon::io)
 muster_test(marathon_recordings_test LABEL unit SOURCES unit/marathon/recordings_test.cpp DEPENDS muster::marathon::core)
 
@@ -14,3 +14,7 @@ muster_script_test("marathon: health check results apply on every node" TIMEOUT 
   COMMAND e2e/marathon_test.py ${dev_and_muster})
 muster_script_test("marathon: a node without gossip reports an unreachable Marathon"
   COMMAND e2e/marathon_test.py ${dev_and_muster} alone)
+muster_script_test("marathon: new tasks wait for readiness checks on every node"
+  COMMAND e2e/marathon_readiness_test.py ${dev_and_muster})
+muster_script_test("marathon: muster wait, filters and a slow Marathon behind a proxy" TIMED
+  COMMAND e2e/marathon_wait_test.py ${muster})

@@ -46,7 +46,8 @@ Checks::Changes Checks::hear(std::span<const RecordWrite> writes, TimePoint now)
     const auto entry = marathons_.find(framework);
     weigh(*entry, now, changes);
     const Marathon& marathon = entry->second;
-    if (marathon.tasks.empty() && marathon.apps.empty() && marathon.watcher == WatcherRecord{}) {
+    if (marathon.tasks.empty() && marathon.apps.empty() && marathon.watcher == WatcherRecord{} &&
+        marathon.app_statuses.empty() && marathon.connection == ConnectionRecord{}) {
       marathons_.erase(entry);
     }
   }
@@ -82,7 +83,37 @@ void Checks::apply(Entry& entry, const RecordWrite& write, Changes& changes) {
     } else {
       refuse_it(app.error());
     }
+  } else {
+    apply_status(entry, write);
   }
+}
+
+void Checks::apply_status(Entry& entry, const RecordWrite& write) {
+  const auto reject = [&](DecodeError error) {
+    refuse("record of Marathon " + entry.first.str(), std::string{to_string(error)});
+  };
+  Marathon& marathon = entry.second;
+  if (write.key.kind == RecordKind::marathon_connection) {
+    auto record = write.value ? decode_connection(write.key, *write.value) : ConnectionRecord{};
+    if (!record) return reject(record.error());
+    marathon.connection = std::move(*record);
+  } else if (write.key.kind == RecordKind::marathon_app_status) {
+    const std::string prefix = task_prefix(std::string_view{write.key.id});
+    if (!write.value) {
+      marathon.app_statuses.erase(prefix);
+      return;
+    }
+    auto status = decode_app_status(write.key, *write.value);
+    if (!status) return reject(status.error());
+    if (marathon.app_statuses.size() < kMaxApps || marathon.app_statuses.contains(prefix)) {
+      marathon.app_statuses.insert_or_assign(prefix, std::move(*status));
+    }
+  }
+}
+
+const MarathonAppStatus* Checks::Marathon::find_app_status(std::string_view prefix) const {
+  const auto status = app_statuses.find(prefix);
+  return has_status() && status != app_statuses.end() ? &status->second : nullptr;
 }
 
 void Checks::put_app(Entry& entry, const std::string& id, std::optional<MarathonApp> app) {
@@ -198,6 +229,7 @@ void Checks::set_self(NodeId self, std::uint32_t epoch) {
     if (!entry.second.own) continue;
     entry.second.watcher = {self_.str(), epoch_};
     write(entry, watcher_key(), entry.second.watcher);
+    put_connection(entry, entry.second.connection.connection);
   }
 }
 
@@ -218,31 +250,61 @@ Checks::Changes Checks::observe(const MarathonUpdate& news, TimePoint now) {
   if (!marathons_.contains(news.framework) && marathons_.size() >= kMaxMarathons) return changes;
   Entry& entry = *marathons_.try_emplace(news.framework).first;
   if (!take(entry, news.snapshot)) return changes;
-  Marathon& marathon = entry.second;
   weigh(entry, now, changes);
-  std::vector<TaskId> gone;
-  gone.reserve(news.tasks_gone.size());
-  for (const TaskKey& key : news.tasks_gone) gone.push_back(key.task);
-  if (news.snapshot) {
-    std::set<TaskId> named;
-    for (const CheckedTask& task : news.tasks) named.insert(task.key.task);
-    for (const auto& [id, task] : marathon.tasks) {
-      if (!named.contains(id)) gone.push_back(id);
-    }
+  put_tasks(entry, news, changes);
+  put_apps(entry, news);
+  put_app_statuses(entry, news);
+  if (news.connection) put_connection(entry, *news.connection);
+  return changes;
+}
+
+void Checks::put_tasks(Entry& entry, const MarathonUpdate& update, Changes& changes) {
+  const auto& tasks = entry.second.tasks;
+  std::vector<CheckedTask> listed = update.tasks;
+  for (const TaskKey& key : update.exempt) listed.push_back({key, Health::unchecked, 0, {}});
+  std::set<TaskId> gone;
+  for (const TaskKey& key : update.tasks_gone) gone.insert(key.task);
+  for (const TaskKey& key : update.exempt_gone) gone.insert(key.task);
+  if (update.snapshot) {
+    for (const auto& [id, task] : tasks) gone.insert(id);
   }
+  for (const CheckedTask& task : listed) gone.erase(task.key.task);
   for (const TaskId& id : gone) {
-    if (!marathon.tasks.contains(id)) continue;
+    if (!tasks.contains(id)) continue;
     put_task(entry, id, std::nullopt, changes);
     write_end(entry, checked_key(id));
   }
-  for (const CheckedTask& task : news.tasks) {
-    const auto known = marathon.tasks.find(task.key.task);
-    if (known != marathon.tasks.end() && known->second == task) continue;
+  for (const CheckedTask& task : listed) {
+    const auto known = tasks.find(task.key.task);
+    if (known != tasks.end() && known->second == task) continue;
     put_task(entry, task.key.task, task, changes);
-    if (marathon.tasks.contains(task.key.task)) write(entry, checked_key(task.key.task), task);
+    if (tasks.contains(task.key.task)) write(entry, checked_key(task.key.task), task);
   }
-  put_apps(entry, news);
-  return changes;
+}
+
+void Checks::put_app_statuses(Entry& entry, const MarathonUpdate& update) {
+  auto& statuses = entry.second.app_statuses;
+  std::set<std::string> gone{update.apps_gone.begin(), update.apps_gone.end()};
+  if (update.snapshot) {
+    for (const auto& [prefix, status] : statuses) gone.insert(status.id);
+  }
+  for (const MarathonAppStatus& status : update.app_statuses) gone.erase(status.id);
+  for (const std::string& id : gone) {
+    if (statuses.erase(task_prefix(std::string_view{id})) > 0) write_end(entry, app_status_key(id));
+  }
+  for (const MarathonAppStatus& status : update.app_statuses) {
+    const std::string prefix = task_prefix(std::string_view{status.id});
+    const auto known = statuses.find(prefix);
+    if (known == statuses.end() ? statuses.size() >= kMaxApps : known->second == status) continue;
+    statuses.insert_or_assign(prefix, status);
+    write(entry, app_status_key(status.id), status);
+  }
+}
+
+void Checks::put_connection(Entry& entry, MarathonConnection connection) {
+  Marathon& marathon = entry.second;
+  marathon.connection = {marathon.watcher, std::move(connection)};
+  write(entry, connection_key(), marathon.connection);
 }
 
 void Checks::put_apps(Entry& entry, const MarathonUpdate& news) {
@@ -282,6 +344,11 @@ RecordWrite Checks::read(const Entry& entry, const RecordKey& key) const {
     if (encoded) out.value = std::move(*encoded);
   };
   if (key == watcher_key()) put(encode(marathon.watcher));
+  if (key == connection_key()) put(encode(marathon.connection));
+  if (key.kind == RecordKind::marathon_app_status) {
+    const auto status = marathon.app_statuses.find(task_prefix(std::string_view{key.id}));
+    if (status != marathon.app_statuses.end()) put(encode(status->second));
+  }
   if (key.kind == RecordKind::checked_task) {
     const auto task = marathon.tasks.find(TaskId{key.id});
     if (task != marathon.tasks.end()) put(encode(task->second));

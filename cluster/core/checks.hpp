@@ -50,11 +50,19 @@ class Checks {
 
   struct Marathon {
     WatcherRecord watcher;
+    /// Health::unchecked marks an exempt task, which receives traffic without a result.
     std::map<TaskId, CheckedTask> tasks;
     std::map<std::string, MarathonApp> apps;
+    std::map<std::string, MarathonAppStatus, std::less<>> app_statuses;  // by task_prefix()
+    ConnectionRecord connection;
     bool own = false;    // this node is its watcher
     bool counts = true;  // its watcher lives, or has gone a moment ago
     std::optional<TimePoint> gone_since;
+
+    /// Returns true if `connection` and `app_statuses` come from the current, live watcher.
+    bool has_status() const noexcept { return counts && connection.watcher == watcher; }
+    /// Returns null if the app with this task_prefix() is unknown.
+    const MarathonAppStatus* find_app_status(std::string_view prefix) const;
   };
 
   /// Who this node is to the others, and its Member::epoch, which grows with every start: what was
@@ -107,6 +115,10 @@ class Checks {
   bool take(Entry&, bool snapshot);
   void put_app(Entry&, const std::string& id, std::optional<MarathonApp>);
   void put_apps(Entry&, const MarathonUpdate&);
+  void apply_status(Entry&, const RecordWrite&);
+  void put_tasks(Entry&, const MarathonUpdate&, Changes&);
+  void put_app_statuses(Entry&, const MarathonUpdate&);
+  void put_connection(Entry&, MarathonConnection);
   bool lives(const WatcherRecord&) const;
   void weigh(Entry&, TimePoint now, Changes&);
   void refuse(std::string where, std::string what);

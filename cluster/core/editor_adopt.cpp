@@ -102,6 +102,8 @@ void Editor::adopt_one(const RecordWrite& write) {
     case RecordKind::complete:
     case RecordKind::speaker:
     case RecordKind::watcher:
+    case RecordKind::marathon_connection:
+    case RecordKind::marathon_app_status:
     case RecordKind::checked_task:
     case RecordKind::marathon_app:
     case RecordKind::subnet:

@@ -82,6 +82,12 @@ enum : std::uint64_t { node = 1, epoch };
 namespace checked_field {
 enum : std::uint64_t { health = 1, since_seconds, cause };
 }
+namespace connection_field {
+enum : std::uint64_t { node = 1, epoch, connected, polling_reason };
+}
+namespace app_status_field {
+enum : std::uint64_t { instances = 1, has_checks };
+}
 namespace app_field {
 enum : std::uint64_t { service_ports = 1, label };
 }

@@ -10,7 +10,7 @@
 namespace muster::cluster {
 namespace {
 
-std::optional<std::uint32_t> read_epoch(Bytes bytes) {
+std::optional<std::uint32_t> read_u32(Bytes bytes) {
   const auto value = read_u64(bytes);
   if (!value || *value > std::numeric_limits<std::uint32_t>::max()) return std::nullopt;
   return static_cast<std::uint32_t>(*value);
@@ -41,6 +41,14 @@ RecordKey checked_key(const TaskId& task) {
 
 RecordKey app_key(const MarathonApp& app) {
   return {RecordKind::marathon_app, app.id};
+}
+
+RecordKey app_status_key(const std::string& app_id) {
+  return {RecordKind::marathon_app_status, app_id};
+}
+
+RecordKey connection_key() {
+  return {RecordKind::marathon_connection, "connection"};
 }
 
 Result<std::vector<std::byte>, DecodeError> encode(const WatcherRecord& record) {
@@ -79,7 +87,7 @@ Result<WatcherRecord, DecodeError> decode_watcher(const RecordKey& key, Bytes by
                                      if (number == watcher_field::node) {
                                        return read_text(value, record.node);
                                      }
-                                     return store(read_epoch(value), record.epoch);
+                                     return store(read_u32(value), record.epoch);
                                    });
   if (failure) return *failure;
   return record;
@@ -121,6 +129,58 @@ Result<MarathonApp, DecodeError> decode_app(const RecordKey& key, Bytes bytes) {
                                    });
   if (failure) return *failure;
   return app;
+}
+
+Result<std::vector<std::byte>, DecodeError> encode(const MarathonAppStatus& status) {
+  if (!valid_id(status.id)) return DecodeError::bad_key;
+  FieldWriter out;
+  if (status.instances) out.u64(app_status_field::instances, *status.instances);
+  out.u8(app_status_field::has_checks, status.has_checks ? 1 : 0);
+  return std::move(out).finish();
+}
+
+Result<MarathonAppStatus, DecodeError> decode_app_status(const RecordKey& key, Bytes bytes) {
+  if (key.kind != RecordKind::marathon_app_status || !valid_id(key.id)) return DecodeError::bad_key;
+  const auto fields = open_record(bytes);
+  if (!fields) return fields.error();
+  MarathonAppStatus status{.id = key.id};
+  const auto failure = read_fields(*fields, app_status_field::has_checks, 0,
+                                   [&](std::uint64_t number, Bytes value) -> Failure {
+                                     if (number == app_status_field::instances)
+                                       return store(read_u32(value), status.instances);
+                                     return store(read_u8(value), status.has_checks);
+                                   });
+  if (failure) return *failure;
+  return status;
+}
+
+Result<std::vector<std::byte>, DecodeError> encode(const ConnectionRecord& record) {
+  FieldWriter out;
+  out.text(connection_field::node, record.watcher.node);
+  out.u64(connection_field::epoch, record.watcher.epoch);
+  out.u8(connection_field::connected, record.connection.connected ? 1 : 0);
+  out.text(connection_field::polling_reason,
+           cut_text(record.connection.polling_reason, kMaxTextBytes));
+  return std::move(out).finish();
+}
+
+Result<ConnectionRecord, DecodeError> decode_connection(const RecordKey& key, Bytes bytes) {
+  if (key != connection_key()) return DecodeError::bad_key;
+  const auto fields = open_record(bytes);
+  if (!fields) return fields.error();
+  ConnectionRecord record;
+  const auto failure = read_fields(*fields, connection_field::polling_reason, 0,
+                                   [&](std::uint64_t number, Bytes value) -> Failure {
+                                     if (number == connection_field::node)
+                                       return read_text(value, record.watcher.node);
+                                     if (number == connection_field::epoch)
+                                       return store(read_u32(value), record.watcher.epoch);
+                                     if (number == connection_field::connected)
+                                       return store(read_u8(value), record.connection.connected);
+                                     return read_text(value, record.connection.polling_reason);
+                                   });
+  if (failure) return *failure;
+  return record;
 }
 
 }  // namespace muster::cluster

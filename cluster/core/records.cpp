@@ -65,6 +65,8 @@ bool is_in_place(const RecordWrite& write) {
     case RecordKind::speaker:
       return write.shard.kind == ShardKind::agent_tasks;
     case RecordKind::watcher:
+    case RecordKind::marathon_connection:
+    case RecordKind::marathon_app_status:
     case RecordKind::checked_task:
     case RecordKind::marathon_app:
       return write.shard.kind == ShardKind::marathon;

@@ -95,6 +95,8 @@ enum class RecordKind : std::uint8_t {
   checked_task = 9,
   marathon_app = 10,
   subnet = 11,
+  marathon_connection = 20,
+  marathon_app_status = 21,
 };
 
 struct RecordKey {
@@ -164,6 +166,14 @@ struct WatcherRecord {
   friend auto operator<=>(const WatcherRecord&, const WatcherRecord&) = default;
 };
 
+/// The watcher's connection to a Marathon. An older release can take over the shard and leave this
+/// record and the app statuses behind, so they apply only while `watcher` is the shard's watcher.
+struct ConnectionRecord {
+  WatcherRecord watcher;
+  MarathonConnection connection;
+  friend bool operator==(const ConnectionRecord&, const ConnectionRecord&) = default;
+};
+
 /// A part of a network of containers that all nodes have.
 struct SubnetKey {
   std::string network;
@@ -195,6 +205,8 @@ ShardId marathon_shard(const FrameworkId&);
 RecordKey watcher_key();
 RecordKey checked_key(const TaskId&);
 RecordKey app_key(const MarathonApp&);
+RecordKey app_status_key(const std::string& app_id);
+RecordKey connection_key();
 RecordKey record_key(const SubnetKey&);
 std::optional<SubnetKey> parse_subnet_key(const RecordKey&);
 std::optional<TaskKey> parse_task_key(const RecordKey&);
@@ -230,6 +242,8 @@ Result<std::vector<std::byte>, DecodeError> encode(const SpeakerRecord&);
 Result<std::vector<std::byte>, DecodeError> encode(const WatcherRecord&);
 Result<std::vector<std::byte>, DecodeError> encode(const CheckedTask&);
 Result<std::vector<std::byte>, DecodeError> encode(const MarathonApp&);
+Result<std::vector<std::byte>, DecodeError> encode(const MarathonAppStatus&);
+Result<std::vector<std::byte>, DecodeError> encode(const ConnectionRecord&);
 Result<std::vector<std::byte>, DecodeError> encode(const SubnetRecord&);
 
 /// The task comes without framework_name and agent_addresses.
@@ -248,6 +262,10 @@ Result<WatcherRecord, DecodeError> decode_watcher(const RecordKey&, std::span<co
 Result<CheckedTask, DecodeError> decode_checked(const ShardId&, const RecordKey&,
                                                 std::span<const std::byte>);
 Result<MarathonApp, DecodeError> decode_app(const RecordKey&, std::span<const std::byte>);
+Result<MarathonAppStatus, DecodeError> decode_app_status(const RecordKey&,
+                                                         std::span<const std::byte>);
+Result<ConnectionRecord, DecodeError> decode_connection(const RecordKey&,
+                                                        std::span<const std::byte>);
 Result<SubnetRecord, DecodeError> decode_subnet(std::span<const std::byte>);
 
 /// A whole write as it travels and lies on disk: shard, key, value.

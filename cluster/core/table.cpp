@@ -67,6 +67,8 @@ void Table::apply_one(const RecordWrite& write, Batch& batch) {
     case RecordKind::speaker:
       return apply_speaker(write);
     case RecordKind::watcher:
+    case RecordKind::marathon_connection:
+    case RecordKind::marathon_app_status:
     case RecordKind::checked_task:
     case RecordKind::marathon_app:
     case RecordKind::subnet:

@@ -1,6 +1,8 @@
 #include "marathon/core/documents.hpp"
 
 #include <algorithm>
+#include <limits>
+#include <map>
 #include <optional>
 #include <simdjson.h>
 #include <utility>
@@ -16,6 +18,9 @@ namespace muster::marathon {
 namespace dom = simdjson::dom;
 
 namespace {
+
+constexpr std::uint64_t kDefaultReadinessTimeoutSeconds = 10;  // Marathon's default
+constexpr std::uint64_t kMaxReadinessTimeoutSeconds = 3600;    // keeps the conversion in range
 
 /// Returns a string member, or an empty string if it is missing or has another type.
 std::string_view text_of(dom::object object, std::string_view key) {
@@ -44,6 +49,8 @@ class AppReader {
     read_labels();
     read_service_ports();
     read_checks();
+    read_instances();
+    read_readiness();
     for_each_element("tasks", [this](dom::element task) { read_task(task); });
     return std::move(app_);
   }
@@ -141,6 +148,37 @@ class AppReader {
     }
   }
 
+  void read_instances() {
+    std::uint64_t count = 0;
+    if (json_["instances"].get(count) == simdjson::SUCCESS &&
+        count <= std::numeric_limits<std::uint32_t>::max()) {
+      app_.instances = static_cast<std::uint32_t>(count);
+    }
+  }
+
+  void read_readiness() {
+    for_each_element("readinessChecks", [this](dom::element check) {
+      std::uint64_t timeout = 0;
+      if (check["timeoutSeconds"].get(timeout) != simdjson::SUCCESS) {
+        timeout = kDefaultReadinessTimeoutSeconds;
+      }
+      app_.readiness_timeout = std::chrono::seconds{std::min(timeout, kMaxReadinessTimeoutSeconds)};
+    });
+    for_each_element("readinessCheckResults", [this](dom::element result) {
+      std::string_view task;
+      bool ready = false;
+      if (result["taskId"].get(task) != simdjson::SUCCESS ||
+          result["ready"].get(ready) != simdjson::SUCCESS) {
+        return problem("health", "an entry of readinessCheckResults has no taskId or no result");
+      }
+      bool& all_ready = ready_.try_emplace(task, true).first->second;
+      all_ready = all_ready && ready;
+    });
+    dom::array deployments;
+    const bool listed = json_["deployments"].get(deployments) == simdjson::SUCCESS;
+    app_.deploying = listed ? deployments.size() > 0 : !ready_.empty();
+  }
+
   void read_task(dom::element element) {
     dom::object json;
     const bool good = element.get(json) == simdjson::SUCCESS;
@@ -159,7 +197,9 @@ class AppReader {
     if (state && has_ended(*state)) return;  // 1.8 lists it until its replacement starts
     task.started =
         state ? *state != TaskState::staging && *state != TaskState::starting : started_at != 0;
-    read_results(json, started_at, task);
+    // A restarted instance inherits the results of its previous task until the next check.
+    if (task.started || !state) read_results(json, std::max(task.staged_at, started_at), task);
+    if (const auto ready = ready_.find(id); ready != ready_.end()) task.ready = ready->second;
     app_.tasks.push_back(std::move(task));
   }
 
@@ -169,7 +209,7 @@ class AppReader {
            state != TaskState::unknown;
   }
 
-  void read_results(dom::object task, std::int64_t started_at, AppTask& out) {
+  void read_results(dom::object task, std::int64_t not_before, AppTask& out) {
     dom::element found;
     dom::array results;
     if (task["healthCheckResults"].get(found) != simdjson::SUCCESS || found.is_null()) return;
@@ -181,13 +221,13 @@ class AppReader {
       if (element.is_null()) continue;  // no result yet, up to Marathon 0.8
       if (element.get(json) != simdjson::SUCCESS) {
         problem("health", "an entry of healthCheckResults is not a JSON object");
-      } else if (auto result = result_of(json, started_at)) {
+      } else if (auto result = result_of(json, not_before)) {
         out.results.push_back(std::move(*result));
       }
     }
   }
 
-  static std::optional<CheckResult> result_of(dom::object json, std::int64_t started_at) {
+  static std::optional<CheckResult> result_of(dom::object json, std::int64_t not_before) {
     CheckResult out;
     out.first_success = time_of(json, "firstSuccess");
     out.last_success = time_of(json, "lastSuccess");
@@ -195,7 +235,7 @@ class AppReader {
     bool alive = false;
     const bool has_alive = json["alive"].get(alive) == simdjson::SUCCESS;
     const std::int64_t newest = std::max(out.last_success, out.last_failure);
-    if (newest == 0 ? !alive : newest < started_at) return std::nullopt;
+    if (newest == 0 ? !alive : newest < not_before) return std::nullopt;
     out.failing = has_alive ? !alive : out.last_failure >= out.last_success;
     if (out.failing) out.cause = cut_text(text_of(json, "lastFailureCause"), kMaxCause);
     return out;
@@ -204,6 +244,7 @@ class AppReader {
   dom::object json_;
   Problems& problems_;
   App app_;
+  std::map<std::string_view, bool> ready_;  // readiness results by task ID
 };
 
 void read_app(std::string_view json, JsonReader& reader, Apps& out) {

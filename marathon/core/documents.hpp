@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -9,6 +10,7 @@
 #include "base/marathon_news.hpp"
 #include "base/problems.hpp"
 #include "base/result.hpp"
+#include "base/time.hpp"
 
 namespace muster::marathon {
 
@@ -43,6 +45,7 @@ struct AppTask {
   bool started = false;      // it has reached TASK_RUNNING
   /// Excludes failures in the grace period and results of the instance's previous task.
   std::vector<CheckResult> results;
+  std::optional<bool> ready = {};  // the result of its readiness check, if there is one
   friend bool operator==(const AppTask&, const AppTask&) = default;
 };
 
@@ -53,7 +56,13 @@ struct App {
   std::int64_t config_version = 0;  // version of the last configuration change, or 0
   std::size_t checks = 0;           // health checks, run by Marathon or Mesos
   bool checked = false;             // Marathon runs at least one health check
+  std::optional<std::uint32_t> instances;
+  std::optional<Duration> readiness_timeout;  // set if the app has a readiness check
+  bool deploying = false;
   std::vector<AppTask> tasks;
+
+  /// Returns true if Marathon runs health or readiness checks, whose results Mesos does not have.
+  bool has_marathon_checks() const noexcept { return checked || readiness_timeout.has_value(); }
   friend bool operator==(const App&, const App&) = default;
 };
 

@@ -54,7 +54,7 @@ HealthTracker::HealthTracker(FrameworkId framework, std::vector<CheckedTask> kno
   }
 }
 
-MarathonUpdate HealthTracker::apply_all(std::vector<App> apps, bool interrupted) {
+MarathonUpdate HealthTracker::apply_all(std::vector<App> apps, bool interrupted, TimePoint now) {
   MarathonUpdate update = new_update();
   update.snapshot = !has_snapshot_;
   new_leader_ = !is_same_leader(apps, interrupted);
@@ -64,10 +64,11 @@ MarathonUpdate HealthTracker::apply_all(std::vector<App> apps, bool interrupted)
   for (App& app : apps) {
     auto known = before.extract(app.definition.id);
     if (known) apps_.insert(std::move(known));
-    apply(std::move(app), update);
+    apply(std::move(app), now, update);
   }
   for (const auto& [id, app] : before) {
     pending_.erase(id);
+    awaiting_readiness_.erase(id);
     remove_tasks(app.tasks, update);
     update.apps_gone.push_back(id);
   }
@@ -77,9 +78,9 @@ MarathonUpdate HealthTracker::apply_all(std::vector<App> apps, bool interrupted)
   return update;
 }
 
-MarathonUpdate HealthTracker::apply(App app) {
+MarathonUpdate HealthTracker::apply(App app, TimePoint now) {
   MarathonUpdate update = new_update();
-  apply(std::move(app), update);
+  apply(std::move(app), now, update);
   return update;
 }
 
@@ -88,6 +89,7 @@ MarathonUpdate HealthTracker::remove(const std::string& id) {
   const auto app = apps_.extract(id);
   if (!app) return update;
   pending_.erase(id);
+  awaiting_readiness_.erase(id);
   remove_tasks(app.mapped().tasks, update);
   update.apps_gone.push_back(id);
   return update;
@@ -97,13 +99,13 @@ MarathonUpdate HealthTracker::release_pending() {
   MarathonUpdate update = new_update();
   for (const std::string& id : std::exchange(pending_, {})) {
     for (auto& [task, entry] : apps_.at(id).tasks) {
-      if (entry.result.health != Health::pending) continue;
-      CheckedTask none = entry.result;
-      none.health = Health::unchecked;
+      if (!entry.published || entry.published->health != Health::pending) continue;
+      if (entry.result.health == Health::pending) entry.result.health = Health::unchecked;
       entry.is_new = false;
-      publish(entry, std::move(none), update);
+      publish(entry, entry.result, true, update);
     }
   }
+  awaiting_readiness_.clear();
   return update;
 }
 
@@ -144,30 +146,63 @@ bool HealthTracker::matches_inherited_results(const std::vector<App>& apps) cons
   return false;
 }
 
-void HealthTracker::apply(App app, MarathonUpdate& update) {
-  AppEntry& entry = apps_[app.definition.id];
+void HealthTracker::apply(App app, TimePoint now, MarathonUpdate& update) {
+  const std::string id = app.definition.id;
+  AppEntry& entry = apps_[id];
   std::map<TaskId, TaskEntry> before;
   before.swap(entry.tasks);
-  pending_.erase(app.definition.id);
+  pending_.erase(id);
+  awaiting_readiness_.erase(id);
+  const bool has_older_tasks = std::ranges::any_of(
+      app.tasks, [&app](const AppTask& task) { return task.version < app.config_version; });
   for (const AppTask& task : app.tasks) {
     if (entry.tasks.contains(task.id)) continue;
     auto known = before.extract(task.id);
-    TaskEntry now = known ? std::move(known.mapped()) : new_entry(task);
-    if (new_leader_ || !app.checked) now.is_new = app.checked && !task.started;
-    now.first_success = first_success_of(task);
-    publish(now, evaluate(now, task, app), update);
-    if (now.result.health == Health::pending) pending_.insert(app.definition.id);
-    entry.tasks.emplace(task.id, std::move(now));
+    TaskEntry current = known ? std::move(known.mapped()) : new_entry(task);
+    CheckedTask result =
+        update_task(current, task, app, {.has_older_tasks = has_older_tasks, .now = now});
+    if (result.health == Health::pending) {
+      pending_.insert(id);
+      if (result.cause == kReadinessCause) awaiting_readiness_.insert(id);
+    }
+    publish(current, std::move(result), app.has_marathon_checks(), update);
+    entry.tasks.emplace(task.id, std::move(current));
   }
   remove_tasks(before, update);
-  if (entry.published && entry.definition == app.definition) return;
-  entry.published = true;
+  const MarathonAppStatus status{id, app.instances, app.has_marathon_checks()};
+  if (entry.status != status) update.app_statuses.push_back(entry.status.emplace(status));
+  if (entry.definition == app.definition) return;
   entry.definition = std::move(app.definition);
-  update.apps.push_back(entry.definition);
+  update.apps.push_back(*entry.definition);
+}
+
+/// Returns the combined result of the task's health and readiness checks.
+CheckedTask HealthTracker::update_task(TaskEntry& entry, const AppTask& task, const App& app,
+                                       Readiness::Context context) {
+  if (entry.staged_at != 0 && task.staged_at > entry.staged_at) {
+    // Old Marathon versions restart a task with a persistent volume under the same ID.
+    entry.result.health = Health::unchecked;
+    entry.readiness = {};
+    entry.is_new = true;
+    entry.staged_at = task.staged_at;
+  }
+  const bool has_checks = app.has_marathon_checks();
+  if (new_leader_ || !has_checks) entry.is_new = has_checks && !task.started;
+  entry.first_success = first_success_of(task);
+  entry.result = evaluate(entry, task, app);
+  context.is_new = entry.is_new;
+  const bool waits = entry.readiness.update(task, app, context);
+  // The task receives traffic from now on, so a health check that is added later must not remove
+  // it.
+  if (!waits && !app.checked && task.started) entry.is_new = false;
+  const Health health = entry.result.health;
+  if (!waits || health == Health::unhealthy || health == Health::pending) return entry.result;
+  return {entry.result.key, Health::pending, seconds(task.staged_at), kReadinessCause};
 }
 
 void HealthTracker::remove_tasks(const std::map<TaskId, TaskEntry>& tasks, MarathonUpdate& update) {
   for (const auto& [id, entry] : tasks) {
+    if (entry.exempt) update.exempt_gone.push_back({framework_, id});
     if (!entry.published) continue;
     update.tasks_gone.push_back({framework_, id});
     --checked_;
@@ -182,6 +217,7 @@ HealthTracker::TaskEntry HealthTracker::new_entry(const AppTask& task) const {
   if (known != inherited_.end()) out.result = known->second;
   const bool pending = out.result.health == Health::pending;
   const bool later = has_snapshot_ && (task.staged_at == 0 || task.staged_at > baseline_time_);
+  out.staged_at = task.staged_at;
   out.is_new = !task.started || pending || later;
   return out;
 }
@@ -221,19 +257,28 @@ CheckedTask HealthTracker::evaluate(const TaskEntry& before, const AppTask& task
   return out;
 }
 
-void HealthTracker::publish(TaskEntry& entry, CheckedTask result, MarathonUpdate& update) {
+void HealthTracker::publish(TaskEntry& entry, CheckedTask result, bool app_has_checks,
+                            MarathonUpdate& update) {
   const bool has_result = result.health != Health::unchecked;
-  if (has_result && (!entry.published || result != entry.result)) update.tasks.push_back(result);
-  if (!has_result && entry.published) update.tasks_gone.push_back(result.key);
-  if (has_result && !entry.published) ++checked_;
-  if (!has_result && entry.published) --checked_;
-  entry.published = has_result;
-  entry.result = std::move(result);
+  const bool exempt = app_has_checks && !has_result;
+  if (exempt != std::exchange(entry.exempt, exempt)) {
+    (exempt ? update.exempt : update.exempt_gone).push_back(result.key);
+  }
+  if (has_result && entry.published != result) {
+    if (!entry.published) ++checked_;
+    update.tasks.push_back(result);
+    entry.published = std::move(result);
+  } else if (!has_result && entry.published) {
+    --checked_;
+    update.tasks_gone.push_back(result.key);
+    entry.published.reset();
+  }
 }
 
 bool is_empty(const MarathonUpdate& update) noexcept {
   return !update.snapshot && update.tasks.empty() && update.tasks_gone.empty() &&
-         update.apps.empty() && update.apps_gone.empty();
+         update.apps.empty() && update.apps_gone.empty() && update.app_statuses.empty() &&
+         update.exempt.empty() && update.exempt_gone.empty() && !update.connection;
 }
 
 }  // namespace muster::marathon

@@ -3,12 +3,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "base/marathon_news.hpp"
 #include "marathon/core/documents.hpp"
+#include "marathon/core/readiness.hpp"
 
 namespace muster::marathon {
 
@@ -17,7 +19,8 @@ namespace muster::marathon {
 /// - unhealthy: a check failed most recently. This persists until the next result, even across
 /// leader changes.
 /// - healthy: all checks succeeded most recently. This also persists while a result is missing.
-/// - pending: a check has no result, and the task started under the current leader.
+/// - pending: a check has no result, and the task started under the current leader. A task that
+/// waits for its readiness check is pending, too.
 /// - no result otherwise, so the task receives traffic. A new leader starts without results, and a
 /// missing result never removes an active backend.
 class HealthTracker {
@@ -29,9 +32,9 @@ class HealthTracker {
   ///
   /// `interrupted` means that the leader may have changed since the previous list. The leader is
   /// considered unchanged if a known result is still present.
-  MarathonUpdate apply_all(std::vector<App> apps, bool interrupted);
+  MarathonUpdate apply_all(std::vector<App> apps, bool interrupted, TimePoint now = {});
   /// Applies the response for one app.
-  MarathonUpdate apply(App app);
+  MarathonUpdate apply(App app, TimePoint now = {});
   /// Removes an app that no longer exists.
   MarathonUpdate remove(const std::string& id);
   /// Admits all pending tasks. Called after a long Marathon outage.
@@ -40,35 +43,43 @@ class HealthTracker {
   std::size_t apps() const noexcept { return apps_.size(); }
   /// Apps with pending tasks. They are polled, because a lost event would block those tasks.
   const std::set<std::string>& pending() const noexcept { return pending_; }
+  /// The subset of pending() that waits for readiness checks, for which Marathon sends no events.
+  const std::set<std::string>& awaiting_readiness() const noexcept { return awaiting_readiness_; }
   /// The number of tasks with a result.
   std::size_t checked() const noexcept { return checked_; }
 
  private:
   struct TaskEntry {
-    CheckedTask result;              // Health::unchecked if there is no result
-    bool published = false;          // an update contained the result
+    CheckedTask result;  // of the health checks alone; Health::unchecked if there is none
+    Readiness readiness;
     bool is_new = false;             // the task started under the current leader
     std::int64_t first_success = 0;  // changes when the leader changes
+    std::int64_t staged_at = 0;
+    std::optional<CheckedTask> published;  // the result in the last update
+    bool exempt = false;                   // the last update listed the task as exempt
   };
   struct AppEntry {
-    MarathonApp definition;
-    bool published = false;
+    std::optional<MarathonApp> definition;  // as last published
+    std::optional<MarathonAppStatus> status;
     std::map<TaskId, TaskEntry> tasks;
   };
 
   MarathonUpdate new_update() const;
   bool is_same_leader(const std::vector<App>& apps, bool interrupted) const;
   bool matches_inherited_results(const std::vector<App>& apps) const;
-  void apply(App app, MarathonUpdate& update);
+  void apply(App app, TimePoint now, MarathonUpdate& update);
+  CheckedTask update_task(TaskEntry& entry, const AppTask& task, const App& app,
+                          Readiness::Context context);
   void remove_tasks(const std::map<TaskId, TaskEntry>& tasks, MarathonUpdate& update);
   TaskEntry new_entry(const AppTask& task) const;
   CheckedTask evaluate(const TaskEntry& before, const AppTask& task, const App& app) const;
-  void publish(TaskEntry& entry, CheckedTask result, MarathonUpdate& update);
+  void publish(TaskEntry& entry, CheckedTask result, bool app_has_checks, MarathonUpdate& update);
 
   const FrameworkId framework_;
   std::map<TaskId, CheckedTask> inherited_;  // cleared after the first app list
   std::map<std::string, AppEntry> apps_;
   std::set<std::string> pending_;
+  std::set<std::string> awaiting_readiness_;
   std::size_t checked_ = 0;
   bool has_snapshot_ = false;
   bool new_leader_ = false;         // the list being applied is a leader's first

@@ -59,6 +59,13 @@ bool is_app_id(std::string_view id) noexcept {
          std::all_of(id.begin(), id.end(), is_allowed);
 }
 
+bool has_reserved_segment(std::string_view id) {
+  const std::string path = std::string{id} + '/';
+  return std::ranges::any_of(
+      std::array{"/tasks/", "/versions/", "/restart/"},
+      [&path](const char* segment) { return path.find(segment) != std::string::npos; });
+}
+
 Hint parse_hint(const SseEvent& event) {
   Hint hint;
   std::string_view type = event.type;

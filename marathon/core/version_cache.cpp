@@ -3,7 +3,7 @@
 namespace muster::marathon {
 
 void VersionCache::add(const App& app) {
-  if (app.checked || app.version == 0) {
+  if (app.has_marathon_checks() || app.version == 0) {
     remove(app.definition.id);
   } else {
     versions_.insert_or_assign(app.definition.id, app.version);
@@ -19,7 +19,7 @@ bool VersionCache::covers(const std::string& app, const Hint& hint) const {
   const auto cached = versions_.find(app);
   if (cached == versions_.end() || hint.version == 0) return false;
   // A new leader's clock may be behind, so a lower deployment version can be new, too.
-  if (hint.type == "deployment_success") return hint.version == cached->second;
+  if (hint.type.starts_with("deployment_")) return hint.version == cached->second;
   // Instances of older versions still produce events.
   const bool of_instance =
       hint.type == "status_update_event" || hint.type == "instance_changed_event";

@@ -23,12 +23,22 @@ void Shared::publish(const MarathonUpdate& update) const {
   if (active && !is_empty(update)) on_update(update);
 }
 
-void Shared::release_pending() {
+void Shared::publish_connection(const FrameworkId& framework, MarathonConnection connection) {
+  Marathon& marathon = marathon_of(framework);
+  if (marathon.connection == connection) return;
+  marathon.connection = connection;
+  MarathonUpdate update;
+  update.framework = framework;
+  update.connection = std::move(connection);
+  publish(update);
+}
+
+void Shared::handle_outages() {
   for (const auto& [framework, marathon] : marathons) {
-    const bool unreachable =
-        !marathon->followed && Clock::now() - marathon->read >= options.release_pending;
-    if (unreachable && !marathon->tracker.pending().empty())
-      publish(marathon->tracker.release_pending());
+    if (marathon->followed) continue;
+    const auto outage = Clock::now() - marathon->last_contact;
+    if (outage >= options.outage_after) publish_connection(framework, {});
+    if (outage >= options.release_pending) publish(marathon->tracker.release_pending());
   }
 }
 
@@ -36,12 +46,15 @@ void Shared::update_status() {
   status.reachable = false;
   std::uint64_t apps = 0;
   std::uint64_t checked = 0;
+  bool polling = false;
   for (const Client::Server& server : status.servers) {
     status.reachable = status.reachable || server.answers;
     apps += server.apps;
+    polling = polling || server.state == "polling";
     checked += server.checked;
   }
   metrics.answering.Set(status.reachable ? 1 : 0);
+  metrics.polling.Set(polling ? 1 : 0);
   metrics.apps.Set(static_cast<double>(apps));
   metrics.checked.Set(static_cast<double>(checked));
 }
@@ -49,7 +62,8 @@ void Shared::update_status() {
 class Client::Impl {
  public:
   Impl(asio::any_io_executor control, asio::thread_pool& workers, ClientOptions options,
-       prometheus::Registry& registry, OnUpdate on_update, Known known)
+       prometheus::Registry& registry, OnUpdate on_update, Known known,
+       FindFramework find_framework)
       : options_{std::move(options)},
         shared_{.control = control,
                 .workers = workers,
@@ -57,7 +71,8 @@ class Client::Impl {
                 .metrics = ClientMetrics{registry},
                 .resolver = Resolver{control},
                 .on_update = std::move(on_update),
-                .known = std::move(known)},
+                .known = std::move(known),
+                .find_framework = std::move(find_framework)},
         change_{control, asio::steady_timer::time_point::max()} {
     MUSTER_ASSERT(!options_.urls.empty());
     reset();
@@ -121,9 +136,11 @@ class Client::Impl {
 };
 
 Client::Client(asio::any_io_executor control, asio::thread_pool& workers, ClientOptions options,
-               prometheus::Registry& registry, OnUpdate on_update, Known known)
+               prometheus::Registry& registry, OnUpdate on_update, Known known,
+               FindFramework find_framework)
     : impl_{std::make_unique<Impl>(std::move(control), workers, std::move(options), registry,
-                                   std::move(on_update), std::move(known))} {}
+                                   std::move(on_update), std::move(known),
+                                   std::move(find_framework))} {}
 Client::~Client() = default;
 
 asio::awaitable<void> Client::run() {

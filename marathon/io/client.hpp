@@ -32,13 +32,16 @@ struct ClientOptions {
   // Not configurable; tests shorten these durations.
   Duration connect_timeout{5'000};
   Duration response_timeout{30'000};
-  Duration silence_limit{30'000};     // of the stream; heartbeats come every 10 s
-  Duration first_event{3'000};        // longest wait for it before fetching apps
-  Duration poll_interval{2'000};      // without an event stream
-  Duration refresh_interval{60'000};  // full refresh; Marathon can drop events
-  Duration events_again{60'000};      // until a failed event stream is retried
-  Duration pending_interval{5'000};   // polling of apps with pending tasks
-  Duration release_pending{30'000};   // outage after which pending tasks are admitted
+  Duration silence_limit{30'000};      // of the stream; heartbeats come every 10 s
+  Duration first_event{3'000};         // longest wait for it before fetching apps
+  Duration poll_interval{2'000};       // without an event stream
+  Duration refresh_interval{60'000};   // full refresh; Marathon can drop events
+  Duration events_again{60'000};       // until a failed event stream is retried
+  Duration pending_interval{5'000};    // polling of apps with pending tasks
+  Duration release_pending{30'000};    // outage after which pending tasks are admitted
+  Duration readiness_interval{1'000};  // polling of apps that wait for readiness checks
+  Duration buffering_limit{5'000};     // a stream whose first event takes longer is buffered
+  Duration outage_after{3'000};        // a shorter interruption is not published
   Duration backoff_min{100};
   Duration backoff_max{3'000};
   Duration denied_min{5'000};  // longer backoff, to avoid account lockouts
@@ -62,8 +65,13 @@ class Client {
   /// Marathon's first update.
   using Known = std::function<std::vector<CheckedTask>(const FrameworkId&)>;
 
+  /// Returns the framework that runs one of these tasks according to Mesos, or an empty ID.
+  /// Identifies a Marathon whose /v2/info is not readable.
+  using FindFramework = std::function<FrameworkId(const std::vector<TaskId>&)>;
+
   Client(boost::asio::any_io_executor control, boost::asio::thread_pool& workers,
-         ClientOptions options, prometheus::Registry& registry, OnUpdate on_update, Known known);
+         ClientOptions options, prometheus::Registry& registry, OnUpdate on_update, Known known,
+         FindFramework find_framework);
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
   ~Client();

@@ -26,7 +26,10 @@ ClientMetrics::ClientMetrics(prometheus::Registry& registry)
       apps{http::add_gauge(registry, "muster_marathon_apps",
                            "Apps in the Marathon instances that this node queries")},
       checked{http::add_gauge(registry, "muster_marathon_checked_tasks",
-                              "Tasks with a Marathon health check result on this node")} {}
+                              "Tasks with a Marathon health check result on this node")},
+      polling{http::add_gauge(
+          registry, "muster_marathon_polling",
+          "1 while this node polls Marathon because its event stream is unusable")} {}
 
 void ClientMetrics::count_request(const std::string& result) {
   requests_.Add({{"result", result}}).Increment();

@@ -32,6 +32,7 @@ class ClientMetrics : public http::AskMetrics {
   prometheus::Gauge& answering;
   prometheus::Gauge& apps;
   prometheus::Gauge& checked;
+  prometheus::Gauge& polling;
 };
 
 }  // namespace muster::marathon

@@ -9,7 +9,6 @@
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "marathon/core/documents.hpp"
-#include "marathon/core/sse.hpp"
 
 // GCC 12 does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
@@ -18,23 +17,15 @@ namespace muster::marathon {
 namespace asio = boost::asio;
 namespace {
 
-constexpr std::size_t kMaxFailures = 3;        // consecutive; then another server takes over
-constexpr std::size_t kMaxDeferredHints = 16;  // events kept during one app request
+constexpr std::size_t kMaxFailures = 3;  // consecutive; then another server takes over
 // Larger responses are parsed on a worker. This size takes about 0.1 ms.
 constexpr std::size_t kMaxInlineResponse = std::size_t{64} * 1024;
-
-/// Returns true if the status means that a retry would fail, too: the server is too old, or a proxy
-/// or its permissions block the stream.
-bool has_no_stream(unsigned status) noexcept {
-  return status == 400 || status == 401 || status == 403 || status == 404 || status == 405 ||
-         status == 406 || status == 415 || status == 501;
-}
 
 /// The result of parsing and applying one response.
 struct ParsedApps {
   Problems problems{};
   MarathonUpdate update{};
-  VersionCache settled{};
+  VersionCache versions{};
   std::string error{};  // empty if the response was valid
 };
 
@@ -43,13 +34,13 @@ ParsedApps apply_response(HealthTracker& tracker, const std::string& app, std::s
   auto apps = app.empty() ? parse_apps(body) : parse_app(body);
   if (!apps) return {.error = "the response is " + std::string{to_string(apps.error())}};
   ParsedApps out{.problems = std::move(apps->problems)};
-  for (const App& each : apps->list) out.settled.add(each);
+  for (const App& each : apps->list) out.versions.add(each);
   if (app.empty()) {
-    out.update = tracker.apply_all(std::move(apps->list), interrupted);
+    out.update = tracker.apply_all(std::move(apps->list), interrupted, Clock::now());
   } else if (apps->list.empty() || apps->list.front().definition.id != app) {
     out.error = "the response does not contain the requested app " + in_quotes(app);
   } else {
-    out.update = tracker.apply(std::move(apps->list.front()));
+    out.update = tracker.apply(std::move(apps->list.front()), Clock::now());
   }
   return out;
 }
@@ -80,6 +71,11 @@ Follower::Follower(Shared& shared, std::size_t index)
              shared.options.access,
              {shared.options.connect_timeout, shared.options.response_timeout},
              shared.metrics},
+      events_asker_{shared.control,
+                    shared.workers,
+                    shared.options.access,
+                    {shared.options.connect_timeout, shared.options.response_timeout},
+                    shared.metrics},
       active_url_{url_},
       rng_{shared.options.seed + index},
       backoff_{shared.options.backoff_min, shared.options.backoff_max},
@@ -88,18 +84,19 @@ Follower::Follower(Shared& shared, std::size_t index)
 
 asio::awaitable<void> Follower::run() {
   for (;;) {
-    if (server().last_error.empty()) server().state = "connecting";
+    if (server().last_error.empty() && !resumes_polling_) server().state = "connecting";
     auto visiting = run_session();
     const Outcome outcome = co_await std::move(visiting);
     co_await leave_if_cancelled();
     const bool denied = outcome.visit == Visit::denied;
     if (!outcome.error.empty()) {
+      resumes_polling_ = false;
       server().state = "waiting";
       server().last_error = outcome.error;
       server().answers = false;
       shared_.metrics.count_problem(denied ? "credentials" : "marathon", outcome.error);
       shared_.update_status();
-      shared_.release_pending();
+      shared_.handle_outages();
     }
     if (!denied) denied_.forget();
     co_await sleep_for((denied ? denied_ : backoff_).after(outcome.visit, rng_));
@@ -110,29 +107,14 @@ asio::awaitable<void> Follower::run() {
 asio::awaitable<Follower::Outcome> Follower::run_session() {
   active_url_ = url_;
   addresses_.clear();
-  auto getting = get("/v2/info");
-  const Response answer = co_await std::move(getting);
-  if (!answer.error.empty()) {
-    co_return Outcome{answer.error, http::denies(answer.status) ? Visit::denied : Visit::vain};
-  }
-  const auto info = parse_info(answer.body);
-  if (!info) {
-    co_return Outcome{sentence(url_, "/v2/info is " + std::string{to_string(info.error())})};
-  }
-  server().version = info->version;
-  server().framework = info->framework;
-  if (info->framework.empty()) {
-    co_return Outcome{sentence(
-        url_,
-        "Marathon has no framework ID because it has not registered with a Mesos master yet")};
-  }
-  if (!info->is_leader)
-    co_return Outcome{
-        sentence(url_, "this Marathon server is not the leader and knows of no leader")};
-  record_response();
-  Marathon& marathon = shared_.marathon_of(info->framework);
+  auto identifying = identify();
+  Outcome identified = co_await std::move(identifying);
+  if (!identified.error.empty()) co_return identified;
+  Marathon& marathon = shared_.marathon_of(server().framework);
   if (marathon.followed) {
+    resumes_polling_ = false;
     server().state = "standby";
+    server().apps = server().checked = 0;
     server().last_error.clear();
     co_await marathon.released.async_wait(kToken);
     co_return Outcome{.visit = Visit::lasted};
@@ -146,81 +128,40 @@ asio::awaitable<Follower::Outcome> Follower::follow(Marathon& marathon) {
   queue_ = {};
   current_app_.clear();
   deferred_hints_.clear();
-  received_event_ = false;
-  interrupted_ = true;
-  Outcome outcome;
-  auto opening = open_events();
-  auto stream = co_await std::move(opening);
-  if (stream) {
-    auto reading = refresh_apps(marathon, true, outcome);
-    co_await either(read_events(stream->session, outcome), std::move(reading));
-  } else if (has_no_stream(stream.error().status)) {
-    shared_.metrics.count_problem("events", stream.error().error + "; polling for apps instead");
-    auto reading = refresh_apps(marathon, false, outcome);
-    co_await std::move(reading);
-  } else {
-    outcome.error = stream.error().error;
+  streaming_ = false;
+  if (!resumes_polling_) {
+    interrupted_ = true;
+    polling_reason_.clear();
   }
-  server().apps = server().checked = 0;
+  Outcome outcome;
+  co_await either(follow_events(outcome), refresh_apps(marathon, outcome));
+  if (outcome.visit == Visit::lasted) marathon.last_contact = Clock::now();
+  resumes_polling_ = outcome.error.empty() && !streaming_;
+  if (!resumes_polling_) server().apps = server().checked = 0;
   co_return outcome;
 }
 
-/// Processes events until the stream ends.
-asio::awaitable<void> Follower::read_events(http::HttpSession& session, Outcome& outcome) {
-  SseDecoder decoder;
-  std::vector<char> piece(http::kReadSize);
-  for (;;) {
-    const auto size = co_await session.read_some(piece, shared_.options.silence_limit);
-    co_await leave_if_cancelled();  // cancellation is not a stream failure
-    if (!size || *size == 0) {
-      const std::string why = size ? "closed by the server" : size.error().message();
-      outcome.error = sentence(active_url_, "the event stream ended: " + why);
-      co_return;
-    }
-    decoder.feed({piece.data(), *size});
-    while (const auto event = decoder.next()) on_event(*event);
-  }
-}
-
-void Follower::on_event(const SseEvent& event) {
-  const Hint hint = parse_hint(event);
-  shared_.metrics.count_event(hint.type);
-  const TimePoint now = Clock::now();
-  if (hint.all) queue_.add_all(now);
-  bool wanted = hint.all;
-  for (const std::string& app : hint.apps) {
-    if (version_cache_.covers(app, hint)) continue;
-    // Most events come in pairs, and the response in progress may already cover this one.
-    if (app == current_app_ && deferred_hints_.size() < kMaxDeferredHints) {
-      deferred_hints_.push_back(hint);
-      continue;
-    }
-    queue_.add(app, now);
-    wanted = true;
-  }
-  if (!std::exchange(received_event_, true) || wanted) wake_.cancel();
-}
-
 /// Fetches the app list and then serves the queue. Without a stream, polls the list and returns
-/// when the stream should be retried.
-asio::awaitable<void> Follower::refresh_apps(Marathon& marathon, bool streams, Outcome& outcome) {
+/// after some time, so that this server or another one can retry the stream.
+asio::awaitable<void> Follower::refresh_apps(Marathon& marathon, Outcome& outcome) {
   const ClientOptions& options = shared_.options;
   const TimePoint begun = Clock::now();
-  if (streams && !received_event_) co_await wait_until(begun + options.first_event);
-  const Duration interval = streams ? options.refresh_interval : options.poll_interval;
+  // Subscribe first, or changes between the list and the subscription would be missed.
+  if (!streaming_ && polling_reason_.empty()) co_await wait_until(begun + options.first_event);
   std::optional<TimePoint> complete;  // time of the last app list
   std::size_t failures = 0;
   queue_ = {};
   queue_.add_all(begun);
   for (;;) {
     const TimePoint now = Clock::now();
-    if (!streams && now - begun >= options.events_again) co_return;
+    if (!streaming_ && complete && now - begun >= options.events_again) co_return;
+    const Duration interval = streaming_ ? options.refresh_interval : options.poll_interval;
     if (complete && now - *complete >= interval) queue_.add_all(now);
     if (complete) poll_pending_apps(marathon, now);
     const auto request = queue_.next();
     if (!request || request->due > now) {
-      const TimePoint next =
-          std::min(complete.value_or(now) + interval, now + options.pending_interval);
+      TimePoint next = now + pending_interval(marathon);
+      if (complete && *complete + interval > now) next = std::min(next, *complete + interval);
       co_await wait_until(request ? std::min(request->due, next) : next);
       continue;
     }
@@ -230,7 +171,7 @@ asio::awaitable<void> Follower::refresh_apps(Marathon& marathon, bool streams, O
     const Response answer = co_await std::move(reading);
     current_app_.clear();
     for (const Hint& hint : std::exchange(deferred_hints_, {})) {
-      if (!version_cache_.covers(request->app, hint)) queue_.add(request->app, Clock::now());
+      if (!version_cache_.covers(request->app, hint)) schedule_refresh(request->app);
     }
     outcome.error = answer.error;
     if (answer.error.empty()) {
@@ -240,13 +181,12 @@ asio::awaitable<void> Follower::refresh_apps(Marathon& marathon, bool streams, O
         queue_.record_list_duration(std::chrono::duration_cast<Duration>(*complete - now));
       }
       outcome.visit = Visit::lasted;
-      marathon.last_contact = Clock::now();
-      record_success(marathon, streams ? "following" : "polling");
+      record_success(marathon);
       continue;
     }
     if (http::denies(answer.status)) outcome.visit = Visit::denied;
     if (outcome.visit == Visit::denied || ++failures == kMaxFailures) co_return;
-    if (!streams) interrupted_ = true;
+    if (!streaming_) interrupted_ = true;
     server().last_error = answer.error;
     shared_.metrics.count_problem("marathon", answer.error);
     co_await sleep_for(backoff_.after(Visit::vain, rng_));
@@ -257,7 +197,7 @@ asio::awaitable<void> Follower::refresh_apps(Marathon& marathon, bool streams, O
 
 void Follower::schedule_refresh(const std::string& app) {
   const TimePoint now = Clock::now();
-  if (app.empty()) {
+  if (app.empty() || has_reserved_segment(app)) {
     queue_.add_all(now);
   } else {
     queue_.add(app, now);
@@ -266,8 +206,8 @@ void Follower::schedule_refresh(const std::string& app) {
 
 /// Fetches one app, or the list if `app` is empty, and publishes the changes.
 asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std::string app) {
-  auto getting =
-      get(app.empty() ? "/v2/apps?embed=apps.tasks" : "/v2/apps" + app + "?embed=app.tasks");
+  auto getting = get(app.empty() ? "/v2/apps?embed=apps.tasks&embed=apps.readiness"
+                                 : "/v2/apps" + app + "?embed=app.tasks&embed=app.readiness");
   Response answer = co_await std::move(getting);
   if (!app.empty() && answer.status == 404) {
     if (is_app_not_found(answer.body)) {
@@ -305,25 +245,39 @@ asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std
   }
   if (app.empty()) {
     interrupted_ = false;
-    version_cache_ = std::move(parsed.settled);
+    version_cache_ = std::move(parsed.versions);
   } else {
-    version_cache_.update(app, std::move(parsed.settled));
+    version_cache_.update(app, std::move(parsed.versions));
   }
   shared_.publish(parsed.update);
   co_return Response{.status = answer.status};
 }
 
-/// Polls apps with pending tasks, in case the event for a passed check was lost.
+Duration Follower::pending_interval(const Marathon& marathon) const {
+  const ClientOptions& options = shared_.options;
+  return marathon.tracker.awaiting_readiness().empty() ? options.pending_interval
+                                                       : options.readiness_interval;
+}
+
+/// Polls apps with pending tasks, in case the event for a passed check was lost. Readiness checks
+/// produce no events at all.
 void Follower::poll_pending_apps(const Marathon& marathon, TimePoint now) {
   const std::set<std::string>& pending = marathon.tracker.pending();
-  if (pending.empty() || now - last_pending_poll_ < shared_.options.pending_interval) return;
+  if (pending.empty() || now - last_pending_poll_ < pending_interval(marathon)) return;
   last_pending_poll_ = now;
   if (pending.size() > RefreshQueue::kMaxApps / 2) return queue_.add_all(now);
-  for (const std::string& app : pending) queue_.add(app, now);
+  for (const std::string& app : pending) schedule_refresh(app);
 }
 
 /// Updates the server's status after a successful request.
-void Follower::record_success(Marathon& marathon, const char* state) {
+void Follower::record_success(Marathon& marathon) {
+  if (!streaming_ && polling_reason_.empty()) {
+    fall_back_to_polling(sentence(
+        url_,
+        "/v2/events delivers no events; if a proxy is in between, disable its response buffering"));
+  }
+  shared_.publish_connection(server().framework, {true, polling_reason_});
+  const char* const state = streaming_ ? "following" : "polling";
   Client::Server& shown = server();
   const std::string now = std::string{state} + " " + to_string(active_url_);
   if (marathon.last_logged != now) {

@@ -38,6 +38,7 @@ struct Marathon {
   bool followed = false;               // a follower has claimed it
   boost::asio::steady_timer released;  // canceled when the claim ends
   TimePoint last_contact{};            // time of the last successful response
+  MarathonConnection connection;       // as last published
   std::string last_logged;             // prevents repeated log lines
 };
 
@@ -50,14 +51,16 @@ struct Shared {
   Resolver resolver;
   Client::OnUpdate on_update;
   Client::Known known;
+  Client::FindFramework find_framework;
   Client::Status status{};
   bool active = false;
   std::map<FrameworkId, std::unique_ptr<Marathon>> marathons{};
 
   Marathon& marathon_of(const FrameworkId& framework);
   void publish(const MarathonUpdate& update) const;
-  /// Admits the pending tasks of Marathons that have been unreachable for too long.
-  void release_pending();
+  void publish_connection(const FrameworkId& framework, MarathonConnection connection);
+  /// Reports unreachable Marathons, and admits their pending tasks if the outage is long.
+  void handle_outages();
   /// Recomputes the overall status and gauges from the servers' states.
   void update_status();
 };
@@ -82,30 +85,38 @@ class Follower {
   };
 
   boost::asio::awaitable<Outcome> run_session();
+  boost::asio::awaitable<Outcome> identify();
+  boost::asio::awaitable<Outcome> identify_by_tasks();
   boost::asio::awaitable<Outcome> follow(Marathon& marathon);
   boost::asio::awaitable<Result<http::Asker::Answer, Response>> open_events();
-  boost::asio::awaitable<void> read_events(http::HttpSession& session, Outcome& outcome);
+  boost::asio::awaitable<void> follow_events(Outcome& outcome);
+  boost::asio::awaitable<std::string> read_events(http::HttpSession& session, TimePoint requested);
+  void fall_back_to_polling(std::string reason);
   void on_event(const SseEvent& event);
-  boost::asio::awaitable<void> refresh_apps(Marathon& marathon, bool streams, Outcome& outcome);
+  boost::asio::awaitable<void> refresh_apps(Marathon& marathon, Outcome& outcome);
   boost::asio::awaitable<Response> fetch_apps(Marathon& marathon, std::string app);
   boost::asio::awaitable<Response> get(std::string target);
-  boost::asio::awaitable<Result<http::Asker::Answer, std::string>> send(http::Url url,
+  boost::asio::awaitable<Result<http::Asker::Answer, std::string>> send(http::Asker& asker,
+                                                                        http::Url url,
                                                                         http::HttpRequest request);
   boost::asio::awaitable<void> wait_until(TimePoint time);
 
   void schedule_refresh(const std::string& app);
+  Duration pending_interval(const Marathon& marathon) const;
   void poll_pending_apps(const Marathon& marathon, TimePoint now);
   bool is_configured(const http::Url& url) const;
-  Response error_response(const http::Url& url, unsigned status, std::string what) const;
+  Response error_response(const http::Url& url, unsigned status, std::string what,
+                          const std::string& path) const;
   void record_response();
-  void record_success(Marathon& marathon, const char* state);
+  void record_success(Marathon& marathon);
   Client::Server& server() { return shared_.status.servers[index_]; }
 
   Shared& shared_;
   const std::size_t index_;
   const http::Url url_;
-  http::Asker asker_;     // not shared, because each request reloads its certificates
-  http::Url active_url_;  // the leader if it is configured, otherwise url_
+  http::Asker asker_;         // not shared, because each request reloads its certificates
+  http::Asker events_asker_;  // separate for the same reason: it runs concurrently
+  http::Url active_url_;      // the leader if it is configured, otherwise url_
   std::map<std::string, std::vector<IpAddress>> addresses_;  // DNS cache of one session
   Rng rng_;
   Backoff backoff_;
@@ -116,8 +127,10 @@ class Follower {
   std::vector<Hint> deferred_hints_;  // its events during that request
   boost::asio::steady_timer wake_;    // canceled when a request is queued
   TimePoint last_pending_poll_{};
-  bool received_event_ = false;  // the current stream has delivered an event
-  bool interrupted_ = true;      // the leader may have changed since the last app list
+  bool streaming_ = false;        // the event stream works, so polling is unnecessary
+  std::string polling_reason_;    // why the event stream is unusable, if that is known
+  bool resumes_polling_ = false;  // the previous session ended only to retry the event stream
+  bool interrupted_ = true;       // the leader may have changed since the last app list
 };
 
 }  // namespace muster::marathon

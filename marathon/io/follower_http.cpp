@@ -22,6 +22,23 @@ std::string events_target() {
   return out;
 }
 
+/// Resolves a redirect of the event stream. The target has its own path prefix, because a proxy in
+/// front of a standby may pass on a redirect to the leader's own address.
+Result<http::Url, std::string> redirected_stream(const http::Url& from, std::string_view location) {
+  const std::size_t end = location.substr(0, location.find('?')).rfind("/v2/events");
+  if (end == std::string_view::npos) return http::redirected(from, location);
+  std::string base{location.substr(0, end)};
+  if (base.starts_with("//")) {
+    base.insert(0, from.tls ? "https:" : "http:");
+  } else if (location.starts_with('/')) {
+    base.insert(0, to_string(http::Url{from.tls, from.host, from.port}));
+  }
+  auto url = http::Url::parse_with_path(base);
+  if (!url) return "invalid redirect: " + url.error();
+  if (from.tls && !url->tls) return std::string{"refused an insecure redirect from https to http"};
+  return url;
+}
+
 }  // namespace
 
 /// Since Marathon 1.7, a standby redirects this request to the leader and proxies all others.
@@ -31,7 +48,7 @@ asio::awaitable<Result<http::Asker::Answer, Follower::Response>> Follower::open_
     http::HttpRequest request;
     request.target = events_target();
     request.accept = "text/event-stream";
-    auto asking = send(url, std::move(request));
+    auto asking = send(events_asker_, url, std::move(request));
     auto answer = co_await std::move(asking);
     if (!answer) co_return Response{.error = answer.error()};
     const http::HttpHead head = answer->head;
@@ -42,9 +59,9 @@ asio::awaitable<Result<http::Asker::Answer, Follower::Response>> Follower::open_
     if (!http::is_redirect(head.status)) {
       std::string what =
           co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
-      co_return error_response(url, head.status, "/v2/events: " + what);
+      co_return error_response(url, head.status, std::move(what), "/v2/events");
     }
-    auto next = http::redirected(url, head.location);
+    auto next = redirected_stream(url, head.location);
     if (!next) co_return Response{.error = sentence(url, next.error())};
     url = std::move(*next);
   }
@@ -56,8 +73,9 @@ asio::awaitable<Result<http::Asker::Answer, Follower::Response>> Follower::open_
 asio::awaitable<Follower::Response> Follower::get(std::string target) {
   const http::Url url = active_url_;
   http::HttpRequest request;
+  const std::string path = target.substr(0, target.find('?'));
   request.target = std::move(target);
-  auto asking = send(url, std::move(request));
+  auto asking = send(asker_, url, std::move(request));
   auto answer = co_await std::move(asking);
   if (!answer) {
     shared_.metrics.count_request("failed");
@@ -72,14 +90,14 @@ asio::awaitable<Follower::Response> Follower::get(std::string target) {
     if (!broken.empty()) {
       out = Response{.error = sentence(url, broken)};
     } else if (head.status == 404) {
-      out.error = sentence(url, "404: " + in_quotes(out.body));
+      out.error = error_response(url, head.status, "404: " + in_quotes(out.body), path).error;
     }
   } else if (http::is_redirect(head.status)) {
     out.error = sentence(url, "refused a redirect to " + in_quotes(head.location));
   } else {
     const std::string what =
         co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
-    out = error_response(url, head.status, what);
+    out = error_response(url, head.status, what, path);
   }
   const bool denied = http::denies(out.status);
   shared_.metrics.count_request(denied ? "denied" : out.status == 200 ? "ok" : "failed");
@@ -88,21 +106,22 @@ asio::awaitable<Follower::Response> Follower::get(std::string target) {
 }
 
 asio::awaitable<Result<http::Asker::Answer, std::string>> Follower::send(
-    http::Url url, http::HttpRequest request) {
+    http::Asker& asker, http::Url url, http::HttpRequest request) {
   std::vector<IpAddress>& addresses = addresses_[url.host];
   if (addresses.empty()) {
     auto found = co_await shared_.resolver.resolve(url.host, shared_.options.connect_timeout);
     if (!found) co_return sentence(url, "cannot resolve the host name: " + found.error().message());
     addresses = std::move(*found);
   }
-  if (is_configured(url)) request.authorization = co_await asker_.authorization();
-  auto asking = asker_.ask(url, addresses, std::move(request));
+  if (is_configured(url)) request.authorization = co_await asker.authorization();
+  request.target.insert(0, url.path);
+  auto asking = asker.ask(url, addresses, std::move(request));
   co_return co_await std::move(asking);
 }
 
 /// Describes an error status.
-Follower::Response Follower::error_response(const http::Url& url, unsigned status,
-                                            std::string what) const {
+Follower::Response Follower::error_response(const http::Url& url, unsigned status, std::string what,
+                                            const std::string& path) const {
   if (status == 401) {
     const bool has = !http::authorization(shared_.options.access).empty() ||
                      !shared_.options.access.token_file.empty();
@@ -116,7 +135,7 @@ Follower::Response Follower::error_response(const http::Url& url, unsigned statu
     what += status >= 502 && status <= 504 ? ": the Marathon leader is unavailable"
                                            : ": received an HTML page instead of JSON";
   }
-  return {.status = status, .error = sentence(url, what)};
+  return {.status = status, .error = sentence(url, what + " (GET " + url.path + path + ')')};
 }
 
 bool Follower::is_configured(const http::Url& url) const {

@@ -67,6 +67,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
              [&](const auto& b) { return decode_framework(key, b); });
   round_trip(decode_master(key, *value), [&](const auto& b) { return decode_master(key, b); });
   round_trip(decode_vip(key, *value), [&](const auto& b) { return decode_vip(key, b); });
+  round_trip(decode_app_status(key, *value),
+             [&](const auto& b) { return decode_app_status(key, b); });
+  round_trip(decode_connection(key, *value),
+             [&](const auto& b) { return decode_connection(key, b); });
   round_trip(decode_watcher(key, *value), [&](const auto& b) { return decode_watcher(key, b); });
   round_trip(decode_checked(shard, key, *value),
              [&](const auto& b) { return decode_checked(shard, key, b); });

@@ -19,9 +19,7 @@ std::string mask_credentials(std::string_view url) {
   return std::string{url.substr(0, start)} + "***" + std::string{url.substr(at)};
 }
 
-}  // namespace
-
-Result<Url, std::string> Url::parse(std::string_view text) {
+Result<Url, std::string> parse_url(std::string_view text, bool allow_path) {
   const std::string given = in_quotes(mask_credentials(text));
   const std::string wanted = "; expected http://host:port or https://host:port";
   if (text.starts_with("zk://")) {
@@ -33,11 +31,14 @@ Result<Url, std::string> Url::parse(std::string_view text) {
   if (!tls && url->scheme() != "http") return given + " has an unsupported scheme" + wanted;
   if (url->has_userinfo())
     return given + " must not contain credentials; use the username and password_file settings";
-  if ((!url->encoded_path().empty() && url->encoded_path() != "/") || url->has_query() ||
-      url->has_fragment()) {
-    return given + " must not have a path, query or fragment" + wanted;
+  std::string path{url->encoded_path().data(), url->encoded_path().size()};
+  path.resize(path.find_last_not_of('/') + 1);
+  if ((!path.empty() && !allow_path) || url->has_query() || url->has_fragment()) {
+    return given + " must not have a " + (allow_path ? "" : "path, ") + "query or fragment" +
+           wanted;
   }
-  const std::string port_text = url->port();
+  std::string port_text = url->port();
+  if (allow_path && !url->has_port()) port_text = tls ? "443" : "80";
   const auto port = port_text.empty() ? std::nullopt : Port::parse(port_text);
   if (!port) return given + " has no port from 1 to 65535" + wanted;
   // Without the brackets of an IPv6 address, which no resolver wants.
@@ -45,13 +46,23 @@ Result<Url, std::string> Url::parse(std::string_view text) {
   const bool printable =
       std::all_of(host.begin(), host.end(), [](char c) { return c > ' ' && c < '\x7F'; });
   if (host.empty() || host.size() > 253 || !printable) return given + " has no valid host" + wanted;
-  return Url{tls, host, *port};
+  return Url{tls, host, *port, path};
+}
+
+}  // namespace
+
+Result<Url, std::string> Url::parse(std::string_view text) {
+  return parse_url(text, false);
+}
+
+Result<Url, std::string> Url::parse_with_path(std::string_view text) {
+  return parse_url(text, true);
 }
 
 std::string to_string(const Url& url) {
   const bool v6 = url.host.find(':') != std::string::npos;
   return std::string{url.tls ? "https://" : "http://"} + (v6 ? "[" + url.host + "]" : url.host) +
-         ':' + std::to_string(url.port.number());
+         ':' + std::to_string(url.port.number()) + url.path;
 }
 
 }  // namespace muster::http

@@ -14,10 +14,14 @@ struct Url {
   bool tls = false;
   std::string host;  // a name or an address, without brackets
   Port port;
+  std::string path = {};  // prefix of all requests, without a trailing slash
 
   /// Parses `http://host:port`, `https://[v6]:port`; a path other than "/" is refused, and so is
   /// zk://. The error is one sentence for the person who wrote the configuration.
   static Result<Url, std::string> parse(std::string_view text);
+  /// Parses the URL of a server that may be behind a reverse proxy. It can have a path, and the
+  /// port defaults to that of the scheme.
+  static Result<Url, std::string> parse_with_path(std::string_view text);
 
   friend auto operator<=>(const Url&, const Url&) = default;
 };

@@ -33,8 +33,8 @@ TEST_CASE("all apps are read once, and then the one that an event names") {
                                    std::chrono::microseconds{1}
                             << " us");
   CHECK(followed.verdicts.begin()->second.cause == "refused");
-  CHECK(followed.server().asked("/v2/apps/a?embed=app.tasks ") == 1);
-  CHECK(followed.server().asked("/v2/apps?embed=apps.tasks ") == 1);
+  CHECK(followed.server().asked("/v2/apps/a?embed=app.tasks&") == 1);
+  CHECK(followed.server().asked("/v2/apps?embed=apps.tasks&") == 1);
 
   followed.server().apps.erase("/a");
   followed.server().event("app_terminated_event", "/a");
@@ -85,7 +85,7 @@ TEST_CASE("a change of an app that Marathon does not check costs one question") 
   followed.server().apps["/b"] = app_text("b", Says::no);
   followed.server().event("health_status_changed_event", "/b");
   REQUIRE(followed.comes_to("b=unhealthy"));
-  CHECK(followed.server().asked("/v2/apps/a?embed=app.tasks ") == 2);
+  CHECK(followed.server().asked("/v2/apps/a?embed=app.tasks&") == 2);
 }
 
 TEST_CASE("until it is active nobody is asked anything, and each time it begins anew") {
@@ -147,10 +147,10 @@ TEST_CASE("a new leader takes nothing out, whatever it has forgotten") {
   CHECK(followed.comes_to("bad=healthy good=healthy"));
 }
 
-TEST_CASE("heartbeats keep a stream, whose first event may be late") {
+TEST_CASE("heartbeats keep a stream open") {
   Followed followed;
   followed.options.silence_limit = Duration{200};
-  followed.options.first_event = Duration{20};
+
   followed.server().apps = {{"/a", app_text("a", Says::yes)}};
   followed.start();
   REQUIRE(followed.comes_to("a=healthy"));
@@ -170,7 +170,7 @@ TEST_CASE("an instance that waits is looked at again, should its event get lost"
   followed.server().apps["/new"] = app_text("new", Says::nothing, 110);
   followed.server().event("status_update_event", "/new");
   REQUIRE(followed.comes_to("a=healthy new=pending"));
-  followed.server().apps["/new"] = app_text("new", Says::yes, 110);
+  followed.server().apps["/new"] = app_text("new", Says::yes, 110, 20);
   CHECK(followed.comes_to("a=healthy new=healthy"));
   CHECK(followed.server().asked("/v2/apps?") == 1);
 }

@@ -76,6 +76,9 @@ class Followed {
         [this](const FrameworkId& framework) {
           asked_for.push_back(framework.str());
           return known;
+        },
+        [this](const std::vector<TaskId>& tasks) {
+          return tasks.empty() ? FrameworkId{} : framework_in_mesos;
         });
     client->set_active(active);
     group.spawn(client->run());
@@ -128,6 +131,8 @@ class Followed {
   std::vector<std::string> asked_for;
   std::map<TaskKey, CheckedTask> verdicts;
   std::map<std::string, MarathonApp> apps;
+  FrameworkId framework_in_mesos;
+  MarathonConnection connection;
   std::size_t snapshots = 0;
   std::size_t news_heard = 0;
   std::unique_ptr<Client> client;
@@ -135,6 +140,10 @@ class Followed {
 
  private:
   void hear(const MarathonUpdate& news) {
+    if (news.connection) {
+      connection = *news.connection;
+      return;
+    }
     ++news_heard;
     if (news.snapshot) {
       ++snapshots;

@@ -180,7 +180,7 @@ TEST_CASE("an app that gets a check keeps the instances it has") {
   App plain = app("/a", {task("t", 10)});
   plain.checked = false;
   CHECK(shown(tracker.apply(plain)) == " /a");
-  CHECK(is_empty(tracker.apply(app("/a", {task("t", 10)}))));
+  CHECK(shown(tracker.apply(app("/a", {task("t", 10)}))).empty());
   // And those that started before the version that has the check.
   App newer = app("/b", {task("u", 20)});
   newer.config_version = 30'000;
@@ -248,7 +248,7 @@ TEST_CASE("whatever is read, the news add up, and only failures take out what se
         if (rng.below(3) == 0) results.push_back(passed(now));
         if (rng.below(4) == 0) results.push_back(failed(now));
         tasks.push_back(task(std::to_string(name) + std::to_string(i),
-                             static_cast<std::int64_t>(rng.below(200)), std::move(results)));
+                             static_cast<std::int64_t>(i * 25), std::move(results)));
         tasks.back().started = rng.below(5) > 0;
       }
       App out = app("/" + std::to_string(name), std::move(tasks));

@@ -44,6 +44,7 @@ class MarathonServer {
   std::map<std::string, std::string> apps;  // id → the app's JSON
   /// What is said instead to a question for this target; "": nothing, until the client leaves.
   std::function<std::optional<std::string>(const std::string& target)> instead;
+  std::string prefix;  // of all paths; other requests get a 404
   std::vector<std::string> requests;
   std::size_t streams = 0;  // that are open
 
@@ -91,7 +92,8 @@ class MarathonServer {
         socket, boost::asio::dynamic_buffer(text), "\r\n\r\n", kToken);
     if (error) co_return;
     requests.push_back(text);
-    const std::string target = text.substr(4, text.find(' ', 4) - 4);
+    std::string target = text.substr(4, text.find(' ', 4) - 4);
+    target = target.starts_with(prefix) ? target.substr(prefix.size()) : "/v2/apps/outside-prefix";
     const std::optional<std::string> other = instead ? instead(target) : std::nullopt;
     if (other && other->empty()) {
       char octet = 0;
