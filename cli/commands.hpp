@@ -55,6 +55,7 @@ struct WaitOptions {
   unsigned seconds = 300;
   std::optional<std::size_t> instances = {};  // of the app; none: one or more
   std::int64_t since = 0;                     // Unix time: none of its tasks is older
+  std::string framework = {};                 // name or ID; empty: any
 };
 /// Ends when the app's deploy is done and all nodes serve it. kTrouble: not in time, and which
 /// nodes lack it; kFailed: no such app.

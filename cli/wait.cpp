@@ -8,6 +8,7 @@
 
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
+#include "cli/http_client.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
@@ -18,6 +19,10 @@ namespace json = boost::json;
 constexpr Duration kAskAgain{1'000};
 constexpr std::size_t kMostNamed = 10;
 constexpr unsigned kNoSuchTask = 404;
+/// The last request gets at least this long, so that `--timeout 0` still checks once.
+constexpr Duration kMinRequestTime{1'000};
+/// After the deadline has cut off a request, /healthz shows whether the daemon responds at all.
+constexpr Duration kLivenessTimeout{500};
 
 /// Asks until `is_good`, or until the time is over. A daemon that has answered once may be starting
 /// anew: it is asked on.
@@ -33,13 +38,19 @@ Waited wait_for(const Target& target, const std::string& path, Duration limit,
   Waited out;
   const TimePoint began = Clock::now();
   for (;;) {
-    auto answer = ask_daemon(target, path);
+    const auto remaining = std::chrono::ceil<Duration>(began + limit - Clock::now());
+    auto answer = ask_daemon(target, path, std::clamp(remaining, kMinRequestTime, kAnswerLimit));
     const Duration took = std::chrono::duration_cast<Duration>(Clock::now() - began);
     out.seconds = std::chrono::duration<double>(took).count();
     if (answer) {
       out.last = std::move(*answer);
       out.trouble.clear();
       out.good = is_good(out.last);
+    } else if (answer.error().status == 0 && took >= limit &&
+               http_get(target.daemon, "/healthz", kLivenessTimeout)) {
+      // The daemon is still waiting for other nodes, so this is an ordinary timeout.
+      if (out.last.is_null()) out.last = {{"why", "other nodes have not responded"}, {"open", 0}};
+      out.trouble.clear();
     } else {
       out.trouble = answer.error().line;
       out.status = answer.error().status;
@@ -86,6 +97,7 @@ int wait(const Target& target, const WaitOptions& options) {
   std::string path = "/v1/arrived?app=" + escaped(options.what.front());
   if (options.instances) path += "&instances=" + std::to_string(*options.instances);
   if (options.since > 0) path += "&since=" + std::to_string(options.since);
+  if (!options.framework.empty()) path += "&framework=" + escaped(options.framework);
   const Waited found = wait_for(target, path, std::chrono::seconds{options.seconds}, has_arrived);
   if (!found.trouble.empty()) return complain(found.trouble);
   if (target.json) print_json(found.last);

@@ -57,7 +57,7 @@ Answer planned_vips_answer(const ApiSources& from, VipFilter filter) {
 }
 
 Answer vips_answer(const ApiSources& from, const HttpRequest& request) {
-  VipFilter filter{parameter(request, "vip")};
+  VipFilter filter{parameter(request, "vip"), from.cluster.view()};
   if (from.balancer == nullptr) return planned_vips_answer(from, std::move(filter));
   std::vector<lb::Balancer::VipStatus> vips = from.balancer->vips();
   auto work = [vips = std::move(vips), recount = from.balancer->recount(),
@@ -71,10 +71,11 @@ Answer vips_answer(const ApiSources& from, const HttpRequest& request) {
 Answer tasks_answer(const ApiSources& from, const HttpRequest& request) {
   auto work = [tasks = from.cluster.view().list(), unseen = from.cluster.view().unseen(),
                reasons = from.marathons.reasons(std::chrono::system_clock::now()),
-               filter = TaskFilter{.vip = VipFilter{parameter(request, "vip")},
+               filter = TaskFilter{.vip = VipFilter{parameter(request, "vip"), from.cluster.view()},
                                    .node = parameter(request, "node"),
-                                   .app = parameter(request, "app"),
-                                   .id = parameter(request, "id")}] {
+                                   .app = app_name(from, parameter(request, "app")),
+                                   .id = parameter(request, "id")}]() mutable {
+    for (const auto& kept : tasks) filter.app.note(kept->id());
     std::string body = "[";  // task by task: a tree of 100,000 tasks would be many times its text
     std::uint64_t content = 0;
     for (const auto& kept : tasks) {

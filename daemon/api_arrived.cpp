@@ -2,10 +2,14 @@
 
 #include <algorithm>
 #include <charconv>
+#include <set>
 #include <utility>
 
+#include "base/ascii.hpp"
+#include "base/utf8.hpp"
 #include "daemon/api_parts.hpp"
 #include "daemon/arrival.hpp"
+#include "daemon/marathons.hpp"
 #include "daemon/questions.hpp"
 
 namespace muster::daemon {
@@ -13,14 +17,61 @@ namespace {
 
 constexpr const char* kArrived = "arrived";
 constexpr std::size_t kMaxApp = 500;
+constexpr std::size_t kMaxFrameworkName = 400;  // fits into one query together with the app
+constexpr std::size_t kMaxLabelError = 900;     // fits into one response together with the hash
 constexpr std::size_t kMaxArrivedWord = 1'000;  // a hash and a reason
 
 AppTasks tasks_of(const ApiSources& from, const std::string& app) {
+  const auto& rows = from.cluster.view().rows();
+  AppName name = app_name(from, app);
+  for (const auto& [key, row] : rows) {
+    if (row.visible) name.note(key.task);
+  }
   AppTasks found;
-  for (const auto& task : from.cluster.view().perhaps_of_app(app)) {
-    if (is_of_app(*task, app)) found.push_back(task);
+  for (const auto& [key, row] : rows) {
+    if (row.visible && name.matches(key.task, row.value->name()))
+      found.push_back(cluster::shown(row));
   }
   return found;
+}
+
+/// Keeps the tasks of the framework with this name or ID. An empty name keeps all tasks.
+AppTasks of_framework(AppTasks tasks, const std::string& framework) {
+  std::erase_if(tasks, [&framework](const auto& task) {
+    return !framework.empty() && task->framework_id.str() != framework &&
+           !ascii::equals_ignoring_case(task->framework_name, framework);
+  });
+  return tasks;
+}
+
+/// Returns the number of instances that Marathon is asked to run, if it is known for all tasks.
+std::optional<std::size_t> marathon_instances(const ApiSources& from, const AppTasks& tasks) {
+  const auto& marathons = from.marathons.checks().marathons();
+  std::set<const MarathonAppStatus*> apps;
+  std::size_t total = 0;
+  for (const auto& task : tasks) {
+    const auto marathon = marathons.find(task->framework_id);
+    if (marathon == marathons.end()) return std::nullopt;
+    const MarathonAppStatus* const app = marathon->second.find_app_status(task_prefix(task->id));
+    if (app == nullptr || !app->instances) return std::nullopt;
+    if (apps.insert(app).second) total += *app->instances;
+  }
+  return total;
+}
+
+/// Returns why a VIP label of these tasks was rejected. Only the node that reads a task from Mesos
+/// knows this, so every node includes it in its response.
+std::string label_error(const ApiSources& from, const AppTasks& tasks) {
+  for (const auto& task : tasks) {
+    std::string error;
+    if (from.observer != nullptr) error = from.observer->label_errors().find(task->id);
+    if (error.empty() && from.agent != nullptr) error = from.agent->label_errors().find(task->id);
+    if (!error.empty()) {
+      return std::string{
+          cut_text("ignores a VIP of " + task->id.str() + ": " + error, kMaxLabelError)};
+    }
+  }
+  return {};
 }
 
 /// Why this node does not serve yet what it knows; empty: it does.
@@ -34,9 +85,14 @@ std::string behind(const ApiSources& from) {
   return {};
 }
 
-/// What a node says of an app: the hash of its tasks, a space, and why it is behind.
-std::string arrival_of(const ApiSources& from, const std::string& app) {
-  return digest_of(tasks_of(from, app)) + ' ' + behind(from);
+/// Returns this node's response: the hash of the app's tasks, a space, and why they are not served.
+/// `subject` is the app, optionally followed by a newline and a framework.
+std::string arrival_of(const ApiSources& from, const std::string& subject) {
+  const std::size_t end = std::min(subject.find('\n'), subject.size());
+  const AppTasks tasks = of_framework(tasks_of(from, subject.substr(0, end)),
+                                      subject.substr(std::min(end + 1, subject.size())));
+  const std::string error = label_error(from, counted_tasks(tasks));
+  return digest_of(tasks) + ' ' + (error.empty() ? behind(from) : error);
 }
 
 std::string why_missing(const NodeSaid& node, const std::string& digest) {
@@ -54,6 +110,7 @@ bool counts(const NodeSaid& node) {
 
 struct Wanted {
   std::string app;
+  std::string subject;  // of the query to other nodes; see arrival_of()
   Expected expected;
 };
 
@@ -104,7 +161,7 @@ namespace {
 
 boost::asio::awaitable<Answer> ask_arrived(Questions& questions, Wanted wanted, std::size_t tasks,
                                            std::string digest) {
-  Questions::Question question{.topic = kArrived, .about = wanted.app, .most = kMaxArrivedWord};
+  Questions::Question question{.topic = kArrived, .about = wanted.subject, .most = kMaxArrivedWord};
   const Questions::Outcome said = co_await questions.ask(std::move(question));
   co_return compared(wanted, tasks, digest, said);
 }
@@ -112,32 +169,45 @@ boost::asio::awaitable<Answer> ask_arrived(Questions& questions, Wanted wanted, 
 }  // namespace
 
 void answer_arrived(const ApiSources& from) {
-  from.questions.add(kArrived, [from](const std::string& app, const Questions::Reply& reply) {
-    reply(arrival_of(from, app));
+  from.questions.add(kArrived, [from](const std::string& subject, const Questions::Reply& reply) {
+    reply(arrival_of(from, subject));
   });
 }
 
 Answer arrived_answer(const ApiSources& from, const HttpRequest& request) {
   Wanted wanted;
   const auto app = request.query.find("app");
-  if (app == request.query.end() || app->second.empty() || app->second.size() > kMaxApp) {
+  if (app == request.query.end() || AppName{app->second}.empty() || app->second.size() > kMaxApp) {
     return [] { return as_text("app: expected an app name, like ?app=web\n", 400); };
   }
   wanted.app = app->second;
+  const auto parameter = request.query.find("framework");
+  const std::string framework =
+      parameter == request.query.end() ? std::string{} : parameter->second;
+  if (framework.size() > kMaxFrameworkName) {
+    return [] { return as_text("framework: expected a framework name or ID\n", 400); };
+  }
   std::optional<std::int64_t> since;
   if (!read_number(request, "instances", wanted.expected.instances) ||
       !read_number(request, "since", since)) {
     return [] { return as_text("instances, since: expected numbers\n", 400); };
   }
   wanted.expected.since = since.value_or(0);
-  const AppTasks tasks = tasks_of(from, wanted.app);
-  const std::string why = unfinished(tasks, wanted.app, wanted.expected);
+  const AppTasks matches = tasks_of(from, wanted.app);
+  const AppTasks selected = of_framework(matches, framework);
+  // Older releases do not understand a framework, so it is sent only if it makes a difference.
+  wanted.subject = wanted.app + (selected.size() == matches.size() ? "" : '\n' + framework);
+  const AppTasks tasks = counted_tasks(selected);
+  wanted.expected.marathon_instances = marathon_instances(from, tasks);
+  wanted.expected.restart_times = &from.marathons.restart_times();
+  const std::string why = unfinished(
+      tasks, wanted.app + (framework.empty() ? "" : " in framework " + framework), wanted.expected);
   if (!why.empty()) {
     return {[out = answer_head(wanted, tasks.size(), why)] { return as_json(out); }, Cost::none};
   }
   return metrics::work_after(
       [&questions = from.questions, wanted = std::move(wanted), count = tasks.size(),
-       digest = digest_of(tasks)] { return ask_arrived(questions, wanted, count, digest); });
+       digest = digest_of(selected)] { return ask_arrived(questions, wanted, count, digest); });
 }
 
 }  // namespace muster::daemon

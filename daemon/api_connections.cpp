@@ -9,7 +9,6 @@
 
 #include "base/io/worker.hpp"
 #include "daemon/api_parts.hpp"
-#include "daemon/arrival.hpp"
 #include "daemon/connection_sums.hpp"
 #include "daemon/listings.hpp"
 #include "daemon/open_connections.hpp"
@@ -120,10 +119,10 @@ boost::asio::awaitable<Answer> ask_connections(Questions& questions, Owners owne
   co_return summed(owners, outcomes);
 }
 
-TaskPlace place_of(const Task& task) {
+TaskPlace place_of(const Task& task, const VipFilter& vip) {
   TaskPlace out{{}, task.agent_addresses};
   for (const TaskPort& port : task.ports) {
-    if (port.protocol == "udp") continue;
+    if (port.protocol == "udp" || !vip.takes(port)) continue;
     out.endpoints.insert(out.endpoints.end(), port.endpoints.begin(), port.endpoints.end());
   }
   return out;
@@ -146,7 +145,7 @@ std::string asked_for(const HttpRequest& request, const char* name) {
 
 /// Whose connections somebody asks for.
 struct Which {
-  std::string app;
+  AppName app;
   VipFilter vip;
   std::set<std::string> ids;
 };
@@ -159,14 +158,16 @@ struct Backends {
 
 Backends backends_of(const std::vector<cluster::KeptTask::Ptr>& tasks, const Which& which) {
   Backends found;
+  const VipFilter all_ports{""};
+  AppName app = which.app;
+  for (const auto& kept : tasks) app.note(kept->id());
   for (const auto& kept : tasks) {
     const Task task = kept->task();
     const std::string& id = task.id.str();
     const bool named = which.ids.contains(id);
-    const bool wanted = which.ids.empty() ? (which.app.empty() || is_of_app(task, which.app)) &&
-                                                which.vip.takes(task)
-                                          : named;
-    TaskPlace at = place_of(task);
+    const bool wanted =
+        which.ids.empty() ? app.matches(task.id, task.name) && which.vip.takes(task) : named;
+    TaskPlace at = place_of(task, which.ids.empty() ? which.vip : all_ports);
     if (!wanted) {
       found.taken.insert(at.endpoints.begin(), at.endpoints.end());
       continue;
@@ -222,10 +223,10 @@ void answer_connections(const ApiSources& from) {
 }
 
 Answer connections_answer(const ApiSources& from, const HttpRequest& request) {
-  const std::string app = asked_for(request, "app");
-  const VipFilter vip{asked_for(request, "vip")};
+  const AppName app = app_name(from, asked_for(request, "app"));
+  const VipFilter vip{asked_for(request, "vip"), from.cluster.view()};
   std::set<std::string> ids = ids_in(asked_for(request, "task"));
-  if (app.empty() && ids.empty() && asked_for(request, "vip").empty()) {
+  if (app.empty() && ids.empty() && vip.empty()) {
     return refuse_connections(
         "missing parameter: specify ?vip=web.marathon:80, ?app=web or ?task=ID,ID", 400);
   }

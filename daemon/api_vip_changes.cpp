@@ -112,10 +112,11 @@ HttpResponse VipChanges::tell(const Wanted& wanted) {
   const auto make = [&] {
     return HttpResponse{200,
                         "application/json",
-                        first > 0 ? feed_.first(first) : feed_.changes(since, wanted.open),
+                        first > 0 ? feed_.first(first, wanted.filter)
+                                  : feed_.changes(since, wanted.open, wanted.filter),
                         {}};
   };
-  if (!wanted.open.empty()) return make();
+  if (!wanted.open.empty() || !wanted.filter.empty()) return make();
   const auto known = told_.find({since, first});
   if (known != told_.end()) return known->second;
   if (told_.size() >= kMaxTold) return make();
@@ -138,7 +139,10 @@ Answer VipChanges::answer(const ApiSources& from, const HttpRequest& request) {
   std::shared_ptr<const Reading> reading;
   if (is_due(from.changes, Clock::now())) reading = read(from);
   return {[self = shared_from_this(), reading = std::move(reading),
-           wanted = Wanted{.since = *since, .first = *first, .open = *open}] {
+           wanted = Wanted{.since = *since,
+                           .first = *first,
+                           .open = *open,
+                           .filter = VipFilter{parameter("vip"), from.cluster.view()}}] {
             if (reading) self->take(*reading);
             if (!self->feed_.is_filled())
               return as_text("the VIP list is still loading; retry the request\n", 503);

@@ -28,6 +28,7 @@ class VipChanges : public std::enable_shared_from_this<VipChanges> {
     std::uint64_t since = 0;
     std::size_t first = 0;  // 0: all
     std::set<std::uint64_t> open = {};
+    VipFilter filter;
   };
   bool is_due(const RecentChanges&, TimePoint now);
   static std::shared_ptr<const Reading> read(const ApiSources&);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <iterator>
+#include <set>
 
 #include "gossip/core/types.hpp"
 
@@ -40,6 +42,7 @@ std::optional<std::int64_t> time_in(std::string_view uuid) {
 }
 
 std::string why_unfit(const Task& task) {
+  if (task.host_down) return "is on an unreachable agent";
   if (task.state == TaskState::killing) return "is being killed";
   if (task.state != TaskState::running) return "is not running yet";
   const Health health = health_of(task);
@@ -52,13 +55,28 @@ std::string counted(std::size_t number, const char* what) {
   return std::to_string(number) + ' ' + what + (number == 1 ? "" : "s");
 }
 
-}  // namespace
-
-bool is_of_app(const Task& task, const std::string& app) {
-  if (task.name == app) return true;
-  const std::string_view prefix = task_prefix(task.id);
-  return !prefix.empty() && prefix == task_prefix(std::string_view{app});
+std::string why_too_old(const Task& task, const Expected& expected) {
+  if (expected.since <= 0) return {};
+  auto created = made_at(task.id);
+  if (expected.restart_times != nullptr) {
+    created = std::max(created, expected.restart_times->find(key_of(task)));
+  }
+  if (!created) return "has no creation time in its ID";
+  return *created + kClocksDiffer < expected.since ? "was created before the given time" : "";
 }
+
+/// Returns a hint if the tasks belong to several frameworks, and an empty string otherwise.
+std::string framework_hint(const AppTasks& tasks) {
+  std::set<std::string> names;
+  for (const auto& task : tasks) names.insert(task->framework_name);
+  if (names.size() < 2) return {};
+  std::string list;
+  for (const std::string& name : names) list += (list.empty() ? "" : ", ") + name;
+  return "; the name matches tasks of several frameworks (" + list +
+         "), so select one with --framework";
+}
+
+}  // namespace
 
 std::optional<std::int64_t> made_at(const TaskId& id) {
   const std::string_view text = id.str();
@@ -70,30 +88,32 @@ std::optional<std::int64_t> made_at(const TaskId& id) {
   return std::nullopt;
 }
 
+AppTasks counted_tasks(const AppTasks& tasks) {
+  AppTasks reachable;
+  std::ranges::copy_if(tasks, std::back_inserter(reachable),
+                       [](const auto& task) { return !task->host_down; });
+  return reachable.empty() ? tasks : reachable;
+}
+
 std::string unfinished(const AppTasks& tasks, const std::string& app, const Expected& expected) {
   if (tasks.empty() && expected.instances != 0U) return "no task is named " + app;
   std::size_t unfit = 0;
   std::string first;
   for (const auto& task : tasks) {
     std::string why = why_unfit(*task);
-    if (why.empty() && expected.since > 0) {
-      const auto made = made_at(task->id);
-      if (!made) {
-        why = "has no creation time in its ID";
-      } else if (*made + kClocksDiffer < expected.since) {
-        why = "was created before the given time";
-      }
-    }
+    if (why.empty()) why = why_too_old(*task, expected);
     if (why.empty()) continue;
     if (++unfit == 1) first = task->id.str() + ' ' + why;
   }
   if (unfit > 0) {
     return first + " (" + std::to_string(unfit) + " of " + counted(tasks.size(), "task") +
-           " not ready)";
+           " not ready)" + framework_hint(tasks);
   }
-  if (expected.instances && *expected.instances != tasks.size()) {
-    return app + " has " + counted(tasks.size(), "task") + ", expected " +
-           std::to_string(*expected.instances);
+  const auto required = expected.instances ? expected.instances : expected.marathon_instances;
+  if (required && *required != tasks.size()) {
+    return app + " has " + counted(tasks.size(), "task") +
+           (expected.instances ? ", expected " : ", but Marathon expects ") +
+           std::to_string(*required) + framework_hint(tasks);
   }
   return {};
 }

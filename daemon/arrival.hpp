@@ -14,14 +14,11 @@
 #include <vector>
 
 #include "base/task.hpp"
+#include "daemon/restart_times.hpp"
 
 namespace muster::daemon {
 
 using AppTasks = std::vector<std::shared_ptr<const Task>>;
-
-/// Whether a task is of the app that people call so: by its name, or as Marathon has it,
-/// "/shop/web".
-bool is_of_app(const Task& task, const std::string& app);
 
 /// When the task was made, in Unix seconds, by the UUID in its id; Marathon's have one. None: it
 /// has no time in it.
@@ -31,7 +28,13 @@ std::optional<std::int64_t> made_at(const TaskId& id);
 struct Expected {
   std::optional<std::size_t> instances = {};  // none: one or more
   std::int64_t since = 0;                     // Unix seconds: none is older
+  /// Marathon's number of instances, if it is known. `instances` takes precedence.
+  std::optional<std::size_t> marathon_instances = {};
+  const RestartTimes* restart_times = nullptr;
 };
+/// Returns the tasks that count toward a deployment. Tasks on unreachable agents cannot be stopped,
+/// so they count only while the app has no other task.
+AppTasks counted_tasks(const AppTasks& tasks);
 /// Why the deploy is not done yet, in words; empty: it is.
 std::string unfinished(const AppTasks& tasks, const std::string& app, const Expected& expected);
 

@@ -269,9 +269,12 @@ class CommandTable {
                            {"wait web --instances 3 --timeout 5m"});
     wait.positional("app", given_.wanted, "Task name or Marathon app ID")->required();
     wait.timeout();
-    wait.option("--instances", "N", given_.wait.instances, "Require this number of tasks");
+    wait.option("--instances", "N", given_.wait.instances,
+                "Require this number of tasks (default: Marathon's number, if known)");
     wait.option("--since", "UNIX_TIME", given_.wait.since,
                 "Require that no task is older than this");
+    wait.option("--framework", "NAME", given_.wait.framework,
+                "Consider only the tasks of this framework (name or ID)");
 
     auto drained = add_client("drained", "Wait until no node has connections to the given tasks",
                               {"drained web.instance-1 --timeout 90s"});

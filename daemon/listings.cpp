@@ -131,41 +131,49 @@ std::optional<std::size_t> record_limit(std::string_view text) {
   return std::min(limit, kMaxRecords);
 }
 
-VipFilter::VipFilter(std::string_view text) {
-  if (const auto slash = text.rfind('/'); slash != std::string_view::npos) {
-    protocol_ = text.substr(slash + 1);
-    text = text.substr(0, slash);
+VipFilter::VipFilter(std::string_view text)
+    : empty_{text.empty()}, query_{VipQuery::parse(text)}, label_query_{query_} {}
+
+VipFilter::VipFilter(std::string_view text, const cluster::Table& view) : VipFilter{text} {
+  if (empty_) return;
+  const auto address = IpAddress::parse(query_.host);
+  for (const auto& entry : view.vips()) {
+    const VipAllocation& vip = *entry.second;
+    if (vip.name.str() == query_.host) least_ = VipQuery::Match::exact;
+    if (address && (vip.v4 == address || vip.v6 == address)) label_query_.host = vip.name.str();
   }
-  wanted_ = text;
-  if (const auto zone = wanted_.find(kZone); zone != std::string::npos) {
-    wanted_.erase(zone, kZone.size());
-  }
-  std::erase_if(wanted_, [](char c) { return c == '[' || c == ']'; });
 }
 
-bool VipFilter::takes(const std::string& host_and_port, Protocol protocol) const {
-  return wanted_.empty() ||
-         (host_and_port == wanted_ && (protocol_.empty() || protocol_ == to_string(protocol)));
+bool VipFilter::takes(const VipQuery& query, const std::string& host, Port port,
+                      Protocol protocol) const {
+  return query.match(host, std::to_string(port.number()), to_string(protocol)) >= least_;
 }
 
 bool VipFilter::takes(const lb::Balancer::VipStatus& vip) const {
+  if (empty_) return true;
   const Endpoint& at = vip.vip.endpoint;
-  return takes(host_and_port(vip), vip.vip.protocol) ||
-         takes(with_port(at.address.to_string(), at.port), vip.vip.protocol);
+  const std::string name = name_of(vip);
+  return (!name.empty() && takes(query_, name, at.port, vip.vip.protocol)) ||
+         takes(query_, at.address.to_string(), at.port, vip.vip.protocol);
+}
+
+bool VipFilter::takes(const TaskPort& port) const {
+  return empty_ || std::ranges::any_of(port.vips, [this](const VipLabel& label) {
+           const auto* name = std::get_if<VipName>(&label.host);
+           return name != nullptr ? takes(label_query_, name->str(), label.port, label.protocol)
+                                  : takes(query_, std::get<IpAddress>(label.host).to_string(),
+                                          label.port, label.protocol);
+         });
 }
 
 bool VipFilter::takes(const Task& task) const {
-  if (wanted_.empty()) return true;
-  return std::ranges::any_of(task.ports, [&](const TaskPort& port) {
-    return std::ranges::any_of(port.vips, [&](const VipLabel& label) {
-      return takes(host_and_port(label), label.protocol);
-    });
-  });
+  return empty_ ||
+         std::ranges::any_of(task.ports, [this](const TaskPort& port) { return takes(port); });
 }
 
 bool TaskFilter::takes(const Task& task) const {
   const auto is_node = [this](const IpAddress& address) { return address.to_string() == node; };
-  return (id.empty() || task.id.str() == id) && (app.empty() || task.name == app) &&
+  return (id.empty() || task.id.str() == id) && app.matches(task.id, task.name) &&
          (node.empty() || task.agent_id.str() == node ||
           std::ranges::any_of(task.agent_addresses, is_node)) &&
          vip.takes(task);

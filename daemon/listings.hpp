@@ -7,7 +7,10 @@
 
 #include <boost/json/object.hpp>
 
+#include "base/app_name.hpp"
 #include "base/task.hpp"
+#include "base/vip_query.hpp"
+#include "cluster/core/table.hpp"
 #include "lb/io/balancer.hpp"
 
 /// VIPs and tasks as the HTTP API says them. A VIP has one name in both: `web.marathon:80/tcp`, or
@@ -27,25 +30,33 @@ std::string vip_label(const VipLabel&);
 /// it does not say. None: that is no number.
 std::optional<std::size_t> record_limit(std::string_view text);
 
-/// What `?vip=` asks for: `web.marathon:80/tcp`, the name or address that /v1/vips has, each with
-/// or without the protocol.
+/// Selects VIPs, and the tasks and ports that declare them, for a `vip` parameter. See VipQuery.
 class VipFilter {
  public:
-  explicit VipFilter(std::string_view text);  // empty: all
+  explicit VipFilter(std::string_view text);  // empty text selects everything
+  /// Also uses the named VIPs of the view: their addresses select tasks, and a name that exists
+  /// exactly is not completed with a framework.
+  VipFilter(std::string_view text, const cluster::Table& view);
+
+  bool empty() const noexcept { return empty_; }
   bool takes(const lb::Balancer::VipStatus&) const;
-  bool takes(const Task&) const;  // declares it
+  bool takes(const TaskPort&) const;
+  bool takes(const Task&) const;
 
  private:
-  bool takes(const std::string& host_and_port, Protocol) const;
-  std::string wanted_;
-  std::string protocol_;  // empty: any
+  bool takes(const VipQuery&, const std::string& host, Port, Protocol) const;
+
+  bool empty_;
+  VipQuery query_;
+  VipQuery label_query_;  // `query_`, with an allocated address replaced by its name
+  VipQuery::Match least_ = VipQuery::Match::without_framework;
 };
 
 /// What `/v1/tasks` is asked for. Each part that is not empty narrows it.
 struct TaskFilter {
   VipFilter vip;
   std::string node;  // an address of the agent, or its id
-  std::string app;   // the task's name
+  AppName app;
   std::string id;
   bool takes(const Task&) const;
 };

@@ -121,7 +121,10 @@ void VipFeed::update(Vips vips, Tasks tasks) {
                            : rows_.try_emplace(vip.vip, Row{.vip = vip}).first;
     put(row->second, std::move(vip), number, joined);
   }
-  for (const auto& [vip, row] : before) gone_.push_back({row.id, number});
+  for (auto& [vip, row] : before) {
+    row.vip.backends.clear();
+    gone_.push_back({row.id, number, row.vip});
+  }
   for (; gone_.size() > kMaxGone; gone_.pop_front()) least_ = gone_.front().since;
   number_ = number;
 }
@@ -140,13 +143,15 @@ std::string VipFeed::counts(std::span<const Row* const> rows) {
   return list;
 }
 
-std::string VipFeed::changes(std::uint64_t since, const std::set<std::uint64_t>& open) const {
+std::string VipFeed::changes(std::uint64_t since, const std::set<std::uint64_t>& open,
+                             const VipFilter& filter) const {
   const bool all = !remembers(since);
   if (all) since = 0;
   std::string vips;
   std::string whole;
   std::vector<const Row*> counted;
   for (const auto& [vip, row] : rows_) {
+    if (!filter.takes(row.vip)) continue;
     if (row.changed > since) append(vips, row.text);
     if (row.counted > since) counted.push_back(&row);
     if (!open.contains(row.id)) continue;
@@ -156,18 +161,20 @@ std::string VipFeed::changes(std::uint64_t since, const std::set<std::uint64_t>&
   }
   std::string gone;
   for (const Gone& one : gone_) {
-    if (!all && one.since > since) append(gone, std::to_string(one.id));
+    if (!all && one.since > since && filter.takes(one.vip)) append(gone, std::to_string(one.id));
   }
   return "{\"since\":" + std::to_string(number_) + ",\"all\":" + (all ? "true" : "false") +
          ",\"vips\":[" + vips + "],\"gone\":[" + gone + "],\"connections\":[" + counts(counted) +
          "],\"open\":[" + whole + "]}\n";
 }
 
-std::string VipFeed::first(std::size_t most) const {
-  if (rows_.size() <= most) return changes(0, {});
+std::string VipFeed::first(std::size_t most, const VipFilter& filter) const {
   std::vector<std::pair<int, const Row*>> ranked;
   ranked.reserve(rows_.size());
-  for (const auto& [vip, row] : rows_) ranked.emplace_back(rank_of(row.vip), &row);
+  for (const auto& [vip, row] : rows_) {
+    if (filter.takes(row.vip)) ranked.emplace_back(rank_of(row.vip), &row);
+  }
+  if (ranked.size() <= most) return changes(0, {}, filter);
   const auto end = ranked.begin() + static_cast<std::ptrdiff_t>(most);
   std::partial_sort(ranked.begin(), end, ranked.end(), [](const auto& a, const auto& b) {
     return std::tie(a.first, a.second->label) < std::tie(b.first, b.second->label);
@@ -178,7 +185,7 @@ std::string VipFeed::first(std::size_t most) const {
     append(vips, one->second->text);
     told.push_back(one->second);
   }
-  return "{\"since\":0,\"all\":true,\"more\":" + std::to_string(rows_.size() - most) +
+  return "{\"since\":0,\"all\":true,\"more\":" + std::to_string(ranked.size() - most) +
          ",\"vips\":[" + vips + "],\"gone\":[],\"connections\":[" + counts(told) +
          "],\"open\":[]}\n";
 }

@@ -11,6 +11,7 @@
 
 #include "base/task.hpp"
 #include "cluster/core/kept_task.hpp"
+#include "daemon/listings.hpp"
 #include "lb/io/balancer.hpp"
 
 namespace muster::daemon {
@@ -39,11 +40,12 @@ class VipFeed {
 
   /// The answer as JSON: `{"since", "all", "vips", "gone", "connections", "open"}`.
   /// `connections` are pairs: how far the VIP's id is from the one before, and its connections.
-  std::string changes(std::uint64_t since, const std::set<std::uint64_t>& open) const;
+  std::string changes(std::uint64_t since, const std::set<std::uint64_t>& open,
+                      const VipFilter& filter = VipFilter{""}) const;
 
   /// For a page that has just been opened, on a slow line: only so many VIPs, those with trouble
   /// first, and how many `more` there are. Its `since` is 0: all of them are to be asked for next.
-  std::string first(std::size_t most) const;
+  std::string first(std::size_t most, const VipFilter& filter = VipFilter{""}) const;
 
   /// Whether changes() since then are less than everything.
   bool remembers(std::uint64_t since) const noexcept { return since >= least_ && since <= number_; }
@@ -67,6 +69,7 @@ class VipFeed {
   struct Gone {
     std::uint64_t id;
     std::uint64_t since;
+    lb::Balancer::VipStatus vip;  // without backends, for filters
   };
 
   void join(const Tasks& tasks);

@@ -113,11 +113,11 @@ paths:
       operationId: listVips
       tags: [State]
       summary: List VIPs and their backends
-      description: With `since`, the parameters `vip`, `index` and `wait` are ignored, and the response has no Muster-Index.
+      description: With `since`, the parameters `index` and `wait` are ignored, and the response has no Muster-Index.
       parameters:
         - name: vip
           in: query
-          description: VIP name or address with port, such as `web.marathon:80`; the suffix `.l4lb.thisdcos.directory` and a trailing `/tcp` or `/udp` are optional.
+          description: VIP name, label or address in any letter case, such as `web.marathon:80`; the framework, the port, the suffix `.l4lb.thisdcos.directory` and a trailing `/tcp` or `/udp` are optional.
           schema: {type: string}
         - name: since
           in: query
@@ -159,7 +159,7 @@ paths:
       parameters:
         - name: vip
           in: query
-          description: VIP that the task declares, such as `web.marathon:80`; the suffix `.l4lb.thisdcos.directory` and a trailing `/tcp` or `/udp` are optional.
+          description: VIP that the task declares, such as `web.marathon:80`; the framework, the port, the suffix `.l4lb.thisdcos.directory` and a trailing `/tcp` or `/udp` are optional.
           schema: {type: string}
         - name: node
           in: query
@@ -167,7 +167,7 @@ paths:
           schema: {type: string}
         - name: app
           in: query
-          description: Task name.
+          description: Task name or Marathon app ID.
           schema: {type: string}
         - name: id
           in: query
@@ -310,8 +310,12 @@ paths:
           schema: {type: string, minLength: 1, maxLength: 500}
         - name: instances
           in: query
-          description: Required number of tasks.
+          description: Required number of tasks; by default, the app's `instances` in Marathon, if known.
           schema: {type: integer, minimum: 0}
+        - name: framework
+          in: query
+          description: Name or ID of the framework whose tasks count.
+          schema: {type: string, maxLength: 400}
         - name: since
           in: query
           description: Earliest accepted creation time of a task, in Unix seconds, with a tolerance of 2 seconds.
@@ -334,11 +338,11 @@ paths:
       operationId: countConnections
       tags: [Cluster-wide queries]
       summary: Count open TCP connections to backends
-      description: At least one parameter is required. All TCP ports of the matching tasks are counted.
+      description: At least one parameter is required. All TCP ports of the matching tasks are counted, or with `vip`, the ports that declare the VIP.
       parameters:
         - name: vip
           in: query
-          description: VIP that the tasks declare, such as `web.marathon:80`; the suffix `.l4lb.thisdcos.directory` and a trailing `/tcp` or `/udp` are optional.
+          description: VIP that the tasks declare, such as `web.marathon:80`; the framework, the port, the suffix `.l4lb.thisdcos.directory` and a trailing `/tcp` or `/udp` are optional.
           schema: {type: string}
         - name: app
           in: query
@@ -956,7 +960,7 @@ components:
           type: array
           items:
             type: object
-            required: [framework_id, framework, asked_by, apps, checked_tasks, unhealthy_tasks]
+            required: [framework_id, framework, asked_by, apps, checked_tasks, unhealthy_tasks, polling_reason]
             properties:
               framework_id:
                 description: Mesos framework ID.
@@ -976,6 +980,9 @@ components:
               unhealthy_tasks:
                 description: Number of tasks that fail their check.
                 type: integer
+              polling_reason:
+                description: Why Marathon is polled instead of followed through its event stream, or empty.
+                type: string
         servers:
           description: One entry for each of this node's `marathon.urls`.
           type: array
@@ -2016,7 +2023,7 @@ components:
           description: Reason why `arrived` is false, or empty.
           type: string
         tasks:
-          description: Number of the app's tasks.
+          description: Number of the app's tasks, without those on unreachable agents unless it has no others.
           type: integer
         nodes:
           description: Result for each node; empty until the tasks are ready on the responding node.

@@ -17,7 +17,7 @@ muster_test(daemon_listings_test LABEL unit
   SOURCES unit/daemon/calls_test.cpp unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp
   DEPENDS muster::daemon::listings muster::cli)
 muster_test(daemon_programs_test LABEL unit
-  SOURCES unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp unit/daemon/programs_test.cpp
+  SOURCES unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp unit/daemon/programs_test.cpp unit/daemon/selection_test.cpp
   DEPENDS muster::daemon::programs)
 muster_test(limits_page_test LABEL unit
   SOURCES unit/daemon/limits_page_test.cpp

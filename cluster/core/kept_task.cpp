@@ -4,6 +4,7 @@
 #include <new>
 
 #include "base/assert.hpp"
+#include "cluster/core/record_fields.hpp"
 #include "cluster/core/records.hpp"
 
 namespace muster::cluster {
@@ -94,10 +95,9 @@ bool KeptTask::says(std::span<const std::byte> record) const noexcept {
          std::ranges::equal(rest(), record.subspan(first.size()));
 }
 
-bool KeptTask::mentions(std::string_view text) const noexcept {
-  const auto octets = head();
-  return std::string_view{reinterpret_cast<const char*>(octets.data()), octets.size()}.find(text) !=
-         std::string_view::npos;
+std::string_view KeptTask::name() const noexcept {
+  ByteReader reader{head().subspan(1)};  // skips the version; the name is the first field
+  return reader.varint() == task_field::name ? reader.text() : std::string_view{};
 }
 
 bool KeptTask::is_same(const KeptTask& other) const {

@@ -78,8 +78,8 @@ class KeptTask {
   void complete(Task& task) const;
   std::vector<std::byte> record() const;
   bool says(std::span<const std::byte> record) const noexcept;
-  /// Whether this is part of any text in the record, edge labels excepted.
-  bool mentions(std::string_view text) const noexcept;
+  /// Returns Task::name without decoding the rest of the record.
+  std::string_view name() const noexcept;
   /// Two that are not the same may still make equal tasks.
   bool is_same(const KeptTask& other) const;
 

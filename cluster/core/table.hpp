@@ -84,9 +84,6 @@ class Table {
   Shown<VipRows> vips() const noexcept { return {vips_, vips_.size()}; }
   /// The same as tasks(), for another thread to make them: it costs a pointer for each.
   std::vector<KeptTask::Ptr> list() const;
-  /// Tasks of the app that is called so or has this id, and perhaps others: far cheaper than to
-  /// look at all of them.
-  std::vector<std::shared_ptr<const Task>> perhaps_of_app(const std::string& app) const;
   /// Null: not there, or not visible.
   std::shared_ptr<const Task> task(const TaskKey& key) const { return tasks().get(key); }
   std::shared_ptr<const Agent> agent(const AgentId& id) const { return agents().get(id); }

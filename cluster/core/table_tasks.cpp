@@ -195,17 +195,6 @@ std::vector<KeptTask::Ptr> Table::list() const {
   return all;
 }
 
-std::vector<std::shared_ptr<const Task>> Table::perhaps_of_app(const std::string& app) const {
-  std::vector<std::shared_ptr<const Task>> found;
-  const std::string prefix = task_prefix(std::string_view{app});
-  for (const auto& [key, row] : tasks_) {
-    if (!row.visible) continue;
-    const bool by_id = !prefix.empty() && key.task.str().starts_with(prefix);
-    if (by_id || row.value->mentions(app)) found.push_back(shown(row));
-  }
-  return found;
-}
-
 void Table::join_again(TaskEntry& entry, Batch& batch, bool gone) {
   const KeptTask::Ptr word = entry.second.value;
   join(entry, word, word->host_down() || gone, batch);

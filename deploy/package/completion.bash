@@ -10,7 +10,7 @@ _muster() {
   if [ "$current" = = ]; then current=''; elif [ "$previous" = = ]; then previous=${COMP_WORDS[COMP_CWORD-2]}; fi
   case $previous in
     --config | --output | --socket | --folder | import) mapfile -t COMPREPLY < <(compgen -f -- "$current"); return ;;
-    --address | --server | --interval | --count | --rows | --set | --timeout | --time | --instances | --since) return ;;
+    --address | --server | --interval | --count | --rows | --set | --timeout | --time | --instances | --since | --framework) return ;;
   esac
   local options='--help'
   case $command in
@@ -26,7 +26,7 @@ _muster() {
     network) options+=' --config --folder'; [ "$COMP_CWORD" -gt 2 ] || options='install remove docker' ;;
     keys) options+=' --config --socket --force --json'; [ "$COMP_CWORD" -gt 2 ] || options='list new public add use drop' ;;
     resolve) options+=' --address --server' ;;
-    wait) options+=' --address --json --timeout --time --instances --since' ;;
+    wait) options+=' --address --json --timeout --time --instances --since --framework' ;;
     drained) options+=' --address --json --timeout --time' ;;
     debug) options+=' --address --output --config' ;;
     top) options+=' --address --json --interval --count --rows' ;;

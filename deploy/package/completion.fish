@@ -46,6 +46,7 @@ complete -c muster -n "__fish_seen_subcommand_from status vips vip calls trace c
 complete -c muster -n "__fish_seen_subcommand_from status" -l ready -d "Base the exit status on readiness only"
 complete -c muster -n "__fish_seen_subcommand_from wait drained" -l timeout -l time -x -d "Maximum time to wait"
 complete -c muster -n "__fish_seen_subcommand_from wait" -l instances -x -d "Required number of tasks"
+complete -c muster -n "__fish_seen_subcommand_from wait" -l framework -x -d "Framework of the app"
 complete -c muster -n "__fish_seen_subcommand_from wait" -l since -x -d "Earliest task creation time (Unix time)"
 complete -c muster -n "__fish_seen_subcommand_from top" -l interval -x -d "Refresh interval in seconds"
 complete -c muster -n "__fish_seen_subcommand_from top" -l count -x -d "Number of samples"

@@ -58,7 +58,7 @@ _muster() {
     keys) _arguments $config $json '--socket[Control socket of the daemon]:file:_files' '--force[Proceed even if nodes would lose contact]' '1:action:(list new public add use drop)' '2:key ID:' ;;
     status) _arguments $client '--ready[Base the exit status on readiness only]' ;;
     resolve) _arguments $address '--server[DNS server to query]:host and port:' '*:name and type:' ;;
-    wait) _arguments $client $timeout '--instances[Required number of tasks]:number:' '--since[Earliest task creation time]:Unix time:' '1:app:' ;;
+    wait) _arguments $client $timeout '--instances[Required number of tasks]:number:' '--since[Earliest task creation time]:Unix time:' '--framework[Framework of the app]:name:' '1:app:' ;;
     drained) _arguments $client $timeout '*:task ID:' ;;
     debug) _arguments $address $config '--output[Output file]:file:_files' ;;
     top) _arguments $client '--interval[Refresh interval]:seconds:' '--count[Number of samples]:count:' '--rows[Number of VIPs to show]:rows:' ;;

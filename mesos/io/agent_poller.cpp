@@ -105,6 +105,7 @@ class AgentPoller::Impl {
   const std::map<std::string, http::Validity>& certificates() const {
     return metrics_.certificates();
   }
+  const LabelErrors& label_errors() const { return label_errors_; }
 
  private:
   /// What asking once came to.
@@ -129,6 +130,7 @@ class AgentPoller::Impl {
   const AgentPollerOptions options_;
   OnObservation on_observation_;
   Metrics metrics_;
+  LabelErrors label_errors_;
   Resolver resolver_;
   Asker asker_;
   Rng rng_;
@@ -203,6 +205,7 @@ AgentPoller::Impl::Outcome AgentPoller::Impl::hear(Parsed parsed) {
   }
   AgentSnapshot& snapshot = *parsed.snapshot;
   metrics_.count(snapshot.problems);
+  label_errors_.add(snapshot.problems);
   if (snapshot.blind) return {.error = sentence(options_.agent, std::string{kBlind})};
   if (snapshot.observation.agents.empty()) {
     return {.error = to_string(options_.agent) +
@@ -307,6 +310,9 @@ const AgentPoller::Status& AgentPoller::status() const {
 }
 const std::map<std::string, http::Validity>& AgentPoller::certificates() const {
   return impl_->certificates();
+}
+const LabelErrors& AgentPoller::label_errors() const {
+  return impl_->label_errors();
 }
 
 }  // namespace muster::mesos

@@ -15,6 +15,7 @@
 #include "base/io/http/validity.hpp"
 #include "base/observation.hpp"
 #include "base/time.hpp"
+#include "mesos/core/label_errors.hpp"
 #include "mesos/io/http.hpp"
 
 namespace boost::asio {
@@ -78,6 +79,7 @@ class AgentPoller {
   const Status& status() const;
   /// See AskMetrics.
   const std::map<std::string, http::Validity>& certificates() const;
+  const LabelErrors& label_errors() const;
 
  private:
   class Impl;

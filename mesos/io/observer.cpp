@@ -190,6 +190,7 @@ asio::awaitable<Ending> Observer::Impl::visit(Target target) {
 
 void Observer::Impl::take_snapshot(Snapshot& snapshot, std::size_t octets) {
   metrics_.count(snapshot.problems);
+  label_errors_.add(snapshot.problems);
   metrics_.snapshot_bytes.Set(static_cast<double>(octets));
   const TimePoint now = Clock::now();
   Observation observation = state_.hear(snapshot, now);
@@ -366,6 +367,9 @@ const Observer::Status& Observer::status() const {
 }
 const std::map<std::string, http::Validity>& Observer::certificates() const {
   return impl_->certificates();
+}
+const LabelErrors& Observer::label_errors() const {
+  return impl_->label_errors();
 }
 
 }  // namespace muster::mesos

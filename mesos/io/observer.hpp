@@ -18,6 +18,7 @@
 #include "base/observation.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "mesos/core/label_errors.hpp"
 #include "mesos/core/zk_url.hpp"
 #include "mesos/io/http.hpp"
 
@@ -112,6 +113,7 @@ class Observer {
   const Status& status() const;
   /// See AskMetrics.
   const std::map<std::string, http::Validity>& certificates() const;
+  const LabelErrors& label_errors() const;
 
  private:
   class Impl;

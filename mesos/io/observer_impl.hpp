@@ -74,6 +74,7 @@ class Observer::Impl {
   const std::map<std::string, http::Validity>& certificates() const {
     return metrics_.certificates();
   }
+  const LabelErrors& label_errors() const { return label_errors_; }
 
   void set_active(bool active) {
     if (active == active_) return;
@@ -142,6 +143,7 @@ class Observer::Impl {
   const ObserverOptions options_;
   OnObservation on_observation_;
   ObserverMetrics metrics_;
+  LabelErrors label_errors_;
   Resolver resolver_;
   Asker asker_;
   asio::steady_timer resolve_now_;  // cancelled to wake resolve_names()

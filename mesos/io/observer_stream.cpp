@@ -129,6 +129,7 @@ asio::awaitable<bool> Observer::Impl::take_record(std::string record, std::optio
   }
   metrics_.count_event(event->type);
   metrics_.count(event->problems);
+  label_errors_.add(event->problems);
   if (auto* snapshot = std::get_if<Snapshot>(&event->content)) {
     heartbeat_seconds_ = std::clamp(snapshot->heartbeat_seconds.value_or(kDefaultHeartbeatSeconds),
                                     0.1, kMaxHeartbeatSeconds);
@@ -150,6 +151,7 @@ asio::awaitable<bool> Observer::Impl::take_record(std::string record, std::optio
   const bool was_recovering = state_.recovering();
   Observation observation = state_.hear(*event, now, problems);
   metrics_.count(problems);
+  label_errors_.add(problems);
   if (std::any_of(observation.frameworks.begin(), observation.frameworks.end(), lacks_address)) {
     names_are_new_ = true;
     resolve_now_.cancel();

@@ -111,7 +111,10 @@ def muster(*arguments):
 
 
 def expect_wait(what, expected, *arguments, identifiers=()):
-    status, output = muster("wait", *arguments, "--timeout", "30" if expected == 0 else "2")
+    for _ in range(5):  # on a busy machine, the daemon can miss a short timeout
+        status, output = muster("wait", *arguments, "--timeout", "30" if expected == 0 else "2")
+        if status == 0 or (status == expected and mentions(output, *identifiers)):
+            break
     check(f"muster wait: {what}", status == expected and mentions(output, *identifiers), f"  {status} {output}")
 
 

@@ -227,7 +227,7 @@ def check_successes():
     task = get("/v1/tasks?app=web", 1)[0]
     for target in ("/healthz", "/readyz", "/metrics", "/v1/vips?vip=web.marathon:80", "/v1/vips?since=0&open=1", "/v1/vips?since=0&first=1",
                    f"/v1/tasks?app=web&vip=web.marathon:80/tcp&node={task['agent_id']}&id={task['id']}", "/v1/records?contains=web&limit=1",
-                   "/v1/arrived?app=web&instances=3&since=1", "/v1/arrived?app=unknown", "/v1/connections?app=web&vip=web.marathon:80",
+                   "/v1/arrived?app=web&instances=3&since=1&framework=marathon", "/v1/arrived?app=unknown", "/v1/connections?app=web&vip=web.marathon:80",
                    f"/v1/connections?task={task['id']}", "/v1/calls", "/v1/calls?app=web", "/v1/connectivity", "/v1/hosts/unknown.mesos"):
         expect(200, target)
     for node in web_cluster.NODES:

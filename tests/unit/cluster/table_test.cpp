@@ -200,7 +200,7 @@ TEST_CASE("tasks of one app share their labels for the edge") {
   CHECK(labels_of("t1") == labels_of("t3"));
 }
 
-TEST_CASE("the tasks of an app are found by its name and by its id") {
+TEST_CASE("a stored task reports its name without being decoded") {
   Table view;
   std::vector<RecordWrite> writes{put(make_agent("a1")), put(make_framework("f1"))};
   for (const char* id : {"shop_web.1", "shop_api.1", "other.1"}) {
@@ -209,10 +209,8 @@ TEST_CASE("the tasks of an app are found by its name and by its id") {
     writes.push_back(put(task));
   }
   apply(view, writes);
-  const auto count = [&view](const char* app) { return view.perhaps_of_app(app).size(); };
-  CHECK(count("/shop/api") == 1);
-  CHECK(count("web.shop") == 1);
-  CHECK(count("/shop/db") == 0);
+  REQUIRE(view.list().size() == 3);
+  for (const auto& kept : view.list()) CHECK(kept->name() == kept->task().name);
 }
 
 TEST_CASE("a batch says only what differs in the end") {

@@ -129,14 +129,14 @@ TEST_CASE("tasks are found by node, app and id, and by all of them together") {
     bool takes;
   };
   const std::vector<Row> rows{
-      {{VipFilter{""}, "192.168.0.2", "", ""}, false},
-      {{VipFilter{""}, "192.168.0", "", ""}, false},
-      {{VipFilter{""}, "", "we", ""}, false},
-      {{VipFilter{""}, "", "", "web.2"}, false},
-      {{VipFilter{"api.marathon:80"}, "a", "web", "web.1"}, false},
-      {{VipFilter{""}, "", "", ""}, true},
-      {{VipFilter{""}, "fd00::1", "", ""}, true},
-      {{VipFilter{"web.marathon:80"}, "a", "web", "web.1"}, true},
+      {{VipFilter{""}, "192.168.0.2", AppName{""}, ""}, false},
+      {{VipFilter{""}, "192.168.0", AppName{""}, ""}, false},
+      {{VipFilter{""}, "", AppName{"we"}, ""}, false},
+      {{VipFilter{""}, "", AppName{""}, "web.2"}, false},
+      {{VipFilter{"api.marathon:80"}, "a", AppName{"web"}, "web.1"}, false},
+      {{VipFilter{""}, "", AppName{""}, ""}, true},
+      {{VipFilter{""}, "fd00::1", AppName{""}, ""}, true},
+      {{VipFilter{"web.marathon:80"}, "a", AppName{"web"}, "web.1"}, true},
   };
   for (std::size_t i = 0; i < rows.size(); ++i) {
     CAPTURE(i);
@@ -166,7 +166,7 @@ TEST_CASE("?vip= takes whatever a VIP is called") {
   CHECK(node.names("web.marathon:80/tcp").size() == 2);
   CHECK(node.names("web.marathon.l4lb.thisdcos.directory:80").size() == 2);
   CHECK(node.names("11.0.0.1:80").size() == 1);
-  CHECK(node.names("web").empty());
+  CHECK(node.names("Web").size() == 2);
   const Task web = task("web.1", {named("web.marathon", 80)}, {"192.168.0.1:31000"});
   for (const char* name : {"", "web.marathon:80/tcp", "web.marathon.l4lb.thisdcos.directory:80"}) {
     CHECK(VipFilter{name}.takes(web));

@@ -121,9 +121,6 @@ TEST_CASE("what nodes compare differs as soon as a task does") {
   CHECK(first != digest_of({task("web.1")}));
   CHECK(first != digest_of({task("web.1"), task("web.2", TaskState::killing)}));
   CHECK(first != digest_of({task("web.1"), task("web.2", TaskState::running, Health::healthy)}));
-  CHECK(is_of_app(*task("shop_web.instance-1"), "/shop/web"));
-  CHECK(is_of_app(*task("web.1"), "web"));
-  CHECK_FALSE(is_of_app(*task("web2.1"), "web"));
 }
 
 TEST_CASE("whoever waits for a list is told once it has changed, and not before") {
