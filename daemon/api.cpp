@@ -79,6 +79,8 @@ Answer tasks_answer(const ApiSources& from, const HttpRequest& request) {
     std::string body = "[";  // task by task: a tree of 100,000 tasks would be many times its text
     std::uint64_t content = 0;
     for (const auto& kept : tasks) {
+      // Each blocking query rebuilds its list after every change, so skip other apps cheaply.
+      if (!filter.app.matches(kept->id(), kept->name())) continue;
       const Task task = kept->task();
       if (!filter.takes(task)) continue;
       if (body.size() > 1) body += ",\n";
