@@ -146,7 +146,7 @@ void MasterState::apply(TaskAdded& event, TimePoint now, Observation& out, Probl
   }
 }
 
-void MasterState::apply(TaskUpdated& event, TimePoint now, Observation& out, Problems&) {
+void MasterState::apply(TaskUpdated& event, TimePoint now, Observation& out, Problems& problems) {
   if (is_terminal(event.state)) {
     // Also for a task that is not known here: it may have been LOST before, which is held, and
     // this is the word that ends it.
@@ -161,10 +161,13 @@ void MasterState::apply(TaskUpdated& event, TimePoint now, Observation& out, Pro
   }
   TaskInfo info = known->unpack();
   const std::optional<Task> before = build(event.key, info, nullptr);
+  // A `vip_port_8080` label cannot be checked before the task's network is known.
+  const bool check_labels = !info.chosen_vips.empty() && info.network == NetworkMode::unknown &&
+                            info.state != TaskState::running && event.state == TaskState::running;
   info.state = event.state;
   merge_status(info, std::move(event.status));
   *known = PackedTask{info};
-  std::optional<Task> after = build(event.key, info, nullptr);
+  std::optional<Task> after = build(event.key, info, check_labels ? &problems : nullptr);
   // An unhealthy task says so again with every check that fails.
   if (after && before != after) out.tasks.push_back(std::move(*after));
 }

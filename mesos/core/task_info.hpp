@@ -76,7 +76,11 @@ struct ChosenPolicy {
   std::string value;
 };
 
-enum class NetworkMode : std::uint8_t { unknown, host, container };
+/// On a `bridge`, other nodes reach a container only through port mappings.
+enum class NetworkMode : std::uint8_t { unknown, host, container, bridge };
+
+/// The CNI network that Marathon uses for `container/bridge` by default.
+inline constexpr std::string_view kMesosBridgeNetwork = "mesos-bridge";
 
 /// What one TaskStatus adds to a task.
 struct StatusInfo {

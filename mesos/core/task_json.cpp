@@ -210,7 +210,8 @@ void TaskReader::read_container(dom::element found, TaskInfo& info) {
   if (member(container, "docker", docker)) {
     const std::string_view network = text_member(docker, "network");
     if (network == "HOST") info.network = NetworkMode::host;
-    if (network == "BRIDGE" || network == "USER") info.network = NetworkMode::container;
+    if (network == "BRIDGE") info.network = NetworkMode::bridge;
+    if (network == "USER") info.network = NetworkMode::container;
     read_mappings(docker, info.container_mappings);
   }
   if (text_member(container, "type") == "DOCKER") return;  // mappings are docker's alone there
@@ -218,7 +219,10 @@ void TaskReader::read_container(dom::element found, TaskInfo& info) {
   if (!list(container, "network_infos", networks)) return;
   each(networks, "networks", kMaxAddresses, [&](dom::object network, std::size_t) {
     // A NetworkInfo without a name leaves the container in the host's network (network/cni).
-    if (!text_member(network, "name").empty()) info.network = NetworkMode::container;
+    const std::string_view name = text_member(network, "name");
+    if (!name.empty() && info.network != NetworkMode::container) {
+      info.network = name == kMesosBridgeNetwork ? NetworkMode::bridge : NetworkMode::container;
+    }
     read_mappings(network, info.container_mappings);
   });
 }

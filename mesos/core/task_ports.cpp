@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -52,6 +53,7 @@ class PortJoiner {
     for (const PortMapping& mapping : mappings_) {
       draft_of(mapping.host_port, mapping.protocol.value_or(Protocol::tcp));
     }
+    if (info_.ports.empty() && info_.edge_labels) number_undeclared_ports();
     std::vector<TaskPort> out;
     out.reserve(drafts_.size());
     std::size_t room = kMaxVips;
@@ -76,6 +78,36 @@ class PortJoiner {
     // Mesos fills in the agent's own address for host networking; very old agents none at all.
     return std::all_of(info_.addresses.begin(), info_.addresses.end(), [this](const auto& from) {
       return std::find(agent_.begin(), agent_.end(), from.address) != agent_.end();
+    });
+  }
+
+  /// A task without a `container`, such as a pod's, reveals its network only once it is running.
+  bool is_network_unknown() const {
+    return info_.network == NetworkMode::unknown && info_.addresses.empty() &&
+           info_.state != TaskState::running;
+  }
+
+  /// Returns true if other nodes can connect to the container's own address.
+  bool has_routable_address() const {
+    const auto is_routable = [](const ContainerAddress& address) {
+      return address.network != kMesosBridgeNetwork;
+    };
+    return !host_network_ && info_.network != NetworkMode::bridge &&
+           (info_.addresses.empty() || std::ranges::any_of(info_.addresses, is_routable));
+  }
+
+  /// The ingress selects ports by index. Without DiscoveryInfo, the port mappings come first, and
+  /// then the ports in the task's resources, regardless of which ports have VIP labels.
+  void number_undeclared_ports() {
+    std::map<Port, std::size_t> indexes;
+    for (const PortMapping& mapping : mappings_) indexes.emplace(mapping.host_port, indexes.size());
+    for (const Port port : info_.host_ports) {
+      if (!host_network_ || drafts_.size() >= kMaxPorts) break;
+      if (indexes.emplace(port, indexes.size()).second) draft_of(port, Protocol::tcp);
+    }
+    std::ranges::stable_sort(drafts_, {}, [&indexes](const Draft& draft) {
+      const auto found = draft.host_port ? indexes.find(*draft.host_port) : indexes.end();
+      return found == indexes.end() ? indexes.size() : found->second;
     });
   }
 
@@ -222,7 +254,16 @@ class PortJoiner {
       }
     }
     const bool same = std::ranges::is_permutation(declared, info_.host_ports);
-    return same ? declared : info_.host_ports;
+    if (same) return declared;
+    const auto by_index = std::ranges::find_if(
+        info_.chosen_vips, [](const ChosenVip& vip) { return vip.port.name.empty(); });
+    if (by_index != info_.chosen_vips.end() && info_.host_ports.size() > 1) {
+      complain("vip_port_order", {", label vip_port", by_index->port.index},
+               "the index can select a different port when muster polls the master, which sorts "
+               "the ports of a task; declare all ports in DiscoveryInfo, or allocate them in "
+               "ascending order");
+    }
+    return info_.host_ports;
   }
 
   void add_chosen(const ChosenVip& vip, const std::vector<Port>& ports) {
@@ -232,6 +273,8 @@ class PortJoiner {
     Draft* const draft =
         name.empty() ? at_place(index, ports, vip.protocol) : find_named(name, vip.protocol);
     if (draft == nullptr) {
+      // The port mappings may still arrive with a status update.
+      if (Port::parse(name) && is_network_unknown()) return;
       const std::string count = std::to_string(ports.size());
       return complain(
           "vip_label", part,
@@ -260,7 +303,20 @@ class PortJoiner {
     }
     if (!number) return nullptr;
     const auto* mapping = find_mapping(&PortMapping::container_port, *number, {protocol});
-    return mapping == nullptr ? nullptr : &draft_of(mapping->host_port, protocol);
+    if (mapping != nullptr) return &draft_of(mapping->host_port, protocol);
+    if (has_routable_address()) return &add_container_port(*number, protocol);
+    const bool is_allocated =
+        std::ranges::find(info_.host_ports, *number) != info_.host_ports.end();
+    return host_network_ && is_allocated ? &draft_of(*number, protocol) : nullptr;
+  }
+
+  /// Adds a port that is reachable only at the container's own addresses.
+  Draft& add_container_port(Port number, Protocol protocol) {
+    Draft draft{TaskPort{{}, std::string{to_string(protocol)}, number, false, number, {}, {}},
+                std::nullopt,
+                {protocol}};
+    draft.port.endpoints = endpoints(draft, {});
+    return drafts_.emplace_back(std::move(draft));
   }
 
   /// Labels `VIP_0` that stand on the task itself. Marathon hands each app label on, so there they

@@ -262,7 +262,8 @@ TEST_CASE("task labels vip_portN count the ports of the resources") {
         "31001 at 10.0.0.1:31001; "
         "31001 hidden at 10.0.0.1:31001 for udp/jkl.marathon:81; "
         "31005 hidden at 10.0.0.1:31005 for tcp/10.9.8.7:82");
-  CHECK(parsed.problems.empty());
+  REQUIRE(parsed.problems.size() == 1);
+  CHECK(parsed.problems[0].kind == "vip_port_order");
   CHECK(parsed.task.host_ports.size() == 3);
 }
 
