@@ -73,6 +73,18 @@ struct AppContainer {
   friend bool operator==(const AppContainer&, const AppContainer&) = default;
 };
 
+/// One container of a pod. All containers of an instance share a network namespace.
+struct PodContainer {
+  std::string name;
+  std::size_t first_port = 0;  // its endpoints are a range of App::ports
+  std::size_t port_count = 0;
+  std::vector<Label> labels = {};
+  double cpus = 0.1;
+  double mem = 32;
+  bool has_health_check = false;  // true for the container that defines App::checks
+  friend bool operator==(const PodContainer&, const PodContainer&) = default;
+};
+
 /// A Marathon app definition, as far as a launcher of local processes can honour it.
 struct App {
   std::string id;  // absolute: "/product/web"
@@ -93,6 +105,10 @@ struct App {
   std::vector<AppPort> ports;
   std::vector<Label> labels;
   std::optional<AppContainer> container;
+  std::vector<PodContainer> containers;  // empty unless this is a pod
+  bool has_discovery = true;             // false: tasks have no DiscoveryInfo
+  std::string id_template;               // for task IDs; empty: Marathon's format
+  std::string name_template;             // for task names; empty: Marathon's format
   /// In the order of the definition. Mesos runs the first of its own, Marathon all of its own.
   std::vector<AppHealthCheck> checks;
   std::optional<AppReadinessCheck> readiness_check;
@@ -126,6 +142,14 @@ Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins = f
 
 /// `notices` with one line for those that only differ in which item of a list they are about.
 std::vector<std::string> folded(const std::vector<std::string>& notices);
+
+/// Returns false for pods and for tasks of other schedulers, which /v2/apps does not list.
+inline bool is_marathon_app(const App& app) noexcept {
+  return app.containers.empty() && app.id_template.empty();
+}
+
+/// Replaces `{n}` with the instance number and `{uuid}` with `uuid`.
+std::string expand_task_template(std::string text, unsigned instance, const std::string& uuid);
 
 /// The check that Mesos runs; null if there is none.
 const AppHealthCheck* mesos_check(const App& app) noexcept;

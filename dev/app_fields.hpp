@@ -11,6 +11,7 @@
 /// AppFault.
 namespace muster::dev {
 
+constexpr unsigned kMaxInstances = 1000;         // each is a process on this machine
 constexpr double kMaxSeconds = 7 * 24 * 3600.0;  // a week: more is a slip
 
 constexpr std::string_view kWantedId =
@@ -32,5 +33,14 @@ void read_ports(const JsonPlace& app, App& into);
 void read_health(const JsonPlace& app, App& into);
 /// After read_ports().
 void read_readiness(const JsonPlace& app, App& into);
+/// Reads the path of an HTTP health check.
+std::string health_path_field(const JsonPlace& place);
+/// Reads the timing fields, which the health checks of apps and pods have in common.
+void read_health_times(const JsonPlace& place, AppHealthCheck& check);
+
+/// Reads all fields of a pod definition except `id`.
+void read_pod(const JsonPlace& pod, bool stand_ins, App& into);
+/// Reads an app's `musterDev` field. Call it after read_health().
+void read_task_style(const JsonPlace& definition, App& into);
 
 }  // namespace muster::dev

@@ -6,14 +6,6 @@ namespace muster::dev {
 
 namespace {
 
-std::string health_path(const JsonPlace& place) {
-  std::string path = place.text();
-  const bool clean = std::ranges::all_of(
-      path, [](char c) { return static_cast<unsigned char>(c) > ' ' && c != '\x7f'; });
-  if (!clean) place.expected("a path such as \"/health\"");
-  return path.starts_with('/') ? path : '/' + path;  // as Marathon asks for it
-}
-
 void read_protocol(const JsonPlace& place, AppHealthCheck& check) {
   const auto protocol = place.find_filled("protocol");
   const std::string_view kind = protocol
@@ -41,7 +33,7 @@ void read_check_command(const JsonPlace& place, AppHealthCheck& check) {
 }
 
 void read_target(const JsonPlace& place, const std::vector<AppPort>& ports, AppHealthCheck& check) {
-  if (const auto path = place.find_filled("path")) check.path = health_path(*path);
+  if (const auto path = place.find_filled("path")) check.path = health_path_field(*path);
   if (const auto port = place.find("port")) {
     if (const std::uint16_t number = port->port(); number != 0) check.port = number;
   }
@@ -49,22 +41,6 @@ void read_target(const JsonPlace& place, const std::vector<AppPort>& ports, AppH
   if (ports.empty()) place.fail("the app has no ports to check");
   if (const auto index = place.find("portIndex")) {
     check.port_index = index->integer(0, ports.size() - 1);
-  }
-}
-
-void read_times(const JsonPlace& place, AppHealthCheck& check) {
-  const auto seconds = [&](std::string_view key, double& into) {
-    if (const auto field = place.find(key)) into = field->number(0, kMaxSeconds);
-  };
-  seconds("delaySeconds", check.delay_seconds);
-  seconds("gracePeriodSeconds", check.grace_period_seconds);
-  seconds("intervalSeconds", check.interval_seconds);
-  seconds("timeoutSeconds", check.timeout_seconds);
-  // Marathon takes whole seconds; tenths make a demonstration quick. 0 would never end.
-  check.interval_seconds = std::max(check.interval_seconds, 0.1);
-  check.timeout_seconds = std::max(check.timeout_seconds, 0.1);
-  if (const auto field = place.find("maxConsecutiveFailures")) {
-    check.max_consecutive_failures = static_cast<unsigned>(field->integer(0, 1'000'000'000));
   }
 }
 
@@ -82,11 +58,35 @@ AppHealthCheck one_check(const JsonPlace& place, const std::vector<AppPort>& por
   read_protocol(place, check);
   read_check_command(place, check);
   if (check.kind != HealthKind::command) read_target(place, ports, check);
-  read_times(place, check);
+  read_health_times(place, check);
   return check;
 }
 
 }  // namespace
+
+std::string health_path_field(const JsonPlace& place) {
+  std::string path = place.text();
+  const bool clean = std::ranges::all_of(
+      path, [](char c) { return static_cast<unsigned char>(c) > ' ' && c != '\x7f'; });
+  if (!clean) place.expected("a path such as \"/health\"");
+  return path.starts_with('/') ? path : '/' + path;  // as Marathon asks for it
+}
+
+void read_health_times(const JsonPlace& place, AppHealthCheck& check) {
+  const auto seconds = [&](std::string_view key, double& into) {
+    if (const auto field = place.find(key)) into = field->number(0, kMaxSeconds);
+  };
+  seconds("delaySeconds", check.delay_seconds);
+  seconds("gracePeriodSeconds", check.grace_period_seconds);
+  seconds("intervalSeconds", check.interval_seconds);
+  seconds("timeoutSeconds", check.timeout_seconds);
+  // Marathon takes whole seconds; tenths make a demonstration quick. 0 would never end.
+  check.interval_seconds = std::max(check.interval_seconds, 0.1);
+  check.timeout_seconds = std::max(check.timeout_seconds, 0.1);
+  if (const auto field = place.find("maxConsecutiveFailures")) {
+    check.max_consecutive_failures = static_cast<unsigned>(field->integer(0, 1'000'000'000));
+  }
+}
 
 void read_health(const JsonPlace& app, App& into) {
   const auto list = app.find("healthChecks");

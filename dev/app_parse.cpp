@@ -15,15 +15,14 @@ namespace json = boost::json;
 
 namespace {
 
-constexpr unsigned kMaxInstances = 1000;  // each is a process on this machine
 constexpr std::size_t kMaxApps = 1000;
 constexpr unsigned kMaxGroupDepth = 16;  // groups in groups
 
 void check_fields(const JsonPlace& app) {
-  app.only({"id", "cmd", "args", "env", "instances", "cpus", "mem", "disk", "gpus", "ports",
-            "portDefinitions", "requirePorts", "networks", "ipAddress", "container", "labels",
-            "healthChecks", "readinessChecks", "taskKillGracePeriodSeconds", "backoffSeconds",
-            "backoffFactor", "maxLaunchDelaySeconds", "version", "versionInfo",
+  app.only({"musterDev", "id", "cmd", "args", "env", "instances", "cpus", "mem", "disk", "gpus",
+            "ports", "portDefinitions", "requirePorts", "networks", "ipAddress", "container",
+            "labels", "healthChecks", "readinessChecks", "taskKillGracePeriodSeconds",
+            "backoffSeconds", "backoffFactor", "maxLaunchDelaySeconds", "version", "versionInfo",
             // What Marathon's answers add: how the app is, not what it is.
             "tasksStaged", "tasksRunning", "tasksHealthy", "tasksUnhealthy", "tasks", "taskStats",
             "lastTaskFailure", "deployments", "readinessCheckResults"},
@@ -88,11 +87,7 @@ void read_timing(const JsonPlace& app, App& into) {
 /// What else has an id in DC/OS, by a field that tells it from an app.
 void refuse_others(const JsonPlace& place) {
   constexpr std::pair<std::string_view, std::string_view> kOthers[] = {
-      {"containers", "pods"},
-      {"spec", "pods"},
-      {"run", "Metronome jobs"},
-      {"affectedApps", "deployments"},
-      {"appId", "tasks"}};
+      {"run", "Metronome jobs"}, {"affectedApps", "deployments"}, {"appId", "tasks"}};
   for (const auto& [field, what] : kOthers) {
     if (place.find(field)) place.fail(std::string{what} + " are not supported by muster-dev");
   }
@@ -105,10 +100,7 @@ class FileReader {
   AppFile read(const json::value& document) {
     const JsonPlace root{document, "", out_.notices};
     read_all(root, "", 0);
-    if (out_.apps.empty()) {
-      root.fail(pods_ ? "the file defines no apps, and muster-dev does not support pods"
-                      : "the file defines no apps");
-    }
+    if (out_.apps.empty()) root.fail("the file defines no apps");
     std::set<std::string> ids;
     for (const App& app : out_.apps) {
       if (!ids.insert(app.id).second) root.fail("app " + app.id + " is defined twice");
@@ -126,11 +118,12 @@ class FileReader {
     if (!place.value().is_object()) {
       place.expected("an app, a list of apps or a group with \"apps\"");
     }
-    // One app, as /v2/apps/ID answers, or the waiting ones of /v2/queue.
-    for (const std::string_view key : {"app", "queue"}) {
+    // One app, as /v2/apps/ID answers, the waiting ones of /v2/queue, or a pod's status.
+    for (const std::string_view key : {"app", "queue", "spec"}) {
       if (const auto held = place.find(key)) return read_all(*held, group, depth + 1);
     }
-    if (place.find("apps") || place.find("groups")) return read_group(place, group, depth);
+    if (place.find("apps") || place.find("groups") || place.find("pods"))
+      return read_group(place, group, depth);
     if (out_.apps.size() == kMaxApps) place.fail("more than " + std::to_string(kMaxApps) + " apps");
     out_.apps.push_back(read_app(place, group));
   }
@@ -138,13 +131,9 @@ class FileReader {
   void read_group(const JsonPlace& place, const std::string& group, unsigned depth) {
     place.only({"id", "apps", "groups", "version", "pods"},
                {"dependencies", "enforceRole", "scaleBy"});
-    if (const auto pods = place.find_filled("pods")) {
-      pods->notice("ignored: pods are not supported by muster-dev");
-      pods_ = true;
-    }
     const auto id = place.find("id");
     const std::string path = id ? path_field(*id, group) : group;
-    for (const std::string_view key : {"apps", "groups"}) {
+    for (const std::string_view key : {"apps", "pods", "groups"}) {
       if (const auto list = place.find(key)) read_all(*list, path, depth + 1);
     }
   }
@@ -162,6 +151,10 @@ class FileReader {
     App out;
     out.id = path_field(*id, group);
     if (out.id.empty()) id->expected(kWantedId);
+    if (place.find("containers")) {
+      read_pod(place, stand_ins_, out);
+      return out;
+    }
     check_fields(place);
     if (const auto container = place.find("container")) read_container(*container, out);
     read_command(place, stand_ins_, out);
@@ -174,11 +167,11 @@ class FileReader {
     read_health(place, out);
     read_readiness(place, out);
     read_timing(place, out);
+    read_task_style(place, out);
     return out;
   }
 
   bool stand_ins_;
-  bool pods_ = false;  // some were left out
   AppFile out_;
 };
 

@@ -12,6 +12,7 @@
 #include <boost/asio/as_tuple.hpp>
 
 #include "base/io/token.hpp"
+#include "dev/task_group.hpp"
 
 namespace muster::dev {
 
@@ -192,18 +193,22 @@ void Launcher::detach(const App& app, const Task& task) {
 
 void Launcher::prepare(Slot& slot, Task made) {
   Task& task = *(slot.task = std::move(made));
-  task.id = task_id(slot.app->id, slot.uuid, ++slot.incarnation);
+  const std::string marathon_id = task_id(slot.app->id, slot.uuid, ++slot.incarnation);
+  task.id = first_task_id(*slot.app, marathon_id, slot.index, task.container_id);
   Node& node = node_of(task);
   // As tasks see it: their node's /run is this folder.
   task.sandbox = "/run/muster-dev/tasks/" + task.id;
   fs::create_directories(outside(task));
   // One file per instance and not per task: what a crashed one said last is in it.
-  slot.log = node.root + "/muster-dev/logs/" + task.id.substr(0, task.id.find(".instance-")) + "." +
+  slot.log = node.root + "/muster-dev/logs/" +
+             marathon_id.substr(0, marathon_id.find(".instance-")) + "." +
              std::to_string(slot.index);
   task.environment = task_environment(*slot.app, task.at, task.id, task.sandbox, context_.path);
   task.started = Clock::now();
   context_.marathon.launch(slot.app->id, task.id, node.agent_id, task.at, wall_now());
-  context_.master.add_task(mesos_task(*slot.app, task.at, task.id, node.agent_id));
+  for (MesosTask& one : instance_tasks(*slot.app, task.at, slot.index, task.id, node.agent_id)) {
+    context_.master.add_task(std::move(one));
+  }
   context_.publish();
   if (!task.resolv_conf.empty())
     task.mounts = node.mount_resolv_conf(task.sandbox, task.resolv_conf);
@@ -349,7 +354,9 @@ void Launcher::update(Slot& slot, MesosState state, MesosStatus status) {
   status.networks = mesos_networks(*slot.app, task.at, state != MesosState::starting);
   status.executor_pid = task.pid;
   context_.marathon.update(task.id, status);
-  context_.master.update_task(task.id, std::move(status));
+  for (TaskUpdate& one : instance_updates(*slot.app, task.id, status)) {
+    context_.master.update_task(one.task_id, std::move(one.status));
+  }
   context_.publish();
 }
 

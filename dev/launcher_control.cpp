@@ -33,6 +33,7 @@ std::string Launcher::label(const Slot& slot) const {
 }
 
 std::optional<bool> Launcher::healthy(const Slot& slot) const {
+  if (!is_marathon_app(*slot.app)) return slot.app->checks.empty() ? true : slot.task->healthy;
   return context_.marathon.healthy(slot.task->id);
 }
 

@@ -84,6 +84,7 @@ Marathon::Found Marathon::find(const std::string& task_id) {
 }
 
 void Marathon::add_app(App app, WallTime now) {
+  if (!is_marathon_app(app)) return;
   if (app.version.empty()) app.version = marathon_time(now);
   AppRecord& record = apps_[app.id];
   record.configured = app.version;
@@ -92,6 +93,7 @@ void Marathon::add_app(App app, WallTime now) {
 }
 
 std::string Marathon::scale(const std::string& app_id, unsigned instances, WallTime now) {
+  if (!apps_.contains(app_id)) return marathon_time(now);
   AppRecord& record = apps_.at(app_id);
   if (record.app.instances == instances) return record.app.version;
   record.app.instances = instances;
@@ -147,6 +149,7 @@ void Marathon::end_deployment(AppRecord& record, WallTime now) {
 
 void Marathon::launch(const std::string& app_id, const std::string& task_id,
                       const std::string& agent_id, Placement at, WallTime now) {
+  if (!apps_.contains(app_id)) return;
   AppRecord& record = apps_.at(app_id);
   Instance& instance = record.instances[instance_id(task_id)];
   // Results are by instance: until the next round they are still those of the task before.
@@ -193,6 +196,7 @@ void Marathon::expunge(const std::string& task_id, WallTime now) {
 }
 
 void Marathon::remove(const std::string& app_id, WallTime now) {
+  if (!apps_.contains(app_id)) return;
   AppRecord& record = apps_.at(app_id);
   record.removed = true;
   record.app.version = marathon_time(now);

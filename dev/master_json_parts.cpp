@@ -109,6 +109,7 @@ bool visible(const Master& master, const Master::TaskRecord& task) {
 }
 
 void discovery(JsonWriter& out, const MesosTask& task) {
+  if (!task.has_discovery) return;
   out.begin_object("discovery").text("visibility", "FRAMEWORK").text("name", task.discovery_name);
   out.begin_object("ports");
   if (!task.discovery_ports.empty()) {

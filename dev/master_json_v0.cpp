@@ -116,7 +116,9 @@ void v0_task(JsonWriter& out, const Master::TaskRecord& record, const std::strin
   Allocation uses;
   uses.add(info);
   out.begin_object().text("id", info.id).text("name", info.name);
-  out.text("framework_id", framework_id).text("executor_id", "").text("slave_id", info.agent_id);
+  out.text("framework_id", framework_id)
+      .text("executor_id", info.executor_id)
+      .text("slave_id", info.agent_id);
   out.text("state", to_string(record.state));
   v0_resources(out, "resources", uses, merged(info.ports));
   out.text("role", "*").begin_array("statuses");

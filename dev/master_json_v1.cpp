@@ -51,7 +51,8 @@ void status(JsonWriter& out, const MesosTask& task, const MesosStatus& status) {
   if (status.reason != StatusReason::none) out.text("reason", reason_name(status.reason));
   id(out, "agent_id", task.agent_id);
   // A command task's executor has the task's name, here and nowhere else.
-  if (!status.from_master) id(out, "executor_id", task.id);
+  if (!status.from_master)
+    id(out, "executor_id", task.executor_id.empty() ? task.id : task.executor_id);
   out.number("timestamp", seconds(status.time));
   if (!status.uuid.empty()) out.text("uuid", status.uuid);
   if (status.healthy) out.boolean("healthy", *status.healthy);
@@ -223,6 +224,7 @@ void v1_task(JsonWriter& out, const Master::TaskRecord& record, const std::strin
   out.begin_object().text("name", info.name);
   id(out, "task_id", info.id);
   id(out, "framework_id", framework_id);
+  if (!info.executor_id.empty()) id(out, "executor_id", info.executor_id);
   id(out, "agent_id", info.agent_id);
   out.text("state", to_string(record.state)).begin_array("resources");
   scalars(out, info.cpus, info.mem, info.disk, ResourceForm::task);

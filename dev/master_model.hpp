@@ -95,6 +95,8 @@ struct MesosTask {
   std::vector<MesosPort> discovery_ports;
   std::optional<MesosContainer> container;
   std::optional<MesosHealthCheck> health_check;
+  bool has_discovery = true;
+  std::string executor_id = {};  // set only for the tasks of a pod
 };
 
 enum class StatusReason : std::uint8_t {

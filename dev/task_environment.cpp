@@ -79,6 +79,17 @@ void set_ports(Variables& out, const App& app, const Placement& at) {
   out.set("PORTS", all.substr(all.empty() ? 0 : 1));
 }
 
+/// Marathon names the variables of a pod's ports after its endpoints.
+void set_endpoints(Variables& out, const App& pod, const Placement& at) {
+  const std::vector<std::uint16_t> inner = inner_ports(pod, at);
+  for (std::size_t i = 0; i < pod.ports.size(); ++i) {
+    const std::string name = variable_name(pod.ports[i].name.value_or(""));
+    out.set("ENDPOINT_" + name, std::to_string(inner[i]));
+    if (at.host_ports[i]) out.set("EP_HOST_" + name, std::to_string(*at.host_ports[i]));
+    if (pod.ports[i].container_port) out.set("EP_CONTAINER_" + name, std::to_string(inner[i]));
+  }
+}
+
 void set_app(Variables& out, const App& app) {
   out.set("MARATHON_APP_ID", app.id);
   out.set("MARATHON_APP_VERSION", app.version);
@@ -118,6 +129,7 @@ std::vector<std::string> task_environment(const App& app, const Placement& at,
   out.set("LIBPROCESS_IP", node);
   set_app(out, app);
   set_ports(out, app, at);
+  if (!app.containers.empty()) set_endpoints(out, app, at);
   out.set("HOST", node);
   // A stand-in has no use for the app's own, and a PATH or LD_PRELOAD could keep it from starting.
   if (!app.stand_in) {

@@ -1,6 +1,6 @@
 muster_test(mesos_core_test LABEL unit
   SOURCES unit/mesos/agent_state_test.cpp unit/mesos/many_tasks_test.cpp unit/mesos/master_state_test.cpp unit/mesos/ports_test.cpp unit/mesos/recordio_test.cpp unit/mesos/schedulers_test.cpp
-    unit/mesos/snapshot_test.cpp unit/mesos/text_test.cpp unit/mesos/vip_label_test.cpp unit/mesos/zookeeper_test.cpp
+    unit/mesos/snapshot_test.cpp unit/mesos/text_test.cpp unit/mesos/undeclared_ports_test.cpp unit/mesos/vip_label_test.cpp unit/mesos/zookeeper_test.cpp
   DEPENDS muster::mesos::core)
 muster_test(mesos_io_test LABEL unit THREADS
   SOURCES unit/mesos/agent_poller_test.cpp unit/mesos/connect_test.cpp unit/mesos/observer_poll_test.cpp unit/mesos/observer_test.cpp
@@ -18,6 +18,8 @@ muster_script_test("mesos: no backend is lost to master failovers or corrupt res
   COMMAND e2e/mesos_test.py ${dev_and_muster})
 muster_script_test("mesos: tasks from local agents reach all nodes, with or without a master" TIMEOUT 600
   COMMAND e2e/agent_test.py ${dev_and_muster})
+
+muster_script_test("mesos: pods and tasks without DiscoveryInfo are served" COMMAND e2e/task_forms_test.py ${dev_and_muster})
 
 muster_fuzzer(zk_fuzz muster::mesos::core)
 muster_fuzzer(recordio_fuzz muster::mesos::core)

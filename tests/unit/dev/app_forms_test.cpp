@@ -94,10 +94,11 @@ TEST_CASE("an app is found in each of Marathon's answers") {
   }
 }
 
-TEST_CASE("the apps of a group run without its pods") {
-  const AppFile file = read(R"({"apps": [{"id": "a", "cmd": "x"}], "pods": [{"id": "/p"}]})");
-  CHECK(file.apps.size() == 1);
-  CHECK(notice_paths(file) == Notices{"/pods"});
+TEST_CASE("a group contains apps and pods") {
+  const AppFile file = read(R"({"apps": [{"id": "a", "cmd": "x"}],
+      "pods": [{"id": "/p", "containers": [{"name": "c", "exec": {"command": {"shell": "x"}}}]}]})");
+  CHECK(file.apps.size() == 2);
+  CHECK(file.notices.empty());
 }
 
 TEST_CASE("ids are paths as Marathon reads them") {
