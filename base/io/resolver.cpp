@@ -1,6 +1,7 @@
 #include "base/io/resolver.hpp"
 
 #include <algorithm>
+#include <limits>
 #include <map>
 #include <netinet/in.h>
 #include <utility>
@@ -27,7 +28,7 @@ constexpr Duration kBothFamilies{500};
 /// One resolve() that waits. Kept by both sides, as either may go first.
 struct Pending {
   bool done = false;
-  Result<std::vector<IpAddress>> result{ErrorCode{asio::error::operation_aborted}};
+  Result<Resolver::Answer> result{ErrorCode{asio::error::operation_aborted}};
   asio::steady_timer* waiter = nullptr;  // null once the coroutine has left
 };
 
@@ -74,9 +75,14 @@ void on_answer(void* context, int status, int /*timeouts*/, ares_addrinfo* answe
   const std::unique_ptr<Question> question{static_cast<Question*>(context)};
   Pending& pending = *question->pending;
   std::vector<IpAddress> addresses;
+  int ttl_seconds = std::numeric_limits<int>::max();
   if (answer != nullptr) {
     for (const auto* node = answer->nodes; node != nullptr; node = node->ai_next) {
       add_address(node->ai_addr, addresses);
+      ttl_seconds = std::min(ttl_seconds, node->ai_ttl);
+    }
+    for (const auto* cname = answer->cnames; cname != nullptr; cname = cname->next) {
+      ttl_seconds = std::min(ttl_seconds, cname->ttl);
     }
     ares_freeaddrinfo(answer);
   }
@@ -85,7 +91,7 @@ void on_answer(void* context, int status, int /*timeouts*/, ares_addrinfo* answe
                         [](const IpAddress& address) { return address.is_v4(); });
   pending.done = true;
   if (!addresses.empty()) {
-    pending.result = std::move(addresses);
+    pending.result = Resolver::Answer{std::move(addresses), std::chrono::seconds{ttl_seconds}};
   } else {
     pending.result = error_of(status == ARES_SUCCESS ? ARES_ENODATA : status);
   }
@@ -239,7 +245,18 @@ Resolver::~Resolver() = default;
 
 asio::awaitable<Result<std::vector<IpAddress>>> Resolver::resolve(std::string host,
                                                                   Duration limit) {
-  if (const auto literal = IpAddress::parse(host)) co_return std::vector{*literal};
+  auto answer = co_await resolve_with_ttl(std::move(host), limit);
+  if (!answer) co_return answer.error();
+  co_return std::move(answer->addresses);
+}
+
+asio::awaitable<Result<Resolver::Answer>> Resolver::resolve_with_ttl(std::string host,
+                                                                     Duration limit) {
+  if (const auto literal = IpAddress::parse(host)) {
+    Answer answer;
+    answer.addresses.push_back(*literal);
+    co_return answer;
+  }
   const std::shared_ptr<Impl> impl = impl_;  // this object may go while we wait
   const auto pending = std::make_shared<Pending>();
   if (const ErrorCode refused = impl->start(host, pending)) co_return refused;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <memory>
 #include <string>
 #include <vector>
@@ -40,6 +41,14 @@ class Resolver {
   /// Errors: host_not_found (no such name, or no address), timed_out after `limit`, and
   /// host_not_found_try_again where no server gave an answer one can use.
   boost::asio::awaitable<Result<std::vector<IpAddress>>> resolve(std::string host, Duration limit);
+
+  struct Answer {
+    std::vector<IpAddress> addresses;
+    /// The lowest TTL of the address and CNAME records; 0 for a literal address and /etc/hosts.
+    std::chrono::seconds ttl{0};
+  };
+  /// Like resolve(), but also returns the TTL.
+  boost::asio::awaitable<Result<Answer>> resolve_with_ttl(std::string host, Duration limit);
 
  private:
   class Impl;
