@@ -1,5 +1,6 @@
 #pragma once
 
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -7,16 +8,27 @@
 
 namespace muster {
 
-/// What stands where a framework's name would in the VIPs of what runs outside of Mesos:
-/// `db.external`.
+/// Takes the place of the framework name in the names of static VIPs: `db.external`.
 inline constexpr std::string_view kExternal = "external";
-/// The id of the framework whose tasks they are: no master gives such a one.
+/// The ID of the framework, and of the Mesos agent, that own the backends of static VIPs. A Mesos
+/// master never assigns this ID.
 inline constexpr std::string_view kExternalFramework = "muster-external";
 
-/// A VIP for something that runs outside of Mesos, as a node's configuration declares it.
+/// A backend of a static VIP that is given by host name.
+struct HostBackend {
+  std::string host;  // lowercase
+  Port port;
+  std::vector<IpAddress> addresses = {};  // empty until the daemon has resolved the name
+  friend auto operator<=>(const HostBackend&, const HostBackend&) = default;
+};
+
+/// A static VIP: a `[[vip]]` entry for a service outside Mesos. It has at least one backend or
+/// host. Both lists are sorted and have no duplicates.
 struct ExternalVip {
-  VipLabel vip;                    // a named one, ".external"
-  std::vector<Endpoint> backends;  // at least one; sorted, without duplicates
+  VipLabel vip;  // its name ends in ".external"
+  std::vector<Endpoint> backends;
+  std::vector<HostBackend> hosts = {};
+  std::string warning = {};  // set if the VIP's name differs from the configured text
   friend bool operator==(const ExternalVip&, const ExternalVip&) = default;
 };
 

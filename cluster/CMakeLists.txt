@@ -3,6 +3,7 @@ muster_library(cluster::core
     core/checks.hpp core/task_gate.hpp core/cluster.hpp core/election.hpp core/external.hpp core/first_contact.hpp core/heard_time.hpp core/hold_down.hpp
     core/join_deltas.hpp core/kept_task.hpp core/liveness.hpp core/network_part.hpp core/speaker.hpp core/participant.hpp core/editor.hpp
     core/own_shards.hpp core/record_fields.hpp core/record_reader.hpp core/record_writer.hpp core/records.hpp core/rows.hpp core/saved_state.hpp core/subnets.hpp core/table.hpp core/touched.hpp
+    core/node_addresses.hpp core/static_backends.hpp
     core/vip_address.hpp core/vip_allocator.hpp core/watch.hpp core/word.hpp
   SOURCES
     core/checks.cpp core/task_gate.cpp core/cluster.cpp core/cluster_agents.cpp core/cluster_ends.cpp core/cluster_replica.cpp core/election.cpp
@@ -10,4 +11,5 @@ muster_library(cluster::core
     core/editor_adopt.cpp core/editor_told.cpp core/editor_unseen.cpp core/record_decode.cpp
     core/record_encode.cpp core/network_part.cpp core/record_marathon.cpp core/record_subnet.cpp core/records.cpp core/saved_state.cpp core/subnets.cpp core/subnets_given.cpp core/table.cpp core/table_tasks.cpp
     core/table_words.cpp core/vip_address.cpp core/vip_allocator.cpp core/watch.cpp core/external.cpp
+    core/cluster_overrides.cpp core/node_addresses.cpp core/static_backends.cpp
   DEPENDS muster::base)

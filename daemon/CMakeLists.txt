@@ -3,9 +3,9 @@ find_package(prometheus-cpp REQUIRED COMPONENTS core)
 
 # Apart from the program, so that tests can reach the configuration.
 muster_library(daemon::config
-  HEADERS config.hpp config_section.hpp config_values.hpp
+  HEADERS cluster_peers.hpp config.hpp config_section.hpp config_values.hpp
   SOURCES config.cpp config_dns.cpp config_document.cpp config_edge.cpp config_marathon.cpp config_networks.cpp config_overrides.cpp config_section.cpp
-    config_together.cpp config_values.cpp config_vips.cpp
+    cluster_peers.cpp config_together.cpp config_values.cpp config_vips.cpp
   DEPENDS muster::base muster::cluster::core muster::dns::core muster::edge::core muster::lb::core muster::mesos::io muster::network::core)
 
 muster_library(daemon::parts
@@ -24,6 +24,11 @@ muster_library(daemon::address
   HEADERS own_address.hpp
   SOURCES own_address.cpp
   DEPENDS muster::daemon::config muster::base::io muster::mesos::core)
+
+muster_library(daemon::vips
+  HEADERS address_guard.hpp host_cache.hpp static_vips.hpp
+  SOURCES address_guard.cpp host_cache.cpp static_vips.cpp
+  DEPENDS muster::daemon::config muster::base::io muster::cluster::core muster::dns::io muster::lb::core)
 
 muster_library(daemon::publishers
   HEADERS publishers.hpp
@@ -58,7 +63,7 @@ target_link_libraries(muster_version PRIVATE muster_options)
 add_dependencies(muster_version muster_revision)
 
 add_executable(muster api.cpp api_arrived.cpp api_calls.cpp api_connections.cpp api_connectivity.cpp api_edge.cpp api_marathon.cpp api_mesos_dns.cpp api_networks.cpp api_status.cpp api_vip_changes.cpp
-  command_help.cpp command_line.cpp container_settings.cpp daemon.cpp node_listeners.cpp
+  command_help.cpp command_line.cpp container_settings.cpp daemon.cpp daemon_vips.cpp node_listeners.cpp
   daemon_edge.cpp daemon_problems.cpp daemon_requests.cpp daemon_state.cpp daemon_watch.cpp logging.cpp main.cpp marathons.cpp mesh.cpp
   mesh_agent.cpp mesh_keys.cpp mesh_place.cpp network_adoption.cpp networks.cpp networks_status.cpp next_start.cpp node_calls.cpp open_connections.cpp options.cpp path_watch.cpp
   preflight.cpp preflight_networks.cpp questions.cpp reach.cpp served_folders.cpp
@@ -67,7 +72,7 @@ target_include_directories(muster PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(muster PRIVATE muster_options muster_version muster::daemon::address muster::daemon::config muster::daemon::judgement muster::daemon::listings
   muster::daemon::parts muster::daemon::programs muster::daemon::publishers muster::daemon::system muster::cli muster::cli::keys
   muster::cluster::core muster::dns::io muster::edge::io muster::gossip::io muster::lb::calls muster::lb::io muster::marathon::io muster::mesos::io
-  muster::metrics muster::network::overlay
+  muster::daemon::vips muster::metrics muster::network::overlay
   muster::metrics::page muster::allocator
   Boost::json CLI11::CLI11 spdlog::spdlog)
 set_target_properties(muster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})

@@ -363,6 +363,7 @@ ConfigChange take_live_options(Config& config, const Config& next) {
     }
   }
   config.log.level = next.log.level;
+  config.vips = next.vips;
   config.networks = next.networks;
   config.dns.upstreams = next.dns.upstreams;
   config.dns.zones = next.dns.zones;

@@ -4,8 +4,8 @@
 #include "base/io/http/url.hpp"
 #include "base/prefix.hpp"
 #include "cluster/core/network_part.hpp"
+#include "daemon/cluster_peers.hpp"
 #include "daemon/config_values.hpp"
-#include "mesos/io/http.hpp"
 #include "network/core/dcos_overlay.hpp"
 #include "network/core/node_file.hpp"
 
@@ -124,22 +124,9 @@ std::vector<UsedRange> used_ranges(const Config& config) {
   for (const auto& own : {config.node.v4, config.node.v6}) {
     if (own) add_address(all, "node.address", own->to_string());
   }
-  for (const std::string& where : config.gossip.join) {
-    if (const auto at = Endpoint::parse(where)) {
-      add_address(all, "gossip.join", at->address.to_string());
-    }
+  for (const ClusterPeer& peer : cluster_peers(config)) {
+    add_address(all, peer.key.c_str(), peer.host);
   }
-  for (const std::string& text : config.mesos.masters) {
-    if (const auto url = mesos::MasterUrl::parse(text))
-      add_address(all, "mesos.masters", url->host);
-  }
-  const auto add_servers = [&all](const char* by, const std::vector<dns::Upstream>& servers) {
-    for (const dns::Upstream& one : servers) {
-      add_address(all, by, one.endpoint.address.to_string());
-    }
-  };
-  if (config.dns.upstreams) add_servers("dns.upstreams", *config.dns.upstreams);
-  for (const auto& [zone, servers] : config.dns.zones) add_servers("dns.zones", servers);
   return all;
 }
 

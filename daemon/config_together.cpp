@@ -159,6 +159,9 @@ std::vector<std::string> doubts(const Config& config) {
     out.emplace_back("dns.http_listen: ignored because dns.enabled is false");
   }
   if (config.dns.enabled) doubt_own_names(config, out);
+  for (const ExternalVip& vip : config.vips) {
+    if (!vip.warning.empty()) out.push_back(vip.warning);
+  }
   return out;
 }
 

@@ -253,6 +253,8 @@ int Daemon::Impl::run() {
     const auto restored = restore();
     started = taken.get();
     if (started) look_for_left_behind();
+    address_guard_.reload(system_upstreams(config_.dns.listen).servers);
+    static_vips_.declare_initial();
     if (restored && edge_ != nullptr) edge_->apply(*restored);
     if (started && restored && note(*restored) && balances_) {
       balancer_->restore(*restored);
@@ -287,6 +289,8 @@ int Daemon::Impl::run() {
     tasks_.spawn(networks_->watch_paths());
     tasks_.spawn(networks_->adopt(workers_));
     tasks_.spawn(networks_->watch_agent(workers_));
+    static_vips_.spawn(tasks_);
+    address_guard_.spawn(tasks_);
     tasks_.spawn(watch_cluster_timer());
     tasks_.spawn(watch_names());
     if (dns_ != nullptr) tasks_.spawn(follow_upstreams());

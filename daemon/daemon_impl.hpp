@@ -26,6 +26,7 @@
 #include "base/io/token.hpp"
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/external.hpp"
+#include "daemon/address_guard.hpp"
 #include "daemon/changes.hpp"
 #include "daemon/control.hpp"
 #include "daemon/daemon.hpp"
@@ -38,6 +39,7 @@
 #include "daemon/only_one.hpp"
 #include "daemon/questions.hpp"
 #include "daemon/saver.hpp"
+#include "daemon/static_vips.hpp"
 #include "daemon/upstreams.hpp"
 #include "daemon/version.hpp"
 #include "dns/io/server.hpp"
@@ -114,6 +116,10 @@ class Daemon::Impl {
   Saver::Save begin_save();
   void finish_saving(int status);
 
+  // daemon_vips.cpp: static VIPs and reserved addresses.
+  StaticVips::Hooks static_vip_hooks();
+  AddressGuard::Hooks address_guard_hooks();
+
   // daemon_requests.cpp: what a running daemon is told.
   void open_control();
   boost::json::object control(const boost::json::object& request, Control::Peer peer);
@@ -136,8 +142,11 @@ class Daemon::Impl {
   asio::thread_pool disk_{1};     // what is written: nothing else waits for a disk that hangs
   TimePoint started_ = Clock::now();
   cluster::Cluster cluster_;
-  cluster::External external_{config_.vips, started_,
-                              config_.gossip.enabled ? cluster::External::kSettle : Duration{0}};
+  cluster::External external_{
+      {}, started_, config_.gossip.enabled ? cluster::External::kSettle : Duration{0}};
+  StaticVips static_vips_{context_.get_executor(), config_, cluster_, external_,
+                          static_vip_hooks()};
+  AddressGuard address_guard_{context_.get_executor(), config_, external_, address_guard_hooks()};
   bool working_ = false;                    // work_on() is under way
   std::shared_ptr<Observation> in_work_;    // keeps its destruction for us to place
   std::optional<OnlyOne> only_;             // before what it is held for

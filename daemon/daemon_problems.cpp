@@ -119,6 +119,8 @@ Parts Daemon::Impl::parts() {
     parts.vip_troubles = mesh_->vip_troubles();
     parts.untold_agents = untold_agents(cluster_.view(), *mesh_);
   }
+  const std::vector<std::string>& unresolved = static_vips_.troubles();
+  parts.vip_troubles.insert(parts.vip_troubles.end(), unresolved.begin(), unresolved.end());
   parts.marathon = checks_of(*marathons_);
   parts.network_troubles = networks_->troubles();
   if (balancer_ != nullptr) {

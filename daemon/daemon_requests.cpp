@@ -104,6 +104,7 @@ void Daemon::Impl::take_upstreams(const SystemUpstreams& found) {
   Config config = config_;
   config.dns.upstreams = upstreams_ = upstreams;
   dns_->reconfigure(dns_options(config));
+  address_guard_.reload(upstreams);
   spdlog::info("dns: the system's name servers changed; the first upstream is now {}",
                to_string(upstreams.front()));
 }
@@ -116,9 +117,12 @@ void Daemon::Impl::reload() {
   try {
     next = reload_();
     if (!next->node.own()) next->node.found = config_.node.found;
-    try_start(*next, [](const std::string& missing) {
+    const auto warn = [](const std::string& missing) {
       spdlog::warn("SIGHUP: the daemon cannot restart until this is fixed: {}", missing);
-    });
+    };
+    try_start(*next, warn);
+    try_restart(config_, *next, warn);
+    check_live_options(config_, *next);
   } catch (const ConfigError& error) {
     spdlog::error("SIGHUP: the configuration is invalid and was not applied: {}", error.what());
     return;
@@ -131,6 +135,8 @@ void Daemon::Impl::reload() {
     dns_->reconfigure(dns);
   }
   networks_->reload();
+  static_vips_.reload();
+  address_guard_.reload(system_upstreams(config_.dns.listen).servers);
   // A level that hides this line is set after it.
   const auto level = spdlog::level::from_str(config_.log.level);
   spdlog::set_level(std::min(level, spdlog::get_level()));

@@ -150,6 +150,8 @@ bool Daemon::Impl::note(const ClusterDelta& delta) {
   if (delta.empty() && delta.complete == complete_) return false;
   complete_ = delta.complete;
   ++deltas_;
+  external_.note(delta);
+  address_guard_.note(delta);
   edge_names_.note(delta);
   changes_.note(delta, std::chrono::system_clock::now(), cluster_.view().unseen());
   unserved_.note(delta, Clock::now());

@@ -25,7 +25,8 @@ namespace asio = boost::asio;
 constexpr Duration kDecideEvery{500};
 constexpr unsigned kKeepMembersEvery = 60;  // in units of kDecideEvery
 constexpr unsigned kFindAgentEvery = 10;
-constexpr std::size_t kInboxSlice = 500;  // records at a stretch: some 10 ms
+constexpr std::size_t kMaxDisputesShown = 100;  // the status shows only the first few
+constexpr std::size_t kInboxSlice = 500;        // records at a stretch: some 10 ms
 // Who was there before this node is no news to it.
 constexpr Duration kGettingToKnow{10'000};
 constexpr std::chrono::seconds kStoreIdentity{1};
@@ -197,8 +198,7 @@ void Mesh::decide() {
     asks_marathon_ = std::move(asks);
     tell(told_);
   }
-  external_.set_members(*all);
-  publish_external();
+  external_.set_members(*all, Clock::now());
   decide_networks();
   watch_address(Clock::now());
   publishing_.Set(participant_.role() == cluster::Role::publisher ? 1 : 0);
@@ -215,28 +215,29 @@ void Mesh::decide_networks() {
   tell(told_);
 }
 
-/// What nodes declare reaches the publisher at any time, not with a snapshot of Mesos.
-void Mesh::publish_external() {
-  if (!cluster_.leading() || cluster_.busy()) return;
-  Observation due = external_.difference(cluster_.view(), Clock::now());
-  if (due == Observation{}) return;
-  on_delta_(cluster_.observe(std::move(due), Clock::now(), std::chrono::system_clock::now()));
-}
-
 std::vector<std::string> Mesh::vip_troubles() const {
   std::vector<std::string> out;
   if (const std::string& why = publishers_.hindrance(); !config_.vips.empty() && !why.empty()) {
     out.push_back("The [[vip]] entries of this node are ignored: " + why);
   }
   const gossip::MemberList all = node_->members();
-  for (const auto& [vip, nodes] : external_.disputes()) {
+  const auto describe = [&all](const std::string& id) {
+    const auto member = std::ranges::find(*all, NodeId{id}, &Member::id);
+    if (member == all->end()) return id + " (down)";
+    return address_of(*member) + (member->status == MemberStatus::alive ? "" : " (down)");
+  };
+  if (const auto& ignored = external_.ignored_nodes(); !ignored.empty()) {
+    out.push_back("The [[vip]] entries of " + std::to_string(ignored.size()) + " nodes, such as " +
+                  describe(*ignored.begin()) + ", are ignored because more than " +
+                  std::to_string(cluster::External::kMaxNodes) +
+                  " nodes declare static VIPs; declare them on a few nodes only");
+  }
+  for (const auto& [vip, dispute] : external_.disputes()) {
+    if (out.size() >= kMaxDisputesShown) break;
     std::string where;
-    for (const std::string& id : nodes) {
-      const auto member = std::ranges::find(*all, NodeId{id}, &Member::id);
-      where += (where.empty() ? "" : ", ") + (member == all->end() ? id : address_of(*member));
-    }
-    out.push_back(vip + " is declared differently on " + where +
-                  ": the oldest declaration applies; make the [[vip]] entries identical");
+    for (const std::string& id : dispute.nodes) where += (where.empty() ? "" : ", ") + describe(id);
+    out.push_back(dispute.vip + " is declared differently on " + where + ": the declaration on " +
+                  describe(dispute.selected) + " applies; make the [[vip]] entries identical");
   }
   return out;
 }

@@ -148,7 +148,6 @@ class Mesh {
   };
 
   void decide();
-  void publish_external();
   void decide_networks();
   void perform(cluster::Steps);
   bool reach() const;

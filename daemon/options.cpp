@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/io/http/secret.hpp"
+#include "daemon/cluster_peers.hpp"
 #include "daemon/node_listeners.hpp"
 #include "daemon/upstreams.hpp"
 #include "edge/io/haproxy_user.hpp"
@@ -157,27 +158,14 @@ cluster::ClusterOptions cluster_options(const Config& config) {
 
 std::vector<lb::Needed> needed_addresses(const Config& config) {
   std::vector<lb::Needed> all;
-  const auto add = [&all](const std::string& host, const char* key) {
-    if (const auto address = IpAddress::parse(host)) all.push_back({*address, key});
-  };
-  for (const std::string& text : config.mesos.masters) {
-    if (const auto url = mesos::MasterUrl::parse(text)) add(url->host, "mesos.masters");
+  for (const ClusterPeer& peer : cluster_peers(config)) {
+    const auto address = IpAddress::parse(peer.host);
+    if (address) all.push_back({*address, peer.key, peer.may_be_named_vip});
   }
-  if (const auto url = mesos::ZkUrl::parse(config.mesos.zookeeper)) {
-    for (const auto& server : url->servers) add(server.host, "mesos.masters");
+  if (config.dns.enabled && config.dns.upstreams) return all;
+  for (const dns::Upstream& server : system_upstreams(config.dns.listen).servers) {
+    all.push_back({server.endpoint.address, "/etc/resolv.conf", true});
   }
-  for (const std::string& where : config.gossip.join) {
-    if (const auto member = Endpoint::parse(where)) all.push_back({member->address, "gossip.join"});
-  }
-  const auto add_upstreams = [&all](const auto& upstreams, const char* key) {
-    for (const dns::Upstream& one : upstreams) all.push_back({one.endpoint.address, key, true});
-  };
-  if (config.dns.enabled && config.dns.upstreams) {
-    add_upstreams(*config.dns.upstreams, "dns.upstreams");
-  } else {
-    add_upstreams(system_upstreams(config.dns.listen).servers, "/etc/resolv.conf");
-  }
-  for (const auto& [zone, upstreams] : config.dns.zones) add_upstreams(upstreams, "dns.zones");
   return all;
 }
 

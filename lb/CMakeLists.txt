@@ -1,7 +1,7 @@
 find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 
 muster_library(lb::core
-  HEADERS core/address_book.hpp core/calls.hpp core/cut_off.hpp core/forward.hpp core/ipset_text.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/trials.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
+  HEADERS core/address_book.hpp core/calls.hpp core/cut_off.hpp core/forward.hpp core/ipset_text.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/trials.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
   SOURCES core/address_book.cpp core/calls.cpp core/cut_off.cpp core/forward.cpp core/ipset_text.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/trials.cpp core/vip_outages.cpp core/vip_table.cpp core/vip_table_fitness.cpp core/vip_table_owners.cpp core/vip_table_tasks.cpp core/weights.cpp
   DEPENDS muster::base)
 

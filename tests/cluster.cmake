@@ -1,7 +1,7 @@
 muster_test(cluster_test LABEL unit
   SOURCES unit/cluster/agents_test.cpp unit/cluster/checks_test.cpp unit/cluster/records_test.cpp unit/cluster/vip_address_test.cpp
     unit/cluster/vip_allocator_test.cpp unit/cluster/hold_down_test.cpp
-    unit/cluster/table_test.cpp unit/cluster/word_test.cpp unit/cluster/cluster_test.cpp
+    unit/cluster/static_vips_test.cpp unit/cluster/table_test.cpp unit/cluster/word_test.cpp unit/cluster/cluster_test.cpp
     unit/cluster/cluster_property_test.cpp unit/cluster/election_test.cpp unit/cluster/external_test.cpp
     unit/cluster/liveness_test.cpp unit/cluster/replication_test.cpp unit/cluster/unseen_test.cpp
     unit/cluster/subnets_test.cpp unit/cluster/watch_test.cpp
@@ -15,6 +15,10 @@ muster_fuzzer(record_fuzz muster::cluster::core)
 
 muster_script_test("static VIPs: services outside Mesos are balanced" TIMEOUT 600 COMMAND e2e/external_test.py ${dev_and_muster})
 muster_script_test("static VIPs: conflicting and unauthorized declarations are reported" COMMAND e2e/declared_test.py ${dev_and_muster})
+muster_script_test("static VIPs: reloads, host names and validation" COMMAND e2e/static_reload_test.py ${muster})
+muster_script_test("static VIPs: changes apply while nodes and the master are down" COMMAND e2e/static_failover_test.py ${dev_and_muster})
+muster_script_test("static VIPs: 20,000 idle backends use under 1 % of a core" LABELS long COMMAND e2e/static_idle_test.py ${muster})
+muster_script_test("VIP labels cannot claim the cluster's own addresses" COMMAND e2e/reserved_addresses_test.py ${muster})
 
 add_executable(cluster_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/cluster_bench.cpp)
 target_link_libraries(cluster_bench PRIVATE muster_options muster::allocator muster::cluster::core)

@@ -45,6 +45,7 @@ void Cluster::lead() {
   MUSTER_ASSERT(!leading());
   editor_ = make_editor();
   adoption_ = Adoption{};
+  publish_overrides();
   // A complete state was heard without them: they are over, unless the snapshot names them. Else
   // nobody has said more than this node knows, and what it knows is what is published.
   const bool heard_all = drop_at_ && last_now_ >= *drop_at_ - kDropUnconfirmed + kSettle;

@@ -151,6 +151,11 @@ class Cluster {
   /// that it gave. To be offered (not published: this node may not) in a shard of kind `claims`.
   std::vector<RecordWrite> take_claims();
 
+  /// Applies changes of static VIPs to this node's view only. Must be following. The overrides last
+  /// until end_overrides() restores the published records, or until lead() publishes them.
+  ClusterDelta override_static_vips(const Observation& changes, WallTime wall);
+  ClusterDelta end_overrides();
+
   /// Who this node is to the others, and where the agent beside it is; before anything is observed
   /// or replicated.
   void set_self(NodeId self, std::optional<Endpoint> agent = {}) {
@@ -269,6 +274,8 @@ class Cluster {
   bool may_drop_tasks() const;
   ClusterDelta loop_back(std::vector<RecordWrite> writes);
   ClusterDelta finish(ClusterDelta);
+  ClusterDelta apply_published(std::span<const RecordWrite> writes);
+  void publish_overrides();
   void make_claims(std::span<const RecordWrite> writes);
   void hear_claims(std::span<const RecordWrite> writes);
   std::vector<RecordWrite> settle_claims();
@@ -319,6 +326,8 @@ class Cluster {
   std::vector<RecordWrite> writes_;
   bool claiming_ = false;  // following since a higher term, and not yet of one mind with it
   std::vector<RecordWrite> claims_;
+  /// The published value, if any, of each record that override_static_vips() has changed.
+  std::map<std::pair<ShardId, RecordKey>, std::optional<std::vector<std::byte>>> overridden_;
   std::map<std::pair<ShardId, RecordKey>, std::vector<std::byte>> heard_claims_;
   std::shared_ptr<Observation> in_work_;
   std::deque<std::shared_ptr<Observation>> waiting_;

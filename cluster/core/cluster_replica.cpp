@@ -31,7 +31,7 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   ClusterDelta delta = hear_agents(of_agents);
   if (!leading()) {
     make_claims(others);
-    join(delta, apply(others));
+    join(delta, apply_published(others));
     watch_completeness(now);
     return finish(std::move(delta));
   }

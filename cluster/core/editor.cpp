@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/assert.hpp"
+#include "base/external_vip.hpp"
 
 namespace muster::cluster {
 namespace {
@@ -206,6 +207,7 @@ void Editor::sweep_tasks(std::size_t& budget) {
   auto task = sweep_from_ ? tasks_.lower_bound(*sweep_from_) : tasks_.begin();
   for (; task != tasks_.end() && budget > 0; ++task, --budget) {
     if (task->second.seen == snapshot_ || hold_tasks_.holds(task->first)) continue;
+    if (task->first.framework.str() == kExternalFramework) continue;  // not in Mesos snapshots
     if (task->second.agent->second.unseen) continue;
     absent_.push_back(task->first);
     absent_weight_ += task->second.weight;
@@ -365,6 +367,7 @@ void Editor::sweep_owners(Map& map, Hold& hold, TimePoint heard, Writes& out) {
   std::vector<typename Hold::Candidate> absent;
   for (const auto& [id, owner] : map) {
     if (!owner.published || owner.leaving || owner.seen == snapshot_) continue;
+    if (id.str() == kExternalFramework) continue;   // not in Mesos snapshots
     absent.push_back({id, 1 + owner.told_weight});  // with it goes from sight what it was told of
   }
   std::size_t present = map.size();

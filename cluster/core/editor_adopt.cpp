@@ -99,6 +99,7 @@ void Editor::adopt_one(const RecordWrite& write) {
     case RecordKind::vip:
       if (const auto record = decode_vip(write.key, value)) vips_.adopt(*record);
       return;
+    case RecordKind::node_address:
     case RecordKind::complete:
     case RecordKind::speaker:
     case RecordKind::watcher:

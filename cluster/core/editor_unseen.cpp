@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/external_vip.hpp"
 #include "cluster/core/editor.hpp"
 
 // Agents that the master has lost sight of, on hosts that live: what they ran goes on.
@@ -48,6 +49,7 @@ std::vector<HoldDown<TaskKey>::Candidate> Editor::unaccounted() const {
   std::vector<HoldDown<TaskKey>::Candidate> tasks;
   for (const auto& [key, task] : tasks_) {
     if (task.seen == snapshot_ || task.agent->second.unseen || hold_tasks_.holds(key)) continue;
+    if (key.framework.str() == kExternalFramework) continue;  // not in Mesos snapshots
     tasks.push_back({key, task.weight, GoneReason::lost});
   }
   return tasks;

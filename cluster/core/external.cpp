@@ -1,216 +1,307 @@
 #include "cluster/core/external.hpp"
 
 #include <algorithm>
+#include <iterator>
+#include <string_view>
+#include <tuple>
 
 namespace muster::cluster {
 namespace {
 
-const FrameworkId kFramework{std::string{kExternalFramework}};
-const AgentId kAgent{"muster-external"};
+const StaticBackends kNoBackends;
 
-/// `db.external` is called db, and its names in DNS begin so.
-std::string short_name(const VipName& name) {
-  return name.str().substr(0, name.str().size() - kExternal.size() - 1);
+const StaticBackends& backends_in(const std::map<VipLabel, StaticBackends>& vips,
+                                  const VipLabel& vip) {
+  const auto found = vips.find(vip);
+  return found == vips.end() ? kNoBackends : found->second;
 }
 
-std::string to_text(const VipLabel& vip) {
-  return std::get<VipName>(vip.host).str() + ':' + std::to_string(vip.port.number());
-}
-
-Task task_of(const VipLabel& vip, const Endpoint& backend) {
-  const std::string_view protocol = to_string(vip.protocol);
-  Task task;
-  task.id = TaskId{to_text(vip) + '-' + std::string{protocol} + '-' + to_string(backend)};
-  task.framework_id = kFramework;
-  task.agent_id = kAgent;
-  task.framework_name = kExternal;
-  task.name = short_name(std::get<VipName>(vip.host));
-  task.state = TaskState::running;
-  task.addresses = {backend.address};
-  task.ports = {{.name = {},
-                 .protocol = std::string{protocol},
-                 .number = backend.port,
-                 .container_port = {},
-                 .endpoints = {backend},
-                 .vips = {vip}}};
-  return task;
-}
-
-/// As task_of() makes them, whatever another node has written.
-bool is_whole(const Task& task) {
-  if (task.framework_id != kFramework || task.ports.size() != 1) return false;
-  const TaskPort& port = task.ports.front();
-  if (port.vips.size() != 1 || port.endpoints.size() != 1) return false;
-  const auto* const name = std::get_if<VipName>(&port.vips.front().host);
-  return name != nullptr && name->str().size() > kExternal.size() + 1 &&
-         name->str().ends_with('.' + std::string{kExternal}) &&
-         task_of(port.vips.front(), port.endpoints.front()).id == task.id;
-}
-
-VipLabel vip_of(const Task& task) {
-  VipLabel vip = task.ports.front().vips.front();
-  vip.policy = {};
-  return vip;
-}
-
-bool is_same_task(const Task& a, const Task& b) {
-  return a.id == b.id && a.ports == b.ports && a.name == b.name;
-}
-
-bool say_the_same(const std::vector<Task>& a, const std::vector<Task>& b) {
-  return std::ranges::equal(a, b, is_same_task);
-}
-
-/// What is served now.
-std::vector<Task> served(const Table& view) {
-  std::vector<Task> tasks;
-  const auto& rows = view.rows();
-  for (auto row = rows.lower_bound({kFramework, {}});
-       row != rows.end() && row->first.framework == kFramework; ++row) {
-    Task task = row->second.value->task();
-    task.framework_id = kFramework;  // its record may be there before that of the framework
-    if (is_whole(task)) tasks.push_back(std::move(task));
+/// Appends the tasks to add and to remove. Returns true if there are any.
+bool append_changes(const VipLabel& vip, const StaticBackends& before, const StaticBackends& after,
+                    Observation& out) {
+  if (before == after) return false;
+  for (const auto& [endpoint, backend] : after) {
+    const auto known = before.find(endpoint);
+    if (known != before.end() && known->second == backend) continue;
+    out.tasks.push_back(static_task({vip, endpoint}, backend));
   }
-  return tasks;
+  for (const auto& [endpoint, backend] : before) {
+    if (after.contains(endpoint)) continue;
+    out.tasks_gone.push_back({static_task_key({vip, endpoint}), GoneReason::terminal});
+  }
+  return true;
+}
+
+std::optional<StaticBackendKey> backend_key_of(const RecordWrite& write) {
+  const auto task = parse_task_key(write.key);
+  return task ? parse_static_task_key(*task) : std::nullopt;
 }
 
 }  // namespace
 
 bool has_external(const Table& view) {
-  return view.agents().contains(kAgent);
+  return view.agents().contains(static_agent().id);
 }
 
 External::External(const std::vector<ExternalVip>& declared, TimePoint now, Duration settle)
-    : settled_at_{now + settle} {
-  for (const auto& [vip, backends] : declared) {
-    for (const Endpoint& backend : backends) {
-      Task task = task_of(vip, backend);
-      nodes_[self_].emplace(record_key(key_of(task)), std::move(task));
-    }
-  }
+    : nodes_{{std::string{}, Declarer{}}}, started_{now}, settled_at_{now + settle} {
+  declare(declared);
 }
+
+// ---- this node's declarations ----------------------------------------------------------------
 
 void External::set_self(const NodeId& self, bool may_write) {
   if (self.str() == self_) return;
-  auto own = nodes_.extract(self_);
+  Declarer own = std::move(nodes_.extract(self_).mapped());
   self_ = self.str();
-  if (!may_write) return;
-  // Also where nothing is declared: an earlier life may have.
-  const ShardId shard{ShardKind::external, AgentId{self_}};
-  own_out_.take.push_back(shard);
-  if (own.empty()) return;
-  for (const auto& [key, task] : own.mapped()) {
-    if (auto value = encode(task)) own_out_.writes.push_back({shard, key, std::move(*value)});
+  may_write_ = may_write;
+  if (may_write) {
+    // The shard is needed even without declarations, to withdraw those of an earlier run.
+    own_out_.take.push_back(own_shard());
+    for (const auto& [vip, backends] : own.vips) write_changes(vip, {}, backends);
+  } else {
+    own.vips.clear();
   }
-  own.key() = self_;
-  nodes_.insert(std::move(own));
+  nodes_.insert_or_assign(self_, std::move(own));
 }
+
+void External::declare(const std::vector<ExternalVip>& declared) {
+  if (!may_write_) return;
+  std::map<VipLabel, StaticBackends> next;
+  for (const ExternalVip& entry : declared) {
+    VipLabel vip = entry.vip;
+    vip.policy = {};
+    StaticBackends backends = static_backends(entry);
+    if (!backends.empty()) next.emplace(std::move(vip), std::move(backends));
+  }
+  auto& own = nodes_.at(self_).vips;
+  for (const auto& [vip, backends] : next) write_changes(vip, backends_in(own, vip), backends);
+  for (const auto& [vip, backends] : own) {
+    if (next.contains(vip)) continue;
+    write_changes(vip, backends, {});
+    note_withdrawal(vip);
+  }
+  own = std::move(next);
+}
+
+void External::write_changes(const VipLabel& vip, const StaticBackends& before,
+                             const StaticBackends& after) {
+  Observation changes;
+  if (!append_changes(vip, before, after, changes)) return;
+  changed_.insert(vip);
+  if (self_.empty()) return;
+  const ShardId shard = own_shard();
+  for (const Task& task : changes.tasks) {
+    auto value = encode(task);
+    if (value) own_out_.writes.push_back({shard, record_key(key_of(task)), std::move(*value)});
+  }
+  for (const TaskGone& gone : changes.tasks_gone) {
+    own_out_.writes.push_back({shard, record_key(gone.key), std::nullopt});
+  }
+}
+
+void External::report_addresses(std::set<IpAddress> addresses) {
+  if (self_.empty() || !may_write_) return;
+  auto writes = node_addresses_.set_own(own_shard(), std::move(addresses));
+  std::ranges::move(writes, std::back_inserter(own_out_.writes));
+}
+
+/// Deletes a record that an earlier run of this node wrote and that no longer applies.
+void External::withdraw_if_stale(const RecordWrite& write) {
+  if (!write.value || !may_write_ || node_addresses_.is_own(write.key)) return;
+  if (const auto key = backend_key_of(write)) {
+    if (backends_in(nodes_.at(self_).vips, key->vip).contains(key->endpoint)) return;
+    note_withdrawal(key->vip);
+  }
+  own_out_.writes.push_back({write.shard, write.key, std::nullopt});
+}
+
+void External::note_withdrawal(const VipLabel& vip) {
+  changed_.insert(vip);
+  if (!settled_) withdrawn_.insert(vip);
+}
+
+// ---- other nodes -----------------------------------------------------------------------------
 
 void External::hear(std::span<const RecordWrite> writes) {
   for (const RecordWrite& write : writes) {
     if (write.shard.kind != ShardKind::external) continue;
-    const std::string& node = write.shard.agent.str();
-    if (node == self_) {
-      // Of an earlier life.
-      const auto own = nodes_.find(self_);
-      if (write.value && (own == nodes_.end() || !own->second.contains(write.key))) {
-        own_out_.writes.push_back({write.shard, write.key, std::nullopt});
-      }
-      continue;
+    if (write.shard.agent.str() == self_) {
+      withdraw_if_stale(write);
+    } else if (write.key.kind == RecordKind::node_address) {
+      node_addresses_.hear(write);
+    } else {
+      hear_backend(write);
     }
-    if (nodes_.size() >= kMaxNodes && !nodes_.contains(node)) continue;
-    auto& said = nodes_[node];
-    said.erase(write.key);
-    if (write.value) {
-      auto task = decode_task({ShardKind::agent, kAgent}, write.key, *write.value);
-      if (task && is_whole(*task)) said.emplace(write.key, std::move(*task));
+  }
+}
+
+void External::hear_backend(const RecordWrite& write) {
+  const auto key = backend_key_of(write);
+  if (!key) return;
+  std::optional<StaticBackend> backend;
+  if (write.value) {
+    const auto task = decode_task(shard_of(static_agent()), write.key, *write.value);
+    if (task) backend = parse_static_task(*key, *task);
+  }
+  const std::string& id = write.shard.agent.str();
+  if (!nodes_.contains(id)) {
+    if (!backend) return;
+    if (nodes_.size() - (nodes_.at(self_).vips.empty() ? 1 : 0) >= kMaxNodes) {
+      if (ignored_.size() < kMaxNodes) ignored_.insert(id);
+      return;
     }
-    if (said.empty()) nodes_.erase(node);
+    nodes_[id].presence = has_members_ ? Presence::unknown : Presence::alive;
+  }
+  auto& vips = nodes_.at(id).vips;
+  changed_.insert(key->vip);
+  if (backend) {
+    vips[key->vip].insert_or_assign(key->endpoint, std::move(*backend));
+  } else if (const auto known = vips.find(key->vip); known != vips.end()) {
+    known->second.erase(key->endpoint);
+    if (!known->second.empty()) return;
+    vips.erase(known);
+    note_withdrawal(key->vip);
   }
 }
 
-void External::set_members(std::span<const Member> members) {
-  forgotten_.clear();
-  for (const auto& entry : nodes_) {
-    const std::string& node = entry.first;
-    const bool known = std::ranges::any_of(
-        members, [&node](const Member& member) { return member.id.str() == node; });
-    if (!known && node != self_) forgotten_.insert(node);
+External::Presence External::presence_of(Declarer& node, const Member* member,
+                                         TimePoint now) const {
+  if (member == nullptr) {
+    const bool keep = node.presence == Presence::unknown && now - started_ < kKeepUnknown;
+    return keep ? Presence::unknown : Presence::forgotten;
+  }
+  if (member->status == MemberStatus::alive) {
+    node.stopped_at.reset();
+    return Presence::alive;
+  }
+  if (!node.stopped_at) node.stopped_at = now;
+  const bool may_restart = node.presence == Presence::alive &&
+                           member->status != MemberStatus::host_down &&
+                           now - *node.stopped_at < kRestartGrace;
+  return may_restart ? Presence::alive : Presence::down;
+}
+
+void External::set_members(std::span<const Member> members, TimePoint now) {
+  has_members_ = true;
+  std::erase_if(
+      nodes_, [this](const auto& node) { return node.first != self_ && node.second.vips.empty(); });
+  std::map<std::string_view, const Member*> known;
+  for (const Member& member : members) {
+    const std::string& id = member.id.str();
+    if (nodes_.contains(id) || ignored_.contains(id)) known.emplace(id, &member);
+  }
+  std::erase_if(ignored_, [&known](const std::string& id) { return !known.contains(id); });
+  for (auto& [id, node] : nodes_) {
+    if (id == self_) continue;
+    const auto member = known.find(id);
+    const Presence next = presence_of(node, member == known.end() ? nullptr : member->second, now);
+    if (std::exchange(node.presence, next) == next) continue;
+    for (const auto& [vip, backends] : node.vips) changed_.insert(vip);
   }
 }
 
-std::map<VipLabel, std::map<std::string, External::Tasks>> External::by_vip() const {
-  std::map<VipLabel, std::map<std::string, Tasks>> all;
-  for (const auto& [node, said] : nodes_) {
-    if (forgotten_.contains(node)) continue;
-    for (const auto& [key, task] : said) all[vip_of(task)][node].push_back(task);
+// ---- selection -------------------------------------------------------------------------------
+
+void External::note(const ClusterDelta& delta) {
+  for (const Change<Task>& change : delta.tasks) {
+    const Task& task = change.after ? *change.after : *change.before;
+    if (task.framework_id.str() != kExternalFramework) continue;
+    if (const auto key = parse_static_task_key(key_of(task))) changed_.insert(key->vip);
   }
-  return all;
 }
 
-External::Tasks External::wanted(const Table& view, TimePoint now) const {
-  std::map<VipLabel, Tasks> current;
-  for (Task& task : served(view)) current[vip_of(task)].push_back(std::move(task));
-  Tasks all;
-  const auto add = [&all](const Tasks& tasks) {
-    all.insert(all.end(), tasks.begin(), tasks.end());
-  };
-  for (const auto& [vip, said] : by_vip()) {
-    const Tasks& before = current[vip];
-    const auto stays = std::ranges::find_if(
-        said, [&before](const auto& node) { return say_the_same(node.second, before); });
-    add(stays == said.end() ? said.begin()->second : stays->second);
-    current.erase(vip);
+/// Returns the node whose declaration of `vip` applies, or null if there is none.
+const External::Declarers::value_type* External::select(const VipLabel& vip,
+                                                        const StaticBackends& served) const {
+  const Declarers::value_type* best = nullptr;
+  std::tuple<Presence, bool, bool> best_rank;
+  for (const auto& node : nodes_) {
+    const StaticBackends& declared = backends_in(node.second.vips, vip);
+    const Presence presence = node.second.presence;
+    if (declared.empty() || presence == Presence::forgotten) continue;
+    const bool differs = declared != served;
+    // An unknown node may have been gone for months, so it can keep a VIP but not create one.
+    if (presence == Presence::unknown && differs) continue;
+    const std::tuple rank{presence, differs, differs && !is_same_declaration(declared, served)};
+    if (best != nullptr && rank >= best_rank) continue;
+    best = &node;
+    best_rank = rank;
   }
-  if (now < settled_at_) {
-    for (const auto& [vip, tasks] : current) add(tasks);
-  }
-  return all;
+  return best;
 }
 
-void External::add_to(Observation& snapshot, const Table& view, TimePoint now) const {
-  Tasks tasks = wanted(view, now);
-  if (tasks.empty()) return;
-  snapshot.agents.push_back({kAgent, std::string{kExternal}, {}, {}});
-  snapshot.frameworks.push_back({kFramework, std::string{kExternal}, {}, {}});
-  std::ranges::move(tasks, std::back_inserter(snapshot.tasks));
+void External::update_dispute(const VipLabel& vip, const StaticBackends& served) {
+  disputes_.erase(vip);
+  const auto* const selected = select(vip, served);
+  if (selected == nullptr) return;
+  Dispute dispute{static_vip_text(vip), {}, selected->first};
+  bool disputed = false;
+  for (const auto& [id, node] : nodes_) {
+    const StaticBackends& declared = backends_in(node.vips, vip);
+    if (declared.empty() || node.presence == Presence::forgotten) continue;
+    const bool was_in_use = declared == served || declared == backends_in(*restored_, vip);
+    if (node.presence == Presence::unknown && !was_in_use) continue;
+    dispute.nodes.push_back(id);
+    disputed = disputed || !is_same_declaration(declared, selected->second.vips.at(vip));
+  }
+  if (disputed) disputes_.emplace(vip, std::move(dispute));
 }
 
-Observation External::difference(const Table& view, TimePoint now) const {
+void External::update(const Table& view, TimePoint now) {
+  if (!restored_) {
+    restored_.emplace();
+    for (const VipLabel& vip : served_static_vips(view)) {
+      restored_->emplace(vip, served_backends(view, vip));
+      changed_.insert(vip);
+    }
+  }
+  if (!settled_ && now >= settled_at_) {
+    settled_ = true;
+    withdrawn_.clear();
+    pending_.merge(served_static_vips(view));
+  }
+  for (const VipLabel& vip : std::exchange(changed_, {})) {
+    const StaticBackends served = served_backends(view, vip);
+    update_dispute(vip, served);
+    if (served.empty() && select(vip, served) == nullptr) {
+      pending_.erase(vip);
+    } else {
+      pending_.insert(vip);
+    }
+  }
+}
+
+Observation External::difference(const Table& view, TimePoint now) {
+  update(view, now);
   Observation out;
-  const Tasks now_served = served(view);
-  Tasks tasks = wanted(view, now);
-  if (tasks.empty() && has_external(view)) {
-    out.agents_gone = {kAgent};
-    out.frameworks_gone = {kFramework};
-  }
-  for (const Task& task : now_served) {
-    if (std::ranges::find(tasks, task.id, &Task::id) == tasks.end()) {
-      out.tasks_gone.push_back({key_of(task), GoneReason::terminal});
-    }
-  }
-  for (Task& task : tasks) {
-    const auto same = [&task](const Task& other) { return is_same_task(task, other); };
-    if (std::ranges::none_of(now_served, same)) out.tasks.push_back(std::move(task));
-  }
-  if (!out.tasks.empty()) {
-    out.agents.push_back({kAgent, std::string{kExternal}, {}, {}});
-    out.frameworks.push_back({kFramework, std::string{kExternal}, {}, {}});
+  // A VIP stays pending until the view matches, because the caller may drop an observation.
+  std::erase_if(pending_, [&](const VipLabel& vip) {
+    const StaticBackends served = served_backends(view, vip);
+    const auto* const selected = select(vip, served);
+    if (selected == nullptr && !settled_ && !withdrawn_.contains(vip)) return true;
+    const StaticBackends& wanted =
+        selected == nullptr ? kNoBackends : selected->second.vips.at(vip);
+    return !append_changes(vip, served, wanted, out);
+  });
+  const bool has_agent = has_external(view);
+  const bool has_framework = view.frameworks().contains(static_framework().id);
+  if (out.tasks.empty() && !has_static_backends(view)) {
+    if (has_agent) out.agents_gone = {static_agent().id};
+    if (has_framework) out.frameworks_gone = {static_framework().id};
+  } else if (!out.tasks.empty() || !has_agent || !has_framework) {
+    out.agents = {static_agent()};
+    out.frameworks = {static_framework()};
   }
   return out;
 }
 
-std::vector<External::Dispute> External::disputes() const {
-  std::vector<Dispute> out;
-  for (const auto& [vip, said] : by_vip()) {
-    const Tasks& first = said.begin()->second;
-    const auto differs = [&first](const auto& node) { return !say_the_same(node.second, first); };
-    if (std::ranges::none_of(said, differs)) continue;
-    Dispute dispute{to_text(vip), {}};
-    for (const auto& [node, tasks] : said) dispute.nodes.push_back(node);
-    out.push_back(std::move(dispute));
-  }
-  return out;
+void External::add_to(Observation& snapshot, const Table& view, TimePoint now) {
+  Observation due = difference(view, now);
+  std::ranges::move(due.agents, std::back_inserter(snapshot.agents));
+  std::ranges::move(due.frameworks, std::back_inserter(snapshot.frameworks));
+  std::ranges::move(due.tasks, std::back_inserter(snapshot.tasks));
+  std::ranges::move(due.tasks_gone, std::back_inserter(snapshot.tasks_gone));
 }
 
 }  // namespace muster::cluster

@@ -1,80 +1,128 @@
 #pragma once
 
-// VIPs for what runs outside of Mesos, as the configurations of nodes declare them.
+// Static VIPs: services outside Mesos, declared in the configuration files of nodes.
 //
-// How it works: each node writes what it declares to a shard of its own, so that all nodes know it.
-// The publisher adds it to what Mesos says, as tasks of a framework and an agent that Mesos does
-// not have. So whatever reads tasks serves these VIPs, on nodes of earlier versions, too.
+// Each node writes its declarations to a separate shard, so all nodes know them. The publisher
+// selects one declaration per VIP and publishes its backends as tasks (static_backends.hpp). While
+// no publisher works, each node applies the same selection to its own view.
 //
-// If nodes declare one VIP differently, what is served already stays. At first that is what the
-// node with the lowest id says.
-//
-// What a node declares holds until the others have forgotten that node.
+// Living nodes outvote nodes that are down. Among equals, the declaration that is in use stays in
+// use, and otherwise the lowest node ID wins. The declaration of a node that is down lasts until
+// gossip forgets that node.
 
+#include <chrono>
+#include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/cluster_delta.hpp"
 #include "base/external_vip.hpp"
 #include "base/member.hpp"
 #include "base/observation.hpp"
 #include "base/time.hpp"
+#include "cluster/core/node_addresses.hpp"
 #include "cluster/core/own_shards.hpp"
 #include "cluster/core/records.hpp"
+#include "cluster/core/static_backends.hpp"
 #include "cluster/core/table.hpp"
 
 namespace muster::cluster {
 
-/// Whether there are such VIPs, and with them an agent and a framework that Mesos does not have.
+/// Returns true if the view contains the pseudo agent of static VIPs.
 bool has_external(const Table& view);
 
-/// Sans-io, single-threaded, beside the Cluster.
+/// The declarations of all nodes. Only VIPs whose inputs changed are evaluated again, so an idle
+/// cluster costs nothing. Sans-I/O and single-threaded.
 class External {
  public:
-  /// A node that has just started may not have heard of all declarations: until then nothing is
-  /// taken away.
+  /// A node that has just started may not have received all declarations. For this long, it removes
+  /// a VIP only if it saw the withdrawal.
   static constexpr Duration kSettle{60'000};
-  static constexpr std::size_t kMaxNodes = 1000;  // that declare something
+  /// A node whose daemon stopped keeps its vote for this long, so that a restart moves no traffic.
+  static constexpr Duration kRestartGrace{10'000};
+  /// Gossip does not tell a new daemon about dead nodes. Their VIPs stay for as long as gossip
+  /// would have remembered them.
+  static constexpr Duration kKeepUnknown = std::chrono::hours{24};
+  static constexpr std::size_t kMaxNodes = 1000;  // that declare static VIPs
 
-  /// `declared` by this node. Without gossip nobody else declares anything: `settle` is 0 there.
+  /// Without gossip, no other node declares anything, so `settle` should be 0.
   External(const std::vector<ExternalVip>& declared, TimePoint now, Duration settle = kSettle);
-  /// Who this node is to the others; it tells them what it declares if they believe its records
-  /// (`may_write`), and else declares nothing. Never called: a node without gossip.
+  /// Sets this node's ID; not called without gossip. If other nodes would reject its records
+  /// (`may_write` is false), this node declares nothing.
   void set_self(const NodeId& self, bool may_write);
-
-  /// What replication brought, of shards of kind external.
-  void hear(std::span<const RecordWrite>);
-  /// All members: what is declared by others counts no more.
-  void set_members(std::span<const Member>);
-  /// What is to be written for the others.
+  /// Replaces this node's declarations.
+  void declare(const std::vector<ExternalVip>& declared);
+  /// Replaces this node's report of claimed addresses; see NodeAddresses.
+  void report_addresses(std::set<IpAddress> addresses);
+  const NodeAddresses& node_addresses() const noexcept { return node_addresses_; }
+  /// Returns the records that this node must replicate.
   OwnShards take_own() { return std::exchange(own_out_, {}); }
 
-  /// For the publisher: adds what is declared to a snapshot of Mesos.
-  void add_to(Observation& snapshot, const Table& view, TimePoint now) const;
-  /// What it has to observe so that `view` is right; nothing where it is.
-  Observation difference(const Table& view, TimePoint now) const;
+  /// Applies replicated records from shards of kind `external`.
+  void hear(std::span<const RecordWrite>);
+  /// Takes the complete member list. Call it periodically.
+  void set_members(std::span<const Member>, TimePoint now);
+  /// Takes every change of the view.
+  void note(const ClusterDelta&);
+
+  /// Brings disputes() up to date. Call it periodically.
+  void update(const Table& view, TimePoint now);
+  /// Calls update(), and returns the changes that make `view` match the selected declarations.
+  Observation difference(const Table& view, TimePoint now);
+  /// Appends difference() to a Mesos snapshot, so that the first complete state has static VIPs.
+  void add_to(Observation& snapshot, const Table& view, TimePoint now);
 
   /// A VIP that nodes declare differently.
   struct Dispute {
     std::string vip;                 // "db.external:5432"
-    std::vector<std::string> nodes;  // their ids
+    std::vector<std::string> nodes;  // their IDs
+    std::string selected;            // the ID of the node whose declaration applies
     friend bool operator==(const Dispute&, const Dispute&) = default;
   };
-  std::vector<Dispute> disputes() const;
+  const std::map<VipLabel, Dispute>& disputes() const noexcept { return disputes_; }
+  /// The IDs of members whose declarations are ignored because of kMaxNodes.
+  const std::set<std::string>& ignored_nodes() const noexcept { return ignored_; }
 
  private:
-  using Tasks = std::vector<Task>;  // one for each backend of a VIP
-  /// What nodes say of each VIP, by their ids.
-  std::map<VipLabel, std::map<std::string, Tasks>> by_vip() const;
-  Tasks wanted(const Table& view, TimePoint now) const;
+  /// In order of precedence. An unknown node has not been a member since this daemon started.
+  enum class Presence : std::uint8_t { alive, down, unknown, forgotten };
+  struct Declarer {
+    Presence presence = Presence::alive;
+    std::optional<TimePoint> stopped_at = {};
+    std::map<VipLabel, StaticBackends> vips = {};
+  };
+  using Declarers = std::map<std::string, Declarer>;
+
+  ShardId own_shard() const { return {ShardKind::external, AgentId{self_}}; }
+  void write_changes(const VipLabel& vip, const StaticBackends& before,
+                     const StaticBackends& after);
+  void withdraw_if_stale(const RecordWrite&);
+  void hear_backend(const RecordWrite&);
+  void note_withdrawal(const VipLabel&);
+  Presence presence_of(Declarer&, const Member* member, TimePoint now) const;
+  const Declarers::value_type* select(const VipLabel&, const StaticBackends& served) const;
+  void update_dispute(const VipLabel&, const StaticBackends& served);
 
   std::string self_;
-  std::map<std::string, std::map<RecordKey, Task>> nodes_;  // by id, this one among them
-  std::set<std::string> forgotten_;                         // of nodes_, those that are no members
+  bool may_write_ = true;
+  bool has_members_ = false;
+  Declarers nodes_;  // by ID; always includes this node
+  std::set<std::string> ignored_;
+  TimePoint started_;
   TimePoint settled_at_;
+  bool settled_ = false;
+  /// The backends in the saved state; set by the first update().
+  std::optional<std::map<VipLabel, StaticBackends>> restored_;
+  std::set<VipLabel> withdrawn_;  // only until settled_at_
+  std::set<VipLabel> changed_;    // since the last update()
+  std::set<VipLabel> pending_;    // the view may differ from the selected declaration
+  std::map<VipLabel, Dispute> disputes_;
+  NodeAddresses node_addresses_;
   OwnShards own_out_;
 };
 

@@ -62,6 +62,8 @@ bool is_in_place(const RecordWrite& write) {
       return write.shard.kind == ShardKind::masters;
     case RecordKind::vip:
       return write.shard.kind == ShardKind::vips;
+    case RecordKind::node_address:
+      return write.shard.kind == ShardKind::external;
     case RecordKind::speaker:
       return write.shard.kind == ShardKind::agent_tasks;
     case RecordKind::watcher:

@@ -95,6 +95,7 @@ enum class RecordKind : std::uint8_t {
   checked_task = 9,
   marathon_app = 10,
   subnet = 11,
+  node_address = 16,  // its key is the address; see NodeAddresses
   marathon_connection = 20,
   marathon_app_status = 21,
 };

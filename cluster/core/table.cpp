@@ -66,6 +66,7 @@ void Table::apply_one(const RecordWrite& write, Batch& batch) {
       return apply_complete(write);
     case RecordKind::speaker:
       return apply_speaker(write);
+    case RecordKind::node_address:
     case RecordKind::watcher:
     case RecordKind::marathon_connection:
     case RecordKind::marathon_app_status:

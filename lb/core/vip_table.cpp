@@ -70,6 +70,7 @@ std::vector<Vip> VipTable::apply(const ClusterDelta& delta, TimePoint now) {
     if (change.after) count(*change.after, true);
     if (change.before) count(*change.before, false);
   }
+  count_servers(delta, touched);
   for (const auto& change : delta.vips) apply_allocation(change, touched);
   for (const auto& change : delta.former_vips) apply_former(change, touched);
   for (const auto& change : delta.tasks) apply_task(change, touched);
@@ -173,6 +174,11 @@ VipTable::Offered VipTable::offers_to(const Vip& vip) const {
   const auto first = std::ranges::lower_bound(all, kExternalFramework, {}, framework_of);
   if (first == all.end() || framework_of(*first) != kExternalFramework) return all;
   return {first, std::ranges::upper_bound(all, kExternalFramework, {}, framework_of)};
+}
+
+bool VipTable::is_static(const Vip& vip) const {
+  const Offered offers = offers_to(vip);
+  return !offers.empty() && offers.front().place->first.framework.str() == kExternalFramework;
 }
 
 Policy VipTable::spread_of(const VipPolicy& policy) const {

@@ -14,8 +14,8 @@
 // 2. A label names a VIP by an address, or by a name. The address of a name comes from the
 //    cluster's allocations.
 // 3. One declaration owns an address at a time (`owners_`). Backends of different declarations
-//    never mix. Addresses of machines, of named VIPs and of this node's own DNS belong to nobody
-//    else: vip_table_owners.cpp.
+//    never mix. A label cannot claim an address that the cluster itself
+//    uses: vip_table_owners.cpp.
 // 4. `desired` makes the `Service` of one VIP: it takes the offers to its owner, chooses
 //    those that can serve (`select`: health, host, zone), leaves out those that do not answer
 //    (`Outliers`), and lets new ones begin slowly (`SlowStart`).
@@ -43,6 +43,7 @@
 #include "base/observation.hpp"
 #include "base/task.hpp"
 #include "lb/core/outliers.hpp"
+#include "lb/core/reserved_addresses.hpp"
 #include "lb/core/select.hpp"
 #include "lb/core/service.hpp"
 #include "lb/core/slow_start.hpp"
@@ -77,6 +78,9 @@ class VipTable {
   /// address where there is one, and needs care when it dials itself. The node's zone is that of
   /// the agent with such an address.
   std::vector<Vip> set_node(const std::set<IpAddress>& addresses);
+
+  /// Replaces the reserved addresses. Returns the VIPs that appear or disappear, sorted.
+  std::vector<Vip> set_reserved(ReservedAddresses reserved);
 
   /// Takes in what changed; returns the Vips whose Service may differ now, sorted. Up to and with
   /// the first `complete` delta backends count as known for long; those that come after `now`
@@ -121,6 +125,8 @@ class VipTable {
   std::string name_of(const Vip& vip) const;
 
   bool is_declared(const Vip& vip) const { return owners_.contains(vip); }
+  /// Returns true if a `[[vip]]` entry provides the backends. `vip` must be declared.
+  bool is_static(const Vip& vip) const;
   std::vector<Vip> vips() const;
   std::size_t size() const noexcept { return owners_.size(); }
 
@@ -221,6 +227,8 @@ class VipTable {
   struct Holders {
     std::size_t machines = 0;  // agents and masters
     std::size_t names = 0;
+    std::size_t schedulers = 0;
+    std::size_t static_backends = 0;
     friend auto operator<=>(const Holders&, const Holders&) = default;
   };
   /// `address` is that of one more of a kind, or of one less.
@@ -228,6 +236,8 @@ class VipTable {
                     std::set<Vip>& touched);
   /// `address` is this node's from now on, or no more.
   void set_own(const IpAddress& address, bool own, std::set<Vip>& touched);
+  /// Counts schedulers and the backends of static VIPs as holders of their addresses.
+  void count_servers(const ClusterDelta& delta, std::set<Vip>& touched);
   void apply_task(const Change<Task>& change, std::set<Vip>& touched);
   void apply_allocation(const Change<VipAllocation>& change, std::set<Vip>& touched);
   void apply_former(const Change<FormerVip>& change, std::set<Vip>& touched);
@@ -244,6 +254,7 @@ class VipTable {
 
   Policy policy_;
   std::set<IpAddress> node_;
+  ReservedAddresses reserved_;
   AgentId node_agent_;
   std::string node_zone_;
   std::map<AgentId, std::shared_ptr<const Agent>> agents_;

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "base/external_vip.hpp"
 #include "lb/core/vip_table.hpp"
 
 namespace muster::lb {
@@ -12,15 +13,52 @@ namespace muster::lb {
 std::string_view VipTable::whose(const VipLabel& label) const {
   const auto* address = std::get_if<IpAddress>(&label.host);
   if (address == nullptr) return {};
-  if (const auto holders = holders_.find(*address); holders != holders_.end()) {
-    return holders->second.machines > 0 ? "the address belongs to a host in the cluster"
-                                        : "the address is allocated to a named VIP";
+  if (const auto found = holders_.find(*address); found != holders_.end()) {
+    const Holders& holders = found->second;
+    if (holders.machines > 0) return "the address belongs to a host in the cluster";
+    if (holders.names > 0) return "the address is allocated to a named VIP";
+    if (holders.schedulers > 0) return "the address belongs to the scheduler of a framework";
+    return "the address belongs to a backend of a static VIP";
   }
-  // On a bridge, for one: containers ask there, and whoever may start a task would answer.
-  constexpr std::uint16_t kDns = 53;
-  return label.port.number() == kDns && node_.contains(*address)
-             ? "this node's DNS server listens on that address and port"
-             : std::string_view{};
+  if (node_.contains(*address)) return "the address belongs to this node";
+  return reserved_.reason_for(*address);
+}
+
+std::vector<Vip> VipTable::set_reserved(ReservedAddresses reserved) {
+  std::vector<VipLabel> affected;
+  for (const auto& [label, offers] : declared_) {
+    const auto* address = std::get_if<IpAddress>(&label.host);
+    if (address == nullptr) break;  // Addresses sort before names.
+    if (reserved.reason_for(*address).empty() != reserved_.reason_for(*address).empty()) {
+      affected.push_back(label);
+    }
+  }
+  std::set<Vip> touched;
+  for (const VipLabel& label : affected) disown(label, touched);
+  reserved_ = std::move(reserved);
+  for (const VipLabel& label : affected) own(label, touched);
+  return {touched.begin(), touched.end()};
+}
+
+void VipTable::count_servers(const ClusterDelta& delta, std::set<Vip>& touched) {
+  const auto count_scheduler = [&](const std::shared_ptr<const Framework>& framework, bool more) {
+    if (framework == nullptr || !framework->endpoint) return;
+    count_holder(framework->endpoint->address, &Holders::schedulers, more, touched);
+  };
+  for (const auto& change : delta.frameworks) {
+    count_scheduler(change.after, true);
+    count_scheduler(change.before, false);
+  }
+  const auto count_backend = [&](const std::shared_ptr<const Task>& task, bool more) {
+    if (task == nullptr || task->framework_id.str() != kExternalFramework) return;
+    for (const IpAddress& address : task->addresses) {
+      count_holder(address, &Holders::static_backends, more, touched);
+    }
+  };
+  for (const auto& change : delta.tasks) {
+    count_backend(change.after, true);
+    count_backend(change.before, false);
+  }
 }
 
 std::vector<Vip> VipTable::vips_of(const VipLabel& label) const {

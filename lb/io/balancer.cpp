@@ -25,6 +25,7 @@ ClusterDelta slice_of(const ClusterDelta& delta, std::size_t from) {
                      delta.tasks.begin() + static_cast<std::ptrdiff_t>(to));
   if (from == 0) {
     slice.agents = delta.agents;
+    slice.frameworks = delta.frameworks;
     slice.masters = delta.masters;
     slice.vips = delta.vips;
     slice.former_vips = delta.former_vips;
@@ -158,10 +159,7 @@ void Balancer::Impl::follow(const ClusterDelta& delta) {
   shared_.complete = shared_.complete || delta.complete;
   host_->programmer().update(touched, delta.complete);
   if (namespaces_) namespaces_->update(touched, delta.complete);
-  for (const Problem& problem : shared_.table.take_problems()) {
-    shared_.metrics.error(problem.kind);
-    shared_.log.warn("lb: " + problem.where + ": " + problem.what);
-  }
+  log_table_problems();
   if (delta.agents.empty() && delta.masters.empty()) return;
   host_->renew_sources();
   for (const auto& range : {shared_.range_v4, shared_.range_v6}) {
@@ -169,6 +167,19 @@ void Balancer::Impl::follow(const ClusterDelta& delta) {
     if (lost.empty()) continue;
     shared_.log.warn("lb: " + lost + ": " + make_error_code(Errc::range_taken).message());
   }
+}
+
+void Balancer::Impl::log_table_problems() {
+  for (const Problem& problem : shared_.table.take_problems()) {
+    shared_.metrics.error(problem.kind);
+    shared_.log.warn("lb: " + problem.where + ": " + problem.what);
+  }
+}
+
+void Balancer::Impl::set_reserved(ReservedAddresses reserved) {
+  const std::vector<Vip> touched = shared_.table.set_reserved(std::move(reserved));
+  log_table_problems();
+  if (!touched.empty()) reselect(touched, Clock::now());
 }
 
 void Balancer::Impl::restore(const ClusterDelta& delta) {
@@ -284,6 +295,9 @@ void Balancer::restore(const ClusterDelta& delta) {
 }
 void Balancer::apply(const ClusterDelta& delta) {
   impl_->apply(delta);
+}
+void Balancer::set_reserved(ReservedAddresses reserved) {
+  impl_->set_reserved(std::move(reserved));
 }
 bool Balancer::is_settled() const {
   return impl_->is_settled();

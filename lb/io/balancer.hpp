@@ -18,6 +18,7 @@
 #include "base/endpoint.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "lb/core/reserved_addresses.hpp"
 #include "lb/core/service.hpp"
 #include "lb/io/kernel/driver.hpp"
 #include "lb/io/kernel/limits.hpp"
@@ -94,6 +95,9 @@ class Balancer {
   /// in steps that do not hold the control thread up. What the kernel refuses is tried again by
   /// run(). Nothing is removed before a delta that is `complete` has been seen.
   void apply(const ClusterDelta& delta);
+
+  /// Replaces the addresses that VIP labels must not claim. Call it after start().
+  void set_reserved(ReservedAddresses reserved);
 
   /// Whether the kernel has all of it, but for what it refuses of single Vips.
   bool is_settled() const;

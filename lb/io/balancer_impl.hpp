@@ -49,6 +49,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   Result<void> start();
   void restore(const ClusterDelta& delta);
   void apply(const ClusterDelta& delta);
+  void set_reserved(ReservedAddresses reserved);
   asio::awaitable<void> run();
   std::vector<VipStatus> vips();
   VipStatus vip_status(const Vip& vip) const;
@@ -68,6 +69,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool is_declared(const Vip& vip, const Endpoint& backend) const;
   Result<Capabilities> open(const DriverConfig& config);
   void follow(const ClusterDelta& delta);
+  void log_table_problems();
   void work(TimePoint since);
   void work_later();
   void settle();

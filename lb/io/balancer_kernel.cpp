@@ -73,6 +73,7 @@ void Balancer::Impl::note_node(std::set<IpAddress> addresses) {
   if (std::includes(node_.begin(), node_.end(), addresses.begin(), addresses.end())) return;
   node_ = std::move(addresses);
   const std::vector<Vip> touched = shared_.table.set_node(node_);
+  log_table_problems();
   host_->programmer().touch(touched);
   if (namespaces_) namespaces_->touch(touched);
 }

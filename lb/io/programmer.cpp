@@ -82,7 +82,9 @@ std::optional<Service> Programmer::wanted(const Vip& vip) const {
     if (others) std::erase_if(desired->backends, doubted);
     return without_loss(vip, applied_of(vip), std::move(desired), &found.only_kernel);
   }
-  return complete_ ? desired : without_loss(vip, applied_of(vip), std::move(desired));
+  // The backends of a static VIP are complete even if no Mesos master has ever responded.
+  if (complete_ || (desired && table_.is_static(vip))) return desired;
+  return without_loss(vip, applied_of(vip), std::move(desired));
 }
 
 std::size_t Programmer::adopt(KernelState state) {

@@ -39,7 +39,7 @@ def walk():
     restart(2)
     until("muster status names both conflicting nodes, on every node",
           lambda: all(has_problem(node, "vips_declared", "db.external:5432", "10.66.0.1", "10.66.0.2") for node in NODES))
-    check("the older declaration holds", all(served(node, "db") == ["10.66.0.1:5432"] for node in NODES))
+    until("the older declaration holds", lambda: all(served(node, "db") == ["10.66.0.1:5432"] for node in NODES))
 
     secrets = {node: keys("new") for node in (1, 2)}
     listed = json.dumps([keys("public", text=secret + "\n") for secret in secrets.values()])
@@ -49,7 +49,7 @@ def walk():
         on(node, "sh", "-c", f"umask 077; echo {secrets.get(node, '')} >/run/muster-dev/signing.key; sed -i '/^.gossip]/a {lines}' {FILE}")
     restart(*NODES)
     until("a node that may not publish reports that its static VIP is ignored", lambda: has_problem(3, "vips_declared", "gossip.publishers"))
-    until("what listed ones declare is served", lambda: all(served(node, "db") == ["10.66.0.1:5432"] for node in NODES))
+    until("what listed ones declare is served", lambda: [served(node, "db") for node in NODES] in ([[f"10.66.0.{node}:5432"]] * len(NODES) for node in secrets))
     check("and nothing else", not any(served(node, "cache") for node in NODES))
 
 

@@ -84,13 +84,13 @@ TEST_CASE("what others declare comes and goes between snapshots") {
   CHECK(backends(node.cluster, "cache") == std::vector<std::string>{"10.0.0.9:5432"});
 
   SUBCASE("its node is forgotten") {
-    node.external.set_members(std::vector{member("a")});
+    node.external.set_members(std::vector{member("a")}, kSettled);
     node.look(kSettled);
     CHECK(backends(node.cluster, "cache").empty());
     CHECK(backends(node.cluster, "db").size() == 2);
   }
   SUBCASE("its node is known") {
-    node.external.set_members(std::vector{member("a"), member("b")});
+    node.external.set_members(std::vector{member("a"), member("b")}, kSettled);
     node.look(kSettled);
     CHECK(backends(node.cluster, "cache").size() == 1);
   }
@@ -114,6 +114,7 @@ TEST_CASE("static VIPs from nodes above the limit are ignored") {
   node.look(kSettled);
   CHECK(backends(node.cluster, "last").size() == 1);
   CHECK(backends(node.cluster, "excess").empty());
+  CHECK(node.external.ignored_nodes() == std::set<std::string>{"excess"});
 }
 
 TEST_CASE("nothing is left of what nobody declares any more") {
@@ -148,9 +149,9 @@ TEST_CASE("where nodes differ, what is served stays, and both are named") {
   node.hear("c", {vip("db", {kOne, kOther})});
   node.look(kSettled);
   CHECK(backends(node.cluster, "db").size() == 2);
-  const std::vector<External::Dispute> disputes = node.external.disputes();
+  const auto& disputes = node.external.disputes();
   REQUIRE(disputes.size() == 1);
-  CHECK(disputes[0] == External::Dispute{"db.external:5432", {"a", "b", "c"}});
+  CHECK(disputes.begin()->second == External::Dispute{"db.external:5432", {"a", "b", "c"}, "b"});
 }
 
 TEST_CASE("a node takes back what an earlier life of it declared") {
@@ -183,7 +184,7 @@ TEST_CASE("a record that no muster writes is left out") {
   const ShardId shard{ShardKind::external, AgentId{"b"}};
   const RecordWrite write{shard, record_key(key_of(task)), *value};
   node.external.hear(std::vector{write});
-  CHECK(node.external.disputes().empty());
   node.look(kSettled);
+  CHECK(node.external.disputes().empty());
   CHECK(node.cluster.view().tasks().size() == 5);
 }

@@ -365,16 +365,16 @@ TEST_CASE("a node that gets another address knows what runs on it") {
   CHECK(backends_of(table, tcp("10.1.2.3:80")) == elsewhere);
 }
 
-TEST_CASE("where this node answers DNS no app does, whichever of the two comes first") {
+TEST_CASE("an address of this node is not a VIP, whichever of the two comes first") {
   VipTable table;
   const VipLabel bridge = literal("172.17.0.1", 53, Protocol::udp);
   table.apply(tasks({added(task("1", {bridge, literal("172.17.0.1", 80)}, {"192.168.0.1:5353"}))}));
   CHECK(table.vips() == std::vector{tcp("172.17.0.1:80"), udp("172.17.0.1:53")});
   table.set_node({ip("172.17.0.1")});
-  CHECK(table.vips() == std::vector{tcp("172.17.0.1:80")});
+  CHECK(table.vips().empty());
   table.apply(tasks({added(task("2", {bridge}, {"192.168.0.2:5353"}))}));
-  CHECK(table.vips() == std::vector{tcp("172.17.0.1:80")});
-  CHECK(table.take_problems().size() == 1);
+  CHECK(table.vips().empty());
+  CHECK(table.take_problems().size() == 2);
   table.set_node({});
   CHECK(backends_of(table, udp("172.17.0.1:53")).size() == 2);
 }

@@ -1,0 +1,218 @@
+#include <string>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+#include "base/rng.hpp"
+#include "cluster/core/cluster.hpp"
+#include "cluster/core/external.hpp"
+#include "samples.hpp"
+#include "tests/support/seeds.hpp"
+
+using namespace muster;
+using namespace muster::cluster;
+using namespace muster::testing;
+
+namespace {
+
+constexpr TimePoint kStart{Duration{1'000'000}};
+const Cluster::WallTime kWall{};
+const VipLabel kDb{VipName{"db.external"}, port(5432), Protocol::tcp};
+using Addresses = std::vector<std::string>;
+
+ExternalVip db_at(const char* address) {
+  return {kDb, {{ip(address), port(5432)}}};
+}
+
+ExternalVip db_named(const char* address) {
+  return {kDb, {}, {{"pg.example.org", port(5432), {ip(address)}}}};
+}
+
+Member member(const char* id, MemberStatus status = MemberStatus::alive) {
+  Member out;
+  out.id = NodeId{id};
+  out.status = status;
+  return out;
+}
+
+Addresses served(const Cluster& cluster) {
+  Addresses out;
+  for (const auto& [endpoint, backend] : served_backends(cluster.view(), kDb)) {
+    out.push_back(endpoint.address.to_string());
+  }
+  return out;
+}
+
+/// The node "a", which publishes, and its peer "b".
+struct TwoNodes {
+  TwoNodes() {
+    own.set_self(NodeId{"a"}, true);
+    peer.set_self(NodeId{"b"}, true);
+  }
+  Addresses apply(TimePoint now = kStart) {
+    own.hear(peer.take_own().writes);
+    own.set_members(members, now);
+    own.note(cluster.observe(own.difference(cluster.view(), now), now, kWall));
+    own.update(cluster.view(), now);
+    return served(cluster);
+  }
+  External own{{}, kStart};
+  External peer{{}, kStart};
+  std::vector<Member> members{member("a"), member("b")};
+  Cluster cluster;
+};
+
+/// A follower that has received the backend 10.0.0.1 and then changed it to 10.0.0.2 locally.
+struct Overridden {
+  Overridden() {
+    publisher.lead();
+    publish(db_at("10.0.0.1"));
+    External local{{db_at("10.0.0.2")}, kStart};
+    follower.override_static_vips(local.difference(follower.view(), kStart), kWall);
+  }
+  void publish(const ExternalVip& vip) {
+    Observation snapshot = make_snapshot(1);
+    External{{vip}, kStart}.add_to(snapshot, publisher.view(), kStart);
+    publisher.observe(std::move(snapshot), kStart, kWall);
+    while (publisher.busy()) publisher.advance(1000, kStart, kWall);
+    follower.replicate(publisher.take_writes(), kStart);
+  }
+  Cluster publisher{{.hold_down = {}, .vips = {}, .replicated = true}};
+  Cluster follower{{.hold_down = {}, .vips = {}, .replicated = true}};
+};
+
+}  // namespace
+
+TEST_SUITE_BEGIN("cluster/core/static_vips");
+
+TEST_CASE("a living node outvotes one that is down, but not one that restarts") {
+  TwoNodes nodes;
+  nodes.peer.declare({db_at("10.0.0.1")});
+  REQUIRE(nodes.apply() == Addresses{"10.0.0.1"});
+  nodes.own.declare({db_at("10.0.0.2")});
+  CHECK(nodes.apply() == Addresses{"10.0.0.1"});
+  SUBCASE("its host is down") {
+    nodes.members[1].status = MemberStatus::host_down;
+    CHECK(nodes.apply() == Addresses{"10.0.0.2"});
+  }
+  SUBCASE("its daemon has stopped") {
+    nodes.members[1].status = MemberStatus::left;
+    CHECK(nodes.apply() == Addresses{"10.0.0.1"});
+    CHECK(nodes.apply(kStart + External::kRestartGrace) == Addresses{"10.0.0.2"});
+  }
+  REQUIRE(nodes.own.disputes().size() == 1);
+  CHECK(nodes.own.disputes().at(kDb).selected == "a");
+}
+
+TEST_CASE("a node that died before this daemon started keeps its VIP but cannot create one") {
+  TwoNodes nodes;
+  nodes.peer.declare({db_at("10.0.0.1")});
+  nodes.members.pop_back();
+  SUBCASE("the VIP is not in the saved state") {
+    CHECK(nodes.apply().empty());
+  }
+  SUBCASE("the VIP is in the saved state") {
+    External earlier{{db_at("10.0.0.1")}, kStart};
+    nodes.cluster.observe(earlier.difference(nodes.cluster.view(), kStart), kStart, kWall);
+    CHECK(nodes.apply(kStart + External::kSettle) == Addresses{"10.0.0.1"});
+    nodes.own.declare({db_at("10.0.0.2")});
+    CHECK(nodes.apply(kStart + External::kSettle) == Addresses{"10.0.0.2"});
+    CHECK(nodes.own.disputes().size() == 1);
+    nodes.apply(kStart + External::kKeepUnknown);
+    CHECK(nodes.own.disputes().empty());
+  }
+}
+
+TEST_CASE("a withdrawal applies immediately, even just after a start") {
+  TwoNodes nodes;
+  nodes.peer.declare({db_at("10.0.0.1")});
+  REQUIRE(nodes.apply().size() == 1);
+  nodes.peer.declare({});
+  CHECK(nodes.apply().empty());
+}
+
+TEST_CASE("nodes that resolve the same host name differently are not in conflict") {
+  TwoNodes nodes;
+  nodes.own.declare({db_named("10.0.0.1")});
+  nodes.peer.declare({db_named("10.0.0.1")});
+  nodes.apply();
+  nodes.own.declare({db_named("10.0.0.2")});
+  CHECK(nodes.apply() == Addresses{"10.0.0.1"});
+  CHECK(nodes.own.disputes().empty());
+  nodes.peer.declare({db_named("10.0.0.2")});
+  CHECK(nodes.apply() == Addresses{"10.0.0.2"});
+}
+
+TEST_CASE("a Mesos snapshot neither carries nor removes unchanged static backends") {
+  TwoNodes nodes;
+  nodes.own.declare({db_at("10.0.0.1")});
+  nodes.apply();
+  Observation snapshot = make_snapshot(3);
+  nodes.own.add_to(snapshot, nodes.cluster.view(), kStart);
+  CHECK(snapshot == make_snapshot(3));
+  nodes.cluster.observe(std::move(snapshot), kStart, kWall);
+  CHECK(served(nodes.cluster) == Addresses{"10.0.0.1"});
+  const Cluster::Status status = nodes.cluster.status(kStart);
+  CHECK(status.held_tasks + status.held_agents + status.held_frameworks == 0);
+}
+
+TEST_CASE("local changes of a follower end without leaving a trace") {
+  Overridden nodes;
+  CHECK(served(nodes.follower) == Addresses{"10.0.0.2"});
+  SUBCASE("the publisher makes the same change") {
+    nodes.publish(db_at("10.0.0.2"));
+    CHECK(nodes.follower.end_overrides().empty());
+  }
+  SUBCASE("the publisher makes another change") {
+    nodes.publish(db_at("10.0.0.3"));
+    nodes.follower.end_overrides();
+  }
+  SUBCASE("the follower becomes the publisher") {
+    nodes.publisher.follow();
+    nodes.follower.lead();
+    while (nodes.follower.busy()) nodes.follower.advance(1000, kStart, kWall);
+    nodes.publisher.replicate(nodes.follower.take_writes(), kStart);
+  }
+  CHECK(served(nodes.follower).size() == 1);
+  CHECK(served(nodes.follower) == served(nodes.publisher));
+}
+
+TEST_CASE("a follower allocates the same VIP address as a publisher") {
+  TwoNodes nodes;
+  nodes.own.declare({db_at("10.0.0.1")});
+  nodes.apply();
+  Cluster follower{{.hold_down = {}, .vips = {}, .replicated = true}};
+  External local{{db_at("10.0.0.1")}, kStart};
+  follower.override_static_vips(local.difference(follower.view(), kStart), kWall);
+  const VipName name{"db.external"};
+  CHECK(*follower.view().vips().at(name) == *nodes.cluster.view().vips().at(name));
+}
+
+TEST_CASE("a reported node address lasts until it is withdrawn or its node is forgotten") {
+  TwoNodes nodes;
+  const auto reported = [&nodes](const std::vector<Member>& members) {
+    nodes.apply();
+    return nodes.own.node_addresses().reported_by(members);
+  };
+  nodes.peer.report_addresses({ip("10.0.0.7")});
+  CHECK(reported(nodes.members) == std::set{ip("10.0.0.7")});
+  CHECK(reported({member("a")}).empty());
+  nodes.peer.report_addresses({});
+  CHECK(reported(nodes.members).empty());
+}
+
+TEST_CASE("a mutated backend key is rejected, or parses to exactly that key") {
+  const TaskKey valid = static_task_key({kDb, {ip("fd00::9"), port(5432)}});
+  REQUIRE(parse_static_task_key(valid).has_value());
+  constexpr std::string_view kCharacters = ":-.[]0a";
+  for_each_seed(2000, [&](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    Rng rng{seed};
+    std::string id = valid.task.str();
+    id.replace(rng.next() % id.size(), rng.next() % 4, rng.next() % 2,
+               kCharacters[rng.next() % kCharacters.size()]);
+    const TaskKey mutated{valid.framework, TaskId{id}};
+    const auto parsed = parse_static_task_key(mutated);
+    CHECK((!parsed || key_of(static_task(*parsed, {})) == mutated));
+  });
+}
