@@ -99,6 +99,7 @@ class SingleNodeTest(unittest.TestCase):
         self.addCleanup(directory.cleanup)
         self.directory = pathlib.Path(directory.name)
         self.config, self.log = self.directory / "muster.toml", self.directory / "log"
+        (self.directory / "state").mkdir()
         self.name_server.addresses.clear()
         self.daemon = None
         self.addCleanup(self.stop_daemon)

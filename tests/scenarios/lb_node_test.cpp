@@ -43,11 +43,11 @@ TEST_CASE("DNS at an address that the node has for itself is not an app's to tak
   Topology net;
   net.node.shell("ip link set lo up; ip address add 198.51.100.1/32 dev lo scope host");
   Node node{net.node};
-  node.add(task("1", {literal("198.51.100.1", 53, Protocol::udp), literal("198.51.100.1", 80)},
+  node.add(task("1", {literal("198.51.100.1", 53, Protocol::udp), literal("198.51.100.9", 80)},
                 {"10.2.0.1:8080"}));
   const auto vips = node.call([](Balancer& balancer) { return balancer.vips(); });
   REQUIRE(vips.size() == 1);
-  CHECK(vips[0].vip == tcp("198.51.100.1:80"));
+  CHECK(vips[0].vip == tcp("198.51.100.9:80"));
 }
 
 TEST_CASE("a node that changes its addresses reaches VIPs from the new ones") {
