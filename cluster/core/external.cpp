@@ -168,8 +168,8 @@ void External::hear_backend(const RecordWrite& write) {
 External::Presence External::presence_of(Declarer& node, const Member* member,
                                          TimePoint now) const {
   if (member == nullptr) {
-    const bool keep = node.presence == Presence::unknown && now - started_ < kKeepUnknown;
-    return keep ? Presence::unknown : Presence::forgotten;
+    const bool was_member = has_members_ && node.presence != Presence::unknown;
+    return was_member || now - started_ >= kKeepUnknown ? Presence::forgotten : Presence::unknown;
   }
   if (member->status == MemberStatus::alive) {
     node.stopped_at.reset();
@@ -183,7 +183,6 @@ External::Presence External::presence_of(Declarer& node, const Member* member,
 }
 
 void External::set_members(std::span<const Member> members, TimePoint now) {
-  has_members_ = true;
   std::erase_if(
       nodes_, [this](const auto& node) { return node.first != self_ && node.second.vips.empty(); });
   std::map<std::string_view, const Member*> known;
@@ -199,6 +198,7 @@ void External::set_members(std::span<const Member> members, TimePoint now) {
     if (std::exchange(node.presence, next) == next) continue;
     for (const auto& [vip, backends] : node.vips) changed_.insert(vip);
   }
+  has_members_ = true;
 }
 
 // ---- selection -------------------------------------------------------------------------------

@@ -84,6 +84,7 @@ TEST_CASE("what others declare comes and goes between snapshots") {
   CHECK(backends(node.cluster, "cache") == std::vector<std::string>{"10.0.0.9:5432"});
 
   SUBCASE("its node is forgotten") {
+    node.external.set_members(std::vector{member("a"), member("b")}, kSettled);
     node.external.set_members(std::vector{member("a")}, kSettled);
     node.look(kSettled);
     CHECK(backends(node.cluster, "cache").empty());
