@@ -130,7 +130,7 @@ void read_readiness(const JsonPlace& app, App& into) {
   if (const auto protocol = place.find_filled("protocol")) {
     check.tls = protocol->one_of({"HTTP", "HTTPS"}) == "HTTPS";
   }
-  if (const auto path = place.find_filled("path")) check.path = health_path(*path);
+  if (const auto path = place.find_filled("path")) check.path = health_path_field(*path);
   const auto given_port = place.find_filled("portName");
   const std::string port_name = given_port ? given_port->text() : "http-api";  // Marathon's default
   const auto port =
