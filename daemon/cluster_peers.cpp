@@ -10,10 +10,7 @@ namespace {
 
 void add_url_peer(std::vector<ClusterPeer>& peers, std::string_view text, const char* key,
                   bool may_be_named_vip) {
-  constexpr std::string_view kAfterScheme = "://";
-  const std::size_t scheme = text.find(kAfterScheme);
-  const std::size_t host = scheme == std::string_view::npos ? 0 : scheme + kAfterScheme.size();
-  const auto url = http::Url::parse(text.substr(0, text.find('/', host)));
+  const auto url = http::Url::parse_with_path(text);
   if (url) peers.push_back({url->host, key, may_be_named_vip});
 }
 

@@ -2,8 +2,8 @@
 
 #include <string>
 
+#include "base/io/http/url.hpp"
 #include "mesos/core/zk_url.hpp"
-#include "mesos/io/http.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -26,7 +26,7 @@ std::vector<edge::NodeListener> node_listeners(const Config& config) {
     add({IpAddress{IpAddress::V6{}}, port}, owner);
   };
   const auto add_if_local = [&](const std::string& text, const char* owner) {
-    const auto url = mesos::MasterUrl::parse(text);
+    const auto url = http::Url::parse_with_path(text);
     if (url && is_this_node(url->host, config)) add_on_all_addresses(url->port, owner);
   };
   if (const auto port = Port::from(config.edge.health_port)) {

@@ -8,14 +8,14 @@ SECOND_NAME_SERVER = "10.9.0.53"
 CONFIG = """
 dns.upstreams = ["10.9.0.1"]
 dns.zones = {"corp.example" = ["10.9.0.2:8600"]}
-marathon.urls = ["http://10.9.0.3:8080", "http://marathon.example.org:8080"]
+marathon.urls = ["http://10.9.0.3:8080", "http://marathon.example.org:8080", "http://10.9.0.6/service/marathon"]
 network.dcos.subnet = "9.0.0.0/8"
 [[vip]]
 name = "db:5432"
 backends = ["10.9.0.5:5432"]
 """
 RESERVED = ["10.9.0.1:53", "10.9.0.2:8600", "10.9.0.3:8080", "10.9.0.3:22", "10.9.0.4:8080", "10.9.0.5:5432", "10.9.0.8:15101",
-            f"{SECOND_NAME_SERVER}:53", f"{SERVER_A}:80", "9.0.7.7:80"]
+            "10.9.0.6:80", f"{SECOND_NAME_SERVER}:53", f"{SERVER_A}:80", "9.0.7.7:80"]
 FREE = "10.9.0.99:80"
 
 
