@@ -116,6 +116,12 @@ struct App {
   double backoff_seconds = 1;
   double backoff_factor = 1.15;
   double max_launch_delay_seconds = 300;
+  /// The app has a persistent volume, so each instance keeps its ID and its node.
+  bool resident = false;
+  bool replaces_unreachable = true;
+  double inactive_after_seconds = 300;  // until an unreachable instance is replaced
+  double expunge_after_seconds = 600;   // until Marathon forgets it
+  bool kills_oldest_first = false;
   friend bool operator==(const App&, const App&) = default;
 };
 

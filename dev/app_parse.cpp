@@ -8,6 +8,7 @@
 #include "dev/app.hpp"
 #include "dev/app_fields.hpp"
 #include "dev/app_reader.hpp"
+#include "dev/app_recovery.hpp"
 
 namespace muster::dev {
 
@@ -22,17 +23,18 @@ void check_fields(const JsonPlace& app) {
   app.only({"musterDev", "id", "cmd", "args", "env", "instances", "cpus", "mem", "disk", "gpus",
             "ports", "portDefinitions", "requirePorts", "networks", "ipAddress", "container",
             "labels", "healthChecks", "readinessChecks", "taskKillGracePeriodSeconds",
-            "backoffSeconds", "backoffFactor", "maxLaunchDelaySeconds", "version", "versionInfo",
+            "backoffSeconds", "backoffFactor", "maxLaunchDelaySeconds", "killSelection",
+            "unreachableStrategy", "version", "versionInfo",
             // What Marathon's answers add: how the app is, not what it is.
             "tasksStaged", "tasksRunning", "tasksHealthy", "tasksUnhealthy", "tasks", "taskStats",
             "lastTaskFailure", "deployments", "readinessCheckResults"},
            {"upgradeStrategy", "constraints", "acceptedResourceRoles", "fetch", "uris", "storeUrls",
-            "dependencies", "secrets", "user", "executor", "executorResources", "residency",
-            "killSelection", "unreachableStrategy", "role", "check", "tty", "resourceLimits"});
+            "dependencies", "secrets", "user", "executor", "executorResources", "residency", "role",
+            "check", "tty", "resourceLimits"});
 }
 
 void read_container(const JsonPlace& container, App& into) {
-  container.only({"type", "docker", "portMappings"}, {"volumes", "linuxInfo", "appc"});
+  container.only({"type", "docker", "portMappings", "volumes"}, {"linuxInfo", "appc"});
   AppContainer& box = into.container.emplace();
   const auto docker = container.find("docker");
   const auto type = container.find_filled("type");
@@ -168,6 +170,7 @@ class FileReader {
     read_readiness(place, out);
     read_timing(place, out);
     read_task_style(place, out);
+    read_recovery(place, out);
     return out;
   }
 

@@ -79,8 +79,10 @@ std::string Cluster::agent_act(std::string_view act, std::int64_t node) {
   const std::string id = network_.nodes[static_cast<std::size_t>(node - 1)].agent_id;
   if (act == "unreachable") {
     master_->agent_unreachable(id, wall_now());
+    launcher_->agent_unreachable(static_cast<unsigned>(node));
   } else if (act == "return") {
     master_->agent_reachable(id, wall_now());
+    launcher_->agent_returned(static_cast<unsigned>(node));
   } else if (act == "remove") {
     master_->remove_agent(id, wall_now());
   } else {

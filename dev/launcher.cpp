@@ -78,16 +78,23 @@ void Launcher::start(std::vector<App> apps) {
 }
 
 void Launcher::ensure_slots(Running& running) {
-  while (running.slots.size() < running.wanted) {
+  const auto replaced =
+      static_cast<std::size_t>(std::ranges::count(running.slots, true, &Slot::replaced));
+  while (running.slots.size() - replaced < running.wanted) {
     running.slots.emplace_back(running.app, static_cast<unsigned>(running.slots.size() + 1),
                                context_.executor);
   }
+  unsigned rank = 0;
   for (Slot& slot : running.slots) {
-    slot.wanted = slot.index <= running.wanted;
+    if (slot.replaced) continue;
+    slot.wanted = ++rank <= running.wanted;
     if (slot.wanted && !slot.live) {
       slot.live = true;
-      slot.uuid = instance_uuid(rng_);
-      slot.incarnation = 0;
+      // Marathon suspends a resident instance when it scales down, and resumes it later.
+      if (slot.reserved_node == 0) {
+        slot.uuid = instance_uuid(rng_);
+        slot.incarnation = 0;
+      }
       tasks_.spawn(live(slot));
     } else if (!slot.wanted) {
       slot.kill = true;
@@ -136,6 +143,10 @@ std::optional<Placement> Launcher::place(const Slot& slot) {
       if (other.app == slot.app) ++load.of_this_app;
     }
   }
+  std::erase_if(loads, [&](const NodeLoad& load) {
+    return outages_.contains(load.node) ||
+           (slot.reserved_node != 0 && load.node != slot.reserved_node);
+  });
   while (!loads.empty()) {
     const unsigned number = choose_node(loads);
     Node& node = context_.nodes[number - 1];
@@ -195,6 +206,7 @@ void Launcher::prepare(Slot& slot, Task made) {
   Task& task = *(slot.task = std::move(made));
   const std::string marathon_id = task_id(slot.app->id, slot.uuid, ++slot.incarnation);
   task.id = first_task_id(*slot.app, marathon_id, slot.index, task.container_id);
+  if (slot.app->resident) slot.reserved_node = task.at.node;
   Node& node = node_of(task);
   // As tasks see it: their node's /run is this folder.
   task.sandbox = "/run/muster-dev/tasks/" + task.id;
@@ -226,7 +238,7 @@ void Launcher::prepare(Slot& slot, Task made) {
 asio::awaitable<bool> Launcher::launch(Slot& slot) {
   auto at = place(slot);
   if (!at) {
-    slot.note = "no node has the requested ports available";
+    slot.note = "no eligible node has the requested ports available";
     co_return false;
   }
   Task made;

@@ -3,6 +3,7 @@
 #include <chrono>
 #include <functional>
 #include <list>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -72,6 +73,9 @@ class Launcher {
                                   std::optional<int> signal);
   /// Marathon's own checks found it ill too often.
   void kill_unhealthy(const std::string& task_id);
+  /// Mesos lost the agent on this node. Its tasks keep running, and no new task is placed there.
+  void agent_unreachable(unsigned node);
+  void agent_returned(unsigned node);
   /// False if there is no such app.
   bool scale(const std::string& app_id, unsigned instances);
   /// The same, and then the app is no more.
@@ -108,6 +112,9 @@ class Launcher {
     bool live = false;  // its coroutine runs
     bool kill = false;
     bool unhealthy_kill = false;
+    bool replaced = false;       // its task is unreachable, and another slot has taken its place
+    bool expunged = false;       // Marathon has forgotten its task
+    unsigned reserved_node = 0;  // the node with its persistent volume; 0 if it has none
     std::optional<int> exit_status;
     std::optional<Task> task;
     std::string log;  // path of what its tasks print
@@ -126,6 +133,8 @@ class Launcher {
   boost::asio::awaitable<void> live(Slot& slot);
   boost::asio::awaitable<bool> launch(Slot& slot);
   boost::asio::awaitable<void> until_over(Slot& slot);
+  boost::asio::awaitable<void> replace_unreachable(Running& running, Slot& slot,
+                                                   std::string task_id, std::uint64_t outage);
   boost::asio::awaitable<void> check_health(Slot& slot, std::string task_id);
   boost::asio::awaitable<bool> probe(Slot& slot);
   boost::asio::awaitable<bool> probe_command(Slot& slot);
@@ -156,6 +165,8 @@ class Launcher {
   Context context_;
   Rng rng_;
   std::list<Running> apps_;
+  std::map<unsigned, std::uint64_t> outages_;  // for each unreachable node, a serial number
+  std::uint64_t outage_count_ = 0;
   TaskGroup tasks_;
 };
 

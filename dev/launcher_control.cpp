@@ -107,6 +107,7 @@ void Launcher::kill_unhealthy(const std::string& task_id) {
   Slot* slot = find(task_id);
   if (slot == nullptr || slot->kill) return;
   if (node_of(*slot->task).cut_off) return;  // the request does not reach it
+  if (outages_.contains(slot->task->at.node)) return;
   slot->unhealthy_kill = slot->kill = true;
   slot->wake.cancel();
 }

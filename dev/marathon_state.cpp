@@ -172,7 +172,7 @@ void Marathon::update(const std::string& task_id, const MesosStatus& status) {
   const bool changed = instance->state != status.state;
   instance->state = status.state;
   if (!status.networks.empty()) instance->addresses = status.networks.front().addresses;
-  if (changed && status.state == MesosState::running) instance->running = status.time;
+  if (!instance->running && status.state == MesosState::running) instance->running = status.time;
   events_.push_back(event_status(*instance, app, status.message, status.time));
   if (changed) {
     events_.push_back(
