@@ -2,7 +2,9 @@ muster_library(base
   HEADERS app.hpp app_name.hpp ascii.hpp assert.hpp backoff.hpp beside.hpp label.hpp byte_reader.hpp byte_writer.hpp cluster_delta.hpp container_network.hpp endpoint.hpp external_vip.hpp file_text.hpp id.hpp
     json_text.hpp make_room.hpp marathon_news.hpp member.hpp nearest.hpp observation.hpp pace.hpp parse_endpoint.hpp prefix.hpp problems.hpp result.hpp rng.hpp sha1.hpp
     shared.hpp shown_text.hpp task.hpp task_label.hpp time.hpp utf8.hpp vip_query.hpp
+    marathon_id.hpp
   SOURCES app.cpp app_name.cpp container_network.cpp endpoint.cpp file_text.cpp label.cpp member.cpp nearest.cpp prefix.cpp problems.cpp sha1.cpp shown_text.cpp task.cpp utf8.cpp vip_query.cpp
+    marathon_id.cpp
   DEPENDS Boost::headers)
 
 find_package(simdjson REQUIRED)

@@ -72,12 +72,30 @@ std::string_view to_string(Health health) noexcept {
   return "unchecked";
 }
 
+std::string_view to_string(Exclusion exclusion) noexcept {
+  switch (exclusion) {
+    case Exclusion::none:
+      return "none";
+    case Exclusion::drained:
+      return "drained";
+    case Exclusion::replaced:
+      return "replaced";
+    case Exclusion::superseded:
+      return "superseded";
+  }
+  return "none";
+}
+
 TaskKey key_of(const Task& task) {
   return {task.framework_id, task.id};
 }
 
+bool is_replaced(const Task& task) noexcept {
+  return task.exclusion == Exclusion::replaced || task.exclusion == Exclusion::superseded;
+}
+
 bool is_serving(const Task& task) noexcept {
-  return task.state == TaskState::running;
+  return task.state == TaskState::running && !is_replaced(task);
 }
 
 Health health_of(const Task& task) noexcept {
@@ -88,8 +106,10 @@ Health health_of(const Task& task) noexcept {
 }
 
 std::optional<std::uint16_t> backend_weight(const Task& task) noexcept {
+  if (is_replaced(task)) return std::nullopt;
   if (task.state == TaskState::killing) return std::uint16_t{0};
   if (task.state != TaskState::running) return std::nullopt;
+  if (task.exclusion == Exclusion::drained) return std::uint16_t{0};
   const Health health = health_of(task);
   const bool fit = health == Health::unchecked || health == Health::healthy;
   return static_cast<std::uint16_t>(fit ? 1 : 0);

@@ -100,6 +100,16 @@ struct TaskKey {
   friend auto operator<=>(const TaskKey&, const TaskKey&) = default;
 };
 
+/// Why a task is out of service, whatever its state and health.
+enum class Exclusion : std::uint8_t {
+  none,
+  drained,     // by `muster drain`: it keeps its open connections
+  replaced,    // Mesos lost it, and a successor has served: it is not even a last resort
+  superseded,  // a newer instance of a MUSTER_SINGLE app has run: its connections are also reset
+};
+
+std::string_view to_string(Exclusion) noexcept;
+
 /// One task, complete in itself: names and addresses of its framework and agent are copied in,
 /// so that whoever is handed a task needs no other table to serve it.
 struct Task {
@@ -132,19 +142,30 @@ struct Task {
   bool host_down = false;
   /// Told by the speaker of its agent, the node beside it, and not by the publisher.
   bool told = false;
+  /// Mesos cannot reach the task's agent. Implies `host_down`. Comes from the agent's record.
+  bool agent_unreachable = false;
+  /// Comes from separate records, never from the task's own.
+  Exclusion exclusion = Exclusion::none;
+  /// The task has the label MUSTER_SINGLE. Set only in an Observation, never in the view.
+  bool single = false;
+  /// The Unix time at which a `single` task started, according to Mesos or Marathon; otherwise 0.
+  std::int64_t started_ms = 0;
   friend auto operator<=>(const Task&, const Task&) = default;
 };
 
 TaskKey key_of(const Task&);
 
-/// True while the task's names belong into DNS: RUNNING.
+/// True if another task has taken the place of this one: it is replaced or superseded.
+bool is_replaced(const Task&) noexcept;
+
+/// True while the task's names belong into DNS: RUNNING, and neither replaced nor superseded.
 bool is_serving(const Task&) noexcept;
 
 /// The worse of what both kinds of checks say.
 Health health_of(const Task&) noexcept;
 
 /// The weight of the task's backends: 1 while it runs and is not known to be unfit, 0 (drain)
-/// while it is unhealthy, not yet checked or being killed; none when it has no backends.
+/// while it is unhealthy, not yet checked, drained or being killed; none when it has no backends.
 std::optional<std::uint16_t> backend_weight(const Task&) noexcept;
 
 struct Agent {

@@ -34,6 +34,13 @@ void begin(netlink::Writer& out, netlink::Socket& socket, std::uint16_t message,
             static_cast<std::uint16_t>(NLM_F_REQUEST | flags), socket.next_sequence(), header);
 }
 
+Flow identify_flow(netlink::Bytes attributes) {
+  const netlink::Bytes original = netlink::find(attributes, CTA_TUPLE_ORIG).value;
+  return {.original = {original.begin(), original.end()},
+          .id = netlink::find(attributes, CTA_ID).u32().value_or(0),
+          .zone = netlink::find(attributes, CTA_ZONE).u16_be()};
+}
+
 std::optional<Flow> stale(netlink::Bytes attributes, Family family, const IsStale& is_stale) {
   const netlink::Bytes original = netlink::find(attributes, CTA_TUPLE_ORIG).value;
   const auto dialled = flow_end(original, family, IPPROTO_UDP, FlowEnd::destination);
@@ -41,9 +48,7 @@ std::optional<Flow> stale(netlink::Bytes attributes, Family family, const IsStal
   const auto server = flow_end(netlink::find(attributes, CTA_TUPLE_REPLY).value, family,
                                IPPROTO_UDP, FlowEnd::source);
   if (!is_stale(*dialled, server)) return std::nullopt;
-  return Flow{.original = {original.begin(), original.end()},
-              .id = netlink::find(attributes, CTA_ID).u32().value_or(0),
-              .zone = netlink::find(attributes, CTA_ZONE).u16_be()};
+  return identify_flow(attributes);
 }
 
 Result<void> dump(netlink::Socket& socket, Family family, std::optional<std::uint8_t> protocol,
@@ -116,6 +121,10 @@ Result<std::size_t> forget_udp(netlink::Socket& socket, Family family, const IsS
     count += gone ? 1U : 0U;
   }
   return count;
+}
+
+Result<void> delete_flow(netlink::Socket& socket, Family family, netlink::Bytes attributes) {
+  return forget(socket, family, identify_flow(attributes));
 }
 
 }  // namespace muster::conntrack

@@ -29,4 +29,8 @@ using IsStale = std::function<bool(const Endpoint& dialled, const std::optional<
 /// Returns how many flows went.
 Result<std::size_t> forget_udp(netlink::Socket& socket, Family family, const IsStale& is_stale);
 
+/// Deletes one flow, given the attributes that each_flow() passed for it. Fails with ENOENT if the
+/// flow has ended meanwhile.
+Result<void> delete_flow(netlink::Socket& socket, Family family, netlink::Bytes attributes);
+
 }  // namespace muster::conntrack

@@ -31,12 +31,13 @@ Cluster::Cluster(ClusterOptions options) : options_{options} {
   if (!options_.replicated) editor_ = make_editor();
 }
 
-std::unique_ptr<Editor> Cluster::make_editor() const {
+std::unique_ptr<Editor> Cluster::make_editor() {
   return std::make_unique<Editor>(
       EditorOptions{.hold_down = options_.hold_down,
                     .vips = options_.vips,
                     .max_tasks = options_.max_tasks,
-                    .outlived = [this](const AgentId& id) { return outlived(id); }});
+                    .outlived = [this](const AgentId& id) { return outlived(id); },
+                    .on_task = [this](const Task& task) { succession_.report(task); }});
 }
 
 // ---- leading and following -------------------------------------------------------------------
@@ -45,6 +46,7 @@ void Cluster::lead() {
   MUSTER_ASSERT(!leading());
   editor_ = make_editor();
   adoption_ = Adoption{};
+  succession_ = Succession{table_};
   publish_overrides();
   // A complete state was heard without them: they are over, unless the snapshot names them. Else
   // nobody has said more than this node knows, and what it knows is what is published.
@@ -89,11 +91,11 @@ ClusterDelta Cluster::set_members(std::span<const Member> members, TimePoint now
 }
 
 ClusterDelta Cluster::set_checked(std::span<const std::pair<TaskKey, Health>> verdicts) {
-  return finish(table_.set_checked(verdicts));
+  return finish(note_for_succession(table_.set_checked(verdicts)));
 }
 
 ClusterDelta Cluster::set_apps(std::span<const AppChange> changes) {
-  return finish(table_.set_apps(changes));
+  return finish(note_for_succession(table_.set_apps(changes)));
 }
 
 // ---- observations ----------------------------------------------------------------------------
@@ -169,6 +171,12 @@ std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now
   adoption_->from.reset();
   if (task != table_.rows().end()) adoption_->from = task->first;
   editor_->adopt_some(known);
+  if (!adoption_->from) {
+    succession_.adopt_all();
+    for (const auto& [key, row] : table_.instances()) {
+      known.push_back(table_.read_instance(key, row.agent));
+    }
+  }
   if (options_.replicated) append(writes_, std::move(known));
   if (adoption_->from) return {};
   adoption_.reset();
@@ -186,6 +194,7 @@ void Cluster::start(std::shared_ptr<Observation> observation, TimePoint now) {
   if (in_work_->snapshot) {
     for (auto& [id, resigned] : resigned_) resigned.in_work = true;
   }
+  succession_.begin(*in_work_);
   editor_->begin(in_work_.get(), now, &in_work_->tasks);
 }
 
@@ -204,6 +213,7 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
     take_back(now);
   }
   join(delta, apply(drop_told(now)));
+  join(delta, review_drains(now));
   std::vector<RecordWrite> writes;
   if (leading()) {
     if (!adoption_) writes = editor_->on_timer(now, wall);
@@ -241,6 +251,7 @@ std::optional<TimePoint> Cluster::next_deadline() const {
   consider(drop_at_);
   if (speaker_) consider(speaker_->next_deadline());
   consider(take_back_at_);
+  consider(drain_review_at_);
   for (const auto& [agent, drop_at] : drop_told_at_) consider(drop_at);
   if (leading()) consider(next_burial_);
   if (wants_snapshot_) consider(asked_anew_ ? *asked_anew_ + kAskAnew : last_now_);
@@ -281,6 +292,7 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
     auto ends = end_told(*done);
     if (!ends.empty()) join(delta, apply(ends));
     append(writes, std::move(ends));
+    join(delta, end_drains(*done));
   }
   if (leading() && options_.replicated) {
     mark_complete(writes);
@@ -301,7 +313,19 @@ void Cluster::mark_complete(std::vector<RecordWrite>& writes) {
   table_.apply({&writes.back(), 1});
 }
 
+ClusterDelta Cluster::note_for_succession(ClusterDelta delta) {
+  if (leading()) succession_.note(delta, detects_new_tasks());
+  return delta;
+}
+
+/// Completes every delta. The publisher adds the exclusions that follow from it, so that no
+/// consumer sees a replaced task in service.
 ClusterDelta Cluster::finish(ClusterDelta delta) {
+  if (leading() && !adoption_) {
+    auto writes = succession_.reconcile(editor_->held_tasks(), !editor_->busy());
+    if (!writes.empty()) join(delta, table_.apply(writes));
+    if (options_.replicated) append(writes_, std::move(writes));
+  }
   delta.complete = complete_;
   return delta;
 }
@@ -340,10 +364,12 @@ Result<ClusterDelta, DecodeError> Cluster::restore(std::span<const std::byte> by
   complete_ = complete_ || loaded->complete;
   last_now_ = now;
   ClusterDelta delta = show_restored(loaded->writes, tell);
+  restore_drains();
   if (!leading()) return delta;
   auto corrected = editor_->adopt(loaded->writes, now, wall);
   ClusterDelta rest = follow_up(loaded->writes, delta);
   table_.confirm();
+  succession_.adopt_all();
   for (const auto& [key, row] : table_.rows()) note_end(key, row);
   join(rest, loop_back(std::move(corrected)));
   if (tell && !rest.empty()) tell(rest);

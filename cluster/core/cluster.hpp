@@ -57,6 +57,7 @@
 #include "cluster/core/own_shards.hpp"
 #include "cluster/core/records.hpp"
 #include "cluster/core/speaker.hpp"
+#include "cluster/core/succession.hpp"
 #include "cluster/core/table.hpp"
 #include "cluster/core/vip_allocator.hpp"
 #include "cluster/core/word.hpp"
@@ -79,6 +80,9 @@ struct ClusterOptions {
 
 /// VIP addresses given in vain that are told, and that are heard and not yet settled.
 inline constexpr std::size_t kMaxClaims = 10'000;
+
+/// Tasks with a drain record. Their shards must fit gossip::kMaxOwnShards when written together.
+inline constexpr std::size_t kMaxDrains = 1'000;
 
 /// Observations waiting while another is worked off; beyond, the work is finished in one go.
 inline constexpr std::size_t kMaxWaitingObservations = 4096;
@@ -104,6 +108,7 @@ class SaveJob {
   std::vector<std::shared_ptr<const Framework>> frameworks_;
   std::vector<std::shared_ptr<const Master>> masters_;
   std::vector<VipRecord> vips_;
+  std::vector<RecordWrite> marks_;  // instance and drain records
 };
 
 /// The cluster as this node sees it: what a publisher observed becomes records (Editor),
@@ -183,6 +188,16 @@ class Cluster {
   ClusterDelta set_checked(std::span<const std::pair<TaskKey, Health>>);
   /// What Marathons say of these apps; see Checks::take_apps().
   ClusterDelta set_apps(std::span<const AppChange>);
+  /// Drains a task on all nodes, or undoes that. The record is published through take_own().
+  /// Returns nothing if kMaxDrains other tasks have a drain record.
+  std::optional<ClusterDelta> set_drained(const TaskKey&, bool drained, TimePoint now,
+                                          WallTime wall);
+  /// See Table::set_instances_frozen().
+  ClusterDelta set_instances_frozen(bool frozen) {
+    ClusterDelta delta = table_.set_instances_frozen(frozen);
+    delta.complete = complete_;
+    return delta;
+  }
   const Liveness& liveness() const noexcept { return liveness_; }
   /// Hosts believed dead that are not acted on, and still have tasks.
   std::size_t held_hosts() const {
@@ -262,7 +277,7 @@ class Cluster {
   ClusterDelta resign_if_spoke(std::span<const RecordWrite> heard);
   bool is_beside(const AgentId&) const;
   ClusterDelta bury_abandoned(TimePoint now);
-  std::unique_ptr<Editor> make_editor() const;
+  std::unique_ptr<Editor> make_editor();
   std::shared_ptr<const Agent> outlived(const AgentId&) const;
   void end_one(const TaskKey& key, const AgentId& agent, std::vector<RecordWrite>& writes);
   std::vector<RecordWrite> end_told(const Observation& said);
@@ -282,6 +297,19 @@ class Cluster {
   Standing standing() const noexcept;
   void mark_complete(std::vector<RecordWrite>& writes);
   void watch_completeness(TimePoint now);
+  /// False while the view is first filled, from disk or from Mesos.
+  bool detects_new_tasks() const noexcept { return complete_ && (observed_ || busy()); }
+  ClusterDelta note_for_succession(ClusterDelta);
+  ClusterDelta hear_instances(std::span<const RecordWrite> writes);
+
+  // cluster_drains.cpp
+  void publish_drain(RecordWrite write);
+  void schedule_drain_review(Duration delay);
+  ClusterDelta hear_drains(std::span<const RecordWrite> writes);
+  void restore_drains();
+  ClusterDelta end_drains(const Observation&);
+  ClusterDelta remove_drains(std::span<const TaskKey> keys);
+  ClusterDelta review_drains(TimePoint now);
 
   /// Where the adoption of what is known has got to.
   struct Adoption {
@@ -293,6 +321,10 @@ class Cluster {
   std::unique_ptr<Editor> editor_;  // null: following
   std::optional<Adoption> adoption_;
   Table table_;
+  Succession succession_{table_};         // used only while leading
+  std::set<TaskKey> unpublished_drains_;  // gossip has an older record of these, or none
+  std::map<TaskKey, TimePoint> drained_missing_since_;
+  std::optional<TimePoint> drain_review_at_;
   Liveness liveness_;
   /// Speakers that were heard, and when the tasks go that they have not repeated
   /// (Table::from_disk). Not at once: gossip gives a young shard by its changes, in the order they

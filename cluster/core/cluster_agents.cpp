@@ -24,6 +24,7 @@ ClusterDelta Cluster::follow_up(std::span<const RecordWrite> writes, const Clust
     note_speakers(writes);
     tell_publisher(delta);
     confirm_ends(writes);
+    succession_.note(delta, detects_new_tasks());
   }
   return resign_if_spoke(writes);
 }

@@ -19,16 +19,22 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   const auto is_told = [](const RecordWrite& write) {
     return write.shard.kind == ShardKind::agent_tasks;
   };
+  const auto is_drain = [](const RecordWrite& write) {
+    return write.shard.kind == ShardKind::drain;
+  };
   std::vector<RecordWrite> of_agents;
   std::vector<RecordWrite> rest;
-  std::span<const RecordWrite> others = writes;  // copied only where speakers are among them
-  if (std::any_of(writes.begin(), writes.end(), is_told)) {
+  std::span<const RecordWrite> others =
+      writes;  // copied only where speakers or drains are among them
+  if (std::ranges::any_of(writes, is_told) || std::ranges::any_of(writes, is_drain)) {
     for (const RecordWrite& write : writes) {
-      if (!is_own(write.shard)) (is_told(write) ? of_agents : rest).push_back(write);
+      if (is_own(write.shard) || is_drain(write)) continue;
+      (is_told(write) ? of_agents : rest).push_back(write);
     }
     others = rest;
   }
   ClusterDelta delta = hear_agents(of_agents);
+  join(delta, hear_drains(writes));
   if (!leading()) {
     make_claims(others);
     join(delta, apply_published(others));
@@ -50,8 +56,28 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   }
   editor_->adopt_some(news);
   join(delta, apply(news));
+  join(delta, hear_instances(others));
   if (!heard_claims_.empty() || !of_agents.empty()) join(delta, loop_back({}));
   return finish(std::move(delta));
+}
+
+/// While leading: takes a former publisher's late records of the tasks that this node does not
+/// track yet, and overwrites all others.
+ClusterDelta Cluster::hear_instances(std::span<const RecordWrite> writes) {
+  ClusterDelta delta;
+  for (const RecordWrite& write : writes) {
+    if (write.key.kind != RecordKind::instance || !is_in_place(write)) continue;
+    const auto key = parse_mark_key(write.key);
+    if (!key) continue;
+    RecordWrite own = table_.read_instance(*key, write.shard.agent);
+    const Verdict verdict = weigh(standing(), own == write, succession_.tracks(*key));
+    if (verdict == Verdict::answered) writes_.push_back(std::move(own));
+    if (verdict != Verdict::taken) continue;
+    writes_.push_back(write);
+    join(delta, table_.apply({&write, 1}));
+    if (!adoption_) succession_.adopt(*key);
+  }
+  return delta;
 }
 
 // ---- VIP addresses given in vain -------------------------------------------------------------

@@ -92,6 +92,7 @@ void Editor::run_phase(std::size_t& budget, TimePoint now, WallTime wall, Writes
       return go_on(removing_.empty(), Phase::owners);
     case Phase::owners:
       put_owners(out);
+      if (observation_->snapshot) keep_missing_agents(out);
       return go_on(true, Phase::tasks);
     case Phase::tasks:
       put_tasks(budget, out);
@@ -196,6 +197,7 @@ void Editor::put_owners(Writes& out) {
 
 void Editor::put_tasks(std::size_t& budget, Writes& out) {
   for (; cursor_ < observation_->tasks.size() && budget > 0; --budget, ++cursor_) {
+    if (options_.on_task) options_.on_task(observation_->tasks[cursor_]);
     const bool written = put_task(observation_->tasks[cursor_], out);
     if (written && may_take_ != nullptr) {
       said_.push_back({out.size() - 1, take((*may_take_)[cursor_])});

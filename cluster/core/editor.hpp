@@ -31,6 +31,8 @@ struct EditorOptions {
   /// This agent as it is published, if what it ran goes on without it: its host is known to live,
   /// and no other agent has taken its place there. Else null. Not set: none is known to.
   std::function<std::shared_ptr<const Agent>(const AgentId&)> outlived{};
+  /// Called for each task of an observation, before its record is written.
+  std::function<void(const Task&)> on_task{};
 };
 
 /// Turns observations into record writes: only what changed, and only the disappearances that
@@ -182,6 +184,7 @@ class Editor {
   bool keep_unseen(Agents::value_type&, Writes& out);
   bool keep_unseen(Frameworks::value_type&, Writes&) { return false; }
   bool keep_unseen(const TaskKey&, Writes& out);
+  void keep_missing_agents(Writes& out);
   void note_unseen(Owner&);
   void review_unseen(TimePoint now, Writes& out);
   void forget_unseen(Owner&);

@@ -108,6 +108,8 @@ void Editor::adopt_one(const RecordWrite& write) {
     case RecordKind::checked_task:
     case RecordKind::marathon_app:
     case RecordKind::subnet:
+    case RecordKind::instance:
+    case RecordKind::drain:
       return;
     case RecordKind::task:
       break;

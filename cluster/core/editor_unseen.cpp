@@ -33,6 +33,24 @@ bool Editor::keep_unseen(const TaskKey& key, Writes& out) {
   return task != tasks_.end() && keep_unseen(*task->second.agent, out);
 }
 
+/// Makes the tasks of the agents that a snapshot omits last resorts, however many tasks they run.
+/// If many agents are missing, the master is more likely at fault, and hold-down decides.
+void Editor::keep_missing_agents(Writes& out) {
+  if (recovering_) return;
+  std::vector<Agents::value_type*> missing;
+  for (auto& agent : agents_) {
+    const Owner& owner = agent.second;
+    if (owner.published && !owner.leaving && owner.seen != snapshot_) missing.push_back(&agent);
+  }
+  const std::size_t lost = missing.size() + unseen_;
+  const HoldDownOptions& limits = options_.hold_down;
+  if (lost >= limits.min_weight && lost * 100 > agents_.size() * limits.max_percent) return;
+  for (Agents::value_type* const agent : missing) {
+    const bool has_tasks = agent->second.tasks + agent->second.told > 0;
+    if (has_tasks && keep_unseen(*agent, out)) hold_agents_.forget(agent->first);
+  }
+}
+
 void Editor::note_unseen(Owner& agent) {
   agent.unseen = agent.leaving = true;
   agent.unseen_since = last_now_;

@@ -22,6 +22,8 @@ void KeptTask::take(Joined joined) noexcept {
   of_app_ = std::move(joined.of_app);
   by_marathon_ = joined.by_marathon;
   host_down_ = joined.host_down;
+  agent_unreachable_ = joined.agent_unreachable;
+  exclusion_ = joined.exclusion;
 }
 
 KeptTask::Ptr KeptTask::make(std::span<const std::byte> head, bool told, bool ended,
@@ -78,6 +80,11 @@ void KeptTask::complete(Task& task) const {
   task.app = of_app_ != nullptr ? of_app_->marathon : Shared<MarathonApp>{};
   task.health_by_marathon = by_marathon_;
   task.host_down = host_down_;
+  task.agent_unreachable = agent_unreachable_;
+  task.exclusion = exclusion_;
+  // The record does not contain these, and the view must be the same on all nodes.
+  task.single = false;
+  task.started_ms = 0;
 }
 
 std::vector<std::byte> KeptTask::record() const {
@@ -105,6 +112,7 @@ bool KeptTask::is_same(const KeptTask& other) const {
     return a == b || (a != nullptr && b != nullptr && *a == *b);
   };
   return told_ == other.told_ && host_down_ == other.host_down_ &&
+         agent_unreachable_ == other.agent_unreachable_ && exclusion_ == other.exclusion_ &&
          by_marathon_ == other.by_marathon_ && same(agent_, other.agent_) &&
          same(framework_, other.framework_) && same(of_app_, other.of_app_) &&
          std::ranges::equal(head(), other.head());

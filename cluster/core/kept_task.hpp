@@ -36,6 +36,8 @@ class KeptTask {
     std::shared_ptr<const OfApp> of_app;         // null: there is nothing of that
     Health by_marathon = Health::unchecked;
     bool host_down = false;
+    bool agent_unreachable = false;
+    Exclusion exclusion = Exclusion::none;
   };
 
   /// As std::shared_ptr, in half of its size.
@@ -111,6 +113,8 @@ class KeptTask {
   bool told_ : 1;
   bool ended_ : 1;
   bool host_down_ : 1 = false;
+  bool agent_unreachable_ : 1 = false;
+  Exclusion exclusion_ = Exclusion::none;
   Health by_marathon_ = Health::unchecked;
   TaskId id_;
   std::shared_ptr<const Agent> agent_;

@@ -94,6 +94,12 @@ enum : std::uint64_t { service_ports = 1, label };
 namespace subnet_field {
 enum : std::uint64_t { node = 1, since_seconds, unused_since_seconds, mac };
 }
+namespace instance_field {
+enum : std::uint64_t { single = 1, started_ms, replaced };
+}
+namespace drain_field {
+enum : std::uint64_t { changed_ms = 1, drained };
+}
 namespace label_field {
 enum : std::uint64_t { name = 1, value };
 }

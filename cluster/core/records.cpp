@@ -7,12 +7,13 @@
 namespace muster::cluster {
 namespace {
 
-constexpr ShardKind kLastShardKind = ShardKind::networks;
+constexpr ShardKind kLastShardKind = ShardKind::drain;
 
 /// Kinds of which there are many shards, told apart by a name.
 bool is_named(ShardKind kind) {
   return kind == ShardKind::agent || kind == ShardKind::agent_tasks || kind == ShardKind::claims ||
-         kind == ShardKind::marathon || kind == ShardKind::external || kind == ShardKind::networks;
+         kind == ShardKind::marathon || kind == ShardKind::external ||
+         kind == ShardKind::networks || kind == ShardKind::drain;
 }
 
 }  // namespace
@@ -74,6 +75,10 @@ bool is_in_place(const RecordWrite& write) {
       return write.shard.kind == ShardKind::marathon;
     case RecordKind::subnet:
       return write.shard.kind == ShardKind::networks;
+    case RecordKind::instance:
+      return write.shard.kind == ShardKind::agent;
+    case RecordKind::drain:
+      return write.shard.kind == ShardKind::drain;
     case RecordKind::task:
       break;
   }

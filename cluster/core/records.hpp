@@ -56,12 +56,14 @@ inline constexpr std::size_t kMaxFormerAddresses = 4;  // of one VIP
 inline constexpr std::size_t kMaxPerPort = 64;         // endpoints of one port
 inline constexpr std::size_t kMaxVipsPerPort = 256;    // and VIP labels
 inline constexpr std::size_t kMaxAppLabels = 1024;     // kept of one app
+inline constexpr std::int64_t kMaxRecordTimeMs = std::int64_t{1} << 62;  // leaves room to add to
 
 /// `claims`: what one who published in vain says about VIP addresses it gave; each its own shard.
 /// `agent_tasks`: what runs on an agent, written by its speaker: the node beside it.
 /// `marathon`: what one Marathon says, written by its watcher: the node that asks it.
 /// `external`: the VIPs that a node's configuration declares.
 /// `networks`: which node has which subnet of containers' networks, as one node has given them out.
+/// `drain`: the DrainRecord of one task, written by the node that last changed it.
 enum class ShardKind : std::uint8_t {
   frameworks = 1,
   masters = 2,
@@ -72,12 +74,14 @@ enum class ShardKind : std::uint8_t {
   marathon = 7,
   external = 8,
   networks = 9,
+  drain = 10,
 };
 
 struct ShardId {
   ShardKind kind = ShardKind::frameworks;
   /// Of kinds agent and agent_tasks; of kind marathon, the id of its framework; of kinds external
-  /// and networks, that of the node; of kind claims, whatever tells them apart; else empty.
+  /// and networks, that of the node; of kinds claims and drain, whatever tells them apart; else
+  /// empty.
   AgentId agent;
   friend auto operator<=>(const ShardId&, const ShardId&) = default;
 };
@@ -95,6 +99,8 @@ enum class RecordKind : std::uint8_t {
   checked_task = 9,
   marathon_app = 10,
   subnet = 11,
+  instance = 12,
+  drain = 13,
   node_address = 16,  // its key is the address; see NodeAddresses
   marathon_connection = 20,
   marathon_app_status = 21,
@@ -104,7 +110,8 @@ struct RecordKey {
   RecordKind kind = RecordKind::task;
   /// Framework id, NUL, task id of a task; the id of an agent or framework; the canonical name of
   /// a VIP; `address:port` of a master; "complete"; "speaker"; "watcher"; the task id of a checked
-  /// task; the id of an app; `network/10.0.1.0/24` of a subnet.
+  /// task; the id of an app; `network/10.0.1.0/24` of a subnet. An instance or a drain has the
+  /// same ID as its task.
   std::string id;
   friend auto operator<=>(const RecordKey&, const RecordKey&) = default;
 };
@@ -192,6 +199,31 @@ struct SubnetRecord {
   std::uint64_t mac = 0;
   friend bool operator==(const SubnetRecord&, const SubnetRecord&) = default;
 };
+
+/// The publisher's decision on a task that may have a successor (see Succession). Stored in the
+/// shard of the task's agent.
+struct InstanceRecord {
+  bool single = false;          // the task has MUSTER_SINGLE and has run
+  std::int64_t started_ms = 0;  // Unix time; only for a single task
+  bool replaced = false;
+  friend bool operator==(const InstanceRecord&, const InstanceRecord&) = default;
+};
+
+/// The latest `muster drain` or `muster undrain` of a task. Of two records, the greater one wins.
+struct DrainRecord {
+  std::int64_t changed_ms = 0;  // Unix time
+  bool drained = false;
+  friend auto operator<=>(const DrainRecord&, const DrainRecord&) = default;
+};
+
+/// Returns the key of a task's record of the kind `instance` or `drain`.
+RecordKey mark_key(RecordKind, const TaskKey&);
+std::optional<TaskKey> parse_mark_key(const RecordKey&);
+ShardId drain_shard(const TaskKey&);
+std::vector<std::byte> encode(const InstanceRecord&);
+std::vector<std::byte> encode(const DrainRecord&);
+Result<InstanceRecord, DecodeError> decode_instance(std::span<const std::byte>);
+Result<DrainRecord, DecodeError> decode_drain(std::span<const std::byte>);
 
 ShardId shard_of(const Task&);
 ShardId shard_of(const Agent&);

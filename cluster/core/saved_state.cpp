@@ -150,6 +150,10 @@ bool SaveJob::collect(const Cluster& cluster, std::size_t tasks) {
   copy_values(table.frameworks(), frameworks_);
   copy_values(table.masters(), masters_);
   for (const auto& [name, record] : table.vip_records()) vips_.push_back(record);
+  for (const auto& [key, row] : table.instances()) {
+    marks_.push_back(table.read_instance(key, row.agent));
+  }
+  for (const auto& [key, record] : table.drains()) marks_.push_back(table.read_drain(key));
   complete_ = cluster.status({}).complete;
   return true;
 }
@@ -160,6 +164,8 @@ std::vector<std::byte> SaveJob::write() {
   const ShardId frameworks{ShardKind::frameworks, {}};
   const ShardId masters{ShardKind::masters, {}};
   const ShardId vips{ShardKind::vips, {}};
+  // These come first, so that a restored task is excluded from the moment it appears.
+  for (const RecordWrite& mark : marks_) put(records, count, mark.shard, mark.key, *mark.value);
   for (const auto& one : frameworks_) {
     put(records, count, frameworks, record_key(one->id), encode(*one));
   }

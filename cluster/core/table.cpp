@@ -66,6 +66,10 @@ void Table::apply_one(const RecordWrite& write, Batch& batch) {
       return apply_complete(write);
     case RecordKind::speaker:
       return apply_speaker(write);
+    case RecordKind::instance:
+      return apply_instance(write, batch);
+    case RecordKind::drain:
+      return apply_drain(write, batch);
     case RecordKind::node_address:
     case RecordKind::watcher:
     case RecordKind::marathon_connection:

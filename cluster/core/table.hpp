@@ -45,6 +45,12 @@ struct AppChange {
   Shared<MarathonApp> app;
 };
 
+struct InstanceRow {
+  AgentId agent;  // whose shard contains the record
+  InstanceRecord record;
+  std::uint32_t heard = 0;  // as in Row
+};
+
 class Table {
  public:
   Table() = default;
@@ -75,6 +81,9 @@ class Table {
   ClusterDelta set_checked(std::span<const std::pair<TaskKey, Health>>);
   /// Task::app of the tasks of these apps.
   ClusterDelta set_apps(std::span<const AppChange>);
+  /// A publisher of an earlier release never updates the instance records. While they are frozen,
+  /// they apply only to tasks on unreachable agents, so that a returning task is not locked out.
+  ClusterDelta set_instances_frozen(bool frozen);
 
   // ---- what others see ----
   Shown<TaskRows> tasks() const noexcept { return {tasks_, visible_}; }
@@ -96,6 +105,8 @@ class Table {
   const Speakers& speakers() const noexcept { return speakers_; }
   /// Agents that the master has lost sight of: AgentRecord::unseen.
   const std::set<AgentId>& unseen() const noexcept { return unseen_; }
+  const std::map<TaskKey, InstanceRow>& instances() const noexcept { return instances_; }
+  const std::map<TaskKey, DrainRecord>& drains() const noexcept { return drains_; }
   /// How many of these hosts' agents have tasks.
   std::size_t count_busy(const DownHosts&) const;
 
@@ -108,6 +119,8 @@ class Table {
   std::vector<TaskKey> told_by(const AgentId&) const;
   /// What a write with this shard and key would say now; no value: it is not there.
   RecordWrite read(const ShardId&, const RecordKey&) const;
+  RecordWrite read_instance(const TaskKey&, const AgentId&) const;
+  RecordWrite read_drain(const TaskKey&) const;
 
   // ---- what has yet to be confirmed ----
   /// Another node publishes from now on: each record of a publisher's has to be heard again.
@@ -165,6 +178,10 @@ class Table {
   void apply_vip(const RecordWrite&, Batch&);
   void apply_complete(const RecordWrite&);
   void apply_speaker(const RecordWrite&);
+  void apply_instance(const RecordWrite&, Batch&);
+  void apply_drain(const RecordWrite&, Batch&);
+  void join_if_known(const TaskKey&, Batch&);
+  Exclusion exclusion_of(const TaskKey&, const AgentId&) const;
   /// False: there are kMaxOtherRecords already.
   template <class Rows, class T>
   bool put(Rows&, const typename Rows::key_type&, T value, Touched<Rows>&);
@@ -201,6 +218,9 @@ class Table {
   std::map<VipName, VipRecord> vip_records_;
   std::optional<CompleteRecord> complete_record_;
   Speakers speakers_;
+  std::map<TaskKey, InstanceRow> instances_;
+  bool instances_frozen_ = false;
+  std::map<TaskKey, DrainRecord> drains_;
   DownHosts down_;
   std::map<TaskKey, Health> checked_;  // by Marathon; without those that are unchecked
   std::map<FrameworkId, std::map<std::string, Shared<MarathonApp>, std::less<>>>

@@ -156,7 +156,9 @@ void Table::join(TaskEntry& entry, KeptTask::Ptr word, bool host_down, Batch& ba
     const Agent& on = *joined.agent;
     // Of a host started anew: as it was told before; what is told from now on runs there now.
     const bool of_before = host_down && down_.has_rebooted(on);
-    joined.host_down = of_before || down_.covers(on) || unseen_.contains(on.id);
+    joined.agent_unreachable = unseen_.contains(on.id);
+    joined.host_down = of_before || down_.covers(on) || joined.agent_unreachable;
+    joined.exclusion = exclusion_of(key, on.id);
   }
   const auto checked = checked_.find(key);
   if (checked != checked_.end()) joined.by_marathon = checked->second;

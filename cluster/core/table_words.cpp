@@ -71,6 +71,11 @@ std::vector<RecordWrite> Table::unconfirmed() const {
     if (is_confirmed(row)) continue;
     writes.push_back({{ShardKind::agent, id}, record_key(id), std::nullopt});
   }
+  for (const auto& [key, row] : instances_) {
+    if (is_confirmed(row)) continue;
+    writes.push_back(
+        {{ShardKind::agent, row.agent}, mark_key(RecordKind::instance, key), std::nullopt});
+  }
   for (RecordWrite& task : unconfirmed_tasks()) writes.push_back(std::move(task));
   return writes;
 }

@@ -140,7 +140,9 @@ void Catalog::stage(const ClusterDelta& delta, std::size_t from, std::size_t cou
 }
 
 void Catalog::tell_task(const Task& task, int by, Log log) {
-  const Of of{.fit = !options_.healthy_only || takes_connections(task),
+  const bool last_resort = task.agent_unreachable || task.exclusion == Exclusion::drained;
+  const Of of{.fit = !last_resort && (!options_.healthy_only || takes_connections(task)),
+              .last_resort = last_resort,
               .agent = static_cast<std::uint32_t>(std::hash<std::string>{}(task.agent_id.str())),
               .host = true};
   task_records(
@@ -150,7 +152,9 @@ void Catalog::tell_task(const Task& task, int by, Log log) {
 
 void Catalog::tell(const Record& record, const Of& of, int by) {
   // Only reverse names depend on where they come from: a task that moves changes no other.
-  const std::uint32_t agents = record.type == type::kPtr ? of.agent : 0;
+  // Other records use the same sum to count last resorts: see Givers.
+  const std::uint32_t last_resorts = of.last_resort ? 1 : 0;
+  const std::uint32_t agents = record.type == type::kPtr ? of.agent : last_resorts;
   const ZoneChange change{.key = name_hash(options_.hash_seed, record.owner),
                           .count = by,
                           .agents = by > 0 ? agents : 0 - agents,

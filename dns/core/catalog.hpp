@@ -99,9 +99,10 @@ class Catalog {
  private:
   /// Whose a record is.
   struct Of {
-    bool fit = true;          // nobody's whom healthy_only leaves out
-    std::uint32_t agent = 0;  // a task's: a hash of its agent
-    bool host = false;        // a task's or an agent's: its address is a host's
+    bool fit = true;           // nobody's whom healthy_only leaves out
+    bool last_resort = false;  // a task's that is drained or on an unreachable agent; never fit
+    std::uint32_t agent = 0;   // a task's: a hash of its agent
+    bool host = false;         // a task's or an agent's: its address is a host's
   };
   struct Address {
     std::uint64_t owner;  // a hash

@@ -111,12 +111,20 @@ void NodeEditor::merge(const std::byte* before) {
   while (sum != sums_.end()) take_new();
 }
 
-// Of each type the fit records that are not hidden, or all of these if none is fit.
+// Serves the best records of a type that are not hidden: fit before unfit before last resort.
 void NodeEditor::choose(Rows same_type) const {
   const auto hidden = [this](const Row& row) { return row.local && rules.hide_local; };
-  const bool all =
-      std::ranges::none_of(same_type, [&](const Row& row) { return row.fit > 0 && !hidden(row); });
-  for (Row& row : same_type) row.served = (all || row.fit > 0) && !hidden(row);
+  const auto rank = [](const Row& row) {
+    if (row.fit > 0) return 2;
+    const bool last_resort =
+        row.type != type::kPtr && row.agents == static_cast<std::uint32_t>(row.count);
+    return last_resort ? 0 : 1;
+  };
+  int best = 0;
+  for (const Row& row : same_type) {
+    if (!hidden(row)) best = std::max(best, rank(row));
+  }
+  for (Row& row : same_type) row.served = rank(row) == best && !hidden(row);
 }
 
 /// An address that tasks of other names have on other agents is one that every node gives out, like
@@ -164,7 +172,9 @@ void NodeEditor::write(std::string_view owner, NodeHead head) {
 
 void NodeEditor::write_set(Rows same_type) {
   const std::uint8_t of = same_type[0].type;
-  const bool wide = rules.healthy_only || of == type::kPtr;
+  const bool wide =
+      rules.healthy_only || of == type::kPtr ||
+      std::ranges::any_of(same_type, [](const Row& row) { return row.fit < row.count; });
   const std::size_t before = wide ? Givers::kWide : Givers::kNarrow;
   std::size_t longest = 0;
   std::uint32_t served = 0;

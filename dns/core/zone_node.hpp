@@ -54,8 +54,10 @@ struct Givers {
   static constexpr std::size_t kWide = 3 * sizeof(std::uint32_t);
 
   std::uint32_t count = 0;
-  std::uint32_t fit = 0;     // of these
-  std::uint32_t agents = 0;  // a sum over all of a hash of their agent
+  std::uint32_t fit = 0;  // of these
+  /// In a PTR record, a sum over all of a hash of their agent. In other records, the number that
+  /// are last resorts.
+  std::uint32_t agents = 0;
   bool local = false;
 };
 

@@ -53,6 +53,7 @@ void fields(Codec& codec, Is<TaskInfo> auto& info) {
         info.network, info.ports, info.host_ports, info.chosen_vips, info.chosen_policies,
         info.vips, info.policies, info.container_mappings, info.status_mappings, info.addresses,
         info.edge_labels);
+  codec(info.single, info.first_status_running, info.first_status_ms);
 }
 
 /// Writes only what has room, and counts all.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "mesos/core/single_label.hpp"
+
 namespace muster::mesos {
 namespace {
 
@@ -15,6 +17,10 @@ Health health_of(const TaskInfo& info) noexcept {
 
 void merge_status(TaskInfo& task, StatusInfo status) {
   task.healthy = status.healthy;
+  if (task.first_status_ms == 0) {
+    task.first_status_ms = status.time_ms;
+    task.first_status_running = status.state == TaskState::running;
+  }
   // The agent fills in its own address while a task starts, and some executors leave the networks
   // out of later updates: only RUNNING with networks says where the container is.
   if (status.state != TaskState::running || !status.has_networks) return;
@@ -32,6 +38,7 @@ Task make_task(const TaskKey& key, TaskInfo info, const Agent& agent, const Fram
                Problems* problems, VipReader& vips) {
   Task task;
   task.ports = make_ports(info, agent.addresses, framework.name, key.task.str(), problems, vips);
+  if (info.single) task.started_ms = start_time_ms(key.task, info);
   task.id = key.task;
   task.framework_id = key.framework;
   task.agent_id = agent.id;  // one text for all of its tasks
@@ -51,6 +58,7 @@ Task make_task(const TaskKey& key, TaskInfo info, const Agent& agent, const Fram
   }
   task.host_ports = std::move(info.host_ports);
   task.edge_labels = std::move(info.edge_labels);
+  task.single = info.single;
   return task;
 }
 

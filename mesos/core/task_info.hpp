@@ -89,6 +89,7 @@ struct StatusInfo {
   bool has_networks = false;  // network_infos were there, so addresses and mappings say something
   std::vector<ContainerAddress> addresses;
   std::vector<PortMapping> mappings;
+  std::uint64_t time_ms = 0;  // Unix time; 0 if the status has none
 };
 
 /// A task as a master tells it, before it is joined with its agent and framework: what is needed
@@ -111,6 +112,9 @@ struct TaskInfo {
   std::vector<PortMapping> status_mappings;     // of the newest RUNNING status; for pods
   std::vector<ContainerAddress> addresses;      // of the newest RUNNING status that has any
   Shared<Labels> edge_labels;
+  bool single = false;                // the label MUSTER_SINGLE
+  bool first_status_running = false;  // the oldest known status is TASK_RUNNING
+  std::uint64_t first_status_ms = 0;  // Unix time of that status; 0 if unknown
 };
 
 /// Takes a newer status into the task; the task's state is not touched, as that of a status can

@@ -268,6 +268,8 @@ std::pair<double, StatusInfo> TaskReader::read_status(dom::object status) {
   std::pair<double, StatusInfo> read;
   auto& [time, out] = read;
   if (timestamp && timestamp->get(time) != simdjson::SUCCESS) time = 0;
+  constexpr double kMaxSeconds = 1e11;  // keeps the conversion to an integer in range
+  if (time > 0 && time < kMaxSeconds) out.time_ms = static_cast<std::uint64_t>(time * 1000);
   out.state = parse_task_state(as_text(state)).value_or(TaskState::unknown);
   bool is_healthy = false;
   if (healthy && healthy->get(is_healthy) == simdjson::SUCCESS) out.healthy = is_healthy;

@@ -8,6 +8,7 @@
 #include "base/app.hpp"
 #include "base/problems.hpp"
 #include "base/task_label.hpp"
+#include "mesos/core/single_label.hpp"
 #include "mesos/core/vip_label.hpp"
 
 namespace muster::mesos {
@@ -59,9 +60,18 @@ LabelFault take_port_label(std::string_view raw, std::string_view key, std::stri
                                 std::string{value.substr(6)}});
 }
 
+LabelFault take_single_label(std::string_view value, TaskInfo& info) {
+  const auto single = parse_single_value(value);
+  info.single = single.value_or(false);
+  if (single) return {};
+  return {"task", "ignoring label MUSTER_SINGLE=" + in_quotes(value) +
+                      ", so all instances receive traffic: expected true or false"};
+}
+
 }  // namespace
 
 LabelFault take_task_label(std::string_view key, std::string_view value, TaskInfo& info) {
+  if (is_single_label(key)) return take_single_label(value, info);
   key = without_scheduler(key).substr(0, kMaxText);
   if (key.size() < 3 || (key[0] != 'v' && key[0] != 'V')) return {};
   std::string lower{key};

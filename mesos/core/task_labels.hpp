@@ -17,6 +17,7 @@ struct LabelFault {
 /// `vip_port0: tcp://web:80`, by a port's place, `vip_port_http`, by its name, `vip_port_8080`, by
 /// its number in the container; `VIP_0: /web:80` for a task with one port. Each may have a policy
 /// beside it (`vip_port0_policy`, `VIP_0_POLICY`). Aurora's prefix before a key does not count.
+/// Also takes MUSTER_SINGLE.
 LabelFault take_task_label(std::string_view key, std::string_view value, TaskInfo& info);
 
 /// Letter case does not count.

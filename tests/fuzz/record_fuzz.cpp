@@ -71,6 +71,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
              [&](const auto& b) { return decode_app_status(key, b); });
   round_trip(decode_connection(key, *value),
              [&](const auto& b) { return decode_connection(key, b); });
+  if (const auto instance = decode_instance(*value)) {
+    MUSTER_ASSERT(*decode_instance(encode(*instance)) == *instance);
+  }
+  if (const auto drain = decode_drain(*value))
+    MUSTER_ASSERT(*decode_drain(encode(*drain)) == *drain);
   round_trip(decode_watcher(key, *value), [&](const auto& b) { return decode_watcher(key, b); });
   round_trip(decode_checked(shard, key, *value),
              [&](const auto& b) { return decode_checked(shard, key, b); });

@@ -233,9 +233,30 @@ TEST_CASE(
   CHECK(alone.view().task(key("t2-0")) == nullptr);
 }
 
-TEST_CASE("many that are missing at once are held first, and take connections as before") {
-  Fixture nodes{{{1, 10}, {2, 10}}};
-  nodes.lose(2);
+TEST_CASE("the tasks of one lost agent become last resorts immediately, however many they are") {
+  for (const bool reported_locally : {false, true}) {
+    CAPTURE(reported_locally);
+    Fixture nodes{{{1, 1}, {2, 12}}};
+    if (reported_locally) {
+      Observation own = nodes.mesos.state();
+      own.agents = {nodes.mesos.agent(2)};
+      own.tasks = nodes.mesos.tasks_of(2);
+      nodes.cluster.observe_agent(own, nodes.now, kWall);
+      nodes.pass(20s);
+    }
+    nodes.lose(2);
+    CHECK(nodes.task("t2-0") == "last");
+    CHECK(nodes.task("t1-0") == "in");
+    CHECK(nodes.cluster.status(nodes.now).held_tasks == 0);
+  }
+}
+
+TEST_CASE("when many agents are missing at once, their tasks are held and take connections") {
+  std::map<int, int> agents;
+  for (int number = 1; number <= 11; ++number) agents[number] = 1;
+  Fixture nodes{agents};
+  nodes.mesos.agents = {{1, 1}};
+  nodes.observe(nodes.mesos.state());
   CHECK(nodes.task("t2-0") == "in");
   CHECK(nodes.cluster.status(nodes.now).held_tasks == 10);
   nodes.pass(11min);
