@@ -19,6 +19,10 @@ namespace json = boost::json;
 std::string why_of(const json::value& task) {
   const std::string state = text(task, "state");
   const std::string health = text(task, "health");
+  const std::string exclusion = text(task, "exclusion");
+  if (exclusion == "superseded") return "superseded by a newer instance (MUSTER_SINGLE)";
+  if (exclusion == "replaced") return "unreachable from Mesos, and replaced by another task";
+  if (exclusion == "drained") return "drained by an operator (undo: muster undrain)";
   if (is_true(task, "agent_unseen")) return "Mesos reports its agent as unreachable";
   if (is_true(task, "host_down")) return "host unreachable";
   if (state != "TASK_RUNNING") return state == "TASK_KILLING" ? "being killed" : state;
@@ -106,10 +110,15 @@ std::string state_of(const json::value& backend) {
   return is_true(backend, "standby") ? "standby" : "draining";
 }
 
+bool is_excluded(const json::value& task) {
+  const std::string exclusion = text(task, "exclusion");  // Earlier releases do not report it.
+  return !exclusion.empty() && exclusion != "none";
+}
+
 bool is_fit(const json::value& task) {
   const std::string health = text(task, "health");
   return text(task, "state") == "TASK_RUNNING" && !is_true(task, "host_down") &&
-         (health == "healthy" || health == "unchecked");
+         !is_excluded(task) && (health == "healthy" || health == "unchecked");
 }
 
 std::string planned(const json::value& vip) {

@@ -11,6 +11,9 @@ namespace muster::cli {
 /// "pending" (the kernel has yet to be told), "standby" (others are nearer) or "draining".
 std::string state_of(const boost::json::value& backend);
 
+/// Whether a task of /v1/tasks is drained, replaced or superseded.
+bool is_excluded(const boost::json::value& task);
+
 /// Whether a task of /v1/tasks ought to take connections: as base/task.hpp's backend_weight() has
 /// it.
 bool is_fit(const boost::json::value& task);

@@ -81,9 +81,10 @@ std::string show_tasks(const json::value& tasks) {
       if (!more.empty()) endpoints += (endpoints.empty() ? "" : ", ") + more;
     }
     if (endpoints.empty()) endpoints = text(task, "addresses");
-    const std::string health = is_true(task, "agent_unseen") ? "agent unseen"
-                               : is_true(task, "host_down")  ? "host down"
-                                                             : text(task, "health");
+    const std::string health = is_excluded(task)               ? text(task, "exclusion")
+                               : is_true(task, "agent_unseen") ? "agent unseen"
+                               : is_true(task, "host_down")    ? "host down"
+                                                               : text(task, "health");
     rows.push_back({text(task, "name"), text(task, "framework"), text(task, "state"), health,
                     text(task, "agent_addresses"), endpoints, text(task, "id")});
   }

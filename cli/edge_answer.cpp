@@ -71,7 +71,8 @@ std::string state_of_app(const boost::json::value& app) {
     parts.push_back(text(app, "without_slot") + " waiting for a reload");
   }
   if (count_serving(app) == 0) parts.emplace_back("no healthy instance");
-  for (const char* state : {"rests", "unfit", "host down"}) {
+  for (const char* state :
+       {"rests", "unfit", "host down", "agent unreachable", "drained", "replaced"}) {
     const auto count = std::ranges::count_if(
         list(app, "instances"), [state](const auto& one) { return text(one, "state") == state; });
     if (count > 0) parts.push_back(std::to_string(count) + ' ' + describe_instance_state(state));
@@ -130,6 +131,7 @@ int report_edge_error(const Target& target, const AskError& error) {
 
 std::string describe_instance_state(const std::string& state) {
   if (state == "rests") return "ejected";
+  if (state == "agent unreachable") return "on an unreachable Mesos agent";
   return state == "unfit" ? "not healthy" : state;
 }
 

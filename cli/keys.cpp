@@ -9,9 +9,6 @@
 #include <random>
 #include <span>
 #include <sstream>
-#include <sys/socket.h>
-#include <sys/time.h>
-#include <sys/un.h>
 #include <unistd.h>
 #include <vector>
 
@@ -20,6 +17,7 @@
 #include "base/io/state_file.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
+#include "cli/control_client.hpp"
 #include "cli/table.hpp"
 #include "gossip/io/seal.hpp"
 #include "gossip/io/sign.hpp"
@@ -29,49 +27,8 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr std::size_t kMaxAnswer = std::size_t{64} * 1024;
 constexpr std::size_t kMaxKeyFile = std::size_t{64} * 1024;
-constexpr time_t kPatienceSeconds = 5;
 constexpr std::size_t kMaxNamed = 5;
-
-/// One request over the control socket; blocks for some seconds at most. Error: in words.
-Result<json::value, AskError> ask_control(const std::filesystem::path& path,
-                                          const json::object& request) {
-  sockaddr_un at{};
-  at.sun_family = AF_UNIX;
-  const std::string name = path.string();
-  if (name.size() >= sizeof at.sun_path)
-    return AskError{name + ": the path is too long for a Unix socket"};
-  std::memcpy(at.sun_path, name.c_str(), name.size());
-  const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  const timeval patience{kPatienceSeconds, 0};
-  (void)::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-  std::string answer;
-  bool good = ::connect(fd, reinterpret_cast<const sockaddr*>(&at), sizeof at) == 0;
-  const std::string line = json::serialize(request) + '\n';
-  good = good &&
-         ::send(fd, line.data(), line.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(line.size());
-  std::array<char, 4096> part{};
-  while (good && !answer.ends_with('\n') && answer.size() < kMaxAnswer) {
-    const ssize_t got = ::recv(fd, part.data(), part.size(), 0);
-    good = got >= 0;
-    if (got <= 0) break;
-    answer.append(part.data(), static_cast<std::size_t>(got));
-  }
-  const int error = errno;
-  ::close(fd);
-  if (!good) {
-    return AskError{name + ": " + std::strerror(error) +
-                    (error == EACCES
-                         ? "; run this command as root"
-                         : "; check that the daemon is running (systemctl status muster)")};
-  }
-  ErrorCode wrong;
-  json::value value = json::parse(answer, wrong);
-  if (wrong) return AskError{name + " returned invalid JSON"};
-  if (!is_true(value, "ok")) return AskError{name + ": " + text(value, "error")};
-  return value;
-}
 
 struct Line {
   std::string text;

@@ -128,8 +128,13 @@ int drained(const Target& target, const WaitOptions& options) {
   }
   if (!found.trouble.empty()) return complain(found.trouble);
   if (target.json) print_json(found.last);
+  const json::array& receiving = list(found.last, "receiving");
+  for (const json::value& task : receiving) {
+    complain(text(task, "task") + " still receives new connections: " + text(task, "why"));
+  }
   if (found.good) {
-    if (!target.json) print("drained after " + span(found.seconds) + '\n');
+    const char* const outcome = receiving.empty() ? "drained after " : "no open connections after ";
+    if (!target.json) print(outcome + span(found.seconds) + '\n');
     return kGood;
   }
   std::string left;

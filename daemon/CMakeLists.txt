@@ -64,6 +64,7 @@ add_dependencies(muster_version muster_revision)
 
 add_executable(muster api.cpp api_arrived.cpp api_calls.cpp api_connections.cpp api_connectivity.cpp api_edge.cpp api_marathon.cpp api_mesos_dns.cpp api_networks.cpp api_status.cpp api_vip_changes.cpp
   command_help.cpp command_line.cpp container_settings.cpp daemon.cpp daemon_vips.cpp node_listeners.cpp
+  connection_resets.cpp daemon_drain.cpp drain_support.cpp
   daemon_edge.cpp daemon_problems.cpp daemon_requests.cpp daemon_state.cpp daemon_watch.cpp logging.cpp main.cpp marathons.cpp mesh.cpp
   mesh_agent.cpp mesh_keys.cpp mesh_place.cpp network_adoption.cpp networks.cpp networks_status.cpp next_start.cpp node_calls.cpp open_connections.cpp options.cpp path_watch.cpp
   preflight.cpp preflight_networks.cpp questions.cpp reach.cpp served_folders.cpp

@@ -10,7 +10,9 @@
 #include "base/io/worker.hpp"
 #include "daemon/api_parts.hpp"
 #include "daemon/connection_sums.hpp"
+#include "daemon/drain_support.hpp"
 #include "daemon/listings.hpp"
+#include "daemon/mesh.hpp"
 #include "daemon/open_connections.hpp"
 #include "daemon/questions.hpp"
 
@@ -68,7 +70,8 @@ std::set<Endpoint> endpoints_in(const std::string& text) {
   return out;
 }
 
-Answer summed(const Owners& owners, const std::vector<Questions::Outcome>& outcomes) {
+Answer summed(const Owners& owners, const std::vector<Questions::Outcome>& outcomes,
+              json::array receiving) {
   ConnectionSums sums{owners};
   std::map<std::string, const NodeSaid*> nodes;
   for (const auto& outcome : outcomes) {
@@ -99,10 +102,12 @@ Answer summed(const Owners& owners, const std::vector<Questions::Outcome>& outco
   return [out = json::object{{"open", open},
                              {"complete", complete},
                              {"backends", std::move(backends)},
+                             {"receiving", std::move(receiving)},
                              {"nodes", std::move(of_nodes)}}] { return as_json(out); };
 }
 
-boost::asio::awaitable<Answer> ask_connections(Questions& questions, Owners owners) {
+boost::asio::awaitable<Answer> ask_connections(Questions& questions, Owners owners,
+                                               json::array receiving) {
   std::vector<Questions::Outcome> outcomes;
   for (auto at = owners.begin(); at != owners.end();) {
     std::string about;
@@ -116,7 +121,7 @@ boost::asio::awaitable<Answer> ask_connections(Questions& questions, Owners owne
     Questions::Outcome said = co_await questions.ask(std::move(question));
     outcomes.push_back(std::move(said));
   }
-  co_return summed(owners, outcomes);
+  co_return summed(owners, outcomes, std::move(receiving));
 }
 
 TaskPlace place_of(const Task& task, const VipFilter& vip) {
@@ -154,7 +159,36 @@ struct Backends {
   Owners asked;
   std::map<std::string, TaskPlace> by_id;  // of those that were asked for by it
   std::set<Endpoint> taken;                // by tasks that nobody asks about
+  std::vector<std::string> in_service;     // the IDs of the selected tasks that take connections
+  std::vector<std::string> drained;        // the IDs of those that only a drain keeps out
 };
+
+void note_service(Task task, Backends& found) {
+  const bool drained = task.exclusion == Exclusion::drained;
+  if (drained) task.exclusion = Exclusion::none;
+  if (backend_weight(task).value_or(0) == 0) return;
+  (drained ? found.drained : found.in_service).push_back(task.id.str());
+}
+
+/// Lists the selected tasks that can still receive new connections, with the reason.
+json::array receiving_tasks(const Backends& found, const Mesh* mesh) {
+  json::array tasks;
+  for (const std::string& id : found.in_service) {
+    tasks.push_back(json::object{{"task", id}, {"why", "it is not drained; run `muster drain`"}});
+  }
+  if (mesh == nullptr || found.drained.empty()) return tasks;
+  std::string addresses;
+  const gossip::MemberList members = mesh->members();
+  for (const UndrainedNode& node : undrained_nodes(*members)) {
+    addresses += (addresses.empty() ? "" : ", ") + node.address;
+  }
+  if (addresses.empty()) return tasks;
+  for (const std::string& id : found.drained) {
+    tasks.push_back(json::object{
+        {"task", id}, {"why", "the daemon is down or too old to drain it on " + addresses}});
+  }
+  return tasks;
+}
 
 Backends backends_of(const std::vector<cluster::KeptTask::Ptr>& tasks, const Which& which) {
   Backends found;
@@ -175,6 +209,7 @@ Backends backends_of(const std::vector<cluster::KeptTask::Ptr>& tasks, const Whi
     for (const Endpoint& endpoint : at.endpoints) {
       found.asked.emplace(endpoint, BackendOwner{id, at.agent});
     }
+    note_service(task, found);
     if (named) found.by_id[id] = std::move(at);
   }
   return found;
@@ -206,7 +241,8 @@ boost::asio::awaitable<Answer> answer_of(ApiSources from, std::vector<cluster::K
                                      " backends; select fewer with ?task=",
                                  400);
   }
-  auto asking = ask_connections(from.questions, std::move(owners));
+  auto asking =
+      ask_connections(from.questions, std::move(owners), receiving_tasks(found, from.mesh));
   co_return co_await std::move(asking);
 }
 

@@ -18,16 +18,37 @@ using edge::ServedPort;
 
 constexpr Duration kStatsTimeout{3'000};
 
-const char* state_of(const edge::Instance& instance, const ServedPort& served) {
+/// The states of the instances that are out of service for a reason that the edge does not track.
+using OutOfService = std::map<TaskKey, const char*>;
+
+OutOfService out_of_service(const edge::Edge& edge, const cluster::Table& view) {
+  OutOfService states;
+  for (const auto& [port, served] : edge.apps().ports()) {
+    for (const edge::Instance& instance : served.instances) {
+      const auto task = instance.fit && !instance.down ? nullptr : view.task(instance.task);
+      if (task == nullptr) continue;
+      if (task->exclusion != Exclusion::none) {
+        states.emplace(instance.task, is_replaced(*task) ? "replaced" : "drained");
+      } else if (task->agent_unreachable) {
+        states.emplace(instance.task, "agent unreachable");
+      }
+    }
+  }
+  return states;
+}
+
+const char* state_of(const edge::Instance& instance, const ServedPort& served,
+                     const OutOfService& out) {
   if (served.serving.contains(instance.at)) return "in";
+  if (const auto state = out.find(instance.task); state != out.end()) return state->second;
   if (instance.rests) return "rests";
   return !instance.fit ? "unfit" : "host down";
 }
 
-json::array instances(const ServedPort& served) {
+json::array instances(const ServedPort& served, const OutOfService& out) {
   return texts(served.instances, [&](const edge::Instance& instance) {
     return json::object{{"endpoint", to_string(instance.at)},
-                        {"state", state_of(instance, served)},
+                        {"state", state_of(instance, served, out)},
                         {"task", instance.task.task.str()}};
   });
 }
@@ -42,7 +63,8 @@ json::array paths_of(const edge::PortRules& rules, bool any_case) {
 
 json::object port_json(const AppPort& port, const ServedPort& served,
                        const edge::Proxy::Place& place, const std::string& left_out,
-                       const std::string& port_error, const edge::Totals& totals) {
+                       const std::string& port_error, const edge::Totals& totals,
+                       const OutOfService& out) {
   const edge::PortRules& rules = served.rules;
   json::object responses;
   for (const auto& [code, count] : totals.responses) responses[code] = count;
@@ -69,7 +91,7 @@ json::object port_json(const AppPort& port, const ServedPort& served,
       {"without_slot", place.missing},
       {"left_out", left_out},
       {"service_port_error", port_error},
-      {"instances", instances(served)},
+      {"instances", instances(served, out)},
       {"sessions", totals.sessions},
       {"open_sessions", totals.open},
       {"responses", std::move(responses)},
@@ -229,12 +251,12 @@ Answer edge_answer(const ApiSources& from) {
                    {"problems", problems_part(edge, from.health_error)}};
   return {[out = std::move(out), ports = edge.apps().ports(), places = std::move(places),
            left_out = std::move(left_out), closed = edge.proxy().closed_ports(),
-           counter = edge.counter()]() mutable {
+           counter = edge.counter(), states = out_of_service(edge, from.cluster.view())]() mutable {
             auto totals = counter->read();
             json::array apps;
             for (const auto& [port, served] : ports) {
               apps.push_back(port_json(port, served, places.at(port), left_out[port], closed[port],
-                                       totals[port]));
+                                       totals[port], states));
             }
             out.emplace("apps", std::move(apps));
             return as_list(out);

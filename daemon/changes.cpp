@@ -44,6 +44,7 @@ Weights weights_of(const Task* task) {
 
 std::string why_drains(const Task& task) {
   if (task.state == TaskState::killing) return "being killed";
+  if (task.exclusion == Exclusion::drained) return "requested with muster drain";
   return health_of(task) == Health::pending ? "waiting for its first health check" : "unhealthy";
 }
 
@@ -56,9 +57,11 @@ void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>&
   // Others are taken instead, if there are any.
   const bool host_down = change.after != nullptr && change.after->host_down;
   const bool agent_only = host_down && unseen.contains(change.after->agent_id);
-  const char* const gone = agent_only  ? " left: its Mesos agent is unreachable"
-                           : host_down ? " left: its host is down"
-                                       : " left";
+  const bool replaced = change.after != nullptr && is_replaced(*change.after);
+  const char* const gone = replaced     ? " left: a newer instance replaced it"
+                           : agent_only ? " left: its Mesos agent is unreachable"
+                           : host_down  ? " left: its host is down"
+                                        : " left";
   for (const auto& [key, weight] : before) {
     if (!after.contains(key)) lines.emplace_back("left", about(key) + gone);
   }
@@ -73,6 +76,10 @@ void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>&
     }
   }
   if (!before.empty() || !after.empty()) return;
+  if (replaced && (change.before == nullptr || !is_replaced(*change.before))) {
+    lines.emplace_back("other", "task " + called(change.after->id.str()) + " was replaced");
+    return;
+  }
   const bool ran = change.before != nullptr && is_serving(*change.before);
   const bool runs = change.after != nullptr && is_serving(*change.after);
   if (ran == runs) return;

@@ -92,6 +92,7 @@ class CommandTable {
     add_troubleshooting();
     group_ = "Deployments";
     add_deployments();
+    add_drains();
     group_ = "Migration";
     add_migration();
     group_ = "Help";
@@ -276,11 +277,33 @@ class CommandTable {
     wait.option("--framework", "NAME", given_.wait.framework,
                 "Consider only the tasks of this framework (name or ID)");
 
-    auto drained = add_client("drained", "Wait until no node has connections to the given tasks",
-                              {"drained web.instance-1 --timeout 90s"});
+    auto drained =
+        add_client("drained",
+                   "Wait until no node has connections to the given tasks\n"
+                   "Warns if a task still receives new connections; `muster drain` stops them.",
+                   {"drained web.instance-1 --timeout 90s"});
     drained.positional("task", given_.wait.what, "Task IDs, as listed by `muster tasks`")
         ->required();
     drained.timeout();
+  }
+
+  void add_drains() {
+    auto drain = add("drain",
+                     "Stop new connections to the given tasks on all nodes\n"
+                     "Open connections continue, and the drain lasts until the task ends. Exits "
+                     "with 3 if a node cannot apply it.",
+                     {"drain web.instance-1"});
+    auto undrain = add("undrain", "Undo `muster drain`", {"undrain web.instance-1"});
+    for (CommandBuilder* const command : {&drain, &undrain}) {
+      command->positional("task", given_.drain.tasks, "Task IDs, as listed by `muster tasks`")
+          ->required();
+      command->json();
+      command->config();
+      command->option("--socket", "PATH", given_.drain.socket,
+                      "Use this control socket (default: control.socket)");
+      command->option("--framework", "NAME", given_.drain.framework,
+                      "Select the framework, by name or ID, if several have the task ID");
+    }
   }
 
   void add_migration() {

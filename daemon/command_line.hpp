@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "cli/commands.hpp"
+#include "cli/drain.hpp"
 #include "cli/keys.hpp"
 #include "cli/network_install.hpp"
 #include "cli/resolv.hpp"
@@ -32,6 +33,7 @@ struct Arguments {
   cli::ResolvOptions resolver;
   cli::NetworkOptions network;
   cli::KeysOptions keys;
+  cli::DrainOptions drain;
   cli::WaitOptions wait;
 };
 

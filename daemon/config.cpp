@@ -297,8 +297,9 @@ void read_rest(Section& root, Config& config) {
   state.finish();
 
   Section control = root.table("control");
-  control.path("socket", config.control.socket,
-               {"Control socket (mode 0660) for `muster keys`. `\"\"` disables it"});
+  control.path(
+      "socket", config.control.socket,
+      {"Control socket (mode 0660) for `muster keys` and `muster drain`. `\"\"` disables it"});
   control.finish();
 
   Section log = root.table("log");

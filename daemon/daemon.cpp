@@ -292,6 +292,7 @@ int Daemon::Impl::run() {
     static_vips_.spawn(tasks_);
     address_guard_.spawn(tasks_);
     tasks_.spawn(watch_cluster_timer());
+    if (balances_) tasks_.spawn(resets_.run());
     tasks_.spawn(watch_names());
     if (dns_ != nullptr) tasks_.spawn(follow_upstreams());
     if (saver_ != nullptr) tasks_.spawn(saver_->run());

@@ -28,6 +28,7 @@
 #include "cluster/core/external.hpp"
 #include "daemon/address_guard.hpp"
 #include "daemon/changes.hpp"
+#include "daemon/connection_resets.hpp"
 #include "daemon/control.hpp"
 #include "daemon/daemon.hpp"
 #include "daemon/judgement.hpp"
@@ -120,6 +121,10 @@ class Daemon::Impl {
   StaticVips::Hooks static_vip_hooks();
   AddressGuard::Hooks address_guard_hooks();
 
+  // daemon_drain.cpp: `muster drain` and `muster undrain`.
+  boost::json::object control_drain(const boost::json::object& request, bool drain,
+                                    Control::Peer peer);
+
   // daemon_requests.cpp: what a running daemon is told.
   void open_control();
   boost::json::object control(const boost::json::object& request, Control::Peer peer);
@@ -198,6 +203,7 @@ class Daemon::Impl {
   std::unique_ptr<Control> control_;  // null: none is wanted, or none could be had
   asio::steady_timer cluster_timer_{context_};
   RecentChanges changes_;
+  ConnectionResets resets_{context_.get_executor(), counts_, cluster_.view()};
   std::uint64_t deltas_ = 0;  // that have changed the state
   LostNodes lost_nodes_;
   UnservedVips unserved_;

@@ -29,8 +29,9 @@ void Daemon::Impl::open_control() {
                                   return control(request, peer);
                                 });
   if (const auto done = control_->start(); !done) {
-    spdlog::warn("control: cannot open the socket {}: {}; `muster keys` will not work",
-                 path.string(), done.error().message());
+    spdlog::warn(
+        "control: cannot open the socket {}: {}; `muster keys` and `muster drain` will not work",
+        path.string(), done.error().message());
     control_.reset();
     return;
   }
@@ -42,6 +43,7 @@ boost::json::object Daemon::Impl::control(const boost::json::object& request, Co
     return boost::json::object{{"ok", false}, {"error", why}};
   };
   const boost::json::string& what = request.at("do").get_string();
+  if (what == "drain" || what == "undrain") return control_drain(request, what == "drain", peer);
   if (what != "keys" && what != "reload-keys") return no("unknown request: " + std::string{what});
   if (mesh_ == nullptr) return no("gossip is disabled on this node, so it has no keys");
   if (what == "reload-keys") {

@@ -153,6 +153,7 @@ bool Daemon::Impl::note(const ClusterDelta& delta) {
   external_.note(delta);
   address_guard_.note(delta);
   edge_names_.note(delta);
+  resets_.note(delta);
   changes_.note(delta, std::chrono::system_clock::now(), cluster_.view().unseen());
   unserved_.note(delta, Clock::now());
   // What is on the disk is worth more than part of a first state.

@@ -117,6 +117,7 @@ json::object task_json(const Task& task, bool unseen, std::string reason) {
       {"health_reason", std::move(reason)},
       {"host_down", task.host_down},
       {"agent_unseen", unseen},
+      {"exclusion", to_string(task.exclusion)},
       {"addresses", addresses_of(task.addresses)},
       {"ports", texts(task.ports, port_json)},
   };

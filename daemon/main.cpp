@@ -193,6 +193,15 @@ int keys_command(Arguments& given) {
   return cli::keys(given.keys);
 }
 
+cli::DrainOptions drain_options(const Arguments& given) {
+  cli::DrainOptions options = given.drain;
+  options.json = given.json;
+  if (options.socket.empty()) {
+    options.socket = daemon::config_or_defaults(given.config_file, {}).control.socket;
+  }
+  return options;
+}
+
 int resolve(Arguments& given) {
   if (!given.dns_server.empty()) {
     given.question.server = endpoint_of("--server", given.dns_server, "127.0.0.1:53");
@@ -271,6 +280,7 @@ int run(int argc, char** argv) {
       {"compare", client(cli::compare)},
       {"connectivity", client(cli::connectivity)},
       {"debug", debug_command},
+      {"drain", [](Arguments& given) { return cli::drain(drain_options(given)); }},
       {"drained", [](Arguments& given) { return cli::drained(target_of(given), given.wait); }},
       {"edge", edge_command},
       {"import", import_command},
@@ -285,6 +295,7 @@ int run(int argc, char** argv) {
       {"tasks", client(cli::tasks)},
       {"top", [](Arguments& given) { return cli::top(target_of(given), given.top); }},
       {"trace", trace_command},
+      {"undrain", [](Arguments& given) { return cli::undrain(drain_options(given)); }},
       {"vip", client(cli::vip)},
       {"vips", client(cli::vips)},
       {"wait", wait_command},

@@ -33,7 +33,7 @@ namespace muster::daemon {
 
 /// The Member::metadata entry that lists this node's capabilities, separated by spaces.
 inline constexpr std::string_view kAbilitiesKey = "can";
-inline constexpr std::string_view kAbilities = "marathon questions networks edge";
+inline constexpr std::string_view kAbilities = "marathon questions networks edge exclusions";
 
 /// Applies Marathon's state to the cluster view, from the local client if this node is the watcher
 /// and from replicated records otherwise. Control thread only.

@@ -14,6 +14,8 @@
 #include <prometheus/registry.h>
 
 #include "base/io/bulk.hpp"
+#include "daemon/drain_support.hpp"
+#include "daemon/lost_nodes.hpp"
 #include "daemon/port_owner.hpp"
 #include "daemon/version.hpp"
 
@@ -193,6 +195,7 @@ void Mesh::decide() {
   const gossip::MemberList all = members();
   perform(participant_.decide(*all, reach(), Clock::now()));
   note_status(*all);
+  watch_publisher_release(*all);
   std::string asks = marathons_.decide(*all, status_.publisher);
   if (asks != asks_marathon_) {
     asks_marathon_ = std::move(asks);
@@ -203,6 +206,14 @@ void Mesh::decide() {
   watch_address(Clock::now());
   publishing_.Set(participant_.role() == cluster::Role::publisher ? 1 : 0);
   held_.Set(static_cast<double>(status_.held));
+}
+
+/// While no publisher is known, the last decision stays.
+void Mesh::watch_publisher_release(const std::vector<Member>& members) {
+  const auto publisher = std::ranges::find(members, status_.publisher, &Member::id);
+  if (publisher == members.end()) return;
+  const ClusterDelta delta = cluster_.set_instances_frozen(!applies_exclusions(*publisher));
+  if (!delta.empty()) on_delta_(delta);
 }
 
 void Mesh::decide_networks() {
@@ -266,7 +277,7 @@ void Mesh::on_superseded() {
 
 void Mesh::on_shard_lost(const std::string& octets) {
   const auto shard = cluster::parse_shard(octets);
-  if (stopped_ || !shard) return;
+  if (stopped_ || !shard || shard->kind == cluster::ShardKind::drain) return;
   if (shard->kind == cluster::ShardKind::marathon) return marathons_.lost(*shard);
   if (shard->kind == cluster::ShardKind::networks) return networks_.lost(*shard);
   log_once_.warn("cluster: another node is also publishing the tasks of Mesos agent " +

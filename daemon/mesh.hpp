@@ -100,6 +100,9 @@ class Mesh {
     return observer_ == nullptr || config_.mesos.observer == "no" ? "" : publishers_.hindrance();
   }
 
+  /// Why other nodes reject the records that this node writes; empty if they accept them.
+  const std::string& signing_hindrance() const noexcept { return publishers_.hindrance(); }
+
   struct Status {
     cluster::Role role = cluster::Role::follower;
     std::string publisher_at;  // what people know the publisher by: its address
@@ -149,6 +152,7 @@ class Mesh {
 
   void decide();
   void decide_networks();
+  void watch_publisher_release(const std::vector<Member>&);
   void perform(cluster::Steps);
   bool reach() const;
   void watch_address(TimePoint now);

@@ -1406,7 +1406,7 @@ components:
       description: A Mesos task that has not terminated.
       type: object
       required: [id, name, made_at, discovery_name, framework, framework_id, agent_id, agent_addresses, agent_zone,
-        state, health, health_reason, host_down, agent_unseen, addresses, ports]
+        state, health, health_reason, host_down, agent_unseen, exclusion, addresses, ports]
       properties:
         id:
           description: Mesos task ID.
@@ -1453,6 +1453,10 @@ components:
         agent_unseen:
           description: True if the Mesos master cannot reach the task's Mesos agent.
           type: boolean
+        exclusion:
+          description: Why the task gets no new connections, whatever its health; `drained` by `muster drain`, `replaced` by another task while unreachable, or `superseded` by a newer `MUSTER_SINGLE` instance.
+          type: string
+          enum: [none, drained, replaced, superseded]
         addresses:
           description: IP addresses of the container.
           type: array
@@ -1747,9 +1751,9 @@ components:
                 description: IP address and port.
                 type: string
               state:
-                description: "`in` receives requests; `rests` was replaced by a newer version; `unfit` is not running or not healthy; `host down` is on an unreachable host."
+                description: "`in` receives requests; `rests` was replaced by a newer version; `unfit` is not running or not healthy; `host down` is on an unreachable host; `agent unreachable` is on a Mesos agent that the master cannot reach; `drained` and `replaced` (also for a superseded task) reflect the task's `exclusion`."
                 type: string
-                enum: [in, rests, unfit, host down]
+                enum: [in, rests, unfit, host down, agent unreachable, drained, replaced]
               task:
                 description: Task ID.
                 type: string
@@ -1967,7 +1971,7 @@ components:
     Connections:
       description: Open TCP connections to a set of backends.
       type: object
-      required: [open, complete, backends, nodes]
+      required: [open, complete, backends, receiving, nodes]
       properties:
         open:
           description: Total number of open connections.
@@ -1991,6 +1995,19 @@ components:
               open:
                 description: Number of open connections to the backend.
                 type: integer
+        receiving:
+          description: Matching tasks that can still receive new connections.
+          type: array
+          items:
+            type: object
+            required: [task, why]
+            properties:
+              task:
+                description: Task ID.
+                type: string
+              why:
+                description: The reason, as text.
+                type: string
         nodes:
           description: Nodes that have connections or did not report.
           type: array

@@ -2,7 +2,9 @@ find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 
 muster_library(lb::core
   HEADERS core/address_book.hpp core/calls.hpp core/cut_off.hpp core/forward.hpp core/ipset_text.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/trials.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
+    core/superseded.hpp
   SOURCES core/address_book.cpp core/calls.cpp core/cut_off.cpp core/forward.cpp core/ipset_text.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/trials.cpp core/vip_outages.cpp core/vip_table.cpp core/vip_table_fitness.cpp core/vip_table_owners.cpp core/vip_table_tasks.cpp core/weights.cpp
+    core/superseded.cpp
   DEPENDS muster::base)
 
 # The bpf driver is there if its programs can be compiled: deploy/install-deps bpf.
@@ -67,7 +69,7 @@ muster_library(lb::io
     io/ipvs/guards_parts.hpp io/ipvs/kernel.hpp io/ipvs/messages.hpp io/ipvs/plan.hpp
     io/kernel/conntrack.hpp io/kernel/driver.hpp io/kernel/flow_timeouts.hpp io/kernel/limits.hpp
     io/kernel/monitor.hpp io/kernel/routes.hpp io/kernel/routes_message.hpp io/kernel/switched_on.hpp
-    io/kernel/inet_sockets.hpp io/kernel/unanswered.hpp
+    io/kernel/inet_sockets.hpp io/kernel/tcp_reset.hpp io/kernel/unanswered.hpp
     io/netns/client.hpp io/netns/folder_watch.hpp io/netns/namespace_metrics.hpp io/netns/namespaces.hpp
     io/nft/affinity.hpp io/nft/driver.hpp io/nft/elements.hpp io/nft/link.hpp io/nft/notes.hpp
     io/nft/rules.hpp io/nft/schema.hpp io/nft/schema_parts.hpp
@@ -82,7 +84,7 @@ muster_library(lb::io
     io/ipvs/guard_nft.cpp io/ipvs/guards.cpp io/ipvs/kernel.cpp io/ipvs/messages.cpp io/ipvs/plan.cpp
     io/ipvs/upkeep.cpp
     io/kernel/addresses.cpp io/kernel/conntrack.cpp io/kernel/driver.cpp io/kernel/flow_timeouts.cpp
-    io/kernel/limits.cpp io/kernel/monitor.cpp io/kernel/routes.cpp io/kernel/unanswered.cpp
+    io/kernel/limits.cpp io/kernel/monitor.cpp io/kernel/routes.cpp io/kernel/tcp_reset.cpp io/kernel/unanswered.cpp
     io/netns/client.cpp io/netns/folder_watch.cpp io/netns/namespace_check.cpp io/netns/namespaces.cpp
     io/netns/namespaces_counts.cpp io/netns/namespaces_turns.cpp
     io/nft/affinity.cpp io/nft/classes.cpp io/nft/driver.cpp io/nft/elements.cpp io/nft/link.cpp io/nft/notes.cpp

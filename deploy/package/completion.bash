@@ -1,7 +1,7 @@
 # bash completion of muster(1)
 _muster() {
   local current=${COMP_WORDS[COMP_CWORD]} previous=${COMP_WORDS[COMP_CWORD-1]} command=${COMP_WORDS[1]}
-  local commands='agent check check-config import cleanup network status vips vip calls trace compare tasks members changes edge networks records wait drained connectivity debug keys resolve resolv top help version'
+  local commands='agent check check-config import cleanup network status vips vip calls trace compare tasks members changes edge networks records wait drained drain undrain connectivity debug keys resolve resolv top help version'
   if [ "$COMP_CWORD" -eq 1 ]; then
     mapfile -t COMPREPLY < <(compgen -W "$commands --help --version" -- "$current")
     return
@@ -28,6 +28,7 @@ _muster() {
     resolve) options+=' --address --server' ;;
     wait) options+=' --address --json --timeout --time --instances --since --framework' ;;
     drained) options+=' --address --json --timeout --time' ;;
+    drain | undrain) options+=' --config --socket --framework --json' ;;
     debug) options+=' --address --output --config' ;;
     top) options+=' --address --json --interval --count --rows' ;;
     vips | vip | calls | trace | compare | tasks | members | changes | edge | networks | records | connectivity) options+=' --address --json' ;;

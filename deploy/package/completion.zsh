@@ -27,6 +27,8 @@ _muster() {
     'debug:Collect diagnostics for a bug report'
     'wait:Wait until an app is ready on all nodes'
     'drained:Wait until tasks have no connections'
+    'drain:Stop new connections to tasks'
+    'undrain:Undo a drain'
     'import:Convert Mesos-DNS, DC/OS or marathon-lb settings'
     'compare:Compare with dcos-net or Mesos-DNS'
     'help:Show the help for a command'
@@ -60,6 +62,7 @@ _muster() {
     resolve) _arguments $address '--server[DNS server to query]:host and port:' '*:name and type:' ;;
     wait) _arguments $client $timeout '--instances[Required number of tasks]:number:' '--since[Earliest task creation time]:Unix time:' '--framework[Framework of the app]:name:' '1:app:' ;;
     drained) _arguments $client $timeout '*:task ID:' ;;
+    drain|undrain) _arguments $config $json '--socket[Control socket of the daemon]:file:_files' '--framework[Framework name or ID]:framework:' '*:task ID:' ;;
     debug) _arguments $address $config '--output[Output file]:file:_files' ;;
     top) _arguments $client '--interval[Refresh interval]:seconds:' '--count[Number of samples]:count:' '--rows[Number of VIPs to show]:rows:' ;;
     *) _arguments $client '--help[Show the help]' '*:name:' ;;

@@ -40,10 +40,12 @@ const kBackendLabels = {
   active: 'active', slow_start: 'slow start', standby: 'standby (closer backends preferred)', draining: 'draining', ejected: 'ejected',
   not_programmed: 'not in the kernel yet', updating: 'update pending', last_resort: 'last resort',
   unhealthy: 'unhealthy', host_down: 'host down', agent_unseen: 'Mesos agent unreachable', unchecked: 'awaiting health check',
+  drained: 'drained by an operator', replaced: 'replaced', superseded: 'superseded by a newer instance',
 };
 
 /** Returns the reason why a task should get no connections, as a key of kBackendLabels, or undefined. */
 function taskFailure(task) {
+  if (['drained', 'replaced', 'superseded'].includes(task?.exclusion)) return task.exclusion;
   if (task?.host_down) return 'host_down';
   if (task?.agent_unseen) return 'agent_unseen';
   if (task?.state === 'TASK_KILLING') return undefined;  // Health checks are expected to fail during shutdown.

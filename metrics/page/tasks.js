@@ -40,7 +40,7 @@ export function backendRows(backends, tasks, label) {
 
 /** By name, those with trouble first. */
 export function sortTasks(tasks) {
-  const fit = (task) => Number(task.state === 'TASK_RUNNING' && !task.host_down && !task.agent_unseen && task.health !== 'unhealthy' && task.health !== 'pending');
+  const fit = (task) => Number(task.state === 'TASK_RUNNING' && !task.host_down && !task.agent_unseen && (task.exclusion ?? 'none') === 'none' && task.health !== 'unhealthy' && task.health !== 'pending');
   const key = (task) => `${fit(task)} ${task.name} ${task.id}`;
   return [...tasks].sort((a, b) => (key(a) < key(b) ? -1 : 1));
 }

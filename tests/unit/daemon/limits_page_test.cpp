@@ -82,6 +82,8 @@ constexpr Line kLines[] = {
      "a task has so many VIPs and no more, since all share the room for them"},
     {"Task record size", cluster::kMaxTaskBytes, 0,
      "a task's record has 64 KB and not an octet more"},
+    {"Drained and undrained tasks", cluster::kMaxDrains, 0,
+     "drains above the limit are refused, and existing ones can still be undone"},
     {"Backends per VIP", lb::VipTable::kMaxBackends, 0,
      "where there are more backends than a VIP can have, those that serve come first"},
     {"Nodes that declare static VIPs", cluster::External::kMaxNodes, 0,

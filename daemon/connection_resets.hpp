@@ -1,0 +1,43 @@
+#pragma once
+
+#include <set>
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/thread_pool.hpp>
+
+#include "base/cluster_delta.hpp"
+#include "base/io/log_once.hpp"
+#include "cluster/core/table.hpp"
+
+namespace muster::daemon {
+
+/// Resets this node's TCP connections to the tasks that a newer MUSTER_SINGLE instance superseded.
+///
+/// It sweeps several times at growing intervals, because clients can reconnect to the old task
+/// until the kernel is updated and their DNS caches expire. Control thread only.
+class ConnectionResets {
+ public:
+  /// The sweeps run on `pool`. `view` and `pool` must outlive this object.
+  ConnectionResets(const boost::asio::any_io_executor& control, boost::asio::thread_pool& pool,
+                   const cluster::Table& view)
+      : pool_{pool}, view_{view}, timer_{control} {}
+
+  /// Restarts the sweeps if `delta` supersedes a task.
+  void note(const ClusterDelta& delta);
+  /// Runs until canceled.
+  boost::asio::awaitable<void> run();
+
+ private:
+  boost::asio::awaitable<void> sweep(bool delete_flows);
+
+  boost::asio::thread_pool& pool_;
+  const cluster::Table& view_;
+  boost::asio::steady_timer timer_;
+  std::set<TaskKey> superseded_;
+  unsigned sweeps_done_ = 0;  // since a task was last superseded
+  LogOnce log_once_;
+};
+
+}  // namespace muster::daemon
