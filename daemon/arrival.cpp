@@ -42,6 +42,7 @@ std::optional<std::int64_t> time_in(std::string_view uuid) {
 }
 
 std::string why_unfit(const Task& task) {
+  if (task.exclusion != Exclusion::none) return "is " + std::string{to_string(task.exclusion)};
   if (task.host_down) return "is on an unreachable agent";
   if (task.state == TaskState::killing) return "is being killed";
   if (task.state != TaskState::running) return "is not running yet";
@@ -91,7 +92,7 @@ std::optional<std::int64_t> made_at(const TaskId& id) {
 AppTasks counted_tasks(const AppTasks& tasks) {
   AppTasks reachable;
   std::ranges::copy_if(tasks, std::back_inserter(reachable),
-                       [](const auto& task) { return !task->host_down; });
+                       [](const auto& task) { return !task->host_down && !is_replaced(*task); });
   return reachable.empty() ? tasks : reachable;
 }
 
