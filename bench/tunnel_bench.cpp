@@ -20,7 +20,7 @@
 #include "base/io/state_file.hpp"
 #include "cluster/core/subnets.hpp"
 #include "network/core/tunnel_plan.hpp"
-#include "network/io/overlay_kernel.hpp"
+#include "network/io/overlay_reconciler.hpp"
 
 namespace muster::network {
 namespace {
@@ -48,32 +48,32 @@ ContainerNetwork network() {
 }
 
 /// `changed` has its subnet one row further on.
-OverlayWish wish_of(unsigned self, unsigned nodes, unsigned changed) {
+OverlaySpec make_spec(unsigned self, unsigned nodes, unsigned changed) {
   TunnelInput input{.self = address_of(self),
                     .port = kPort,
                     .link_mtu = kLinkMtu,
                     .networks = {network()},
                     .subnets = {},
-                    .mtus = {},
-                    .found = {}};
+                    .announced_mtus = {},
+                    .measured_mtus = {}};
   for (unsigned node = 1; node <= nodes; ++node) {
     const unsigned place = node == changed ? node + 40 * kInRow : node;
     input.subnets.push_back({network().name, subnet_of(place), address_of(node)});
   }
-  OverlayWish wish{.plan = plan_tunnel(input),
+  OverlaySpec spec{.plan = plan_tunnel(input),
                    .networks = input.networks,
-                   .own = {subnet_of(self)},
+                   .local_subnets = {subnet_of(self)},
                    .node = {},
-                   .folder = {}};
-  wish.node.networks.push_back({.name = network().name,
+                   .directory = {}};
+  spec.node.networks.push_back({.name = network().name,
                                 .cluster = network().subnet,
                                 .cluster6 = {},
-                                .subnets = wish.own,
+                                .subnets = spec.local_subnets,
                                 .subnet6 = {},
                                 .docker = false,
-                                .mtu = static_cast<std::uint16_t>(wish.plan.mtu),
+                                .mtu = static_cast<std::uint16_t>(spec.plan.mtu),
                                 .name_server = {}});
-  return wish;
+  return spec;
 }
 
 double percentile(std::vector<double> values, std::size_t percent) {
@@ -97,35 +97,35 @@ void clean() {
   if (!gone) throw std::runtime_error{"the tunnel cannot be removed"};
 }
 
-std::size_t keep(OverlayKernel& kernel, const OverlayWish& wish, bool look) {
-  const KernelOutcome outcome = kernel.keep(wish, look);
-  if (!outcome.works) throw std::runtime_error{outcome.trouble};
+std::size_t reconcile(OverlayReconciler& kernel, const OverlaySpec& spec, bool verify) {
+  const ReconcileResult outcome = kernel.reconcile(spec, verify);
+  if (!outcome.ready) throw std::runtime_error{outcome.error};
   return outcome.changed;
 }
 
 void program(unsigned self, unsigned nodes, int rounds) {
-  const OverlayWish wish = wish_of(self, nodes, 0);
+  const OverlaySpec spec = make_spec(self, nodes, 0);
   std::vector<double> times;
   std::vector<double> cpu;
   for (int i = 0; i < rounds; ++i) {
     clean();
-    OverlayKernel kernel;
+    OverlayReconciler kernel;
     const double before = cpu_micros();
     const auto began = Steady::now();
-    keep(kernel, wish, true);
+    reconcile(kernel, spec, true);
     times.push_back(Micros{Steady::now() - began}.count());
     cpu.push_back(cpu_micros() - before);
   }
-  OverlayKernel kernel;
-  keep(kernel, wish, true);
-  const OverlayWish other = wish_of(self, nodes, nodes);
+  OverlayReconciler kernel;
+  reconcile(kernel, spec, true);
+  const OverlaySpec other = make_spec(self, nodes, nodes);
   std::vector<double> changes;
   std::vector<double> change_cpu;
   std::size_t most = 0;
   for (int i = 0; i < (nodes > 2 ? kChanges : 0); ++i) {
     const double before = cpu_micros();
     const auto began = Steady::now();
-    most = std::max(most, keep(kernel, i % 2 == 0 ? other : wish, false));
+    most = std::max(most, reconcile(kernel, i % 2 == 0 ? other : spec, false));
     changes.push_back(Micros{Steady::now() - began}.count());
     change_cpu.push_back(cpu_micros() - before);
   }

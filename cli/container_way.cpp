@@ -57,7 +57,7 @@ void ContainerWays::trace(const IpAddress& address, Steps& steps) {
               who + " belongs to network " + name + ", subnet " + part + " on " +
                   (here ? "this node" : at));
     if (!here) return trace_tunnel(node, at, steps);
-    const std::string link = network::interface_of(network::v4_behind(address));
+    const std::string link = network::container_interface(network::embedded_v4(address));
     const bool there = ::if_nametoindex(link.c_str()) != 0;
     return steps.check(there, "link",
                        there ? "interface " + link + " connects to the container"

@@ -9,7 +9,7 @@
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "network/core/addresses.hpp"
-#include "network/io/folder.hpp"
+#include "network/io/state_directory.hpp"
 
 namespace muster::cli {
 namespace {
@@ -17,7 +17,7 @@ namespace {
 namespace files = std::filesystem;
 
 /// From this version on, Docker by default drops traffic to unpublished container ports.
-constexpr int kGuardedEngine = 28;
+constexpr int kFirstFilteringEngine = 28;
 
 /// Returns Docker's major version, or 0 if Docker is unreachable.
 int docker_version() {
@@ -31,13 +31,13 @@ int docker_version() {
 }
 
 /// Lists the addresses in Docker's half that running muster-cni containers still use.
-std::string conflicting_addresses(const network::Folder& folder, const files::path& root,
+std::string conflicting_addresses(const network::StateDirectory& directory, const files::path& root,
                                   const Prefix& half) {
   std::string found;
-  for (const network::ContainerFile& file : folder.containers()) {
+  for (const network::ContainerFile& file : directory.containers()) {
     std::error_code ignored;
     const bool runs =
-        files::exists(root / "sys/class/net" / network::interface_of(file.address), ignored);
+        files::exists(root / "sys/class/net" / network::container_interface(file.address), ignored);
     if (!runs || !half.contains(file.address)) continue;
     found += (found.empty() ? "" : ", ") + file.address.to_string();
   }
@@ -58,7 +58,7 @@ std::string docker_command(const network::NodeNetwork& network, int engine) {
         "driver.mtu=" + std::to_string(network.mtu)}) {
     out += " --opt com.docker.network." + option;
   }
-  if (engine >= kGuardedEngine) {
+  if (engine >= kFirstFilteringEngine) {
     out += " --opt com.docker.network.bridge.gateway_mode_ipv4=nat-unprotected";
     if (network.subnet6) {
       out += " --opt com.docker.network.bridge.gateway_mode_ipv6=nat-unprotected";
@@ -68,10 +68,11 @@ std::string docker_command(const network::NodeNetwork& network, int engine) {
 }
 
 int network_docker(const NetworkOptions& options, const std::string& name) {
-  const std::string path = options.state / network::kFolder;
-  const auto folder = network::Folder::open(options.root / files::path{path}.relative_path());
-  const auto node =
-      folder ? folder->node() : Result<network::NodeFile, std::string>{folder.error().message()};
+  const std::string path = options.state / network::kStateSubdirectory;
+  const auto directory =
+      network::StateDirectory::open(options.root / files::path{path}.relative_path());
+  const auto node = directory ? directory->read_node_file()
+                              : Result<network::NodeFile, std::string>{directory.error().message()};
   if (!node) {
     return complain("cannot read this node's network state from " + path + ": " + node.error() +
                     "; check that the daemon is running with a [network.NAME] section");
@@ -92,8 +93,8 @@ int network_docker(const NetworkOptions& options, const std::string& name) {
   if (network->subnets.empty()) {
     return complain("this node has no subnet in network " + name + " yet; try again shortly");
   }
-  const std::string taken =
-      conflicting_addresses(*folder, options.root, network::docker_half(network->subnets.front()));
+  const std::string taken = conflicting_addresses(*directory, options.root,
+                                                  network::docker_half(network->subnets.front()));
   if (!taken.empty()) {
     return complain("Docker's half of the subnet is in use by other containers: " + taken +
                     "; restart those containers first");

@@ -11,7 +11,7 @@
 #include "cli/commands.hpp"
 #include "cli/system_files.hpp"
 #include "network/core/addresses.hpp"
-#include "network/core/members.hpp"
+#include "network/core/json_fields.hpp"
 #include "network/core/node_file.hpp"
 
 namespace muster::cli {
@@ -29,18 +29,18 @@ files::path under_root(const files::path& root, const files::path& path) {
 }
 
 std::string node_file_directory(const NetworkOptions& options) {
-  return options.state / network::kFolder;
+  return options.state / network::kStateSubdirectory;
 }
 
-/// Returns the text that network_install() writes for a network whose node.json is in `folder`.
-std::string cni_file(const std::string& name, const std::string& folder) {
+/// Returns the text that network_install() writes for a network whose node.json is in `directory`.
+std::string cni_file(const std::string& name, const std::string& directory) {
   std::string out = "{\"name\": ";
   append_json_string(out, name);
   out += ", \"type\": ";
   append_json_string(out, kPluginType);
-  if (folder != network::kDefaultFolder) {
+  if (directory != network::kDefaultDirectory) {
     out += ", \"folder\": ";
-    append_json_string(out, folder);
+    append_json_string(out, directory);
   }
   return out + "}\n";
 }
@@ -49,7 +49,7 @@ std::string cni_file(const std::string& name, const std::string& folder) {
 struct CniFile {
   files::path path;
   std::string name;
-  std::string folder;
+  std::string directory;
   boost::json::object content;
   bool is_generated = false;  // exactly as network_install() wrote it
 };
@@ -66,9 +66,10 @@ std::optional<CniFile> read_cni_file(const files::path& path) {
     return std::string{is_set ? std::string_view{value->get_string()} : fallback};
   };
   if (string_at("type", "") != kPluginType) return std::nullopt;
-  CniFile file{path, string_at("name", ""), string_at("folder", network::kDefaultFolder), *object};
+  CniFile file{path, string_at("name", ""), string_at("folder", network::kDefaultDirectory),
+               *object};
   file.is_generated =
-      path.filename() == file.name + ".json" && text == cni_file(file.name, file.folder);
+      path.filename() == file.name + ".json" && text == cni_file(file.name, file.directory);
   return file;
 }
 
@@ -76,7 +77,7 @@ std::vector<CniFile> read_cni_files(const NetworkOptions& options) {
   std::vector<CniFile> all;
   std::error_code ignored;
   for (const auto& entry :
-       files::directory_iterator{under_root(options.root, options.folder), ignored}) {
+       files::directory_iterator{under_root(options.root, options.cni_directory), ignored}) {
     if (auto file = read_cni_file(entry.path())) all.push_back(*std::move(file));
   }
   std::ranges::sort(all, {}, &CniFile::path);
@@ -85,14 +86,14 @@ std::vector<CniFile> read_cni_files(const NetworkOptions& options) {
 
 /// Writes a network's configuration. An operator's file for the network keeps its other keys.
 int write_cni_file(const NetworkOptions& options, const std::string& name) {
-  const std::string folder = node_file_directory(options);
-  files::path path = under_root(options.root, options.folder) / (name + ".json");
-  std::string text = cni_file(name, folder);
+  const std::string directory = node_file_directory(options);
+  files::path path = under_root(options.root, options.cni_directory) / (name + ".json");
+  std::string text = cni_file(name, directory);
   std::vector<CniFile> all = read_cni_files(options);
   if (const auto existing = std::ranges::find(all, name, &CniFile::name); existing != all.end()) {
-    if (existing->folder == folder) return kGood;
+    if (existing->directory == directory) return kGood;
     path = existing->path;
-    existing->content["folder"] = folder;
+    existing->content["folder"] = directory;
     if (!existing->is_generated) text = boost::json::serialize(existing->content) + '\n';
   } else if (!read_text_file(path).value_or("").empty()) {
     return complain("cannot write " + path.string() +
@@ -108,8 +109,8 @@ int write_cni_file(const NetworkOptions& options, const std::string& name) {
 files::path find_plugins() {
   std::error_code ignored;
   const files::path own = files::read_symlink("/proc/self/exe", ignored).parent_path();
-  for (const files::path& folder : {own.parent_path() / "libexec/cni", own}) {
-    if (files::exists(folder / "muster-cni", ignored)) return folder;
+  for (const files::path& directory : {own.parent_path() / "libexec/cni", own}) {
+    if (files::exists(directory / "muster-cni", ignored)) return directory;
   }
   return "/usr/libexec/cni";
 }
@@ -139,7 +140,7 @@ std::vector<std::string> router_advertisement_interfaces(const files::path& root
   for (const auto& entry : files::directory_iterator{root / "proc/sys/net/ipv6/conf", ignored}) {
     const std::string name = entry.path().filename();
     const std::string value = read_text_file(entry.path() / "accept_ra").value_or("");
-    const bool own = network::address_behind(name) || name == "lo" || name == "all";
+    const bool own = network::parse_container_interface(name) || name == "lo" || name == "all";
     if (!own && (value.starts_with('1') || value.starts_with('2'))) names.push_back(name);
   }
   std::sort(names.begin(), names.end());
@@ -179,7 +180,7 @@ std::size_t count_containers(const files::path& root) {
   std::error_code ignored;
   std::size_t count = 0;
   for (const auto& entry : files::directory_iterator{root / "sys/class/net", ignored}) {
-    if (network::address_behind(entry.path().filename().string())) ++count;
+    if (network::parse_container_interface(entry.path().filename().string())) ++count;
   }
   return count;
 }
@@ -202,34 +203,34 @@ int network_install(const NetworkOptions& options) {
   print(
       "Restart the Mesos agent with these options to use the networks:\n  "
       "--network_cni_config_dir=" +
-      options.folder.string() + "\n  --network_cni_plugins_dir=" + plugins.string() + '\n');
+      options.cni_directory.string() + "\n  --network_cni_plugins_dir=" + plugins.string() + '\n');
   return kGood;
 }
 
-std::vector<std::string> network_gaps(const NetworkOptions& options) {
-  std::vector<std::string> gaps;
+std::vector<std::string> missing_install_steps(const NetworkOptions& options) {
+  std::vector<std::string> missing;
   const auto is_off = [&options](const char* name) {
     return read_text_file(options.root / "proc/sys" / name).value_or("1").starts_with('0');
   };
   if (is_off(kForward4) || (options.v6 && is_off(kForward6))) {
-    gaps.emplace_back("IP forwarding is disabled, so containers on this node are unreachable");
+    missing.emplace_back("IP forwarding is disabled, so containers on this node are unreachable");
   }
-  const files::path folder = under_root(options.root, options.folder);
+  const files::path directory = under_root(options.root, options.cni_directory);
   std::error_code ignored;
-  if (!files::is_directory(folder, ignored)) {
-    gaps.push_back("the CNI configuration directory " + options.folder.string() +
-                   " does not exist (ignore this if the Mesos agent uses another directory)");
-    return gaps;
+  if (!files::is_directory(directory, ignored)) {
+    missing.push_back("the CNI configuration directory " + options.cni_directory.string() +
+                      " does not exist (ignore this if the Mesos agent uses another directory)");
+    return missing;
   }
   const std::vector<CniFile> all = read_cni_files(options);
   for (const std::string& name : options.names) {
     const auto file = std::ranges::find(all, name, &CniFile::name);
-    if (file != all.end() && file->folder == node_file_directory(options)) continue;
-    gaps.push_back("no current CNI configuration for network " + name + " in " +
-                   options.folder.string() +
-                   " (ignore this if the Mesos agent uses another directory)");
+    if (file != all.end() && file->directory == node_file_directory(options)) continue;
+    missing.push_back("no current CNI configuration for network " + name + " in " +
+                      options.cni_directory.string() +
+                      " (ignore this if the Mesos agent uses another directory)");
   }
-  return gaps;
+  return missing;
 }
 
 int network_remove(const NetworkOptions& options) {

@@ -12,7 +12,7 @@ struct NetworkOptions {
   /// The daemon's `state.directory`.
   std::filesystem::path state = "/var/lib/muster";
   /// The Mesos agent's CNI configuration directory.
-  std::filesystem::path folder = "/etc/muster/cni";
+  std::filesystem::path cni_directory = "/etc/muster/cni";
   /// The directory of muster-cni. If empty, it is derived from this binary's path.
   std::filesystem::path plugins = {};
   std::filesystem::path root = "/";  // for tests
@@ -24,7 +24,7 @@ struct NetworkOptions {
 int network_install(const NetworkOptions& options);
 
 /// Returns a message for each step of network_install() that is missing.
-std::vector<std::string> network_gaps(const NetworkOptions& options);
+std::vector<std::string> missing_install_steps(const NetworkOptions& options);
 
 /// Reverts network_install(). Running containers stay connected.
 int network_remove(const NetworkOptions& options);

@@ -48,34 +48,34 @@ std::string show_containers_to_restart(const json::value& response) {
 }  // namespace
 
 int networks(const Target& target) {
-  const auto answer = ask_daemon(target, "/v1/networks");
-  if (!answer) return complain(target, answer.error());
-  const bool none = list(*answer, "networks").empty();
+  const auto response = ask_daemon(target, "/v1/networks");
+  if (!response) return complain(target, response.error());
+  const bool none = list(*response, "networks").empty();
   if (target.json) {
-    print_json(*answer);
+    print_json(*response);
   } else if (none) {
     print(
         "no overlay network is configured on this node; add a [network.NAME] section to create "
         "one\n");
   } else {
     std::string out;
-    for (const json::value& problem : list(*answer, "problems")) {
+    for (const json::value& problem : list(*response, "problems")) {
       out += printable(std::string{problem.as_string()}) + '\n';
     }
-    for (const json::value& network : list(*answer, "networks")) {
-      out += (out.empty() ? "" : "\n") + show_network(network, text(*answer, "address"));
+    for (const json::value& network : list(*response, "networks")) {
+      out += (out.empty() ? "" : "\n") + show_network(network, text(*response, "address"));
     }
-    out += show_containers_to_restart(*answer);
+    out += show_containers_to_restart(*response);
     const auto absent = [&](const char* key, const std::string& why) {
-      const std::string nodes = text(*answer, key);
+      const std::string nodes = text(*response, key);
       if (!nodes.empty()) out += '\n' + why + ": " + printable(nodes) + '\n';
     };
     absent("too_old", "nodes whose muster version does not support overlay networks");
     absent("without", "nodes with no overlay network configured");
     print(out);
   }
-  return none || (is_true(*answer, "works") && list(*answer, "problems").empty()) ? kGood
-                                                                                  : kTrouble;
+  return none || (is_true(*response, "works") && list(*response, "problems").empty()) ? kGood
+                                                                                      : kTrouble;
 }
 
 }  // namespace muster::cli

@@ -16,7 +16,7 @@
 #include "base/io/state_file.hpp"
 #include "base/io/worker.hpp"
 #include "daemon/options.hpp"
-#include "network/core/members.hpp"
+#include "network/core/json_fields.hpp"
 
 // GCC 12 does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"

@@ -10,8 +10,8 @@ json::object node_json(const Networks::Node& node) {
           {"used", node.used},
           {"mtu", node.mtu},
           {"full_sized", node.full_sized ? json::value(*node.full_sized) : json::value(nullptr)},
-          {"differs", node.differs},
-          {"takes_part", node.takes_part},
+          {"differs", node.config_differs},
+          {"takes_part", node.participates},
           {"host_down", node.host_down},
           {"unresponsive", node.unresponsive}};
 }
@@ -41,20 +41,20 @@ json::array stale_json(const std::vector<Networks::StaleContainer>& containers) 
 }  // namespace
 
 Answer networks_answer(const ApiSources& from) {
-  return {[status = from.networks.status(), troubles = from.networks.troubles()] {
+  return {[status = from.networks.status(), problems = from.networks.problems()] {
             json::array networks;
             for (const auto& network : status.networks) networks.push_back(network_json(network));
-            return as_list(
-                json::object{{"address", status.address},
-                             {"port", status.port},
-                             {"mtu", status.mtu},
-                             {"works", status.overlay.works},
-                             {"mended", status.overlay.mended},
-                             {"problems", json::array(troubles.begin(), troubles.end())},
-                             {"without", json::array(status.without.begin(), status.without.end())},
-                             {"too_old", json::array(status.too_old.begin(), status.too_old.end())},
-                             {"restart", stale_json(status.stale)},
-                             {"networks", std::move(networks)}});
+            return as_list(json::object{
+                {"address", status.address},
+                {"port", status.port},
+                {"mtu", status.mtu},
+                {"works", status.overlay.ready},
+                {"mended", status.overlay.repairs},
+                {"problems", json::array(problems.begin(), problems.end())},
+                {"without", json::array(status.unconfigured.begin(), status.unconfigured.end())},
+                {"too_old", json::array(status.unsupported.begin(), status.unsupported.end())},
+                {"restart", stale_json(status.stale)},
+                {"networks", std::move(networks)}});
           },
           Cost::listing};
 }

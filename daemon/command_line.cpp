@@ -169,9 +169,9 @@ class CommandTable {
     network.positional("name", given_.wanted, "Network name, for docker");
     network.config();
     network
-        .option("--folder", "DIR", given_.network.folder,
+        .option("--folder", "DIR", given_.network.cni_directory,
                 "Use this CNI directory, the Mesos agent's --network_cni_config_dir")
-        ->default_str(given_.network.folder.string());
+        ->default_str(given_.network.cni_directory.string());
     network.root(given_.network.root);
   }
 

@@ -122,7 +122,7 @@ Parts Daemon::Impl::parts() {
   const std::vector<std::string>& unresolved = static_vips_.troubles();
   parts.vip_troubles.insert(parts.vip_troubles.end(), unresolved.begin(), unresolved.end());
   parts.marathon = checks_of(*marathons_);
-  parts.network_troubles = networks_->troubles();
+  parts.network_troubles = networks_->problems();
   if (balancer_ != nullptr) {
     parts.lb = balancer_->status();
     parts.rules_changed = foreign_.note(parts.lb->foreign_changes, parts.now);

@@ -141,7 +141,7 @@ struct Parts {
   double descriptors_used = 0;  // 0 to 1
   UnservedVips::Found unserved = {};
   std::vector<std::string> vip_troubles = {};      // Mesh::vip_troubles()
-  std::vector<std::string> network_troubles = {};  // Networks::troubles()
+  std::vector<std::string> network_troubles = {};  // Networks::problems()
   std::vector<Certificate> certificates = {};
   std::vector<std::string> refused_certificates = {};  // "www.pem: there is no key for it"
   std::optional<EdgeState> edge = {};

@@ -91,7 +91,7 @@ int cleanup(const std::string& config_file, const std::vector<std::string>& set)
     std::printf(
         "kept the overlay networks because containers still use them (%s); run this command again "
         "after they exit\n",
-        network::some_of(networks->users).c_str());
+        network::abbreviated_list(networks->users).c_str());
   } else if (removed->empty() && networks->removed.empty()) {
     std::printf("nothing to remove\n");
   }
@@ -227,7 +227,7 @@ int network_command(Arguments& given) {
   if (given.action == "remove") return cli::network_remove(given.network);
   cli::NetworkOptions options =
       daemon::network_options(daemon::load_config(given.config_file, daemon::overrides({})));
-  options.folder = given.network.folder;
+  options.cni_directory = given.network.cni_directory;
   options.root = given.network.root;
   if (given.action == "docker") return cli::network_docker(options, given.wanted);
   return cli::network_install(options);

@@ -218,9 +218,9 @@ void Mesh::watch_publisher_release(const std::vector<Member>& members) {
 
 void Mesh::decide_networks() {
   const auto& tell_now =
-      networks_.decide(node_->members(), status_.publisher,
+      networks_.update(node_->members(), status_.publisher,
                        [this](const Member& member) { return publishers_.may_write(member); });
-  write_own(networks_.take_own());
+  write_own(networks_.take_own_shards());
   if (tell_now == network_) return;
   network_ = tell_now;
   tell(told_);
@@ -279,7 +279,7 @@ void Mesh::on_shard_lost(const std::string& octets) {
   const auto shard = cluster::parse_shard(octets);
   if (stopped_ || !shard || shard->kind == cluster::ShardKind::drain) return;
   if (shard->kind == cluster::ShardKind::marathon) return marathons_.lost(*shard);
-  if (shard->kind == cluster::ShardKind::networks) return networks_.lost(*shard);
+  if (shard->kind == cluster::ShardKind::networks) return networks_.on_shard_lost(*shard);
   log_once_.warn("cluster: another node is also publishing the tasks of Mesos agent " +
                  shard->agent.str() +
                  "; this node reclaims them at most every 30 s. Check that only one node polls "
@@ -419,7 +419,7 @@ void Mesh::drain() {
   if (!of_marathon.empty()) marathons_.hear(of_marathon);
   external_.hear(declared);
   if (!of_networks.empty()) {
-    networks_.hear(of_networks);
+    networks_.receive_records(of_networks);
     decide_networks();
   }
   post_bulk(control_, [this] { drain(); });

@@ -19,8 +19,8 @@ namespace {
 namespace asio = boost::asio;
 
 constexpr Duration kAdoptInterval{30'000};
-constexpr Duration kAllocatorCheckInterval{
-    1'000};  // how often to check whether this node allocates
+/// How often to check whether this node allocates subnets.
+constexpr Duration kAllocatorCheckInterval{1'000};
 constexpr Duration kAdoptConnectTimeout{5'000};
 constexpr Duration kAdoptResponseTimeout{30'000};
 
@@ -59,8 +59,8 @@ asio::awaitable<void> NetworkAdoption::run(cluster::Subnets& subnets,
         });
     if (!polls) error_.clear();
     if (polls) {
-      auto asking = ask(url);
-      const auto allocations = co_await std::move(asking);
+      auto pending = fetch_allocations(url);
+      const auto allocations = co_await std::move(pending);
       if (allocations) {
         error_.clear();
         subnets.adopt(valid_allocations(*allocations));
@@ -77,28 +77,30 @@ asio::awaitable<void> NetworkAdoption::run(cluster::Subnets& subnets,
   }
 }
 
-asio::awaitable<Result<NetworkAdoption::Allocations, std::string>> NetworkAdoption::ask(
-    std::string text) {
-  const auto url = http::Url::parse(text.substr(0, text.size() - network::kOverlayState.size()));
+asio::awaitable<Result<NetworkAdoption::Allocations, std::string>>
+NetworkAdoption::fetch_allocations(std::string text) {
+  const auto url =
+      http::Url::parse(text.substr(0, text.size() - network::kOverlayStatePath.size()));
   if (!url) co_return url.error();
   auto addresses = co_await resolver_.resolve(url->host, kAdoptConnectTimeout);
   if (!addresses) {
     co_return http::sentence(*url, "cannot resolve the host name: " + addresses.error().message());
   }
   http::HttpRequest request;
-  request.target = network::kOverlayState;
+  request.target = network::kOverlayStatePath;
   request.authorization = co_await asker_.authorization();
-  auto asking = asker_.ask(*url, *std::move(addresses), std::move(request));
-  auto answer = co_await std::move(asking);
-  if (!answer) co_return answer.error();
-  if (answer->head.status != 200) {
+  auto pending = asker_.ask(*url, *std::move(addresses), std::move(request));
+  auto response = co_await std::move(pending);
+  if (!response) co_return response.error();
+  if (response->head.status != 200) {
     co_return http::sentence(
-        *url, "HTTP status " + std::to_string(answer->head.status) +
+        *url, "HTTP status " + std::to_string(response->head.status) +
                   "; check that this is the leading master and that it runs the DC/OS overlay");
   }
   std::string body;
-  const std::string read_error = co_await http::read_answer(
-      answer->session, answer->head, body, {network::kMaxOverlayState, kAdoptResponseTimeout});
+  const std::string read_error =
+      co_await http::read_answer(response->session, response->head, body,
+                                 {network::kMaxOverlayStateBytes, kAdoptResponseTimeout});
   if (!read_error.empty()) co_return http::sentence(*url, read_error);
   auto allocations = network::decode_overlay_state(body);
   if (!allocations) co_return http::sentence(*url, allocations.error());

@@ -33,11 +33,11 @@ class NetworkAdoption {
   /// Runs until canceled. Calls `on_change` after passing allocations to `subnets`.
   boost::asio::awaitable<void> run(cluster::Subnets& subnets, std::function<void()> on_change);
   /// Returns why the import failed or is incomplete, or an empty string.
-  const std::string& trouble() const noexcept { return error_; }
+  const std::string& error() const noexcept { return error_; }
 
  private:
   using Allocations = std::vector<network::OverlaySubnet>;
-  boost::asio::awaitable<Result<Allocations, std::string>> ask(std::string url);
+  boost::asio::awaitable<Result<Allocations, std::string>> fetch_allocations(std::string url);
   cluster::SubnetMap valid_allocations(const Allocations& allocations);
 
   const Config& config_;

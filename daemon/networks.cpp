@@ -30,7 +30,8 @@ constexpr Duration kStandaloneInterval{500};
 constexpr Duration kOverlayUpdateInterval{5'000};
 constexpr Duration kOverlayIdleInterval{3'600'000};
 constexpr Duration kAgentCheckInterval{30'000};
-/// While the agent is misconfigured or unreachable, because it is probably about to restart.
+/// The check interval while the agent is misconfigured or unreachable, because it is probably about
+/// to restart.
 constexpr Duration kAgentRecheckInterval{10'000};
 constexpr std::size_t kMaxAllocationBytes = std::size_t{64} << 20;
 constexpr unsigned kAnnounceStep = 16;  // the smallest change in used addresses to announce
@@ -57,7 +58,7 @@ std::optional<network::Mac> mac_of(std::uint64_t number) {
 }
 
 bool file_contains(const std::filesystem::path& path, std::span<const std::byte> expected) {
-  const auto contents = read_file(path, network::kMaxNodeFile);
+  const auto contents = read_file(path, network::kMaxNodeFileBytes);
   return contents && std::ranges::equal(*contents, expected);
 }
 
@@ -66,7 +67,7 @@ bool file_contains(const std::filesystem::path& path, std::span<const std::byte>
 Result<void> write_overlay_files(const std::filesystem::path& directory,
                                  const network::NodeFile& node, const cluster::SubnetMap& subnets,
                                  bool changed) {
-  const std::filesystem::path path = directory / network::kFolder / network::kNodeFile;
+  const std::filesystem::path path = directory / network::kStateSubdirectory / network::kNodeFile;
   const std::string text = encode(node);
   const auto bytes = std::as_bytes(std::span{text});
   if (!changed && file_contains(path, bytes)) return {};
@@ -112,15 +113,15 @@ void Networks::serve_dns() {
     }
     for (const IpAddress& gateway : gateways) (void)listen_dns_(gateway);
   }
-  if (!overlay_->status().works) return;
+  if (!overlay_->status().ready) return;
   for (const ContainerNetwork& network : config_.networks.all) {
     const std::vector<Prefix> own = own_subnets(network);
     if (own.empty()) continue;
     const IpAddress at = network::node_address(own.front());
-    const std::string why = listen_dns_(at);
-    if (why.empty()) continue;
+    const std::string error = listen_dns_(at);
+    if (error.empty()) continue;
     dns_error_ = "DNS is unavailable in network " + network.name + ": cannot listen on " +
-                 at.to_string() + ": " + why;
+                 at.to_string() + ": " + error;
   }
 }
 
@@ -128,27 +129,29 @@ void Networks::serve_dns() {
 void Networks::update_probed_paths(const network::TunnelInput& input,
                                    const network::TunnelPlan& plan) {
   std::map<std::string, IpAddress> own;
-  if (overlay_ != nullptr && overlay_->status().works) {
+  if (overlay_ != nullptr && overlay_->status().ready) {
     for (const network::OwnedSubnet& one : input.subnets) {
       const IpAddress at = network::node_address(one.subnet);
-      if (std::ranges::binary_search(plan.own, at)) own.try_emplace(one.network, at);
+      if (std::ranges::binary_search(plan.addresses, at)) own.try_emplace(one.network, at);
     }
   }
   std::map<IpAddress, PathWatch::Path> paths;
   for (const network::OwnedSubnet& one : input.subnets) {
     const auto from = own.find(one.network);
-    if (one.node == input.self || from == own.end() || !parts_.contains(one.node)) continue;
-    if (parts_.at(one.node).find(network::configured_name(one.network)) == nullptr) continue;
+    if (one.node == input.self || from == own.end() || !announcements_.contains(one.node)) continue;
+    if (announcements_.at(one.node).find(network::configured_name(one.network)) == nullptr)
+      continue;
     const std::uint32_t overhead = network::tunnel_overhead(one.node.family());
-    const std::uint32_t theirs = std::max<std::uint32_t>(parts_.at(one.node).mtu, overhead);
+    const std::uint32_t peer_mtu =
+        std::max<std::uint32_t>(announcements_.at(one.node).mtu, overhead);
     paths.try_emplace(one.node,
                       PathWatch::Path{one.node, from->second, network::node_address(one.subnet),
-                                      std::min(plan.mtu, theirs - overhead)});
+                                      std::min(plan.mtu, peer_mtu - overhead)});
   }
   std::vector<PathWatch::Path> all;
   all.reserve(paths.size());
   for (const auto& entry : paths) all.push_back(entry.second);
-  paths_.want(std::move(all));
+  paths_.set_paths(std::move(all));
 }
 
 asio::awaitable<void> Networks::adopt(asio::thread_pool& workers) {
@@ -193,8 +196,9 @@ void Networks::restore() {
   if (!saved) return;
   allocations_ = cluster::load_subnets(*saved);
   subnets_.restore(allocations_);
-  const auto last = read_file(config_.state.directory / network::kFolder / network::kNodeFile,
-                              network::kMaxNodeFile);
+  const auto last =
+      read_file(config_.state.directory / network::kStateSubdirectory / network::kNodeFile,
+                network::kMaxNodeFileBytes);
   if (!last) return;
   auto file =
       network::decode_node_file({reinterpret_cast<const char*>(last->data()), last->size()});
@@ -215,7 +219,7 @@ void Networks::set_self(const NodeId& self, bool may_write) {
   subnets_.set_self(self, may_write);
 }
 
-void Networks::hear(std::span<const cluster::RecordWrite> writes) {
+void Networks::receive_records(std::span<const cluster::RecordWrite> writes) {
   if (writes.empty()) return;
   subnets_.hear(writes);
   dirty_ = true;
@@ -224,7 +228,8 @@ void Networks::hear(std::span<const cluster::RecordWrite> writes) {
 /// Removes the overlay that a previous run left, if no network is configured now.
 void Networks::remove_previous_overlay() const {
   if (is_configured() || config_.state.directory.empty()) return;
-  asio::post(disk_, [file = config_.state.directory / network::kFolder / network::kNodeFile] {
+  asio::post(disk_, [file = config_.state.directory / network::kStateSubdirectory /
+                            network::kNodeFile] {
     std::error_code ignored;
     if (!std::filesystem::exists(file, ignored)) return;
     // Clear the file first, so that no new container joins a removed network.
@@ -240,7 +245,7 @@ void Networks::remove_previous_overlay() const {
       spdlog::warn(
           "network: no overlay network is configured, but containers still use the previous one "
           "({}); restart muster after they exit to remove it",
-          network::some_of(done->users));
+          network::abbreviated_list(done->users));
     } else {
       std::filesystem::remove(file, ignored);
       spdlog::info("network: no overlay network is configured; removed the tunnel and its rules");
@@ -248,21 +253,21 @@ void Networks::remove_previous_overlay() const {
   });
 }
 
-asio::awaitable<void> Networks::run(bool alone) {
+asio::awaitable<void> Networks::run(bool standalone) {
   remove_previous_overlay();
-  MemberList only;
+  MemberList self_only;
   for (;;) {
-    const bool decides = alone && (is_configured() || overlay_ != nullptr);
-    if (decides) {
-      // decide() recomputes everything for a new list, so replace the list only if it changed.
-      if (only == nullptr || only->front().metadata != metadata_) {
+    const bool updates = standalone && (is_configured() || overlay_ != nullptr);
+    if (updates) {
+      // update() recomputes everything for a new list, so replace the list only if it changed.
+      if (self_only == nullptr || self_only->front().metadata != metadata_) {
         Member self;
         self.metadata = metadata_;
-        only = std::make_shared<const std::vector<Member>>(1, std::move(self));
+        self_only = std::make_shared<const std::vector<Member>>(1, std::move(self));
       }
-      decide(only, {}, [](const Member&) { return true; });
+      update(self_only, {}, [](const Member&) { return true; });
     }
-    standalone_timer_.expires_after(decides ? kStandaloneInterval : kOverlayIdleInterval);
+    standalone_timer_.expires_after(updates ? kStandaloneInterval : kOverlayIdleInterval);
     (void)co_await standalone_timer_.async_wait(kToken);  // reload() also ends the wait
     const auto state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) break;
@@ -277,17 +282,18 @@ bool Networks::has_agent(const IpAddress& address) const {
   });
 }
 
-const std::map<std::string, std::string>& Networks::decide(
+const std::map<std::string, std::string>& Networks::update(
     const MemberList& members, const NodeId& publisher,
     const std::function<bool(const Member&)>& may_write) {
   const TimePoint now = Clock::now();
-  const bool told = dirty_ || members != members_;
-  if ((!told && now < next_update_) || stopped_ || (!is_configured() && overlay_ == nullptr))
+  const bool inputs_changed = dirty_ || members != members_;
+  if ((!inputs_changed && now < next_update_) || stopped_ ||
+      (!is_configured() && overlay_ == nullptr))
     return metadata_;
   dirty_ = false;
   next_update_ = now + kOverlayUpdateInterval;
   const auto own = config_.node.own();
-  if (!own) return metadata_;  // reported by troubles()
+  if (!own) return metadata_;  // reported by problems()
   const std::uint32_t mtu_before = link_mtu_;
   const std::uint32_t mtu = network::mtu_of_address(*own);
   has_node_address_ = mtu != 0;
@@ -298,21 +304,22 @@ const std::map<std::string, std::string>& Networks::decide(
                    .may_write = may_write,
                    .has_agent = [this](const IpAddress& at) { return has_agent(at); }},
                   now, unix_seconds());
-  const bool given = subnets_.all() != allocations_;
-  if (given) {
+  const bool allocations_changed = subnets_.all() != allocations_;
+  if (allocations_changed) {
     log_lost_subnets(allocations_);
     allocations_ = subnets_.all();
     saved_ = false;
   }
   const bool bridges_changed = container_settings_.refresh(*own);
-  if (told || given || bridges_changed || link_mtu_ != mtu_before) {
+  if (inputs_changed || allocations_changed || bridges_changed || link_mtu_ != mtu_before) {
     apply();
   } else {
     serve_dns();  // the DNS server may have become ready since the last call
     if (overlay_ != nullptr) write_files(node_file_);
   }
   update_used_counts();
-  metadata_ = is_configured() ? to_metadata(own_part()) : std::map<std::string, std::string>{};
+  metadata_ =
+      is_configured() ? to_metadata(own_announcement()) : std::map<std::string, std::string>{};
   return metadata_;
 }
 
@@ -320,36 +327,37 @@ const std::map<std::string, std::string>& Networks::decide(
 void Networks::update_used_counts() {
   if (overlay_ == nullptr) return;
   for (const ContainerNetwork& network : config_.networks.all) {
-    const auto& used = overlay_->status().used;
+    const auto& used = overlay_->status().container_counts;
     const auto found = used.find(network.name);
     const unsigned now = found == used.end() ? 0 : found->second;
-    unsigned& told = used_[network.name];
-    const unsigned difference = now > told ? now - told : told - now;
+    unsigned& announced = used_[network.name];
+    const unsigned difference = now > announced ? now - announced : announced - now;
     const bool full = is_nearly_full(now, capacity(network));
-    if (difference >= kAnnounceStep || (difference > 0 && (full || now == 0 || told == 0)))
-      told = now;
+    if (difference >= kAnnounceStep || (difference > 0 && (full || now == 0 || announced == 0)))
+      announced = now;
   }
 }
 
 void Networks::read_announcements(const MemberList& members) {
   if (members == members_) return;
   members_ = members;
-  parts_.clear();
-  without_.clear();
-  too_old_.clear();
+  announcements_.clear();
+  unconfigured_.clear();
+  unsupported_.clear();
   for (const Member& member : *members) {
     if (member.status != MemberStatus::alive) continue;
     if (const auto part = cluster::network_part(member)) {
-      parts_.insert_or_assign(part->address, *part);
+      announcements_.insert_or_assign(part->address, *part);
     } else if (!member.endpoints.empty()) {
-      const auto can = member.metadata.find(std::string{kAbilitiesKey});
-      const bool knows =
-          can != member.metadata.end() && can->second.find(kHasNetworks) != std::string::npos;
-      (knows ? without_ : too_old_).push_back(member.endpoints.front().address.to_string());
+      const auto capabilities = member.metadata.find(std::string{kAbilitiesKey});
+      const bool supports_overlay = capabilities != member.metadata.end() &&
+                                    capabilities->second.find(kHasNetworks) != std::string::npos;
+      (supports_overlay ? unconfigured_ : unsupported_)
+          .push_back(member.endpoints.front().address.to_string());
     }
   }
-  std::ranges::sort(without_);
-  std::ranges::sort(too_old_);
+  std::ranges::sort(unconfigured_);
+  std::ranges::sort(unsupported_);
   update_down_hosts();
 }
 
@@ -358,7 +366,7 @@ void Networks::update_down_hosts() {
   for (const Member& member : *members_) {
     if (member.status != MemberStatus::host_down) continue;
     const auto part = cluster::network_part(member);
-    if (!part || parts_.contains(part->address)) continue;  // or a new node has its address
+    if (!part || announcements_.contains(part->address)) continue;  // or a new node has its address
     const auto known = down_since_.find(part->address);
     down.emplace(part->address, known == down_since_.end() ? Clock::now() : known->second);
   }
@@ -413,12 +421,12 @@ std::vector<network::OwnedSubnet> Networks::routed_subnets(
 std::size_t Networks::capacity(const ContainerNetwork& network) const {
   std::size_t capacity = 0;
   for (const Prefix& subnet : own_subnets(network)) {
-    capacity += network::for_containers(subnet, network.docker).size();
+    capacity += network::container_range(subnet, network.docker).size();
   }
   return capacity;
 }
 
-cluster::NetworkPart Networks::own_part() const {
+cluster::NetworkPart Networks::own_announcement() const {
   cluster::NetworkPart part{.address = *config_.node.own(),
                             .mtu = static_cast<std::uint16_t>(std::min(link_mtu_, 65535U)),
                             .port = config_.networks.port,
@@ -426,11 +434,11 @@ cluster::NetworkPart Networks::own_part() const {
   for (const ContainerNetwork& network : config_.networks.all) {
     const auto used = used_.find(network.name);
     const unsigned count = used == used_.end() ? 0 : used->second;
-    const auto has = static_cast<unsigned>(own_subnets(network).size());
-    const bool needs_more = has > 0 && is_nearly_full(count, capacity(network));
+    const auto owned = static_cast<unsigned>(own_subnets(network).size());
+    const bool needs_more = owned > 0 && is_nearly_full(count, capacity(network));
     part.networks.push_back({.name = network.name,
                              .settings = cluster::settings_of(network),
-                             .subnets = std::max(1U, has + (needs_more ? 1 : 0)),
+                             .subnets = std::max(1U, owned + (needs_more ? 1 : 0)),
                              .used = count,
                              .draining = is_draining(network)});
   }
@@ -458,49 +466,51 @@ network::NodeFile Networks::node_file(std::uint32_t mtu) const {
 }
 
 void Networks::apply() {
-  if (link_mtu_ == 0) return;  // reported by troubles()
+  if (link_mtu_ == 0) return;  // reported by problems()
   update_previous_ranges();
   network::TunnelInput input{.self = *config_.node.own(),
                              .port = config_.networks.port,
                              .link_mtu = link_mtu_,
                              .networks = active_networks(),
                              .subnets = {},
-                             .mtus = {},
-                             .found = paths_.smaller(),
+                             .announced_mtus = {},
+                             .measured_mtus = paths_.reduced_mtus(),
                              .local_addresses = dns::local_addresses()};
   input.subnets = routed_subnets(input.networks);
   std::ranges::sort(input.local_addresses);
-  for (const auto& [address, part] : parts_) input.mtus.emplace(address, part.mtu);
-  network::OverlayWish wish{
+  for (const auto& [address, part] : announcements_)
+    input.announced_mtus.emplace(address, part.mtu);
+  network::OverlaySpec spec{
       .plan = plan_tunnel(input),
       .networks = config_.networks.all,
-      .own = {},
+      .local_subnets = {},
       .node = {},
-      .folder = {},
+      .directory = {},
       .agent_port = agent_port(config_),
       .suggest_forward_accept = config_.lb.enabled && !config_.lb.forward_accept};
-  update_probed_paths(input, wish.plan);
-  wish.node = node_file(wish.plan.mtu);
-  container_settings_.add_to(wish.node, config_, subnets_.all(), parts_);
-  for (const network::NodeNetwork& network : wish.node.networks) {
-    wish.own.insert(wish.own.end(), network.subnets.begin(), network.subnets.end());
-    if (network.subnet6) wish.own.push_back(*network.subnet6);
+  update_probed_paths(input, spec.plan);
+  spec.node = node_file(spec.plan.mtu);
+  container_settings_.add_to(spec.node, config_, subnets_.all(), announcements_);
+  for (const network::NodeNetwork& network : spec.node.networks) {
+    spec.local_subnets.insert(spec.local_subnets.end(), network.subnets.begin(),
+                              network.subnets.end());
+    if (network.subnet6) spec.local_subnets.push_back(*network.subnet6);
   }
   if (const auto& state = config_.state.directory; !state.empty()) {
-    wish.folder = (state / network::kFolder).string();
+    spec.directory = (state / network::kStateSubdirectory).string();
   }
   // Until the first check, the previous run's refusal stays in effect.
   const bool checked = overlay_ != nullptr && overlay_->status().containers;
   const std::string refusal = checked ? overlay_->status().refusal : node_file_.refusal;
-  node_file_ = wish.node;
+  node_file_ = spec.node;
   node_file_.refusal = refusal;
   write_files(node_file_);
   report_ranges();
   if (overlay_ == nullptr) {
     overlay_ = std::make_unique<network::Overlay>(control_, [this] { dirty_ = true; });
   }
-  update_metrics(wish.plan.members.size());
-  overlay_->want(std::move(wish));
+  update_metrics(spec.plan.members.size());
+  overlay_->set_desired(std::move(spec));
   serve_dns();
 }
 
@@ -513,7 +523,7 @@ void Networks::write_files(const network::NodeFile& node) {
     write_pending_ = write_pending_ || changed;
     return;
   }
-  if (const std::string problem = problem_of(node); !problem.empty()) {
+  if (const std::string problem = validation_error(node); !problem.empty()) {
     disk_error_ = problem;
     return;
   }

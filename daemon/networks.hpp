@@ -55,8 +55,8 @@ class Networks {
 
   /// Applies a reloaded configuration.
   void reload();
-  /// Runs until canceled. If `alone`, there is no gossip, and this loop calls decide() itself.
-  boost::asio::awaitable<void> run(bool alone);
+  /// Runs until canceled. If `standalone`, there is no gossip, and this loop calls update() itself.
+  boost::asio::awaitable<void> run(bool standalone);
   /// Probes the paths to the other nodes until canceled.
   boost::asio::awaitable<void> watch_paths() { return paths_.run(); }
   /// Imports DC/OS's subnet allocations, if `network.adopt` is set, until canceled.
@@ -70,12 +70,12 @@ class Networks {
 
   // The gossip mesh calls the following functions.
   void set_self(const NodeId& self, bool may_write);
-  void hear(std::span<const cluster::RecordWrite> writes);
-  void lost(const cluster::ShardId& shard) { subnets_.lost(shard); }
-  cluster::OwnShards take_own() { return subnets_.take_own(); }
+  void receive_records(std::span<const cluster::RecordWrite> writes);
+  void on_shard_lost(const cluster::ShardId& shard) { subnets_.lost(shard); }
+  cluster::OwnShards take_own_shards() { return subnets_.take_own(); }
   /// Updates the overlay. Call it twice a second and when membership changes. Returns the metadata
   /// that this node announces.
-  const std::map<std::string, std::string>& decide(
+  const std::map<std::string, std::string>& update(
       const MemberList& members, const NodeId& publisher,
       const std::function<bool(const Member&)>& may_write);
 
@@ -85,8 +85,8 @@ class Networks {
     unsigned used = 0;               // approximate number of addresses in use
     std::uint32_t mtu = 0;           // of the path to the node; 0 for the local node
     std::optional<bool> full_sized;  // whether packets of that size arrive, if known
-    bool differs = false;            // the node configures the network differently
-    bool takes_part = true;          // the node's daemon announces the network
+    bool config_differs = false;     // the node configures the network differently
+    bool participates = true;        // the node's daemon announces the network
     bool host_down = false;
     bool unresponsive = false;  // its daemon runs, but probes through the tunnel get no response
   };
@@ -109,14 +109,14 @@ class Networks {
     std::uint32_t mtu = 0;  // of containers' interfaces
     // Addresses of live nodes that do not participate, because they configure no network or because
     // their release has no overlay support.
-    std::vector<std::string> without;
-    std::vector<std::string> too_old;
+    std::vector<std::string> unconfigured;
+    std::vector<std::string> unsupported;
     network::Overlay::Status overlay;
     std::vector<StaleContainer> stale;
   };
   Status status() const;
   /// Returns the current problems, one sentence each.
-  std::vector<std::string> troubles() const;
+  std::vector<std::string> problems() const;
 
  private:
   bool is_configured() const { return !config_.networks.all.empty(); }
@@ -134,7 +134,7 @@ class Networks {
   std::vector<network::OwnedSubnet> routed_subnets(
       const std::vector<ContainerNetwork>& networks) const;
   std::size_t capacity(const ContainerNetwork& network) const;
-  cluster::NetworkPart own_part() const;
+  cluster::NetworkPart own_announcement() const;
   bool has_agent(const IpAddress& address) const;
   void log_lost_subnets(const cluster::SubnetMap& before);
   void update_down_hosts();
@@ -169,9 +169,9 @@ class Networks {
   ContainerSettings container_settings_;
   std::unique_ptr<network::Overlay> overlay_;  // null until a network is configured
   MemberList members_;
-  std::map<IpAddress, cluster::NetworkPart> parts_;  // announcements of live members
-  std::vector<std::string> without_;                 // see Status
-  std::vector<std::string> too_old_;
+  std::map<IpAddress, cluster::NetworkPart> announcements_;  // of live members
+  std::vector<std::string> unconfigured_;                    // see Status
+  std::vector<std::string> unsupported_;
   cluster::SubnetMap allocations_;  // the allocations at the last update
   bool saved_ = true;               // the allocations are saved or being saved
   network::NodeFile written_;

@@ -22,7 +22,7 @@ std::uint32_t Networks::tunnel_mtu() const {
 std::vector<ContainerNetwork> Networks::active_networks() const {
   std::vector<ContainerNetwork> networks = config_.networks.all;
   networks.insert(networks.end(), previous_.begin(), previous_.end());
-  if (link_mtu_ != 0 && tunnel_mtu() < network::kLeastMtu6) {
+  if (link_mtu_ != 0 && tunnel_mtu() < network::kMinMtu6) {
     for (ContainerNetwork& network : networks) network.subnet6.reset();
   }
   return networks;

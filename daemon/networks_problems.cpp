@@ -10,7 +10,8 @@ namespace {
 
 void add_path_problems(const std::vector<network::PathProblem>& found,
                        std::vector<std::string>& problems) {
-  for (const network::PathProblem& one : found) problems.push_back(one.what + "; " + one.remedy);
+  for (const network::PathProblem& one : found)
+    problems.push_back(one.description + "; " + one.remedy);
 }
 
 void add_restart_problems(const std::vector<Networks::StaleContainer>& stale,
@@ -25,14 +26,14 @@ void add_restart_problems(const std::vector<Networks::StaleContainer>& stale,
                        std::string{reachable ? "still use a range that is no longer configured"
                                              : "are unreachable from other nodes, because their "
                                                "subnet no longer belongs to this node"} +
-                       " (" + network::some_of(addresses) +
+                       " (" + network::abbreviated_list(addresses) +
                        "); restart the containers that `muster networks` lists");
   }
 }
 
 }  // namespace
 
-std::vector<std::string> Networks::troubles() const {
+std::vector<std::string> Networks::problems() const {
   std::vector<std::string> problems;
   if (!is_configured()) return problems;
   if (!config_.node.own()) {
@@ -55,7 +56,7 @@ void Networks::add_local_problems(std::vector<std::string>& problems) const {
   }
   if (overlay_ != nullptr) {
     const network::Overlay::Status& kernel = overlay_->status();
-    if (!kernel.trouble.empty()) problems.push_back(kernel.trouble);
+    if (!kernel.error.empty()) problems.push_back(kernel.error);
     add_path_problems(kernel.routing_problems, problems);
     add_path_problems(kernel.firewall_problems, problems);
   }
@@ -66,8 +67,8 @@ void Networks::add_local_problems(std::vector<std::string>& problems) const {
 
 void Networks::add_subnet_problems(std::vector<std::string>& problems) const {
   if (!adoption_error_.empty()) problems.push_back(adoption_error_);
-  if (adoption_ != nullptr && !adoption_->trouble().empty()) {
-    problems.push_back(adoption_->trouble());
+  if (adoption_ != nullptr && !adoption_->error().empty()) {
+    problems.push_back(adoption_->error());
   }
   for (const cluster::SubnetKey& key : subnets_.twice()) {
     problems.push_back(
@@ -92,29 +93,30 @@ void Networks::add_peer_problems(std::vector<std::string>& problems) const {
     if (Clock::now() - since < LostNodes::kGone) down.push_back(address.to_string());
   }
   if (!down.empty()) {
-    problems.push_back("containers on " + network::some_of(down) +
+    problems.push_back("containers on " + network::abbreviated_list(down) +
                        " are unreachable, because the host is down");
   }
   std::vector<std::string> unresponsive;
-  for (const auto& [address, part] : parts_) {
+  for (const auto& [address, part] : announcements_) {
     if (paths_.is_unresponsive(address)) unresponsive.push_back(address.to_string());
   }
   if (!unresponsive.empty()) {
-    problems.push_back("no response through the tunnel from " + network::some_of(unresponsive) +
-                       "; open UDP port " + std::to_string(config_.networks.port) +
+    problems.push_back("no response through the tunnel from " +
+                       network::abbreviated_list(unresponsive) + "; open UDP port " +
+                       std::to_string(config_.networks.port) +
                        " between the nodes, and run `muster check` on both");
   }
-  for (const auto& [node, size] : paths_.smaller()) {
+  for (const auto& [node, size] : paths_.reduced_mtus()) {
     problems.push_back("packets larger than " + std::to_string(size) + " bytes do not arrive at " +
                        node.to_string() + ": the path MTU is smaller than the interface MTU");
   }
   for (const ContainerNetwork& settings : config_.networks.all) {
     const std::uint32_t here = cluster::settings_of(settings);
     std::string where;  // avoids status(), which is expensive in large clusters
-    for (const auto& [address, part] : parts_) {
-      const auto* const wish = part.find(settings.name);
-      if (wish == nullptr) continue;
-      if (wish->settings == here && part.port == config_.networks.port) continue;
+    for (const auto& [address, part] : announcements_) {
+      const auto* const announced = part.find(settings.name);
+      if (announced == nullptr) continue;
+      if (announced->settings == here && part.port == config_.networks.port) continue;
       where += (where.empty() ? "" : ", ") + address.to_string();
     }
     if (!where.empty()) {

@@ -17,7 +17,7 @@ namespace asio = boost::asio;
 PathWatch::PathWatch(asio::any_io_executor control, std::function<void()> on_change)
     : control_{std::move(control)}, on_change_{std::move(on_change)}, timer_{control_} {}
 
-void PathWatch::want(std::vector<Path> paths) {
+void PathWatch::set_paths(std::vector<Path> paths) {
   const bool begins = paths_.empty() && !paths.empty();
   paths_ = std::move(paths);
   const auto is_gone = [this](const IpAddress& node) {
@@ -29,7 +29,7 @@ void PathWatch::want(std::vector<Path> paths) {
   if (begins) timer_.cancel();
 }
 
-std::optional<bool> PathWatch::is_whole(const IpAddress& node) const {
+std::optional<bool> PathWatch::carries_full_mtu(const IpAddress& node) const {
   if (reduced_mtus_.contains(node)) return false;
   return verified_.contains(node) ? std::optional{true} : std::nullopt;
 }
@@ -46,7 +46,7 @@ asio::awaitable<void> PathWatch::run() {
     const auto count = static_cast<Duration::rep>(std::max<std::size_t>(paths_.size(), 1));
     timer_.expires_at(paths_.empty() ? TimePoint::max()
                                      : Clock::now() + std::max(kMinProbeInterval, kRound / count));
-    (void)co_await timer_.async_wait(kToken);  // want() also ends the wait
+    (void)co_await timer_.async_wait(kToken);  // set_paths() also ends the wait
     const auto state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) break;
     if (paths_.empty() || in_flight_.size() >= kMaxConcurrentProbes) continue;

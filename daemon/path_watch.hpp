@@ -27,7 +27,7 @@ class PathWatch {
   /// Finding a reduced MTU takes about 10 s, so probes run concurrently.
   static constexpr std::size_t kMaxConcurrentProbes = 16;
 
-  /// So many unanswered probes in a row make a node unresponsive.
+  /// The number of consecutive failed probes after which a node counts as unresponsive.
   static constexpr unsigned kMaxFailures = 2;
 
   struct Path {
@@ -42,14 +42,14 @@ class PathWatch {
   PathWatch(boost::asio::any_io_executor control, std::function<void()> on_change);
 
   /// Sets the paths to probe, one for each node.
-  void want(std::vector<Path> paths);
+  void set_paths(std::vector<Path> paths);
   /// Runs until canceled.
   boost::asio::awaitable<void> run();
 
   /// Returns the measured MTU of each path that is smaller than expected, by node.
-  const std::map<IpAddress, std::uint32_t>& smaller() const noexcept { return reduced_mtus_; }
+  const std::map<IpAddress, std::uint32_t>& reduced_mtus() const noexcept { return reduced_mtus_; }
   /// Returns whether full-sized packets reach the node, or nothing if that is unknown.
-  std::optional<bool> is_whole(const IpAddress& node) const;
+  std::optional<bool> carries_full_mtu(const IpAddress& node) const;
   /// Returns true if not even small packets get a response from the node.
   bool is_unresponsive(const IpAddress& node) const;
 

@@ -11,8 +11,8 @@
 #include "daemon/agent_cni_check.hpp"
 #include "daemon/preflight.hpp"
 #include "network/core/addresses.hpp"
-#include "network/io/folder.hpp"
 #include "network/io/path_checks.hpp"
+#include "network/io/state_directory.hpp"
 #include "network/io/tunnel.hpp"
 
 namespace muster::daemon {
@@ -20,9 +20,10 @@ namespace {
 
 /// Returns node.json, or an empty file if the daemon has not written it.
 network::NodeFile saved_node_file(const Config& config) {
-  const auto folder = network::Folder::open((config.state.directory / network::kFolder).string());
-  if (!folder) return {};
-  auto node = folder->node();
+  const auto directory = network::StateDirectory::open(
+      (config.state.directory / network::kStateSubdirectory).string());
+  if (!directory) return {};
+  auto node = directory->read_node_file();
   return node ? *std::move(node) : network::NodeFile{};
 }
 
@@ -64,24 +65,25 @@ network::NodeFile expected_node_file(const Config& config) {
 void add_missing(const std::vector<network::PathProblem>& problems,
                  std::vector<lb::Finding>& found) {
   for (const network::PathProblem& problem : problems) {
-    found.push_back({lb::Finding::Level::missing, cli::printable(problem.what),
+    found.push_back({lb::Finding::Level::missing, cli::printable(problem.description),
                      cli::printable(problem.remedy)});
   }
 }
 
 void check_packet_path(const Config& config, std::vector<lb::Finding>& found) {
   const network::NodeFile node = expected_node_file(config);
-  const IpAddress self = config.node.own().value_or(network::v4_of(0));
+  const IpAddress self = config.node.own().value_or(network::v4_from_number(0));
   add_missing(network::check_forwarding(node, self, {}), found);
   const std::uint32_t link_mtu = network::mtu_of_address(self);
   if (const auto problem = network::check_mtu(config.networks.all, self, link_mtu))
     add_missing({*problem}, found);
   // With lb.forward_accept, the daemon adds the rules, and reports a chain that still drops.
   if (config.lb.enabled && config.lb.forward_accept) return;
-  const auto firewall = network::check_firewall(node, {.self = self,
-                                                       .tunnel_port = config.networks.port,
-                                                       .agent_port = agent_port(config),
-                                                       .suggest_option = config.lb.enabled});
+  const auto firewall =
+      network::check_firewall(node, {.self = self,
+                                     .tunnel_port = config.networks.port,
+                                     .agent_port = agent_port(config),
+                                     .suggest_forward_accept = config.lb.enabled});
   if (firewall) add_missing(*firewall, found);
 }
 
@@ -98,7 +100,7 @@ void check_cni_setup(const Config& config, std::vector<lb::Finding>& found) {
   workers.join();
   if (problems) return add_missing(*problems, found);
   // Without the agent's flags, only the default directory can be checked.
-  for (const std::string& gap : cli::network_gaps(network_options(config))) {
+  for (const std::string& gap : cli::missing_install_steps(network_options(config))) {
     if (gap.find("forwarding") != std::string::npos) continue;  // see check_packet_path()
     found.push_back({lb::Finding::Level::advice, gap, "muster network install"});
   }

@@ -17,19 +17,19 @@ std::string_view take_field(std::string_view& text, char separator) {
 
 bool is_allocatable(const NodeNetwork& network, const IpAddress& v4) {
   return std::ranges::any_of(network.subnets, [&](const Prefix& subnet) {
-    const AddressRange range = for_containers(subnet, network.docker);
-    return number_of(v4) >= range.first && number_of(v4) <= range.last;
+    const AddressRange range = container_range(subnet, network.docker);
+    return v4_to_number(v4) >= range.first && v4_to_number(v4) <= range.last;
   });
 }
 
 std::string allocatable_ranges(const NodeNetwork& network, Family family) {
   const auto format = [&](std::uint32_t number) {
-    const IpAddress v4 = v4_of(number);
-    return (family == Family::v4 ? v4 : address6_of(*network.subnet6, v4)).to_string();
+    const IpAddress v4 = v4_from_number(number);
+    return (family == Family::v4 ? v4 : container_address6(*network.subnet6, v4)).to_string();
   };
   std::string text;
   for (const Prefix& subnet : network.subnets) {
-    const AddressRange range = for_containers(subnet, network.docker);
+    const AddressRange range = container_range(subnet, network.docker);
     text += (text.empty() ? "" : ", ") + format(range.first) + " to " + format(range.last);
   }
   return text;
@@ -83,14 +83,15 @@ std::string AddressRequest::add_cni_args(std::string_view args) {
 
 Result<IpAddress, std::string> address_to_reserve(const NodeNetwork& network,
                                                   const std::vector<IpAddress>& ips) {
-  const IpAddress reserved = v4_behind(ips.front());
+  const IpAddress reserved = embedded_v4(ips.front());
   for (const IpAddress& ip : ips) {
     const std::string failure = "cannot assign the requested address " + ip.to_string() + ": ";
     if (ip.is_v6() && !network.subnet6) {
       return failure + "overlay network '" + network.name + "' has no subnet6";
     }
-    const IpAddress v4 = v4_behind(ip);
-    if (!is_allocatable(network, v4) || (ip.is_v6() && ip != address6_of(*network.subnet6, v4))) {
+    const IpAddress v4 = embedded_v4(ip);
+    if (!is_allocatable(network, v4) ||
+        (ip.is_v6() && ip != container_address6(*network.subnet6, v4))) {
       return failure + "this node's addresses in overlay network '" + network.name + "' are " +
              allocatable_ranges(network, ip.family()) + "; request one of those, or none";
     }

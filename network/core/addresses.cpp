@@ -12,29 +12,29 @@ constexpr std::size_t kNameSize = kNamePrefix.size() + 8;
 
 }  // namespace
 
-std::uint32_t number_of(const IpAddress& v4) noexcept {
+std::uint32_t v4_to_number(const IpAddress& v4) noexcept {
   std::uint32_t number = 0;
   for (const std::uint8_t byte : v4.v4()) number = number << 8 | byte;
   return number;
 }
 
-IpAddress v4_of(std::uint32_t number) noexcept {
-  IpAddress::V4 octets{};
-  for (std::size_t i = octets.size(); i > 0; number >>= 8) {
-    octets[--i] = static_cast<std::uint8_t>(number & 0xFF);
+IpAddress v4_from_number(std::uint32_t number) noexcept {
+  IpAddress::V4 bytes{};
+  for (std::size_t i = bytes.size(); i > 0; number >>= 8) {
+    bytes[--i] = static_cast<std::uint8_t>(number & 0xFF);
   }
-  return IpAddress{octets};
+  return IpAddress{bytes};
 }
 
 IpAddress node_address(const Prefix& subnet) noexcept {
-  if (subnet.address.is_v4()) return v4_of(number_of(subnet.address) + 1);
-  IpAddress::V6 octets = subnet.address.v6();
-  octets.back() |= 1;
-  return IpAddress{octets};
+  if (subnet.address.is_v4()) return v4_from_number(v4_to_number(subnet.address) + 1);
+  IpAddress::V6 bytes = subnet.address.v6();
+  bytes.back() |= 1;
+  return IpAddress{bytes};
 }
 
-AddressRange for_containers(const Prefix& subnet, bool docker) noexcept {
-  const std::uint32_t start = number_of(subnet.address);
+AddressRange container_range(const Prefix& subnet, bool docker) noexcept {
+  const std::uint32_t start = v4_to_number(subnet.address);
   const std::uint32_t size = 1U << (32U - subnet.length - (docker ? 1U : 0U));
   // Excludes the network address, the node's address and the broadcast address.
   return {start + 2, start + size - 2};
@@ -42,29 +42,30 @@ AddressRange for_containers(const Prefix& subnet, bool docker) noexcept {
 
 Prefix docker_half(const Prefix& subnet) noexcept {
   const auto length = static_cast<std::uint8_t>(subnet.length + 1);
-  return {v4_of(number_of(subnet.address) + (1U << (32U - length))), length};
+  return {v4_from_number(v4_to_number(subnet.address) + (1U << (32U - length))), length};
 }
 
 Prefix docker_half6(const Prefix& subnet6, const Prefix& half) noexcept {
   constexpr std::uint8_t kPrefixBits = 128 - 32;
-  return {address6_of(subnet6, half.address), static_cast<std::uint8_t>(kPrefixBits + half.length)};
+  return {container_address6(subnet6, half.address),
+          static_cast<std::uint8_t>(kPrefixBits + half.length)};
 }
 
-IpAddress address6_of(const Prefix& subnet6, const IpAddress& v4) noexcept {
-  IpAddress::V6 octets = subnet6.address.v6();
+IpAddress container_address6(const Prefix& subnet6, const IpAddress& v4) noexcept {
+  IpAddress::V6 bytes = subnet6.address.v6();
   const IpAddress::V4 low = v4.v4();
-  std::copy(low.begin(), low.end(), octets.end() - low.size());
-  return IpAddress{octets};
+  std::copy(low.begin(), low.end(), bytes.end() - low.size());
+  return IpAddress{bytes};
 }
 
-IpAddress v4_behind(const IpAddress& address) noexcept {
+IpAddress embedded_v4(const IpAddress& address) noexcept {
   if (address.is_v4()) return address;
-  IpAddress::V4 octets{};
-  std::copy_n(address.v6().end() - octets.size(), octets.size(), octets.begin());
-  return IpAddress{octets};
+  IpAddress::V4 bytes{};
+  std::copy_n(address.v6().end() - bytes.size(), bytes.size(), bytes.begin());
+  return IpAddress{bytes};
 }
 
-std::string interface_of(const IpAddress& v4) {
+std::string container_interface(const IpAddress& v4) {
   std::string name{kNamePrefix};
   for (const std::uint8_t byte : v4.v4()) {
     name += kDigits[byte >> 4];
@@ -73,7 +74,7 @@ std::string interface_of(const IpAddress& v4) {
   return name;
 }
 
-std::optional<IpAddress> address_behind(std::string_view interface) noexcept {
+std::optional<IpAddress> parse_container_interface(std::string_view interface) noexcept {
   if (interface.size() != kNameSize || !interface.starts_with(kNamePrefix)) return std::nullopt;
   std::uint32_t number = 0;
   for (const char c : interface.substr(kNamePrefix.size())) {
@@ -81,7 +82,7 @@ std::optional<IpAddress> address_behind(std::string_view interface) noexcept {
     if (digit == std::string_view::npos) return std::nullopt;
     number = number << 4 | static_cast<std::uint32_t>(digit);
   }
-  return v4_of(number);
+  return v4_from_number(number);
 }
 
 }  // namespace muster::network

@@ -20,33 +20,34 @@ struct AddressRange {
   friend bool operator==(const AddressRange&, const AddressRange&) = default;
 };
 
-std::uint32_t number_of(const IpAddress& v4) noexcept;
-IpAddress v4_of(std::uint32_t number) noexcept;
+/// Convert between an IPv4 address and its value in host byte order.
+std::uint32_t v4_to_number(const IpAddress& v4) noexcept;
+IpAddress v4_from_number(std::uint32_t number) noexcept;
 
-/// Subnets of a node have at least 8 addresses.
-inline constexpr std::uint8_t kLongestSubnet = 29;
+/// The longest prefix of a node's subnet, which leaves 8 addresses.
+inline constexpr std::uint8_t kMaxPrefixLength = 29;
 /// Half of a node's IPv6 subnet must have room for an embedded IPv4 address.
-inline constexpr std::uint8_t kLongestSubnet6 = 95;
+inline constexpr std::uint8_t kMaxPrefixLength6 = 95;
 
 /// Returns the node's address in a subnet: the first host address, which is the containers'
 /// gateway.
 IpAddress node_address(const Prefix& subnet) noexcept;
 
 /// Returns the addresses that muster-cni allocates. With `docker`, the upper half is excluded.
-AddressRange for_containers(const Prefix& subnet, bool docker) noexcept;
+AddressRange container_range(const Prefix& subnet, bool docker) noexcept;
 
 /// Return Docker's half of a subnet, and the corresponding part of the node's IPv6 subnet.
 Prefix docker_half(const Prefix& subnet) noexcept;
 Prefix docker_half6(const Prefix& subnet6, const Prefix& half) noexcept;
 
 /// A container's IPv6 address ends in its IPv4 address, so one reservation covers both.
-IpAddress address6_of(const Prefix& subnet6, const IpAddress& v4) noexcept;
+IpAddress container_address6(const Prefix& subnet6, const IpAddress& v4) noexcept;
 /// The IPv4 address of the container that has `address`, of either family.
-IpAddress v4_behind(const IpAddress& address) noexcept;
+IpAddress embedded_v4(const IpAddress& address) noexcept;
 
 /// Returns the name of the node's end of a container's link: `mu09000105` for 9.0.1.5.
-std::string interface_of(const IpAddress& v4);
-/// The inverse of interface_of(). Empty if the name is not that of a container interface.
-std::optional<IpAddress> address_behind(std::string_view interface) noexcept;
+std::string container_interface(const IpAddress& v4);
+/// The inverse of container_interface(). Empty if the name is not that of a container interface.
+std::optional<IpAddress> parse_container_interface(std::string_view interface) noexcept;
 
 }  // namespace muster::network

@@ -6,7 +6,7 @@
 
 #include <boost/json/serialize.hpp>
 
-#include "network/core/members.hpp"
+#include "network/core/json_fields.hpp"
 #include "network/core/node_file.hpp"
 
 namespace muster::network::cni {
@@ -19,8 +19,8 @@ constexpr std::size_t kMaxAddressText = 49;  // an IPv6 address with a prefix le
 constexpr std::size_t kMaxDomain = 254;
 /// The first version with `ips` instead of `ip4` and `ip6`, and the first in which `ips` omit the
 /// family.
-constexpr std::string_view kListsAddresses = "0.3.0";
-constexpr std::string_view kOmitsFamily = "1.0.0";
+constexpr std::string_view kFirstVersionWithIps = "0.3.0";
+constexpr std::string_view kFirstVersionWithoutFamily = "1.0.0";
 
 /// The JSON keys of a port mapping, which depend on the runtime.
 struct PortKeys {
@@ -44,13 +44,13 @@ std::string known_versions() {
 }
 
 /// Parses `tcp`, `UDP`, or Marathon's `udp,tcp`.
-std::vector<Protocol> protocols_of(std::string text, Members& members) {
+std::vector<Protocol> protocols_of(std::string text, JsonFields& fields) {
   std::transform(text.begin(), text.end(), text.begin(),
                  [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; });
   if (text.empty() || text == "tcp") return {Protocol::tcp};
   if (text == "udp") return {Protocol::udp};
   if (text == "udp,tcp" || text == "tcp,udp") return {Protocol::tcp, Protocol::udp};
-  members.fail("protocol", "tcp or udp");
+  fields.fail("protocol", "tcp or udp");
   return {};
 }
 
@@ -60,18 +60,18 @@ void decode_ports(const json::array& list, const std::string& name, const PortKe
   constexpr std::size_t kMaxProtocol = 16;
   for (std::size_t i = 0; i < list.size() && problem.empty(); ++i) {
     const std::string where = name + "[" + std::to_string(i) + "].";
-    Members members{list[i].is_object() ? list[i].get_object() : none, where, problem};
+    JsonFields fields{list[i].is_object() ? list[i].get_object() : none, where, problem};
     HostPort port{.protocol = Protocol::tcp,
                   .address = {},
-                  .port = members.port(keys.host),
-                  .container_port = members.port(keys.container)};
-    if (!keys.address.empty()) port.address = members.maybe_address(keys.address);
+                  .port = fields.port(keys.host),
+                  .container_port = fields.port(keys.container)};
+    if (!keys.address.empty()) port.address = fields.optional_address(keys.address);
     if (port.address && port.address->is_unspecified()) {
       port.family = port.address->family();
       port.address.reset();
     }
     for (const Protocol protocol :
-         protocols_of(members.maybe_text("protocol", kMaxProtocol), members)) {
+         protocols_of(fields.optional_text("protocol", kMaxProtocol), fields)) {
       port.protocol = protocol;
       if (std::find(ports.begin(), ports.end(), port) == ports.end()) ports.push_back(port);
     }
@@ -92,39 +92,39 @@ const json::object* object_at(const json::object& from, std::initializer_list<co
 void decode_all_ports(const json::object& object, Config& config, std::string& problem) {
   if (const auto* info = object_at(object, {"args", "org.apache.mesos", "network_info"})) {
     const std::string where = "args.org.apache.mesos.network_info.";
-    const auto& list = Members{*info, where, problem}.maybe_list("port_mappings", kMaxPorts);
+    const auto& list = JsonFields{*info, where, problem}.optional_list("port_mappings", kMaxPorts);
     decode_ports(list, where + "port_mappings", kMesosKeys, config.ports, problem);
   }
   if (const auto* runtime = object_at(object, {"runtimeConfig"})) {
     const auto& list =
-        Members{*runtime, "runtimeConfig.", problem}.maybe_list("portMappings", kMaxPorts);
+        JsonFields{*runtime, "runtimeConfig.", problem}.optional_list("portMappings", kMaxPorts);
     decode_ports(list, "runtimeConfig.portMappings", kRuntimeKeys, config.ports, problem);
   }
 }
 
 void decode_request(const json::object& object, const std::string& where, AddressRequest& request,
                     std::string& problem) {
-  Members members{object, where, problem};
-  for (const json::value& value : members.maybe_list("ips", kMaxRequestedIps)) {
+  JsonFields fields{object, where, problem};
+  for (const json::value& value : fields.optional_list("ips", kMaxRequestedIps)) {
     if (value.is_string() && request.add_ip(value.get_string())) continue;
-    members.fail("ips", "a list of IP addresses");
+    fields.fail("ips", "a list of IP addresses");
   }
-  const std::string mac = members.maybe_text("mac", kMaxAddressText);
+  const std::string mac = fields.optional_text("mac", kMaxAddressText);
   if (mac.empty()) return;
   request.mac = parse_mac_address(mac);
-  if (!request.mac) members.fail("mac", "a unicast MAC address like 02:42:ac:11:00:02");
+  if (!request.mac) fields.fail("mac", "a unicast MAC address like 02:42:ac:11:00:02");
 }
 
 void decode_all_requests(const json::object& object, AddressRequest& request,
                          std::string& problem) {
   if (const auto* info = object_at(object, {"args", "org.apache.mesos", "network_info"})) {
-    Members members{*info, "args.org.apache.mesos.network_info.", problem};
-    for (const json::value& entry : members.maybe_list("ip_addresses", kMaxRequestedIps)) {
+    JsonFields fields{*info, "args.org.apache.mesos.network_info.", problem};
+    for (const json::value& entry : fields.optional_list("ip_addresses", kMaxRequestedIps)) {
       if (!entry.is_object()) continue;
       // An entry without `ip_address` accepts any address.
-      Members fields{entry.get_object(), members.where("ip_addresses[]."), problem};
-      const std::string text = fields.maybe_text("ip_address", kMaxAddressText);
-      if (!text.empty() && !request.add_ip(text)) fields.fail("ip_address", "an IP address");
+      JsonFields entry_fields{entry.get_object(), fields.where("ip_addresses[]."), problem};
+      const std::string text = entry_fields.optional_text("ip_address", kMaxAddressText);
+      if (!text.empty() && !request.add_ip(text)) entry_fields.fail("ip_address", "an IP address");
     }
   }
   if (const auto* args = object_at(object, {"args", "cni"})) {
@@ -137,35 +137,35 @@ void decode_all_requests(const json::object& object, AddressRequest& request,
 
 /// Overwrites the fields of `dns` that the section sets. The `dns` capability uses other keys than
 /// the configuration's `dns` section.
-void decode_dns(Members members, std::string_view servers_key, std::string_view search_key,
+void decode_dns(JsonFields fields, std::string_view servers_key, std::string_view search_key,
                 DnsSettings& dns) {
   std::vector<IpAddress> servers;
-  for (const json::value& value : members.maybe_list(servers_key, kMaxResolverWords)) {
+  for (const json::value& value : fields.optional_list(servers_key, kMaxResolverWords)) {
     const auto server = value.is_string() ? IpAddress::parse(value.get_string()) : std::nullopt;
     if (server) servers.push_back(*server);
-    if (!server) members.fail(servers_key, "a list of IP addresses");
+    if (!server) fields.fail(servers_key, "a list of IP addresses");
   }
   if (!servers.empty()) dns.servers = std::move(servers);
-  if (auto search = decode_resolver_words(members, search_key); !search.empty()) {
+  if (auto search = decode_resolver_words(fields, search_key); !search.empty()) {
     dns.search = std::move(search);
   }
-  if (auto options = decode_resolver_words(members, "options"); !options.empty()) {
+  if (auto options = decode_resolver_words(fields, "options"); !options.empty()) {
     dns.options = std::move(options);
   }
 }
 
 void decode_all_dns(const json::object& object, DnsSettings& dns, std::string& problem) {
-  if (const json::value* section = Members{object, "", problem}.find("dns")) {
-    if (!section->is_object()) return Members{object, "", problem}.fail("dns", "an object");
-    Members members{section->get_object(), "dns.", problem};
-    decode_dns(members, "nameservers", "search", dns);
-    dns.domain = members.maybe_text("domain", kMaxDomain);
+  if (const json::value* section = JsonFields{object, "", problem}.find("dns")) {
+    if (!section->is_object()) return JsonFields{object, "", problem}.fail("dns", "an object");
+    JsonFields fields{section->get_object(), "dns.", problem};
+    decode_dns(fields, "nameservers", "search", dns);
+    dns.domain = fields.optional_text("domain", kMaxDomain);
     if (std::ranges::any_of(dns.domain, [](char c) { return c <= ' '; })) {
-      members.fail("domain", "a domain name");
+      fields.fail("domain", "a domain name");
     }
   }
   if (const auto* runtime = object_at(object, {"runtimeConfig", "dns"})) {
-    decode_dns(Members{*runtime, "runtimeConfig.dns.", problem}, "servers", "searches", dns);
+    decode_dns(JsonFields{*runtime, "runtimeConfig.dns.", problem}, "servers", "searches", dns);
   }
 }
 
@@ -224,7 +224,7 @@ void list_addresses(const Attachment& from, std::string_view version, json::obje
   for (const auto& [address, gateway] : addresses_of(from)) {
     json::object ip{
         {"interface", index}, {"address", host_prefix(address)}, {"gateway", gateway.to_string()}};
-    if (version < kOmitsFamily) ip["version"] = address.is_v4() ? "4" : "6";
+    if (version < kFirstVersionWithoutFamily) ip["version"] = address.is_v4() ? "4" : "6";
     list_at(out, "ips").push_back(std::move(ip));
     list_at(out, "routes")
         .push_back(
@@ -250,28 +250,28 @@ void add_dns(const DnsSettings& settings, json::object& out) {
 }  // namespace
 
 bool Config::supports_chaining() const {
-  return version >= kListsAddresses;
+  return version >= kFirstVersionWithIps;
 }
 
 Result<Config, Error> decode_config(std::string_view text) {
   const auto object = parse_object(text);
   if (!object) return Error{Code::decoding, "invalid network configuration: " + object.error()};
   std::string problem;
-  Members members{*object, "", problem};
+  JsonFields fields{*object, "", problem};
   Config config;
   constexpr std::size_t kMaxVersion = 32;
-  if (auto version = members.maybe_text("cniVersion", kMaxVersion); !version.empty()) {
+  if (auto version = fields.optional_text("cniVersion", kMaxVersion); !version.empty()) {
     config.version = std::move(version);
   }
   if (problem.empty() && !is_supported(config.version)) {
     return Error{Code::version, "cniVersion " + config.version + " is not supported; expected " +
                                     known_versions()};
   }
-  config.name = members.text("name", kMaxName);
-  if (auto folder = members.maybe_text("folder", kMaxPath); !folder.empty()) {
-    config.folder = std::move(folder);
+  config.name = fields.text("name", kMaxName);
+  if (auto directory = fields.optional_text("folder", kMaxPath); !directory.empty()) {
+    config.directory = std::move(directory);
   }
-  if (!config.folder.starts_with('/')) members.fail("folder", "an absolute path");
+  if (!config.directory.starts_with('/')) fields.fail("folder", "an absolute path");
   decode_all_ports(*object, config, problem);
   decode_all_requests(*object, config.request, problem);
   decode_all_dns(*object, config.dns, problem);
@@ -307,7 +307,7 @@ std::string encode(const Attachment& attachment, std::string_view version,
     if (auto previous = parse_object(previous_result)) out = *std::move(previous);
   }
   out["cniVersion"] = version;
-  if (version < kListsAddresses) {
+  if (version < kFirstVersionWithIps) {
     out["ip4"] = legacy_ip_config(attachment.address, attachment.gateway);
     if (attachment.address6 && attachment.gateway6) {
       out["ip6"] = legacy_ip_config(*attachment.address6, *attachment.gateway6);

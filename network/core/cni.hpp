@@ -24,7 +24,7 @@ namespace muster::network::cni {
 /// The supported versions, oldest first.
 inline constexpr std::string_view kVersions[] = {"0.1.0", "0.2.0", "0.3.0",
                                                  "0.3.1", "0.4.0", "1.0.0"};
-inline constexpr std::size_t kMaxConfig = std::size_t{1} << 20;
+inline constexpr std::size_t kMaxConfigBytes = std::size_t{1} << 20;
 
 /// The specification's error codes.
 enum class Code : std::uint8_t {
@@ -46,9 +46,9 @@ struct Error {
 
 struct Config {
   std::string version{kVersions[0]};
-  std::string name = {};               // of the network
-  std::string folder{kDefaultFolder};  // the directory of kNodeFile
-  std::vector<HostPort> ports = {};    // without duplicates
+  std::string name = {};                     // of the network
+  std::string directory{kDefaultDirectory};  // the directory of kNodeFile
+  std::vector<HostPort> ports = {};          // without duplicates
   /// The addresses in `prevResult`, which CHECK verifies.
   std::vector<IpAddress> addresses = {};
   /// `prevResult` as JSON, which ADD extends. Empty if no plugin precedes this one.

@@ -58,13 +58,13 @@ std::vector<IpAddress> default_servers(const NodeNetwork& network, const DnsSett
 
 }  // namespace
 
-std::vector<std::string> decode_resolver_words(Members& members, std::string_view key) {
+std::vector<std::string> decode_resolver_words(JsonFields& fields, std::string_view key) {
   std::vector<std::string> words;
-  for (const json::value& value : members.maybe_list(key, kMaxResolverWords)) {
+  for (const json::value& value : fields.optional_list(key, kMaxResolverWords)) {
     if (value.is_string() && is_resolver_word(value.get_string())) {
       words.emplace_back(value.get_string());
     } else {
-      members.fail(key, "a list of non-empty ASCII strings without spaces");
+      fields.fail(key, "a list of non-empty ASCII strings without spaces");
     }
   }
   return words;

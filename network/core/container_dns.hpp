@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/endpoint.hpp"
-#include "network/core/members.hpp"
+#include "network/core/json_fields.hpp"
 #include "network/core/node_file.hpp"
 
 /// The resolver settings that muster-cni returns for a container's resolv.conf.
@@ -22,7 +22,7 @@ struct DnsSettings {
 
 /// Reads a list of search domains or resolver options. Fails on an entry that would not remain one
 /// word in resolv.conf.
-std::vector<std::string> decode_resolver_words(Members& members, std::string_view key);
+std::vector<std::string> decode_resolver_words(JsonFields& fields, std::string_view key);
 
 /// Parses resolv.conf(5), skipping invalid entries. A `domain` line counts as a search list of one
 /// entry, and the last `domain` or `search` line applies.

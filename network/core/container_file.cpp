@@ -3,7 +3,7 @@
 #include <boost/json/serialize.hpp>
 
 #include "network/core/addresses.hpp"
-#include "network/core/members.hpp"
+#include "network/core/json_fields.hpp"
 #include "network/core/node_file.hpp"
 
 namespace muster::network {
@@ -25,17 +25,17 @@ json::object encode_port(const HostPort& port) {
 
 HostPort decode_port(const json::value& value, const std::string& where, std::string& problem) {
   static const json::object none;
-  Members members{value.is_object() ? value.get_object() : none, where, problem};
-  const std::string protocol = members.text("protocol", 3);
-  if (protocol != "tcp" && protocol != "udp") members.fail("protocol", "tcp or udp");
-  const std::string family = members.maybe_text("family", 4);
+  JsonFields fields{value.is_object() ? value.get_object() : none, where, problem};
+  const std::string protocol = fields.text("protocol", 3);
+  if (protocol != "tcp" && protocol != "udp") fields.fail("protocol", "tcp or udp");
+  const std::string family = fields.optional_text("family", 4);
   if (!family.empty() && family != "ipv4" && family != "ipv6") {
-    members.fail("family", "ipv4 or ipv6");
+    fields.fail("family", "ipv4 or ipv6");
   }
   HostPort port{.protocol = protocol == "udp" ? Protocol::udp : Protocol::tcp,
-                .address = members.maybe_address("address"),
-                .port = members.port("port"),
-                .container_port = members.port("container_port")};
+                .address = fields.optional_address("address"),
+                .port = fields.port("port"),
+                .container_port = fields.port("container_port")};
   if (!family.empty()) port.family = family == "ipv4" ? Family::v4 : Family::v6;
   return port;
 }
@@ -64,20 +64,20 @@ Result<ContainerFile, std::string> decode_container_file(std::string_view text) 
   const auto object = parse_object(text);
   if (!object) return object.error();
   std::string problem;
-  Members members{*object, "", problem};
-  members.number("version", kContainerFileVersion, kContainerFileVersion);
-  const auto address = members.maybe_address("address");
-  if (!address || address->is_v6()) members.fail("address", "an IPv4 address");
-  ContainerFile file{.network = members.text("network", kMaxName),
-                     .container = members.text("container", kMaxContainerId),
-                     .interface = members.text("interface", kMaxInterface),
-                     .address = address.value_or(v4_of(0)),
-                     .address6 = members.maybe_address("address6"),
+  JsonFields fields{*object, "", problem};
+  fields.number("version", kContainerFileVersion, kContainerFileVersion);
+  const auto address = fields.optional_address("address");
+  if (!address || address->is_v6()) fields.fail("address", "an IPv4 address");
+  ContainerFile file{.network = fields.text("network", kMaxName),
+                     .container = fields.text("container", kMaxContainerId),
+                     .interface = fields.text("interface", kMaxInterface),
+                     .address = address.value_or(v4_from_number(0)),
+                     .address6 = fields.optional_address("address6"),
                      .ports = {},
                      .since = std::chrono::sys_seconds{
-                         std::chrono::seconds{members.number("since", 0, kMaxTimestamp)}}};
-  if (file.address6 && file.address6->is_v4()) members.fail("address6", "an IPv6 address");
-  for (const json::value& value : members.maybe_list("ports", kMaxPorts)) {
+                         std::chrono::seconds{fields.number("since", 0, kMaxTimestamp)}}};
+  if (file.address6 && file.address6->is_v4()) fields.fail("address6", "an IPv6 address");
+  for (const json::value& value : fields.optional_list("ports", kMaxPorts)) {
     const std::string where = "ports[" + std::to_string(file.ports.size()) + "].";
     file.ports.push_back(decode_port(value, where, problem));
   }

@@ -14,8 +14,8 @@
 /// `containers/mu09000105`. A file without that interface is stale, and any process may remove it.
 namespace muster::network {
 
-inline constexpr std::string_view kContainersFolder = "containers";  // in kFolder
-inline constexpr std::size_t kMaxContainerFile = std::size_t{64} << 10;
+inline constexpr std::string_view kContainersSubdirectory = "containers";  // in kStateSubdirectory
+inline constexpr std::size_t kMaxContainerFileBytes = std::size_t{64} << 10;
 inline constexpr std::size_t kMaxPorts = 256;
 inline constexpr std::size_t kMaxContainerId = 1024;  // nested containers have long IDs
 

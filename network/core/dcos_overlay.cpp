@@ -3,7 +3,7 @@
 #include <charconv>
 #include <optional>
 
-#include "network/core/members.hpp"
+#include "network/core/json_fields.hpp"
 #include "network/core/node_file.hpp"
 
 namespace muster::network {
@@ -13,11 +13,11 @@ constexpr std::size_t kMaxAgents = 100'000;
 constexpr std::size_t kMaxOverlays = 64;
 constexpr std::size_t kMacText = 17;  // 70:b3:d5:80:00:02
 
-const json::object& object_in(Members& members, std::string_view name) {
+const json::object& object_in(JsonFields& fields, std::string_view name) {
   static const json::object none;
-  const json::value* const value = members.find(name);
+  const json::value* const value = fields.find(name);
   if (value != nullptr && value->is_object()) return value->get_object();
-  members.fail(name, "an object");
+  fields.fail(name, "an object");
   return none;
 }
 
@@ -25,13 +25,13 @@ const json::object& object_in(Members& members, std::string_view name) {
 std::optional<OverlaySubnet> read_overlay(const json::value& value, const IpAddress& node,
                                           const std::string& where, std::string& problem) {
   static const json::object none;
-  Members overlay{value.is_object() ? value.get_object() : none, where, problem};
+  JsonFields overlay{value.is_object() ? value.get_object() : none, where, problem};
   if (overlay.find("subnet") == nullptr && overlay.find("subnet6") != nullptr) return std::nullopt;
-  const auto subnet = overlay.maybe_prefix("subnet", Family::v4);
+  const auto subnet = overlay.optional_prefix("subnet", Family::v4);
   if (!subnet) overlay.fail("subnet", "a subnet like 9.0.1.0/24");
-  Members info{object_in(overlay, "info"), where + "info.", problem};
-  Members backend{object_in(overlay, "backend"), where + "backend.", problem};
-  Members vxlan{object_in(backend, "vxlan"), where + "backend.vxlan.", problem};
+  JsonFields info{object_in(overlay, "info"), where + "info.", problem};
+  JsonFields backend{object_in(overlay, "backend"), where + "backend.", problem};
+  JsonFields vxlan{object_in(backend, "vxlan"), where + "backend.vxlan.", problem};
   const auto mac = parse_mac(vxlan.text("vtep_mac", kMacText));
   if (!mac) vxlan.fail("vtep_mac", "a MAC address like 70:b3:d5:80:00:02");
   if (!problem.empty()) return std::nullopt;
@@ -58,17 +58,17 @@ Result<std::vector<OverlaySubnet>, std::string> decode_overlay_state(std::string
   const auto object = parse_object(text);
   if (!object) return object.error();
   std::string problem;
-  Members state{*object, "", problem};
+  JsonFields state{*object, "", problem};
   if (state.find("agents") == nullptr) state.fail("agents", "a list");
   std::vector<OverlaySubnet> out;
   std::size_t number = 0;
-  for (const json::value& value : state.maybe_list("agents", kMaxAgents)) {
+  for (const json::value& value : state.optional_list("agents", kMaxAgents)) {
     const std::string where = "agents[" + std::to_string(number++) + "].";
-    Members agent{value.is_object() ? value.get_object() : none, where, problem};
-    const auto node = agent.maybe_address("ip");
+    JsonFields agent{value.is_object() ? value.get_object() : none, where, problem};
+    const auto node = agent.optional_address("ip");
     if (!node) agent.fail("ip", "an IP address");
     std::size_t place = 0;
-    for (const json::value& overlay : agent.maybe_list("overlays", kMaxOverlays)) {
+    for (const json::value& overlay : agent.optional_list("overlays", kMaxOverlays)) {
       const std::string there = where + "overlays[" + std::to_string(place++) + "].";
       auto one = read_overlay(overlay, node.value_or(IpAddress{IpAddress::V4{}}), there, problem);
       if (one) out.push_back(*std::move(one));

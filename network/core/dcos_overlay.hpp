@@ -15,8 +15,8 @@
 /// suffice to interoperate, because both tunnels use the same VNI and port.
 namespace muster::network {
 
-inline constexpr std::string_view kOverlayState = "/overlay-master/state";
-inline constexpr std::size_t kMaxOverlayState = std::size_t{64} << 20;
+inline constexpr std::string_view kOverlayStatePath = "/overlay-master/state";
+inline constexpr std::size_t kMaxOverlayStateBytes = std::size_t{64} << 20;
 
 struct OverlaySubnet {
   std::string network;

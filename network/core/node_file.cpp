@@ -6,7 +6,7 @@
 
 #include "network/core/addresses.hpp"
 #include "network/core/container_dns.hpp"
-#include "network/core/members.hpp"
+#include "network/core/json_fields.hpp"
 
 namespace muster::network {
 namespace {
@@ -24,26 +24,26 @@ bool is_valid_subnet(const Prefix& part, const std::optional<Prefix>& whole, std
          whole->contains(part.address);
 }
 
-std::string problem_of(const NodeNetwork& network) {
+std::string validation_error(const NodeNetwork& network) {
   if (!is_network_name(network.name)) return "name: expected letters, digits, '-', '_' and '.'";
   if (network.subnets.size() > kMaxSubnets) {
     return "subnets: expected a list of at most " + std::to_string(kMaxSubnets) + " entries";
   }
   if (network.cluster.address.is_v6()) return "cluster: expected a subnet like 9.0.0.0/8";
   for (const Prefix& subnet : network.subnets) {
-    if (is_valid_subnet(subnet, network.cluster, kLongestSubnet)) continue;
+    if (is_valid_subnet(subnet, network.cluster, kMaxPrefixLength)) continue;
     return "subnets: expected subnets of " + network.cluster.to_string() +
            " with at least 8 addresses, got " + subnet.to_string();
   }
   if (network.cluster6 && network.cluster6->address.is_v4()) {
     return "cluster6: expected a subnet like fd01:b::/64";
   }
-  if (network.subnet6 && !is_valid_subnet(*network.subnet6, network.cluster6, kLongestSubnet6)) {
-    return "subnet6: expected a subnet of cluster6 of size /" + std::to_string(kLongestSubnet6) +
+  if (network.subnet6 && !is_valid_subnet(*network.subnet6, network.cluster6, kMaxPrefixLength6)) {
+    return "subnet6: expected a subnet of cluster6 of size /" + std::to_string(kMaxPrefixLength6) +
            " or larger, got " + network.subnet6->to_string();
   }
-  const std::uint16_t least = network.subnet6 ? kLeastMtu6 : kLeastMtu;
-  if (network.mtu < least) return "mtu: expected " + std::to_string(least) + " or more";
+  const std::uint16_t min = network.subnet6 ? kMinMtu6 : kMinMtu;
+  if (network.mtu < min) return "mtu: expected " + std::to_string(min) + " or more";
   return {};
 }
 
@@ -72,22 +72,22 @@ std::string find_overlap(const NodeFile& file) {
   return {};
 }
 
-std::vector<Prefix> decode_ranges(Members& members, std::string_view key) {
+std::vector<Prefix> decode_ranges(JsonFields& fields, std::string_view key) {
   std::vector<Prefix> ranges;
-  for (const json::value& value : members.maybe_list(key, kMaxRanges)) {
+  for (const json::value& value : fields.optional_list(key, kMaxRanges)) {
     const auto range = value.is_string() ? Prefix::parse(value.get_string()) : std::nullopt;
     if (range) ranges.push_back(*range);
-    if (!range) members.fail(key, "ranges like 10.0.0.0/8");
+    if (!range) fields.fail(key, "ranges like 10.0.0.0/8");
   }
   return ranges;
 }
 
-std::vector<std::string> decode_bridges(Members& members) {
+std::vector<std::string> decode_bridges(JsonFields& fields) {
   std::vector<std::string> names;
-  for (const json::value& value : members.maybe_list("uplink_bridges", kMaxUplinkBridges)) {
+  for (const json::value& value : fields.optional_list("uplink_bridges", kMaxUplinkBridges)) {
     const std::string_view name = value.is_string() ? std::string_view{value.get_string()} : "";
     if (name.empty() || name.size() > kMaxBridgeName) {
-      members.fail("uplink_bridges", "interface names");
+      fields.fail("uplink_bridges", "interface names");
     }
     names.emplace_back(name);
   }
@@ -102,32 +102,32 @@ void encode_ranges(std::string_view key, const std::vector<Prefix>& ranges, json
 
 NodeNetwork decode_network(const json::object& object, const std::string& where,
                            std::string& problem) {
-  Members members{object, where, problem};
-  NodeNetwork network{.name = members.text("name", kMaxName),
-                      .cluster = Prefix::whole(v4_of(0)),
-                      .cluster6 = members.maybe_prefix("cluster6", Family::v6),
+  JsonFields fields{object, where, problem};
+  NodeNetwork network{.name = fields.text("name", kMaxName),
+                      .cluster = Prefix::whole(v4_from_number(0)),
+                      .cluster6 = fields.optional_prefix("cluster6", Family::v6),
                       .subnets = {},
-                      .subnet6 = members.maybe_prefix("subnet6", Family::v6),
-                      .docker = members.maybe_flag("docker"),
-                      .mtu = static_cast<std::uint16_t>(members.number("mtu", kLeastMtu, 65535)),
-                      .name_server = members.maybe_address("name_server")};
-  const auto cluster = members.maybe_prefix("cluster", Family::v4);
+                      .subnet6 = fields.optional_prefix("subnet6", Family::v6),
+                      .docker = fields.optional_flag("docker"),
+                      .mtu = static_cast<std::uint16_t>(fields.number("mtu", kMinMtu, 65535)),
+                      .name_server = fields.optional_address("name_server")};
+  const auto cluster = fields.optional_prefix("cluster", Family::v4);
   if (cluster) network.cluster = *cluster;
-  if (!cluster) members.fail("cluster", "a subnet like 9.0.0.0/8");
-  for (const json::value& value : members.maybe_list("subnets", kMaxSubnets)) {
+  if (!cluster) fields.fail("cluster", "a subnet like 9.0.0.0/8");
+  for (const json::value& value : fields.optional_list("subnets", kMaxSubnets)) {
     const auto subnet = value.is_string() ? Prefix::parse(value.get_string()) : std::nullopt;
     if (subnet && subnet->address.is_v4()) {
       network.subnets.push_back(*subnet);
     } else {
-      members.fail("subnets", "subnets like 9.0.1.0/24");
+      fields.fail("subnets", "subnets like 9.0.1.0/24");
     }
   }
-  network.second_name_server = members.maybe_address("second_name_server");
-  if (members.find("dns_search") != nullptr) {
-    network.dns_search = decode_resolver_words(members, "dns_search");
+  network.second_name_server = fields.optional_address("second_name_server");
+  if (fields.find("dns_search") != nullptr) {
+    network.dns_search = decode_resolver_words(fields, "dns_search");
   }
-  network.allow_from = decode_ranges(members, "allow_from");
-  network.no_masquerade = decode_ranges(members, "no_masquerade");
+  network.allow_from = decode_ranges(fields, "allow_from");
+  network.no_masquerade = decode_ranges(fields, "no_masquerade");
   return network;
 }
 
@@ -170,12 +170,12 @@ bool is_network_name(std::string_view name) noexcept {
          std::all_of(name.begin(), name.end(), is_allowed);
 }
 
-std::string problem_of(const NodeFile& file) {
+std::string validation_error(const NodeFile& file) {
   if (file.networks.size() > kMaxNetworks) {
     return "networks: expected a list of at most " + std::to_string(kMaxNetworks) + " entries";
   }
   for (std::size_t i = 0; i < file.networks.size(); ++i) {
-    const std::string problem = problem_of(file.networks[i]);
+    const std::string problem = validation_error(file.networks[i]);
     if (!problem.empty()) return "networks[" + std::to_string(i) + "]." + problem;
   }
   return find_overlap(file);
@@ -196,18 +196,18 @@ Result<NodeFile, std::string> decode_node_file(std::string_view text) {
   const auto object = parse_object(text);
   if (!object) return object.error();
   std::string problem;
-  Members members{*object, "", problem};
-  members.number("version", kNodeFileVersion, kNodeFileVersion);
+  JsonFields fields{*object, "", problem};
+  fields.number("version", kNodeFileVersion, kNodeFileVersion);
   NodeFile file;
-  file.refusal = members.maybe_text("refusal", kMaxNodeFile);
-  const json::array& list = members.maybe_list("networks", kMaxNetworks);
+  file.refusal = fields.optional_text("refusal", kMaxNodeFileBytes);
+  const json::array& list = fields.optional_list("networks", kMaxNetworks);
   for (std::size_t i = 0; i < list.size() && problem.empty(); ++i) {
     const std::string where = "networks[" + std::to_string(i) + "]";
     if (!list[i].is_object()) return where + ": expected an object";
     file.networks.push_back(decode_network(list[i].get_object(), where + ".", problem));
   }
-  file.uplink_bridges = decode_bridges(members);
-  if (problem.empty()) problem = problem_of(file);
+  file.uplink_bridges = decode_bridges(fields);
+  if (problem.empty()) problem = validation_error(file);
   if (!problem.empty()) return problem;
   return file;
 }

@@ -17,20 +17,20 @@
 namespace muster::network {
 
 /// Below the daemon's `state.directory`.
-inline constexpr std::string_view kFolder = "network";
+inline constexpr std::string_view kStateSubdirectory = "network";
 inline constexpr std::string_view kNodeFile = "node.json";
 /// The plugin's directory, unless the CNI configuration sets `folder`.
-inline constexpr std::string_view kDefaultFolder = "/var/lib/muster/network";
+inline constexpr std::string_view kDefaultDirectory = "/var/lib/muster/network";
 
-inline constexpr std::size_t kMaxNodeFile = std::size_t{64} << 10;
+inline constexpr std::size_t kMaxNodeFileBytes = std::size_t{64} << 10;
 inline constexpr std::size_t kMaxNetworks = 16;
 inline constexpr std::size_t kMaxSubnets = 8;  // of one node in one network
 inline constexpr std::size_t kMaxName = 64;
 inline constexpr std::size_t kMaxRanges = 64;         // in `allow_from` and in `no_masquerade`
 inline constexpr std::size_t kMaxResolverWords = 32;  // search domains, options or name servers
 inline constexpr std::size_t kMaxUplinkBridges = 64;
-inline constexpr std::uint16_t kLeastMtu = 576;
-inline constexpr std::uint16_t kLeastMtu6 = 1280;
+inline constexpr std::uint16_t kMinMtu = 576;
+inline constexpr std::uint16_t kMinMtu6 = 1280;
 
 /// This node's view of one network.
 struct NodeNetwork {
@@ -74,7 +74,7 @@ struct NodeFile {
 bool is_network_name(std::string_view name) noexcept;
 
 /// Returns the first validation error, such as "networks[0].mtu: expected …", or an empty string.
-std::string problem_of(const NodeFile& file);
+std::string validation_error(const NodeFile& file);
 
 /// Requires a file without validation errors.
 std::string encode(const NodeFile& file);

@@ -9,9 +9,10 @@ namespace {
 
 const ContainerNetwork* find_network(const TunnelInput& input, const OwnedSubnet& owned) {
   const auto found = std::ranges::find(input.networks, owned.network, &ContainerNetwork::name);
-  const bool ours = found != input.networks.end() && owned.subnet.length > found->subnet.length &&
-                    found->subnet.contains(owned.subnet.address);
-  return ours ? &*found : nullptr;
+  const bool in_range = found != input.networks.end() &&
+                        owned.subnet.length > found->subnet.length &&
+                        found->subnet.contains(owned.subnet.address);
+  return in_range ? &*found : nullptr;
 }
 
 /// Returns the subnet, and its IPv6 counterpart if the network is dual-stack.
@@ -27,14 +28,15 @@ void sort_entries(std::vector<T>& list) {
   list.erase(std::unique(list.begin(), list.end()), list.end());
 }
 
-std::uint32_t mtu_towards(const TunnelInput& input, const IpAddress& node, std::uint32_t own) {
+std::uint32_t path_mtu(const TunnelInput& input, const IpAddress& node, std::uint32_t own) {
   std::uint32_t mtu = own;
-  if (const auto told = input.mtus.find(node); told != input.mtus.end() && told->second > 0) {
+  if (const auto announced = input.announced_mtus.find(node);
+      announced != input.announced_mtus.end() && announced->second > 0) {
     const std::uint32_t overhead = tunnel_overhead(node.family());
-    mtu = std::min(mtu, std::max(told->second, overhead) - overhead);
+    mtu = std::min(mtu, std::max(announced->second, overhead) - overhead);
   }
-  const auto found = input.found.find(node);
-  return found == input.found.end() ? mtu : std::min(mtu, found->second);
+  const auto found = input.measured_mtus.find(node);
+  return found == input.measured_mtus.end() ? mtu : std::min(mtu, found->second);
 }
 
 /// Returns the imported MAC addresses. Each applies to all subnets of its node.
@@ -57,15 +59,16 @@ IpAddress next_hop_for(const TunnelInput& input, const Prefix& subnet) {
 void add_unreachable_routes(const TunnelInput& input, TunnelPlan& plan) {
   for (const ContainerNetwork& network : input.networks) {
     for (const auto& range : {std::optional{network.subnet}, network.subnet6}) {
-      if (range) plan.routes.push_back({.to = *range, .by = {}, .source = {}, .unreachable = true});
+      if (range)
+        plan.routes.push_back({.to = *range, .gateway = {}, .source = {}, .unreachable = true});
     }
   }
 }
 
 void sort_plan(TunnelPlan& plan) {
-  sort_entries(plan.own);
-  sort_entries(plan.neighbours);
-  sort_entries(plan.forwardings);
+  sort_entries(plan.addresses);
+  sort_entries(plan.neighbors);
+  sort_entries(plan.fdb_entries);
   sort_entries(plan.routes);
   sort_entries(plan.members);
 }
@@ -79,7 +82,7 @@ Mac tunnel_mac(const IpAddress& node) {
     return {kLocal, 'v', low[0], low[1], low[2], low[3]};
   }
   std::uint64_t hash = 0xCBF29CE484222325ULL;  // FNV-1a
-  for (const std::uint8_t octet : node.octets()) hash = (hash ^ octet) * 0x100000001B3ULL;
+  for (const std::uint8_t byte : node.octets()) hash = (hash ^ byte) * 0x100000001B3ULL;
   Mac mac{kLocal | 0x04};
   for (std::size_t i = 1; i < mac.size(); ++i) {
     mac[i] = static_cast<std::uint8_t>(hash >> (8 * (i + 2)));
@@ -95,23 +98,23 @@ std::uint32_t tunnel_overhead(Family underlay) noexcept {
 
 TunnelPlan plan_tunnel(const TunnelInput& input) {
   const std::uint32_t overhead = tunnel_overhead(input.self.family());
-  const std::map<IpAddress, Mac> told = imported_macs(input);
-  const auto mac_of = [&told](const IpAddress& node) {
-    const auto mac = told.find(node);
-    return mac == told.end() ? tunnel_mac(node) : mac->second;
+  const std::map<IpAddress, Mac> imported = imported_macs(input);
+  const auto mac_of = [&imported](const IpAddress& node) {
+    const auto mac = imported.find(node);
+    return mac == imported.end() ? tunnel_mac(node) : mac->second;
   };
   TunnelPlan plan{.self = input.self,
                   .port = input.port,
                   .mtu = std::max(input.link_mtu, overhead) - overhead,
                   .mac = mac_of(input.self),
-                  .own = {},
-                  .neighbours = {},
-                  .forwardings = {},
+                  .addresses = {},
+                  .neighbors = {},
+                  .fdb_entries = {},
                   .routes = {},
                   .members = {}};
   // Reserving the usual size avoids heap fragmentation.
-  plan.neighbours.reserve(input.subnets.size());
-  plan.forwardings.reserve(input.subnets.size());
+  plan.neighbors.reserve(input.subnets.size());
+  plan.fdb_entries.reserve(input.subnets.size());
   plan.routes.reserve(input.subnets.size() + input.networks.size());
   plan.members.reserve(input.subnets.size());
   std::map<std::pair<std::string, Family>, IpAddress> sources;
@@ -120,26 +123,26 @@ TunnelPlan plan_tunnel(const TunnelInput& input) {
     if (network == nullptr || owned.node != input.self) continue;
     for (const Prefix& subnet : both_families(*network, owned.subnet)) {
       const IpAddress own = node_address(subnet);
-      plan.own.push_back(own);
-      plan.routes.push_back({.to = subnet, .by = {}, .source = {}, .mtu = 0});
+      plan.addresses.push_back(own);
+      plan.routes.push_back({.to = subnet, .gateway = {}, .source = {}, .mtu = 0});
       sources.try_emplace({owned.network, own.family()}, own);
     }
   }
   for (const OwnedSubnet& owned : input.subnets) {
     const ContainerNetwork* const network = find_network(input, owned);
-    const bool reached = owned.node.family() == input.self.family() && owned.node != input.self;
-    if (network == nullptr || !reached) continue;
+    const bool reachable = owned.node.family() == input.self.family() && owned.node != input.self;
+    if (network == nullptr || !reachable) continue;
     const Mac mac = mac_of(owned.node);
-    const std::uint32_t mtu = mtu_towards(input, owned.node, plan.mtu);
+    const std::uint32_t mtu = path_mtu(input, owned.node, plan.mtu);
     plan.members.push_back(owned.node);
-    plan.forwardings.push_back({mac, owned.node});
+    plan.fdb_entries.push_back({mac, owned.node});
     for (const Prefix& subnet : both_families(*network, owned.subnet)) {
       const IpAddress next_hop = next_hop_for(input, subnet);
       const auto source = sources.find({owned.network, next_hop.family()});
-      plan.neighbours.push_back({next_hop, mac});
+      plan.neighbors.push_back({next_hop, mac});
       plan.routes.push_back(
           {.to = subnet,
-           .by = next_hop,
+           .gateway = next_hop,
            .source = source == sources.end() ? std::nullopt : std::optional{source->second},
            .mtu = mtu < plan.mtu ? mtu : 0});
     }

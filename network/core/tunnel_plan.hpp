@@ -25,23 +25,23 @@ Mac tunnel_mac(const IpAddress& node);
 std::uint32_t tunnel_overhead(Family underlay) noexcept;
 
 /// Maps the next hop for a remote subnet to a MAC address.
-struct Neighbour {
+struct Neighbor {
   IpAddress address;
   Mac mac{};
-  friend auto operator<=>(const Neighbour&, const Neighbour&) = default;
+  friend auto operator<=>(const Neighbor&, const Neighbor&) = default;
 };
 /// Maps a MAC address to the node that receives its packets (an FDB entry).
-struct Forwarding {
+struct FdbEntry {
   Mac mac{};
   IpAddress node;
-  friend auto operator<=>(const Forwarding&, const Forwarding&) = default;
+  friend auto operator<=>(const FdbEntry&, const FdbEntry&) = default;
 };
 struct TunnelRoute {
   Prefix to;
-  std::optional<IpAddress> by;      // the next hop; without one, packets are dropped
-  std::optional<IpAddress> source;  // for locally generated packets
-  std::uint32_t mtu = 0;            // 0 uses the device's MTU
-  bool unreachable = false;         // rejects packets with an ICMP error; has no next hop
+  std::optional<IpAddress> gateway;  // the next hop; without one, packets are dropped
+  std::optional<IpAddress> source;   // for locally generated packets
+  std::uint32_t mtu = 0;             // 0 uses the device's MTU
+  bool unreachable = false;          // rejects packets with an ICMP error; has no next hop
   friend auto operator<=>(const TunnelRoute&, const TunnelRoute&) = default;
 };
 
@@ -50,10 +50,10 @@ struct TunnelPlan {
   IpAddress self;  // the local tunnel endpoint
   std::uint16_t port = 0;
   std::uint32_t mtu = 0;
-  Mac mac{};                   // of the local device
-  std::vector<IpAddress> own;  // this node's overlay addresses
-  std::vector<Neighbour> neighbours;
-  std::vector<Forwarding> forwardings;
+  Mac mac{};                         // of the local device
+  std::vector<IpAddress> addresses;  // this node's overlay addresses
+  std::vector<Neighbor> neighbors;
+  std::vector<FdbEntry> fdb_entries;
   std::vector<TunnelRoute> routes;
   std::vector<IpAddress> members;  // nodes that may send to the tunnel
   friend bool operator==(const TunnelPlan&, const TunnelPlan&) = default;
@@ -72,10 +72,10 @@ struct TunnelInput {
   std::uint16_t port = 0;
   std::uint32_t link_mtu = 0;  // of the interface that has `self`
   std::vector<ContainerNetwork> networks;
-  std::vector<OwnedSubnet> subnets;             // of all nodes
-  std::map<IpAddress, std::uint32_t> mtus;      // other nodes' announced interface MTUs
-  std::map<IpAddress, std::uint32_t> found;     // measured path MTUs that are smaller
-  std::vector<IpAddress> local_addresses = {};  // of all interfaces of this node, sorted
+  std::vector<OwnedSubnet> subnets;                   // of all nodes
+  std::map<IpAddress, std::uint32_t> announced_mtus;  // other nodes' announced interface MTUs
+  std::map<IpAddress, std::uint32_t> measured_mtus;   // measured path MTUs that are smaller
+  std::vector<IpAddress> local_addresses = {};        // of all interfaces of this node, sorted
 };
 
 /// Routes only subnets within `networks`, regardless of what other nodes announce. Skips nodes

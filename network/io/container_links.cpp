@@ -48,11 +48,11 @@ Result<void> dump_all(netlink::Socket& socket, std::uint16_t type, const Header&
 Result<void> read_container_links(netlink::Socket& socket, LinksByIndex& found) {
   return dump_all(
       socket, RTM_GETLINK, ifinfomsg{}, [&](const ifinfomsg& info, netlink::Bytes link) {
-        const auto address = address_behind(netlink::find(link, IFLA_IFNAME).text());
+        const auto address = parse_container_interface(netlink::find(link, IFLA_IFNAME).text());
         // The carrier first comes up after muster-cni has configured the node's end.
         const bool was_attached = netlink::find(link, IFLA_CARRIER_UP_COUNT).u32().value_or(0) > 0;
         if (!address || !was_attached ||
-            netlink::find(link, IFLA_IFALIAS).text() == links::kLeaving) {
+            netlink::find(link, IFLA_IFALIAS).text() == links::kDeletingAlias) {
           return;
         }
         found.emplace(static_cast<std::uint32_t>(info.ifi_index),
@@ -64,7 +64,7 @@ Result<void> read_container_links(netlink::Socket& socket, LinksByIndex& found) 
 
 Result<void> read_link_entries(netlink::Socket& socket, bool dual_stack, LinksByIndex& found) {
   const auto attribute_address = [](netlink::Bytes attributes, std::uint16_t type) {
-    return tunnel::address_of(netlink::find(attributes, type).value);
+    return tunnel::address_from_bytes(netlink::find(attributes, type).value);
   };
   const auto note_address = [&](const ifaddrmsg& header, netlink::Bytes attributes) {
     const auto link = found.find(header.ifa_index);
@@ -92,7 +92,7 @@ Result<void> read_link_entries(netlink::Socket& socket, bool dual_stack, LinksBy
   auto done = dump_all(socket, RTM_GETADDR, ifaddrmsg{}, note_address);
   if (done) done = dump_all(socket, RTM_GETROUTE, rtmsg{}, note_route);
   ndmsg neighbors{};
-  neighbors.ndm_family = tunnel::number_of(Family::v6);
+  neighbors.ndm_family = tunnel::address_family(Family::v6);
   if (done && dual_stack) done = dump_all(socket, RTM_GETNEIGH, neighbors, note_neighbor);
   return done;
 }
@@ -132,13 +132,13 @@ class LinkRepair {
     const auto gateway = has_gateway ? std::optional{present->second} : gateway_for(node, address);
     if (!gateway) return;
     if (!has_gateway) {
-      tunnel::write_own(out_, socket_, index_, *gateway, true);
+      tunnel::write_address(out_, socket_, index_, *gateway, true);
       ++count_;
     }
     // The container's MAC address may be any, so a lost neighbor entry is left to ARP and neighbor
     // discovery. The kernel needs a link-local address for the latter.
     if (address.is_v6() && !link_.has_neighbor6 && !link_.has_link_local) {
-      tunnel::write_own(out_, socket_, index_, *IpAddress::parse("fe80::1"), true);
+      tunnel::write_address(out_, socket_, index_, *IpAddress::parse("fe80::1"), true);
       ++count_;
     }
     if (!link_.routes.contains(address)) add_route(address, *gateway);
@@ -156,7 +156,7 @@ class LinkRepair {
  private:
   void add_route(const IpAddress& address, const IpAddress& source) {
     rtmsg header{};
-    header.rtm_family = tunnel::number_of(address.family());
+    header.rtm_family = tunnel::address_family(address.family());
     header.rtm_dst_len = Prefix::whole(address).length;
     header.rtm_table = RT_TABLE_MAIN;
     header.rtm_protocol = RTPROT_STATIC;
@@ -180,7 +180,8 @@ class LinkRepair {
 };
 
 LocalContainer describe_container(const ContainerLink& link, const ContainerFile* file) {
-  LocalContainer container{.address = link.container, .interface = interface_of(link.container)};
+  LocalContainer container{.address = link.container,
+                           .interface = container_interface(link.container)};
   if (const auto gateway = link.gateways.find(Family::v4); gateway != link.gateways.end()) {
     container.gateway = gateway->second;
   }
@@ -204,7 +205,7 @@ Result<void> add_docker_bridges(netlink::Socket& socket, const NodeFile& node,
   if (bridges.empty()) return {};
   return links::each_route(socket, Family::v4, [&](const rtmsg& route, netlink::Bytes attributes) {
     const auto bridge = bridges.find(netlink::find(attributes, RTA_OIF).u32().value_or(0));
-    const auto to = tunnel::address_of(netlink::find(attributes, RTA_DST).value);
+    const auto to = tunnel::address_from_bytes(netlink::find(attributes, RTA_DST).value);
     const bool in_use =
         route.rtm_type == RTN_UNICAST && (route.rtm_flags & (RTNH_F_LINKDOWN | RTNH_F_DEAD)) == 0;
     if (bridge == bridges.end() || !to || !in_use) return;

@@ -34,7 +34,7 @@ constexpr std::string_view kPrimaryInterface = "eth0";
 constexpr std::uint32_t kPrimaryMetric6 = 1023;
 constexpr std::uint32_t kFirstSecondaryMetric = 2048;
 
-std::uint8_t number_of(Family family) {
+std::uint8_t address_family(Family family) {
   return family == Family::v4 ? AF_INET : AF_INET6;
 }
 
@@ -72,7 +72,7 @@ void write_address(netlink::Writer& out, netlink::Socket& socket, std::uint32_t 
   constexpr std::uint8_t kLinkLocalLength = 64;
   const bool link_local = address.is_v6() && address.is_link_local();
   ifaddrmsg header{};
-  header.ifa_family = number_of(address.family());
+  header.ifa_family = address_family(address.family());
   header.ifa_prefixlen = link_local ? kLinkLocalLength : Prefix::whole(address).length;
   header.ifa_flags = IFA_F_NODAD;  // the link is point-to-point
   header.ifa_index = index;
@@ -85,7 +85,7 @@ void write_address(netlink::Writer& out, netlink::Socket& socket, std::uint32_t 
 void write_neighbor(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
                     const IpAddress& address, const Mac& mac) {
   ndmsg header{};
-  header.ndm_family = number_of(address.family());
+  header.ndm_family = address_family(address.family());
   header.ndm_ifindex = static_cast<int>(index);
   header.ndm_state = NUD_PERMANENT;
   out.begin(RTM_NEWNEIGH, NLM_F_REQUEST | NLM_F_CREATE | NLM_F_REPLACE, socket.next_sequence(),
@@ -97,25 +97,25 @@ void write_neighbor(netlink::Writer& out, netlink::Socket& socket, std::uint32_t
 
 struct Route {
   Prefix to;
-  std::optional<IpAddress> by = {};      // gateway; empty for an on-link route
-  std::optional<IpAddress> source = {};  // preferred source address
+  std::optional<IpAddress> gateway = {};  // empty for an on-link route
+  std::optional<IpAddress> source = {};   // preferred source address
   std::uint32_t metric = 0;
 };
 
 void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
                  const Route& route) {
   rtmsg header{};
-  header.rtm_family = number_of(route.to.address.family());
+  header.rtm_family = address_family(route.to.address.family());
   header.rtm_dst_len = route.to.length;
   header.rtm_table = RT_TABLE_MAIN;
   header.rtm_protocol = RTPROT_STATIC;
-  header.rtm_scope = route.by ? RT_SCOPE_UNIVERSE : RT_SCOPE_LINK;
+  header.rtm_scope = route.gateway ? RT_SCOPE_UNIVERSE : RT_SCOPE_LINK;
   header.rtm_type = RTN_UNICAST;
   // Without NLM_F_EXCL, the route precedes another link's route with the same metric.
   out.begin(RTM_NEWROUTE, NLM_F_REQUEST | NLM_F_CREATE, socket.next_sequence(), header);
   if (route.metric != 0) out.u32(RTA_PRIORITY, route.metric);
   if (route.to.length > 0) out.attribute(RTA_DST, route.to.address.octets());
-  if (route.by) out.attribute(RTA_GATEWAY, route.by->octets());
+  if (route.gateway) out.attribute(RTA_GATEWAY, route.gateway->octets());
   if (route.source) out.attribute(RTA_PREFSRC, route.source->octets());
   out.u32(RTA_OIF, index);
   out.end();
@@ -250,7 +250,7 @@ Result<std::vector<UnicastRoute>> unicast_routes(netlink::Socket& socket, Family
 
 Result<std::vector<Address>> addresses(netlink::Socket& socket, Family family) {
   ifaddrmsg header{};
-  header.ifa_family = number_of(family);
+  header.ifa_family = address_family(family);
   netlink::Writer out;
   out.begin(RTM_GETADDR, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), header);
   out.end();
@@ -272,7 +272,7 @@ Result<std::vector<Address>> addresses(netlink::Socket& socket, Family family) {
 Result<void> each_route(netlink::Socket& socket, Family family,
                         const std::function<void(const rtmsg&, netlink::Bytes attributes)>& each) {
   rtmsg header{};
-  header.rtm_family = number_of(family);
+  header.rtm_family = address_family(family);
   netlink::Writer out;
   out.begin(RTM_GETROUTE, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), header);
   out.end();
@@ -285,7 +285,7 @@ Result<void> each_route(netlink::Socket& socket, Family family,
   return {};
 }
 
-Result<void> create(netlink::Socket& socket, const Pair& pair) {
+Result<void> create(netlink::Socket& socket, const VethPair& pair) {
   const auto write_end = [&pair](netlink::Writer& out, const std::string& name, const Mac& mac) {
     out.text(IFLA_IFNAME, name);
     out.u32(IFLA_MTU, pair.mtu);
@@ -296,8 +296,8 @@ Result<void> create(netlink::Socket& socket, const Pair& pair) {
   };
   netlink::Writer other;  // the peer attribute is a message without its header
   other.begin(RTM_NEWLINK, 0, 0, ifinfomsg{});
-  write_end(other, pair.other, pair.other_mac);
-  other.u32(IFLA_NET_NS_FD, static_cast<std::uint32_t>(pair.other_namespace));
+  write_end(other, pair.peer_name, pair.peer_mac);
+  other.u32(IFLA_NET_NS_FD, static_cast<std::uint32_t>(pair.peer_namespace));
   other.end();
   netlink::Writer out;
   out.begin(RTM_NEWLINK, NLM_F_REQUEST | NLM_F_CREATE | NLM_F_EXCL | NLM_F_ACK,
@@ -337,15 +337,15 @@ Result<void> set_alias(netlink::Socket& socket, std::uint32_t index, std::string
 }
 
 Result<void> set_up_node(netlink::Socket& socket, std::uint32_t index,
-                         const std::vector<Ends>& families, bool reached_by_loopback) {
+                         const std::vector<LinkAddresses>& families, bool allow_loopback) {
   netlink::Writer out;
   std::vector<std::uint32_t> optional;
   write_no_link_local(out, socket, index);
   optional.push_back(socket.sequence());
-  if (reached_by_loopback) write_loopback_route(out, socket, index);
-  for (const Ends& ends : families) write_address(out, socket, index, ends.node);
+  if (allow_loopback) write_loopback_route(out, socket, index);
+  for (const LinkAddresses& ends : families) write_address(out, socket, index, ends.node);
   write_up(out, socket, index);
-  for (const Ends& ends : families) {
+  for (const LinkAddresses& ends : families) {
     if (ends.has_fixed_mac) {
       write_neighbor(out, socket, index, ends.container, mac_for(families.front().container));
     } else if (ends.node.is_v6()) {
@@ -358,25 +358,26 @@ Result<void> set_up_node(netlink::Socket& socket, std::uint32_t index,
 }
 
 Result<void> set_up_container(netlink::Socket& socket, const Link& link,
-                              const std::vector<Ends>& families) {
+                              const std::vector<LinkAddresses>& families) {
   netlink::Writer out;
   write_up(out, socket, kLoopback);
-  for (const Ends& ends : families) write_address(out, socket, link.index, ends.container);
+  for (const LinkAddresses& ends : families) write_address(out, socket, link.index, ends.container);
   write_up(out, socket, link.index);
-  for (const Ends& ends : families) {
+  for (const LinkAddresses& ends : families) {
     const Family family = ends.node.family();
     write_neighbor(out, socket, link.index, ends.node, kNodeMac);
     write_route(out, socket, link.index, {.to = Prefix::whole(ends.node)});
     // A second link to the same network must not share the first link's route.
     const std::uint32_t metric = default_route_metric(link, family);
-    write_route(out, socket, link.index, {.to = ends.cluster, .by = ends.node, .metric = metric});
     write_route(out, socket, link.index,
-                {.to = default_prefix(family), .by = ends.node, .metric = metric});
+                {.to = ends.cluster, .gateway = ends.node, .metric = metric});
+    write_route(out, socket, link.index,
+                {.to = default_prefix(family), .gateway = ends.node, .metric = metric});
   }
   const auto done = run_batch(socket, out, {});
   // Without policy routing in the kernel, only the network with the default route is reachable.
   if (done && (link.name != kPrimaryInterface || has_other_gateway(socket, link.index))) {
-    (void)keep_apart(socket);
+    (void)add_source_routing(socket);
   }
   return done;
 }

@@ -30,7 +30,7 @@ struct Link {
 
 /// The alias of an interface that is being deleted. Deletion takes about 25 ms and runs in the
 /// background; a plugin that needs the name of either end completes it first.
-inline constexpr std::string_view kLeaving = "leaving";
+inline constexpr std::string_view kDeletingAlias = "leaving";
 
 /// Returns the link with this name, if any.
 Result<std::optional<Link>> find(netlink::Socket& socket, std::string_view name);
@@ -60,15 +60,15 @@ struct UnicastRoute {
 /// Returns the unicast routes of one family, from all tables.
 Result<std::vector<UnicastRoute>> unicast_routes(netlink::Socket& socket, Family family);
 
-struct Pair {
-  std::string name;   // of the node's end
-  std::string other;  // of the container's end
-  int other_namespace = -1;
+struct VethPair {
+  std::string name;       // of the node's end
+  std::string peer_name;  // of the container's end
+  int peer_namespace = -1;
   std::uint16_t mtu = 0;
-  MacAddress other_mac{};
+  MacAddress peer_mac{};
 };
 /// Creates a veth pair. Fails with EEXIST if either name is in use.
-Result<void> create(netlink::Socket& socket, const Pair& pair);
+Result<void> create(netlink::Socket& socket, const VethPair& pair);
 /// Succeeds if the link does not exist.
 Result<void> remove(netlink::Socket& socket, std::uint32_t index);
 
@@ -79,7 +79,7 @@ MacAddress mac_for(const IpAddress& container);
 Result<void> set_alias(netlink::Socket& socket, std::uint32_t index, std::string_view text);
 
 /// The addresses of a container's link in one family.
-struct Ends {
+struct LinkAddresses {
   IpAddress container;
   IpAddress node;
   Prefix cluster;
@@ -88,20 +88,20 @@ struct Ends {
   bool has_fixed_mac = true;
 };
 /// Configures the node's end: its address, and the neighbor entry and route for the container.
-/// `reached_by_loopback` allows connections to 127.0.0.1 to be translated to the container.
+/// `allow_loopback` allows connections to 127.0.0.1 to be translated to the container.
 Result<void> set_up_node(netlink::Socket& socket, std::uint32_t index,
-                         const std::vector<Ends>& families, bool reached_by_loopback);
+                         const std::vector<LinkAddresses>& families, bool allow_loopback);
 /// Configures the container's end and `lo`: the address, a route to the network, and a default
 /// route. The default route of `eth0` takes precedence, regardless of the order of attachment.
 Result<void> set_up_container(netlink::Socket& socket, const Link& link,
-                              const std::vector<Ends>& families);
+                              const std::vector<LinkAddresses>& families);
 
-/// keep_apart() uses this number plus a link's index as that link's routing table. The kernel's
-/// tables are below 256.
+/// add_source_routing() uses this number plus a link's index as that link's routing table. The
+/// kernel's tables are below 256.
 inline constexpr std::uint32_t kFirstTable = 1000;
 
 /// Adds source-based routing, so that each address of a container with several networks sends
 /// through its own interface. Otherwise the node's reverse path check would drop the packets.
-Result<void> keep_apart(netlink::Socket& socket);
+Result<void> add_source_routing(netlink::Socket& socket);
 
 }  // namespace muster::network::links

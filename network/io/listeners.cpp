@@ -16,7 +16,7 @@
 #include <linux/sock_diag.h>
 
 #include "base/io/netlink.hpp"
-#include "network/io/folder.hpp"
+#include "network/io/state_directory.hpp"
 
 namespace muster::network {
 namespace {
@@ -42,13 +42,13 @@ bool is_free(const HostPort& port) {
 
 /// Returns true if the socket listens on `at`. An empty `at` means every address.
 bool covers(const inet_diag_msg& socket, const std::optional<IpAddress>& at) {
-  const auto* octets = reinterpret_cast<const std::uint8_t*>(socket.id.idiag_src);
+  const auto* bytes = reinterpret_cast<const std::uint8_t*>(socket.id.idiag_src);
   IpAddress::V6 whole{};
-  std::memcpy(whole.data(), octets, whole.size());
+  std::memcpy(whole.data(), bytes, whole.size());
   const bool any = IpAddress{whole}.is_unspecified();
   if (any || !at) return true;
   const auto wanted = at->octets();
-  return std::memcmp(octets, wanted.data(), wanted.size()) == 0;
+  return std::memcmp(bytes, wanted.data(), wanted.size()) == 0;
 }
 
 /// Returns the paths of a directory's entries that begin with a digit.

@@ -13,7 +13,7 @@
 
 #include "base/io/log_once.hpp"
 #include "network/io/overlay_inspection.hpp"
-#include "network/io/overlay_kernel.hpp"
+#include "network/io/overlay_reconciler.hpp"
 #include "network/io/tunnel_watch.hpp"
 
 namespace muster::network {
@@ -25,13 +25,13 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
   Impl(asio::any_io_executor control, std::function<void()> on_change)
       : control_{std::move(control)}, on_change_{std::move(on_change)}, timer_{control_} {}
 
-  void want(OverlayWish wish) {
-    if (desired_ != nullptr && *desired_ == wish) return;
-    // Other nodes come and go without a full check, but the checks depend on these.
-    check_due_ = check_due_ || desired_ == nullptr || desired_->networks != wish.networks ||
-                 desired_->node != wish.node ||
-                 desired_->plan.members.empty() != wish.plan.members.empty();
-    desired_ = std::make_shared<const OverlayWish>(std::move(wish));
+  void set_desired(OverlaySpec spec) {
+    if (desired_ != nullptr && *desired_ == spec) return;
+    // A node that joins or leaves needs no full check. Only a change of the checks' inputs does.
+    check_due_ = check_due_ || desired_ == nullptr || desired_->networks != spec.networks ||
+                 desired_->node != spec.node ||
+                 desired_->plan.members.empty() != spec.plan.members.empty();
+    desired_ = std::make_shared<const OverlaySpec>(std::move(spec));
     changed_ = true;
     start();
   }
@@ -47,8 +47,8 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
 
  private:
   void start();
-  void run_worker(bool look, bool repairs);
-  void finish(const KernelOutcome& outcome, const std::optional<Inspection>& inspection,
+  void run_worker(bool verify, bool repairs);
+  void finish(const ReconcileResult& outcome, const std::optional<Inspection>& inspection,
               bool repairs);
   bool record_inspection(const Inspection& inspection);
   void count_repair(std::size_t entries);
@@ -60,8 +60,9 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
   std::function<void()> on_change_;
   std::thread worker_;  // runs or ran the latest reconciliation
   asio::steady_timer timer_;
-  std::shared_ptr<const OverlayWish> desired_;  // null until the first want()
-  std::shared_ptr<OverlayKernel> kernel_ = std::make_shared<OverlayKernel>();  // worker only
+  std::shared_ptr<const OverlaySpec> desired_;  // null until the first set_desired()
+  std::shared_ptr<OverlayReconciler> reconciler_ =
+      std::make_shared<OverlayReconciler>();  // worker only
   std::optional<TunnelWatch> watch_;
   std::vector<std::unique_ptr<asio::posix::stream_descriptor>> descriptors_;
   std::uint32_t device_ = 0;
@@ -77,27 +78,27 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
 void Overlay::Impl::start() {
   if (running_ || stopped_ || !desired_ || (!changed_ && !check_due_)) return;
   running_ = true;
-  const bool look = std::exchange(check_due_, false);
+  const bool verify = std::exchange(check_due_, false);
   // If the desired state is the same as before, every change that the worker makes is a repair.
   const bool repairs = !std::exchange(changed_, false);
   try {
-    run_worker(look, repairs);
+    run_worker(verify, repairs);
   } catch (const std::system_error& error) {
-    KernelOutcome outcome;
-    outcome.trouble = std::string{"cannot start the tunnel thread: "} + error.what();
+    ReconcileResult outcome;
+    outcome.error = std::string{"cannot start the tunnel thread: "} + error.what();
     finish(outcome, std::nullopt, false);
   }
 }
 
 /// Uses a new thread each time, because an idle thread would retain more memory than the state of a
 /// thousand nodes.
-void Overlay::Impl::run_worker(bool look, bool repairs) {
+void Overlay::Impl::run_worker(bool verify, bool repairs) {
   if (worker_.joinable()) worker_.join();  // it has already posted its result
-  worker_ = std::thread{[weak = weak_from_this(), kernel = kernel_, control = control_,
-                         wish = desired_, look, repairs] {
-    const KernelOutcome outcome = kernel->keep(*wish, look);
+  worker_ = std::thread{[weak = weak_from_this(), reconciler = reconciler_, control = control_,
+                         spec = desired_, verify, repairs] {
+    const ReconcileResult outcome = reconciler->reconcile(*spec, verify);
     std::optional<Inspection> inspection;
-    if (look) inspection = inspect_overlay(*wish, outcome.works);
+    if (verify) inspection = inspect_overlay(*spec, outcome.ready);
     asio::post(control, [weak, outcome, inspection = std::move(inspection), repairs] {
       if (const auto self = weak.lock()) self->finish(outcome, inspection, repairs);
     });
@@ -105,7 +106,7 @@ void Overlay::Impl::run_worker(bool look, bool repairs) {
 }
 
 void Overlay::Impl::count_repair(std::size_t entries) {
-  ++status_.mended;
+  ++status_.repairs;
   log_once_.warn("network: restored " + std::to_string(entries) +
                  " kernel entries of the overlay network that another process had changed");
 }
@@ -125,39 +126,39 @@ bool Overlay::Impl::record_inspection(const Inspection& inspection) {
   return status_changed;
 }
 
-void Overlay::Impl::finish(const KernelOutcome& outcome,
+void Overlay::Impl::finish(const ReconcileResult& outcome,
                            const std::optional<Inspection>& inspection, bool repairs) {
   running_ = false;
   if (stopped_) return;
-  const bool worked_before = status_.works;
-  status_.works = outcome.works;
-  status_.trouble = outcome.trouble;
-  const std::string refusal = outcome.refused ? outcome.trouble : std::string{};
-  bool status_changed = worked_before != outcome.works || status_.refusal != refusal;
+  const bool was_ready = status_.ready;
+  status_.ready = outcome.ready;
+  status_.error = outcome.error;
+  const std::string refusal = outcome.refused ? outcome.error : std::string{};
+  bool status_changed = was_ready != outcome.ready || status_.refusal != refusal;
   status_.refusal = refusal;
   if (inspection && record_inspection(*inspection)) status_changed = true;
-  if (outcome.used && status_.used != *outcome.used) {
-    status_.used = *outcome.used;
+  if (outcome.container_counts && status_.container_counts != *outcome.container_counts) {
+    status_.container_counts = *outcome.container_counts;
     status_changed = true;
   }
-  status_.took = outcome.took;
+  status_.duration = outcome.duration;
   device_ = outcome.device;
-  if (!outcome.trouble.empty()) log_once_.warn("network: " + outcome.trouble);
-  if (repairs && worked_before && outcome.changed > 0) {
+  if (!outcome.error.empty()) log_once_.warn("network: " + outcome.error);
+  if (repairs && was_ready && outcome.changed > 0) {
     count_repair(outcome.changed);
     status_changed = true;
   }
   if (!watch_) watch();
   if (status_changed) on_change_();
-  const bool healthy = status_.trouble.empty() && status_.routing_problems.empty() &&
+  const bool healthy = status_.error.empty() && status_.routing_problems.empty() &&
                        status_.firewall_problems.empty();
-  if (!outcome.works) schedule_check(kRetry);
+  if (!outcome.ready) schedule_check(kRetry);
   schedule_check(healthy ? kCheckInterval : kProblemInterval);
   start();
 }
 
 void Overlay::Impl::watch() {
-  auto opened = TunnelWatch::open(kernel_->port());
+  auto opened = TunnelWatch::open(reconciler_->port());
   if (!opened) {
     log_once_.warn(
         "network: cannot monitor the kernel, so changes by other processes are detected only every "
@@ -180,7 +181,7 @@ void Overlay::Impl::wait(asio::posix::stream_descriptor& descriptor) {
         if (error || self == nullptr || self->stopped_) return;
         const TunnelWatch::Change change = self->watch_->drain(self->device_);
         if (change == TunnelWatch::Change::overlay) self->schedule_check(kRepairDelay);
-        if (change == TunnelWatch::Change::surroundings) self->schedule_check(kInspectionDelay);
+        if (change == TunnelWatch::Change::host) self->schedule_check(kInspectionDelay);
         self->wait(descriptor);
       });
 }
@@ -208,8 +209,8 @@ Overlay::~Overlay() {
 void Overlay::stop() {
   impl_->stop();
 }
-void Overlay::want(OverlayWish wish) {
-  impl_->want(std::move(wish));
+void Overlay::set_desired(OverlaySpec spec) {
+  impl_->set_desired(std::move(spec));
 }
 const Overlay::Status& Overlay::status() const noexcept {
   return impl_->status_;

@@ -20,15 +20,15 @@
 namespace muster::network {
 
 /// The desired state of the overlay on this node.
-struct OverlayWish {
+struct OverlaySpec {
   TunnelPlan plan;
   std::vector<ContainerNetwork> networks;
-  std::vector<Prefix> own;  // this node's subnets
+  std::vector<Prefix> local_subnets;  // this node's subnets
   NodeFile node;
-  std::string folder;            // the directory shared with muster-cni; may be empty
+  std::string directory;         // the directory shared with muster-cni; may be empty
   std::uint16_t agent_port = 0;  // see FirewallCheck
   bool suggest_forward_accept = false;
-  friend bool operator==(const OverlayWish&, const OverlayWish&) = default;
+  friend bool operator==(const OverlaySpec&, const OverlaySpec&) = default;
 };
 
 /// Reconciles the tunnel and the container rules on a worker thread: when the desired state
@@ -52,16 +52,17 @@ class Overlay {
   Overlay(const Overlay&) = delete;
   Overlay& operator=(const Overlay&) = delete;
 
-  void want(OverlayWish wish);
+  /// Replaces the desired state and applies it in the background.
+  void set_desired(OverlaySpec spec);
   /// Stops reconciling and leaves the kernel state in place.
   void stop();
 
   struct Status {
-    bool works = false;                    // the desired state is applied
-    std::string trouble;                   // the last error or route conflict, if any
-    std::uint64_t mended = 0;              // the number of repairs
-    std::map<std::string, unsigned> used;  // local containers, by network
-    std::chrono::microseconds took{0};     // the duration of the last update
+    bool ready = false;                                // the desired state is applied
+    std::string error;                                 // the last error or route conflict, if any
+    std::uint64_t repairs = 0;                         // the number of repairs
+    std::map<std::string, unsigned> container_counts;  // local containers, by network
+    std::chrono::microseconds duration{0};             // the duration of the last update
     std::string refusal;  // the route conflict that keeps the tunnel from being created, if any
     std::optional<std::vector<LocalContainer>> containers;  // empty until the first check
     std::vector<PathProblem> routing_problems;

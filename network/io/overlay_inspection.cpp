@@ -5,16 +5,16 @@
 #include <string>
 #include <utility>
 
-#include "network/io/folder.hpp"
 #include "network/io/removal.hpp"
+#include "network/io/state_directory.hpp"
 
 namespace muster::network {
 namespace {
 
-std::vector<ContainerFile> read_container_files(const std::string& directory) {
-  if (directory.empty()) return {};
-  const auto folder = Folder::open(directory);
-  return folder ? folder->containers() : std::vector<ContainerFile>{};
+std::vector<ContainerFile> read_container_files(const std::string& path) {
+  if (path.empty()) return {};
+  const auto directory = StateDirectory::open(path);
+  return directory ? directory->containers() : std::vector<ContainerFile>{};
 }
 
 void add_link_problems(const ContainerLinks& links, std::vector<PathProblem>& problems) {
@@ -24,33 +24,33 @@ void add_link_problems(const ContainerLinks& links, std::vector<PathProblem>& pr
     if (!container.has_carrier) down.push_back(container.address.to_string());
   }
   if (down.empty()) return;
-  problems.push_back(
-      {"the network interface is down inside container " + some_of(down), "restart the container"});
+  problems.push_back({"the network interface is down inside container " + abbreviated_list(down),
+                      "restart the container"});
 }
 
 }  // namespace
 
-Inspection inspect_overlay(const OverlayWish& wish, bool tunnel_works) {
+Inspection inspect_overlay(const OverlaySpec& spec, bool tunnel_works) {
   Inspection inspection;
   auto socket = netlink::Socket::open(NETLINK_ROUTE);
   if (!socket) return inspection;
-  auto links = repair_container_links(*socket, wish.node, read_container_files(wish.folder));
+  auto links = repair_container_links(*socket, spec.node, read_container_files(spec.directory));
   if (!links) return inspection;
   const std::vector<LocalContainer>& containers = links->containers;
-  inspection.routing = check_forwarding(wish.node, wish.plan.self, containers);
+  inspection.routing = check_forwarding(spec.node, spec.plan.self, containers);
   add_link_problems(*links, inspection.routing);
   if (tunnel_works) {
-    std::ranges::move(check_policy_routing(*socket, wish.node, wish.plan, containers),
+    std::ranges::move(check_policy_routing(*socket, spec.node, spec.plan, containers),
                       std::back_inserter(inspection.routing));
   }
-  const auto& peers = wish.plan.members;
+  const auto& peers = spec.plan.members;
   auto firewall = check_firewall(
-      wish.node, {.self = wish.plan.self,
+      spec.node, {.self = spec.plan.self,
                   .peer = peers.empty() ? std::nullopt : std::optional{peers.front()},
-                  .tunnel_port = wish.plan.port,
-                  .agent_port = wish.agent_port,
+                  .tunnel_port = spec.plan.port,
+                  .agent_port = spec.agent_port,
                   .host_ports = std::ranges::any_of(containers, &LocalContainer::has_host_ports),
-                  .suggest_option = wish.suggest_forward_accept});
+                  .suggest_forward_accept = spec.suggest_forward_accept});
   if (firewall) inspection.firewall = *std::move(firewall);
   inspection.links = *std::move(links);
   return inspection;

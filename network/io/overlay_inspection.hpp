@@ -19,6 +19,6 @@ struct Inspection {
 
 /// Follows the path of a container's packets outside the tunnel: repairs the container's link, and
 /// checks forwarding, policy routing and the host firewall. Blocks on the kernel and the disk.
-Inspection inspect_overlay(const OverlayWish& wish, bool tunnel_works);
+Inspection inspect_overlay(const OverlaySpec& spec, bool tunnel_works);
 
 }  // namespace muster::network

@@ -25,7 +25,7 @@ bool is_sysctl_off(const std::string& path) {
 /// Returns true if the family has routing rules besides the kernel's default rules.
 bool has_custom_rules(netlink::Socket& socket, Family family) {
   fib_rule_hdr header{};
-  header.family = tunnel::number_of(family);
+  header.family = tunnel::address_family(family);
   netlink::Writer out;
   out.begin(RTM_GETRULE, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), header);
   out.end();
@@ -40,7 +40,7 @@ bool has_custom_rules(netlink::Socket& socket, Family family) {
 /// Returns true if the kernel routes packets for `to` anywhere but through `interface`.
 bool is_diverted(netlink::Socket& socket, const IpAddress& to, const std::string& interface) {
   rtmsg header{};
-  header.rtm_family = tunnel::number_of(to.family());
+  header.rtm_family = tunnel::address_family(to.family());
   header.rtm_dst_len = Prefix::whole(to).length;
   netlink::Writer out;
   out.begin(RTM_GETROUTE, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), header);
@@ -59,8 +59,8 @@ std::optional<PathProblem> find_diversion(netlink::Socket& socket, const Prefix&
                                           const std::vector<LocalContainer>& containers) {
   if (!has_custom_rules(socket, range.address.family())) return std::nullopt;
   const auto diverts_route = [&](const TunnelRoute& route) {
-    return route.by && range.contains(route.to.address) &&
-           is_diverted(socket, route.to.last(), kTunnel);
+    return route.gateway && range.contains(route.to.address) &&
+           is_diverted(socket, route.to.last(), kTunnelDevice);
   };
   const auto diverts_container = [&](const LocalContainer& container) {
     return range.contains(container.address) &&
@@ -83,7 +83,7 @@ std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress&
   std::vector<PathProblem> problems;
   if (node.networks.empty()) return problems;
   // IPv4 forwarding is a setting of the receiving interface. New interfaces inherit `default`.
-  std::vector<std::string> interfaces{"default", kTunnel, interface_with_address(self)};
+  std::vector<std::string> interfaces{"default", kTunnelDevice, interface_with_address(self)};
   for (const LocalContainer& container : containers) interfaces.push_back(container.interface);
   std::erase_if(interfaces, [](const std::string& name) {
     return !is_sysctl_off("net/ipv4/conf/" + name + "/forwarding");
@@ -94,7 +94,7 @@ std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress&
          "this node are unreachable",
          "run: muster network install"});
   } else if (!interfaces.empty()) {
-    problems.push_back({"IP forwarding is disabled on " + some_of(interfaces) +
+    problems.push_back({"IP forwarding is disabled on " + abbreviated_list(interfaces) +
                             ", so container traffic that arrives there is dropped",
                         "run: sysctl -w net/ipv4/conf/" + interfaces.front() + "/forwarding=1"});
   }
@@ -114,9 +114,9 @@ std::optional<PathProblem> check_mtu(const std::vector<ContainerNetwork>& networ
   const bool dual_stack = std::ranges::any_of(
       networks, [](const ContainerNetwork& network) { return network.subnet6.has_value(); });
   const std::uint32_t overhead = tunnel_overhead(self.family());
-  const std::uint32_t required = overhead + (dual_stack ? kLeastMtu6 : kLeastMtu);
+  const std::uint32_t required = overhead + (dual_stack ? kMinMtu6 : kMinMtu);
   if (link_mtu == 0 || link_mtu >= required) return std::nullopt;
-  const bool carries_v4 = link_mtu >= overhead + kLeastMtu;
+  const bool carries_v4 = link_mtu >= overhead + kMinMtu;
   return PathProblem{"the MTU of the interface with address " + self.to_string() + " is " +
                          std::to_string(link_mtu) +
                          (carries_v4 ? ", which is too small for IPv6 through the tunnel, so "

@@ -16,7 +16,7 @@
 namespace muster::network {
 
 struct PathProblem {
-  std::string what;
+  std::string description;
   std::string remedy;
   friend bool operator==(const PathProblem&, const PathProblem&) = default;
 };
@@ -40,9 +40,9 @@ struct FirewallCheck {
   IpAddress self;
   std::optional<IpAddress> peer = {};  // any other node
   std::uint16_t tunnel_port = 0;
-  std::uint16_t agent_port = 0;  // of the local Mesos agent, which executors connect to
-  bool host_ports = false;       // whether any container has host ports
-  bool suggest_option = false;   // whether setting lb.forward_accept would help
+  std::uint16_t agent_port = 0;         // of the local Mesos agent, which executors connect to
+  bool host_ports = false;              // whether any container has host ports
+  bool suggest_forward_accept = false;  // whether setting lb.forward_accept would help
 };
 
 /// Reports each firewall chain that drops container traffic, with the rule to add. Errors: the

@@ -39,20 +39,20 @@ void add_network_flows(const NodeNetwork& network, const FirewallCheck& check,
                        std::vector<RequiredFlow>& flows) {
   const Prefix subnet = network.subnets.empty() ? Prefix{network.cluster.address, kNodeSubnetLength}
                                                 : network.subnets.front();
-  const IpAddress local = v4_of(for_containers(subnet, false).first);
-  const IpAddress remote = v4_of(number_of(network.cluster.last()) - 1);
-  const std::string link = interface_of(local);
+  const IpAddress local = v4_from_number(container_range(subnet, false).first);
+  const IpAddress remote = v4_from_number(v4_to_number(network.cluster.last()) - 1);
+  const std::string link = container_interface(local);
   const auto add_both_directions = [&](const Prefix& range, const IpAddress& here,
                                        const IpAddress& there) {
     const std::string description = "traffic between containers";
-    flows.push_back({description, {here, there, link, kTunnel}, forward_rules(range)});
-    flows.push_back({description, {there, here, kTunnel, link}, forward_rules(range)});
+    flows.push_back({description, {here, there, link, kTunnelDevice}, forward_rules(range)});
+    flows.push_back({description, {there, here, kTunnelDevice, link}, forward_rules(range)});
   };
   add_both_directions(network.cluster, local, remote);
   if (network.cluster6) {
     add_both_directions(*network.cluster6,
-                        address6_of(network.subnet6.value_or(*network.cluster6), local),
-                        address6_of(*network.cluster6, remote));
+                        container_address6(network.subnet6.value_or(*network.cluster6), local),
+                        container_address6(*network.cluster6, remote));
   }
   const std::string range = network.cluster.to_string();
   const std::vector<AcceptRule> input_rules{
@@ -142,7 +142,7 @@ Result<std::vector<PathProblem>> check_firewall(const NodeFile& node, const Fire
     problems.push_back(
         {"firewall chain " + chain.family + ' ' + chain.table + ' ' + chain.chain + " drops " +
              join_with(dropped.flows, " and "),
-         std::string{check.suggest_option ? "set lb.forward_accept = true, or " : ""} +
+         std::string{check.suggest_forward_accept ? "set lb.forward_accept = true, or " : ""} +
              "run: " + join_with(dropped.commands, " && ")});
   }
   return problems;

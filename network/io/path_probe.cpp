@@ -38,10 +38,12 @@ class ProbeSocket {
  public:
   ProbeSocket(const IpAddress& from, const IpAddress& to)
       : fd_{::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)} {
-    const int whole = IP_PMTUDISC_PROBE;  // ignores the cached path MTU
+    const int discovery_mode = IP_PMTUDISC_PROBE;  // ignores the cached path MTU
     const sockaddr_in own = socket_address(from, 0);
     const sockaddr_in other = socket_address(to, kDiscard);
-    good_ = fd_ >= 0 && ::setsockopt(fd_, IPPROTO_IP, IP_MTU_DISCOVER, &whole, sizeof whole) == 0 &&
+    good_ = fd_ >= 0 &&
+            ::setsockopt(fd_, IPPROTO_IP, IP_MTU_DISCOVER, &discovery_mode,
+                         sizeof discovery_mode) == 0 &&
             ::bind(fd_, reinterpret_cast<const sockaddr*>(&own), sizeof own) == 0 &&
             ::connect(fd_, reinterpret_cast<const sockaddr*>(&other), sizeof other) == 0;
   }
@@ -91,13 +93,13 @@ boost::asio::awaitable<bool> arrives(IpAddress from, IpAddress to, std::uint32_t
 boost::asio::awaitable<std::optional<std::uint32_t>> probe_path(IpAddress from, IpAddress to,
                                                                 std::uint32_t size,
                                                                 std::uint32_t known) {
-  const bool whole = co_await arrives(from, to, size);
-  if (whole) co_return size;
+  const bool full_size_arrives = co_await arrives(from, to, size);
+  if (full_size_arrives) co_return size;
   if (size <= kMinPathMtu) co_return std::nullopt;
   const bool small = co_await arrives(from, to, kMinPathMtu);
   if (!small) co_return std::nullopt;
-  const bool whole_now = co_await arrives(from, to, size);
-  if (whole_now) co_return size;
+  const bool arrives_on_retry = co_await arrives(from, to, size);
+  if (arrives_on_retry) co_return size;
   if (known > kMinPathMtu && known < size) {
     const bool still = co_await arrives(from, to, known);
     if (still) co_return known;

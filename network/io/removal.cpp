@@ -31,11 +31,11 @@ Result<Routes> read_routes(netlink::Socket& socket) {
   Routes routes;
   const auto done = links::each_route(
       socket, Family::v4, [&routes](const rtmsg& route, netlink::Bytes attributes) {
-        netlink::Bytes octets = netlink::find(attributes, RTA_DST).value;
-        const auto to = nft::read_address(octets, Family::v4);
+        netlink::Bytes bytes = netlink::find(attributes, RTA_DST).value;
+        const auto to = nft::read_address(bytes, Family::v4);
         if (!to) return;
         const Prefix range{*to, route.rtm_dst_len};
-        if (route.rtm_protocol == kTunnelMark) {
+        if (route.rtm_protocol == kRouteProtocol) {
           if (route.rtm_type == RTN_BLACKHOLE) routes.own.push_back(range);
           return;
         }
@@ -58,7 +58,8 @@ Result<std::vector<std::string>> find_users(netlink::Socket& socket) {
   const auto links = links::veths(socket);
   if (!links) return links.error();
   for (const links::Link& link : *links) {
-    if (address_behind(link.name) && link.alias != links::kLeaving) users.insert(link.name);
+    if (parse_container_interface(link.name) && link.alias != links::kDeletingAlias)
+      users.insert(link.name);
   }
   const auto routes = read_routes(socket);
   if (!routes) return routes.error();
@@ -68,14 +69,14 @@ Result<std::vector<std::string>> find_users(netlink::Socket& socket) {
     const bool inside = std::ranges::any_of(routes->own, [&range](const Prefix& subnet) {
       return range.length >= subnet.length && subnet.contains(range.address);
     });
-    if (inside && !address_behind(device)) users.insert(device);
+    if (inside && !parse_container_interface(device)) users.insert(device);
   }
   return std::vector<std::string>{users.begin(), users.end()};
 }
 
 }  // namespace
 
-std::string some_of(const std::vector<std::string>& words) {
+std::string abbreviated_list(const std::vector<std::string>& words) {
   constexpr std::size_t kShown = 3;
   std::string text;
   for (std::size_t i = 0; i < words.size() && i < kShown; ++i) {
@@ -99,7 +100,7 @@ Result<Removal> remove_from_kernel() {
   if (!tunnel) return tunnel.error();
   const auto entries = tunnel->remove();
   if (!entries) return entries.error();
-  if (*entries > 0) done.removed.push_back("tunnel " + std::string{kTunnel});
+  if (*entries > 0) done.removed.push_back("tunnel " + std::string{kTunnelDevice});
   auto guard = TunnelGuard::open();
   auto rules = Rules::open();
   if (!guard || !rules) return guard ? rules.error() : guard.error();

@@ -17,7 +17,7 @@ struct Removal {
 /// (including a Docker container) still uses them. Errors are the kernel's.
 Result<Removal> remove_from_kernel();
 
-/// Joins the first three words, and appends the number of remaining words.
-std::string some_of(const std::vector<std::string>& words);
+/// Formats a list for a message, with at most three items: `a, b, c and 2 more`.
+std::string abbreviated_list(const std::vector<std::string>& words);
 
 }  // namespace muster::network

@@ -58,13 +58,14 @@ Result<Rules> Rules::open() {
 
 Result<std::size_t> Rules::count_outdated(const NodeFile& node) {
   std::size_t count = 0;
-  for (const Family family : families_of(node)) {
-    const auto table = nft::read_table(socket_, family, kTable);
+  for (const Family family : families_in_use(node)) {
+    const auto table = nft::read_table(socket_, family, kContainerTable);
     if (!table) return table.error();
-    const auto rules = nft::count_rules(socket_, family, kTable);
+    const auto rules = nft::count_rules(socket_, family, kContainerTable);
     if (!rules) return rules.error();
     const nft::SchemaCounts expected = count_table(socket_, node, family);
-    const bool intact = table->there && table->flags == 0 && table->comment == comment_of(node) &&
+    const bool intact = table->there && table->flags == 0 &&
+                        table->comment == table_comment(node) &&
                         table->objects == expected.objects && *rules == expected.rules;
     if (!intact) ++count;
   }
@@ -78,27 +79,28 @@ Result<void> Rules::replace(const NodeFile& node, const Containers& containers) 
   netlink::Writer out;
   begin_batch_at(out, socket_, generation);
   for (const Family family : {Family::v4, Family::v6}) {
-    nft::write_removal(out, socket_, kTable, family);
+    nft::write_removal(out, socket_, kContainerTable, family);
   }
-  const std::vector<Family> families = families_of(node);
+  const std::vector<Family> families = families_in_use(node);
   for (const Family family : families) write_table(out, socket_, node, family);
-  std::map<std::pair<std::pair<Family, std::string>, std::vector<std::uint8_t>>, Entry> entries;
+  std::map<std::pair<std::pair<Family, std::string>, std::vector<std::uint8_t>>, ContainerElement>
+      entries;
   std::vector<ContainerFile> with_ports = containers();
   // Interfaces are checked after the files are read, because a new container that reuses an address
   // replaces the file.
   std::erase_if(with_ports, [this](const ContainerFile& container) {
     if (container.ports.empty()) return true;
-    const auto link = links::find(routes_, interface_of(container.address));
+    const auto link = links::find(routes_, container_interface(container.address));
     return link && !*link;
   });
   for (const ContainerFile& container : with_ports) {
-    for (const Entry& entry : entries_of(container)) {
+    for (const ContainerElement& entry : container_elements(container)) {
       if (std::find(families.begin(), families.end(), entry.family) == families.end()) continue;
       const auto key = entry.element.key.bytes();
       entries.try_emplace({{entry.family, entry.set}, {key.begin(), key.end()}}, entry);
     }
   }
-  std::vector<Entry> all;
+  std::vector<ContainerElement> all;
   all.reserve(entries.size());
   for (const auto& [key, entry] : entries) all.push_back(entry);
   write_entries(out, socket_, false, all);
@@ -107,7 +109,7 @@ Result<void> Rules::replace(const NodeFile& node, const Containers& containers) 
   return done;
 }
 
-Result<std::size_t> Rules::keep(const NodeFile& node, const Containers& containers) {
+Result<std::size_t> Rules::reconcile(const NodeFile& node, const Containers& containers) {
   const auto count = count_outdated(node);
   if (!count || *count == 0) return count;
   Result<void> done;
@@ -120,7 +122,7 @@ Result<std::size_t> Rules::keep(const NodeFile& node, const Containers& containe
 }
 
 Result<std::size_t> Rules::remove_all() {
-  return remove_tables(socket_, kTable);
+  return remove_tables(socket_, kContainerTable);
 }
 
 }  // namespace muster::network

@@ -34,9 +34,9 @@
 /// replaced as a whole, so other software must not add anything to them.
 namespace muster::network {
 
-struct Entry;
+struct ContainerElement;
 
-inline constexpr const char* kTable = "muster_net";
+inline constexpr const char* kContainerTable = "muster_net";
 
 /// Deletes the table `name` in both families. Returns the number of tables deleted.
 Result<std::size_t> remove_tables(netlink::Socket& socket, std::string_view name);
@@ -56,13 +56,13 @@ class Rules {
   /// rebuild calls `containers` and restores the host ports of each container whose interface
   /// exists. Both the plugin and the daemon call this function, because either may run first after
   /// a reboot or a firewall flush.
-  Result<std::size_t> keep(const NodeFile& node, const Containers& containers);
+  Result<std::size_t> reconcile(const NodeFile& node, const Containers& containers);
   /// Deletes the tables. Returns the number of tables deleted.
   Result<std::size_t> remove_all();
 
   /// Opens the container's host ports, replacing the mappings of containers that no longer exist.
-  /// After the error address_in_use, taken() returns the port and its container. After any error,
-  /// the caller must call close_ports().
+  /// After the error address_in_use, last_conflict() returns the port and its container. After any
+  /// error, the caller must call close_ports().
   Result<void> open_ports(const ContainerFile& container, const OwnerOf& owner_of);
   /// Closes the host ports that are still mapped to this container, and deletes their UDP flows.
   Result<void> close_ports(const ContainerFile& container);
@@ -70,7 +70,9 @@ class Rules {
   Result<std::optional<HostPort>> find_closed_port(const ContainerFile& container,
                                                    const OwnerOf& owner_of);
 
-  const std::pair<std::string, std::string>& taken() const noexcept { return taken_; }
+  const std::pair<std::string, std::string>& last_conflict() const noexcept {
+    return last_conflict_;
+  }
   const std::string& detail() const noexcept { return socket_.detail(); }
 
  private:
@@ -79,18 +81,19 @@ class Rules {
   /// Returns the number of tables that are missing, incomplete or outdated.
   Result<std::size_t> count_outdated(const NodeFile& node);
   Result<void> replace(const NodeFile& node, const Containers& containers);
-  Result<void> write_ports(const std::vector<Entry>& wanted, const OwnerOf& owner_of);
+  Result<void> write_ports(const std::vector<ContainerElement>& wanted, const OwnerOf& owner_of);
   /// Fails if another container has a wanted port on some of the same addresses, and removes such
   /// mappings of containers that no longer exist.
-  Result<void> resolve_overlaps(const std::vector<Entry>& wanted, const OwnerOf& owner_of);
-  /// Records the conflict for taken(), and returns address_in_use.
+  Result<void> resolve_overlaps(const std::vector<ContainerElement>& wanted,
+                                const OwnerOf& owner_of);
+  /// Records the conflict for last_conflict(), and returns address_in_use.
   ErrorCode conflict(const HostPort& port, const IpAddress& container);
   /// Deletes the conntrack entries that keep existing UDP clients from reaching these containers.
   void redirect_udp_flows(const std::vector<ContainerFile>& containers);
 
   netlink::Socket socket_;
   netlink::Socket routes_;
-  std::pair<std::string, std::string> taken_;
+  std::pair<std::string, std::string> last_conflict_;
 };
 
 }  // namespace muster::network

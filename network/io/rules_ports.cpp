@@ -26,10 +26,10 @@ struct ElementState {
 };
 
 /// A missing table has no elements.
-Result<ElementState> find_element(netlink::Socket& socket, const Entry& entry) {
+Result<ElementState> find_element(netlink::Socket& socket, const ContainerElement& entry) {
   ElementState found;
-  const auto done =
-      nft::dump_set(socket, entry.family, kTable, entry.set, [&](const netlink::Message& message) {
+  const auto done = nft::dump_set(
+      socket, entry.family, kContainerTable, entry.set, [&](const netlink::Message& message) {
         nft::each_element(message, [&](netlink::Bytes element) {
           const netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
           if (!equal_bytes(key, entry.element.key.bytes())) return;
@@ -45,8 +45,8 @@ Result<ElementState> find_element(netlink::Socket& socket, const Entry& entry) {
 }
 
 /// Removes and adds entries in one transaction.
-Result<void> commit_entries(netlink::Socket& socket, const std::vector<Entry>& removed,
-                            const std::vector<Entry>& added) {
+Result<void> commit_entries(netlink::Socket& socket, const std::vector<ContainerElement>& removed,
+                            const std::vector<ContainerElement>& added) {
   if (removed.empty() && added.empty()) return {};
   netlink::Writer out;
   nft::begin_batch(out, socket.next_sequence());
@@ -57,7 +57,7 @@ Result<void> commit_entries(netlink::Socket& socket, const std::vector<Entry>& r
 
 /// An element of a host port map, as read from the kernel.
 struct MappedPort {
-  Entry entry;
+  ContainerElement entry;
   IpAddress container;
 };
 
@@ -69,14 +69,14 @@ std::optional<MappedPort> read_mapped_port(netlink::Bytes element, Family family
   const auto port = key.size() < 2 ? std::nullopt : Port::from(key[0] * 256U + key[1]);
   const auto target = nft::read_endpoint(value, family);
   if (!port || !target) return std::nullopt;
-  return MappedPort{port_entry({protocol, address, *port, target->port}, target->address),
+  return MappedPort{port_element({protocol, address, *port, target->port}, target->address),
                     target->address};
 }
 
 /// Returns the mappings that use a port of `wanted` in the other kind of map: those for one address
 /// if the wanted mapping is for all addresses, and the reverse. The kernel detects only equal keys.
 Result<std::vector<MappedPort>> find_overlaps(netlink::Socket& socket,
-                                              const std::vector<Entry>& wanted) {
+                                              const std::vector<ContainerElement>& wanted) {
   struct Map {
     Family family;
     Protocol protocol;
@@ -84,7 +84,7 @@ Result<std::vector<MappedPort>> find_overlaps(netlink::Socket& socket,
     auto operator<=>(const Map&) const = default;
   };
   std::map<Map, std::set<Port>> ports;
-  for (const Entry& entry : wanted) {
+  for (const ContainerElement& entry : wanted) {
     if (!entry.port) continue;
     ports[{entry.family, entry.port->protocol, !entry.port->address}].insert(entry.port->port);
   }
@@ -98,7 +98,7 @@ Result<std::vector<MappedPort>> find_overlaps(netlink::Socket& socket,
       }
     };
     const auto done = nft::dump_set(
-        socket, map.family, kTable, port_map_name(map.protocol, map.by_address),
+        socket, map.family, kContainerTable, port_map_name(map.protocol, map.by_address),
         [&](const netlink::Message& message) { nft::each_element(message, collect); });
     if (!done) return done.error();
   }
@@ -141,18 +141,19 @@ void forget_udp_flows(netlink::Socket& socket, Family family,
 }  // namespace
 
 void write_entries(netlink::Writer& out, netlink::Socket& socket, bool removal,
-                   const std::vector<Entry>& entries) {
+                   const std::vector<ContainerElement>& entries) {
   std::map<std::pair<Family, std::string>, std::vector<nft::Element>> sets;
-  for (const Entry& entry : entries) {
+  for (const ContainerElement& entry : entries) {
     sets[{entry.family, entry.set}].push_back(entry.element);
   }
   for (const auto& [where, elements] : sets) {
-    nft::write_elements(out, socket, {kTable, where.first, where.second}, removal, elements);
+    nft::write_elements(out, socket, {kContainerTable, where.first, where.second}, removal,
+                        elements);
   }
 }
 
 Result<void> Rules::open_ports(const ContainerFile& container, const OwnerOf& owner_of) {
-  const std::vector<Entry> wanted = entries_of(container);
+  const std::vector<ContainerElement> wanted = container_elements(container);
   auto done = resolve_overlaps(wanted, owner_of);
   if (done) done = write_ports(wanted, owner_of);
   // Of two concurrent plugins with overlapping ports, at least one sees the other's port now.
@@ -162,14 +163,15 @@ Result<void> Rules::open_ports(const ContainerFile& container, const OwnerOf& ow
 }
 
 ErrorCode Rules::conflict(const HostPort& port, const IpAddress& container) {
-  taken_ = {to_string(port), container.to_string()};
+  last_conflict_ = {to_string(port), container.to_string()};
   return netlink::errno_code(EADDRINUSE);
 }
 
-Result<void> Rules::resolve_overlaps(const std::vector<Entry>& wanted, const OwnerOf& owner_of) {
+Result<void> Rules::resolve_overlaps(const std::vector<ContainerElement>& wanted,
+                                     const OwnerOf& owner_of) {
   const auto overlaps = find_overlaps(socket_, wanted);
   if (!overlaps) return overlaps.error();
-  std::vector<Entry> stale;
+  std::vector<ContainerElement> stale;
   for (const MappedPort& mapped : *overlaps) {
     const Owner owner = owner_of(mapped.container);
     if (owner == Owner::other_container) return conflict(*mapped.entry.port, mapped.container);
@@ -180,12 +182,13 @@ Result<void> Rules::resolve_overlaps(const std::vector<Entry>& wanted, const Own
   return !done && done.error().value() == ENOENT ? Result<void>{} : done;
 }
 
-Result<void> Rules::write_ports(const std::vector<Entry>& wanted, const OwnerOf& owner_of) {
+Result<void> Rules::write_ports(const std::vector<ContainerElement>& wanted,
+                                const OwnerOf& owner_of) {
   auto done = commit_entries(socket_, {}, wanted);
   if (done || done.error().value() != EEXIST) return done;
-  std::vector<Entry> missing;
-  std::vector<Entry> stale;
-  for (const Entry& entry : wanted) {
+  std::vector<ContainerElement> missing;
+  std::vector<ContainerElement> stale;
+  for (const ContainerElement& entry : wanted) {
     const auto found = find_element(socket_, entry);
     if (!found) return found.error();
     if (found->same_value) continue;
@@ -201,8 +204,8 @@ Result<void> Rules::write_ports(const std::vector<Entry>& wanted, const OwnerOf&
 }
 
 Result<void> Rules::close_ports(const ContainerFile& container) {
-  std::vector<Entry> present;
-  for (const Entry& entry : entries_of(container)) {
+  std::vector<ContainerElement> present;
+  for (const ContainerElement& entry : container_elements(container)) {
     const auto found = find_element(socket_, entry);
     if (!found) return found.error();
     if (found->same_value) present.push_back(entry);
@@ -225,7 +228,7 @@ Result<void> Rules::close_ports(const ContainerFile& container) {
 
 Result<std::optional<HostPort>> Rules::find_closed_port(const ContainerFile& container,
                                                         const OwnerOf& owner_of) {
-  for (const Entry& entry : entries_of(container)) {
+  for (const ContainerElement& entry : container_elements(container)) {
     if (!entry.port) continue;
     const auto found = find_element(socket_, entry);
     if (!found) return found.error();

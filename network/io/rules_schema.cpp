@@ -77,16 +77,16 @@ std::vector<LocalNetwork> local_networks(const NodeFile& node, Family family) {
 class NetworkTable : private OverlayRuleWriter {
  public:
   NetworkTable(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node, Family family)
-      : OverlayRuleWriter{out, socket, kTable, family},
+      : OverlayRuleWriter{out, socket, kContainerTable, family},
         node_{node},
         networks_{ranges_of(node, family)} {}
 
   nft::SchemaCounts write() {
-    table(comment_of(node_));
+    table(table_comment(node_));
     sets();
     sources();
     ports();
-    leaving();
+    egress();
     postrouting();
     clamp();
     forward();
@@ -167,6 +167,7 @@ class NetworkTable : private OverlayRuleWriter {
     }
   }
 
+  /// Translates host ports to container addresses (DNAT).
   void ports() {
     chain("host_ports");
     for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
@@ -192,7 +193,8 @@ class NetworkTable : private OverlayRuleWriter {
     }
   }
 
-  void leaving() {
+  /// Masquerades containers' egress traffic, except to overlay networks and `no_masquerade`.
+  void egress() {
     chain("leaving");
     for (const Ranges& network : networks_) {
       rule("leaving", [&] {
@@ -351,15 +353,15 @@ class NetworkTable : private OverlayRuleWriter {
 
 }  // namespace
 
-std::vector<Family> families_of(const NodeFile& node) {
+std::vector<Family> families_in_use(const NodeFile& node) {
   std::vector<Family> families{Family::v4};
   if (!ranges_of(node, Family::v6).empty()) families.push_back(Family::v6);
   return families;
 }
 
-std::string comment_of(const NodeFile& node) {
+std::string table_comment(const NodeFile& node) {
   std::string ranges;
-  for (const Family family : families_of(node)) {
+  for (const Family family : families_in_use(node)) {
     for (const Ranges& network : ranges_of(node, family)) {
       ranges += network.cluster.to_string() + ' ';
       for (const Prefix& range : network.allow_from) ranges += '<' + range.to_string() + ' ';
@@ -390,7 +392,7 @@ std::string port_map_name(Protocol protocol, bool by_address) {
   return std::string{(by_address ? kAddressPorts : kPorts)[protocol == Protocol::tcp ? 0 : 1]};
 }
 
-Entry port_entry(const HostPort& port, const IpAddress& container) {
+ContainerElement port_element(const HostPort& port, const IpAddress& container) {
   const auto key = port.address ? nft::Fields{}.address(*port.address).port(port.port)
                                 : nft::Fields{}.port_alone(port.port);
   return {.family = container.family(),
@@ -399,8 +401,8 @@ Entry port_entry(const HostPort& port, const IpAddress& container) {
           .port = port};
 }
 
-std::vector<Entry> entries_of(const ContainerFile& container) {
-  std::vector<Entry> entries;
+std::vector<ContainerElement> container_elements(const ContainerFile& container) {
+  std::vector<ContainerElement> entries;
   for (const std::optional<IpAddress>& own :
        {std::optional{container.address}, container.address6}) {
     if (!own) continue;
@@ -408,7 +410,7 @@ std::vector<Entry> entries_of(const ContainerFile& container) {
     for (HostPort port : container.ports) {
       if (!port.applies_to(own->family())) continue;
       port.family.reset();  // within one family, `0.0.0.0` and no address are the same mapping
-      if (ports.insert(port).second) entries.push_back(port_entry(port, *own));
+      if (ports.insert(port).second) entries.push_back(port_element(port, *own));
     }
     if (ports.empty()) continue;
     entries.push_back({.family = own->family(),

@@ -25,7 +25,7 @@ using tunnel::Change;
 
 /// Returns the elements of `one` that are not in `other`. Both must be sorted.
 template <class T>
-std::vector<T> without(const std::vector<T>& one, const std::vector<T>& other) {
+std::vector<T> difference(const std::vector<T>& one, const std::vector<T>& other) {
   std::vector<T> out;
   std::ranges::set_difference(one, other, std::back_inserter(out));
   return out;
@@ -42,44 +42,45 @@ class Batch {
  public:
   Batch(netlink::Socket& socket, std::uint32_t index) : socket_{socket}, index_{index} {}
 
-  void own(const std::vector<IpAddress>& addresses, bool add) {
+  void change_addresses(const std::vector<IpAddress>& addresses, bool add) {
     for (const IpAddress& address : addresses) {
-      tunnel::write_own(out_, socket_, index_, address, add);
+      tunnel::write_address(out_, socket_, index_, address, add);
       addresses_.emplace(socket_.sequence(), address);
       count_message();
     }
   }
   /// Removes the entries that add_missing() does not replace.
   void remove_stale(const TunnelPlan& current, const TunnelPlan& wanted) {
-    for (const TunnelRoute& route : without(current.routes, wanted.routes)) {
+    for (const TunnelRoute& route : difference(current.routes, wanted.routes)) {
       const TunnelRoute* const next = find_same(wanted.routes, route, &TunnelRoute::to);
-      if (next != nullptr && next->by.has_value() == route.by.has_value()) continue;
+      if (next != nullptr && next->gateway.has_value() == route.gateway.has_value()) continue;
       tunnel::write_route(out_, socket_, index_, route, Change::remove);
       count_message();
     }
-    for (const Forwarding& one : without(current.forwardings, wanted.forwardings)) {
-      if (find_same(wanted.forwardings, one, &Forwarding::mac) != nullptr) continue;
-      tunnel::write_forwarding(out_, socket_, index_, one, false);
+    for (const FdbEntry& one : difference(current.fdb_entries, wanted.fdb_entries)) {
+      if (find_same(wanted.fdb_entries, one, &FdbEntry::mac) != nullptr) continue;
+      tunnel::write_fdb_entry(out_, socket_, index_, one, false);
       count_message();
     }
-    for (const Neighbour& one : without(current.neighbours, wanted.neighbours)) {
-      if (find_same(wanted.neighbours, one, &Neighbour::address) != nullptr) continue;
-      tunnel::write_neighbour(out_, socket_, index_, one, false);
+    for (const Neighbor& one : difference(current.neighbors, wanted.neighbors)) {
+      if (find_same(wanted.neighbors, one, &Neighbor::address) != nullptr) continue;
+      tunnel::write_neighbor(out_, socket_, index_, one, false);
       count_message();
     }
   }
   void add_missing(const TunnelPlan& current, const TunnelPlan& wanted) {
-    for (const Neighbour& one : without(wanted.neighbours, current.neighbours)) {
-      tunnel::write_neighbour(out_, socket_, index_, one, true);
+    for (const Neighbor& one : difference(wanted.neighbors, current.neighbors)) {
+      tunnel::write_neighbor(out_, socket_, index_, one, true);
       count_message();
     }
-    for (const Forwarding& one : without(wanted.forwardings, current.forwardings)) {
-      tunnel::write_forwarding(out_, socket_, index_, one, true);
+    for (const FdbEntry& one : difference(wanted.fdb_entries, current.fdb_entries)) {
+      tunnel::write_fdb_entry(out_, socket_, index_, one, true);
       count_message();
     }
-    for (const TunnelRoute& route : without(wanted.routes, current.routes)) {
+    for (const TunnelRoute& route : difference(wanted.routes, current.routes)) {
       const TunnelRoute* const before = find_same(current.routes, route, &TunnelRoute::to);
-      const bool same = before != nullptr && before->by.has_value() == route.by.has_value();
+      const bool same =
+          before != nullptr && before->gateway.has_value() == route.gateway.has_value();
       tunnel::write_route(out_, socket_, index_, route, same ? Change::replace : Change::add);
       routes_.emplace_back(socket_.sequence(), route.to);
       count_message();
@@ -146,18 +147,18 @@ Result<Tunnel> Tunnel::open() {
 }
 
 /// Creates or updates the device, and reads its entries into the cache.
-Result<std::size_t> Tunnel::keep_device(const TunnelPlan& plan) {
+Result<std::size_t> Tunnel::reconcile_device(const TunnelPlan& plan) {
   std::size_t changed = 0;
-  detail_ = kTunnel;
+  detail_ = kTunnelDevice;
   auto device = tunnel::find_device(socket_, plan);
   if (!device) return device.error();
-  if (*device && !(*device)->fits) {
+  if (*device && !(*device)->is_compatible) {
     if (const auto done = tunnel::remove_device(socket_, (*device)->index); !done) {
       return done.error();
     }
     device = std::optional<tunnel::Device>{};
   }
-  if (!*device || !(*device)->is_set) {
+  if (!*device || !(*device)->is_configured) {
     const auto done =
         *device ? tunnel::set_device(socket_, plan) : tunnel::make_device(socket_, plan);
     if (!done) return done.error();
@@ -177,11 +178,11 @@ Result<std::size_t> Tunnel::keep_device(const TunnelPlan& plan) {
 
 Result<std::size_t> Tunnel::change_entries(const TunnelPlan& plan) {
   Batch batch{socket_, index_};
-  batch.own(without(plan.own, applied_->own), true);
+  batch.change_addresses(difference(plan.addresses, applied_->addresses), true);
   batch.remove_stale(*applied_, plan);
   batch.add_missing(*applied_, plan);
   // Remove addresses last, because the kernel deletes the routes that use them as source.
-  batch.own(without(applied_->own, plan.own), false);
+  batch.change_addresses(difference(applied_->addresses, plan.addresses), false);
   const auto done = batch.run(detail_);
   if (!done) {
     applied_.reset();
@@ -191,15 +192,15 @@ Result<std::size_t> Tunnel::change_entries(const TunnelPlan& plan) {
   return batch.size();
 }
 
-Result<std::size_t> Tunnel::keep(const TunnelPlan& plan, bool look) {
+Result<std::size_t> Tunnel::reconcile(const TunnelPlan& plan, bool verify) {
   std::size_t changed = 0;
-  if (look || !applied_ || !is_same_device(*applied_, plan)) {
+  if (verify || !applied_ || !is_same_device(*applied_, plan)) {
     applied_.reset();
-    const auto done = keep_device(plan);
+    const auto done = reconcile_device(plan);
     if (!done) return done;
     changed = *done;
   }
-  detail_ = kTunnel;
+  detail_ = kTunnelDevice;
   const auto done = change_entries(plan);
   if (!done) return done;
   return changed + *done;
@@ -212,9 +213,9 @@ Result<std::size_t> Tunnel::remove() {
                        .port = 0,
                        .mtu = 0,
                        .mac = {},
-                       .own = {},
-                       .neighbours = {},
-                       .forwardings = {},
+                       .addresses = {},
+                       .neighbors = {},
+                       .fdb_entries = {},
                        .routes = {},
                        .members = {}};
   const auto device = tunnel::find_device(socket_, any);
@@ -225,9 +226,9 @@ Result<std::size_t> Tunnel::remove() {
       !read) {
     return read.error();
   }
-  left.own.clear();
-  left.neighbours.clear();
-  left.forwardings.clear();
+  left.addresses.clear();
+  left.neighbors.clear();
+  left.fdb_entries.clear();
   Batch batch{socket_, *device ? (*device)->index : 0};
   batch.remove_stale(left, any);
   if (const auto done = batch.run(detail_); !done) return done.error();
@@ -240,34 +241,34 @@ Result<std::size_t> Tunnel::remove() {
 
 Result<std::vector<std::string>> foreign_routes(netlink::Socket& socket,
                                                 const std::vector<ContainerNetwork>& networks,
-                                                const std::vector<Prefix>& own) {
+                                                const std::vector<Prefix>& local_subnets) {
   std::set<std::string> found;
 
   for (const Family family : {Family::v4, Family::v6}) {
-    const auto look = [&](const rtmsg& route, netlink::Bytes attributes) {
+    const auto visit = [&](const rtmsg& route, netlink::Bytes attributes) {
       const bool always_used =
           route.rtm_table == RT_TABLE_MAIN || route.rtm_table == RT_TABLE_LOCAL;
-      if (route.rtm_protocol == kTunnelMark || !always_used) return;
-      const auto to = tunnel::address_of(netlink::find(attributes, RTA_DST).value);
+      if (route.rtm_protocol == kRouteProtocol || !always_used) return;
+      const auto to = tunnel::address_from_bytes(netlink::find(attributes, RTA_DST).value);
       if (!to || to->is_multicast() || to->is_link_local()) return;
       const Prefix range{*to, route.rtm_dst_len};
-      const bool ours = std::ranges::any_of(own, [&](const Prefix& subnet) {
+      const bool is_local = std::ranges::any_of(local_subnets, [&](const Prefix& subnet) {
         return range.length >= subnet.length && subnet.contains(*to);
       });
-      const bool meant = std::ranges::any_of(networks, [&](const ContainerNetwork& network) {
+      const bool overlaps = std::ranges::any_of(networks, [&](const ContainerNetwork& network) {
         return competes_with(route, range, network.subnet) ||
                (network.subnet6 && competes_with(route, range, *network.subnet6));
       });
       char name[IF_NAMESIZE] = "";
       const auto index = netlink::find(attributes, RTA_OIF).u32().value_or(0);
-      if (ours || !meant || (index != 0 && ::if_indextoname(index, name) == nullptr)) return;
+      if (is_local || !overlaps || (index != 0 && ::if_indextoname(index, name) == nullptr)) return;
       const std::string_view device{name};
       // A container's route is no conflict, even if another node owns its subnet now.
-      if (device == kTunnel || address_behind(device)) return;
+      if (device == kTunnelDevice || parse_container_interface(device)) return;
       found.insert(range.to_string() +
                    (device.empty() ? "" : " on interface " + std::string{device}));
     };
-    const auto done = links::each_route(socket, family, look);
+    const auto done = links::each_route(socket, family, visit);
     if (!done && done.error().value() != EAFNOSUPPORT) return done.error();
   }
   return std::vector<std::string>{found.begin(), found.end()};
@@ -278,12 +279,13 @@ std::string interface_with_address(const IpAddress& address) {
   if (::getifaddrs(&all) != 0) return {};
   std::string name;
   for (const ifaddrs* one = all; one != nullptr && name.empty(); one = one->ifa_next) {
-    if (one->ifa_addr == nullptr || one->ifa_addr->sa_family != tunnel::number_of(address.family()))
+    if (one->ifa_addr == nullptr ||
+        one->ifa_addr->sa_family != tunnel::address_family(address.family()))
       continue;
-    const auto* const octets = reinterpret_cast<const std::uint8_t*>(one->ifa_addr);
+    const auto* const bytes = reinterpret_cast<const std::uint8_t*>(one->ifa_addr);
     const std::size_t at =
         address.is_v4() ? offsetof(sockaddr_in, sin_addr) : offsetof(sockaddr_in6, sin6_addr);
-    if (std::ranges::equal(address.octets(), std::span{octets + at, address.octets().size()})) {
+    if (std::ranges::equal(address.octets(), std::span{bytes + at, address.octets().size()})) {
       name = one->ifa_name;
     }
   }

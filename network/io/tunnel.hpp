@@ -14,10 +14,10 @@
 
 namespace muster::network {
 
-inline constexpr const char* kTunnel = "muster0";
-inline constexpr std::uint32_t kTunnelId = 1024;  // VNI
+inline constexpr const char* kTunnelDevice = "muster0";
+inline constexpr std::uint32_t kTunnelVni = 1024;  // VNI
 /// The rtm_protocol of the overlay's routes. The load balancer uses 109 and 110.
-inline constexpr std::uint8_t kTunnelMark = 111;
+inline constexpr std::uint8_t kRouteProtocol = 111;
 
 /// Reconciles the VXLAN device and its entries with a plan. The kernel forwards packets even while
 /// no daemon runs.
@@ -32,9 +32,9 @@ class Tunnel {
  public:
   static Result<Tunnel> open();
 
-  /// Applies the plan. If `look`, rereads the kernel state instead of using the cached state.
+  /// Applies the plan. If `verify`, rereads the kernel state instead of using the cached state.
   /// Returns the number of changes.
-  Result<std::size_t> keep(const TunnelPlan& plan, bool look);
+  Result<std::size_t> reconcile(const TunnelPlan& plan, bool verify);
   /// Removes the device and its entries. Returns the number of objects removed.
   Result<std::size_t> remove();
 
@@ -44,7 +44,7 @@ class Tunnel {
 
  private:
   explicit Tunnel(netlink::Socket socket) : socket_{std::move(socket)} {}
-  Result<std::size_t> keep_device(const TunnelPlan& plan);
+  Result<std::size_t> reconcile_device(const TunnelPlan& plan);
   Result<std::size_t> change_entries(const TunnelPlan& plan);
 
   netlink::Socket socket_;
@@ -55,10 +55,10 @@ class Tunnel {
 
 /// Describes other programs' routes into a network's range. These are no conflict: wider routes,
 /// because the overlay's routes are more specific; routes in other tables, which
-/// check_policy_routing() covers; and routes within `own`, this node's subnets.
+/// check_policy_routing() covers; and routes within `local_subnets`, this node's subnets.
 Result<std::vector<std::string>> foreign_routes(netlink::Socket& socket,
                                                 const std::vector<ContainerNetwork>& networks,
-                                                const std::vector<Prefix>& own);
+                                                const std::vector<Prefix>& local_subnets);
 
 /// Returns the name of the interface that has the address, or an empty string if there is none.
 std::string interface_with_address(const IpAddress& address);

@@ -19,11 +19,11 @@ std::uint16_t local_attribute(const IpAddress& self) {
 bool matches_plan(netlink::Bytes info, const TunnelPlan& plan) {
   const netlink::Bytes data = netlink::find(info, IFLA_INFO_DATA).value;
   return netlink::find(info, IFLA_INFO_KIND).text() == "vxlan" &&
-         netlink::find(data, IFLA_VXLAN_ID).u32() == kTunnelId &&
+         netlink::find(data, IFLA_VXLAN_ID).u32() == kTunnelVni &&
          netlink::find(data, IFLA_VXLAN_PORT).u16_be() == plan.port &&
          netlink::find(data, IFLA_VXLAN_LEARNING).u8() == 0 &&
          netlink::find(data, IFLA_VXLAN_GBP).type == IFLA_VXLAN_GBP &&
-         address_of(netlink::find(data, local_attribute(plan.self)).value) == plan.self;
+         address_from_bytes(netlink::find(data, local_attribute(plan.self)).value) == plan.self;
 }
 
 void begin_named(netlink::Writer& out, netlink::Socket& socket, std::uint16_t flags,
@@ -32,29 +32,29 @@ void begin_named(netlink::Writer& out, netlink::Socket& socket, std::uint16_t fl
   if (up) info.ifi_flags = info.ifi_change = IFF_UP;
   out.begin(RTM_NEWLINK, static_cast<std::uint16_t>(NLM_F_REQUEST | NLM_F_ACK | flags),
             socket.next_sequence(), info);
-  out.text(IFLA_IFNAME, kTunnel);
+  out.text(IFLA_IFNAME, kTunnelDevice);
 }
 
 }  // namespace
 
-std::optional<IpAddress> address_of(netlink::Bytes octets) {
-  const auto copy = [&octets](auto address) {
-    std::copy(octets.begin(), octets.end(), address.begin());
+std::optional<IpAddress> address_from_bytes(netlink::Bytes bytes) {
+  const auto copy = [&bytes](auto address) {
+    std::copy(bytes.begin(), bytes.end(), address.begin());
     return IpAddress{address};
   };
-  if (octets.size() == IpAddress::V4{}.size()) return copy(IpAddress::V4{});
-  if (octets.size() == IpAddress::V6{}.size()) return copy(IpAddress::V6{});
+  if (bytes.size() == IpAddress::V4{}.size()) return copy(IpAddress::V4{});
+  if (bytes.size() == IpAddress::V6{}.size()) return copy(IpAddress::V6{});
   return std::nullopt;
 }
 
-std::uint8_t number_of(Family family) noexcept {
+std::uint8_t address_family(Family family) noexcept {
   return family == Family::v4 ? AF_INET : AF_INET6;
 }
 
 Result<std::optional<Device>> find_device(netlink::Socket& socket, const TunnelPlan& plan) {
   netlink::Writer out;
   out.begin(RTM_GETLINK, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), ifinfomsg{});
-  out.text(IFLA_IFNAME, kTunnel);
+  out.text(IFLA_IFNAME, kTunnelDevice);
   out.end();
   std::optional<Device> device;
   const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
@@ -62,11 +62,12 @@ Result<std::optional<Device>> find_device(netlink::Socket& socket, const TunnelP
     if (!info) return;
     const netlink::Bytes link = message.attributes(sizeof(ifinfomsg));
     const netlink::Bytes mac = netlink::find(link, IFLA_ADDRESS).value;
-    device = {.index = static_cast<std::uint32_t>(info->ifi_index),
-              .fits = matches_plan(netlink::find(link, IFLA_LINKINFO).value, plan),
-              .is_set = (info->ifi_flags & IFF_UP) != 0 &&
-                        netlink::find(link, IFLA_MTU).u32() == plan.mtu &&
-                        std::equal(mac.begin(), mac.end(), plan.mac.begin(), plan.mac.end())};
+    device = {
+        .index = static_cast<std::uint32_t>(info->ifi_index),
+        .is_compatible = matches_plan(netlink::find(link, IFLA_LINKINFO).value, plan),
+        .is_configured = (info->ifi_flags & IFF_UP) != 0 &&
+                         netlink::find(link, IFLA_MTU).u32() == plan.mtu &&
+                         std::equal(mac.begin(), mac.end(), plan.mac.begin(), plan.mac.end())};
   });
   if (!done && done.error().value() != ENODEV) return done.error();
   return device;
@@ -81,7 +82,7 @@ Result<void> make_device(netlink::Socket& socket, const TunnelPlan& plan) {
   out.nest(IFLA_LINKINFO, [&] {
     out.text(IFLA_INFO_KIND, "vxlan");
     out.nest(IFLA_INFO_DATA, [&] {
-      out.u32(IFLA_VXLAN_ID, kTunnelId);
+      out.u32(IFLA_VXLAN_ID, kTunnelVni);
       out.attribute(local_attribute(plan.self), plan.self.octets());
       out.u8(IFLA_VXLAN_LEARNING, 0);
       out.u16_be(IFLA_VXLAN_PORT, plan.port);

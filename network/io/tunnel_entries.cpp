@@ -23,9 +23,9 @@ std::uint16_t flags_of(bool add) {
   return add ? NLM_F_REQUEST | kAdd : NLM_F_REQUEST;
 }
 
-Mac mac_of(netlink::Bytes octets) {
+Mac mac_of(netlink::Bytes bytes) {
   Mac mac{};
-  if (octets.size() == mac.size()) std::copy(octets.begin(), octets.end(), mac.begin());
+  if (bytes.size() == mac.size()) std::copy(bytes.begin(), bytes.end(), mac.begin());
   return mac;
 }
 
@@ -61,83 +61,83 @@ std::optional<TunnelRoute> read_route(const netlink::Message& message, Family fa
                                       std::uint32_t index) {
   const auto header = message.fixed<rtmsg>();
   if (message.header.nlmsg_type != RTM_NEWROUTE || !header) return std::nullopt;
-  if (header->rtm_protocol != kTunnelMark || header->rtm_family != number_of(family)) {
+  if (header->rtm_protocol != kRouteProtocol || header->rtm_family != address_family(family)) {
     return std::nullopt;
   }
   const netlink::Bytes attributes = message.attributes(sizeof(rtmsg));
-  const auto to = address_of(netlink::find(attributes, RTA_DST).value);
+  const auto to = address_from_bytes(netlink::find(attributes, RTA_DST).value);
   if (!to) return std::nullopt;
-  TunnelRoute route{.to = {*to, header->rtm_dst_len}, .by = {}, .source = {}, .mtu = 0};
+  TunnelRoute route{.to = {*to, header->rtm_dst_len}, .gateway = {}, .source = {}, .mtu = 0};
   route.unreachable = header->rtm_type == RTN_UNREACHABLE;
   if (route.unreachable || header->rtm_type == RTN_BLACKHOLE) return route;
   const netlink::Bytes metrics = netlink::find(attributes, RTA_METRICS).value;
-  route.by = address_of(netlink::find(attributes, RTA_GATEWAY).value);
-  route.source = address_of(netlink::find(attributes, RTA_PREFSRC).value);
+  route.gateway = address_from_bytes(netlink::find(attributes, RTA_GATEWAY).value);
+  route.source = address_from_bytes(netlink::find(attributes, RTA_PREFSRC).value);
   route.mtu = netlink::find(metrics, RTAX_MTU).u32().value_or(0);
   // A route through another device matches no planned route, so it is replaced.
-  if (netlink::find(attributes, RTA_OIF).u32() != index) route.by.reset();
+  if (netlink::find(attributes, RTA_OIF).u32() != index) route.gateway.reset();
   return route;
 }
 
-Result<void> read_neighbours(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out) {
+Result<void> read_neighbors(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out) {
   for (const Family family : {Family::v4, Family::v6}) {
     ndmsg header{};
-    header.ndm_family = number_of(family);
+    header.ndm_family = address_family(family);
     const auto done = dump(
         socket, RTM_GETNEIGH, header, [&](auto& writer) { writer.u32(NDA_IFINDEX, index); },
         [&](const netlink::Message& message) {
-          const auto known = message.fixed<ndmsg>();
+          const auto entry = message.fixed<ndmsg>();
           const netlink::Bytes attributes = message.attributes(sizeof(ndmsg));
-          const auto address = address_of(netlink::find(attributes, NDA_DST).value);
-          const bool ours = known && known->ndm_ifindex == static_cast<int>(index) &&
-                            (known->ndm_state & NUD_PERMANENT) != 0;
-          if (!ours || !address || address->is_multicast()) return;
-          out.neighbours.push_back({*address, mac_of(netlink::find(attributes, NDA_LLADDR).value)});
+          const auto address = address_from_bytes(netlink::find(attributes, NDA_DST).value);
+          const bool is_permanent = entry && entry->ndm_ifindex == static_cast<int>(index) &&
+                                    (entry->ndm_state & NUD_PERMANENT) != 0;
+          if (!is_permanent || !address || address->is_multicast()) return;
+          out.neighbors.push_back({*address, mac_of(netlink::find(attributes, NDA_LLADDR).value)});
         });
     if (!done) return done;
   }
   return {};
 }
 
-Result<void> read_forwardings(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out) {
+Result<void> read_fdb_entries(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out) {
   ndmsg header{};
   header.ndm_family = AF_BRIDGE;
   header.ndm_ifindex = static_cast<int>(index);
   return dump(
       socket, RTM_GETNEIGH, header, [](auto&) {},
       [&](const netlink::Message& message) {
-        const auto known = message.fixed<ndmsg>();
+        const auto entry = message.fixed<ndmsg>();
         const netlink::Bytes attributes = message.attributes(sizeof(ndmsg));
-        const auto node = address_of(netlink::find(attributes, NDA_DST).value);
-        if (!known || known->ndm_ifindex != static_cast<int>(index) || !node) return;
-        out.forwardings.push_back({mac_of(netlink::find(attributes, NDA_LLADDR).value), *node});
+        const auto node = address_from_bytes(netlink::find(attributes, NDA_DST).value);
+        if (!entry || entry->ndm_ifindex != static_cast<int>(index) || !node) return;
+        out.fdb_entries.push_back({mac_of(netlink::find(attributes, NDA_LLADDR).value), *node});
       });
 }
 
 }  // namespace
 
 Result<void> read_entries(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out) {
-  out.own.clear();
-  out.neighbours.clear();
-  out.forwardings.clear();
+  out.addresses.clear();
+  out.neighbors.clear();
+  out.fdb_entries.clear();
   out.routes.clear();
   for (const Family family : {Family::v4, Family::v6}) {
     ifaddrmsg addresses{};
-    addresses.ifa_family = number_of(family);
+    addresses.ifa_family = address_family(family);
     addresses.ifa_index = index;
     auto done = dump(
         socket, RTM_GETADDR, addresses, [](auto&) {},
         [&](const netlink::Message& message) {
-          const auto known = message.fixed<ifaddrmsg>();
-          const auto address =
-              address_of(netlink::find(message.attributes(sizeof(ifaddrmsg)), IFA_ADDRESS).value);
-          if (!known || known->ifa_index != index || !address || address->is_link_local()) return;
-          out.own.push_back(*address);
+          const auto entry = message.fixed<ifaddrmsg>();
+          const auto address = address_from_bytes(
+              netlink::find(message.attributes(sizeof(ifaddrmsg)), IFA_ADDRESS).value);
+          if (!entry || entry->ifa_index != index || !address || address->is_link_local()) return;
+          out.addresses.push_back(*address);
         });
     if (!done) return done;
     rtmsg routes{};
-    routes.rtm_family = number_of(family);
-    routes.rtm_protocol = kTunnelMark;
+    routes.rtm_family = address_family(family);
+    routes.rtm_protocol = kRouteProtocol;
     done = dump(
         socket, RTM_GETROUTE, routes, [](auto&) {},
         [&](const netlink::Message& message) {
@@ -145,19 +145,19 @@ Result<void> read_entries(netlink::Socket& socket, std::uint32_t index, TunnelPl
         });
     if (!done) return done;
   }
-  if (const auto done = read_neighbours(socket, index, out); !done) return done;
-  if (const auto done = read_forwardings(socket, index, out); !done) return done;
-  sort_entries(out.own);
-  sort_entries(out.neighbours);
-  sort_entries(out.forwardings);
+  if (const auto done = read_neighbors(socket, index, out); !done) return done;
+  if (const auto done = read_fdb_entries(socket, index, out); !done) return done;
+  sort_entries(out.addresses);
+  sort_entries(out.neighbors);
+  sort_entries(out.fdb_entries);
   sort_entries(out.routes);
   return {};
 }
 
-void write_own(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
-               const IpAddress& address, bool add) {
+void write_address(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
+                   const IpAddress& address, bool add) {
   ifaddrmsg header{};
-  header.ifa_family = number_of(address.family());
+  header.ifa_family = address_family(address.family());
   header.ifa_prefixlen = Prefix::whole(address).length;
   header.ifa_flags = IFA_F_NODAD;  // the address is unique by allocation
   header.ifa_index = index;
@@ -167,28 +167,28 @@ void write_own(netlink::Writer& out, netlink::Socket& socket, std::uint32_t inde
   out.end();
 }
 
-void write_neighbour(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
-                     const Neighbour& neighbour, bool add) {
+void write_neighbor(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
+                    const Neighbor& neighbor, bool add) {
   ndmsg header{};
-  header.ndm_family = number_of(neighbour.address.family());
+  header.ndm_family = address_family(neighbor.address.family());
   header.ndm_ifindex = static_cast<int>(index);
   header.ndm_state = NUD_PERMANENT;
   out.begin(add ? RTM_NEWNEIGH : RTM_DELNEIGH, flags_of(add), socket.next_sequence(), header);
-  out.attribute(NDA_DST, neighbour.address.octets());
-  if (add) out.attribute(NDA_LLADDR, neighbour.mac);
+  out.attribute(NDA_DST, neighbor.address.octets());
+  if (add) out.attribute(NDA_LLADDR, neighbor.mac);
   out.end();
 }
 
-void write_forwarding(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
-                      const Forwarding& forwarding, bool add) {
+void write_fdb_entry(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
+                     const FdbEntry& entry, bool add) {
   ndmsg header{};
   header.ndm_family = AF_BRIDGE;
   header.ndm_ifindex = static_cast<int>(index);
   header.ndm_state = NUD_PERMANENT | NUD_NOARP;
   header.ndm_flags = NTF_SELF;
   out.begin(add ? RTM_NEWNEIGH : RTM_DELNEIGH, flags_of(add), socket.next_sequence(), header);
-  out.attribute(NDA_LLADDR, forwarding.mac);
-  out.attribute(NDA_DST, forwarding.node.octets());
+  out.attribute(NDA_LLADDR, entry.mac);
+  out.attribute(NDA_DST, entry.node.octets());
   out.end();
 }
 
@@ -196,14 +196,14 @@ void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t in
                  const TunnelRoute& route, Change change) {
   const bool add = change != Change::remove;
   rtmsg header{};
-  header.rtm_family = number_of(route.to.address.family());
+  header.rtm_family = address_family(route.to.address.family());
   header.rtm_dst_len = route.to.length;
   header.rtm_table = RT_TABLE_MAIN;
-  header.rtm_protocol = kTunnelMark;
-  header.rtm_type = route.by ? RTN_UNICAST : RTN_BLACKHOLE;
+  header.rtm_protocol = kRouteProtocol;
+  header.rtm_type = route.gateway ? RTN_UNICAST : RTN_BLACKHOLE;
   if (route.unreachable) header.rtm_type = RTN_UNREACHABLE;
   header.rtm_scope = add ? RT_SCOPE_UNIVERSE : RT_SCOPE_NOWHERE;
-  if (add && route.by) header.rtm_flags = RTNH_F_ONLINK;
+  if (add && route.gateway) header.rtm_flags = RTNH_F_ONLINK;
   const int flags = change == Change::add       ? NLM_F_CREATE | NLM_F_EXCL
                     : change == Change::replace ? NLM_F_CREATE | NLM_F_REPLACE
                                                 : 0;
@@ -211,8 +211,8 @@ void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t in
             socket.next_sequence(), header);
   out.attribute(RTA_DST, route.to.address.octets());
   if (route.unreachable) out.u32(RTA_PRIORITY, kUnreachableMetric);
-  if (add && route.by) {
-    out.attribute(RTA_GATEWAY, route.by->octets());
+  if (add && route.gateway) {
+    out.attribute(RTA_GATEWAY, route.gateway->octets());
     out.u32(RTA_OIF, index);
     if (route.source) out.attribute(RTA_PREFSRC, route.source->octets());
     if (route.mtu != 0) out.nest(RTA_METRICS, [&] { out.u32(RTAX_MTU, route.mtu); });

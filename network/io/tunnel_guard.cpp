@@ -46,6 +46,7 @@ class GuardTable : private OverlayRuleWriter {
   }
 
  private:
+  /// Drops packets with a forged member address, and exempts members' packets from conntrack.
   void prerouting() {
     chain("from_member");
     // A container on a bridge, unlike one of muster-cni, can send with a member's address.
@@ -198,7 +199,7 @@ Result<void> TunnelGuard::replace(const TunnelPlan& plan) {
   return nft::commit(socket_, out);
 }
 
-Result<std::size_t> TunnelGuard::keep(const TunnelPlan& plan, bool verify) {
+Result<std::size_t> TunnelGuard::reconcile(const TunnelPlan& plan, bool verify) {
   const bool same = applied_ && applied_->comment == guard_comment(plan);
   if (verify || !same) {
     if (const auto done = read(plan); !done) return done.error();

@@ -23,7 +23,7 @@ class TunnelGuard {
 
   /// Applies `plan`, and returns the number of changes. With `verify`, rereads the kernel's table
   /// first.
-  Result<std::size_t> keep(const TunnelPlan& plan, bool verify);
+  Result<std::size_t> reconcile(const TunnelPlan& plan, bool verify);
   /// Deletes the table. Returns the number of tables deleted.
   Result<std::size_t> remove();
 

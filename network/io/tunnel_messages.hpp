@@ -14,8 +14,8 @@ namespace muster::network::tunnel {
 
 struct Device {
   std::uint32_t index = 0;
-  bool fits = false;    // the immutable attributes match the plan
-  bool is_set = false;  // the MAC address, MTU and state match the plan
+  bool is_compatible = false;  // the immutable attributes match the plan
+  bool is_configured = false;  // the MAC address, MTU and state match the plan
 };
 /// Returns nothing if the device does not exist.
 Result<std::optional<Device>> find_device(netlink::Socket& socket, const TunnelPlan& plan);
@@ -28,17 +28,17 @@ Result<void> remove_device(netlink::Socket& socket, std::uint32_t index);
 Result<void> read_entries(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out);
 
 /// Each function appends one message.
-void write_own(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
-               const IpAddress& address, bool add);
-void write_neighbour(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
-                     const Neighbour& neighbour, bool add);
-void write_forwarding(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
-                      const Forwarding& forwarding, bool add);
+void write_address(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
+                   const IpAddress& address, bool add);
+void write_neighbor(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
+                    const Neighbor& neighbor, bool add);
+void write_fdb_entry(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
+                     const FdbEntry& entry, bool add);
 enum class Change : std::uint8_t { add, replace, remove };
 void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
                  const TunnelRoute& route, Change change);
 
-std::optional<IpAddress> address_of(netlink::Bytes octets);
-std::uint8_t number_of(Family family) noexcept;
+std::optional<IpAddress> address_from_bytes(netlink::Bytes bytes);
+std::uint8_t address_family(Family family) noexcept;
 
 }  // namespace muster::network::tunnel

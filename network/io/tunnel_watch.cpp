@@ -31,23 +31,23 @@ TunnelWatch::Change classify_table_change(const netlink::Message& message) {
     case NFT_MSG_DELCHAIN:
     case NFT_MSG_DELRULE:
     case NFT_MSG_NEWRULE:
-      if (is_foreign) return TunnelWatch::Change::surroundings;
+      if (is_foreign) return TunnelWatch::Change::host;
       [[fallthrough]];
     case NFT_MSG_DELSET:
     case NFT_MSG_DELSETELEM:
       return is_overlay ? TunnelWatch::Change::overlay : TunnelWatch::Change::none;
     case NFT_MSG_NEWCHAIN:  // also a new policy
-      return is_foreign ? TunnelWatch::Change::surroundings : TunnelWatch::Change::none;
+      return is_foreign ? TunnelWatch::Change::host : TunnelWatch::Change::none;
     default:
       return TunnelWatch::Change::none;
   }
 }
 
-bool changes_surroundings(const netlink::Message& message) {
+bool changes_host(const netlink::Message& message) {
   switch (message.header.nlmsg_type) {
     case RTM_NEWLINK:
     case RTM_DELLINK:
-      return address_behind(
+      return parse_container_interface(
                  netlink::find(message.attributes(sizeof(ifinfomsg)), IFLA_IFNAME).text())
           .has_value();
     case RTM_DELROUTE: {
@@ -85,7 +85,7 @@ TunnelWatch::Change drain_socket(netlink::Socket& socket, Classify classify) {
 
 }  // namespace
 
-Result<TunnelWatch> TunnelWatch::open(std::uint32_t own) {
+Result<TunnelWatch> TunnelWatch::open(std::uint32_t own_port) {
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   if (!routes) return routes.error();
   auto tables = netlink::Socket::open(NETLINK_NETFILTER);
@@ -96,7 +96,7 @@ Result<TunnelWatch> TunnelWatch::open(std::uint32_t own) {
     if (const auto done = routes->join(group); !done) return done.error();
   }
   if (const auto done = tables->join(NFNLGRP_NFTABLES); !done) return done.error();
-  return TunnelWatch{std::move(*routes), std::move(*tables), own};
+  return TunnelWatch{std::move(*routes), std::move(*tables), own_port};
 }
 
 bool TunnelWatch::changes_tunnel(const netlink::Message& message, std::uint32_t device) const {
@@ -114,13 +114,13 @@ bool TunnelWatch::changes_tunnel(const netlink::Message& message, std::uint32_t 
     }
     case RTM_NEWNEIGH:
     case RTM_DELNEIGH: {
-      const auto neighbour = message.fixed<ndmsg>();
-      return neighbour && index(neighbour->ndm_ifindex);
+      const auto neighbor = message.fixed<ndmsg>();
+      return neighbor && index(neighbor->ndm_ifindex);
     }
     case RTM_NEWROUTE:
     case RTM_DELROUTE: {
       const auto route = message.fixed<rtmsg>();
-      return route && route->rtm_protocol == kTunnelMark;
+      return route && route->rtm_protocol == kRouteProtocol;
     }
     default:
       return false;
@@ -130,7 +130,7 @@ bool TunnelWatch::changes_tunnel(const netlink::Message& message, std::uint32_t 
 TunnelWatch::Change TunnelWatch::drain(std::uint32_t device) {
   const Change routes = drain_socket(routes_, [&](const netlink::Message& message) {
     if (changes_tunnel(message, device)) return Change::overlay;
-    return changes_surroundings(message) ? Change::surroundings : Change::none;
+    return changes_host(message) ? Change::host : Change::none;
   });
   return std::max(routes, drain_socket(tables_, classify_table_change));
 }

@@ -11,8 +11,8 @@ namespace muster::network {
 /// Monitors other processes' changes to the tunnel, its entries and the overlay's nftables tables.
 class TunnelWatch {
  public:
-  /// `own` is the netlink port of the socket whose changes are ignored.
-  static Result<TunnelWatch> open(std::uint32_t own);
+  /// `own_port` is the netlink port of the socket whose changes are ignored.
+  static Result<TunnelWatch> open(std::uint32_t own_port);
 
   /// These descriptors become readable when drain() has notifications to read.
   int routes() const noexcept { return routes_.fd(); }
@@ -20,15 +20,15 @@ class TunnelWatch {
   /// In order of urgency.
   enum class Change : std::uint8_t {
     none,
-    surroundings,  // a container's link, a routing rule, forwarding or the host firewall
-    overlay,       // the tunnel or the overlay's tables; also if notifications were lost
+    host,     // a container's link, a routing rule, forwarding or the host firewall
+    overlay,  // the tunnel or the overlay's tables; also if notifications were lost
   };
   /// Reads the notifications and returns the most urgent change. `device` is the tunnel's index.
   Change drain(std::uint32_t device);
 
  private:
-  TunnelWatch(netlink::Socket routes, netlink::Socket tables, std::uint32_t own)
-      : routes_{std::move(routes)}, tables_{std::move(tables)}, own_port_{own} {}
+  TunnelWatch(netlink::Socket routes, netlink::Socket tables, std::uint32_t own_port)
+      : routes_{std::move(routes)}, tables_{std::move(tables)}, own_port_{own_port} {}
   bool changes_tunnel(const netlink::Message& message, std::uint32_t device) const;
 
   netlink::Socket routes_;

@@ -23,7 +23,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     MUSTER_ASSERT(!config.error().message.empty());
     return 0;
   }
-  MUSTER_ASSERT(!config->name.empty() && config->folder.starts_with('/'));
+  MUSTER_ASSERT(!config->name.empty() && config->directory.starts_with('/'));
   MUSTER_ASSERT(config->ports.size() <= 4 * kMaxPorts);
   (void)cni::is_container_id(text);
   (void)cni::is_interface_name(text);

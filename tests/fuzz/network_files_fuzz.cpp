@@ -19,7 +19,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       MUSTER_ASSERT(!file.error().empty());
       return 0;
     }
-    MUSTER_ASSERT(problem_of(*file).empty());
+    MUSTER_ASSERT(validation_error(*file).empty());
     const auto again = decode_node_file(encode(*file));
     MUSTER_ASSERT(again && *again == *file);
     return 0;

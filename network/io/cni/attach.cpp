@@ -8,18 +8,18 @@
 
 #include "network/core/addresses.hpp"
 #include "network/io/cni/attachments.hpp"
-#include "network/io/cni/node.hpp"
+#include "network/io/cni/common.hpp"
 #include "network/io/cni/resolver.hpp"
-#include "network/io/folder.hpp"
 #include "network/io/listeners.hpp"
 #include "network/io/rules.hpp"
+#include "network/io/state_directory.hpp"
 
 namespace muster::network::cni {
 namespace {
 
 /// The daemon's files, which attach() requires.
 struct NodeState {
-  Folder folder;
+  StateDirectory directory;
   NodeFile node;
   const NodeNetwork* network;  // points into `node`; remains valid after a move
 };
@@ -33,7 +33,7 @@ std::string names_of(const NodeFile& node) {
 }
 
 Error node_file_error(const Config& config, const std::string& why) {
-  return {Code::try_again, "cannot read " + config.folder + "/" + std::string{kNodeFile} + ": " +
+  return {Code::try_again, "cannot read " + config.directory + "/" + std::string{kNodeFile} + ": " +
                                why +
                                "; check that the muster daemon is running on this node and that "
                                "its configuration has [network." +
@@ -41,11 +41,11 @@ Error node_file_error(const Config& config, const std::string& why) {
 }
 
 Result<NodeState, Error> load_node_state(const Config& config) {
-  auto folder = Folder::open(config.folder);
-  if (!folder) return node_file_error(config, folder.error().message());
-  auto node = folder->node();
+  auto directory = StateDirectory::open(config.directory);
+  if (!directory) return node_file_error(config, directory.error().message());
+  auto node = directory->read_node_file();
   if (!node) return node_file_error(config, node.error());
-  NodeState state{std::move(*folder), std::move(*node), nullptr};
+  NodeState state{std::move(*directory), std::move(*node), nullptr};
   state.network = state.node.find(config.name);
   if (state.network == nullptr) {
     return Error{Code::config, "overlay network '" + config.name +
@@ -61,8 +61,8 @@ Result<NodeState, Error> load_node_state(const Config& config) {
 }
 
 /// Rejects a mapping that no traffic could use, or that would take over a process's port.
-Result<void, Error> check_host_port(const HostPort& port, const Call& call, const Config& config,
-                                    const NodeState& state) {
+Result<void, Error> check_host_port(const HostPort& port, const AttachmentId& call,
+                                    const Config& config, const NodeState& state) {
   // Some runtimes request each port on both `0.0.0.0` and `::`.
   const bool has_v4 = std::ranges::any_of(config.ports, [&port](const HostPort& other) {
     return other.port == port.port && other.protocol == port.protocol &&
@@ -76,7 +76,7 @@ Result<void, Error> check_host_port(const HostPort& port, const Call& call, cons
   // The listener may be the runtime's reservation of the port for this same container.
   if (!has_listener(port) || !has_listener(port, runtime_sockets(call.container))) return {};
   const bool already_mapped =
-      std::ranges::any_of(state.folder.containers(), [&](const ContainerFile& file) {
+      std::ranges::any_of(state.directory.containers(), [&](const ContainerFile& file) {
         return file.container == call.container &&
                std::ranges::find(file.ports, port) != file.ports.end();
       });
@@ -98,8 +98,8 @@ void enable_ipv6(const std::string& interface) {
 /// Attaches one container, and rolls back its changes if a step fails.
 class AttachOperation {
  public:
-  AttachOperation(const Call& call, const Config& config, NodeState& state, netlink::Socket routes,
-                  Rules rules)
+  AttachOperation(const AttachmentId& call, const Config& config, NodeState& state,
+                  netlink::Socket routes, Rules rules)
       : call_{call},
         config_{config},
         state_{state},
@@ -142,7 +142,9 @@ class AttachOperation {
     const auto all = links::veths(routes_);
     bool any = false;
     for (const links::Link& link : all ? *all : std::vector<links::Link>{}) {
-      if (link.alias != links::kLeaving || !address_behind(link.name) || !matches(link)) continue;
+      if (link.alias != links::kDeletingAlias || !parse_container_interface(link.name) ||
+          !matches(link))
+        continue;
       any = links::remove(routes_, link.index).has_value() || any;
     }
     return any;
@@ -152,7 +154,7 @@ class AttachOperation {
     if (config_.request.ips.empty()) return reserve_next(sandbox);
     const auto address = address_to_reserve(network_, config_.request.ips);
     if (!address) return Error{Code::refused, address.error()};
-    const auto made = create_link(number_of(*address), sandbox);
+    const auto made = create_link(v4_to_number(*address), sandbox);
     if (made) return {};
     if (made.error().value() != EEXIST) return creation_error(made.error());
     return Error{Code::refused, "cannot assign the requested address " +
@@ -171,17 +173,17 @@ class AttachOperation {
   /// Reserves the first free address after the most recently allocated one by creating its
   /// interface.
   Result<void, Error> reserve_next(const Sandbox& sandbox) {
-    const std::uint32_t last = state_.folder.last(config_.name);
+    const std::uint32_t last = state_.directory.last_allocated(config_.name);
     std::uint32_t taken = 0;
     for (const Prefix& subnet : network_.subnets) {
-      const AddressRange range = for_containers(subnet, network_.docker);
+      const AddressRange range = container_range(subnet, network_.docker);
       const bool resumes = last >= range.first && last < range.last;
       const std::uint32_t start = resumes ? last + 1 - range.first : 0;
       for (std::uint32_t i = 0; i < range.size(); ++i) {
         const std::uint32_t number = range.first + (start + i) % range.size();
         const auto made = create_link(number, sandbox);
         if (made) {
-          state_.folder.set_last(config_.name, number);
+          state_.directory.set_last_allocated(config_.name, number);
           return {};
         }
         if (made.error().value() != EEXIST) return creation_error(made.error());
@@ -194,12 +196,12 @@ class AttachOperation {
   }
 
   Result<void> create_link(std::uint32_t number, const Sandbox& sandbox) {
-    const IpAddress address = v4_of(number);
-    auto done = links::create(routes_, {.name = interface_of(address),
-                                        .other = call_.interface,
-                                        .other_namespace = sandbox.fd(),
+    const IpAddress address = v4_from_number(number);
+    auto done = links::create(routes_, {.name = container_interface(address),
+                                        .peer_name = call_.interface,
+                                        .peer_namespace = sandbox.fd(),
                                         .mtu = network_.mtu,
-                                        .other_mac = mac_for(address)});
+                                        .peer_mac = mac_for(address)});
     if (!done) return done;
     file_ = {.network = config_.name,
              .container = call_.container,
@@ -208,22 +210,22 @@ class AttachOperation {
              .address6 = {},
              .ports = config_.ports,
              .since = std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now())};
-    if (network_.subnet6) file_.address6 = address6_of(*network_.subnet6, address);
+    if (network_.subnet6) file_.address6 = container_address6(*network_.subnet6, address);
     return {};
   }
 
   Result<Attachment, Error> finish(netlink::Socket& inside) {
-    const auto link = links::find(routes_, interface_of(file_.address));
+    const auto link = links::find(routes_, container_interface(file_.address));
     const auto own = links::find(inside, call_.interface);
     if (!link || !own || !*link || !*own) {
       return Error{Code::unknown_container, "the container exited while it was being attached"};
     }
     link_ = (*link)->index;
-    if (auto done = links::set_alias(routes_, link_, alias_of(call_)); !done) {
+    if (auto done = links::set_alias(routes_, link_, interface_alias(call_)); !done) {
       return failure(Code::io, "cannot set the alias of the container's interface", done.error());
     }
     if (auto done = open_ports(); !done) return done.error();
-    const std::vector<links::Ends> ends = link_ends();
+    const std::vector<links::LinkAddresses> ends = link_ends();
     const bool by_loopback = !file_.ports.empty();
     auto done = links::set_up_node(routes_, link_, ends, by_loopback);
     if (file_.address6) enable_ipv6(call_.interface);
@@ -236,30 +238,31 @@ class AttachOperation {
   }
 
   Result<void, Error> open_ports() {
-    const auto previous = state_.folder.container(interface_of(file_.address));
-    if (auto done = state_.folder.write(file_); !done) {
-      return failure(Code::io, config_.folder, done.error());
+    const auto previous = state_.directory.container(container_interface(file_.address));
+    if (auto done = state_.directory.write(file_); !done) {
+      return failure(Code::io, config_.directory, done.error());
     }
-    const auto kept = rules_.keep(state_.node, [this] { return state_.folder.containers(); });
-    if (!kept) return failure(Code::io, "nftables", kept.error(), rules_.detail());
+    const auto changes =
+        rules_.reconcile(state_.node, [this] { return state_.directory.containers(); });
+    if (!changes) return failure(Code::io, "nftables", changes.error(), rules_.detail());
     // The address's previous container may have exited without a DEL. Its ports are closed after
-    // keep(), because a concurrent rebuild of the tables may have restored them.
+    // reconcile(), because a concurrent rebuild of the tables may have restored them.
     if (previous) (void)rules_.close_ports(*previous);
     if (file_.ports.empty()) return {};
-    const auto done = rules_.open_ports(file_, owner_lookup(routes_, state_.folder, call_));
+    const auto done = rules_.open_ports(file_, owner_lookup(routes_, state_.directory, call_));
     if (done) return {};
     if (done.error().value() != EADDRINUSE) {
       return failure(Code::io, "cannot create the host port mappings", done.error(),
                      rules_.detail());
     }
-    const auto& [port, holder] = rules_.taken();
+    const auto& [port, holder] = rules_.last_conflict();
     return Error{Code::refused, "host port " + port + " is already mapped to container " + holder};
   }
 
-  std::vector<links::Ends> link_ends() const {
+  std::vector<links::LinkAddresses> link_ends() const {
     // A later plugin in a list, such as `tuning`, may change the MAC address.
     const bool fixed_mac = !config_.request.mac && !config_.supports_chaining();
-    std::vector<links::Ends> ends{
+    std::vector<links::LinkAddresses> ends{
         {file_.address, node_address(network_.subnets.front()), network_.cluster, fixed_mac}};
     if (file_.address6) {
       ends.push_back(
@@ -274,7 +277,7 @@ class AttachOperation {
     constexpr std::chrono::microseconds kPause{200};
     constexpr int kPauses = 2500;
     for (int i = 0; i < kPauses; ++i) {
-      const auto link = links::find(routes_, interface_of(file_.address));
+      const auto link = links::find(routes_, container_interface(file_.address));
       if (!link || !*link || (*link)->is_up) return;
       std::this_thread::sleep_for(kPause);
     }
@@ -282,7 +285,7 @@ class AttachOperation {
 
   Attachment attachment() {
     Attachment out{.interface = call_.interface,
-                   .node_interface = interface_of(file_.address),
+                   .node_interface = container_interface(file_.address),
                    .mac = format_mac_address(mac_for(file_.address)),
                    .sandbox = call_.sandbox,
                    .address = file_.address,
@@ -296,11 +299,11 @@ class AttachOperation {
 
   void roll_back() {
     (void)rules_.close_ports(file_);
-    state_.folder.remove(file_);
+    state_.directory.remove(file_);
     if (link_ != 0) (void)links::remove(routes_, link_);
   }
 
-  const Call& call_;
+  const AttachmentId& call_;
   const Config& config_;
   NodeState& state_;
   const NodeNetwork& network_;
@@ -309,7 +312,7 @@ class AttachOperation {
   ContainerFile file_{.network = {},
                       .container = {},
                       .interface = {},
-                      .address = v4_of(0),
+                      .address = v4_from_number(0),
                       .address6 = {},
                       .ports = {},
                       .since = {}};
@@ -318,7 +321,7 @@ class AttachOperation {
 
 }  // namespace
 
-Result<Attachment, Error> attach(const Call& call, const Config& config) {
+Result<Attachment, Error> attach(const AttachmentId& call, const Config& config) {
   auto state = load_node_state(config);
   if (!state) return state.error();
   const auto sandbox = Sandbox::open(call.sandbox);

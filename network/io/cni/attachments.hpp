@@ -18,18 +18,18 @@
 namespace muster::network::cni {
 
 /// The runtime's identification of one container interface.
-struct Call {
+struct AttachmentId {
   std::string container;
   std::string sandbox;  // path of the network namespace; optional for DEL
   std::string interface;
 };
 
-Result<Attachment, Error> attach(const Call& call, const Config& config);
+Result<Attachment, Error> attach(const AttachmentId& call, const Config& config);
 
 /// Idempotent: succeeds if the attachment is partly or entirely missing.
-Result<void, Error> detach(const Call& call, const Config& config);
+Result<void, Error> detach(const AttachmentId& call, const Config& config);
 
 /// Verifies that the attachment is still as attach() configured it.
-Result<void, Error> check(const Call& call, const Config& config);
+Result<void, Error> check(const AttachmentId& call, const Config& config);
 
 }  // namespace muster::network::cni

@@ -2,7 +2,7 @@
 
 #include "network/core/addresses.hpp"
 #include "network/io/cni/attachments.hpp"
-#include "network/io/cni/node.hpp"
+#include "network/io/cni/common.hpp"
 
 namespace muster::network::cni {
 namespace {
@@ -33,7 +33,7 @@ struct LinkState {
     });
     return found == routes.end() ? std::nullopt : found->gateway;
   }
-  /// Ignores the tables of keep_apart(), which apply only to sockets with a source address.
+  /// Ignores the tables of add_source_routing(), which apply only to sockets with a source address.
   bool has_shared_default_route() const {
     return std::ranges::any_of(routes, [](const links::UnicastRoute& route) {
       return route.destination.length == 0 && route.table != links::kFirstTable + route.link;
@@ -69,8 +69,8 @@ Result<void, Error> check_address(const IpAddress& address, const LinkState& nod
   return {};
 }
 
-Result<void, Error> check_link(const Call& call, netlink::Socket& routes, const links::Link& link,
-                               const std::vector<IpAddress>& addresses) {
+Result<void, Error> check_link(const AttachmentId& call, netlink::Socket& routes,
+                               const links::Link& link, const std::vector<IpAddress>& addresses) {
   const auto sandbox = Sandbox::open(call.sandbox);
   if (!sandbox) {
     return Error{Code::unknown_container, "cannot use the container's network namespace " +
@@ -101,7 +101,7 @@ Result<void, Error> check_link(const Call& call, netlink::Socket& routes, const 
 
 }  // namespace
 
-Result<void, Error> check(const Call& call, const Config& config) {
+Result<void, Error> check(const AttachmentId& call, const Config& config) {
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   if (!routes) return failure(Code::io, "netlink", routes.error());
   auto rules = Rules::open();  // before anything enters the container
@@ -113,9 +113,9 @@ Result<void, Error> check(const Call& call, const Config& config) {
     return Error{Code::unknown_container, "this node has no interface attached to container " +
                                               call.container + ", interface " + call.interface};
   }
-  const auto folder = Folder::open(config.folder);
-  if (!folder) return failure(Code::io, config.folder, folder.error());
-  const auto file = folder->container(link->name);
+  const auto directory = StateDirectory::open(config.directory);
+  if (!directory) return failure(Code::io, config.directory, directory.error());
+  const auto file = directory->container(link->name);
   if (!file) return damaged("cannot read the record of " + link->name + ": " + file.error());
   std::vector<IpAddress> addresses{file->address};
   if (file->address6) addresses.push_back(*file->address6);
@@ -125,7 +125,7 @@ Result<void, Error> check(const Call& call, const Config& config) {
                  "the container's address has changed to " + file->address.to_string()};
   }
   if (auto done = check_link(call, *routes, *link, addresses); !done) return done;
-  const auto closed = rules->find_closed_port(*file, owner_lookup(*routes, *folder, call));
+  const auto closed = rules->find_closed_port(*file, owner_lookup(*routes, *directory, call));
   if (!closed) return failure(Code::io, "nftables", closed.error(), rules->detail());
   if (*closed) return damaged("host port " + to_string(**closed) + " is no longer mapped");
   return {};

@@ -3,28 +3,29 @@
 
 #include "network/core/addresses.hpp"
 #include "network/io/cni/attachments.hpp"
-#include "network/io/cni/node.hpp"
-#include "network/io/folder.hpp"
+#include "network/io/cni/common.hpp"
 #include "network/io/rules.hpp"
+#include "network/io/state_directory.hpp"
 
 namespace muster::network::cni {
 namespace {
 
-bool belongs_to(const ContainerFile& file, const Call& call) {
+bool belongs_to(const ContainerFile& file, const AttachmentId& call) {
   return file.container == call.container && file.interface == call.interface;
 }
 
 /// Finds the container's file. Without the interface, whose name contains the address, this reads
 /// all files.
-Result<ContainerFile, std::string> find_container_file(const Folder& folder, const Call& call,
+Result<ContainerFile, std::string> find_container_file(const StateDirectory& directory,
+                                                       const AttachmentId& call,
                                                        const std::optional<links::Link>& link) {
   if (link) {
-    auto file = folder.container(link->name);
+    auto file = directory.container(link->name);
     if (file && belongs_to(*file, call)) return file;
     return std::string{"none"};
   }
-  for (const std::string& name : folder.names()) {
-    auto file = folder.container(name);
+  for (const std::string& name : directory.container_file_names()) {
+    auto file = directory.container(name);
     if (file && belongs_to(*file, call)) return file;
   }
   return std::string{"none"};
@@ -32,7 +33,7 @@ Result<ContainerFile, std::string> find_container_file(const Folder& folder, con
 
 /// Deletes the link in a child process, because the deletion blocks for about 25 ms.
 Result<void, Error> remove_link(netlink::Socket& routes, const links::Link& link) {
-  const bool marked = links::set_alias(routes, link.index, links::kLeaving).has_value();
+  const bool marked = links::set_alias(routes, link.index, links::kDeletingAlias).has_value();
   const pid_t child = marked ? ::fork() : -1;
   if (child > 0) return {};
   if (child == 0) {
@@ -48,12 +49,13 @@ Result<void, Error> remove_link(netlink::Socket& routes, const links::Link& link
 
 /// Reopens the host ports that `closed` shared with the container's other networks.
 void hand_over_ports(const ContainerFile& closed, const std::vector<links::Link>& veths,
-                     const Folder& folder, Rules& rules, const Rules::OwnerOf& owner_of) {
+                     const StateDirectory& directory, Rules& rules,
+                     const Rules::OwnerOf& owner_of) {
   if (closed.ports.empty()) return;
   const std::string alias_prefix = closed.container + ' ';
   for (const links::Link& link : veths) {
     if (!link.alias.starts_with(alias_prefix)) continue;
-    const auto other = folder.container(link.name);
+    const auto other = directory.container(link.name);
     if (!other || other->address == closed.address) continue;
     if (std::ranges::find_first_of(other->ports, closed.ports) == other->ports.end()) continue;
     (void)rules.open_ports(*other, owner_of);
@@ -62,20 +64,20 @@ void hand_over_ports(const ContainerFile& closed, const std::vector<links::Link>
 
 }  // namespace
 
-Result<void, Error> detach(const Call& call, const Config& config) {
+Result<void, Error> detach(const AttachmentId& call, const Config& config) {
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   if (!routes) return failure(Code::io, "netlink", routes.error());
   auto rules = Rules::open();  // before find_link(), which may enter the container
   const auto veths = links::veths(*routes);
   if (!veths) return failure(Code::io, "cannot read this node's interfaces", veths.error());
   const auto link = find_link(*veths, call);
-  if (const auto folder = Folder::open(config.folder)) {
-    if (const auto file = find_container_file(*folder, call, link)) {
+  if (const auto directory = StateDirectory::open(config.directory)) {
+    if (const auto file = find_container_file(*directory, call, link)) {
       // On failure, the next ADD that needs the ports closes them.
       if (rules && rules->close_ports(*file)) {
-        hand_over_ports(*file, *veths, *folder, *rules, owner_lookup(*routes, *folder, call));
+        hand_over_ports(*file, *veths, *directory, *rules, owner_lookup(*routes, *directory, call));
       }
-      folder->remove(*file);
+      directory->remove(*file);
     }
   }
   if (!link) return {};

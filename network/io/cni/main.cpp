@@ -24,7 +24,7 @@ std::string read_input() {
   for (;;) {
     const ssize_t got = ::read(STDIN_FILENO, part.data(), part.size());
     if (got < 0 && errno == EINTR) continue;
-    if (got <= 0 || text.size() > kMaxConfig) return text;
+    if (got <= 0 || text.size() > kMaxConfigBytes) return text;
     text.append(part.data(), static_cast<std::size_t>(got));
   }
 }
@@ -44,8 +44,8 @@ int report_error(const Error& error, std::string_view version) {
   return 1;
 }
 
-Result<Call, Error> read_call(const std::string& command) {
-  Call call{variable("CNI_CONTAINERID"), variable("CNI_NETNS"), variable("CNI_IFNAME")};
+Result<AttachmentId, Error> read_call(const std::string& command) {
+  AttachmentId call{variable("CNI_CONTAINERID"), variable("CNI_NETNS"), variable("CNI_IFNAME")};
   if (!is_container_id(call.container)) {
     return Error{Code::environment, "CNI_CONTAINERID: expected letters, digits, '.', '_' and '-'"};
   }

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "network/io/folder.hpp"
 #include "network/io/links.hpp"
+#include "network/io/state_directory.hpp"
 
 namespace muster::network::cni {
 namespace {

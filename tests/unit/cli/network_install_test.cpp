@@ -32,9 +32,10 @@ TEST_CASE(
   CHECK_FALSE(fs::exists(settings));
 
   options.names = {"dcos", "blue"};
-  CHECK(network_gaps(options).size() == 3);  // it does not forward, and two files are missing
+  // Forwarding is disabled, and two files are missing.
+  CHECK(missing_install_steps(options).size() == 3);
   CHECK(network_install(options) == kGood);
-  CHECK(network_gaps(options).empty());
+  CHECK(missing_install_steps(options).empty());
   CHECK(read_text_file(root / "etc/muster/cni/dcos.json") ==
         "{\"name\": \"dcos\", \"type\": \"muster-cni\"}\n");
   CHECK(read_text_file(forward) == "1\n");
@@ -42,7 +43,7 @@ TEST_CASE(
 
   options.names = {"dcos"};
   options.v6 = true;
-  CHECK(network_gaps(options).size() == 1);  // IPv6
+  CHECK(missing_install_steps(options).size() == 1);  // IPv6
   options.state = "/srv/muster";
   CHECK(network_install(options) == kGood);
   CHECK_FALSE(fs::exists(root / "etc/muster/cni/blue.json"));
@@ -72,7 +73,7 @@ TEST_CASE("network install: files that an operator wrote or edited are preserved
   place_text_file(directory / "87-dcos.conflist", list);
   place_text_file(directory / "dcos.json", edited);
   NetworkOptions options{.names = {"dcos"}, .root = folder.path()};
-  CHECK(network_gaps(options).empty());
+  CHECK(missing_install_steps(options).empty());
   CHECK(network_install(options) == kGood);
   CHECK(read_text_file(directory / "dcos.json") == edited);
 

@@ -20,7 +20,7 @@ TEST_CASE("cni: what Mesos writes is read, and what other runtimes do") {
   REQUIRE_MESSAGE(mesos.has_value(), mesos.error().message);
   CHECK(mesos->version == "0.1.0");
   CHECK(mesos->name == "dcos");
-  CHECK(mesos->folder == kDefaultFolder);
+  CHECK(mesos->directory == kDefaultDirectory);
   CHECK(mesos->ports == std::vector{port(Protocol::tcp, 8080, 80), port(Protocol::udp, 53, 5353),
                                     port(Protocol::tcp, 9, 9), port(Protocol::udp, 9, 9)});
 
@@ -29,7 +29,7 @@ TEST_CASE("cni: what Mesos writes is read, and what other runtimes do") {
       R"({"hostPort":1,"containerPort":2,"protocol":"tcp","hostIP":"10.0.0.1"},{"hostPort":3,"containerPort":4,"hostIP":"0.0.0.0"}]},)"
       R"("prevResult":{"ips":[{"address":"9.0.5.2/32"},{"address":"fd01::2/128"},{}]}})");
   REQUIRE_MESSAGE(podman.has_value(), podman.error().message);
-  CHECK(podman->folder == "/srv/muster/network");
+  CHECK(podman->directory == "/srv/muster/network");
   REQUIRE(podman->ports.size() == 2);
   CHECK(podman->ports[0].address == IpAddress::parse("10.0.0.1"));
   CHECK_FALSE(podman->ports[1].address.has_value());

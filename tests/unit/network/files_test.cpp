@@ -91,29 +91,29 @@ TEST_CASE("network files: networks that share addresses are refused") {
                   .subnet6 = {},
                   .mtu = 1450,
                   .name_server = {}}}};
-  CHECK(problem_of(file).empty());
+  CHECK(validation_error(file).empty());
   file.networks.push_back(file.networks.front());
   file.networks[1].cluster = prefix("10.1.0.0/16");  // only the name conflicts
-  CHECK(problem_of(file).find("blue") != std::string::npos);
+  CHECK(validation_error(file).find("blue") != std::string::npos);
   file.networks[1].name = "green";
   file.networks[1].cluster = prefix("9.1.0.0/16");
-  CHECK(problem_of(file).find("blue") != std::string::npos);
-  CHECK(problem_of(file).find("green") != std::string::npos);
+  CHECK(validation_error(file).find("blue") != std::string::npos);
+  CHECK(validation_error(file).find("green") != std::string::npos);
   file.networks[1].cluster = prefix("10.1.0.0/16");
-  CHECK(problem_of(file).empty());
+  CHECK(validation_error(file).empty());
   file.networks.resize(kMaxNetworks + 1, file.networks.front());
-  CHECK(problem_of(file).starts_with("networks: "));
+  CHECK(validation_error(file).starts_with("networks: "));
 }
 
 IpAddress any_v4(Rng& rng) {
-  return v4_of(static_cast<std::uint32_t>(rng.next()));
+  return v4_from_number(static_cast<std::uint32_t>(rng.next()));
 }
 
 NodeFile any_node_file(Rng& rng) {
   NodeFile file;
   for (std::uint32_t i = 0; i < rng.below(4); ++i) {
     NodeNetwork network{.name = "net-" + std::to_string(i),
-                        .cluster = {v4_of((10U + i) << 24), 8},
+                        .cluster = {v4_from_number((10U + i) << 24), 8},
                         .cluster6 = {},
                         .subnets = {},
                         .subnet6 = {},
@@ -121,7 +121,7 @@ NodeFile any_node_file(Rng& rng) {
                         .mtu = static_cast<std::uint16_t>(1280 + rng.below(60'000)),
                         .name_server = {}};
     for (std::uint32_t j = 0; j < rng.below(kMaxSubnets + 1); ++j) {
-      network.subnets.push_back({v4_of((10U + i) << 24 | j << 8), 24});
+      network.subnets.push_back({v4_from_number((10U + i) << 24 | j << 8), 24});
     }
     if (rng.chance(50)) {
       network.cluster6 = prefix(("fd0" + std::to_string(i) + "::/64").c_str());
@@ -138,7 +138,7 @@ TEST_CASE("network files: what is written is read again, whatever it is") {
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
     const NodeFile node = any_node_file(rng);
-    REQUIRE(problem_of(node).empty());
+    REQUIRE(validation_error(node).empty());
     const auto node_again = decode_node_file(encode(node));
     REQUIRE_MESSAGE(node_again.has_value(), node_again.error());
     CHECK(*node_again == node);
@@ -188,29 +188,29 @@ TEST_CASE("network files: each fault of a container's file is named") {
 }
 
 TEST_CASE("network addresses: a container's are in its subnets, and its interface names them") {
-  const AddressRange whole = for_containers(prefix("9.0.5.0/24"), false);
-  CHECK(v4_of(whole.first).to_string() == "9.0.5.2");
-  CHECK(v4_of(whole.last).to_string() == "9.0.5.254");
-  const AddressRange half = for_containers(prefix("9.0.5.0/24"), true);
-  CHECK(v4_of(half.last).to_string() == "9.0.5.126");
-  CHECK(for_containers(prefix("9.0.5.0/29"), true) == AddressRange{whole.first, whole.first});
+  const AddressRange whole = container_range(prefix("9.0.5.0/24"), false);
+  CHECK(v4_from_number(whole.first).to_string() == "9.0.5.2");
+  CHECK(v4_from_number(whole.last).to_string() == "9.0.5.254");
+  const AddressRange half = container_range(prefix("9.0.5.0/24"), true);
+  CHECK(v4_from_number(half.last).to_string() == "9.0.5.126");
+  CHECK(container_range(prefix("9.0.5.0/29"), true) == AddressRange{whole.first, whole.first});
   CHECK(docker_half(prefix("9.0.5.0/24")).to_string() == "9.0.5.128/25");
   CHECK(docker_half6(prefix("fd01:b:0:0:5::/80"), prefix("9.0.5.128/25")).to_string() ==
         "fd01:b::5:0:900:580/121");
 
   CHECK(node_address(prefix("9.0.5.0/24")).to_string() == "9.0.5.1");
   CHECK(node_address(prefix("fd01:b:0:0:5::/80")).to_string() == "fd01:b::5:0:0:1");
-  CHECK(address6_of(prefix("fd01:b:0:0:5::/80"), *IpAddress::parse("9.0.5.7")).to_string() ==
+  CHECK(container_address6(prefix("fd01:b:0:0:5::/80"), *IpAddress::parse("9.0.5.7")).to_string() ==
         "fd01:b::5:0:900:507");
-  CHECK(v4_behind(*IpAddress::parse("fd01:b::5:0:900:507")) == *IpAddress::parse("9.0.5.7"));
+  CHECK(embedded_v4(*IpAddress::parse("fd01:b::5:0:900:507")) == *IpAddress::parse("9.0.5.7"));
 
   const IpAddress address = *IpAddress::parse("9.0.171.205");
-  CHECK(interface_of(address) == "mu0900abcd");
-  CHECK(address_behind("mu0900abcd") == address);
+  CHECK(container_interface(address) == "mu0900abcd");
+  CHECK(parse_container_interface("mu0900abcd") == address);
   for (const char* other :
        {"", "mu", "muster0", "mu0900abc", "mu0900abcde", "mu0900abcg", "mu0900ABCD"}) {
     CAPTURE(other);
-    CHECK_FALSE(address_behind(other).has_value());
+    CHECK_FALSE(parse_container_interface(other).has_value());
   }
 }
 

@@ -50,7 +50,7 @@ TEST_CASE("a previous range is kept unless a configured range overlaps it") {
     CHECK(previous_ranges(last, networks) == row.second);
     // The result is valid in node.json, and the next start derives the same ranges from that file.
     networks.insert(networks.end(), row.second.begin(), row.second.end());
-    CHECK(problem_of(file_of(networks)).empty());
+    CHECK(validation_error(file_of(networks)).empty());
     CHECK(previous_ranges(file_of(networks), std::vector{row.first}) == row.second);
   }
 }

@@ -22,8 +22,8 @@ TunnelInput input() {
           .subnets = {{"dcos", range("9.0.1.0/24"), ip("10.0.0.1")},
                       {"dcos", range("9.0.2.0/24"), ip("10.0.0.2")},
                       {"dcos", range("9.128.2.0/24"), ip("10.0.0.2")}},
-          .mtus = {},
-          .found = {}};
+          .announced_mtus = {},
+          .measured_mtus = {}};
 }
 
 const TunnelRoute* route_to(const TunnelPlan& plan, const char* subnet) {
@@ -41,15 +41,15 @@ TEST_CASE("another node is one forwarding, and a way for each family of each of 
   const TunnelPlan plan = plan_tunnel(input());
   CHECK(plan.mtu == 1450);
   CHECK(plan.members == std::vector{ip("10.0.0.2")});
-  CHECK(plan.forwardings.size() == 1);
-  CHECK(plan.neighbours.size() == 4);
-  CHECK(plan.own == std::vector{ip("9.0.1.1"), ip("fd01:b:0:0:1::1")});
+  CHECK(plan.fdb_entries.size() == 1);
+  CHECK(plan.neighbors.size() == 4);
+  CHECK(plan.addresses == std::vector{ip("9.0.1.1"), ip("fd01:b:0:0:1::1")});
   CHECK(plan.routes.size() == 8);
   REQUIRE(route_to(plan, "9.0.2.0/24") != nullptr);
   CHECK(*route_to(plan, "9.0.2.0/24") ==
         TunnelRoute{range("9.0.2.0/24"), ip("9.0.2.1"), ip("9.0.1.1"), 0});
   CHECK(route_to(plan, "fd01:b:0:0:2::/80")->source == ip("fd01:b:0:0:1::1"));
-  CHECK_FALSE(route_to(plan, "9.0.1.0/24")->by.has_value());
+  CHECK_FALSE(route_to(plan, "9.0.1.0/24")->gateway.has_value());
 }
 
 TEST_CASE("only what this node's own configuration names is led into the tunnel") {
@@ -71,16 +71,16 @@ TEST_CASE("the rest of each range is unreachable") {
 TEST_CASE("a next hop is never a local address") {
   TunnelInput given = input();
   given.local_addresses = {ip("9.0.2.1")};
-  CHECK(route_to(plan_tunnel(given), "9.0.2.0/24")->by == ip("9.0.2.0"));
+  CHECK(route_to(plan_tunnel(given), "9.0.2.0/24")->gateway == ip("9.0.2.0"));
 }
 
 TEST_CASE("the MTU of a way is the smallest that is known of it") {
   TunnelInput given = input();
-  given.mtus = {{ip("10.0.0.2"), 9000}};
+  given.announced_mtus = {{ip("10.0.0.2"), 9000}};
   CHECK(route_to(plan_tunnel(given), "9.0.2.0/24")->mtu == 0);
-  given.mtus = {{ip("10.0.0.2"), 1400}};
+  given.announced_mtus = {{ip("10.0.0.2"), 1400}};
   CHECK(route_to(plan_tunnel(given), "9.0.2.0/24")->mtu == 1350);
-  given.found = {{ip("10.0.0.2"), 1200}};
+  given.measured_mtus = {{ip("10.0.0.2"), 1200}};
   CHECK(route_to(plan_tunnel(given), "9.0.2.0/24")->mtu == 1200);
   given.self = ip("fd00::1");
   CHECK(plan_tunnel(given).mtu == 1430);
@@ -100,8 +100,8 @@ TEST_CASE("a MAC address that DC/OS has given counts for all subnets of its node
   given.subnets[2].mac = theirs;
   const TunnelPlan plan = plan_tunnel(given);
   CHECK(plan.mac == tunnel_mac(given.self));
-  CHECK(plan.forwardings == std::vector{Forwarding{theirs, ip("10.0.0.2")}});
-  for (const Neighbour& neighbour : plan.neighbours) CHECK(neighbour.mac == theirs);
+  CHECK(plan.fdb_entries == std::vector{FdbEntry{theirs, ip("10.0.0.2")}});
+  for (const Neighbor& neighbor : plan.neighbors) CHECK(neighbor.mac == theirs);
   given.self = ip("10.0.0.2");
   CHECK(plan_tunnel(given).mac == theirs);
 }

@@ -1,4 +1,4 @@
-#include "network/core/members.hpp"
+#include "network/core/json_fields.hpp"
 
 #include <boost/json/parse.hpp>
 
@@ -12,71 +12,71 @@ Result<json::object, std::string> parse_object(std::string_view text) {
   return std::move(document.as_object());
 }
 
-const json::value* Members::find(std::string_view name) const {
+const json::value* JsonFields::find(std::string_view name) const {
   const json::value* found = object_.if_contains(name);
   return found == nullptr || found->is_null() ? nullptr : found;
 }
 
-void Members::fail(std::string_view name, std::string_view expected) {
+void JsonFields::fail(std::string_view name, std::string_view expected) {
   if (problem_.empty()) problem_ = where(name) + ": expected " + std::string{expected};
 }
 
-std::string Members::text(std::string_view name, std::size_t most) {
-  std::string value = maybe_text(name, most);
+std::string JsonFields::text(std::string_view name, std::size_t max) {
+  std::string value = optional_text(name, max);
   if (value.empty()) fail(name, "a non-empty string");
   return value;
 }
 
-std::string Members::maybe_text(std::string_view name, std::size_t most) {
+std::string JsonFields::optional_text(std::string_view name, std::size_t max) {
   const json::value* value = find(name);
   if (value == nullptr) return {};
-  if (!value->is_string() || value->get_string().size() > most) {
-    fail(name, "a string of at most " + std::to_string(most) + " bytes");
+  if (!value->is_string() || value->get_string().size() > max) {
+    fail(name, "a string of at most " + std::to_string(max) + " bytes");
     return {};
   }
   return std::string{value->get_string()};
 }
 
-std::int64_t Members::number(std::string_view name, std::int64_t least, std::int64_t most) {
+std::int64_t JsonFields::number(std::string_view name, std::int64_t min, std::int64_t max) {
   const json::value* value = find(name);
   boost::system::error_code error;
-  const auto number = value == nullptr ? least - 1 : value->to_number<std::int64_t>(error);
-  if (!error && number >= least && number <= most) return number;
-  fail(name, "an integer from " + std::to_string(least) + " to " + std::to_string(most));
-  return least;
+  const auto number = value == nullptr ? min - 1 : value->to_number<std::int64_t>(error);
+  if (!error && number >= min && number <= max) return number;
+  fail(name, "an integer from " + std::to_string(min) + " to " + std::to_string(max));
+  return min;
 }
 
-Port Members::port(std::string_view name) {
+Port JsonFields::port(std::string_view name) {
   return *Port::from(static_cast<std::uint64_t>(number(name, 1, 65535)));
 }
 
-bool Members::maybe_flag(std::string_view name) {
+bool JsonFields::optional_flag(std::string_view name) {
   const json::value* value = find(name);
   if (value == nullptr) return false;
   if (!value->is_bool()) fail(name, "true or false");
   return value->is_bool() && value->get_bool();
 }
 
-const json::array& Members::maybe_list(std::string_view name, std::size_t most) {
+const json::array& JsonFields::optional_list(std::string_view name, std::size_t max) {
   static const json::array none;
   const json::value* value = find(name);
   if (value == nullptr) return none;
-  if (value->is_array() && value->get_array().size() <= most) return value->get_array();
-  fail(name, "a list of at most " + std::to_string(most) + " entries");
+  if (value->is_array() && value->get_array().size() <= max) return value->get_array();
+  fail(name, "a list of at most " + std::to_string(max) + " entries");
   return none;
 }
 
-std::optional<IpAddress> Members::maybe_address(std::string_view name) {
+std::optional<IpAddress> JsonFields::optional_address(std::string_view name) {
   constexpr std::size_t kLongest = 45;
-  const std::string value = maybe_text(name, kLongest);
+  const std::string value = optional_text(name, kLongest);
   const auto address = IpAddress::parse(value);
   if (!address && !value.empty()) fail(name, "an IP address");
   return address;
 }
 
-std::optional<Prefix> Members::maybe_prefix(std::string_view name, Family family) {
+std::optional<Prefix> JsonFields::optional_prefix(std::string_view name, Family family) {
   constexpr std::size_t kLongest = 49;
-  const std::string value = maybe_text(name, kLongest);
+  const std::string value = optional_text(name, kLongest);
   if (value.empty()) return std::nullopt;
   const auto prefix = Prefix::parse(value);
   if (prefix && prefix->address.family() == family) return prefix;

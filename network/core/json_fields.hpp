@@ -24,11 +24,11 @@ Result<json::object, std::string> parse_object(std::string_view json);
 
 /// Reads the members of a JSON object by name and records the first error. After an error, the
 /// returned values are meaningless.
-class Members {
+class JsonFields {
  public:
   /// `where` is the object's path in messages, such as `networks[0].`. `problem` receives the first
   /// error and must outlive this object.
-  Members(const json::object& object, std::string where, std::string& problem)
+  JsonFields(const json::object& object, std::string where, std::string& problem)
       : object_{object}, where_{std::move(where)}, problem_{problem} {}
 
   /// Returns null if the member is absent or null.
@@ -36,16 +36,16 @@ class Members {
   std::string where(std::string_view name) const { return where_ + std::string{name}; }
   void fail(std::string_view name, std::string_view expected);
 
-  // Each function records an error if the member has the wrong type. Only the `maybe` functions
+  // Each function records an error if the member has the wrong type. Only the `optional_` functions
   // accept an absent member.
-  std::string text(std::string_view name, std::size_t most);
-  std::string maybe_text(std::string_view name, std::size_t most);
-  std::int64_t number(std::string_view name, std::int64_t least, std::int64_t most);
+  std::string text(std::string_view name, std::size_t max);
+  std::string optional_text(std::string_view name, std::size_t max);
+  std::int64_t number(std::string_view name, std::int64_t min, std::int64_t max);
   Port port(std::string_view name);
-  bool maybe_flag(std::string_view name);
-  const json::array& maybe_list(std::string_view name, std::size_t most);
-  std::optional<IpAddress> maybe_address(std::string_view name);
-  std::optional<Prefix> maybe_prefix(std::string_view name, Family family);
+  bool optional_flag(std::string_view name);
+  const json::array& optional_list(std::string_view name, std::size_t max);
+  std::optional<IpAddress> optional_address(std::string_view name);
+  std::optional<Prefix> optional_prefix(std::string_view name, Family family);
 
  private:
   const json::object& object_;

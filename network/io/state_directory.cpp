@@ -1,4 +1,4 @@
-#include "network/io/folder.hpp"
+#include "network/io/state_directory.hpp"
 
 #include <array>
 #include <cerrno>
@@ -39,17 +39,19 @@ class File {
 /// Serializes the writing and removal of container files.
 class Lock {
  public:
-  explicit Lock(int folder) noexcept : folder_{folder} { (void)::flock(folder_, LOCK_EX); }
+  explicit Lock(int directory) noexcept : directory_{directory} {
+    (void)::flock(directory_, LOCK_EX);
+  }
   Lock(const Lock&) = delete;
   Lock& operator=(const Lock&) = delete;
-  ~Lock() { (void)::flock(folder_, LOCK_UN); }
+  ~Lock() { (void)::flock(directory_, LOCK_UN); }
 
  private:
-  int folder_;
+  int directory_;
 };
 
-Result<std::string> read_at(int folder, const std::string& name, std::size_t max_bytes) {
-  const File file{::openat(folder, name.c_str(), kReadFlags)};
+Result<std::string> read_at(int directory, const std::string& name, std::size_t max_bytes) {
+  const File file{::openat(directory, name.c_str(), kReadFlags)};
   if (file.get() < 0) return last_error();
   struct stat info {};
   if (::fstat(file.get(), &info) != 0) return last_error();
@@ -79,12 +81,12 @@ std::string read_system_file(const std::string& path) {
   return text;
 }
 
-Result<Folder> Folder::open(const std::string& path) {
+Result<StateDirectory> StateDirectory::open(const std::string& path) {
   constexpr int kFlags = O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW;
   const int fd = ::open(path.c_str(), kFlags);
   if (fd < 0) return last_error();
-  Folder folder{fd, -1};
-  const std::string subdirectory{kContainersFolder};
+  StateDirectory directory{fd, -1};
+  const std::string subdirectory{kContainersSubdirectory};
   // The plugin may run before the daemon has created the subdirectory.
   if (::mkdirat(fd, subdirectory.c_str(), 0750) == 0) {
     struct stat info {};
@@ -92,53 +94,53 @@ Result<Folder> Folder::open(const std::string& path) {
       (void)::fchownat(fd, subdirectory.c_str(), info.st_uid, info.st_gid, AT_SYMLINK_NOFOLLOW);
     }
   }
-  folder.containers_ = ::openat(fd, subdirectory.c_str(), kFlags);
-  if (folder.containers_ < 0) return last_error();
-  return folder;
+  directory.containers_ = ::openat(fd, subdirectory.c_str(), kFlags);
+  if (directory.containers_ < 0) return last_error();
+  return directory;
 }
 
-Folder::~Folder() {
+StateDirectory::~StateDirectory() {
   if (containers_ >= 0) ::close(containers_);
   if (fd_ >= 0) ::close(fd_);
 }
 
-Result<NodeFile, std::string> Folder::node() const {
-  const auto text = read_at(fd_, std::string{kNodeFile}, kMaxNodeFile);
+Result<NodeFile, std::string> StateDirectory::read_node_file() const {
+  const auto text = read_at(fd_, std::string{kNodeFile}, kMaxNodeFileBytes);
   if (!text) return text.error().message();
   return decode_node_file(*text);
 }
 
-std::vector<std::string> Folder::names() const {
+std::vector<std::string> StateDirectory::container_file_names() const {
   std::vector<std::string> names;
   const int listing_fd = ::openat(containers_, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  DIR* folder = listing_fd < 0 ? nullptr : ::fdopendir(listing_fd);
-  if (folder == nullptr) return names;
-  while (const dirent* entry = ::readdir(folder)) {  // NOLINT(concurrency-mt-unsafe): unshared
-    if (address_behind(entry->d_name)) names.emplace_back(entry->d_name);
+  DIR* directory = listing_fd < 0 ? nullptr : ::fdopendir(listing_fd);
+  if (directory == nullptr) return names;
+  while (const dirent* entry = ::readdir(directory)) {  // NOLINT(concurrency-mt-unsafe): unshared
+    if (parse_container_interface(entry->d_name)) names.emplace_back(entry->d_name);
   }
-  ::closedir(folder);
+  ::closedir(directory);
   return names;
 }
 
-Result<ContainerFile, std::string> Folder::container(const std::string& name) const {
-  const auto text = read_at(containers_, name, kMaxContainerFile);
+Result<ContainerFile, std::string> StateDirectory::container(const std::string& name) const {
+  const auto text = read_at(containers_, name, kMaxContainerFileBytes);
   if (!text) return text.error().message();
   auto file = decode_container_file(*text);
-  if (file && interface_of(file->address) != name)
+  if (file && container_interface(file->address) != name)
     return std::string{"the address in the file does not match the file name"};
   return file;
 }
 
-std::vector<ContainerFile> Folder::containers() const {
+std::vector<ContainerFile> StateDirectory::containers() const {
   std::vector<ContainerFile> all;
-  for (const std::string& name : names()) {
+  for (const std::string& name : container_file_names()) {
     if (auto file = container(name)) all.push_back(*std::move(file));
   }
   return all;
 }
 
-Result<void> Folder::write(const ContainerFile& file) const {
-  const std::string name = interface_of(file.address);
+Result<void> StateDirectory::write(const ContainerFile& file) const {
+  const std::string name = container_interface(file.address);
   const std::string temporary = name + ".new";
   const std::string text = encode(file);
   const Lock lock{containers_};
@@ -156,8 +158,8 @@ Result<void> Folder::write(const ContainerFile& file) const {
   return {};
 }
 
-void Folder::remove(const ContainerFile& file, const std::function<bool()>& confirm) const {
-  const std::string name = interface_of(file.address);
+void StateDirectory::remove(const ContainerFile& file, const std::function<bool()>& confirm) const {
+  const std::string name = container_interface(file.address);
   const Lock lock{containers_};
   const auto current = container(name);
   const bool same =
@@ -165,7 +167,7 @@ void Folder::remove(const ContainerFile& file, const std::function<bool()>& conf
   if (same && (!confirm || confirm())) (void)::unlinkat(containers_, name.c_str(), 0);
 }
 
-std::uint32_t Folder::last(const std::string& network) const {
+std::uint32_t StateDirectory::last_allocated(const std::string& network) const {
   const auto text = read_at(fd_, "last-" + network, sizeof(std::uint32_t));
   std::uint32_t address = 0;
   if (text && text->size() == sizeof address) {
@@ -174,7 +176,7 @@ std::uint32_t Folder::last(const std::string& network) const {
   return address;
 }
 
-void Folder::set_last(const std::string& network, std::uint32_t address) const {
+void StateDirectory::set_last_allocated(const std::string& network, std::uint32_t address) const {
   const File file{::openat(fd_, ("last-" + network).c_str(),
                            O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0644)};
   // A failure only lengthens the next search.

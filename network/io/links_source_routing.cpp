@@ -21,8 +21,8 @@ Gateways read_gateways(netlink::Socket& socket, Family family) {
   Gateways gateways;
   (void)each_route(socket, family, [&](const rtmsg& route, netlink::Bytes attributes) {
     if (route.rtm_table != RT_TABLE_MAIN) return;
-    netlink::Bytes octets = netlink::find(attributes, RTA_GATEWAY).value;
-    const auto gateway = nft::read_address(octets, family);
+    netlink::Bytes bytes = netlink::find(attributes, RTA_GATEWAY).value;
+    const auto gateway = nft::read_address(bytes, family);
     const auto link = netlink::find(attributes, RTA_OIF).u32();
     if (gateway && link) gateways.try_emplace(*link, *gateway);
   });
@@ -58,7 +58,7 @@ void write_default_route(netlink::Writer& out, netlink::Socket& socket, std::uin
 
 }  // namespace
 
-Result<void> keep_apart(netlink::Socket& socket) {
+Result<void> add_source_routing(netlink::Socket& socket) {
   netlink::Writer out;
   for (const auto& [family, number] : {std::pair{Family::v4, std::uint8_t{AF_INET}},
                                        std::pair{Family::v6, std::uint8_t{AF_INET6}}}) {

@@ -1,4 +1,4 @@
-#include "network/io/cni/node.hpp"
+#include "network/io/cni/common.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -28,7 +28,7 @@ Error failure(Code code, std::string what, const ErrorCode& error, const std::st
   return {code, std::move(what)};
 }
 
-std::string alias_of(const Call& call) {
+std::string interface_alias(const AttachmentId& call) {
   std::string alias = call.container + ' ' + call.interface;
   if (alias.size() <= kMaxAliasText) return alias;
   // The IDs of deeply nested containers exceed the kernel's limit.
@@ -64,24 +64,27 @@ Result<netlink::Socket> Sandbox::enter() const {
   return netlink::Socket::open(NETLINK_ROUTE);
 }
 
-Rules::OwnerOf owner_lookup(netlink::Socket& routes, const Folder& folder, const Call& call) {
-  return [&routes, &folder, &call](const IpAddress& address) {
-    const std::string name = interface_of(v4_behind(address));
+Rules::OwnerOf owner_lookup(netlink::Socket& routes, const StateDirectory& directory,
+                            const AttachmentId& call) {
+  return [&routes, &directory, &call](const IpAddress& address) {
+    const std::string name = container_interface(embedded_v4(address));
     if (const auto link = links::find(routes, name); link && !*link) return Rules::Owner::none;
-    const auto file = folder.container(name);
+    const auto file = directory.container(name);
     return file && file->container == call.container ? Rules::Owner::same_container
                                                      : Rules::Owner::other_container;
   };
 }
 
-std::optional<links::Link> find_link(const std::vector<links::Link>& veths, const Call& call) {
+std::optional<links::Link> find_link(const std::vector<links::Link>& veths,
+                                     const AttachmentId& call) {
   using Found = std::optional<links::Link>;
   const auto pick = [&veths](auto matches) {
-    const auto at = std::ranges::find_if(
-        veths, [&](const links::Link& link) { return address_behind(link.name) && matches(link); });
+    const auto at = std::ranges::find_if(veths, [&](const links::Link& link) {
+      return parse_container_interface(link.name) && matches(link);
+    });
     return at == veths.end() ? Found{} : Found{*at};
   };
-  const std::string alias = alias_of(call);
+  const std::string alias = interface_alias(call);
   Found found = pick([&](const links::Link& link) { return link.alias == alias; });
   if (found || call.sandbox.empty()) return found;
   const auto sandbox = Sandbox::open(call.sandbox);

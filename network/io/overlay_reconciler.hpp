@@ -15,30 +15,32 @@
 
 namespace muster::network {
 
-struct KernelOutcome {
-  bool works = false;
-  bool refused = false;  // `trouble` is a route conflict that prevents the tunnel
-  std::string trouble;
-  std::size_t changed = 0;
-  std::optional<std::map<std::string, unsigned>> used;  // containers by network, if counted
-  std::uint32_t device = 0;
-  std::chrono::microseconds took{0};
+struct ReconcileResult {
+  bool ready = false;    // the desired state is applied
+  bool refused = false;  // `error` is a route conflict that prevents the tunnel
+  std::string error;
+  std::size_t changed = 0;  // the number of kernel objects changed
+  std::optional<std::map<std::string, unsigned>>
+      container_counts;      // containers by network, if counted
+  std::uint32_t device = 0;  // the tunnel's interface index
+  std::chrono::microseconds duration{0};
 };
 
 /// The part of Overlay that makes blocking calls to the kernel and the disk.
-class OverlayKernel {
+class OverlayReconciler {
  public:
-  KernelOutcome keep(const OverlayWish& wish, bool look);
+  /// Applies `spec`. If `verify`, rereads the kernel state instead of using the cached state.
+  ReconcileResult reconcile(const OverlaySpec& spec, bool verify);
   /// Returns the netlink port of the socket that changes the tunnel, or 0. Thread-safe.
   std::uint32_t port() const noexcept { return port_; }
 
  private:
   /// Describes the routes that conflict with the networks. Returns an empty string if there are
   /// none.
-  std::string route_conflict(const OverlayWish& wish);
+  std::string route_conflict(const OverlaySpec& spec);
   std::string open_sockets();
   /// Reconciles the rules for masquerading and host ports.
-  void keep_rules(const OverlayWish& wish, KernelOutcome& outcome);
+  void reconcile_rules(const OverlaySpec& spec, ReconcileResult& outcome);
 
   std::optional<Tunnel> tunnel_;
   std::optional<TunnelGuard> guard_;

@@ -22,22 +22,22 @@ std::string read_system_file(const std::string& path);
 ///
 /// Writes are not synced, because a power failure also terminates the containers that they
 /// describe.
-class Folder {
+class StateDirectory {
  public:
   /// Fails with ELOOP or ENOTDIR if the path is a symbolic link or not a directory.
-  static Result<Folder> open(const std::string& path);
-  Folder(Folder&& other) noexcept
+  static Result<StateDirectory> open(const std::string& path);
+  StateDirectory(StateDirectory&& other) noexcept
       : fd_{std::exchange(other.fd_, -1)}, containers_{std::exchange(other.containers_, -1)} {}
-  Folder& operator=(Folder&&) = delete;
-  ~Folder();
+  StateDirectory& operator=(StateDirectory&&) = delete;
+  ~StateDirectory();
 
   /// The error is a message for the user.
-  Result<NodeFile, std::string> node() const;
+  Result<NodeFile, std::string> read_node_file() const;
 
   /// Skips unreadable files, which a later version may have written.
   std::vector<ContainerFile> containers() const;
   /// Returns the names of the container files, unordered.
-  std::vector<std::string> names() const;
+  std::vector<std::string> container_file_names() const;
   Result<ContainerFile, std::string> container(const std::string& name) const;
   Result<void> write(const ContainerFile& file) const;
   /// Removes the file unless another container has reused the address. `confirm` is called with the
@@ -46,11 +46,11 @@ class Folder {
 
   /// Returns the most recently allocated address of a network, or 0. It is only a hint for the next
   /// search.
-  std::uint32_t last(const std::string& network) const;
-  void set_last(const std::string& network, std::uint32_t address) const;
+  std::uint32_t last_allocated(const std::string& network) const;
+  void set_last_allocated(const std::string& network, std::uint32_t address) const;
 
  private:
-  Folder(int fd, int containers) noexcept : fd_{fd}, containers_{containers} {}
+  StateDirectory(int fd, int containers) noexcept : fd_{fd}, containers_{containers} {}
 
   int fd_;
   int containers_;

@@ -12,16 +12,16 @@
 #include "base/result.hpp"
 #include "network/core/cni.hpp"
 #include "network/io/cni/attachments.hpp"
-#include "network/io/folder.hpp"
 #include "network/io/links.hpp"
 #include "network/io/rules.hpp"
+#include "network/io/state_directory.hpp"
 
 namespace muster::network::cni {
 
 Error failure(Code code, std::string what, const ErrorCode& error, const std::string& detail = {});
 
 /// Returns the interface alias that identifies the attachment, as shown by `ip link`.
-std::string alias_of(const Call& call);
+std::string interface_alias(const AttachmentId& call);
 
 /// The network namespace of a container.
 class Sandbox {
@@ -44,10 +44,12 @@ class Sandbox {
 
 /// Returns the node's interface of an attachment, if any. Also looks inside the container, in case
 /// the plugin was killed before it set the alias.
-std::optional<links::Link> find_link(const std::vector<links::Link>& veths, const Call& call);
+std::optional<links::Link> find_link(const std::vector<links::Link>& veths,
+                                     const AttachmentId& call);
 
 /// Returns a function that classifies the container at an address relative to the one in `call`.
 /// The arguments must outlive that function.
-Rules::OwnerOf owner_lookup(netlink::Socket& routes, const Folder& folder, const Call& call);
+Rules::OwnerOf owner_lookup(netlink::Socket& routes, const StateDirectory& directory,
+                            const AttachmentId& call);
 
 }  // namespace muster::network::cni
