@@ -244,32 +244,6 @@ bool is_main_text(std::string_view text) {
   return text.starts_with(kFileHeader);
 }
 
-std::set<Bind> read_binds(std::string_view text) {
-  constexpr std::string_view kBind = "\n  bind ";
-  const bool main = is_main_text(text);
-  std::set<Bind> binds;
-  for (std::size_t at = text.find(kBind); at != std::string_view::npos; at = text.find(kBind, at)) {
-    at += kBind.size();
-    std::string_view where = text.substr(at);
-    where = where.substr(0, where.find_first_of(" \n"));
-    const std::size_t colon = where.rfind(':');
-    if (colon == std::string_view::npos) continue;
-    // The main file binds each port on all edge addresses. An app's section does the same unless it
-    // sets BIND_ADDR, and the text does not show which case applies.
-    const auto address = main ? std::nullopt : IpAddress::parse(where.substr(0, colon));
-    const std::string_view ports = where.substr(colon + 1);
-    const auto first = Port::parse(ports.substr(0, ports.find('-')));
-    const auto last =
-        Port::parse(ports.substr(ports.find('-') + 1));  // equals `first` for a single port
-    if (!first || !last) continue;
-    for (std::size_t number = first->number(); number <= last->number(); ++number) {
-      binds.insert({*Port::from(number), {}});
-      if (address) binds.insert({*Port::from(number), address});
-    }
-  }
-  return binds;
-}
-
 std::string mark_of(std::string_view text) {
   const std::size_t at = text.find(kDescription);
   constexpr std::size_t kBefore = std::string_view{"  description "}.size();

@@ -87,9 +87,6 @@ struct ServicePorts {
 std::string main_text(const MainSettings&, const ServicePorts&, const std::string& guards);
 /// Returns true if muster generated the text.
 bool is_main_text(std::string_view text);
-/// Returns the ports that a generated file binds. The result may contain extra entries for an app's
-/// section.
-std::set<Bind> read_binds(std::string_view text);
 /// Returns the description of a main configuration file.
 std::string mark_of(std::string_view main_text);
 

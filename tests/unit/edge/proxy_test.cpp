@@ -7,6 +7,7 @@
 
 #include <doctest/doctest.h>
 
+#include "edge/core/listeners.hpp"
 #include "edge/core/lookup.hpp"
 #include "tests/support/seeds.hpp"
 #include "tests/unit/edge/cluster_samples.hpp"
@@ -433,21 +434,21 @@ TEST_CASE("edge proxy: a service port beyond the range is opened, unless another
   node.steer(cluster.take());
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "settings");
   CHECK(node.proxy.wanted_binds().contains({port(5432), {}}));
-  CHECK(read_binds(node.files.at("haproxy.cfg")).contains({port(5432), {}}));
+  CHECK(bound_ports(node.files.at("haproxy.cfg")).contains(port(5432)));
   task.state = TaskState::killing;  // no reload for a port whose app is away for a moment
   cluster.put(task);
   node.steer(cluster.take());
-  CHECK(read_binds(node.files.at("haproxy.cfg")).contains({port(5432), {}}));
+  CHECK(bound_ports(node.files.at("haproxy.cfg")).contains(port(5432)));
   node.proxy.set_unavailable({{Bind{port(5432), {}}, "in use"}});
   node.steer({});
-  CHECK(!read_binds(node.files.at("haproxy.cfg")).contains({port(5432), {}}));
+  CHECK(!bound_ports(node.files.at("haproxy.cfg")).contains(port(5432)));
 }
 
 TEST_CASE("edge proxy: a port of the range that another program has is left out alone") {
   Cluster cluster;
   Node node = started(cluster, 1);
   const auto opens = [&node](std::uint16_t number) {
-    return read_binds(node.files.at("haproxy.cfg")).contains({port(number), {}});
+    return bound_ports(node.files.at("haproxy.cfg")).contains(port(number));
   };
   CHECK(node.proxy.wanted_binds().contains({port(10050), {}}));
   CHECK(opens(10050));
@@ -473,9 +474,9 @@ TEST_CASE("edge proxy: a way in for hosts that another program has is left out a
     CHECK(node.proxy.wanted_binds().contains(lost));
     node.proxy.set_unavailable({{lost, "in use"}});
     node.steer({});
-    const auto opened = read_binds(node.files.at("haproxy.cfg"));
-    CHECK(!opened.contains(lost));
-    CHECK(opened.contains(other));
+    const auto opened = bound_ports(node.files.at("haproxy.cfg"));
+    CHECK(!opened.contains(lost.port));
+    CHECK(opened.contains(other.port));
     CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "settings");
   }
 }
@@ -499,10 +500,10 @@ TEST_CASE("edge proxy: an app's own port is opened where the edge listens, unles
   };
   CHECK(text().find("  bind 10.0.0.1:7000 accept-proxy\n"
                     "  bind [fd00::1]:7000 v6only accept-proxy\n") != std::string::npos);
-  CHECK(read_binds(text()).contains({port(7000), {}}));
+  CHECK(bound_ports(text()).contains(port(7000)));
   labels["HAPROXY_0_BIND_ADDR"] = "10.0.0.9";
   CHECK(text().find("\n  bind 10.0.0.9:7000 v4v6 accept-proxy\n") != std::string::npos);
-  CHECK(read_binds(text()).contains({port(7000), at(9, 1).address}));
+  CHECK(bound_ports(text()).contains(port(7000)));
 }
 
 TEST_CASE("edge proxy: a port that an app opens by itself is opened once, and by one app") {
