@@ -2,7 +2,7 @@
 
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
-#include "cli/edge_answer.hpp"
+#include "cli/edge_response.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
@@ -19,10 +19,10 @@ std::string show_apps(const json::value& edge) {
     const std::string failed = responses == nullptr ? "" : text(*responses, "5xx");
     const std::string percent = text(app, "canary_percent");
     const std::string canary = percent.empty() ? "" : " (" + percent + "% canary)";
-    rows.push_back({with_commas(ways_to(app)), text(app, "app") + canary,
+    rows.push_back({with_commas(describe_routes(app)), text(app, "app") + canary,
                     std::to_string(count_serving(app)) + " of " +
                         std::to_string(list(app, "instances").size()),
-                    text(app, "sessions"), failed, state_of_app(app)});
+                    text(app, "sessions"), failed, describe_app_state(app)});
   }
   return table(rows);
 }

@@ -6,7 +6,7 @@
 
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
-#include "cli/edge_answer.hpp"
+#include "cli/edge_response.hpp"
 #include "cli/http_client.hpp"
 #include "cli/probe.hpp"
 #include "cli/table.hpp"
@@ -40,19 +40,21 @@ std::string describe_target(const std::string& backend, bool https) {
   return printable(backend) + (https ? ", HTTPS only" : "");
 }
 
-int show_differences(const std::vector<edge::Difference>& found, const edge::OldConfig& there) {
-  for (const std::string& backend : there.unread) {
+int show_differences(const std::vector<edge::Difference>& found,
+                     const edge::MarathonLbConfig& marathon_lb) {
+  for (const std::string& backend : marathon_lb.unparsed_backends) {
     print(printable(backend) + ": rules from a custom template were not compared\n");
   }
   if (found.empty()) {
-    print("routing is identical: " + std::to_string(there.routes.paths().size()) +
-          " host routes, " + std::to_string(there.routes.ports().size()) + " ports\n");
-    return there.unread.empty() ? kGood : kTrouble;
+    print("routing is identical: " + std::to_string(marathon_lb.routes.paths().size()) +
+          " host routes, " + std::to_string(marathon_lb.routes.ports().size()) + " ports\n");
+    return marathon_lb.unparsed_backends.empty() ? kGood : kTrouble;
   }
   std::vector<std::vector<std::string>> rows{{"ROUTE", "MARATHON-LB", "MUSTER"}};
   for (const edge::Difference& one : found) {
-    rows.push_back({printable(one.place), describe_target(one.there, one.https_there),
-                    describe_target(one.here, one.https_here)});
+    rows.push_back({printable(one.route),
+                    describe_target(one.marathon_lb_backend, one.marathon_lb_redirects),
+                    describe_target(one.muster_backend, one.muster_redirects)});
   }
   print(table(rows));
   return kTrouble;
@@ -63,8 +65,8 @@ int show_differences(const std::vector<edge::Difference>& found, const edge::Old
 int compare_edge(const Target& target, const std::string& url) {
   const auto at = parse_balancer_url(url);
   if (!at) return complain("expected marathon-lb's URL, like http://10.0.0.9:9090", kUsage);
-  const auto here = ask_daemon(target, "/v1/edge");
-  if (!here) return report_edge_error(target, here.error());
+  const auto local = ask_daemon(target, "/v1/edge");
+  if (!local) return report_edge_error(target, local.error());
   const auto config = http_get(*at, "/_haproxy_getconfig", kFetchTimeout);
   if (!config || config->status != 200) {
     const std::string why =
@@ -73,9 +75,9 @@ int compare_edge(const Target& target, const std::string& url) {
                     why);
   }
   const auto hosts = http_get(*at, "/_haproxy_getvhostmap", kFetchTimeout);
-  const edge::OldConfig there = edge::read_old_config(
+  const edge::MarathonLbConfig marathon_lb = edge::parse_marathon_lb_config(
       config->body, hosts && hosts->status == 200 ? std::string_view{hosts->body} : "");
-  return show_differences(edge::compare(there, routes_of(*here)), there);
+  return show_differences(edge::compare(marathon_lb, routes_of(*local)), marathon_lb);
 }
 
 }  // namespace muster::cli

@@ -34,7 +34,7 @@ void read_certificate(SSL* connection, const std::string& host, Reception& out) 
   const std::int64_t begins = edge::certs::unix_time(X509_get0_notBefore(certificate.get()));
   const std::int64_t now = std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
   out.hosts = edge::certs::hosts_of(certificate.get());
-  out.ends = edge::certs::day_of(ends);
+  out.ends = edge::certs::format_date(ends);
   out.fits = X509_check_host(certificate.get(), host.data(), host.size(), 0, nullptr) == 1 &&
              begins <= now && now < ends;
 }

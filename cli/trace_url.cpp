@@ -7,7 +7,7 @@
 
 #include "base/nearest.hpp"
 #include "cli/ask.hpp"
-#include "cli/edge_answer.hpp"
+#include "cli/edge_response.hpp"
 #include "cli/front_door.hpp"
 #include "cli/http_client.hpp"
 #include "cli/probe.hpp"
@@ -15,7 +15,7 @@
 #include "cli/table.hpp"
 #include "cli/web_request.hpp"
 #include "edge/core/host_patterns.hpp"
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::cli {
 namespace {
@@ -106,7 +106,7 @@ std::string explain_missing_route(const value& edge, const WebRequest& request, 
     for (const value& one : list(app, "hosts")) {
       hosts.emplace_back(one.get_string());
       if (hosts.back() != request.host && hosts.back() != wildcard_for(request.host)) continue;
-      for (const std::string& place : ways_to(app)) {
+      for (const std::string& place : describe_routes(app)) {
         if (place.starts_with(hosts.back())) places.push_back(place);
       }
     }
@@ -297,7 +297,7 @@ std::vector<HttpTrial> try_instances(const value& app, const std::vector<Endpoin
 
 void check_instances(const value& app, const WebRequest& request, Steps& steps) {
   const boost::json::array& all = list(app, "instances");
-  const std::string state = state_of_app(app);
+  const std::string state = describe_app_state(app);
   steps.check(count_serving(app) > 0 && !is_true(app, "waits_for_reload"), "app",
               std::to_string(count_serving(app)) + " of " + std::to_string(all.size()) +
                   " instances receive requests" + (state == "good" ? "" : ": " + state));

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "cli/ask.hpp"
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::cli {
 namespace {

@@ -5,10 +5,10 @@
 
 #include "daemon/api_parts.hpp"
 #include "edge/core/stats_csv.hpp"
-#include "edge/io/ask.hpp"
 #include "edge/io/certificate_watch.hpp"
 #include "edge/io/certs/fields.hpp"
 #include "edge/io/edge.hpp"
+#include "edge/io/haproxy_client.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -25,7 +25,8 @@ OutOfService out_of_service(const edge::Edge& edge, const cluster::Table& view) 
   OutOfService states;
   for (const auto& [port, served] : edge.apps().ports()) {
     for (const edge::Instance& instance : served.instances) {
-      const auto task = instance.fit && !instance.down ? nullptr : view.task(instance.task);
+      const auto task =
+          instance.healthy && !instance.host_down ? nullptr : view.task(instance.task);
       if (task == nullptr) continue;
       if (task->exclusion != Exclusion::none) {
         states.emplace(instance.task, is_replaced(*task) ? "replaced" : "drained");
@@ -39,15 +40,15 @@ OutOfService out_of_service(const edge::Edge& edge, const cluster::Table& view) 
 
 const char* state_of(const edge::Instance& instance, const ServedPort& served,
                      const OutOfService& out) {
-  if (served.serving.contains(instance.at)) return "in";
+  if (served.serving.contains(instance.endpoint)) return "in";
   if (const auto state = out.find(instance.task); state != out.end()) return state->second;
-  if (instance.rests) return "rests";
-  return !instance.fit ? "unfit" : "host down";
+  if (instance.draining) return "rests";
+  return !instance.healthy ? "unfit" : "host down";
 }
 
 json::array instances(const ServedPort& served, const OutOfService& out) {
   return texts(served.instances, [&](const edge::Instance& instance) {
-    return json::object{{"endpoint", to_string(instance.at)},
+    return json::object{{"endpoint", to_string(instance.endpoint)},
                         {"state", state_of(instance, served, out)},
                         {"task", instance.task.task.str()}};
   });
@@ -62,8 +63,8 @@ json::array paths_of(const edge::PortRules& rules, bool any_case) {
 }
 
 json::object port_json(const AppPort& port, const ServedPort& served,
-                       const edge::Proxy::Place& place, const std::string& left_out,
-                       const std::string& port_error, const edge::Totals& totals,
+                       const edge::Proxy::Placement& place, const std::string& exclusion_reason,
+                       const std::string& port_error, const edge::TrafficTotals& totals,
                        const OutOfService& out) {
   const edge::PortRules& rules = served.rules;
   json::object responses;
@@ -79,17 +80,18 @@ json::object port_json(const AppPort& port, const ServedPort& served,
       {"weight", rules.weight},
       {"redirect_to_https", rules.redirect_to_https},
       {"root_redirect", rules.root_redirect},
-      {"cut_path", rules.own.cut_path},
-      {"certificate", rules.own.certificate},
-      {"bind_address", rules.own.bind_address ? rules.own.bind_address->to_string() : ""},
+      {"cut_path", rules.dedicated.strip_path},
+      {"certificate", rules.dedicated.certificate},
+      {"bind_address",
+       rules.dedicated.bind_address ? rules.dedicated.bind_address->to_string() : ""},
       {"canary_percent",
        rules.canary_percent ? json::value(*rules.canary_percent) : json::value(nullptr)},
-      {"tls_passthrough", rules.own.tls_passthrough},
-      {"server_options", json::value_from(rules.own.server_options)},
+      {"tls_passthrough", rules.dedicated.tls_passthrough},
+      {"server_options", json::value_from(rules.dedicated.server_options)},
       {"backend", place.backend},
       {"waits_for_reload", place.waiting},
       {"without_slot", place.missing},
-      {"left_out", left_out},
+      {"left_out", exclusion_reason},
       {"service_port_error", port_error},
       {"instances", instances(served, out)},
       {"sessions", totals.sessions},
@@ -103,18 +105,18 @@ json::object port_json(const AppPort& port, const ServedPort& served,
 json::object haproxy_part(const edge::Edge& edge, TimePoint now) {
   const edge::Edge::Status& status = edge.status();
   const edge::MainSettings& settings = edge.proxy().settings();
-  json::array own_lines;
-  if (!settings.additions.http.empty()) own_lines.emplace_back("http.cfg");
-  if (!settings.additions.tcp.empty()) own_lines.emplace_back("tcp.cfg");
+  json::array custom_files;
+  if (!settings.additions.http.empty()) custom_files.emplace_back("http.cfg");
+  if (!settings.additions.tcp.empty()) custom_files.emplace_back("tcp.cfg");
   return {
-      {"answers", status.answers},
+      {"answers", status.responsive},
       {"version", status.version},
       {"pid", status.pid},
       {"addresses", texts(settings.addresses, [](const IpAddress& at) { return at.to_string(); })},
       {"http_port", settings.http},
       {"https_port", settings.https},
-      {"own_lines", std::move(own_lines)},
-      {"wants_reload", status.wants_reload},
+      {"own_lines", std::move(custom_files)},
+      {"wants_reload", status.pending_reload},
       {"last_reload_seconds", seconds_since(status.last_reload, now)},
       {"last_error", status.error.empty() ? status.disk_error : status.error}};
 }
@@ -135,10 +137,10 @@ json::object certificates_part(const edge::CertificateWatch& certificates) {
     for (const auto& one : report->certificates) {
       served.push_back(json::object{{"file", one.file},
                                     {"hosts", json::value_from(one.hosts)},
-                                    {"ends", edge::certs::day_of(one.ends)}});
+                                    {"ends", edge::certs::format_date(one.not_after)}});
     }
-    for (const auto& one : report->refused) {
-      refused.push_back(json::object{{"file", one.file}, {"why", one.why}});
+    for (const auto& one : report->rejected) {
+      refused.push_back(json::object{{"file", one.file}, {"why", one.reason}});
     }
   }
   return {{"served", std::move(served)}, {"refused", std::move(refused)}};
@@ -150,8 +152,8 @@ void add_port_problems(const edge::Edge& edge, json::array& out) {
     if (served == edge.apps().ports().end() || !served->second.rules.port) continue;
     const edge::PortRules& rules = served->second.rules;
     const bool certificate_missing =
-        !rules.own.certificate.empty() &&
-        !edge.proxy().settings().certificate_files.contains(rules.own.certificate);
+        !rules.dedicated.certificate.empty() &&
+        !edge.proxy().settings().certificate_files.contains(rules.dedicated.certificate);
     const std::string name = "service port " + std::to_string(rules.port->number());
     out.push_back(json::object{
         {"app", port.app},
@@ -159,10 +161,10 @@ void add_port_problems(const edge::Edge& edge, json::array& out) {
         {"what",
          (certificate_missing ? "is unusable, so " + name + ' ' : "") + "is closed: " + reason}});
   }
-  for (const auto& [port, excluded] : edge.proxy().left_out()) {
+  for (const auto& [port, excluded] : edge.proxy().excluded_ports()) {
     out.push_back(json::object{{"app", port.app},
                                {"label", "port " + std::to_string(port.index)},
-                               {"what", "is not served: " + excluded.why}});
+                               {"what", "is not served: " + excluded.reason}});
   }
   for (const auto& [port, wildcard] : edge.apps().routes().uninherited()) {
     out.push_back(json::object{
@@ -188,13 +190,14 @@ json::array problems_part(const edge::Edge& edge, const std::string& health_erro
   }
   const edge::MainSettings& settings = edge.proxy().settings();
   for (const auto& [bind, reason] : edge.status().unavailable_binds) {
-    if (!settings.has(bind.port)) continue;  // service ports are reported for their apps
+    if (!settings.is_ingress_port(bind.port))
+      continue;  // service ports are reported for their apps
     out.push_back(json::object{
         {"app", ""},
         {"label", setting_of(bind.port, settings) + ' ' + std::to_string(bind.port.number())},
         {"what", "is skipped because " + reason}});
   }
-  for (const auto& [file, why] : edge.status().refused_files) {
+  for (const auto& [file, why] : edge.status().rejected_files) {
     out.push_back(json::object{{"app", ""}, {"label", file}, {"what", "is ignored: " + why}});
   }
   add_port_problems(edge, out);
@@ -209,7 +212,7 @@ json::array problems_part(const edge::Edge& edge, const std::string& health_erro
   return out;
 }
 
-Answer no_edge() {
+Answer not_an_edge_node() {
   return {[] {
             return as_text(
                 "this node is not an edge node: its configuration has no [edge] section\n", 404);
@@ -227,9 +230,9 @@ Answer stats_answer(const edge::Edge& edge) {
   }
   return {[names = std::move(names), backends = edge.proxy().backends(),
            socket = edge.proxy().settings().stats_socket]() -> HttpResponse {
-            const auto answer = edge::ask(socket, "show stat", kStatsTimeout);
-            if (!answer) return as_text("HAProxy is not responding\n", 503);
-            return as_text(edge::stats_csv(*answer, names, backends));
+            const auto response = edge::query_socket(socket, "show stat", kStatsTimeout);
+            if (!response) return as_text("HAProxy is not responding\n", 503);
+            return as_text(edge::stats_csv(*response, names, backends));
           },
           Cost::listing};
 }
@@ -237,26 +240,28 @@ Answer stats_answer(const edge::Edge& edge) {
 }  // namespace
 
 Answer edge_answer(const ApiSources& from) {
-  if (from.edge == nullptr) return no_edge();
+  if (from.edge == nullptr) return not_an_edge_node();
   const edge::Edge& edge = *from.edge;
-  std::map<AppPort, edge::Proxy::Place> places;
-  std::map<AppPort, std::string> left_out;
-  for (const auto& [port, refused] : edge.proxy().left_out()) left_out.emplace(port, refused.why);
+  std::map<AppPort, edge::Proxy::Placement> places;
+  std::map<AppPort, std::string> exclusion_reason;
+  for (const auto& [port, refused] : edge.proxy().excluded_ports())
+    exclusion_reason.emplace(port, refused.reason);
   for (const auto& [port, served] : edge.apps().ports()) {
-    places.emplace(port, edge.proxy().place_of(port));
+    places.emplace(port, edge.proxy().placement_of(port));
   }
   json::object out{{"haproxy", haproxy_part(edge, Clock::now())},
                    {"certificates", certificates_part(*from.certificates)},
                    {"shadowed", shadowed_part(edge.apps())},
                    {"problems", problems_part(edge, from.health_error)}};
   return {[out = std::move(out), ports = edge.apps().ports(), places = std::move(places),
-           left_out = std::move(left_out), closed = edge.proxy().closed_ports(),
-           counter = edge.counter(), states = out_of_service(edge, from.cluster.view())]() mutable {
+           exclusion_reason = std::move(exclusion_reason), closed = edge.proxy().closed_ports(),
+           counter = edge.stats_collector(),
+           states = out_of_service(edge, from.cluster.view())]() mutable {
             auto totals = counter->read();
             json::array apps;
             for (const auto& [port, served] : ports) {
-              apps.push_back(port_json(port, served, places.at(port), left_out[port], closed[port],
-                                       totals[port], states));
+              apps.push_back(port_json(port, served, places.at(port), exclusion_reason[port],
+                                       closed[port], totals[port], states));
             }
             out.emplace("apps", std::move(apps));
             return as_list(out);
@@ -267,15 +272,16 @@ Answer edge_answer(const ApiSources& from) {
 metrics::Handler make_edge_api(ApiSources from) {
   return [from](const HttpRequest& request) -> Answer {
     if (request.path == "/_haproxy_health_check") {
-      std::string fault;
-      if (!from.cluster.status(Clock::now()).complete || !from.edge->status().answers) {
-        fault = "not ready";
-      } else if (!from.edge->serves()) {
-        fault = "another process is using port " +
-                std::to_string(from.edge->lost_ports().front().number());
+      std::string failure;
+      if (!from.cluster.status(Clock::now()).complete || !from.edge->status().responsive) {
+        failure = "not ready";
+      } else if (!from.edge->is_ready()) {
+        failure = "another process is using port " +
+                  std::to_string(from.edge->unavailable_http_ports().front().number());
       }
-      return {[fault] { return fault.empty() ? as_text("ok\n") : as_text(fault + '\n', 503); },
-              Cost::none};
+      return {
+          [failure] { return failure.empty() ? as_text("ok\n") : as_text(failure + '\n', 503); },
+          Cost::none};
     }
     if (request.path == "/haproxy" && request.query.contains("stats;csv")) {
       return stats_answer(*from.edge);

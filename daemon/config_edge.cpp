@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "daemon/config_values.hpp"
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -83,8 +83,8 @@ void read_ports(Section& edge, Config::Edge& out) {
 
 }  // namespace
 
-void read_edge(Section edge, bool there, Config::Edge& out) {
-  out.enabled = there;
+void read_edge(Section edge, bool present, Config::Edge& out) {
+  out.enabled = present;
   edge.each_text("groups", "HAPROXY_GROUP values or \"*\"",
                  {"`HAPROXY_GROUP` values of the apps that this node's [ingress](edge.md) serves. "
                   "`\"*\"`: all labeled apps",

@@ -7,7 +7,7 @@
 #include "daemon/daemon_impl.hpp"
 #include "daemon/options.hpp"
 #include "daemon/port_owner.hpp"
-#include "edge/io/folder.hpp"
+#include "edge/io/config_directory.hpp"
 
 // Connects the ingress to the rest of the daemon.
 namespace muster::daemon {
@@ -29,10 +29,10 @@ std::string publisher_without_labels(const Mesh& mesh) {
   const gossip::MemberList members = mesh.members();
   const auto publisher = std::ranges::find(*members, mesh.status().publisher, &Member::id);
   if (publisher == members->end()) return {};
-  const auto can = publisher->metadata.find(std::string{kAbilitiesKey});
-  const bool knows =
-      can != publisher->metadata.end() && can->second.find(kLabelCapability) != std::string::npos;
-  return knows ? std::string{} : mesh.status().publisher_at;
+  const auto abilities = publisher->metadata.find(std::string{kAbilitiesKey});
+  const bool publishes_labels = abilities != publisher->metadata.end() &&
+                                abilities->second.find(kLabelCapability) != std::string::npos;
+  return publishes_labels ? std::string{} : mesh.status().publisher_at;
 }
 
 }  // namespace
@@ -41,7 +41,7 @@ void Daemon::Impl::make_edge() {
   if (!config_.edge.enabled) return;
   edge_ = std::make_unique<edge::Edge>(context_.get_executor(), disk_, edge_options(config_),
                                        registry_);
-  exposition_.add(edge_->counter());
+  exposition_.add(edge_->stats_collector());
   edge_certificates_ = std::make_unique<edge::CertificateWatch>(
       context_.get_executor(), disk_, config_.edge.certificates, registry_,
       [this] { edge_->set_certificate_files(edge_certificates_->report()->copies); });
@@ -49,10 +49,10 @@ void Daemon::Impl::make_edge() {
 
 // Without this, every boot would start HAProxy with stale instances.
 void Daemon::Impl::remove_stale_edge_config() const {
-  const std::filesystem::path& folder = config_.edge.directory;
+  const std::filesystem::path& directory = config_.edge.directory;
   // With a different state directory, the files belong to another daemon, such as in muster-dev.
-  if (edge_ != nullptr || folder.parent_path() != config_.state.directory) return;
-  if (!edge::remove_main_file(folder)) return;
+  if (edge_ != nullptr || directory.parent_path() != config_.state.directory) return;
+  if (!edge::remove_main_file(directory)) return;
   spdlog::warn(
       "edge: the [edge] section was removed, so HAProxy will not start again; a running HAProxy "
       "keeps serving stale routes until you run `systemctl stop muster-edge`");
@@ -108,7 +108,8 @@ asio::awaitable<void> Daemon::Impl::serve_health() {
   }
 }
 
-void Daemon::Impl::tell_edge() {
+/// Reports to the ingress how complete the cluster state is.
+void Daemon::Impl::update_edge_knowledge() {
   if (edge_ == nullptr) return;
   edge_certificates_->refresh();
   const Marathons::Status marathon = marathons_->status();
@@ -127,16 +128,16 @@ void Daemon::Impl::tell_edge() {
 }
 
 /// Updates `edge.mesos`, which resolves to all healthy edge nodes.
-void Daemon::Impl::name_edges() {
+void Daemon::Impl::update_edge_dns_names() {
   std::set<IpAddress> edges;
-  const bool serves = edge_ != nullptr && edge_->serves();
+  const bool serves = edge_ != nullptr && edge_->is_ready();
   if (mesh_ != nullptr) {
     mesh_->tell_edge(serves);
     edges = mesh_->edges();
   } else if (serves && config_.node.own()) {
     edges.insert(*config_.node.own());
   }
-  ClusterDelta delta = edge_names_.look(edges);
+  ClusterDelta delta = edge_names_.update(edges);
   if (delta.empty() || dns_ == nullptr) return;
   delta.complete = complete_;
   dns_->apply(delta);
@@ -145,12 +146,13 @@ void Daemon::Impl::name_edges() {
 std::optional<EdgeState> Daemon::Impl::edge_state() const {
   if (edge_ == nullptr) return std::nullopt;
   const edge::Edge::Status& status = edge_->status();
-  EdgeState state{status.answers, status.error, status.disk_error, {}};
-  for (const auto& [port, refused] : edge_->proxy().left_out()) state.left_out.insert(port.app);
+  EdgeState state{status.responsive, status.error, status.disk_error, {}};
+  for (const auto& [port, refused] : edge_->proxy().excluded_ports())
+    state.left_out.insert(port.app);
   for (const auto& [port, reason] : edge_->proxy().closed_ports())
     state.closed_apps.insert(port.app);
-  for (const auto& [file, reason] : status.refused_files) state.refused_files.insert(file);
-  state.lost_ports = edge_->lost_ports();
+  for (const auto& [file, reason] : status.rejected_files) state.refused_files.insert(file);
+  state.lost_ports = edge_->unavailable_http_ports();
   state.health_error = health_error_;
   // Marathon provides the labels, too.
   if (mesh_ != nullptr && !marathons_->status().answered)

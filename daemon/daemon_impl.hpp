@@ -44,7 +44,7 @@
 #include "daemon/upstreams.hpp"
 #include "daemon/version.hpp"
 #include "dns/io/server.hpp"
-#include "edge/core/names.hpp"
+#include "edge/core/dns_names.hpp"
 #include "edge/io/certificate_watch.hpp"
 #include "edge/io/edge.hpp"
 #include "lb/io/balancer.hpp"
@@ -95,8 +95,8 @@ class Daemon::Impl {
   void prepare_health(const ApiSources& sources);
   bool listen_for_health();
   asio::awaitable<void> serve_health();
-  void tell_edge();
-  void name_edges();
+  void update_edge_knowledge();
+  void update_edge_dns_names();
   std::optional<EdgeState> edge_state() const;
 
   // daemon_state.cpp: the cluster's state, from who tells it to whom it is for.
@@ -178,7 +178,7 @@ class Daemon::Impl {
   std::unique_ptr<Mesh> mesh_;  // null: this node is by itself
   Questions questions_{context_.get_executor()};
   std::unique_ptr<edge::Edge> edge_;  // null: without an [edge] section
-  edge::Names edge_names_;
+  edge::DnsNames edge_names_;
   std::unique_ptr<edge::CertificateWatch> edge_certificates_;
   NodeCalls calls_;
   std::function<bool()> is_ready_;  // evaluates the conditions of /readyz

@@ -152,7 +152,7 @@ bool Daemon::Impl::note(const ClusterDelta& delta) {
   ++deltas_;
   external_.note(delta);
   address_guard_.note(delta);
-  edge_names_.note(delta);
+  edge_names_.apply(delta);
   resets_.note(delta);
   changes_.note(delta, std::chrono::system_clock::now(), cluster_.view().unseen());
   unserved_.note(delta, Clock::now());

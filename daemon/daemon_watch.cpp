@@ -24,8 +24,8 @@ asio::awaitable<void> Daemon::Impl::look_around() {
   asio::steady_timer timer{context_};
   for (unsigned round = 0;; ++round) {
     note_age();
-    tell_edge();
-    name_edges();
+    update_edge_knowledge();
+    update_edge_dns_names();
     look_for_problems();
     log_first_readiness();
     calls_.look_whether_asked();

@@ -31,7 +31,7 @@ struct NodeCalls::Question {
   Tasks tasks = {};
   lb::AddressBook::Named named = {};
   std::map<edge::AppPort, EdgeApp> edge_apps = {};
-  std::shared_ptr<edge::Counter> edge = {};  // null: this node is none
+  std::shared_ptr<edge::StatsCollector> edge = {};  // null: this node is none
 };
 
 NodeCalls::~NodeCalls() {
@@ -61,7 +61,7 @@ NodeCalls::Question NodeCalls::question(const ApiSources& from) {
   for (const auto& [name, vip] : view.vips()) question.named.push_back(vip);
   if (from.edge != nullptr) {
     question.edge_apps = edge_apps(from);
-    question.edge = from.edge->counter();
+    question.edge = from.edge->stats_collector();
   }
   return question;
 }

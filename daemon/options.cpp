@@ -183,7 +183,7 @@ edge::EdgeOptions edge_options(const Config& config) {
   const Config::Edge& from = config.edge;
   edge::EdgeOptions out;
   out.scope = {from.groups, from.strict, from.unlabeled_apps};
-  out.settings.folder = from.directory.string();
+  out.settings.directory = from.directory.string();
   out.settings.stats_socket = (from.sockets / "stats.sock").string();
   out.master_socket = (from.sockets / "master.sock").string();
   out.settings.addresses = from.addresses;
@@ -198,7 +198,7 @@ edge::EdgeOptions edge_options(const Config& config) {
   out.settings.certificates = (from.certificates / "certificates").string();
   out.crt_list = (from.certificates / "crt-list").string();
   out.additions = from.additions.string();
-  out.reach = edge::reach_of(edge::haproxy_user(), from.directory);
+  out.permissions = edge::permissions_of(edge::haproxy_user(), from.directory);
   out.settings.acme_thumbprint = from.acme_thumbprint;
   return out;
 }

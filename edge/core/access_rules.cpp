@@ -3,16 +3,16 @@
 #include <algorithm>
 #include <utility>
 
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 
 AccessRules access_rules_of(const PortRules& port) {
-  const OwnSection& own = port.own;
+  const DedicatedSection& dedicated = port.dedicated;
   const bool trusts_proxy_header =
-      !own.allowed.empty() && is_one_of(own.bind_options, "accept-proxy");
-  AccessRules rules{own.auth, own.allowed, trusts_proxy_header, own.bind_address,
-                    own.closed_frontends};
+      !dedicated.allowed.empty() && is_one_of(dedicated.bind_options, "accept-proxy");
+  AccessRules rules{dedicated.auth, dedicated.allowed, trusts_proxy_header, dedicated.bind_address,
+                    dedicated.closed_frontends};
   std::ranges::sort(rules.allowed);
   return rules;
 }

@@ -3,7 +3,7 @@
 #include <functional>
 #include <string_view>
 
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {
@@ -20,7 +20,7 @@ void each_line(std::string_view text, const std::function<void(std::string_view)
 }
 
 std::string lines_of_file(const std::string& name, std::string_view text, bool whole_sections) {
-  text = without_mark(text);
+  text = without_bom(text);
   const std::string section = name.substr(0, name.find('.'));
   std::string out = (whole_sections ? "\n# " : "  # ") + name + '\n';
   each_line(text, [&](std::string_view line) {
@@ -51,7 +51,7 @@ Additions additions_of(const AdditionFiles& files) {
   return out;
 }
 
-std::string_view without_mark(std::string_view text) noexcept {
+std::string_view without_bom(std::string_view text) noexcept {
   if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
   return text;
 }

@@ -17,7 +17,7 @@ using AdditionFiles = std::map<std::string, std::string>;
 Additions additions_of(const AdditionFiles& files);
 
 /// Removes a leading byte order mark.
-std::string_view without_mark(std::string_view text) noexcept;
+std::string_view without_bom(std::string_view text) noexcept;
 
 /// Returns the first alert in HAProxy's output, without its prefix.
 std::string first_alert(const std::string& output);

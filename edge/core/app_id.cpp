@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {

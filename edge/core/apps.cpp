@@ -36,9 +36,9 @@ std::set<Endpoint> serving_endpoints(const std::vector<Instance>& instances) {
   std::set<Endpoint> up;
   std::set<Endpoint> any;
   for (const Instance& one : instances) {
-    if (!one.fit || one.rests) continue;
-    any.insert(one.at);
-    if (!one.down) up.insert(one.at);
+    if (!one.healthy || one.draining) continue;
+    any.insert(one.endpoint);
+    if (!one.host_down) up.insert(one.endpoint);
   }
   return up.empty() ? any : up;
 }
@@ -50,23 +50,23 @@ const PortRules* find_port(const AppRules& rules, std::size_t index) {
   return found == rules.ports.end() ? nullptr : &*found;
 }
 
-Version version_of(const std::string& app, const AppRules& rules, const Tasks& tasks) {
-  Version version{app, rules.deployment.value_or(Deployment{}), {}, 0};
+AppVersion version_of(const std::string& app, const AppRules& rules, const Tasks& tasks) {
+  AppVersion version{app, rules.deployment.value_or(Deployment{}), {}, 0};
   for (const auto& [key, task] : tasks) {
     if (is_serving(*task)) version.tasks.push_back(key.task);
-    if (can_serve(*task) && !task->host_down) ++version.fit;
+    if (can_serve(*task) && !task->host_down) ++version.healthy;
   }
   return version;
 }
 
-void add_instances(const Tasks& tasks, const std::set<TaskId>& resting, ServedPort& served) {
+void add_instances(const Tasks& tasks, const std::set<TaskId>& draining, ServedPort& served) {
   for (const auto& [key, task] : tasks) {
-    const auto ports = count_ports(task->ports, task->app->service_ports.size());
+    const auto ports = indexed_ports(task->ports, task->app->service_ports.size());
     if (served.rules.index >= ports.size()) continue;
     const Endpoint* const at = endpoint_of(*task, *ports[served.rules.index]);
     if (at == nullptr) continue;
     served.instances.push_back(
-        {key, *at, can_serve(*task), task->host_down, resting.contains(key.task)});
+        {key, *at, can_serve(*task), task->host_down, draining.contains(key.task)});
   }
 }
 
@@ -153,7 +153,7 @@ void Apps::update_app(const Key& key, std::set<std::string>& stale) {
     apps_.erase(key);
     return;
   }
-  index_protected_vips(key, app, &read(app), stale);
+  index_protected_vips(key, app, &parse_labels(app), stale);
   members_[app.rules.name].insert(key);
   stale.insert(app.rules.name);
 }
@@ -168,7 +168,7 @@ void Apps::index_protected_vips(const Key& key, App& app, const Task* task,
   }
   if (task == nullptr) return;
   for (const auto& [index, access] : access_rules_of(app.rules)) {
-    const auto ports = count_ports(task->ports, task->app->service_ports.size());
+    const auto ports = indexed_ports(task->ports, task->app->service_ports.size());
     if (index >= ports.size()) continue;
     for (const VipLabel& label : ports[index]->vips) {
       const auto* const name = std::get_if<VipName>(&label.host);
@@ -181,8 +181,8 @@ void Apps::index_protected_vips(const Key& key, App& app, const Task* task,
 }
 
 // Uses the labels of the majority of healthy instances. Ties go to the greater label set.
-const Task& Apps::read(App& app) const {
-  const bool some =
+const Task& Apps::parse_labels(App& app) const {
+  const bool any_healthy =
       std::ranges::any_of(app.tasks, [](const auto& entry) { return can_serve(*entry.second); });
   struct Votes {
     std::size_t count = 0;
@@ -191,7 +191,7 @@ const Task& Apps::read(App& app) const {
   const auto less = [](const Labels* a, const Labels* b) { return a != b && *a < *b; };
   std::map<const Labels*, Votes, decltype(less)> votes{less};
   for (const auto& [key, task] : app.tasks) {
-    if (some && !can_serve(*task)) continue;
+    if (any_healthy && !can_serve(*task)) continue;
     Votes& tally = votes[&labels_of(*task)];
     if (tally.count++ == 0) tally.first = task.get();
   }
@@ -233,8 +233,8 @@ void Apps::add_vip_instances(const App& app, const PortRules& rules, ServedPort&
   }
 }
 
-std::vector<Version> Apps::versions_of(const Members& members) {
-  std::vector<Version> versions;
+std::vector<AppVersion> Apps::versions_of(const Members& members) {
+  std::vector<AppVersion> versions;
   versions.reserve(members.size());
   for (const App* app : members) versions.push_back(version_of(app->name, app->rules, app->tasks));
   return versions;
@@ -243,7 +243,7 @@ std::vector<Version> Apps::versions_of(const Members& members) {
 // The oldest version's rules apply to all. Each port gets only the members that expose it.
 Apps::Merged Apps::merge(const Members& members, const std::string& name) const {
   const App* const leader =
-      members.size() == 1 ? members.front() : members[share(versions_of(members)).leader];
+      members.size() == 1 ? members.front() : members[plan_rollout(versions_of(members)).leader];
   Merged out{leader->rules, {}};
   out.rules.name = name;
   for (const App* app : members) {
@@ -257,12 +257,13 @@ Apps::Merged Apps::merge(const Members& members, const std::string& name) const 
     Members exposing = members;
     std::erase_if(exposing,
                   [&port](const App* app) { return find_port(app->rules, port.index) == nullptr; });
-    const Sharing sharing = exposing.size() == 1 ? Sharing{} : share(versions_of(exposing));
-    const std::set<TaskId> resting{sharing.resting.begin(), sharing.resting.end()};
+    const RolloutPlan rollout =
+        exposing.size() == 1 ? RolloutPlan{} : plan_rollout(versions_of(exposing));
+    const std::set<TaskId> draining{rollout.draining.begin(), rollout.draining.end()};
     ServedPort served{port, {}, {}};
     for (const App* app : exposing) {
       const PortRules& own = *find_port(app->rules, port.index);
-      if (own.vips.empty()) add_instances(app->tasks, resting, served);
+      if (own.vips.empty()) add_instances(app->tasks, draining, served);
       add_vip_instances(*app, own, served, out.rules);
     }
     served.serving = serving_endpoints(served.instances);
@@ -286,7 +287,7 @@ std::vector<Apps::Merged> Apps::merge_all(const std::string& name) const {
   }
   if (group.empty()) return out;
   const bool name_in_use = !out.empty();
-  const App& leader = *group[share(versions_of(group)).leader];
+  const App& leader = *group[plan_rollout(versions_of(group)).leader];
   std::map<std::map<std::size_t, AccessRules>, Members> by_access;
   for (const App* app : group) by_access[access_rules_of(app->rules)].push_back(app);
   for (const auto& [access, members] : by_access) {

@@ -17,21 +17,23 @@
 
 #include "base/cluster_delta.hpp"
 #include "edge/core/access_rules.hpp"
+#include "edge/core/rollout.hpp"
 #include "edge/core/routes.hpp"
 #include "edge/core/rules.hpp"
-#include "edge/core/share.hpp"
 
 namespace muster::edge {
 
+/// One task's endpoint for an app port.
 struct Instance {
   TaskKey task;
-  Endpoint at;
-  bool fit = false;    // running, and not failing a health check
-  bool down = false;   // its host is unreachable
-  bool rests = false;  // drained in favor of a newer version's instance
+  Endpoint endpoint;
+  bool healthy = false;    // running, and not failing a health check
+  bool host_down = false;  // its host is unreachable
+  bool draining = false;   // drained in favor of a newer version's instance
   friend auto operator<=>(const Instance&, const Instance&) = default;
 };
 
+/// An exposed app port with its instances.
 struct ServedPort {
   PortRules rules;
   std::vector<Instance> instances;  // sorted by task
@@ -55,7 +57,7 @@ class Apps {
     return problems_;
   }
   /// Returns the ports that were added, changed or removed since the last call.
-  std::set<AppPort> take_changed() { return std::exchange(changed_, {}); }
+  std::set<AppPort> consume_changed_ports() { return std::exchange(changed_, {}); }
 
  private:
   struct Key {
@@ -92,10 +94,10 @@ class Apps {
   void add_vip_users(const VipName&, std::set<std::string>& stale) const;
   void update_app(const Key&, std::set<std::string>& stale);
   /// Parses the app's labels, and returns the task that they came from.
-  const Task& read(App&) const;
+  const Task& parse_labels(App&) const;
   void index_protected_vips(const Key&, App&, const Task*, std::set<std::string>& stale);
   void add_vip_instances(const App&, const PortRules&, ServedPort&, AppRules& out) const;
-  static std::vector<Version> versions_of(const Members&);
+  static std::vector<AppVersion> versions_of(const Members&);
   Merged merge(const Members&, const std::string& name) const;
   std::vector<Merged> merge_all(const std::string& name) const;
   void refresh(const std::string& name);

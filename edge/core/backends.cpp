@@ -12,15 +12,15 @@ namespace {
 constexpr std::string_view kDedicatedPrefix = "own_";
 constexpr std::size_t kDigits = 16;
 
-constexpr auto kLeast = Balance::least_connections;
-constexpr auto kRound = Balance::round_robin;
-constexpr std::array kKinds{
-    Spares{{Mode::http, kRound, false}, "http", 32},
-    Spares{{Mode::http, kRound, true}, "http_sticky", 12},
-    Spares{{Mode::http, kLeast, false}, "http_leastconn", 4},
-    Spares{{Mode::http, kLeast, true}, "http_sticky_leastconn", 4},
-    Spares{{Mode::tcp, kRound, false}, "tcp", 12},
-    Spares{{Mode::tcp, kLeast, false}, "tcp_leastconn", 4},
+constexpr auto kLeastConnections = Balance::least_connections;
+constexpr auto kRoundRobin = Balance::round_robin;
+constexpr std::array kSparePools{
+    SparePool{{Mode::http, kRoundRobin, false}, "http", 32},
+    SparePool{{Mode::http, kRoundRobin, true}, "http_sticky", 12},
+    SparePool{{Mode::http, kLeastConnections, false}, "http_leastconn", 4},
+    SparePool{{Mode::http, kLeastConnections, true}, "http_sticky_leastconn", 4},
+    SparePool{{Mode::tcp, kRoundRobin, false}, "tcp", 12},
+    SparePool{{Mode::tcp, kLeastConnections, false}, "tcp_leastconn", 4},
 };
 
 }  // namespace
@@ -34,17 +34,17 @@ std::string digest(std::string_view text) {
   return out.substr(0, kDigits);
 }
 
-std::span<const Spares> all_kinds() noexcept {
-  return kKinds;
+std::span<const SparePool> spare_pools() noexcept {
+  return kSparePools;
 }
 
-Definition definition_of(const AppPort& port, const PortRules& rules) {
-  const Kind kind{rules.mode, rules.balance, rules.sticky && rules.mode == Mode::http};
-  if (!rules.needs_own_section()) return {kind, {}};
+BackendSpec backend_spec_of(const AppPort& port, const PortRules& rules) {
+  const BackendKind kind{rules.mode, rules.balance, rules.sticky && rules.mode == Mode::http};
+  if (!rules.needs_dedicated_section()) return {kind, {}};
   const SectionText text = section_text(rules, "-");
-  const std::string binds = own_bind_lines(rules, {IpAddress{IpAddress::V4{}}}, "-");
+  const std::string binds = dedicated_bind_lines(rules, {IpAddress{IpAddress::V4{}}}, "-");
   std::string all = port.app + '\n' + std::to_string(port.index) + '\n';
-  for (const Spares& one : kKinds) {
+  for (const SparePool& one : kSparePools) {
     if (one.kind == kind) all += one.name;
   }
   for (const std::string* part : {&text.userlist, &text.frontend, &text.backend, &binds}) {
@@ -52,22 +52,22 @@ Definition definition_of(const AppPort& port, const PortRules& rules) {
   }
   return {{},
           std::string{kDedicatedPrefix} + digest(all),
-          rules.own.auth || !rules.own.allowed.empty()};
+          rules.dedicated.auth || !rules.dedicated.allowed.empty()};
 }
 
-std::string backend_name(const Kind& kind, std::size_t number) {
-  for (const Spares& one : kKinds) {
+std::string backend_name(const BackendKind& kind, std::size_t number) {
+  for (const SparePool& one : kSparePools) {
     if (one.kind == kind) return std::string{one.name} + '_' + std::to_string(number);
   }
   return {};
 }
 
-std::optional<OrdinaryName> ordinary_name(std::string_view name) noexcept {
+std::optional<PooledName> parse_pooled_name(std::string_view name) noexcept {
   const std::size_t end = name.rfind('_');
   if (end == std::string_view::npos) return std::nullopt;
-  for (const Spares& one : kKinds) {
+  for (const SparePool& one : kSparePools) {
     if (name.substr(0, end) != one.name) continue;
-    OrdinaryName found{one.kind, 0};
+    PooledName found{one.kind, 0};
     const char* const last = name.data() + name.size();
     const auto [at, error] = std::from_chars(name.data() + end + 1, last, found.number);
     if (error == std::errc{} && at == last && found.number > 0) return found;
@@ -75,7 +75,7 @@ std::optional<OrdinaryName> ordinary_name(std::string_view name) noexcept {
   return std::nullopt;
 }
 
-bool is_own_name(std::string_view name) noexcept {
+bool is_dedicated_backend(std::string_view name) noexcept {
   return name.starts_with(kDedicatedPrefix) && name.size() == kDedicatedPrefix.size() + kDigits;
 }
 

@@ -3,9 +3,9 @@
 // HAProxy 2.6 cannot safely add backends or servers at run time, so the configuration contains
 // spares of both.
 //
-// An ordinary app takes a spare backend of its kind, such as "http_7". An app with other settings
-// gets a dedicated backend at the next reload. That backend is named after a digest of its
-// configuration ("own_3f9c…"), so the name shows whether HAProxy has the current version.
+// An app with common settings takes a pooled backend of its kind, such as "http_7". An app with
+// other settings gets a dedicated backend at the next reload. That backend is named after a digest
+// of its configuration ("own_3f9c…"), so the name shows whether HAProxy has the current version.
 
 #include <compare>
 #include <cstddef>
@@ -23,49 +23,51 @@
 namespace muster::edge {
 
 /// The settings that interchangeable backends share.
-struct Kind {
+struct BackendKind {
   Mode mode = Mode::http;
   Balance balance = Balance::round_robin;
   bool sticky = false;  // HTTP only
-  friend auto operator<=>(const Kind&, const Kind&) = default;
+  friend auto operator<=>(const BackendKind&, const BackendKind&) = default;
 };
 
-struct Spares {
-  Kind kind;
+/// The unassigned backends of one kind that the configuration keeps in reserve.
+struct SparePool {
+  BackendKind kind;
   std::string_view name;     // prefix of the backend names
   std::size_t backends = 0;  // number of spares after a reload
 };
-/// Returns all kinds of ordinary backends.
-std::span<const Spares> all_kinds() noexcept;
+/// Returns all kinds of pooled backends.
+std::span<const SparePool> spare_pools() noexcept;
 
 /// The size of a spare backend.
 inline constexpr std::size_t kSpareSlots = 10;
 
 /// The backend that an app port requires.
-struct Definition {
-  std::optional<Kind> kind;  // unset for a dedicated backend
-  std::string own;           // name of the dedicated backend
-  bool restricted = false;   // has access rules, so an ordinary backend must not serve it
-  friend auto operator<=>(const Definition&, const Definition&) = default;
+struct BackendSpec {
+  std::optional<BackendKind> kind;  // unset for a dedicated backend
+  std::string dedicated_name;       // name of the dedicated backend
+  bool restricted = false;          // has access rules, so a pooled backend must not serve it
+  friend auto operator<=>(const BackendSpec&, const BackendSpec&) = default;
 };
-Definition definition_of(const AppPort&, const PortRules&);
+BackendSpec backend_spec_of(const AppPort&, const PortRules&);
 
 /// Returns a short hexadecimal hash.
 std::string digest(std::string_view text);
 
-std::string backend_name(const Kind&, std::size_t number);
-struct OrdinaryName {
-  Kind kind;
+std::string backend_name(const BackendKind&, std::size_t number);
+/// The parts of a pooled backend's name, such as "http_7".
+struct PooledName {
+  BackendKind kind;
   std::size_t number = 0;
 };
-/// Parses the name of an ordinary backend. Returns nothing for other names.
-std::optional<OrdinaryName> ordinary_name(std::string_view name) noexcept;
-bool is_own_name(std::string_view name) noexcept;
+/// Parses the name of a pooled backend. Returns nothing for other names.
+std::optional<PooledName> parse_pooled_name(std::string_view name) noexcept;
+bool is_dedicated_backend(std::string_view name) noexcept;
 
 /// A server entry in a backend, which holds one instance.
 struct Slot {
-  std::optional<Endpoint> at;  // unset if never used
-  bool serves = false;
+  std::optional<Endpoint> endpoint;  // unset if never used
+  bool enabled = false;              // receives new requests
   /// The slot is draining. Its address must not change while it may have open connections.
   bool busy = false;
   friend auto operator<=>(const Slot&, const Slot&) = default;

@@ -4,8 +4,8 @@
 
 namespace muster::edge {
 
-Canaries::Canaries(std::span<const Claim* const> claims, std::size_t own)
-    : claims_{claims}, own_{own} {
+Canaries::Canaries(std::span<const Claim* const> claims, std::size_t host_claims)
+    : claims_{claims}, host_claims_{host_claims} {
   for (std::size_t i = 0; i < claims.size(); ++i) {
     if (claims[i]->rules->canary_percent) canaries_.emplace(key_of_claim(i), claims[i]);
   }
@@ -15,7 +15,7 @@ Canaries::Key Canaries::key_of_claim(std::size_t index) const {
   std::vector<PathPrefix> paths = claims_[index]->rules->paths;
   if (paths.size() == 1 && paths.front().text == "/") paths.clear();
   std::ranges::sort(paths);
-  return {index < own_, std::move(paths)};
+  return {index < host_claims_, std::move(paths)};
 }
 
 const Claim* Canaries::find(std::size_t primary) const {
@@ -30,7 +30,7 @@ void Canaries::attach(std::size_t primary, Route& route) const {
   if (canary == nullptr) return;
   route.canary = Canary{canary->to, *canary->rules->canary_percent};
   // The primary's password protects the whole route, including the canary's share.
-  if (claims_[primary]->rules->own.auth) route.guard = route.to;
+  if (claims_[primary]->rules->dedicated.auth) route.guard = route.to;
 }
 
 }  // namespace muster::edge

@@ -14,8 +14,8 @@ namespace muster::edge {
 class Canaries {
  public:
   Canaries() = default;
-  /// The first `own` claims are the host's, and the rest its wildcard's. `claims` is not copied.
-  Canaries(std::span<const Claim* const> claims, std::size_t own);
+  /// `host_claims` counts the host's claims, which precede its wildcard's. `claims` is not copied.
+  Canaries(std::span<const Claim* const> claims, std::size_t host_claims);
 
   /// Returns the canary of the claim with this index, or null.
   const Claim* find(std::size_t primary) const;
@@ -27,7 +27,7 @@ class Canaries {
   Key key_of_claim(std::size_t index) const;
 
   std::span<const Claim* const> claims_;
-  std::size_t own_ = 0;
+  std::size_t host_claims_ = 0;
   std::map<Key, const Claim*> canaries_;
 };
 

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {
@@ -28,8 +28,9 @@ void add_route_prefixes(const Routes& routes, PathsByHost& out) {
 
 class Comparer {
  public:
-  Comparer(const OldConfig& there, const Routes& here) : marathon_lb_{there}, muster_{here} {
-    for (const auto& [bind, port] : here.ports()) service_ports_.emplace(port, bind.port);
+  Comparer(const MarathonLbConfig& marathon_lb, const Routes& local)
+      : marathon_lb_{marathon_lb}, muster_{local} {
+    for (const auto& [bind, port] : local.ports()) service_ports_.emplace(port, bind.port);
   }
 
   std::vector<Difference> compare() && {
@@ -47,50 +48,53 @@ class Comparer {
   }
 
  private:
-  /// Returns marathon-lb's name for the port. An unknown service port is assumed to match `there`.
-  std::string name_of(const AppPort& port, std::string_view there) const {
+  /// Returns marathon-lb's name for the port. An unknown service port is assumed to match
+  /// `marathon_lb`.
+  std::string name_of(const AppPort& port, std::string_view marathon_lb) const {
     const auto known = service_ports_.find(port);
-    if (known != service_ports_.end()) return old_name(port.app, known->second);
+    if (known != service_ports_.end()) return marathon_lb_backend_name(port.app, known->second);
     const std::string name = task_prefix(port.app);
-    const bool same = there.starts_with(name + '_') && Port::parse(there.substr(name.size() + 1));
-    return same ? std::string{there} : name;
+    const bool same =
+        marathon_lb.starts_with(name + '_') && Port::parse(marathon_lb.substr(name.size() + 1));
+    return same ? std::string{marathon_lb} : name;
   }
 
   void compare_request(const std::string& host, const std::string& path) {
-    const Route* const there = marathon_lb_.routes.find(host, path);
-    const Route* const here = muster_.find(host, path);
+    const Route* const marathon_lb = marathon_lb_.routes.find(host, path);
+    const Route* const local = muster_.find(host, path);
     Difference found{host + path, {}, {}, false, false};
-    if (there != nullptr) {
-      found.there = there->to.app;
-      found.https_there = there->to_https;
+    if (marathon_lb != nullptr) {
+      found.marathon_lb_backend = marathon_lb->to.app;
+      found.marathon_lb_redirects = marathon_lb->to_https;
     }
-    if (here != nullptr) {
-      found.here = name_of(here->to, found.there);
-      found.https_here = here->to_https;
+    if (local != nullptr) {
+      found.muster_backend = name_of(local->to, found.marathon_lb_backend);
+      found.muster_redirects = local->to_https;
     }
     add(std::move(found));
   }
 
   void compare_bind(const Bind& bind) {
-    const auto look = [&bind](const Routes& routes) {
+    const auto owner_in = [&bind](const Routes& routes) {
       const auto found = routes.ports().find(bind);
       return found == routes.ports().end() ? nullptr : &found->second;
     };
-    const AppPort* const there = look(marathon_lb_.routes);
-    const AppPort* const here = look(muster_);
-    const std::string name = there == nullptr ? std::string{} : there->app;
+    const AppPort* const marathon_lb = owner_in(marathon_lb_.routes);
+    const AppPort* const local = owner_in(muster_);
+    const std::string name = marathon_lb == nullptr ? std::string{} : marathon_lb->app;
     const std::string address = bind.address ? bind.address->to_string() : std::string{};
     add({address + ':' + std::to_string(bind.port.number()), name,
-         here == nullptr ? std::string{} : name_of(*here, name), false, false});
+         local == nullptr ? std::string{} : name_of(*local, name), false, false});
   }
 
   void add(Difference found) {
-    if (found.there != found.here || found.https_there != found.https_here) {
+    if (found.marathon_lb_backend != found.muster_backend ||
+        found.marathon_lb_redirects != found.muster_redirects) {
       out_.push_back(std::move(found));
     }
   }
 
-  const OldConfig& marathon_lb_;
+  const MarathonLbConfig& marathon_lb_;
   const Routes& muster_;
   std::map<AppPort, Port> service_ports_;
   std::vector<Difference> out_;
@@ -98,8 +102,8 @@ class Comparer {
 
 }  // namespace
 
-std::vector<Difference> compare(const OldConfig& there, const Routes& here) {
-  return Comparer{there, here}.compare();
+std::vector<Difference> compare(const MarathonLbConfig& marathon_lb, const Routes& local) {
+  return Comparer{marathon_lb, local}.compare();
 }
 
 }  // namespace muster::edge

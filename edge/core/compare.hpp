@@ -3,21 +3,22 @@
 #include <string>
 #include <vector>
 
-#include "edge/core/old_config.hpp"
+#include "edge/core/marathon_lb_config.hpp"
 
 namespace muster::edge {
 
+/// A route that muster and marathon-lb handle differently.
 struct Difference {
-  std::string place;         // "www.example.org/api", ":10001"
-  std::string there;         // marathon-lb's backend ("shop_web_10001"), or empty
-  std::string here;          // muster's target, in the same notation
-  bool https_there = false;  // redirects to HTTPS
-  bool https_here = false;
+  std::string route;                   // "www.example.org/api", ":10001"
+  std::string marathon_lb_backend;     // marathon-lb's backend ("shop_web_10001"), or empty
+  std::string muster_backend;          // muster's target, in the same notation
+  bool marathon_lb_redirects = false;  // redirects to HTTPS
+  bool muster_redirects = false;
   friend auto operator<=>(const Difference&, const Difference&) = default;
 };
 
 /// Returns the requests that muster and marathon-lb route or redirect differently, with one entry
 /// per path prefix.
-std::vector<Difference> compare(const OldConfig& there, const Routes& here);
+std::vector<Difference> compare(const MarathonLbConfig& marathon_lb, const Routes& local);
 
 }  // namespace muster::edge

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "edge/core/host_patterns.hpp"
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/templates.hpp"
-#include "edge/core/words.hpp"
 
 namespace muster::edge {
 namespace {

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <charconv>
 
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/lookup.hpp"
 #include "edge/core/passthrough.hpp"
 #include "edge/core/sections.hpp"
 #include "edge/core/slots.hpp"
-#include "edge/core/words.hpp"
 
 namespace muster::edge {
 namespace {
@@ -62,7 +62,7 @@ std::string global_lines(const MainSettings& settings) {
 /// Backends have a separate section, because HAProxy rejects defaults with rules that both
 /// frontends and backends use.
 std::string defaults(const MainSettings& settings) {
-  const std::string owners = settings.folder + '/' + std::string{kOwnersMap};
+  const std::string owners = settings.directory + '/' + std::string{kOwnersMap};
   const std::string app = "%[be_name,map_str(" + owners + ",-),field(1,|)]";
   const std::string times = std::string{kTimeoutLines} + settings.additions.defaults;
   // HAProxy warns about a log format if there is no log target.
@@ -95,7 +95,7 @@ std::string defaults(const MainSettings& settings) {
 /// Returns the rule that adds the HSTS header of USE_HSTS, unless the app or its template set one.
 std::string hsts_line(const MainSettings& settings, const std::string& condition) {
   return "  http-response set-header Strict-Transport-Security max-age=15768000 if " + condition +
-         "{ be_name,map_str(" + settings.folder + '/' + std::string{kOwnersMap} +
+         "{ be_name,map_str(" + settings.directory + '/' + std::string{kOwnersMap} +
          "),field(2,|) -m found } !{ res.hdr(strict-transport-security) -m found }\n";
 }
 
@@ -125,10 +125,10 @@ std::string acme_line(const std::string& thumbprint) {
 
 /// Ports 80 and 443 have separate frontends, so that no request needs a rule to test its scheme.
 std::string http_frontend(const MainSettings& settings, const ServicePorts& ports, bool tls,
-                          const std::string& guards) {
+                          const std::string& frontend_rules) {
   const auto port = Port::from(tls ? settings.https : settings.http);
-  if (!port || ports.taken.contains({*port, {}})) return {};
-  const std::string acls = tls ? passthrough_acls(guards) : std::string{};
+  if (!port || ports.unavailable.contains({*port, {}})) return {};
+  const std::string acls = tls ? passthrough_acls(frontend_rules) : std::string{};
   const bool passthrough = !acls.empty();
   std::string out = passthrough ? passthrough_sections(settings, acls) : std::string{};
   if (tls && settings.crt_list.empty()) return out;
@@ -146,19 +146,19 @@ std::string http_frontend(const MainSettings& settings, const ServicePorts& port
   return out + (tls ? tls_lines(settings) : plain_http_lines(settings)) +
          acme_line(settings.acme_thumbprint) +
          (passthrough ? without_connection_rules(custom) : custom) +
-         find_lines(settings.folder, tls) + guards +
-         follow_lines(passthrough ? kMisdirectedRule : "");
+         route_lookup_lines(settings.directory, tls) + frontend_rules +
+         route_dispatch_lines(passthrough ? kMisdirectedRule : "");
 }
 
 std::string app_ids_frontend(const MainSettings& settings, const ServicePorts& ports) {
   const auto port = Port::from(settings.app_ids);
-  if (!port || ports.taken.contains({*port, {}})) return {};
+  if (!port || ports.unavailable.contains({*port, {}})) return {};
   std::string out = "\nfrontend " + std::string{kAppIdFrontend} + " from muster_http\n";
   for (const IpAddress& address : settings.addresses) {
     out += listen_line(address, std::to_string(settings.app_ids)) + '\n';
   }
   return out + settings.additions.http +
-         "  use_backend %[req.fhdr(x-marathon-app-id,1),lower,map_str(" + settings.folder + '/' +
+         "  use_backend %[req.fhdr(x-marathon-app-id,1),lower,map_str(" + settings.directory + '/' +
          std::string{kAppsMap} + ")]\n";
 }
 
@@ -177,8 +177,8 @@ std::vector<std::string> split_range(const PortRange& range, const std::set<Port
 }
 
 std::string tcp_frontend(const MainSettings& settings, const ServicePorts& open) {
-  std::vector<std::string> ports = split_range(settings.ports, open.apart);
-  for (const Port port : open.more) ports.push_back(std::to_string(port.number()));
+  std::vector<std::string> ports = split_range(settings.ports, open.excluded);
+  for (const Port port : open.extra) ports.push_back(std::to_string(port.number()));
   std::string out;
   // Opening or closing one of these listeners must change the digest, which triggers a reload.
   if (!open.dedicated.empty()) out += "\n# Dedicated listeners: " + open.dedicated + '\n';
@@ -187,16 +187,16 @@ std::string tcp_frontend(const MainSettings& settings, const ServicePorts& open)
   for (const IpAddress& address : settings.addresses) {
     for (const std::string& port : ports) out += listen_line(address, port) + '\n';
   }
-  return out + settings.additions.tcp + "  use_backend %[dst_port,map_int(" + settings.folder +
+  return out + settings.additions.tcp + "  use_backend %[dst_port,map_int(" + settings.directory +
          '/' + std::string{kPortsMap} + ")]\n";
 }
 
 /// HAProxy loads only maps that a rule refers to. This backend receives no requests.
-std::string maps_section(const std::string& folder) {
+std::string maps_section(const std::string& directory) {
   std::string out = "\nbackend muster_maps from muster_http\n";
   for (const std::string_view map :
        {kZonesMap, kPathsMap, kHostsMap, kTlsHostsMap, kPortsMap, kAppsMap, kOwnersMap}) {
-    out += "  http-request deny if { be_name,map_str(" + folder + '/' + std::string{map} +
+    out += "  http-request deny if { be_name,map_str(" + directory + '/' + std::string{map} +
            ") -m found }\n";
   }
   return out;
@@ -230,21 +230,22 @@ std::string escaped_id(std::string_view app) {
 
 }  // namespace
 
-std::string main_text(const MainSettings& settings, const ServicePorts& ports,
-                      const std::string& guards) {
-  const std::string rest =
-      global_lines(settings) + defaults(settings) + http_frontend(settings, ports, false, guards) +
-      http_frontend(settings, ports, true, guards) + app_ids_frontend(settings, ports) +
-      tcp_frontend(settings, ports) + maps_section(settings.folder) + sections(settings);
+std::string main_config_text(const MainSettings& settings, const ServicePorts& ports,
+                             const std::string& frontend_rules) {
+  const std::string rest = global_lines(settings) + defaults(settings) +
+                           http_frontend(settings, ports, false, frontend_rules) +
+                           http_frontend(settings, ports, true, frontend_rules) +
+                           app_ids_frontend(settings, ports) + tcp_frontend(settings, ports) +
+                           maps_section(settings.directory) + sections(settings);
   return std::string{kFileHeader} + "global\n" + std::string{kDescription} + digest(rest) + '\n' +
          rest;
 }
 
-bool is_main_text(std::string_view text) {
+bool is_generated_config(std::string_view text) {
   return text.starts_with(kFileHeader);
 }
 
-std::string mark_of(std::string_view text) {
+std::string config_digest_of(std::string_view text) {
   const std::size_t at = text.find(kDescription);
   constexpr std::size_t kBefore = std::string_view{"  description "}.size();
   if (at == std::string_view::npos) return {};
@@ -257,20 +258,21 @@ std::string backend_text(const std::string& name, std::size_t slots,
                          const MainSettings& settings, const Slots& running) {
   SectionText own;
   std::string binds;
-  const auto ordinary = ordinary_name(name);
-  const Kind kind = ordinary ? ordinary->kind : Kind{rules->mode, rules->balance, rules->sticky};
-  if (!ordinary) {
+  const auto pooled = parse_pooled_name(name);
+  const BackendKind kind =
+      pooled ? pooled->kind : BackendKind{rules->mode, rules->balance, rules->sticky};
+  if (!pooled) {
     own = section_text(*rules, name);
     // HAProxy does not start if the certificate file is missing.
-    const std::string& file = rules->own.certificate;
+    const std::string& file = rules->dedicated.certificate;
     if (file.empty() || settings.certificate_files.contains(file)) {
-      binds = own_bind_lines(*rules, settings.addresses, settings.certificates);
+      binds = dedicated_bind_lines(*rules, settings.addresses, settings.certificates);
     }
   }
   std::string out = own.userlist;
   const bool http = kind.mode == Mode::http;
   out += "backend " + name + (http ? " from muster_http_backend\n" : " from muster_tcp\n");
-  if (ordinary && kind.balance == Balance::least_connections) out += "  balance leastconn\n";
+  if (pooled && kind.balance == Balance::least_connections) out += "  balance leastconn\n";
   if (http && kind.sticky) out += "  cookie mesosphere_server_id insert indirect nocache dynamic\n";
   out += own.backend;
   // A connection may be attempted to every instance before the request fails.
@@ -281,7 +283,7 @@ std::string backend_text(const std::string& name, std::size_t slots,
         "  server " + slot_name(slot++) + ' ' + (at ? to_string(*at) : "0.0.0.0:0 disabled") + '\n';
   }
   if (binds.empty()) return out;
-  const bool tls = http && !rules->own.certificate.empty();
+  const bool tls = http && !rules->dedicated.certificate.empty();
   return out + "frontend " + name + "_port from " + (http ? "muster_http\n" : "muster_tcp\n") +
          binds + (tls ? tls_lines(settings) : "") + "  default_backend " + name + '\n';
 }

@@ -17,7 +17,7 @@
 namespace muster::edge {
 
 inline constexpr std::string_view kMainFile = "haproxy.cfg";
-inline constexpr std::string_view kBackendsFolder = "backends";
+inline constexpr std::string_view kBackendsDirectory = "backends";
 /// The maps from service ports to backends, from app IDs to backends, and from backends to the app
 /// ports that own them.
 inline constexpr std::string_view kPortsMap = "ports.map";
@@ -52,14 +52,14 @@ struct NodeListener {
 };
 
 struct MainSettings {
-  std::string folder;                // directory of the generated files
+  std::string directory;             // directory of the generated files
   std::string stats_socket;          // path of HAProxy's runtime API
   std::vector<IpAddress> addresses;  // listen addresses
-  std::uint16_t http = 80;           // ports; 0: none
+  std::uint16_t http = 80;           // 0 disables a port
   std::uint16_t https = 443;
-  std::uint16_t app_ids = 0;                // port that routes by X-Marathon-App-Id
-  std::string crt_list;                     // empty: there are no certificates yet, and no https
-  std::string certificates;                 // directory of the SSL_CERT files
+  std::uint16_t app_ids = 0;  // port that routes by X-Marathon-App-Id
+  std::string crt_list;       // empty until a certificate exists, which disables HTTPS
+  std::string certificates;   // directory of the SSL_CERT files
   std::set<std::string> certificate_files;  // the files in that directory
   std::string acme_thumbprint;              // ACME account; empty disables responses to challenges
   PortRange ports;                          // service ports that are always bound
@@ -67,8 +67,8 @@ struct MainSettings {
   std::vector<NodeListener> node_listeners;
   std::vector<PortRange> reserved_ports;  // closed to apps, unless they are in `ports`
 
-  /// The edge has that port for itself: it can be no app's.
-  bool has(Port port) const noexcept {
+  /// Returns true for the HTTP, HTTPS and app ID ports, which no app may use as a service port.
+  bool is_ingress_port(Port port) const noexcept {
     return port.number() == http || port.number() == https || port.number() == app_ids;
   }
   friend bool operator==(const MainSettings&, const MainSettings&) = default;
@@ -76,21 +76,22 @@ struct MainSettings {
 
 /// The service ports to bind in addition to the range, and the ports to omit.
 struct ServicePorts {
-  std::set<Port> more;         // outside the range
-  std::set<Port> apart;        // in the range, but bound by an app's section or in use
-  std::set<Bind> taken;        // by other programs, so that HAProxy would not start with them
+  std::set<Port> extra;        // outside the range
+  std::set<Port> excluded;     // in the range, but bound by an app's section or in use
+  std::set<Bind> unavailable;  // HAProxy would not start with these listeners
   std::string dedicated = {};  // digest of the backends that have a listener in their section
 };
 
-/// Returns the main configuration file. `guards` are the SectionText::frontend lines of all apps.
-/// The file's `description`, which HAProxy reports, is a digest of its content.
-std::string main_text(const MainSettings&, const ServicePorts&, const std::string& guards);
+/// Returns the main configuration file. `frontend_rules` are the SectionText::frontend lines of all
+/// apps. The file's `description`, which HAProxy reports, is a digest of its content.
+std::string main_config_text(const MainSettings&, const ServicePorts&,
+                             const std::string& frontend_rules);
 /// Returns true if muster generated the text.
-bool is_main_text(std::string_view text);
-/// Returns the description of a main configuration file.
-std::string mark_of(std::string_view main_text);
+bool is_generated_config(std::string_view text);
+/// Returns the digest in the `description` line of a main configuration file.
+std::string config_digest_of(std::string_view main_config_text);
 
-/// Returns the section of an ordinary or dedicated backend. Instances keep their slots in
+/// Returns the section of a pooled or dedicated backend. Instances keep their slots in
 /// `running`.
 std::string backend_text(const std::string& name, std::size_t slots,
                          const std::set<Endpoint>& instances, const PortRules* rules,

@@ -19,7 +19,7 @@ class FileSelector {
       apply_changes_separately();
     }
     if (!result_.validated) keep_previous();
-    for (auto& [name, reason] : result_.refused) {
+    for (auto& [name, reason] : result_.rejected) {
       if (result_.active.contains(name)) reason += "; its previous version stays in force";
     }
     return std::move(result_);
@@ -35,25 +35,25 @@ class FileSelector {
       const auto loaded = versions_.loaded.find(name);
       if (loaded != versions_.loaded.end()) add_previous(name, loaded->second);
     }
-    result_.refused = versions_.unreadable;
+    result_.rejected = versions_.unreadable;
     for (const auto& [name, text] : versions_.current) {
       std::string reason = checks_.screen(name, text);
       if (reason.empty()) {
         wanted_.emplace(name, text);
       } else {
-        result_.refused.emplace(name, std::move(reason));
+        result_.rejected.emplace(name, std::move(reason));
       }
     }
     for (const auto& [name, text] : previous_) {
-      if (result_.refused.contains(name)) wanted_.emplace(name, text);
+      if (result_.rejected.contains(name)) wanted_.emplace(name, text);
     }
   }
 
   bool passes(const AdditionFiles& files) {
-    const Verdict verdict = result_.validated ? checks_.validate(files) : std::nullopt;
-    result_.validated = verdict.has_value();
-    alert_ = verdict.value_or(std::string{});
-    return verdict && verdict->empty();
+    const ValidationResult outcome = result_.validated ? checks_.validate(files) : std::nullopt;
+    result_.validated = outcome.has_value();
+    alert_ = outcome.value_or(std::string{});
+    return outcome && outcome->empty();
   }
 
   /// Replaces one file, or removes it if `text` is unset, provided that the result is valid.
@@ -98,14 +98,14 @@ class FileSelector {
         }
       }
     }
-    if (result_.validated) result_.refused.merge(rejected);
+    if (result_.validated) result_.rejected.merge(rejected);
   }
 
   void keep_previous() {
     result_.active = wanted_;
     for (const auto& [name, text] : previous_) {
       if (std::exchange(result_.active[name], text) == text) continue;
-      result_.refused.emplace(name, "`haproxy -c` could not be run to validate the change");
+      result_.rejected.emplace(name, "`haproxy -c` could not be run to validate the change");
     }
   }
 

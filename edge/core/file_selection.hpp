@@ -8,7 +8,7 @@
 #include <string>
 
 #include "edge/core/additions.hpp"
-#include "edge/core/refused.hpp"
+#include "edge/core/validation.hpp"
 
 namespace muster::edge {
 
@@ -23,13 +23,13 @@ struct FileChecks {
   /// Returns why one file is unusable regardless of the others, or an empty string.
   std::function<std::string(const std::string& name, const std::string& text)> screen;
   /// Runs `haproxy -c` with these files.
-  std::function<Verdict(const AdditionFiles&)> validate;
+  std::function<ValidationResult(const AdditionFiles&)> validate;
 };
 
 struct FileSelection {
   AdditionFiles active;
-  std::map<std::string, std::string> refused;  // the reason, by file name
-  bool validated = true;                       // false if `haproxy -c` could not be run
+  std::map<std::string, std::string> rejected;  // the reason, by file name
+  bool validated = true;                        // false if `haproxy -c` could not be run
 };
 
 /// Without validation, the active files stay as they are and new files are accepted provisionally.

@@ -4,7 +4,7 @@
 #include <array>
 #include <iterator>
 
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {

@@ -4,7 +4,7 @@
 #include <limits>
 
 #include "edge/core/canaries.hpp"
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {
@@ -43,7 +43,7 @@ class HostTableBuilder {
       : host_{host}, claims_{claims} {
     for (std::size_t i = 0; i < claims.size(); ++i) {
       const PortRules& rules = *claims[i]->rules;
-      const Match match{i, rules.own.auth ? i : kNoClaim, rules.redirect_to_https};
+      const Match match{i, rules.dedicated.auth ? i : kNoClaim, rules.redirect_to_https};
       if (rules.paths.empty()) exact_["/"] |= match;
       for (const PathPrefix& path : rules.paths) matches_of(path)[path.text] |= match;
     }
@@ -51,14 +51,14 @@ class HostTableBuilder {
     inherit(any_case_);
   }
 
-  HostTable make(std::size_t own) && {
+  HostTable make(std::size_t host_claims) && {
     if (claims_.empty()) return {};
-    canaries_ = Canaries{claims_, own};
-    own_claims_ = own;
+    canaries_ = Canaries{claims_, host_claims};
+    host_claims_ = host_claims;
     out_.zones.emplace(host_ + '/', base());
     for (const auto& [path, match] : exact_) add(zone_of(path), path, match);
     add_zones();
-    for (std::size_t i = 0; i < own; ++i) record_if_shadowed(i);
+    for (std::size_t i = 0; i < host_claims; ++i) record_if_shadowed(i);
     return std::move(out_);
   }
 
@@ -78,7 +78,7 @@ class HostTableBuilder {
   /// Returns the key prefix for paths in a zone. An inherited zone may have no entry for "/", so
   /// its second `>` keeps a lookup from matching a key outside the zone.
   std::string inside(Matches::const_iterator zone) const {
-    return host_ + (zone->second.first < own_claims_ ? ">" : ">>") + zone->first + '>';
+    return host_ + (zone->second.first < host_claims_ ? ">" : ">>") + zone->first + '>';
   }
 
   void add(Matches::const_iterator zone, const std::string& path, Match match) {
@@ -87,10 +87,11 @@ class HostTableBuilder {
       match |= zone->second;
       key = inside(zone);
     }
-    if (match.first >= own_claims_) return;  // the lookup falls back to the wildcard
+    if (match.first >= host_claims_) return;  // the lookup falls back to the wildcard
     const Claim& first = *claims_[match.first];
     Route route{first.to, match.to_https, std::nullopt, {}};
-    if (!first.rules->own.auth && match.guard != kNoClaim) route.guard = claims_[match.guard]->to;
+    if (!first.rules->dedicated.auth && match.guard != kNoClaim)
+      route.guard = claims_[match.guard]->to;
     if (path == "/" && zone == any_case_.end()) route.root_redirect = first.rules->root_redirect;
     canaries_.attach(match.first, route);
     out_.paths.emplace(key + path, std::move(route));
@@ -131,7 +132,7 @@ class HostTableBuilder {
 
   const std::string& host_;
   const std::vector<const Claim*>& claims_;
-  std::size_t own_claims_ = 0;  // the other claims are inherited from the wildcard
+  std::size_t host_claims_ = 0;  // the other claims are inherited from the wildcard
   Matches exact_;
   Matches any_case_;  // in lower case
   Canaries canaries_;
@@ -141,8 +142,8 @@ class HostTableBuilder {
 }  // namespace
 
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
-                          std::size_t own) {
-  return HostTableBuilder{host, claims}.make(own);
+                          std::size_t host_claims) {
+  return HostTableBuilder{host, claims}.make(host_claims);
 }
 
 }  // namespace muster::edge

@@ -16,9 +16,10 @@ struct HostTable {
   std::vector<Shadowed> shadowed;
 };
 
-/// `claims` is in order of precedence: the host's `own` claims, then those of its wildcard.
+/// `claims` is in order of precedence: the first `host_claims` belong to the host, and the rest to
+/// its wildcard.
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
-                          std::size_t own);
+                          std::size_t host_claims);
 
 /// Returns the entry whose key is the longest prefix of `text`.
 template <class Map>

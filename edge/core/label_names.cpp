@@ -102,7 +102,7 @@ constexpr auto kRequirements =
 
 }  // namespace
 
-std::string_view label_instead_of(std::string_view line) noexcept {
+std::string_view replacement_label(std::string_view line) noexcept {
   const auto found = std::ranges::find_if(
       kReplacements, [line](const Replacement& known) { return line.starts_with(known.line); });
   return found == kReplacements.end() ? std::string_view{} : found->label;

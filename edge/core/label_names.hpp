@@ -26,6 +26,6 @@ TemplateScope scope_of_template(std::string_view name) noexcept;
 std::vector<std::string_view> labels_required_by(std::string_view name);
 
 /// Returns the label that replaces a template directive, or an empty string.
-std::string_view label_instead_of(std::string_view line) noexcept;
+std::string_view replacement_label(std::string_view line) noexcept;
 
 }  // namespace muster::edge

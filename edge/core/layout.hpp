@@ -11,11 +11,11 @@
 namespace muster::edge {
 
 /// An app port's requirements for its backend.
-struct Need {
-  Definition definition;
+struct BackendDemand {
+  BackendSpec spec;
   std::size_t instances = 0;
   bool hsts = false;
-  friend auto operator<=>(const Need&, const Need&) = default;
+  friend auto operator<=>(const BackendDemand&, const BackendDemand&) = default;
 };
 
 /// The backend of each app port in the running process (`now`) and in the files (`next`). The two
@@ -29,9 +29,11 @@ struct Layout {
   bool short_of_spares = false;
 };
 
+/// Assigns a backend to each app port.
+///
 /// `owners` is the current assignment. Suitable assignments are kept, so the same state always
 /// produces the same layout.
-Layout lay_out(const Backends& running, const std::map<std::string, AppPort>& owners,
-               const std::map<AppPort, Need>& needs);
+Layout plan_layout(const Backends& running, const std::map<std::string, AppPort>& owners,
+                   const std::map<AppPort, BackendDemand>& demands);
 
 }  // namespace muster::edge

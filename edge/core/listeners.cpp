@@ -5,8 +5,8 @@
 #include <optional>
 
 #include "edge/core/additions.hpp"
-#include "edge/core/reach.hpp"
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
+#include "edge/core/permissions.hpp"
 
 namespace muster::edge {
 namespace {
@@ -89,7 +89,7 @@ bool binds_overlap(const Bind& a, const Bind& b, const MainSettings& settings) {
 }
 
 std::string reservation_reason(const Bind& bind, const MainSettings& settings) {
-  if (settings.has(bind.port)) return "it belongs to the ingress; use a different port";
+  if (settings.is_ingress_port(bind.port)) return "it belongs to the ingress; use a different port";
   for (const NodeListener& listener : settings.node_listeners) {
     if (listener.ports.contains(bind.port) &&
         listens_on(listen_addresses(bind, settings), listener.address)) {
@@ -106,7 +106,7 @@ std::string reservation_reason(const Bind& bind, const MainSettings& settings) {
 
 std::vector<NodeListener> read_listeners(std::string_view text, const std::string& owner) {
   std::vector<NodeListener> listeners;
-  for (const std::string_view line : split(without_mark(text), "\n")) {
+  for (const std::string_view line : split(without_bom(text), "\n")) {
     if (!trim(line).starts_with("bind")) continue;
     const std::vector<std::string> words = line_words(line);
     if (words.size() < 2 || words[0] != "bind") continue;
@@ -135,10 +135,10 @@ std::string find_file_conflict(std::string_view text, const MainSettings& settin
     std::string conflict = listener_conflict(listener, settings);
     if (!conflict.empty()) return conflict;
   }
-  for (const std::string_view line : split(without_mark(text), "\n")) {
+  for (const std::string_view line : split(without_bom(text), "\n")) {
     const std::vector<std::string> words = line_words(line);
     if (words.size() < 2 || (words[0] != "backend" && words[0] != "listen")) continue;
-    if (ordinary_name(words[1]) || is_own_name(words[1])) {
+    if (parse_pooled_name(words[1]) || is_dedicated_backend(words[1])) {
       return "the name " + words[1] + " is reserved for the backends of apps; rename the section";
     }
   }

@@ -7,20 +7,20 @@
 namespace muster::edge {
 namespace {
 
-std::string map_path(std::string_view folder, std::string_view map) {
-  return std::string{folder} + '/' + std::string{map};
+std::string map_path(std::string_view directory, std::string_view map) {
+  return std::string{directory} + '/' + std::string{map};
 }
 
 /// Returns the rules that look up `host` and txn.path in the order of matching_hosts(). The host is
 /// untrusted. Truncating it at the first separator ensures that it matches only its own keys.
 std::string host_lookup_lines(const std::string& rule, std::string_view host,
-                              std::string_view folder) {
+                              std::string_view directory) {
   const std::string name = std::string{host} + ",field(1,:/>),rtrim(.)";
   const std::string set_route = rule + " set-var(txn.route) ";
-  const std::string in_paths = ",concat(,txn.path),map_beg(" + map_path(folder, kPathsMap) + ')';
+  const std::string in_paths = ",concat(,txn.path),map_beg(" + map_path(directory, kPathsMap) + ')';
   const std::string if_missing = " if !{ var(txn.route) -m found }\n";
-  const std::string in_zones = ",concat(,txn.path),lower,map_beg(" + map_path(folder, kZonesMap) +
-                               ')' + in_paths + if_missing;
+  const std::string in_zones = ",concat(,txn.path),lower,map_beg(" +
+                               map_path(directory, kZonesMap) + ')' + in_paths + if_missing;
   std::string out = set_route + name + in_paths + '\n' + set_route + name + in_zones;
   for (std::size_t depth = 1; depth <= kMaxSubdomainDepth; ++depth) {
     out += rule + " set-var(txn.rest) " + (depth == 1 ? name : "var(txn.rest)") + ",field(2,.,0)" +
@@ -32,11 +32,11 @@ std::string host_lookup_lines(const std::string& rule, std::string_view host,
 
 /// Returns the rule that gives the kAcmePath route of kAnyHost precedence. Its key contains a `>`
 /// if kAnyHost has zones.
-std::string acme_lookup_line(std::string_view folder) {
+std::string acme_lookup_line(std::string_view directory) {
   const std::string path{kAcmePath};
   const auto found = [&](const char* host) {
     return "{ path_beg " + path + " } { str(" + host + path + "),map_str(" +
-           map_path(folder, kPathsMap) + "),field(1,|),set-var(txn.route) -m found }";
+           map_path(directory, kPathsMap) + "),field(1,|),set-var(txn.route) -m found }";
   };
   return "  http-request allow if " + found("*") + " || " + found("*>") + '\n';
 }
@@ -57,8 +57,8 @@ std::string route_text(const Route& route, std::string_view backend, std::string
   return out;
 }
 
-std::string_view whole_host(const std::map<std::string, Route>& paths,
-                            std::map<std::string, Route>::const_iterator entry) {
+std::string_view single_route_host(const std::map<std::string, Route>& paths,
+                                   std::map<std::string, Route>::const_iterator entry) {
   const std::string_view key = entry->first;
   const auto next = std::next(entry);
   const bool whole = key.find_first_of("/>") + 1 == key.size() && key.ends_with('/') &&
@@ -71,29 +71,29 @@ std::string_view whole_host(const std::map<std::string, Route>& paths,
 
 // The first lookup resolves most requests, in 1 µs of CPU. The rules avoid regular expressions,
 // which HAProxy cannot compile when it validates them in muster's unit.
-std::string find_lines(std::string_view folder, bool tls) {
+std::string route_lookup_lines(std::string_view directory, bool tls) {
   // An exact match needs no normalization, and skips the remaining rules.
-  const auto exact = [folder](std::string_view map) {
-    return "{ req.fhdr(host,1),map_str(" + map_path(folder, map) +
+  const auto exact = [directory](std::string_view map) {
+    return "{ req.fhdr(host,1),map_str(" + map_path(directory, map) +
            "),set-var(txn.route) -m found }";
   };
-  return acme_lookup_line(folder) + "  http-request allow if " + exact(kHostsMap) +
+  return acme_lookup_line(directory) + "  http-request allow if " + exact(kHostsMap) +
          (tls ? " || " + exact(kTlsHostsMap) : std::string{}) +
          "\n  http-request set-var(txn.path) path\n" +
-         host_lookup_lines("  http-request", "req.hdr(host)", folder) +
+         host_lookup_lines("  http-request", "req.hdr(host)", directory) +
          (tls ? ""
               : "  http-request redirect scheme https code 301 if"
                 " { var(txn.route),field(2,|) -m str s }\n");
 }
 
 // The condition of the first rule waits for the complete ClientHello.
-std::string sni_lookup_lines(std::string_view folder) {
+std::string sni_lookup_lines(std::string_view directory) {
   return "  tcp-request content set-var(txn.sni) req.ssl_sni if { req.ssl_hello_type 1 }\n"
          "  tcp-request content set-var(txn.path) str(/)\n" +
-         host_lookup_lines("  tcp-request content", "var(txn.sni)", folder);
+         host_lookup_lines("  tcp-request content", "var(txn.sni)", directory);
 }
 
-std::string follow_lines(std::string_view backend_rules) {
+std::string route_dispatch_lines(std::string_view backend_rules) {
   return "  http-request redirect location %[var(txn.route),field(4,|)] code 301"
          " if { path / } { var(txn.route),field(4,|) -m len gt 0 }\n"
          "  http-request set-var(txn.route) var(txn.route),field(5,|) if"

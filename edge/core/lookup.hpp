@@ -26,18 +26,18 @@ std::string route_text(const Route&, std::string_view backend, std::string_view 
 
 /// Returns the host if `entry` is its only route and needs nothing but a backend and an optional
 /// HTTPS redirect. Otherwise returns an empty string.
-std::string_view whole_host(const std::map<std::string, Route>& paths,
-                            std::map<std::string, Route>::const_iterator entry);
+std::string_view single_route_host(const std::map<std::string, Route>& paths,
+                                   std::map<std::string, Route>::const_iterator entry);
 
 /// Returns the frontend rules that store a request's route_text() in txn.route. Without `tls`, they
 /// also redirect to HTTPS if the route requires it.
-std::string find_lines(std::string_view folder, bool tls = false);
+std::string route_lookup_lines(std::string_view directory, bool tls = false);
 
 /// Returns the TCP rules that store the route of the TLS server name and the path "/" in txn.route.
-std::string sni_lookup_lines(std::string_view folder);
+std::string sni_lookup_lines(std::string_view directory);
 
 /// Returns the rules that apply txn.route. They must follow the SectionText::frontend lines.
 /// `backend_rules` are `use_backend` rules that take precedence.
-std::string follow_lines(std::string_view backend_rules = {});
+std::string route_dispatch_lines(std::string_view backend_rules = {});
 
 }  // namespace muster::edge

@@ -1,8 +1,8 @@
 #include "edge/core/passthrough.hpp"
 
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/lookup.hpp"
 #include "edge/core/sections.hpp"
-#include "edge/core/words.hpp"
 
 namespace muster::edge {
 namespace {
@@ -47,7 +47,7 @@ std::string passthrough_sections(const MainSettings& settings, const std::string
   }
   // The inner frontend logs the requests and enforces the timeouts of terminated connections.
   out += "  timeout client 1h\n" + filter_lines(settings.additions.http, is_connection_rule) +
-         "  tcp-request inspect-delay 5s\n" + sni_lookup_lines(settings.folder) + acls +
+         "  tcp-request inspect-delay 5s\n" + sni_lookup_lines(settings.directory) + acls +
          "  use_backend %[var(txn.route),field(1,|)] if passthrough\n";
   if (settings.crt_list.empty()) return out;
   return out +

@@ -7,12 +7,12 @@
 #include <utility>
 
 #include "base/problems.hpp"
+#include "edge/core/dedicated_values.hpp"
 #include "edge/core/host_patterns.hpp"
 #include "edge/core/label_names.hpp"
-#include "edge/core/own_values.hpp"
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/server_options.hpp"
 #include "edge/core/templates.hpp"
-#include "edge/core/words.hpp"
 
 namespace muster::edge {
 namespace {
@@ -59,13 +59,13 @@ class PortReader {
     read_numbers();
     read_canary();
     read_flags();
-    read_balance_of(text("BALANCE"));
+    apply_balance(text("BALANCE"));
     read_access_rules();
     read_rewriting();
     read_bind();
     read_templates();
     finish_routes();
-    finish_own_section();
+    finish_dedicated_section();
     if (disabled_) {
       for (std::size_t i = first_problem; i < problems_.size(); ++i)
         problems_[i].hosts = rules_.hosts;
@@ -204,7 +204,7 @@ class PortReader {
   /// Passthrough overrides MODE, which a Marathon HTTP health check sets implicitly.
   void read_passthrough() {
     rules_.mode = Mode::tcp;
-    rules_.own.tls_passthrough = true;
+    rules_.dedicated.tls_passthrough = true;
     if (!rules_.paths.empty()) {
       disable("SSL_PASSTHROUGH", "cannot be combined with PATH, because the path is encrypted");
     } else if (rules_.hosts.empty()) {
@@ -237,8 +237,8 @@ class PortReader {
     if (!options)
       return reject_value("BACKEND_PROTOCOL", protocol, "http, https, h2c, h2, grpc or grpcs");
     if (!require_http("BACKEND_PROTOCOL")) return;
-    rules_.own.server_options = std::move(*options);
-    if (protocol.starts_with("grpc")) rules_.own.settings.emplace_back(kGrpcTimeout);
+    rules_.dedicated.server_options = std::move(*options);
+    if (protocol.starts_with("grpc")) rules_.dedicated.settings.emplace_back(kGrpcTimeout);
   }
 
   void read_canary() {
@@ -249,7 +249,7 @@ class PortReader {
     if (!percent || *percent > 100)
       return reject_value("CANARY_PERCENT", value, "an integer from 0 to 100");
     // Without the share, the canary could take over the whole route.
-    if (rules_.own.tls_passthrough)
+    if (rules_.dedicated.tls_passthrough)
       return disable("CANARY_PERCENT", "cannot be combined with SSL_PASSTHROUGH");
     if (require_route("CANARY_PERCENT")) rules_.canary_percent = percent;
   }
@@ -259,7 +259,7 @@ class PortReader {
     rules_.hsts = flag("USE_HSTS", false) && require_http("USE_HSTS");
     const bool redirect = flag("REDIRECT_TO_HTTPS", false);
     rules_.redirect_to_https =
-        rules_.own.tls_passthrough || (redirect && require_route("REDIRECT_TO_HTTPS"));
+        rules_.dedicated.tls_passthrough || (redirect && require_route("REDIRECT_TO_HTTPS"));
   }
 
   void read_numbers() {
@@ -275,26 +275,26 @@ class PortReader {
     }
   }
 
-  void read_balance_of(std::string_view value) {
+  void apply_balance(std::string_view value) {
     if (value.empty()) return;
     const auto balance = read_balance(value);
     if (!balance) {
       return reject_value("BALANCE", value,
                           "an HAProxy balancing algorithm, such as leastconn or source");
     }
-    rules_.own.balance.clear();
+    rules_.dedicated.balance.clear();
     if (*balance == "roundrobin" || *balance == "leastconn") {
       rules_.balance = *balance == "leastconn" ? Balance::least_connections : Balance::round_robin;
     } else {
-      rules_.own.balance = *balance;
+      rules_.dedicated.balance = *balance;
     }
   }
 
   /// Reads the access rules. A rule that is invalid or cannot be enforced disables the port.
   void read_access_rules() {
     if (has("AUTH")) {
-      rules_.own.auth = read_auth(trim(labels_.at("AUTH")));
-      if (!rules_.own.auth) {  // the message omits the value, which contains a password
+      rules_.dedicated.auth = read_auth(trim(labels_.at("AUTH")));
+      if (!rules_.dedicated.auth) {  // the message omits the value, which contains a password
         disable("AUTH",
                 "is invalid: expected realm:user:password, with a password hash from `mkpasswd -m "
                 "sha-512`");
@@ -309,7 +309,7 @@ class PortReader {
         return reject_value("BACKEND_NETWORK_ALLOWED_ACL", value,
                             "IP addresses or CIDR ranges, such as 10.0.0.0/8 192.168.1.7");
       }
-      rules_.own.allowed = *networks;
+      rules_.dedicated.allowed = *networks;
     }
   }
 
@@ -323,28 +323,29 @@ class PortReader {
         return reject_value(name, value, "a path, such as /api");
       out = value;
     };
-    path("HTTP_BACKEND_PROXYPASS_PATH", rules_.own.cut_path);
-    path("HTTP_BACKEND_REVPROXY_PATH", rules_.own.location_path);
-    while (rules_.own.location_path.ends_with('/')) rules_.own.location_path.pop_back();
+    path("HTTP_BACKEND_PROXYPASS_PATH", rules_.dedicated.strip_path);
+    path("HTTP_BACKEND_REVPROXY_PATH", rules_.dedicated.location_path);
+    while (rules_.dedicated.location_path.ends_with('/')) rules_.dedicated.location_path.pop_back();
     const auto value = text("HTTP_BACKEND_REDIR");
     if (value.empty() || !require_route("HTTP_BACKEND_REDIR")) return;
-    if (!is_target(value))
+    if (!is_redirect_target(value))
       return reject_value("HTTP_BACKEND_REDIR", value, "a path, such as /start");
     rules_.root_redirect = value;
   }
 
   void read_bind() {
-    OwnSection& own = rules_.own;
+    DedicatedSection& dedicated = rules_.dedicated;
     if (const auto value = text("SSL_CERT"); !value.empty()) {
       const auto certificate = read_certificate(value);
       if (!certificate) return reject_value("SSL_CERT", value, "a file name");
-      own.certificate = *certificate;
+      dedicated.certificate = *certificate;
     }
     if (const auto value = text("BIND_ADDR"); !value.empty() && value != "*") {
-      own.bind_address = IpAddress::parse(value);
-      if (!own.bind_address) return reject_value("BIND_ADDR", value, "an IP address or *");
+      dedicated.bind_address = IpAddress::parse(value);
+      if (!dedicated.bind_address) return reject_value("BIND_ADDR", value, "an IP address or *");
     }
-    if (const auto value = text("BIND_OPTIONS"); !value.empty() && !read_bind_options(value, own)) {
+    if (const auto value = text("BIND_OPTIONS");
+        !value.empty() && !read_bind_options(value, dedicated)) {
       reject_value("BIND_OPTIONS", value,
                    "supported options, such as accept-proxy, alpn, ciphers or ssl-min-ver (set "
                    "other options in a file in /etc/muster/edge.d)");
@@ -374,7 +375,7 @@ class PortReader {
     // A redirect template replaces the default redirect.
     if (std::ranges::any_of(active,
                             [](auto name) { return name.starts_with("BACKEND_REDIRECT_"); })) {
-      rules_.redirect_to_https = rules_.own.tls_passthrough;
+      rules_.redirect_to_https = rules_.dedicated.tls_passthrough;
     }
     for (const std::string_view name : active) {
       Template parsed = read_template(labels_.at(name), scope_of_template(name), acls);
@@ -401,30 +402,30 @@ class PortReader {
       const std::string_view frontend = scope == TemplateScope::http_routes    ? kHttpFrontend
                                         : scope == TemplateScope::https_routes ? kHttpsFrontend
                                                                                : kAppIdFrontend;
-      auto& closed = rules_.own.closed_frontends;
+      auto& closed = rules_.dedicated.closed_frontends;
       if (!is_one_of(closed, frontend)) closed.emplace_back(frontend);
     }
   }
 
   void apply_settings(std::string_view name, Template& parsed) {
-    OwnSection& own = rules_.own;
+    DedicatedSection& dedicated = rules_.dedicated;
     if (std::ranges::any_of(parsed.settings, needs_http_mode) && rules_.mode != Mode::http) {
       report(name, "contains HTTP directives, which have no effect in TCP mode");
       std::erase_if(parsed.settings, [](const std::string& line) {
         return needs_http_mode(line) || line.starts_with("acl ");
       });
     }
-    std::ranges::move(parsed.settings, std::back_inserter(own.settings));
-    std::ranges::move(parsed.frontend_settings, std::back_inserter(own.frontend_settings));
-    std::ranges::move(parsed.server_options, std::back_inserter(own.server_options));
+    std::ranges::move(parsed.settings, std::back_inserter(dedicated.settings));
+    std::ranges::move(parsed.frontend_settings, std::back_inserter(dedicated.frontend_settings));
+    std::ranges::move(parsed.server_options, std::back_inserter(dedicated.server_options));
     std::ranges::move(parsed.vips, std::back_inserter(rules_.vips));
-    read_balance_of(trim(parsed.balance));
+    apply_balance(trim(parsed.balance));
   }
 
   void apply_routes(std::string_view name, const Template& parsed) {
     const bool changes_routes =
         parsed.redirect_to_https || parsed.any_host || !parsed.hosts.empty();
-    if (!changes_routes || (!rules_.own.tls_passthrough && !require_route(name))) return;
+    if (!changes_routes || (!rules_.dedicated.tls_passthrough && !require_route(name))) return;
     rules_.redirect_to_https = rules_.redirect_to_https || parsed.redirect_to_https;
     for (const std::string& pattern : parsed.hosts) add_template_host(pattern);
     if (!parsed.any_host) return;
@@ -444,14 +445,14 @@ class PortReader {
 
   /// Applies `bind ADDRESS:PORT OPTIONS` like the labels BIND_ADDR, PORT and BIND_OPTIONS.
   void apply_bind(std::string_view name, const std::vector<std::string>& words) {
-    OwnSection& own = rules_.own;
+    DedicatedSection& dedicated = rules_.dedicated;
     const std::size_t colon = words[0].rfind(':');
     const std::string address = words[0].substr(0, colon);
     const std::string port = colon == std::string::npos ? "" : words[0].substr(colon + 1);
     bool valid = true;
     if (!address.empty() && address != "*" && address != "{bindAddr}") {
-      own.bind_address = IpAddress::parse(address);
-      valid = own.bind_address.has_value();
+      dedicated.bind_address = IpAddress::parse(address);
+      valid = dedicated.bind_address.has_value();
     }
     if (port != "{servicePort}") {
       rules_.port = Port::parse(port);
@@ -459,9 +460,9 @@ class PortReader {
     }
     std::string options;
     for (const std::string& word : std::span{words}.subspan(1)) options += word + ' ';
-    if (is_one_of(words, "crt")) own.certificate.clear();
-    if (valid && read_bind_options(options, own) &&
-        !(is_one_of(words, "ssl") && own.certificate.empty()))
+    if (is_one_of(words, "crt")) dedicated.certificate.clear();
+    if (valid && read_bind_options(options, dedicated) &&
+        !(is_one_of(words, "ssl") && dedicated.certificate.empty()))
       return;
     disable(name,
             "contains an unsupported `bind` directive: expected one address and port, at most one "
@@ -469,13 +470,13 @@ class PortReader {
   }
 
   void report_directives(std::string_view name, const Template& parsed) {
-    for (const std::string& line : parsed.left_out) {
-      const std::string label{label_instead_of(line)};
+    for (const std::string& line : parsed.ignored) {
+      const std::string label{replacement_label(line)};
       report(name, "contains the unsupported directive `" + line + "`, which is ignored: " +
                        (label.empty() ? "set it for all apps in a file in /etc/muster/edge.d"
                                       : "use the label " + label + " instead"));
     }
-    for (const std::string& line : parsed.guards)
+    for (const std::string& line : parsed.restricting)
       disable(name, "contains the unsupported directive `" + line + advice(line));
   }
 
@@ -489,7 +490,7 @@ class PortReader {
              "define "
              "the route in a file in /etc/muster/edge.d";
     }
-    const std::string label{label_instead_of(line)};
+    const std::string label{replacement_label(line)};
     return "`, which may restrict access: see the labels AUTH and BACKEND_NETWORK_ALLOWED_ACL" +
            (label.empty() ? label : ", and " + label);
   }
@@ -511,16 +512,18 @@ class PortReader {
                          std::to_string(kMaxPortRoutes));
   }
 
-  void finish_own_section() {
-    OwnSection& own = rules_.own;
-    if (is_one_of(own.server_options, "proto h2") && rules_.mode != Mode::http) {
-      std::erase(own.server_options, "proto h2");  // TCP mode forwards HTTP/2 unchanged
+  void finish_dedicated_section() {
+    DedicatedSection& dedicated = rules_.dedicated;
+    if (is_one_of(dedicated.server_options, "proto h2") && rules_.mode != Mode::http) {
+      std::erase(dedicated.server_options, "proto h2");  // TCP mode forwards HTTP/2 unchanged
     }
-    own.server_options = merge_server_options(own.server_options);
-    const bool has_alpn = std::ranges::any_of(
-        own.bind_options, [](const std::string& option) { return option.starts_with("alpn "); });
-    if (is_one_of(own.server_options, "proto h2") && !own.certificate.empty() && !has_alpn) {
-      own.bind_options.emplace_back("alpn h2,http/1.1");  // gRPC clients require ALPN
+    dedicated.server_options = merge_server_options(dedicated.server_options);
+    const bool has_alpn =
+        std::ranges::any_of(dedicated.bind_options,
+                            [](const std::string& option) { return option.starts_with("alpn "); });
+    if (is_one_of(dedicated.server_options, "proto h2") && !dedicated.certificate.empty() &&
+        !has_alpn) {
+      dedicated.bind_options.emplace_back("alpn h2,http/1.1");  // gRPC clients require ALPN
     }
     if (service_port_closed_) rules_.port.reset();
   }

@@ -12,19 +12,19 @@ std::vector<std::string_view> all_maps() {
 }
 
 /// Ignores Slot::busy, which HAProxy reports only when queried for each backend.
-bool Proxy::matches_known_state(const Found& found) const {
+bool Proxy::matches_known_state(const HaproxyState& state) const {
   const auto same = [](const Slot& a, const Slot& b) {
-    return a.at == b.at && a.serves == b.serves;
+    return a.endpoint == b.endpoint && a.enabled == b.enabled;
   };
-  return found.maps == state_.maps &&
-         std::ranges::equal(found.backends, state_.backends, [&](const auto& a, const auto& b) {
+  return state.maps == state_.maps &&
+         std::ranges::equal(state.backends, state_.backends, [&](const auto& a, const auto& b) {
            return a.first == b.first && std::ranges::equal(a.second, b.second, same);
          });
 }
 
-void Proxy::adopt_haproxy_state(Found found) {
-  if (matches_known_state(found)) return;
-  state_ = std::move(found);
+void Proxy::adopt_haproxy_state(HaproxyState state) {
+  if (matches_known_state(state)) return;
+  state_ = std::move(state);
   owners_.clear();
   for (const auto& [backend, text] : state_.maps[std::string{kOwnersMap}]) {
     if (const auto port = parse_owner(text)) owners_.emplace(backend, *port);
@@ -36,7 +36,7 @@ std::vector<std::string> Proxy::backends_short_of_slots() const {
   std::vector<std::string> out;
   for (const auto& [backend, slots] : state_.backends) {
     const auto busy = std::ranges::count_if(slots, &Slot::busy);
-    const auto serving = std::ranges::count_if(slots, &Slot::serves);
+    const auto serving = std::ranges::count_if(slots, &Slot::enabled);
     const auto free = std::ssize(slots) - busy - serving;
     const bool scarce = free == 0 || free < serving || !owners_.contains(backend);
     if (busy > 0 && scarce) out.push_back(backend);
@@ -44,8 +44,8 @@ std::vector<std::string> Proxy::backends_short_of_slots() const {
   return out;
 }
 
-void Proxy::release_idle_slots(const std::vector<Counts>& servers) {
-  for (const Counts& row : servers) {
+void Proxy::release_idle_slots(const std::vector<StatsRow>& servers) {
+  for (const StatsRow& row : servers) {
     const auto backend = state_.backends.find(row.backend);
     if (backend == state_.backends.end() || row.sessions > 0) continue;
     const auto slot = slot_index(row.server);
@@ -65,7 +65,7 @@ void Proxy::set_settings(MainSettings settings) {
 void Proxy::retry_excluded() {
   write_all_ = send_maps_ = true;
   pending_exclusions_.clear();
-  for (const auto& [port, why] : std::exchange(excluded_, {})) ports_to_retry_.insert(port);
+  for (const auto& [port, reason] : std::exchange(excluded_, {})) ports_to_retry_.insert(port);
 }
 
 void Proxy::set_unavailable(std::map<Bind, std::string> binds) {
@@ -77,48 +77,50 @@ void Proxy::set_unavailable(std::map<Bind, std::string> binds) {
 /// Excludes the ports that HAProxy rejected. Returns true if there were any.
 bool Proxy::apply_exclusions() {
   bool any = false;
-  for (auto& [port, refused] : std::exchange(pending_exclusions_, {})) {
-    const auto need = needs_.find(port);
-    if (need == needs_.end() || need->second.definition.own != refused.backend) continue;
-    needs_.erase(need);
+  for (auto& [port, rejected] : std::exchange(pending_exclusions_, {})) {
+    const auto demand = demands_.find(port);
+    if (demand == demands_.end() || demand->second.spec.dedicated_name != rejected.backend)
+      continue;
+    demands_.erase(demand);
     unplaced_instances_.erase(port);
-    excluded_.insert_or_assign(port, std::move(refused));
+    excluded_.insert_or_assign(port, std::move(rejected));
     any = true;
   }
   return any;
 }
 
-bool Proxy::is_excluded(const AppPort& port, const Definition& wanted) {
+bool Proxy::is_excluded(const AppPort& port, const BackendSpec& wanted) {
   const auto known = excluded_.find(port);
   if (known == excluded_.end()) return false;
-  if (known->second.backend == wanted.own) return true;
+  if (known->second.backend == wanted.dedicated_name) return true;
   excluded_.erase(known);
   return false;
 }
 
 /// Returns true if the port needs a different backend. A change of size alone affects only the
 /// port's own backend, and needs no new layout.
-bool Proxy::update_need(const Apps& apps, const AppPort& port) {
+bool Proxy::update_demand(const Apps& apps, const AppPort& port) {
   const auto served = apps.ports().find(port);
   if (served == apps.ports().end()) {
     unplaced_instances_.erase(port);
     excluded_.erase(port);
-    return needs_.erase(port) > 0;
+    return demands_.erase(port) > 0;
   }
   const PortRules& rules = served->second.rules;
-  const Need need{definition_of(port, rules), served->second.serving.size(), rules.hsts};
-  if (is_excluded(port, need.definition)) return false;
-  const auto [known, fresh] = needs_.try_emplace(port, need);
-  if (known->second.hsts != need.hsts) send_maps_ = true;
-  if (fresh || known->second.definition != need.definition) {
-    known->second = need;
+  const BackendDemand demand{backend_spec_of(port, rules), served->second.serving.size(),
+                             rules.hsts};
+  if (is_excluded(port, demand.spec)) return false;
+  const auto [known, fresh] = demands_.try_emplace(port, demand);
+  if (known->second.hsts != demand.hsts) send_maps_ = true;
+  if (fresh || known->second.spec != demand.spec) {
+    known->second = demand;
     return true;
   }
-  known->second = need;
+  known->second = demand;
   const std::string& backend = layout_.next.at(port);
   const auto running = state_.backends.find(backend);
   const std::size_t size = running == state_.backends.end() ? 0 : running->second.size();
-  layout_.sizes[backend] = slots_for(need.instances, size);
+  layout_.sizes[backend] = backend_size_for(demand.instances, size);
   return false;
 }
 
@@ -126,7 +128,7 @@ void Proxy::place_port(const Apps& apps, const AppPort& port, std::vector<std::s
   const auto place = layout_.now.find(port);
   if (place == layout_.now.end()) return;
   Slots& slots = state_.backends[place->second];
-  const SlotPlan plan = edge::place(apps.ports().at(port).serving, slots);
+  const SlotPlan plan = edge::assign_slots(apps.ports().at(port).serving, slots);
   for (const auto& [slot, moves] : plan.changes) {
     append_slot(place->second, slot, slots[slot], moves, commands);
   }
@@ -140,36 +142,36 @@ void Proxy::place_port(const Apps& apps, const AppPort& port, std::vector<std::s
 void Proxy::drain_unassigned_backends(std::vector<std::string>& commands) {
   for (auto& [backend, slots] : state_.backends) {
     if (owners_.contains(backend)) continue;
-    for (const auto& [slot, moves] : edge::place({}, slots).changes) {
+    for (const auto& [slot, moves] : edge::assign_slots({}, slots).changes) {
       append_slot(backend, slot, slots[slot], moves, commands);
     }
   }
 }
 
-std::vector<std::string> Proxy::steer(Apps& apps, bool keep_ports) {
-  std::set<AppPort> changed = apps.take_changed();
+std::vector<std::string> Proxy::reconcile(Apps& apps, bool keep_ports) {
+  std::set<AppPort> changed = apps.consume_changed_ports();
   changed.merge(std::exchange(ports_to_retry_, {}));
-  bool rearrange = std::exchange(needs_layout_, false);
-  rearrange = apply_exclusions() || rearrange;
-  for (const AppPort& port : changed) rearrange = update_need(apps, port) || rearrange;
+  bool relayout = std::exchange(needs_layout_, false);
+  relayout = apply_exclusions() || relayout;
+  for (const AppPort& port : changed) relayout = update_demand(apps, port) || relayout;
   for (const AppPort& port : std::exchange(ports_to_place_, {})) {
     if (unplaced_instances_.contains(port)) changed.insert(port);
   }
   dirty_ports_.insert(changed.begin(), changed.end());
-  bool routes = !apps.routes().take_changes().empty();
-  routes = std::exchange(keep_ports_, keep_ports) != keep_ports || rearrange || routes;
+  bool routes = !apps.routes().consume_changes().empty();
+  routes = std::exchange(keep_ports_, keep_ports) != keep_ports || relayout || routes;
   routes = std::exchange(send_maps_, false) || routes;
   std::vector<std::string> commands;
-  if (rearrange) {
-    layout_ = lay_out(state_.backends, owners_, needs_);
+  if (relayout) {
+    layout_ = plan_layout(state_.backends, owners_, demands_);
     owners_.clear();
     for (const auto& [port, backend] : layout_.now) owners_.emplace(backend, port);
     owners_changed_ = true;
-    for (const auto& [port, need] : needs_) place_port(apps, port, commands);
+    for (const auto& [port, demand] : demands_) place_port(apps, port, commands);
     write_all_ = true;
   } else {
     for (const AppPort& port : changed) {
-      if (needs_.contains(port)) place_port(apps, port, commands);
+      if (demands_.contains(port)) place_port(apps, port, commands);
     }
   }
   if (routes) {
@@ -179,14 +181,14 @@ std::vector<std::string> Proxy::steer(Apps& apps, bool keep_ports) {
     send_maps(apps, commands);
     write_maps_ = true;
   }
-  if (rearrange) drain_unassigned_backends(commands);
+  if (relayout) drain_unassigned_backends(commands);
   return commands;
 }
 
 void Proxy::send_maps(const Apps& apps, std::vector<std::string>& commands) {
   auto maps = maps_of(apps, layout_.now);
   for (const std::string_view name : all_maps()) {
-    const std::string file = settings_.folder + '/' + std::string{name};
+    const std::string file = settings_.directory + '/' + std::string{name};
     const auto known = state_.maps.find(name);
     if (known == state_.maps.end()) {  // HAProxy runs an older release's configuration
       maps.erase(std::string{name});
@@ -206,8 +208,9 @@ std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
   for (const auto& [port, served] : apps.ports()) {
     if (!places.contains(port)) absent.insert(absent.end(), port);
   }
-  const Routes::Tables fewer = absent.empty() ? Routes::Tables{} : apps.routes().without(absent);
-  const Routes::Tables& routes = absent.empty() ? apps.routes().tables() : fewer;
+  const Routes::Tables remaining =
+      absent.empty() ? Routes::Tables{} : apps.routes().without(absent);
+  const Routes::Tables& routes = absent.empty() ? apps.routes().tables() : remaining;
   maps[std::string{kZonesMap}] = routes.zones;
   Map& paths = maps[std::string{kPathsMap}];
   Map& hosts = maps[std::string{kHostsMap}];
@@ -218,12 +221,12 @@ std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
     const std::string guard = route.guard ? places.at(*route.guard) : std::string{};
     const std::string canary = route.canary ? places.at(route.canary->to) : std::string{};
     paths.emplace(key, route_text(route, backend, guard, canary));
-    const std::string_view host = whole_host(routes.paths, entry);
+    const std::string_view host = single_route_host(routes.paths, entry);
     if (!host.empty()) (route.to_https ? tls_hosts : hosts).emplace(host, backend);
   }
   Map& ports = maps[std::string{kPortsMap}];
   for (const auto& [bind, port] : routes.ports) {
-    if (apps.ports().at(port).rules.own.has_own_bind()) continue;
+    if (apps.ports().at(port).rules.dedicated.has_dedicated_bind()) continue;
     ports.emplace(std::to_string(bind.port.number()), places.at(port));
   }
   Map& owners = maps[std::string{kOwnersMap}];

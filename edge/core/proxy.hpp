@@ -12,17 +12,17 @@
 #include <utility>
 #include <vector>
 
-#include "edge/core/answers.hpp"
 #include "edge/core/apps.hpp"
-#include "edge/core/commands.hpp"
 #include "edge/core/config_text.hpp"
 #include "edge/core/layout.hpp"
-#include "edge/core/refused.hpp"
+#include "edge/core/runtime_commands.hpp"
+#include "edge/core/runtime_responses.hpp"
+#include "edge/core/validation.hpp"
 
 namespace muster::edge {
 
 /// HAProxy's state, as reported by its stats socket or described by its configuration files.
-struct Found {
+struct HaproxyState {
   Backends backends;
   std::map<std::string, Map, std::less<>> maps;  // by file name
 };
@@ -30,7 +30,7 @@ struct Found {
 std::vector<std::string_view> all_maps();
 
 /// Pending writes, by path relative to the configuration directory.
-struct Files {
+struct FileUpdates {
   bool all = false;  // the set is complete, so other backends are to be removed
   std::map<std::string, std::string> texts;
 };
@@ -40,12 +40,12 @@ class Proxy {
   explicit Proxy(MainSettings settings) : settings_{std::move(settings)} {}
 
   /// Replaces the known state. An unchanged state costs only a comparison.
-  void adopt_haproxy_state(Found found);
+  void adopt_haproxy_state(HaproxyState state);
   /// Returns the backends that have draining slots and are either unassigned or too full for a
   /// rolling deployment.
   std::vector<std::string> backends_short_of_slots() const;
   /// Frees the draining slots that have no connections left. `servers` may span several backends.
-  void release_idle_slots(const std::vector<Counts>& servers);
+  void release_idle_slots(const std::vector<StatsRow>& servers);
   void set_settings(MainSettings settings);
   const MainSettings& settings() const noexcept { return settings_; }
   /// Sets the subset of wanted_binds() that HAProxy cannot open, with the reasons.
@@ -53,52 +53,56 @@ class Proxy {
 
   /// Returns the commands that bring HAProxy in line with `apps`, and assumes that they succeed.
   /// With `keep_ports`, no service port is removed, because Marathon has not reported them yet.
-  std::vector<std::string> steer(Apps& apps, bool keep_ports);
-  /// Returns the files that changed since the last call. Call it directly after steer().
-  Files take_files(const Apps& apps);
-  /// Makes the next take_files() return all files.
+  std::vector<std::string> reconcile(Apps& apps, bool keep_ports);
+  /// Returns the files that changed since the last call. Call it directly after reconcile().
+  FileUpdates collect_file_updates(const Apps& apps);
+  /// Makes the next collect_file_updates() return all files.
   void mark_all_dirty() { write_all_ = true; }
 
-  /// Returns true if take_files() would return more than changes of instances.
+  /// Returns true if collect_file_updates() would return more than changes of instances.
   bool has_structural_changes() const noexcept { return write_all_ || write_maps_; }
   bool has_unwritten_changes() const noexcept {
     return has_structural_changes() || !dirty_ports_.empty();
   }
-  /// Returns true if a call since the last steer() requires another one before take_files().
-  bool needs_steer() const noexcept {
+  /// Returns true if a call since the last reconcile() requires another one before
+  /// collect_file_updates().
+  bool needs_reconcile() const noexcept {
     return needs_layout_ || send_maps_ || !pending_exclusions_.empty() || !ports_to_retry_.empty();
   }
-  /// Returns the digest of the main file from the last take_files().
+  /// Returns the digest of the main file from the last collect_file_updates().
   const std::string& config_digest() const noexcept { return config_digest_; }
 
-  /// Returns the dedicated sections of all apps. Call it directly after steer().
-  std::vector<OwnPart> own_parts(const Apps& apps) const;
-  /// Excludes these ports from the next steer() until their labels or the settings change.
-  void leave_out(std::map<AppPort, LeftOut> refused) { pending_exclusions_ = std::move(refused); }
-  /// Ends all exclusions at the next steer().
+  /// Returns the dedicated sections of all apps. Call it directly after reconcile().
+  std::vector<ConfigFragment> config_fragments(const Apps& apps) const;
+  /// Excludes these ports from the next reconcile() until their labels or the settings change.
+  void exclude_ports(std::map<AppPort, ExcludedPort> rejected) {
+    pending_exclusions_ = std::move(rejected);
+  }
+  /// Ends all exclusions at the next reconcile().
   void retry_excluded();
-  const std::map<AppPort, LeftOut>& left_out() const noexcept { return excluded_; }
+  const std::map<AppPort, ExcludedPort>& excluded_ports() const noexcept { return excluded_; }
 
-  /// Returns a one-word reason for a reload, or an empty string if none is needed. `mark` is the
-  /// configuration digest of the running process.
-  std::string_view reload_reason(std::string_view mark) const;
+  /// Returns a one-word reason for a reload, or an empty string if none is needed. `running_digest`
+  /// is the configuration digest of the running process.
+  std::string_view reload_reason(std::string_view running_digest) const;
   /// Returns true if few spare backends remain. A reload at night adds more.
   bool short_of_spares() const noexcept { return layout_.short_of_spares; }
   /// Returns the backends in which an instance waits for a slot to drain.
   std::vector<std::string> backends_waiting_for_slots() const;
 
-  struct Place {
+  /// An app port's backend in the running process.
+  struct Placement {
     std::string backend;      // empty if unassigned
-    bool waiting = false;     // for a reload
+    bool waiting = false;     // needs a reload to get its backend
     std::size_t missing = 0;  // instances without a slot
   };
-  Place place_of(const AppPort& port) const;
+  Placement placement_of(const AppPort& port) const;
   const Backends& backends() const noexcept { return state_.backends; }
   /// Returns the app port that each backend is assigned to.
   const std::map<std::string, AppPort>& owners() const noexcept { return owners_; }
   /// Returns true if owners() may have changed since the last call.
   bool consume_owners_changed() { return std::exchange(owners_changed_, false); }
-  /// Returns the listeners that were requested as of the last steer().
+  /// Returns the listeners that were requested as of the last reconcile().
   const std::set<Bind>& wanted_binds() const noexcept { return wanted_binds_; }
   /// Returns the app ports whose service port is closed, with the reason.
   const std::map<AppPort, std::string>& closed_ports() const noexcept { return closed_ports_; }
@@ -109,13 +113,13 @@ class Proxy {
  private:
   using Assignment = std::map<AppPort, std::string>;
 
-  bool update_need(const Apps& apps, const AppPort& port);
-  bool is_excluded(const AppPort& port, const Definition& wanted);
+  bool update_demand(const Apps& apps, const AppPort& port);
+  bool is_excluded(const AppPort& port, const BackendSpec& wanted);
   bool apply_exclusions();
-  bool matches_known_state(const Found& found) const;
+  bool matches_known_state(const HaproxyState& state) const;
   void assign_binds(const Apps& apps);
   std::string claim_bind(const Apps& apps, const AppPort& port, const PortRules& rules);
-  bool opens_own_port(const AppPort& port, const PortRules& rules) const;
+  bool owns_listener(const AppPort& port, const PortRules& rules) const;
   void place_port(const Apps& apps, const AppPort& port, std::vector<std::string>& commands);
   void drain_unassigned_backends(std::vector<std::string>& commands);
   std::map<std::string, Map, std::less<>> maps_of(const Apps& apps, const Assignment& places) const;
@@ -130,12 +134,12 @@ class Proxy {
   std::set<Bind> wanted_binds_;
   std::map<Bind, std::string> unavailable_binds_;  // with the reason
   std::map<AppPort, std::string> closed_ports_;
-  Found state_;
+  HaproxyState state_;
   std::map<std::string, AppPort> owners_;
-  std::map<AppPort, Need> needs_;
+  std::map<AppPort, BackendDemand> demands_;
   std::map<AppPort, std::size_t> unplaced_instances_;
-  std::map<AppPort, LeftOut> pending_exclusions_;  // since the last steer()
-  std::map<AppPort, LeftOut> excluded_;
+  std::map<AppPort, ExcludedPort> pending_exclusions_;  // since the last reconcile()
+  std::map<AppPort, ExcludedPort> excluded_;
   std::set<AppPort> ports_to_retry_;
   Layout layout_;
   std::string config_digest_;  // of the main file

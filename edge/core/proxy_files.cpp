@@ -11,9 +11,9 @@ namespace muster::edge {
 
 /// Assigns the port's listener to it, or returns why the service port stays closed.
 std::string Proxy::claim_bind(const Apps& apps, const AppPort& port, const PortRules& rules) {
-  const Bind bind{*rules.port, rules.own.bind_address};
+  const Bind bind{*rules.port, rules.dedicated.bind_address};
   if (std::string reason = reservation_reason(bind, settings_); !reason.empty()) return reason;
-  const std::string& certificate = rules.own.certificate;
+  const std::string& certificate = rules.dedicated.certificate;
   if (!certificate.empty() && !settings_.certificate_files.contains(certificate)) {
     return "its SSL_CERT label refers to " + certificate +
            ", which is missing from /etc/muster/certs or invalid";
@@ -26,8 +26,8 @@ std::string Proxy::claim_bind(const Apps& apps, const AppPort& port, const PortR
     if (!binds_overlap(bind, other->first, settings_)) continue;
     // The shared frontend falls back to this app while the owner has no healthy instance.
     const auto route = apps.routes().ports().find(bind);
-    const bool shared =
-        !rules.own.has_own_bind() && !apps.ports().at(other->second).rules.own.has_own_bind();
+    const bool shared = !rules.dedicated.has_dedicated_bind() &&
+                        !apps.ports().at(other->second).rules.dedicated.has_dedicated_bind();
     if (shared && route != apps.routes().ports().end() && route->second == port) return {};
     return "it belongs to the app " + other->second.app + "; use a different port";
   }
@@ -43,7 +43,7 @@ void Proxy::assign_binds(const Apps& apps) {
   bool needs_https = !settings_.crt_list.empty();
   for (const auto& [port, served] : apps.ports()) {
     if (excluded_.contains(port)) continue;
-    needs_https = needs_https || served.rules.own.tls_passthrough;
+    needs_https = needs_https || served.rules.dedicated.tls_passthrough;
     if (!served.rules.port) continue;
     std::string reason = claim_bind(apps, port, served.rules);
     if (!reason.empty()) closed_ports_.emplace(port, std::move(reason));
@@ -69,37 +69,37 @@ std::set<Port> Proxy::open_ports() const {
 
 ServicePorts Proxy::service_ports(const Apps& apps) const {
   ServicePorts out;
-  for (const auto& [bind, reason] : unavailable_binds_) out.taken.insert(bind);
+  for (const auto& [bind, reason] : unavailable_binds_) out.unavailable.insert(bind);
   std::string dedicated;
   for (const auto& [bind, port] : bind_owners_) {
     const auto served = apps.ports().find(port);
     if (served == apps.ports().end()) continue;
     const bool in_range = settings_.ports.contains(bind.port);
-    const bool own = served->second.rules.own.has_own_bind();
+    const bool own = served->second.rules.dedicated.has_dedicated_bind();
     if (own) dedicated += layout_.next.at(port);
-    if (own && in_range) out.apart.insert(bind.port);
-    if (!own && !in_range) out.more.insert(bind.port);
+    if (own && in_range) out.excluded.insert(bind.port);
+    if (!own && !in_range) out.extra.insert(bind.port);
   }
   if (!dedicated.empty()) out.dedicated = digest(dedicated);
   for (std::size_t number = settings_.ports.first; number <= settings_.ports.last; ++number) {
     const auto port = Port::from(number);
     if (!port) continue;
     const Bind bind{*port, {}};
-    if (!wanted_binds_.contains(bind) || out.taken.contains(bind)) out.apart.insert(*port);
+    if (!wanted_binds_.contains(bind) || out.unavailable.contains(bind)) out.excluded.insert(*port);
   }
   return out;
 }
 
-bool Proxy::opens_own_port(const AppPort& port, const PortRules& rules) const {
+bool Proxy::owns_listener(const AppPort& port, const PortRules& rules) const {
   if (!rules.port) return false;
-  const auto owner = bind_owners_.find({*rules.port, rules.own.bind_address});
+  const auto owner = bind_owners_.find({*rules.port, rules.dedicated.bind_address});
   return owner != bind_owners_.end() && owner->second == port;
 }
 
 std::string Proxy::main_file(const Apps& apps) const {
-  std::string guards;
-  for (const OwnPart& part : own_parts(apps)) guards += part.guard;
-  return main_text(settings_, service_ports(apps), guards);
+  std::string frontend_rules;
+  for (const ConfigFragment& part : config_fragments(apps)) frontend_rules += part.frontend_rules;
+  return main_config_text(settings_, service_ports(apps), frontend_rules);
 }
 
 std::string Proxy::port_text(const AppPort& port, const PortRules& rules,
@@ -109,7 +109,7 @@ std::string Proxy::port_text(const AppPort& port, const PortRules& rules,
   const auto current = layout_.now.find(port);
   const bool running = current != layout_.now.end() && !instances.empty();
   const Slots& slots = running ? state_.backends.at(current->second) : none;
-  if (!rules.own.has_own_bind() || opens_own_port(port, rules)) {
+  if (!rules.dedicated.has_dedicated_bind() || owns_listener(port, rules)) {
     return backend_text(backend, size, instances, &rules, settings_, slots);
   }
   PortRules closed = rules;
@@ -125,10 +125,10 @@ std::string Proxy::backend_file(const Apps& apps, const std::string& backend,
   return port_text(*port, served.rules, backend, size, served.serving);
 }
 
-std::vector<OwnPart> Proxy::own_parts(const Apps& apps) const {
-  std::vector<OwnPart> parts;
+std::vector<ConfigFragment> Proxy::config_fragments(const Apps& apps) const {
+  std::vector<ConfigFragment> parts;
   for (const auto& [port, backend] : layout_.next) {
-    if (!is_own_name(backend)) continue;
+    if (!is_dedicated_backend(backend)) continue;
     const PortRules& rules = apps.ports().at(port).rules;
     parts.push_back({port, backend, section_text(rules, backend).frontend,
                      port_text(port, rules, backend, 1, {})});
@@ -136,10 +136,10 @@ std::vector<OwnPart> Proxy::own_parts(const Apps& apps) const {
   return parts;
 }
 
-Files Proxy::take_files(const Apps& apps) {
-  Files files;
+FileUpdates Proxy::collect_file_updates(const Apps& apps) {
+  FileUpdates files;
   const auto put_backend = [&](const std::string& backend, const AppPort* port) {
-    files.texts.emplace(std::string{kBackendsFolder} + '/' + backend + ".cfg",
+    files.texts.emplace(std::string{kBackendsDirectory} + '/' + backend + ".cfg",
                         backend_file(apps, backend, port));
   };
   files.all = std::exchange(write_all_, false);
@@ -163,15 +163,15 @@ Files Proxy::take_files(const Apps& apps) {
     }
     std::string& main = files.texts[std::string{kMainFile}];
     main = main_file(apps);
-    config_digest_ = mark_of(main);
+    config_digest_ = config_digest_of(main);
   }
   return files;
 }
 
-std::string_view Proxy::reload_reason(std::string_view mark) const {
-  const auto serves = [this](const AppPort& port) { return needs_.at(port).instances > 0; };
+std::string_view Proxy::reload_reason(std::string_view running_digest) const {
+  const auto serves = [this](const AppPort& port) { return demands_.at(port).instances > 0; };
   if (std::ranges::any_of(layout_.waiting, serves)) return "apps";
-  if (!config_digest_.empty() && mark != config_digest_) return "settings";
+  if (!config_digest_.empty() && running_digest != config_digest_) return "settings";
   if (!unplaced_instances_.empty()) return "slots";
   return {};
 }
@@ -186,7 +186,7 @@ std::vector<std::string> Proxy::backends_waiting_for_slots() const {
   return out;
 }
 
-Proxy::Place Proxy::place_of(const AppPort& port) const {
+Proxy::Placement Proxy::placement_of(const AppPort& port) const {
   const auto now = layout_.now.find(port);
   const auto missing = unplaced_instances_.find(port);
   return {now == layout_.now.end() ? std::string{} : now->second, layout_.waiting.contains(port),

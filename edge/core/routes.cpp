@@ -5,7 +5,7 @@
 
 #include "edge/core/host_patterns.hpp"
 #include "edge/core/host_table.hpp"
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {
@@ -49,7 +49,7 @@ void replace(std::map<std::string, Value>& all, const std::string& host,
 }
 
 Bind bind_of(const PortRules& rules) {
-  return {*rules.port, rules.own.bind_address};
+  return {*rules.port, rules.dedicated.bind_address};
 }
 
 }  // namespace
@@ -105,7 +105,7 @@ const Routes::Tables& Routes::tables() const {
   return tables_;
 }
 
-Routes::Changes Routes::take_changes() {
+Routes::Changes Routes::consume_changes() {
   rebuild_stale_hosts();
   return std::exchange(changes_, {});
 }
@@ -113,7 +113,7 @@ Routes::Changes Routes::take_changes() {
 void Routes::rebuild_stale_hosts() const {
   if (stale_hosts_.empty()) return;
   update_inheritance();
-  add_covered(stale_hosts_);
+  add_hosts_below_wildcards(stale_hosts_);
   for (const std::string& host : std::exchange(stale_hosts_, {})) rebuild(host);
 }
 
@@ -135,7 +135,7 @@ void Routes::update_inheritance() const {
     wildcard.inherited.clear();
     std::size_t budget = kFreeInheritedPaths + kMaxPortRoutes / std::max<std::size_t>(count, 1);
     for (const Claim& claim : wildcard.claims) {
-      if (!claim.rules->own.auth && !claim.rules->redirect_to_https) continue;
+      if (!claim.rules->dedicated.auth && !claim.rules->redirect_to_https) continue;
       if (claim.rules->paths.size() > budget) {
         wildcard.uninherited.insert(claim.to);
         continue;
@@ -157,7 +157,7 @@ std::map<AppPort, std::string> Routes::uninherited() const {
 }
 
 /// Adds the hosts that the wildcards among `hosts` match, because they inherit rules.
-void Routes::add_covered(std::set<std::string>& hosts) const {
+void Routes::add_hosts_below_wildcards(std::set<std::string>& hosts) const {
   if (std::ranges::none_of(hosts, [](const auto& host) { return host.starts_with('*'); })) return;
   for (const auto& entry : hosts_) {
     if (hosts.contains(wildcard_of(entry.first))) hosts.insert(entry.first);
@@ -200,7 +200,7 @@ Routes::Tables Routes::without(const std::set<AppPort>& absent) const {
       if (rules.port) binds.insert(bind_of(rules));
     }
   }
-  add_covered(hosts);
+  add_hosts_below_wildcards(hosts);
   Tables out = tables_;
   std::set<std::string> changed;  // unused
   for (const std::string& host : hosts) {

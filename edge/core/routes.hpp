@@ -14,7 +14,8 @@
 //   paths   www.example.org>/     → /shop/web, port 0
 //           www.example.org>/api>/ → /shop/api, port 0
 //
-// A host without such paths has no `>` in its keys and skips the zone map; see find_lines().
+// A host without such paths has no `>` in its keys and skips the zone map; see
+// route_lookup_lines().
 //
 // A request that matches no rule of its host falls back to the wildcard's entries. A host inherits
 // only the wildcard rules that restrict access (AUTH and redirects to HTTPS).
@@ -119,7 +120,7 @@ class Routes {
   const std::map<std::string, Route>& paths() const { return tables().paths; }
   const std::map<Bind, AppPort>& ports() const { return tables().ports; }
   /// Returns the changes since the last call.
-  Changes take_changes();
+  Changes consume_changes();
 
   /// Returns the route for a request, or null if no rule matches. `host` may include a port.
   const Route* find(std::string_view host, std::string_view path) const;
@@ -137,7 +138,7 @@ class Routes {
   };
 
   void put(std::string app, std::vector<PortRules> ports);
-  void add_covered(std::set<std::string>& hosts) const;
+  void add_hosts_below_wildcards(std::set<std::string>& hosts) const;
   HostTable table_of(const std::string& host, const std::set<AppPort>& absent) const;
   void rebuild_stale_hosts() const;
   void update_inheritance() const;

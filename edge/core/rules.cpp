@@ -6,8 +6,8 @@
 
 #include "base/problems.hpp"
 #include "edge/core/label_names.hpp"
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/port_rules.hpp"
-#include "edge/core/words.hpp"
 
 namespace muster::edge {
 namespace {
@@ -82,8 +82,8 @@ void read_deployment(const Labels& labels, AppRules& out) {
   out.name = (group.starts_with('/') ? "" : "/") + std::string{group};
   out.deployment.emplace().started_at = value_of(labels, "HAPROXY_DEPLOYMENT_STARTED_AT");
   out.deployment->scaled_at = value_of(labels, "HAPROXY_DEPLOYMENT_SCALED_AT");
-  out.deployment->stays = labels.contains("HAPROXY_DEPLOYMENT_NEW_INSTANCES");
-  if (!out.deployment->stays) return;
+  out.deployment->permanent = labels.contains("HAPROXY_DEPLOYMENT_NEW_INSTANCES");
+  if (!out.deployment->permanent) return;
   const auto target = value_of(labels, "HAPROXY_DEPLOYMENT_TARGET_INSTANCES");
   if (const auto number = parse_number<std::uint32_t>(target)) {
     out.deployment->target = *number;
@@ -113,7 +113,7 @@ AppRules read_rules(std::string_view app, const Labels& labels,
                                              " bytes in total; the app is not exposed"});
     return out;
   }
-  const auto counted = count_ports(ports, service_ports.size());
+  const auto counted = indexed_ports(ports, service_ports.size());
   const std::size_t count = std::max(counted.size(), service_ports.size());
   const auto group_of_app = value_of(labels, "HAPROXY_GROUP");
   bool in_scope = is_served(scope, group_of_app);
@@ -143,7 +143,8 @@ AppRules read_rules(std::string_view app, const Labels& labels,
   return out;
 }
 
-std::vector<const TaskPort*> count_ports(const std::vector<TaskPort>& ports, std::size_t declared) {
+std::vector<const TaskPort*> indexed_ports(const std::vector<TaskPort>& ports,
+                                           std::size_t declared) {
   const bool from_discovery = std::ranges::any_of(ports, &TaskPort::discovery);
   std::vector<const TaskPort*> entries;
   for (const TaskPort& port : ports) {

@@ -17,13 +17,13 @@
 #include "base/app.hpp"
 #include "base/endpoint.hpp"
 #include "base/task.hpp"
-#include "edge/core/own_section.hpp"
+#include "edge/core/dedicated_section.hpp"
 
 namespace muster::edge {
 
 enum class Mode : std::uint8_t { tcp, http };
 
-/// The algorithms that spare backends support. For the others, see OwnSection::balance.
+/// The algorithms that spare backends support. For the others, see DedicatedSection::balance.
 enum class Balance : std::uint8_t { round_robin, least_connections };
 
 /// Selects the apps that an edge node serves.
@@ -53,7 +53,7 @@ struct VipTarget {
 
 /// The configuration that labels request for one port of an app.
 struct PortRules {
-  std::size_t index = 0;     // {n}
+  std::size_t index = 0;     // {n} in the label names
   std::optional<Port> port;  // the service port, if it is known
   Mode mode = Mode::tcp;
   std::vector<std::string> hosts;  // lower case; see host_patterns.hpp
@@ -67,18 +67,18 @@ struct PortRules {
   /// If set, the port receives this share of the requests of another app with the same route.
   std::optional<unsigned> canary_percent;
   std::vector<VipTarget> vips;
-  OwnSection own;
+  DedicatedSection dedicated;
 
-  bool needs_own_section() const noexcept { return own != OwnSection{}; }
+  bool needs_dedicated_section() const noexcept { return dedicated != DedicatedSection{}; }
   friend auto operator<=>(const PortRules&, const PortRules&) = default;
 };
 
-/// Apps with the same HAPROXY_DEPLOYMENT_GROUP are versions of one app; see share().
+/// Apps with the same HAPROXY_DEPLOYMENT_GROUP are versions of one app; see plan_rollout().
 struct Deployment {
   std::string started_at;  // ISO timestamp, or empty
   /// The minimum number of old and new instances in service. Further old instances are drained.
   std::uint32_t target = 1;
-  bool stays = false;  // both versions keep running, and neither replaces the other
+  bool permanent = false;  // both versions keep running, and neither replaces the other
   /// ISO timestamp of the last scaling, or empty.
   std::string scaled_at = {};
   friend auto operator<=>(const Deployment&, const Deployment&) = default;
@@ -109,6 +109,6 @@ AppRules read_rules(std::string_view app, const Labels&, const std::vector<Port>
 /// Returns the task's ports in {n} order. Mesos lists a port once for each protocol and network.
 /// `declared` is the number of ports in the Marathon app, or 0 if unknown; it distinguishes such
 /// repetitions from separate ports with the same number.
-std::vector<const TaskPort*> count_ports(const std::vector<TaskPort>&, std::size_t declared = 0);
+std::vector<const TaskPort*> indexed_ports(const std::vector<TaskPort>&, std::size_t declared = 0);
 
 }  // namespace muster::edge

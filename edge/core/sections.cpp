@@ -39,13 +39,13 @@ std::string hosts_regex(const std::vector<std::string>& hosts) {
 }
 
 std::string balance_of(const PortRules& rules) {
-  if (!rules.own.balance.empty()) return rules.own.balance;
+  if (!rules.dedicated.balance.empty()) return rules.dedicated.balance;
   return rules.balance == Balance::least_connections ? "leastconn" : "roundrobin";
 }
 
 std::string access_lines(const PortRules& rules) {
   std::string out;
-  const auto& allowed = rules.own.allowed;
+  const auto& allowed = rules.dedicated.allowed;
   for (std::size_t i = 0; i < allowed.size(); ++i) {
     if (i % kNetworksPerLine == 0)
       out += (i == 0 ? "  acl" : "\n  acl") + std::string{" allowed src"};
@@ -59,13 +59,13 @@ std::string access_lines(const PortRules& rules) {
 /// Returns the rules that translate between external paths and the app's own paths.
 std::string rewrite_lines(const PortRules& rules) {
   std::string out;
-  if (const std::string& cut = rules.own.cut_path; !cut.empty()) {
+  if (const std::string& prefix = rules.dedicated.strip_path; !prefix.empty()) {
     if (rules.hosts.size() == 1 && !rules.hosts.front().starts_with('*')) {
       out += "  http-request set-header Host " + rules.hosts.front() + '\n';
     }
-    out += "  http-request replace-path '(?i)^" + escape_regex(cut) + "/?(.*)' '/\\1'\n";
+    out += "  http-request replace-path '(?i)^" + escape_regex(prefix) + "/?(.*)' '/\\1'\n";
   }
-  if (const std::string& path = rules.own.location_path; !path.empty()) {
+  if (const std::string& path = rules.dedicated.location_path; !path.empty()) {
     const std::string host =
         rules.hosts.empty() ? "" : "(?:https?://(?:" + hosts_regex(rules.hosts) + ")(?::[0-9]+)?)?";
     // Skips locations that already have the prefix, and scheme-relative URLs.
@@ -83,23 +83,23 @@ std::string listen_line(const IpAddress& address, const std::string& ports) {
                          : "  bind [" + at + "]:" + ports + " v6only";
 }
 
-std::string own_bind_lines(const PortRules& rules, const std::vector<IpAddress>& addresses,
-                           std::string_view certificates) {
-  if (!rules.port || !rules.own.has_own_bind()) return {};
-  const auto& named = rules.own.bind_address;
+std::string dedicated_bind_lines(const PortRules& rules, const std::vector<IpAddress>& addresses,
+                                 std::string_view certificates) {
+  if (!rules.port || !rules.dedicated.has_dedicated_bind()) return {};
+  const auto& bind_address = rules.dedicated.bind_address;
   const std::string port = std::to_string(rules.port->number());
   std::string words;
-  if (!rules.own.certificate.empty()) {
-    words += " ssl crt " + std::string{certificates} + '/' + rules.own.certificate;
+  if (!rules.dedicated.certificate.empty()) {
+    words += " ssl crt " + std::string{certificates} + '/' + rules.dedicated.certificate;
   }
-  for (const std::string& option : rules.own.bind_options) {
+  for (const std::string& option : rules.dedicated.bind_options) {
     // The edge node's IPv4 addresses have separate bind lines.
-    if (named || option != "v4v6") words += ' ' + option;
+    if (bind_address || option != "v4v6") words += ' ' + option;
   }
   words += '\n';
   std::string settings;
-  for (const std::string& line : rules.own.frontend_settings) settings += "  " + line + '\n';
-  if (named) return "  bind " + named->to_string() + ':' + port + words + settings;
+  for (const std::string& line : rules.dedicated.frontend_settings) settings += "  " + line + '\n';
+  if (bind_address) return "  bind " + bind_address->to_string() + ':' + port + words + settings;
   std::string out;
   for (const IpAddress& address : addresses) out += listen_line(address, port) + words;
   return out + settings;
@@ -108,25 +108,26 @@ std::string own_bind_lines(const PortRules& rules, const std::vector<IpAddress>&
 SectionText section_text(const PortRules& rules, std::string_view backend) {
   SectionText out;
   out.backend = "  balance " + balance_of(rules) + '\n';
-  for (const std::string& line : rules.own.settings) out.backend += "  " + line + '\n';
-  if (!rules.own.server_options.empty()) {
+  for (const std::string& line : rules.dedicated.settings) out.backend += "  " + line + '\n';
+  if (!rules.dedicated.server_options.empty()) {
     out.backend += "  default-server";
-    for (const std::string& option : rules.own.server_options) out.backend += ' ' + option;
+    for (const std::string& option : rules.dedicated.server_options) out.backend += ' ' + option;
     out.backend += '\n';
   }
-  for (const std::string& frontend : rules.own.closed_frontends) {
+  for (const std::string& frontend : rules.dedicated.closed_frontends) {
     out.backend += "  http-request deny deny_status 503 if { fe_name -m str " + frontend + " }\n";
   }
-  if (rules.own.tls_passthrough) out.frontend = passthrough_acl_line(backend);
+  if (rules.dedicated.tls_passthrough) out.frontend = passthrough_acl_line(backend);
   out.backend += access_lines(rules);
-  if (const auto& auth = rules.own.auth) {
+  if (const auto& auth = rules.dedicated.auth) {
     const std::string name{backend};
-    const std::string ask = "  http-request auth realm '" + auth->realm + "' if ";
+    const std::string auth_rule = "  http-request auth realm '" + auth->realm + "' if ";
     const std::string unauthenticated = "!{ http_auth(" + name + ") }\n";
     out.userlist =
         "userlist " + name + "\n  user " + auth->user + " password " + auth->password + '\n';
-    out.frontend = ask + "{ var(txn.route),field(3,|) -m str " + name + " } " + unauthenticated;
-    out.backend += ask + unauthenticated;
+    out.frontend =
+        auth_rule + "{ var(txn.route),field(3,|) -m str " + name + " } " + unauthenticated;
+    out.backend += auth_rule + unauthenticated;
   }
   out.backend += rewrite_lines(rules);
   return out;

@@ -8,7 +8,7 @@
 
 namespace muster::edge {
 
-/// The HAProxy configuration for an OwnSection. Each non-empty part ends with a newline.
+/// The HAProxy configuration for an DedicatedSection. Each non-empty part ends with a newline.
 struct SectionText {
   std::string userlist;  // a separate section; empty without AUTH
   std::string frontend;  // lines for each http frontend: see Route::guard
@@ -21,9 +21,9 @@ SectionText section_text(const PortRules&, std::string_view backend);
 /// Returns "  bind 10.0.0.1:80" without a newline, so that options can follow.
 std::string listen_line(const IpAddress& address, const std::string& ports);
 
-/// Returns the lines that bind the service port, or nothing unless has_own_bind(). `addresses` are
-/// the default listen addresses, and `certificates` is the certificate directory.
-std::string own_bind_lines(const PortRules&, const std::vector<IpAddress>& addresses,
-                           std::string_view certificates);
+/// Returns the lines that bind the service port, or nothing unless has_dedicated_bind().
+/// `addresses` are the default listen addresses, and `certificates` is the certificate directory.
+std::string dedicated_bind_lines(const PortRules&, const std::vector<IpAddress>& addresses,
+                                 std::string_view certificates);
 
 }  // namespace muster::edge

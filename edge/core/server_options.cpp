@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <map>
 
-#include "edge/core/words.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {

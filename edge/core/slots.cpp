@@ -9,25 +9,25 @@ constexpr std::size_t kMaxOversize = 4;  // a multiple of the required size
 
 }  // namespace
 
-SlotPlan place(const std::set<Endpoint>& wanted, Slots& slots) {
+SlotPlan assign_slots(const std::set<Endpoint>& wanted, Slots& slots) {
   SlotPlan plan;
   std::set<Endpoint> unplaced = wanted;
   std::vector<std::size_t> draining;
   std::vector<std::size_t> unused;
   std::vector<std::size_t> idle;
   for (std::size_t i = 0; i < slots.size(); ++i) {
-    if (slots[i].serves && (!slots[i].at || unplaced.erase(*slots[i].at) == 0))
+    if (slots[i].enabled && (!slots[i].endpoint || unplaced.erase(*slots[i].endpoint) == 0))
       draining.push_back(i);
   }
   for (std::size_t i = 0; i < slots.size(); ++i) {
     Slot& slot = slots[i];
-    if (slot.serves) continue;
-    if (slot.at && unplaced.erase(*slot.at) > 0) {
-      slot.serves = true;
+    if (slot.enabled) continue;
+    if (slot.endpoint && unplaced.erase(*slot.endpoint) > 0) {
+      slot.enabled = true;
       slot.busy = false;
       plan.changes.push_back({i, false});
     } else if (!slot.busy) {
-      (slot.at ? idle : unused).push_back(i);
+      (slot.endpoint ? idle : unused).push_back(i);
     }
   }
   unused.insert(unused.end(), idle.begin(), idle.end());
@@ -39,7 +39,7 @@ SlotPlan place(const std::set<Endpoint>& wanted, Slots& slots) {
   }
   plan.missing = unplaced.size() - next;
   for (const std::size_t i : draining) {
-    slots[i].serves = false;
+    slots[i].enabled = false;
     slots[i].busy = true;
     plan.changes.push_back({i, false});
   }
@@ -52,8 +52,8 @@ std::vector<std::optional<Endpoint>> slot_addresses(const std::set<Endpoint>& in
   std::vector<std::optional<Endpoint>> addresses;
   addresses.reserve(std::max(size, running.size()));
   for (const Slot& slot : running) {
-    const bool stays = slot.serves && slot.at && unplaced.erase(*slot.at) > 0;
-    addresses.push_back(stays ? slot.at : std::nullopt);
+    const bool stays = slot.enabled && slot.endpoint && unplaced.erase(*slot.endpoint) > 0;
+    addresses.push_back(stays ? slot.endpoint : std::nullopt);
   }
   while (!addresses.empty() && !addresses.back()) addresses.pop_back();
   if (addresses.size() > size) std::erase(addresses, std::nullopt);
@@ -65,7 +65,7 @@ std::vector<std::optional<Endpoint>> slot_addresses(const std::set<Endpoint>& in
   return addresses;
 }
 
-std::size_t slots_for(std::size_t instances, std::size_t now) noexcept {
+std::size_t backend_size_for(std::size_t instances, std::size_t now) noexcept {
   const std::size_t needed = std::max(kSpareSlots, 2 * instances + 2);
   return now >= needed && now <= kMaxOversize * needed ? now : needed;
 }

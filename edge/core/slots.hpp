@@ -24,11 +24,11 @@ struct SlotPlan {
 
 /// Assigns `wanted` to `slots`. An instance keeps its slot, and a returning instance gets its
 /// previous slot. New instances take unused or fully drained slots.
-SlotPlan place(const std::set<Endpoint>& wanted, Slots& slots);
+SlotPlan assign_slots(const std::set<Endpoint>& wanted, Slots& slots);
 
 /// Returns a backend size that fits old and new instances during a deployment. Keeps the current
 /// size, `now`, unless it is too small or far too large.
-std::size_t slots_for(std::size_t instances, std::size_t now) noexcept;
+std::size_t backend_size_for(std::size_t instances, std::size_t now) noexcept;
 
 /// Returns the address of each of `size` slots for the configuration file. Hash-based balancing
 /// depends on the order of servers, so instances keep their slots in `running`, or at least their

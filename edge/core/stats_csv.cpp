@@ -15,8 +15,8 @@ std::string with_underscores(std::string_view text) {
 /// Returns marathon-lb's name for a server, or an empty string if the slot is empty.
 std::string server_name(const Slots& slots, std::string_view server) {
   const auto index = slot_index(server);
-  if (!index || *index >= slots.size() || !slots[*index].at) return {};
-  const Endpoint& at = *slots[*index].at;
+  if (!index || *index >= slots.size() || !slots[*index].endpoint) return {};
+  const Endpoint& at = *slots[*index].endpoint;
   return with_underscores(at.address.to_string() + '_' + std::to_string(at.port.number()));
 }
 

@@ -7,10 +7,10 @@
 #include <span>
 #include <utility>
 
+#include "edge/core/dedicated_values.hpp"
 #include "edge/core/host_patterns.hpp"
-#include "edge/core/own_values.hpp"
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/server_options.hpp"
-#include "edge/core/words.hpp"
 
 namespace muster::edge {
 namespace {
@@ -153,7 +153,7 @@ class TemplateReader {
                           (header && words.size() > 1 && is_one_of(kHarmlessActions, words[1]));
     std::string beginning = words[0];
     if (words.size() > 1 && consists_of(words[1], "-_")) beginning += ' ' + words[1];
-    (harmless ? out_.left_out : out_.guards).push_back(std::move(beginning));
+    (harmless ? out_.ignored : out_.restricting).push_back(std::move(beginning));
   }
 
   /// Returns false if the directive is unsupported.
@@ -303,7 +303,7 @@ class TemplateReader {
     } else if (!address.starts_with("{host")) {
       return false;
     } else if (address != "{host_ipv4}:{port}" && address != "{host}:{port}") {
-      out_.left_out.emplace_back("server ADDRESS");
+      out_.ignored.emplace_back("server ADDRESS");
     }
     add_server_options(words.subspan(3));
     return true;
@@ -313,7 +313,7 @@ class TemplateReader {
     ServerOptions found = read_server_options(words);
     std::ranges::move(found.options, std::back_inserter(out_.server_options));
     if (found.unsupported.empty()) return;
-    (found.breaks_tls ? out_.guards : out_.left_out).push_back("server … " + found.unsupported);
+    (found.breaks_tls ? out_.restricting : out_.ignored).push_back("server … " + found.unsupported);
   }
 
   bool translate_bind(Words words) {

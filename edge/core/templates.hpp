@@ -15,8 +15,8 @@
 namespace muster::edge {
 
 struct Template {
-  std::vector<std::string> settings;           // for OwnSection::settings
-  std::vector<std::string> frontend_settings;  // for OwnSection::frontend_settings
+  std::vector<std::string> settings;           // for DedicatedSection::settings
+  std::vector<std::string> frontend_settings;  // for DedicatedSection::frontend_settings
   std::vector<std::string> server_options;     // for merge_server_options()
   std::vector<VipTarget> vips;
   std::vector<std::string> bind;   // the arguments of a custom `bind`; not yet validated
@@ -29,8 +29,8 @@ struct Template {
   bool has_bind = false;
 
   // The first words of unsupported directives, for messages. The arguments may contain secrets.
-  std::vector<std::string> left_out;
-  std::vector<std::string> guards;  // directives that may restrict access
+  std::vector<std::string> ignored;
+  std::vector<std::string> restricting;  // directives that may restrict access
 };
 
 /// `acls` are those of all the port's templates, because one template may use another's ACL.

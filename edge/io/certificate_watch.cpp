@@ -14,16 +14,17 @@ constexpr std::size_t kMaxReportBytes = std::size_t{16} << 20;
 }  // namespace
 
 CertificateWatch::CertificateWatch(boost::asio::any_io_executor control,
-                                   boost::asio::thread_pool& disk, std::filesystem::path folder,
+                                   boost::asio::thread_pool& disk, std::filesystem::path directory,
                                    prometheus::Registry& registry, std::function<void()> on_change)
     : control_{std::move(control)},
       disk_{disk},
-      directory_{std::move(folder)},
+      directory_{std::move(directory)},
       on_change_{std::move(on_change)},
-      ends_{prometheus::BuildGauge()
-                .Name("muster_edge_certificate_ends_timestamp_seconds")
-                .Help("Expiry time of an ingress TLS certificate, in seconds since the Unix epoch")
-                .Register(registry)} {}
+      expiry_{
+          prometheus::BuildGauge()
+              .Name("muster_edge_certificate_ends_timestamp_seconds")
+              .Help("Expiry time of an ingress TLS certificate, in seconds since the Unix epoch")
+              .Register(registry)} {}
 
 void CertificateWatch::refresh() {
   if (std::exchange(reading_, true)) return;
@@ -44,10 +45,10 @@ void CertificateWatch::update(std::string text) {
   if (!report) return;
   text_ = std::move(text);
   report_ = std::move(report);
-  for (prometheus::Gauge* const gauge : std::exchange(gauges_, {})) ends_.Remove(gauge);
+  for (prometheus::Gauge* const gauge : std::exchange(gauges_, {})) expiry_.Remove(gauge);
   for (const certs::Report::Certificate& one : report_->certificates) {
-    gauges_.push_back(&ends_.Add({{"file", one.file}}));
-    gauges_.back()->Set(static_cast<double>(one.ends));
+    gauges_.push_back(&expiry_.Add({{"file", one.file}}));
+    gauges_.back()->Set(static_cast<double>(one.not_after));
   }
   on_change_();
 }

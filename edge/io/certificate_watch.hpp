@@ -21,7 +21,7 @@ class CertificateWatch {
  public:
   /// Calls `on_change` whenever report() changes.
   CertificateWatch(boost::asio::any_io_executor control, boost::asio::thread_pool& disk,
-                   std::filesystem::path folder, prometheus::Registry& registry,
+                   std::filesystem::path directory, prometheus::Registry& registry,
                    std::function<void()> on_change);
 
   /// Rereads the report asynchronously.
@@ -39,7 +39,7 @@ class CertificateWatch {
   bool reading_ = false;
   std::string text_;
   std::optional<certs::Report> report_;
-  prometheus::Family<prometheus::Gauge>& ends_;
+  prometheus::Family<prometheus::Gauge>& expiry_;
   std::vector<prometheus::Gauge*> gauges_;
 };
 

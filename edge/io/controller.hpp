@@ -13,8 +13,8 @@
 #include "base/io/log_once.hpp"
 #include "edge/core/culprit_search.hpp"
 #include "edge/core/file_selection.hpp"
+#include "edge/io/config_directory.hpp"
 #include "edge/io/edge.hpp"
-#include "edge/io/folder.hpp"
 #include "edge/io/start_watch.hpp"
 
 namespace muster::edge {
@@ -72,10 +72,10 @@ class Edge::Controller {
   void check_ports();
   std::string unavailable_reason(const Bind& bind, bool haproxy_down, std::set<Bind>& busy) const;
 
-  // edge_refused.cpp: validation before each write.
+  // edge_validation.cpp: validation before each write.
   bool validate_changes();
-  void validate_sections(std::vector<OwnPart> parts);
-  void apply_validation(const std::vector<OwnPart>& parts, Refused result);
+  void validate_sections(std::vector<ConfigFragment> fragments);
+  void apply_validation(const std::vector<ConfigFragment>& fragments, Rejections result);
 
   // edge_reload.cpp: reloads.
   boost::asio::awaitable<void> report_unreachable(ErrorCode error);
@@ -102,12 +102,12 @@ class Edge::Controller {
   std::deque<ClusterDelta> deltas_;  // not yet applied; run() empties this in every iteration
   Apps apps_;
   Proxy proxy_;
-  std::shared_ptr<Counter> counter_;
+  std::shared_ptr<StatsCollector> stats_collector_;
   ClusterKnowledge knowledge_ = ClusterKnowledge::nothing;
   boost::asio::steady_timer timer_;
   TimePoint next_poll_{};
-  TimePoint next_read_{};
-  TimePoint next_version_{};
+  TimePoint next_state_read_{};
+  TimePoint next_version_check_{};
 
   std::shared_ptr<ConfigDirectory> directory_;  // used on the disk thread
   bool directory_loaded_ = false;
@@ -121,7 +121,7 @@ class Edge::Controller {
   bool checking_settings_ = false;
   bool settings_stale_ = true;  // the files in edge.d must be selected again before the next write
   std::uint64_t settings_generation_ = 0;  // discards a selection that began before invalidation
-  TimePoint next_settings_{};
+  TimePoint next_settings_check_{};
   TimePoint next_file_retry_{};
 
   // HAProxy itself may be listening on these ports, so probing them would be meaningless.
@@ -147,7 +147,7 @@ class Edge::Controller {
   unsigned failed_starts_ = 0;
 
   std::optional<Reload> reload_;  // in progress
-  TimePoint wanted_since_{};
+  TimePoint reload_wanted_since_{};
   TimePoint next_reload_{};
   Duration reload_pause_ = kReloadPause;
 

@@ -11,8 +11,8 @@
 #include "base/io/either.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
-#include "edge/io/ask.hpp"
 #include "edge/io/controller.hpp"
+#include "edge/io/haproxy_client.hpp"
 
 namespace muster::edge {
 namespace {
@@ -21,7 +21,7 @@ namespace asio = boost::asio;
 
 constexpr Duration kPollInterval{2'000};        // detects a new process
 constexpr Duration kStateReadInterval{30'000};  // detects drift
-constexpr Duration kWriteInterval{500};         // the minimum
+constexpr Duration kWriteInterval{500};         // the minimum time between writes
 constexpr Duration kIdleTick{1'000};
 constexpr Duration kBusyTick{100};  // while a write or reload is pending
 constexpr Duration kRepairInterval{2'000};
@@ -29,15 +29,16 @@ constexpr Duration kStateTimeout{15'000};    // the state of 10,000 apps is 7 MB
 constexpr std::size_t kTasksPerSlice = 250;  // a few milliseconds of the control thread
 
 /// Reads the servers and maps of the running HAProxy.
-Result<Found> read_haproxy(const MainSettings& settings) {
-  const auto servers = ask(settings.stats_socket, "show servers state", kStateTimeout);
+Result<HaproxyState> read_haproxy(const MainSettings& settings) {
+  const auto servers = query_socket(settings.stats_socket, "show servers state", kStateTimeout);
   if (!servers) return servers.error();
-  Found found{read_servers(*servers), {}};
+  HaproxyState found{parse_server_state(*servers), {}};
   for (const std::string_view name : all_maps()) {
-    const auto map = ask(settings.stats_socket,
-                         "show map " + settings.folder + '/' + std::string{name}, kStateTimeout);
+    const auto map =
+        query_socket(settings.stats_socket,
+                     "show map " + settings.directory + '/' + std::string{name}, kStateTimeout);
     if (!map) return map.error();
-    if (!map->starts_with("Unknown map")) found.maps.emplace(name, read_map(*map));
+    if (!map->starts_with("Unknown map")) found.maps.emplace(name, parse_map_response(*map));
   }
   return found;
 }
@@ -46,9 +47,9 @@ Result<std::string> send_commands(const std::string& socket,
                                   const std::vector<std::string>& lines) {
   std::string rejection;
   for (const std::string& line : lines) {
-    const auto response = ask(socket, line);
+    const auto response = query_socket(socket, line);
     if (!response) return response.error();
-    if (rejection.empty()) rejection = complaint_in(*response);
+    if (rejection.empty()) rejection = first_command_error(*response);
   }
   return rejection;
 }
@@ -62,10 +63,10 @@ Edge::Controller::Controller(asio::any_io_executor control, asio::thread_pool& d
       options_{std::move(options)},
       apps_{options_.scope},
       proxy_{options_.settings},
-      counter_{std::make_shared<Counter>(options_.settings.stats_socket)},
+      stats_collector_{std::make_shared<StatsCollector>(options_.settings.stats_socket)},
       timer_{control_},
-      directory_{std::make_shared<ConfigDirectory>(options_.settings.folder)},
-      start_watch_{options_.settings.folder},
+      directory_{std::make_shared<ConfigDirectory>(options_.settings.directory)},
+      start_watch_{options_.settings.directory},
       up_{prometheus::BuildGauge()
               .Name("muster_edge_up")
               .Help("1 if HAProxy responds on its stats socket")
@@ -104,8 +105,8 @@ const Proxy& Edge::proxy() const noexcept {
   return controller_->proxy_;
 }
 
-const std::shared_ptr<Counter>& Edge::counter() const noexcept {
-  return controller_->counter_;
+const std::shared_ptr<StatsCollector>& Edge::stats_collector() const noexcept {
+  return controller_->stats_collector_;
 }
 
 asio::awaitable<void> Edge::run() {
@@ -165,7 +166,7 @@ asio::awaitable<void> Edge::Controller::run() {
       if (proxy_.has_structural_changes()) co_await yield_to_others(control_);
       watch_starts();
       write_files();
-      if (status_.answers) co_await reload_if_due();
+      if (status_.responsive) co_await reload_if_due();
     }
     co_await wait();
   }
@@ -184,7 +185,7 @@ asio::awaitable<void> Edge::Controller::apply_deltas() {
 }
 
 asio::awaitable<void> Edge::Controller::wait() {
-  const bool busy = reload_ || !status_.wants_reload.empty() || proxy_.has_unwritten_changes();
+  const bool busy = reload_ || !status_.pending_reload.empty() || proxy_.has_unwritten_changes();
   timer_.expires_after(!deltas_.empty() ? Duration{0} : busy ? kBusyTick : kIdleTick);
   (void)co_await timer_.async_wait(kToken);
   co_await leave_if_cancelled();
@@ -193,34 +194,36 @@ asio::awaitable<void> Edge::Controller::wait() {
 /// Checks that HAProxy responds, and reads its state if the process has changed.
 asio::awaitable<void> Edge::Controller::poll_haproxy() {
   next_poll_ = Clock::now() + (!reload_ ? kPollInterval : kBusyTick);
-  auto work = [socket = options_.settings.stats_socket] { return ask(socket, "show info"); };
+  auto work = [socket = options_.settings.stats_socket] {
+    return query_socket(socket, "show info");
+  };
   auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
   const auto response = co_await std::move(working);
-  const auto info = response ? read_info(*response) : std::nullopt;
+  const auto info = response ? parse_process_info(*response) : std::nullopt;
   if (!info) {
     const auto nothing = make_error_code(boost::system::errc::protocol_error);
     co_return co_await report_unreachable(response ? nothing : response.error());
   }
-  const bool new_process = info->pid != status_.pid || !status_.answers;
+  const bool new_process = info->pid != status_.pid || !status_.responsive;
   status_.version = info->version;
-  status_.mark = info->description;
+  status_.config_digest = info->description;
   status_.pid = info->pid;
   if (new_process) loaded_items_current_ = false;
-  if (new_process || Clock::now() >= next_read_) co_await read_haproxy_state();
+  if (new_process || Clock::now() >= next_state_read_) co_await read_haproxy_state();
   co_await follow_reload();
 }
 
 asio::awaitable<void> Edge::Controller::read_haproxy_state() {
-  next_read_ = Clock::now() + kStateReadInterval;
+  next_state_read_ = Clock::now() + kStateReadInterval;
   auto work = [settings = options_.settings] { return read_haproxy(settings); };
-  auto working = on_worker<Result<Found>>(sockets_, std::move(work));
+  auto working = on_worker<Result<HaproxyState>>(sockets_, std::move(work));
   auto found = co_await std::move(working);
   if (!found) co_return co_await report_unreachable(found.error());
-  if (!status_.answers) {
+  if (!status_.responsive) {
     spdlog::info("edge: connected to HAProxy {}, pid {}", status_.version, status_.pid);
     if (!reload_) status_.error.clear();
   }
-  status_.answers = true;
+  status_.responsive = true;
   up_.Set(1);
   proxy_.adopt_haproxy_state(*std::move(found));
   co_await find_idle_slots();
@@ -231,28 +234,28 @@ asio::awaitable<void> Edge::Controller::find_idle_slots() {
   std::vector<std::string> queries = proxy_.backends_short_of_slots();
   if (queries.empty()) co_return;
   for (std::string& query : queries) query = "show stat " + query + " 4 -1";
-  auto work = [lines = lines_of(queries), socket = options_.settings.stats_socket] {
-    std::vector<Counts> servers;
+  auto work = [lines = batch_commands(queries), socket = options_.settings.stats_socket] {
+    std::vector<StatsRow> servers;
     for (const std::string& line : lines) {
-      const auto response = ask(socket, line);
+      const auto response = query_socket(socket, line);
       if (!response) break;
-      std::ranges::move(read_counts(*response), std::back_inserter(servers));
+      std::ranges::move(parse_stats(*response), std::back_inserter(servers));
     }
     return servers;
   };
-  auto working = on_worker<std::vector<Counts>>(sockets_, std::move(work));
+  auto working = on_worker<std::vector<StatsRow>>(sockets_, std::move(work));
   const auto servers = co_await std::move(working);
   proxy_.release_idle_slots(servers);
 }
 
 asio::awaitable<void> Edge::Controller::update_running_process() {
   const std::vector<std::string> commands =
-      proxy_.steer(apps_, knowledge_ == ClusterKnowledge::without_marathon);
-  if (proxy_.consume_owners_changed()) counter_->set_owners(proxy_.owners());
-  if (commands.empty() || !status_.answers) co_return;
+      proxy_.reconcile(apps_, knowledge_ == ClusterKnowledge::without_marathon);
+  if (proxy_.consume_owners_changed()) stats_collector_->set_owners(proxy_.owners());
+  if (commands.empty() || !status_.responsive) co_return;
   commands_.Increment(static_cast<double>(commands.size()));
   for (const std::string& command : commands) spdlog::debug("edge: {}", command);
-  auto work = [socket = options_.settings.stats_socket, lines = lines_of(commands)] {
+  auto work = [socket = options_.settings.stats_socket, lines = batch_commands(commands)] {
     return send_commands(socket, lines);
   };
   auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
@@ -260,7 +263,7 @@ asio::awaitable<void> Edge::Controller::update_running_process() {
   if (!rejection) co_return co_await report_unreachable(rejection.error());
   if (rejection->empty()) co_return;
   log_once_.warn("edge: HAProxy rejected a command: " + *rejection + "; reading its state again");
-  next_poll_ = next_read_ = {};
+  next_poll_ = next_state_read_ = {};
 }
 
 void Edge::Controller::write_files() {
@@ -268,7 +271,7 @@ void Edge::Controller::write_files() {
   // HAProxy reads the files during a reload.
   if (writing_ || reload_ || now < next_write_ || !validate_changes()) return;
   files_as_of_ = now;
-  Files files = proxy_.take_files(apps_);
+  FileUpdates files = proxy_.collect_file_updates(apps_);
   if (!files.texts.empty()) {
     next_write_ = now + kWriteInterval;
     run_on_directory([files = std::move(files)](ConfigDirectory& directory) mutable {
@@ -289,7 +292,7 @@ void Edge::Controller::run_on_directory(std::function<Result<void>(ConfigDirecto
       status_.disk_error = result ? std::string{} : result.error().message();
       if (result) return;
       next_write_ = Clock::now() + kRepairInterval;
-      log_once_.warn("edge: cannot write to " + options_.settings.folder + ": " +
+      log_once_.warn("edge: cannot write to " + options_.settings.directory + ": " +
                      status_.disk_error);
     });
   });

@@ -16,9 +16,9 @@
 #include "base/time.hpp"
 #include "edge/core/additions.hpp"
 #include "edge/core/apps.hpp"
+#include "edge/core/permissions.hpp"
 #include "edge/core/proxy.hpp"
-#include "edge/core/reach.hpp"
-#include "edge/io/counts.hpp"
+#include "edge/io/stats_collector.hpp"
 
 namespace muster::edge {
 
@@ -26,12 +26,12 @@ struct EdgeOptions {
   Scope scope;
   MainSettings settings;
   std::string master_socket;
-  std::string crt_list;   // lists the valid certificates; may not exist yet
-  std::string additions;  // the edge.d directory
-  Reach reach;            // HAProxy's permissions
-  Duration check_settings{5'000};
+  std::string crt_list;            // lists the valid certificates; may not exist yet
+  std::string additions;           // the edge.d directory
+  HaproxyPermissions permissions;  // HAProxy's permissions
+  Duration settings_check_interval{5'000};
   /// The interval for retrying rejected files in edge.d, whose cause may have disappeared.
-  Duration try_refused{60'000};
+  Duration rejected_retry_interval{60'000};
 };
 
 /// How complete the cluster state is. HAProxy keeps its previous state for the unknown parts.
@@ -61,26 +61,26 @@ class Edge {
   boost::asio::awaitable<void> run();
 
   struct Status {
-    bool answers = false;  // HAProxy responds on its stats socket
+    bool responsive = false;  // HAProxy responds on its stats socket
     std::string version;
-    std::string mark;  // digest of the running process's main file
+    std::string config_digest;  // digest of the running process's main file
     std::uint64_t pid = 0;
-    std::string error;         // why HAProxy is unreachable, or why the last reload failed
-    std::string disk_error;    // why the files are out of date
-    std::string wants_reload;  // the reason for a pending reload, or empty
+    std::string error;           // why HAProxy is unreachable, or why the last reload failed
+    std::string disk_error;      // why the files are out of date
+    std::string pending_reload;  // the reason for a pending reload, or empty
     TimePoint last_reload{};
-    std::map<Bind, std::string> unavailable_binds;     // with the reason
-    std::map<std::string, std::string> refused_files;  // in edge.d, with the reason
+    std::map<Bind, std::string> unavailable_binds;      // with the reason
+    std::map<std::string, std::string> rejected_files;  // in edge.d, with the reason
   };
   const Status& status() const noexcept;
   /// Returns the HTTP and HTTPS ports that HAProxy cannot open.
-  std::vector<Port> lost_ports() const;
+  std::vector<Port> unavailable_http_ports() const;
   /// Returns true if this node can serve clients.
-  bool serves() const { return status().answers && lost_ports().empty(); }
+  bool is_ready() const { return status().responsive && unavailable_http_ports().empty(); }
   const Apps& apps() const noexcept;
   const Proxy& proxy() const noexcept;
   /// Returns HAProxy's statistics by app. The counter is thread-safe.
-  const std::shared_ptr<Counter>& counter() const noexcept;
+  const std::shared_ptr<StatsCollector>& stats_collector() const noexcept;
 
  private:
   class Controller;

@@ -5,8 +5,8 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "edge/io/ask.hpp"
 #include "edge/io/controller.hpp"
+#include "edge/io/haproxy_client.hpp"
 #include "edge/io/port_probe.hpp"
 
 namespace muster::edge {
@@ -53,7 +53,7 @@ std::string Edge::Controller::unavailable_reason(const Bind& bind, bool haproxy_
 void Edge::Controller::check_ports() {
   if (!proxy_.has_structural_changes() && !failure_ && Clock::now() < next_port_check_) return;
   next_port_check_ = Clock::now() + kPortCheckInterval;
-  const bool haproxy_down = !status_.answers && has_no_listener(options_.settings.stats_socket);
+  const bool haproxy_down = !status_.responsive && has_no_listener(options_.settings.stats_socket);
   if (haproxy_down) loaded_ports_ = configured_ports_;
   // If the files were deleted while the daemon was down, HAProxy still has its ports.
   if (std::exchange(ports_unknown_, false) && !haproxy_down) loaded_ports_ = proxy_.open_ports();
@@ -75,7 +75,7 @@ void Edge::Controller::check_ports() {
   proxy_.set_unavailable(std::move(unavailable));
 }
 
-std::vector<Port> Edge::lost_ports() const {
+std::vector<Port> Edge::unavailable_http_ports() const {
   const MainSettings& settings = proxy().settings();
   std::vector<Port> out;
   for (const std::uint16_t number : {settings.http, settings.https}) {

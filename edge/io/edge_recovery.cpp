@@ -6,8 +6,8 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "edge/io/ask.hpp"
 #include "edge/io/controller.hpp"
+#include "edge/io/haproxy_client.hpp"
 
 namespace muster::edge {
 namespace {
@@ -39,7 +39,7 @@ void Edge::Controller::record_failure(bool at_start) {
 void Edge::Controller::watch_starts() {
   const bool attempted = start_watch_.consume_attempts();
   const TimePoint now = Clock::now();
-  if (status_.answers || !has_no_listener(options_.settings.stats_socket)) {
+  if (status_.responsive || !has_no_listener(options_.settings.stats_socket)) {
     start_seen_ = {};
     failed_starts_ = 0;
   } else if (start_seen_ == TimePoint{}) {
@@ -54,7 +54,8 @@ void Edge::Controller::watch_starts() {
 }
 
 bool Edge::Controller::runs_written_config() const {
-  return !status_.mark.empty() && status_.mark == proxy_.config_digest() && !writing_;
+  return !status_.config_digest.empty() && status_.config_digest == proxy_.config_digest() &&
+         !writing_;
 }
 
 /// Records the written files, which HAProxy now runs, as the last known good configuration.
@@ -106,7 +107,7 @@ void Edge::Controller::resolve_failure() {
                  untested.size());
     apply_search_state();
   }
-  if (status_.answers) status_.error.clear();
+  if (status_.responsive) status_.error.clear();
   reload_pause_ = kReloadPause;
   next_reload_ = std::min(next_reload_, Clock::now() + kReloadPause);
 }
@@ -115,7 +116,7 @@ void Edge::Controller::resolve_failure() {
 /// as short a time as possible.
 void Edge::Controller::continue_search() {
   if (failure_ || Clock::now() < next_reload_) return;
-  const bool settled = status_.wants_reload.empty() && !settings_stale_ && !writing_ &&
+  const bool settled = status_.pending_reload.empty() && !settings_stale_ && !writing_ &&
                        !proxy_.has_structural_changes();
   if ((settled || batch_loaded_) && search_.release_next()) apply_search_state();
 }
@@ -123,7 +124,7 @@ void Edge::Controller::continue_search() {
 /// Makes validation apply the search's current exclusions.
 void Edge::Controller::apply_search_state() {
   batch_loaded_ = false;
-  wanted_since_ = {};
+  reload_wanted_since_ = {};
   invalidate_settings();
   proxy_.retry_excluded();
 }

@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "base/io/worker.hpp"
-#include "edge/io/ask.hpp"
 #include "edge/io/controller.hpp"
+#include "edge/io/haproxy_client.hpp"
 
 namespace muster::edge {
 namespace {
@@ -50,7 +50,7 @@ bool is_too_old(const std::string& version) {
 }  // namespace
 
 asio::awaitable<void> Edge::Controller::report_unreachable(ErrorCode error) {
-  const bool was_up = std::exchange(status_.answers, false);
+  const bool was_up = std::exchange(status_.responsive, false);
   up_.Set(0);
   if (reload_ && has_no_listener(options_.settings.stats_socket) &&
       has_no_listener(options_.master_socket)) {
@@ -64,8 +64,8 @@ asio::awaitable<void> Edge::Controller::report_unreachable(ErrorCode error) {
   } else if (error == errc::permission_denied) {
     status_.error = "muster has no permission to open the HAProxy stats socket " +
                     options_.settings.stats_socket;
-  } else if (was_up || Clock::now() >= next_version_) {
-    next_version_ = Clock::now() + kVersionCheckInterval;
+  } else if (was_up || Clock::now() >= next_version_check_) {
+    next_version_check_ = Clock::now() + kVersionCheckInterval;
     auto working = on_worker<ProgramResult>(sockets_, [] {
       return run_program({"haproxy", "-v"}, kSocketTimeout);
     });
@@ -84,26 +84,26 @@ asio::awaitable<void> Edge::Controller::report_unreachable(ErrorCode error) {
 }
 
 asio::awaitable<void> Edge::Controller::reload_if_due() {
-  if (reload_ || proxy_.needs_steer()) co_return;
+  if (reload_ || proxy_.needs_reconcile()) co_return;
   if (!loaded_items_current_ && runs_written_config()) record_loaded_config();
   const TimePoint now = Clock::now();
-  status_.wants_reload = proxy_.reload_reason(status_.mark);
-  if (status_.wants_reload.empty() && search_.needs_confirmation())
-    status_.wants_reload = "settings";
+  status_.pending_reload = proxy_.reload_reason(status_.config_digest);
+  if (status_.pending_reload.empty() && search_.needs_confirmation())
+    status_.pending_reload = "settings";
   continue_search();
-  if (status_.wants_reload.empty() && proxy_.short_of_spares() && is_quiet_hour()) {
-    status_.wants_reload = "spares";
+  if (status_.pending_reload.empty() && proxy_.short_of_spares() && is_quiet_hour()) {
+    status_.pending_reload = "spares";
   }
-  if (status_.wants_reload.empty()) {
-    wanted_since_ = {};
+  if (status_.pending_reload.empty()) {
+    reload_wanted_since_ = {};
     co_return;
   }
-  if (wanted_since_ == TimePoint{}) {
-    wanted_since_ = now;
+  if (reload_wanted_since_ == TimePoint{}) {
+    reload_wanted_since_ = now;
     if (!proxy_.backends_waiting_for_slots().empty()) co_await find_idle_slots();
   }
-  if (now - wanted_since_ < kReloadDelay || now < next_reload_ || files_as_of_ < wanted_since_ ||
-      writing_ || failure_ || !status_.disk_error.empty()) {
+  if (now - reload_wanted_since_ < kReloadDelay || now < next_reload_ ||
+      files_as_of_ < reload_wanted_since_ || writing_ || failure_ || !status_.disk_error.empty()) {
     co_return;
   }
   // A reload from incomplete files would succeed, and drop apps.
@@ -119,17 +119,17 @@ asio::awaitable<void> Edge::Controller::reload_if_due() {
 asio::awaitable<void> Edge::Controller::start_reload() {
   const TimePoint now = Clock::now();
   struct ReloadRequest {
-    Reloads before;
+    ReloadCounts before;
     ErrorCode error;
   };
   auto work = [socket = options_.master_socket] {
-    const auto before = ask(socket, "show proc");
+    const auto before = query_socket(socket, "show proc");
     if (!before) return ReloadRequest{{}, before.error()};
-    const auto told = ask(socket, "reload");
+    const auto response = query_socket(socket, "reload");
     // Since 2.7, the response arrives only after the configuration is loaded, which can be slow.
-    const bool begins = told || told.error() == errc::timed_out;
-    return ReloadRequest{read_reloads(*before).value_or(Reloads{}),
-                         begins ? ErrorCode{} : told.error()};
+    const bool started = response || response.error() == errc::timed_out;
+    return ReloadRequest{parse_reload_counts(*before).value_or(ReloadCounts{}),
+                         started ? ErrorCode{} : response.error()};
   };
   auto working = on_worker<ReloadRequest>(sockets_, std::move(work));
   const auto request = co_await std::move(working);
@@ -137,7 +137,7 @@ asio::awaitable<void> Edge::Controller::start_reload() {
     co_return end_reload("cannot reach the HAProxy master process at " + options_.master_socket +
                          ": " + request.error.message());
   }
-  reload_ = Reload{status_.wants_reload, status_.pid, request.before.failed, now};
+  reload_ = Reload{status_.pending_reload, status_.pid, request.before.failed, now};
   next_poll_ = {};
 }
 
@@ -153,10 +153,10 @@ asio::awaitable<void> Edge::Controller::follow_reload() {
     if (search_.record_success()) apply_search_state();
     co_return;
   }
-  auto work = [socket = options_.master_socket] { return ask(socket, "show proc"); };
+  auto work = [socket = options_.master_socket] { return query_socket(socket, "show proc"); };
   auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
   const auto response = co_await std::move(working);
-  const auto reloads = response ? read_reloads(*response) : std::nullopt;
+  const auto reloads = response ? parse_reload_counts(*response) : std::nullopt;
   if (reloads && reloads->failed > reload_->failed) {
     record_failure(false);
     end_reload(
@@ -169,7 +169,7 @@ asio::awaitable<void> Edge::Controller::follow_reload() {
 
 void Edge::Controller::end_reload(std::string error) {
   reload_.reset();
-  wanted_since_ = {};
+  reload_wanted_since_ = {};
   status_.last_reload = Clock::now();
   reload_pause_ = error.empty() ? kReloadPause : std::min(reload_pause_ * 2, kMaxReloadPause);
   next_reload_ = Clock::now() + reload_pause_;

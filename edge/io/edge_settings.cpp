@@ -8,10 +8,10 @@
 
 #include "base/io/state_file.hpp"
 #include "edge/core/listeners.hpp"
-#include "edge/io/ask.hpp"
 #include "edge/io/controller.hpp"
+#include "edge/io/haproxy_client.hpp"
 #include "edge/io/port_probe.hpp"
-#include "edge/io/trial.hpp"
+#include "edge/io/validate_config.hpp"
 
 namespace muster::edge {
 namespace {
@@ -75,7 +75,7 @@ std::string screen_file(const std::string& name, const std::string& text,
   if (context.search.is_culprit({ConfigItem::Kind::file, name, digest(text)})) {
     return std::string{kCulpritReason};
   }
-  std::string reason = beyond_reach(text, context.options.reach);
+  std::string reason = find_permission_error(text, context.options.permissions);
   if (reason.empty()) reason = find_file_conflict(text, context.options.settings);
   return reason.empty() ? unavailable_listener(text, context) : reason;
 }
@@ -103,7 +103,7 @@ FileSelection select_additions(FileVersions versions, const SelectionContext& co
     return validate_config(std::move(settings), {});
   };
   FileSelection selection = select_files(versions, {screen, validate});
-  for (const auto& [name, text] : withheld) selection.refused[name] = kWithheldReason;
+  for (const auto& [name, text] : withheld) selection.rejected[name] = kWithheldReason;
   return selection;
 }
 
@@ -116,7 +116,7 @@ void Edge::Controller::invalidate_settings() {
 
 void Edge::Controller::check_settings() {
   const TimePoint now = Clock::now();
-  if (checking_settings_ || (!settings_stale_ && now < next_settings_)) return;
+  if (checking_settings_ || (!settings_stale_ && now < next_settings_check_)) return;
   checking_settings_ = true;
   const bool forced = settings_stale_ || now >= next_file_retry_;
   SelectionContext context{options_, search_, configured_ports_};
@@ -147,13 +147,14 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
   const TimePoint now = Clock::now();
   settings_loaded_ = true;
   settings_stale_ = false;
-  next_settings_ = now + options_.check_settings;
+  next_settings_check_ = now + options_.settings_check_interval;
   additions_.current = std::move(versions.current);
   additions_.unreadable = std::move(versions.unreadable);
   MainSettings settings = proxy_.settings();
   settings.crt_list = tls ? options_.crt_list : std::string{};
   if (selection) {
-    next_file_retry_ = selection->refused.empty() ? TimePoint::max() : now + options_.try_refused;
+    next_file_retry_ =
+        selection->rejected.empty() ? TimePoint::max() : now + options_.rejected_retry_interval;
     if (!selection->validated) next_file_retry_ = now;
     if (selection->active != additions_.active) {
       additions_.active = std::move(selection->active);
@@ -168,8 +169,8 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
         settings.node_listeners.push_back(std::move(listener));
       }
     }
-    const auto before = std::exchange(status_.refused_files, std::move(selection->refused));
-    for (const auto& [name, reason] : status_.refused_files) {
+    const auto before = std::exchange(status_.rejected_files, std::move(selection->rejected));
+    for (const auto& [name, reason] : status_.rejected_files) {
       const auto known = before.find(name);
       if (known != before.end() && known->second == reason) continue;
       spdlog::warn("edge: ignoring {}/{}: {}", options_.additions, name, reason);

@@ -24,12 +24,12 @@ constexpr mode_t kMayEnter = 1;
 /// Directories that muster-edge.service hides, except for the generated configuration.
 constexpr auto kHidden = std::to_array<const char*>({"/etc/muster", "/var/lib/muster"});
 
-bool is_in(const fs::path& path, const fs::path& folder) {
-  return std::ranges::mismatch(folder, path).in1 == folder.end();
+bool is_in(const fs::path& path, const fs::path& directory) {
+  return std::ranges::mismatch(directory, path).in1 == directory.end();
 }
 
 /// Returns false for a missing file, too.
-bool may(const HaproxyUser& user, const fs::path& path, mode_t wanted) {
+bool has_access(const HaproxyUser& user, const fs::path& path, mode_t wanted) {
   struct stat found {};
   if (::stat(path.c_str(), &found) != 0) return false;
   const bool of_group = std::ranges::find(user.groups, found.st_gid) != user.groups.end();
@@ -39,10 +39,10 @@ bool may(const HaproxyUser& user, const fs::path& path, mode_t wanted) {
   return ::getxattr(path.c_str(), "system.posix_acl_access", nullptr, 0) > 0;
 }
 
-bool may_reach(const HaproxyUser& user, const fs::path& path) {
+bool can_traverse_to(const HaproxyUser& user, const fs::path& path) {
   for (fs::path at = path; at.has_relative_path();) {
     at = at.parent_path();
-    if (!may(user, at, kMayEnter)) return false;
+    if (!has_access(user, at, kMayEnter)) return false;
   }
   return true;
 }
@@ -61,26 +61,27 @@ std::optional<HaproxyUser> haproxy_user() {
   return HaproxyUser{user->id, groups_of(*user)};
 }
 
-Reach reach_of(const std::optional<HaproxyUser>& user, const fs::path& folder) {
+HaproxyPermissions permissions_of(const std::optional<HaproxyUser>& user,
+                                  const fs::path& directory) {
   if (!user) {
     return {::geteuid() == 0 && has_root_capabilities(), [](const std::string&) { return true; },
             [](const std::string& path) {
               return ::access(fs::path{path}.parent_path().c_str(), W_OK) == 0;
             }};
   }
-  const auto reads = [user = *user, folder](const std::string& name) {
+  const auto can_read = [user = *user, directory](const std::string& name) {
     const fs::path path = fs::path{name}.lexically_normal();
     const auto hides = [&path](const char* hidden) { return is_in(path, hidden); };
-    if (!is_in(path, folder) && std::ranges::any_of(kHidden, hides)) return false;
+    if (!is_in(path, directory) && std::ranges::any_of(kHidden, hides)) return false;
     // `haproxy -c` reports the files that the daemon cannot read either.
     if (::access(path.c_str(), R_OK) != 0) return true;
-    return may_reach(user, path) && may(user, path, kMayRead);
+    return can_traverse_to(user, path) && has_access(user, path, kMayRead);
   };
-  const auto makes = [user = *user](const std::string& name) {
+  const auto can_create = [user = *user](const std::string& name) {
     const fs::path path = fs::path{name}.lexically_normal();
-    return may_reach(user, path) && may(user, path.parent_path(), kMayWrite);
+    return can_traverse_to(user, path) && has_access(user, path.parent_path(), kMayWrite);
   };
-  return {false, reads, makes};
+  return {false, can_read, can_create};
 }
 
 }  // namespace muster::edge

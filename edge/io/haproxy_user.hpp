@@ -5,7 +5,7 @@
 #include <sys/types.h>
 #include <vector>
 
-#include "edge/core/reach.hpp"
+#include "edge/core/permissions.hpp"
 
 namespace muster::edge {
 
@@ -19,8 +19,9 @@ struct HaproxyUser {
 /// the container image.
 std::optional<HaproxyUser> haproxy_user();
 
-/// Returns the permissions of an HAProxy whose configuration is in `folder`. The returned functions
-/// access the disk.
-Reach reach_of(const std::optional<HaproxyUser>& user, const std::filesystem::path& folder);
+/// Returns the permissions of an HAProxy whose configuration is in `directory`. The returned
+/// functions access the disk.
+HaproxyPermissions permissions_of(const std::optional<HaproxyUser>& user,
+                                  const std::filesystem::path& directory);
 
 }  // namespace muster::edge

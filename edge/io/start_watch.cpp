@@ -29,7 +29,7 @@ bool StartWatch::consume_attempts() {
       inotify_event event{};
       std::memcpy(&event, buffer.data() + at, sizeof event);
       at += sizeof event;
-      if (event.len > 0 && std::string_view{buffer.data() + at} == kBackendsFolder)
+      if (event.len > 0 && std::string_view{buffer.data() + at} == kBackendsDirectory)
         attempted = true;
       at += event.len;
     }

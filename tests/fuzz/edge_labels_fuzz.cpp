@@ -5,9 +5,9 @@
 #include <string_view>
 
 #include "base/assert.hpp"
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/lookup.hpp"
 #include "edge/core/sections.hpp"
-#include "edge/core/words.hpp"
 
 using namespace muster;
 using namespace muster::edge;
@@ -72,7 +72,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       const SectionText text = section_text(found, "app");
       check_lines(text.userlist, "userlist user");
       check_lines(text.frontend, "acl http-request");
-      check_lines(own_bind_lines(found, {IpAddress{IpAddress::V4{}}}, "/certs"), "bind timeout");
+      check_lines(dedicated_bind_lines(found, {IpAddress{IpAddress::V4{}}}, "/certs"),
+                  "bind timeout");
       check_lines(text.backend,
                   "acl balance compression default-server http-request http-response option "
                   "tcp-request timeout");

@@ -13,11 +13,12 @@ using namespace muster::edge;
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text{reinterpret_cast<const char*>(data), size};
   const std::size_t end = std::min(text.find('\0'), size);
-  const OldConfig old = read_old_config(text.substr(0, end), text.substr(std::min(end + 1, size)));
-  MUSTER_ASSERT(std::ranges::is_sorted(old.unread));
+  const MarathonLbConfig old =
+      parse_marathon_lb_config(text.substr(0, end), text.substr(std::min(end + 1, size)));
+  MUSTER_ASSERT(std::ranges::is_sorted(old.unparsed_backends));
   for (const Difference& found : compare(old, Routes{})) {
-    MUSTER_ASSERT(found.here.empty() && !found.https_here);
-    MUSTER_ASSERT(!found.there.empty() || found.https_there);
+    MUSTER_ASSERT(found.muster_backend.empty() && !found.muster_redirects);
+    MUSTER_ASSERT(!found.marathon_lb_backend.empty() || found.marathon_lb_redirects);
   }
   return 0;
 }

@@ -44,7 +44,7 @@ std::int64_t unix_time(const ASN1_TIME* time) {
   return ASN1_TIME_to_tm(time, &fields) == 1 ? timegm(&fields) : 0;
 }
 
-std::string day_of(std::int64_t unix_time) {
+std::string format_date(std::int64_t unix_time) {
   std::array<char, 32> text{};
   const std::time_t seconds = unix_time;
   std::tm fields{};

@@ -13,8 +13,8 @@ std::vector<std::string> hosts_of(const X509* certificate);
 /// Returns Unix time, or 0 if the value is invalid.
 std::int64_t unix_time(const ASN1_TIME* time);
 
-/// "2026-12-31", in UTC.
-std::string day_of(std::int64_t unix_time);
+/// Returns the UTC date, such as "2026-12-31".
+std::string format_date(std::int64_t unix_time);
 
 /// Encodes a certificate, its chain and its key as PEM.
 std::string pem_text(X509* certificate, const std::vector<X509*>& chain, EVP_PKEY* key);

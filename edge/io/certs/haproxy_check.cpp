@@ -5,7 +5,7 @@
 #include <span>
 #include <system_error>
 
-#include "edge/io/ask.hpp"
+#include "edge/io/haproxy_client.hpp"
 
 namespace muster::edge::certs {
 namespace {
@@ -15,7 +15,7 @@ namespace fs = std::filesystem;
 constexpr Duration kCheckTimeout{60'000};
 
 /// Returns true only if HAProxy ran and rejected the certificates.
-bool haproxy_rejects(std::span<const Served> certificates, const fs::path& directory) {
+bool haproxy_rejects(std::span<const ValidCertificate> certificates, const fs::path& directory) {
   const auto write = [&](const std::string& name, const std::string& text) {
     std::ofstream file{directory / name, std::ios::binary};
     file << text;
@@ -37,35 +37,37 @@ bool haproxy_rejects(std::span<const Served> certificates, const fs::path& direc
   return run_program({"haproxy", "-c", "-f", file}, kCheckTimeout).status > 0;
 }
 
-void find_rejected(std::span<const Served> certificates, const fs::path& directory,
-                   std::set<std::string>& rejected) {
+void find_rejected(std::span<const ValidCertificate> certificates, const fs::path& directory,
+                   std::set<std::string>& rejected_names) {
   if (certificates.empty() || !haproxy_rejects(certificates, directory)) return;
   if (certificates.size() == 1) {
-    rejected.insert(certificates.front().file);
+    rejected_names.insert(certificates.front().file);
     return;
   }
   const std::size_t middle = certificates.size() / 2;
-  find_rejected(certificates.first(middle), directory, rejected);
-  find_rejected(certificates.subspan(middle), directory, rejected);
+  find_rejected(certificates.first(middle), directory, rejected_names);
+  find_rejected(certificates.subspan(middle), directory, rejected_names);
 }
 
 }  // namespace
 
-void exclude_rejected_by_haproxy(Choice& choice, const fs::path& state) {
-  if (choice.served.empty()) return;
+void exclude_rejected_by_haproxy(Selection& selection, const fs::path& state) {
+  if (selection.served.empty()) return;
   const fs::path directory = state / "check";
   std::error_code error;
   fs::create_directories(directory, error);
   if (!error) fs::permissions(directory, fs::perms::owner_all, error);  // for the private keys
   if (error) return;
   // If HAProxy rejects even a fresh certificate, the certificates are not the cause.
-  const Served control{.file = {}, .pem = make_placeholder_certificate(), .hosts = {}};
-  std::set<std::string> rejected;
-  if (!haproxy_rejects({&control, 1}, directory)) find_rejected(choice.served, directory, rejected);
+  const ValidCertificate control{.file = {}, .pem = make_placeholder_certificate(), .hosts = {}};
+  std::set<std::string> rejected_names;
+  if (!haproxy_rejects({&control, 1}, directory))
+    find_rejected(selection.served, directory, rejected_names);
   fs::remove_all(directory, error);
-  std::erase_if(choice.served, [&](const Served& one) { return rejected.contains(one.file); });
-  for (const std::string& file : rejected) {
-    choice.refused.push_back({file, "HAProxy cannot load the certificate"});
+  std::erase_if(selection.served,
+                [&](const ValidCertificate& one) { return rejected_names.contains(one.file); });
+  for (const std::string& file : rejected_names) {
+    selection.rejected.push_back({file, "HAProxy cannot load the certificate"});
   }
 }
 

@@ -61,7 +61,7 @@ void read_block(std::string_view label, std::string_view body, Pem& pem) {
                        : "the file contains a corrupt certificate";
 }
 
-std::string why_nothing(std::string_view bytes, std::string_view text) {
+std::string no_pem_reason(std::string_view bytes, std::string_view text) {
   if (std::ranges::all_of(text, is_space)) return "the file is empty";
   if (bytes.starts_with('\x30'))
     return "the file is in DER or PKCS #12 format; convert it to PEM with `openssl`";
@@ -90,7 +90,7 @@ Pem read_pem(std::string_view bytes) {
     rest.remove_prefix(end + last.size());
   }
   if (pem.problem.empty() && pem.certificates.empty() && pem.keys.empty()) {
-    pem.problem = why_nothing(bytes, text);
+    pem.problem = no_pem_reason(bytes, text);
   }
   return pem;
 }

@@ -9,12 +9,12 @@
 
 namespace muster::edge::certs {
 
-struct Freer {
+struct OpensslDeleter {
   void operator()(X509* certificate) const noexcept { X509_free(certificate); }
   void operator()(EVP_PKEY* key) const noexcept { EVP_PKEY_free(key); }
 };
-using Certificate = std::unique_ptr<X509, Freer>;
-using Key = std::unique_ptr<EVP_PKEY, Freer>;
+using Certificate = std::unique_ptr<X509, OpensslDeleter>;
+using Key = std::unique_ptr<EVP_PKEY, OpensslDeleter>;
 
 /// The PEM objects in a file, in order.
 struct Pem {

@@ -29,8 +29,8 @@ std::int64_t time_member(const json::object& object, const char* name) {
 Report::Certificate read_certificate(const json::object& object) {
   Report::Certificate out{.file = text_member(object, "file"),
                           .hosts = {},
-                          .begins = time_member(object, "begins"),
-                          .ends = time_member(object, "ends")};
+                          .not_before = time_member(object, "begins"),
+                          .not_after = time_member(object, "ends")};
   for (const json::value& host : array_member(object, "hosts")) {
     if (host.is_string()) out.hosts.emplace_back(host.as_string());
   }
@@ -39,23 +39,23 @@ Report::Certificate read_certificate(const json::object& object) {
 
 }  // namespace
 
-std::string report_text(const Choice& choice, const std::vector<std::string>& copies) {
+std::string report_text(const Selection& selection, const std::vector<std::string>& copies) {
   json::array certificates;
-  for (const Served& served : choice.served) {
+  for (const ValidCertificate& served : selection.served) {
     json::array hosts;
     for (const std::string& host : served.hosts) hosts.emplace_back(printable(host));
     if (!served.listed) continue;
     certificates.push_back(json::object{{"file", printable(served.file)},
                                         {"hosts", std::move(hosts)},
-                                        {"begins", served.begins},
-                                        {"ends", served.ends}});
+                                        {"begins", served.not_before},
+                                        {"ends", served.not_after}});
   }
-  json::array refused;
-  for (const Refused& one : choice.refused) {
-    refused.push_back(json::object{{"file", printable(one.file)}, {"why", one.why}});
+  json::array rejected;
+  for (const RejectedFile& one : selection.rejected) {
+    rejected.push_back(json::object{{"file", printable(one.file)}, {"why", one.reason}});
   }
   return json::serialize(json::object{{"certificates", std::move(certificates)},
-                                      {"refused", std::move(refused)},
+                                      {"refused", std::move(rejected)},
                                       {"copies", json::value_from(copies)}}) +
          '\n';
 }
@@ -70,7 +70,7 @@ std::optional<Report> read_report(std::string_view text) {
   }
   for (const json::value& one : array_member(document.as_object(), "refused")) {
     if (!one.is_object()) continue;
-    report.refused.push_back(
+    report.rejected.push_back(
         {text_member(one.as_object(), "file"), text_member(one.as_object(), "why")});
   }
   for (const json::value& one : array_member(document.as_object(), "copies")) {

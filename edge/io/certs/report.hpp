@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "edge/io/certs/choice.hpp"
+#include "edge/io/certs/selection.hpp"
 
 namespace muster::edge::certs {
 
@@ -16,11 +16,11 @@ struct Report {
   struct Certificate {
     std::string file;
     std::vector<std::string> hosts;
-    std::int64_t begins = 0;  // Unix time
-    std::int64_t ends = 0;
+    std::int64_t not_before = 0;  // Unix time
+    std::int64_t not_after = 0;
   };
   std::vector<Certificate> certificates;
-  std::vector<Refused> refused;
+  std::vector<RejectedFile> rejected;
   /// The file names that an SSL_CERT label can refer to.
   std::set<std::string> copies;
 };
@@ -28,10 +28,10 @@ struct Report {
 inline constexpr std::string_view kReportFile = "certificates.json";
 inline constexpr std::string_view kListFile = "crt-list";
 /// The directory of the installed copies. A copy has its source's name, with '_' for '/'.
-inline constexpr std::string_view kCopiesFolder = "certificates";
+inline constexpr std::string_view kCopiesDirectory = "certificates";
 
 /// `copies` lists the names of all installed copies.
-std::string report_text(const Choice& choice, const std::vector<std::string>& copies);
+std::string report_text(const Selection& selection, const std::vector<std::string>& copies);
 std::optional<Report> read_report(std::string_view text);
 
 }  // namespace muster::edge::certs

@@ -18,7 +18,7 @@ namespace muster::edge::certs {
 namespace {
 
 namespace json = boost::json;
-using Octets = std::vector<unsigned char>;
+using Bytes = std::vector<unsigned char>;
 
 std::string base64url(std::span<const unsigned char> bytes) {
   std::string out((bytes.size() + 2) / 3 * 4 + 1, '\0');
@@ -38,13 +38,13 @@ std::optional<std::string> digest(const json::object& key) {
   const std::vector<const char*> names = type->as_string() == "RSA"
                                              ? std::vector{"e", "kty", "n"}
                                              : std::vector{"crv", "kty", "x", "y"};
-  json::object counts;
+  json::object required;
   for (const char* const name : names) {
     const json::value* const member = key.if_contains(name);
     if (member == nullptr || !member->is_string()) return std::nullopt;
-    counts.emplace(name, *member);
+    required.emplace(name, *member);
   }
-  const std::string text = json::serialize(counts);
+  const std::string text = json::serialize(required);
   std::array<unsigned char, SHA256_DIGEST_LENGTH> hash{};
   if (EVP_Digest(text.data(), text.size(), hash.data(), nullptr, EVP_sha256(), nullptr) != 1) {
     return std::nullopt;
@@ -52,15 +52,15 @@ std::optional<std::string> digest(const json::object& key) {
   return base64url(hash);
 }
 
-Octets public_part(EVP_PKEY* key) {
-  Octets out(static_cast<std::size_t>(std::max(i2d_PublicKey(key, nullptr), 0)));
+Bytes public_part(EVP_PKEY* key) {
+  Bytes out(static_cast<std::size_t>(std::max(i2d_PublicKey(key, nullptr), 0)));
   unsigned char* at = out.data();
   if (!out.empty()) i2d_PublicKey(key, &at);
   return out;
 }
 
 /// An RSA public key is a sequence of the modulus and the exponent.
-std::optional<json::object> rsa_members(const Octets& der) {
+std::optional<json::object> rsa_members(const Bytes& der) {
   const unsigned char* at = der.data();
   const std::unique_ptr<ASN1_SEQUENCE_ANY, void (*)(ASN1_SEQUENCE_ANY*)> numbers{
       d2i_ASN1_SEQUENCE_ANY(nullptr, &at, static_cast<long>(der.size())),
@@ -72,7 +72,7 @@ std::optional<json::object> rsa_members(const Octets& der) {
     if (number->type != V_ASN1_INTEGER) return std::nullopt;
     const std::unique_ptr<BIGNUM, decltype(&BN_free)> value{
         ASN1_INTEGER_to_BN(number->value.integer, nullptr), BN_free};
-    Octets bytes(static_cast<std::size_t>(BN_num_bytes(value.get())));
+    Bytes bytes(static_cast<std::size_t>(BN_num_bytes(value.get())));
     BN_bn2bin(value.get(), bytes.data());
     out.emplace(name, base64url(bytes));
   }
@@ -80,7 +80,7 @@ std::optional<json::object> rsa_members(const Octets& der) {
 }
 
 /// An EC public key is the byte 4, followed by both coordinates.
-std::optional<json::object> curve_members(const Octets& point) {
+std::optional<json::object> curve_members(const Bytes& point) {
   if (point.size() % 2 == 0 || point.empty() || point.front() != 4) return std::nullopt;
   const std::size_t half = point.size() / 2;
   const char* const curve = half == 32 ? "P-256" : half == 48 ? "P-384" : "P-521";
@@ -100,7 +100,7 @@ std::optional<std::string> thumbprint_of(std::string_view key_file) {
   const Pem pem = read_pem(key_file);
   if (pem.keys.empty()) return std::nullopt;
   EVP_PKEY* const key = pem.keys.front().get();
-  const Octets bytes = public_part(key);
+  const Bytes bytes = public_part(key);
   const auto members =
       EVP_PKEY_base_id(key) == EVP_PKEY_RSA ? rsa_members(bytes) : curve_members(bytes);
   return members ? digest(*members) : std::nullopt;

@@ -5,7 +5,7 @@
 #include <doctest/doctest.h>
 
 #include "cli/ask.hpp"
-#include "cli/edge_answer.hpp"
+#include "cli/edge_response.hpp"
 #include "cli/web_request.hpp"
 
 namespace muster::cli {
@@ -54,7 +54,7 @@ TEST_CASE("a certificate that a client gets is found among the files") {
 TEST_CASE("an app that is left out is not called good") {
   const auto app = boost::json::parse(
       R"({"left_out": "too long", "instances": [{"endpoint": "10.0.0.1:80", "state": "in"}]})");
-  CHECK(state_of_app(app) == "left out");
+  CHECK(describe_app_state(app) == "left out");
 }
 
 }  // namespace

@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "edge/core/additions.hpp"
-#include "edge/core/names.hpp"
+#include "edge/core/dns_names.hpp"
 #include "tests/unit/edge/cluster_samples.hpp"
 
 using namespace muster;
@@ -165,14 +165,14 @@ TEST_CASE("edge apps: two frameworks may have an app of one id, and a pod's cont
 TEST_CASE("edge names: those of living edges, unless a framework or an app is called so") {
   const IpAddress one{IpAddress::V4{10, 0, 0, 1}};
   const IpAddress two{IpAddress::V4{10, 0, 0, 2}};
-  Names names;
-  CHECK(names.look({}).empty());
-  const ClusterDelta first = names.look({one, two});
+  DnsNames names;
+  CHECK(names.update({}).empty());
+  const ClusterDelta first = names.update({one, two});
   REQUIRE(first.frameworks.size() == 2);
   CHECK(first.frameworks[0].after->name == "edge");
   CHECK(first.frameworks[0].after->addresses == std::vector{one, two});
   CHECK(first.frameworks[1].after->name == "marathon-lb.marathon");
-  CHECK(names.look({two, one}).empty());
+  CHECK(names.update({two, one}).empty());
 
   Cluster cluster;
   Task old = task_of("/marathon-lb", 1, {});
@@ -180,14 +180,14 @@ TEST_CASE("edge names: those of living edges, unless a framework or an app is ca
   ClusterDelta delta = cluster.take();
   delta.frameworks.push_back({nullptr, std::make_shared<const Framework>(
                                            Framework{FrameworkId{"f"}, "Edge", {}, {}, {}})});
-  names.note(delta);
-  const ClusterDelta yields = names.look({one});
+  names.apply(delta);
+  const ClusterDelta yields = names.update({one});
   REQUIRE(yields.frameworks.size() == 2);
   CHECK(yields.frameworks[0].after == nullptr);
   CHECK(yields.frameworks[1].after == nullptr);
   cluster.erase(old);
-  names.note(cluster.take());
-  REQUIRE(names.look({one}).frameworks.size() == 1);
+  names.apply(cluster.take());
+  REQUIRE(names.update({one}).frameworks.size() == 1);
 }
 
 TEST_CASE("edge additions: files as people save them") {

@@ -75,16 +75,16 @@ Routes ours() {
 
 std::string shown(const std::vector<Difference>& differences) {
   std::string out;
-  for (const auto& [place, there, here, https_there, https_here] : differences) {
-    out += place + ": " + there + (https_there ? " by https" : "") + " → " + here +
-           (https_here ? " by https" : "") + '\n';
+  for (const auto& [place, there, here, marathon_lb_redirects, muster_redirects] : differences) {
+    out += place + ": " + there + (marathon_lb_redirects ? " by https" : "") + " → " + here +
+           (muster_redirects ? " by https" : "") + '\n';
   }
   return out;
 }
 
 TEST_CASE("edge compare: marathon-lb's configuration says which app gets what") {
-  const OldConfig old = read_old_config(kConfig, "");
-  CHECK(old.unread == std::vector<std::string>{"odd_10004"});
+  const MarathonLbConfig old = parse_marathon_lb_config(kConfig, "");
+  CHECK(old.unparsed_backends == std::vector<std::string>{"odd_10004"});
   CHECK(old.routes.find("www.example.org", "/api/x")->to.app == "api_10002");
   CHECK(old.routes.find("example.org", "/api/x")->to.app == "web_10001");
   // Service port 10002 is not bound there.
@@ -98,14 +98,14 @@ TEST_CASE("edge compare: what differs is named once, with both apps") {
                                {"HAPROXY_0_PATH", "/v2/new"},
                                {"HAPROXY_0_BACKEND_WEIGHT", "5"},
                                {"HAPROXY_0_PORT", "10003"}}));
-  CHECK(shown(compare(read_old_config(kConfig, ""), routes)) ==
+  CHECK(shown(compare(parse_marathon_lb_config(kConfig, ""), routes)) ==
         "www.example.org/v2/new: api_10002 by https → new_10003 by https\n"
         "10.0.0.1:5432: db_5432 → \n:10002:  → api_10002\n:10003:  → new_10003\n");
-  CHECK(compare(read_old_config("", ""), Routes{}).empty());
+  CHECK(compare(parse_marathon_lb_config("", ""), Routes{}).empty());
 }
 
 TEST_CASE("edge compare: hosts may stand in a map") {
-  const OldConfig old = read_old_config(
+  const MarathonLbConfig old = parse_marathon_lb_config(
       "frontend marathon_http_in\r\n  use_backend "
       "%[req.hdr(host),lower,regsub(:.*$,,),map(/x/domain2backend.map)]\r\n",
       "a.org web_10000\r\nb.org api_10001\r\n");

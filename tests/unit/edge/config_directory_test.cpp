@@ -1,3 +1,5 @@
+#include "edge/io/config_directory.hpp"
+
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -5,7 +7,6 @@
 
 #include <doctest/doctest.h>
 
-#include "edge/io/folder.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::edge {
@@ -13,8 +14,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-Files files_with_backends(std::size_t count) {
-  Files files{true, {{std::string{kMainFile}, "global\n"}}};
+FileUpdates files_with_backends(std::size_t count) {
+  FileUpdates files{true, {{std::string{kMainFile}, "global\n"}}};
   for (std::size_t i = 1; i <= count; ++i) {
     const std::string name = "http_" + std::to_string(i);
     files.texts.emplace("backends/" + name + ".cfg", backend_text(name, 1, {}, nullptr, {}));

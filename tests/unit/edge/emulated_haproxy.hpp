@@ -19,10 +19,10 @@ class EmulatedHaproxy {
   void start(const std::map<std::string, std::string>& files) {
     state_ = {};
     for (const auto& [name, text] : files) {
-      if (name.starts_with(kBackendsFolder)) state_.backends.merge(read_backends(text));
+      if (name.starts_with(kBackendsDirectory)) state_.backends.merge(read_backends(text));
       if (name.ends_with(".map")) state_.maps[name] = read_map_text(text);
     }
-    mark_ = mark_of(files.at(std::string{kMainFile}));
+    mark_ = config_digest_of(files.at(std::string{kMainFile}));
   }
 
   /// While it does not run nobody hears them.
@@ -32,21 +32,21 @@ class EmulatedHaproxy {
   }
 
   /// What it would say of itself.
-  Found found() const {
-    Found out = state_;
+  HaproxyState found() const {
+    HaproxyState out = state_;
     for (auto& [backend, slots] : out.backends) {
-      for (Slot& slot : slots) slot.busy = !slot.serves && slot.at;
+      for (Slot& slot : slots) slot.busy = !slot.enabled && slot.endpoint;
     }
     return out;
   }
   const std::string& mark() const { return mark_; }
-  Found& state() { return state_; }
+  HaproxyState& state() { return state_; }
 
   /// Who gets requests that a route or a service port leads to.
   std::set<Endpoint> serving(const std::string& backend) const {
     std::set<Endpoint> out;
     for (const Slot& slot : state_.backends.at(backend)) {
-      if (slot.serves) out.insert(slot.at.value());
+      if (slot.enabled) out.insert(slot.endpoint.value());
     }
     return out;
   }
@@ -72,17 +72,17 @@ class EmulatedHaproxy {
     words >> field >> value;
     if (field == "state") {
       REQUIRE((value == "ready" || value == "maint"));
-      slot.serves = value == "ready";
-      REQUIRE((!slot.serves || slot.at));
-      if (!slot.serves) slot.busy = true;  // until a test says otherwise
+      slot.enabled = value == "ready";
+      REQUIRE((!slot.enabled || slot.endpoint));
+      if (!slot.enabled) slot.busy = true;  // until a test says otherwise
       return;
     }
     REQUIRE(field == "addr");
-    REQUIRE(!slot.serves);
+    REQUIRE(!slot.enabled);
     REQUIRE(!slot.busy);
     std::string port;
     words >> port >> port;
-    slot.at = Endpoint{*IpAddress::parse(value), *Port::parse(port)};
+    slot.endpoint = Endpoint{*IpAddress::parse(value), *Port::parse(port)};
   }
 
   void change_map(const std::string& what, const std::string& name, std::istringstream& words) {
@@ -98,7 +98,7 @@ class EmulatedHaproxy {
     }
   }
 
-  Found state_;
+  HaproxyState state_;
   std::string mark_;
 };
 

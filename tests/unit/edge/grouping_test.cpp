@@ -77,8 +77,9 @@ TEST_CASE(
     "edge grouping: a port that gains a password leaves its unprotected backend immediately") {
   const AppPort vault{"/vault", 0};
   const AppRules rules = rules_of("/vault", exposed("a.org", {{"HAPROXY_0_AUTH", kPassword}}));
-  const Layout layout = lay_out({{"http_1", Slots(kSpareSlots)}}, {{"http_1", vault}},
-                                {{vault, {definition_of(vault, rules.ports.at(0)), 1, false}}});
+  const Layout layout =
+      plan_layout({{"http_1", Slots(kSpareSlots)}}, {{"http_1", vault}},
+                  {{vault, {backend_spec_of(vault, rules.ports.at(0)), 1, false}}});
   CHECK(layout.now.empty());
   CHECK(layout.waiting.contains(vault));
 }

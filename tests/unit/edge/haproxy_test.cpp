@@ -34,7 +34,7 @@ void put_maps(const Haproxy& haproxy, const Routes& routes) {
   std::map<bool, std::string> hosts;
   for (auto entry = routes.paths().begin(); entry != routes.paths().end(); ++entry) {
     const auto& [key, route] = *entry;
-    if (const auto host = whole_host(routes.paths(), entry); !host.empty()) {
+    if (const auto host = single_route_host(routes.paths(), entry); !host.empty()) {
       hosts[route.to_https].append(host).append(" ").append(name_of(route.to)).append("\n");
     }
     const std::string guard = route.guard ? name_of(*route.guard) : std::string{};
@@ -96,7 +96,7 @@ TEST_CASE("edge in HAProxy: maps send requests where marathon-lb's own rules do"
       const std::string id = "/app" + std::to_string(i);
       PlainApp app = random_app(id, random);
       for (PortRules& port : app.read.ports) {
-        port.own.auth.reset();
+        port.dedicated.auth.reset();
         backends += "backend " + name_of({id, port.index}) + "\n  mode http\n" +
                     "  http-request return status 200 hdr x-app " + name_of({id, port.index}) +
                     '\n';
@@ -108,8 +108,8 @@ TEST_CASE("edge in HAProxy: maps send requests where marathon-lb's own rules do"
     put_maps(haproxy, routes);
     haproxy.start(kHead + "frontend old\n  mode http\n  bind unix@" + haproxy.path() + "/old\n" +
                   old_rules(in_order(apps)) + "frontend new\n  mode http\n  bind unix@" +
-                  haproxy.path() + "/new\n" + find_lines(haproxy.path()) + follow_lines() +
-                  backends);
+                  haproxy.path() + "/new\n" + route_lookup_lines(haproxy.path()) +
+                  route_dispatch_lines() + backends);
     for (int i = 0; i < 60; ++i) {
       const std::string request =
           "GET " + random.path() + " HTTP/1.1\r\nHost: " + random.host() + "\r\n";
@@ -138,10 +138,11 @@ struct Served {
     const std::string server = "  server s1 unix@" + haproxy.path() + "/server\n";
     haproxy.start(
         kHead + text.userlist + "frontend web\n  mode http\n  bind unix@" + haproxy.path() +
-        "/web\n" + find_lines(haproxy.path()) + text.frontend + follow_lines() + "frontend port\n" +
-        mode + "  bind unix@" + haproxy.path() + "/port\n  default_backend app_0\nbackend app_0\n" +
-        mode + text.backend + server + "backend other_0\n  mode http\n" + server +
-        "frontend server\n  mode http\n  bind unix@" + haproxy.path() +
+        "/web\n" + route_lookup_lines(haproxy.path()) + text.frontend + route_dispatch_lines() +
+        "frontend port\n" + mode + "  bind unix@" + haproxy.path() +
+        "/port\n  default_backend app_0\nbackend app_0\n" + mode + text.backend + server +
+        "backend other_0\n  mode http\n" + server + "frontend server\n  mode http\n  bind unix@" +
+        haproxy.path() +
         "/server\n  http-request return status 200 hdr Location %[req.hdr(x-go)] "
         "content-type text/plain lf-string '%[req.hdr(host)] %[path] %[req.hdr(x-set)]'\n");
   }
@@ -282,7 +283,7 @@ TEST_CASE("edge in HAProxy: all that labels can ask for is good configuration") 
     Haproxy haproxy;
     haproxy.put("web.pem", certificate.certificate_pem() + certificate.key_pem());
     const SectionText text = section_text(port, "app");
-    const std::string binds = own_bind_lines(
+    const std::string binds = dedicated_bind_lines(
         port, {IpAddress{IpAddress::V4{}}, IpAddress{IpAddress::V6{}}}, haproxy.path());
     const std::string mode = port.mode == Mode::http ? "  mode http\n" : "  mode tcp\n";
     CHECK(haproxy.check(kHead + text.userlist + "frontend port\n" + mode +

@@ -27,34 +27,34 @@ TEST_CASE("what HAProxy reads and makes follows from the rights of its user") {
     fs::permissions(file, of_file);
   };
   set(kForAll, perms{0644});
-  CHECK(reach_of(stranger, "/edge").reads(file));
-  CHECK(!reach_of(stranger, "/edge").makes(file));
-  CHECK(reach_of(owner, "/edge").makes(file));
+  CHECK(permissions_of(stranger, "/edge").can_read(file));
+  CHECK(!permissions_of(stranger, "/edge").can_create(file));
+  CHECK(permissions_of(owner, "/edge").can_create(file));
   set(kForAll, perms{0640});
-  CHECK(!reach_of(stranger, "/edge").reads(file));
-  CHECK(reach_of(member, "/edge").reads(file));
+  CHECK(!permissions_of(stranger, "/edge").can_read(file));
+  CHECK(permissions_of(member, "/edge").can_read(file));
   set(kForGroup, perms{0644});
-  CHECK(!reach_of(stranger, "/edge").reads(file));
-  CHECK(reach_of(member, "/edge").reads(file));
-  CHECK(reach_of(owner, "/edge").reads(file));
+  CHECK(!permissions_of(stranger, "/edge").can_read(file));
+  CHECK(permissions_of(member, "/edge").can_read(file));
+  CHECK(permissions_of(owner, "/edge").can_read(file));
 }
 
 TEST_CASE("of muster's own folders HAProxy sees the one that is made for it") {
-  const Reach reach = reach_of(HaproxyUser{1, {1}}, "/var/lib/muster/edge");
-  CHECK(!reach.changes_user);
-  CHECK(!reach.reads("/etc/muster/edge.d/503.http"));
-  CHECK(!reach.reads("/etc//muster/"));
-  CHECK(!reach.reads("/var/lib/muster/state"));
-  CHECK(reach.reads("/var/lib/muster/edge/apps.map"));
-  CHECK(reach.reads("/var/lib/muster-edge/crt-list"));
-  CHECK(reach.reads("/a/path/of/a/url"));
-  CHECK(!reach.makes("/no/such/folder/admin.sock"));
+  const HaproxyPermissions reach = permissions_of(HaproxyUser{1, {1}}, "/var/lib/muster/edge");
+  CHECK(!reach.can_change_user);
+  CHECK(!reach.can_read("/etc/muster/edge.d/503.http"));
+  CHECK(!reach.can_read("/etc//muster/"));
+  CHECK(!reach.can_read("/var/lib/muster/state"));
+  CHECK(reach.can_read("/var/lib/muster/edge/apps.map"));
+  CHECK(reach.can_read("/var/lib/muster-edge/crt-list"));
+  CHECK(reach.can_read("/a/path/of/a/url"));
+  CHECK(!reach.can_create("/no/such/folder/admin.sock"));
 }
 
 TEST_CASE("a HAProxy that runs as muster does reads what muster reads") {
-  const Reach reach = reach_of(std::nullopt, "/var/lib/muster/edge");
-  CHECK(reach.reads("/etc/muster/edge.d/503.http"));
-  CHECK(!reach.makes("/no/such/folder/admin.sock"));
+  const HaproxyPermissions reach = permissions_of(std::nullopt, "/var/lib/muster/edge");
+  CHECK(reach.can_read("/etc/muster/edge.d/503.http"));
+  CHECK(!reach.can_create("/no/such/folder/admin.sock"));
 }
 
 }  // namespace

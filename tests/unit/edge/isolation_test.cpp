@@ -86,7 +86,7 @@ TEST_CASE("edge listeners: random bind lines yield only valid port ranges") {
 /// Rejects the text "bad", and the text "needs b" without the file b.
 FileChecks checks_with_haproxy() {
   return {[](const std::string&, const std::string& text) { return text == "taken" ? text : ""; },
-          [](const AdditionFiles& files) -> Verdict {
+          [](const AdditionFiles& files) -> ValidationResult {
             const bool invalid = std::ranges::any_of(files, [&](const auto& file) {
               return file.second == "bad" || (file.second == "needs b" && !files.contains("b"));
             });
@@ -99,7 +99,7 @@ TEST_CASE("edge files: an invalid change is reported, and the previous version s
     AdditionFiles active;
     AdditionFiles current;
     AdditionFiles expected;
-    std::string refused;
+    std::string rejected;
   };
   const std::vector<Case> cases{
       {{}, {{"a", "needs b"}, {"b", "1"}, {"c", "bad"}}, {{"a", "needs b"}, {"b", "1"}}, "c"},
@@ -113,8 +113,8 @@ TEST_CASE("edge files: an invalid change is reported, and the previous version s
     const FileSelection selection =
         select_files({test.current, {}, test.active, {}}, checks_with_haproxy());
     CHECK(selection.active == test.expected);
-    CHECK(selection.refused.size() == 1);
-    CHECK(selection.refused.contains(test.refused));
+    CHECK(selection.rejected.size() == 1);
+    CHECK(selection.rejected.contains(test.rejected));
   }
 }
 
@@ -122,7 +122,7 @@ TEST_CASE("edge files: a rule that cannot be read or validated stays in force") 
   const AdditionFiles rule{{"http.cfg", "deny"}};
   CHECK(select_files({{}, {{"http.cfg", "EIO"}}, rule, {}}, checks_with_haproxy()).active == rule);
   FileChecks checks = checks_with_haproxy();
-  checks.validate = [](const AdditionFiles&) -> Verdict { return std::nullopt; };
+  checks.validate = [](const AdditionFiles&) -> ValidationResult { return std::nullopt; };
   CHECK(select_files({rule, {}, {}, {}}, checks).active == rule);
   const FileSelection edited = select_files({{{"http.cfg", "other"}}, {}, rule, {}}, checks);
   CHECK(edited.active == rule);

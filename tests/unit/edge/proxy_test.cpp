@@ -21,7 +21,7 @@ namespace {
 
 MainSettings settings() {
   MainSettings out;
-  out.folder = "/edge";
+  out.directory = "/edge";
   out.stats_socket = "/run/stats.sock";
   out.addresses = {IpAddress{IpAddress::V4{}}};
   out.ports = {10000, 10100};
@@ -41,15 +41,15 @@ struct Node {
   std::size_t last_made = 0;  // files, whether they say something new or not
   std::size_t last_written = 0;
 
-  std::vector<std::string> steer(const ClusterDelta& delta) {
+  std::vector<std::string> reconcile(const ClusterDelta& delta) {
     apps.apply(delta);
-    auto commands = proxy.steer(apps, false);
+    auto commands = proxy.reconcile(apps, false);
     haproxy.tell(commands);
     write();
     return commands;
   }
   void write() {
-    const Files fresh = proxy.take_files(apps);
+    const FileUpdates fresh = proxy.collect_file_updates(apps);
     last_made = fresh.texts.size();
     last_written = 0;
     if (fresh.all) {
@@ -66,10 +66,10 @@ struct Node {
   }
   std::vector<std::string> read_haproxy_state() {
     proxy.adopt_haproxy_state(haproxy.found());
-    return steer({});
+    return reconcile({});
   }
   void rest_slots() {
-    std::vector<Counts> idle;
+    std::vector<StatsRow> idle;
     for (auto& [backend, slots] : haproxy.state().backends) {
       for (std::size_t i = 0; i < slots.size(); ++i) {
         slots[i].busy = false;
@@ -82,7 +82,7 @@ struct Node {
   }
   std::string backend_of(const std::string& host, const std::string& path = "/") const {
     const Route* route = apps.routes().find(host, path);
-    return route == nullptr ? std::string{} : proxy.place_of(route->to).backend;
+    return route == nullptr ? std::string{} : proxy.placement_of(route->to).backend;
   }
 };
 
@@ -95,16 +95,16 @@ Node started(Cluster& cluster, unsigned apps) {
       cluster.put(task_of('/' + name, i * 10 + j, labels_of(name + ".example.org")));
     }
   }
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   node.reload();
   return node;
 }
 
 TEST_CASE("edge: muster's unit can try the configuration, which has no regular expression") {
   MainSettings settings;
-  settings.folder = "/edge";
+  settings.directory = "/edge";
   settings.acme_thumbprint = "thumb";
-  const std::string text = main_text(settings, {}, {});
+  const std::string text = main_config_text(settings, {}, {});
   CHECK(text.find("].thumb") != std::string::npos);
   for (const char* const word : {" reg", "regsub", "_reg", "replace-"}) {
     CHECK_MESSAGE(text.find(word) == std::string::npos, word);
@@ -113,11 +113,12 @@ TEST_CASE("edge: muster's unit can try the configuration, which has no regular e
 
 TEST_CASE("edge: HAProxy knows all maps, whatever it listens to") {
   MainSettings settings;
-  settings.folder = "/edge";
+  settings.directory = "/edge";
   settings.http = settings.https = 0;
   for (const std::string_view map : all_maps()) {
     CHECK_MESSAGE(
-        main_text(settings, {}, {}).find('/' + std::string{map} + ')') != std::string::npos, map);
+        main_config_text(settings, {}, {}).find('/' + std::string{map} + ')') != std::string::npos,
+        map);
   }
 }
 
@@ -136,13 +137,13 @@ TEST_CASE("edge proxy: a HAProxy that is as it was told costs no new layout and 
   Cluster cluster;
   Node node = started(cluster, 3);
   cluster.erase(task_of("/app1", 11, {}));
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   CHECK(node.proxy.backends_short_of_slots().empty());  // there are others
   node.rest_slots();
-  node.steer({});
+  node.reconcile({});
   node.read_haproxy_state();
   CHECK(node.last_made == 0);
-  node.haproxy.state().backends.begin()->second.front().serves ^= true;
+  node.haproxy.state().backends.begin()->second.front().enabled ^= true;
   CHECK(!node.read_haproxy_state().empty());
 }
 
@@ -153,12 +154,12 @@ TEST_CASE(
   const std::string first = node.backend_of("app0.example.org");
   const std::string second = node.backend_of("app1.example.org");
   for (const unsigned j : {11U, 12U}) cluster.erase(task_of("/app1", j, {}));
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   CHECK(node.proxy.backends_short_of_slots() == std::vector{second});
   for (unsigned i = 0; i < kSpareSlots - 2; ++i) {
     cluster.put(task_of("/app0", 50 + i, labels_of("app0.example.org")));
     cluster.erase(task_of("/app0", i == 0 ? 1 : 49 + i, {}));
-    node.steer(cluster.take());
+    node.reconcile(cluster.take());
   }
   CHECK(node.proxy.backends_short_of_slots() == std::vector{first, second});
   node.rest_slots();
@@ -174,7 +175,7 @@ TEST_CASE(
   }
   node.read_haproxy_state();
   cluster.put(task_of("/new", 70, labels_of("new.example.org")));
-  node.steer(cluster.take());  // the emulated HAProxy fails a command for such a map
+  node.reconcile(cluster.take());  // the emulated HAProxy fails a command for such a map
   CHECK(node.haproxy.serving(node.backend_of("new.example.org")) == std::set{at(70, 31000)});
   node.reload();
   CHECK(node.haproxy.state().maps.at(std::string{kHostsMap}).contains("new.example.org"));
@@ -200,31 +201,32 @@ TEST_CASE("edge proxy: an app is found by its id, and a host that has one app by
   two.ports.back().number = port(31001);
   two.ports.back().endpoints = {at(50, 31001)};
   cluster.put(two);
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   const auto& maps = node.haproxy.state().maps;
   const std::string plain = node.backend_of("app0.example.org");
   const std::string secure = node.backend_of("www.example.org");
   const std::string api = node.backend_of("api.example.org", "/v1");
   CHECK(maps.at(std::string{kHostsMap}) == Map{{"app0.example.org", plain}});
   CHECK(maps.at(std::string{kTlsHostsMap}) == Map{{"www.example.org", secure}});
-  CHECK(maps.at(std::string{kAppsMap}) == Map{{"/api", api},
-                                              {"/app0", plain},
-                                              {"/shop/web", secure},
-                                              {"/two", node.proxy.place_of({"/two", 1}).backend}});
+  CHECK(maps.at(std::string{kAppsMap}) ==
+        Map{{"/api", api},
+            {"/app0", plain},
+            {"/shop/web", secure},
+            {"/two", node.proxy.placement_of({"/two", 1}).backend}});
 }
 
 TEST_CASE("edge proxy: an instance that changes is a few commands and one small file") {
   Cluster cluster;
   Node node = started(cluster, 3);
   cluster.put(task_of("/app1", 13, labels_of("app1.example.org")));
-  const auto commands = node.steer(cluster.take());
+  const auto commands = node.reconcile(cluster.take());
   const std::string backend = node.backend_of("app1.example.org");
   CHECK(commands ==
         std::vector<std::string>{"set server " + backend + "/s3 addr 10.0.0.13 port 31000",
                                  "set server " + backend + "/s3 state ready"});
   CHECK(node.last_written == 1);
   cluster.erase(task_of("/app1", 11, {}));
-  CHECK(node.steer(cluster.take()) ==
+  CHECK(node.reconcile(cluster.take()) ==
         std::vector<std::string>{"set server " + backend + "/s1 state maint"});
 }
 
@@ -235,17 +237,17 @@ TEST_CASE("edge proxy: among 1,000 apps an instance costs its own app's file and
     cluster.put(task_of('/' + name, i, labels_of(name + ".example.org")));
   }
   Node node;
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   node.reload();
   CHECK(node.proxy.consume_owners_changed());
   for (const unsigned more : {1U, 2U, 3U}) {  // a fifth instance wants more slots than there are
     cluster.put(task_of("/app500", 4'000 + more, labels_of("app500.example.org")));
-    CHECK(node.steer(cluster.take()).size() == 2);
+    CHECK(node.reconcile(cluster.take()).size() == 2);
     CHECK(node.last_made == 1);
   }
   for (const unsigned gone : {2'000U, 2'001U, 2'002U}) {
     cluster.erase(task_of("/app500", gone, {}));
-    CHECK(node.steer(cluster.take()).size() == 1);
+    CHECK(node.reconcile(cluster.take()).size() == 1);
     CHECK(node.last_made == 1);
   }
   CHECK_FALSE(node.proxy.consume_owners_changed());
@@ -257,7 +259,7 @@ TEST_CASE("edge proxy: thirty new apps need no reload") {
   for (unsigned i = 0; i < 30; ++i) {
     const std::string name = "new" + std::to_string(i);
     cluster.put(task_of('/' + name, 100 + i, labels_of(name + ".example.org")));
-    node.steer(cluster.take());
+    node.reconcile(cluster.take());
     CHECK(node.proxy.reload_reason(node.haproxy.mark()).empty());
     CHECK(node.haproxy.serving(node.backend_of(name + ".example.org")) ==
           std::set{at(100 + i, 31000)});
@@ -270,7 +272,7 @@ TEST_CASE("edge proxy: a new muster finds all as it should be, with HAProxy or w
   Node node = started(cluster, 5);
   cluster.put(task_of("/late", 77, labels_of("late.example.org")));
   cluster.erase(task_of("/app2", 21, {}));
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   for (const bool runs : {true, false}) {
     CAPTURE(runs);
     Node next;
@@ -278,7 +280,7 @@ TEST_CASE("edge proxy: a new muster finds all as it should be, with HAProxy or w
     next.files = node.files;
     if (!runs) next.haproxy.start(node.files);
     next.proxy.adopt_haproxy_state(next.haproxy.found());
-    CHECK(next.steer(cluster.all()).empty());
+    CHECK(next.reconcile(cluster.all()).empty());
     CHECK(next.last_written == 0);
     CHECK(next.proxy.reload_reason(next.haproxy.mark()).empty());
   }
@@ -291,13 +293,13 @@ TEST_CASE("edge proxy: an app that wants a section of its own gets it with the n
   labels["HAPROXY_0_BALANCE"] = "source";
   const std::string before = node.backend_of("app1.example.org");
   for (const unsigned j : {11U, 12U}) cluster.put(task_of("/app1", j, labels));
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   CHECK(node.backend_of("app1.example.org") == before);  // until then it serves as it did
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "apps");
   node.reload();
   CHECK(node.proxy.reload_reason(node.haproxy.mark()).empty());
   const std::string after = node.backend_of("app1.example.org");
-  CHECK(is_own_name(after));
+  CHECK(is_dedicated_backend(after));
   CHECK(node.files.at("backends/" + after + ".cfg").find("balance source") != std::string::npos);
 }
 
@@ -307,14 +309,14 @@ TEST_CASE("edge proxy: an app that HAProxy refuses is left out until it wants so
   Labels labels = labels_of("app1.example.org");
   labels["HAPROXY_0_BALANCE"] = "source";
   for (const unsigned j : {11U, 12U}) cluster.put(task_of("/app1", j, labels));
-  node.steer(cluster.take());
-  const auto parts = node.proxy.own_parts(node.apps);
+  node.reconcile(cluster.take());
+  const auto parts = node.proxy.config_fragments(node.apps);
   REQUIRE(parts.size() == 1);
   CHECK(parts[0].port.app == "/app1");
-  node.proxy.leave_out({{parts[0].port, {parts[0].backend, "it is too long"}}});
+  node.proxy.exclude_ports({{parts[0].port, {parts[0].backend, "it is too long"}}});
   cluster.put(task_of("/app1", 13, labels));
-  node.steer(cluster.take());
-  CHECK(node.proxy.left_out().size() == 1);
+  node.reconcile(cluster.take());
+  CHECK(node.proxy.excluded_ports().size() == 1);
   CHECK(node.proxy.reload_reason(node.haproxy.mark()).empty());
   CHECK(!node.files.contains("backends/" + parts[0].backend + ".cfg"));
   CHECK(node.backend_of("app1.example.org").empty());
@@ -328,8 +330,8 @@ TEST_CASE("edge proxy: an app that HAProxy refuses is left out until it wants so
     labels["HAPROXY_0_BALANCE"] = "first";
   }
   for (const unsigned j : {11U, 12U, 13U}) cluster.put(task_of("/app1", j, labels));
-  node.steer(cluster.take());
-  CHECK(node.proxy.left_out().empty());
+  node.reconcile(cluster.take());
+  CHECK(node.proxy.excluded_ports().empty());
   node.reload();
   CHECK(node.haproxy.serving(node.backend_of("app1.example.org")).size() == 3);
 }
@@ -343,10 +345,10 @@ TEST_CASE("edge proxy: an app that has no backend keeps no other from its reques
     Task task = task_of(id, number, labels);
     task.app = Shared{MarathonApp{id, {port(10007)}, std::move(labels)}};
     cluster.put(task);
-    node.steer(cluster.take());
+    node.reconcile(cluster.take());
   };
   put("/other", 60, {{"HAPROXY_GROUP", "external"}});
-  const std::string other = node.proxy.place_of({"/other", 0}).backend;
+  const std::string other = node.proxy.placement_of({"/other", 0}).backend;
   Labels labels = labels_of(host);
   labels["HAPROXY_0_BACKEND_WEIGHT"] = "9";  // all requests of the host are its own
   labels["HAPROXY_0_AUTH"] = "Shop:joe:$5$saltsalt$0IyaXrmV7.sGNS6tirgqHLqX/G.FBvgkYA.lpPdS5sA";
@@ -361,12 +363,12 @@ TEST_CASE("edge proxy: an app that has no backend keeps no other from its reques
   CHECK(leads(kPathsMap, host + '/') == plain);
   CHECK(leads(kPortsMap, "10007") == other);
   node.reload();
-  const std::string best = node.proxy.place_of({"/best", 0}).backend;
-  CHECK(is_own_name(best));
+  const std::string best = node.proxy.placement_of({"/best", 0}).backend;
+  CHECK(is_dedicated_backend(best));
   CHECK(leads(kPathsMap, host + '/') == best);
   CHECK(leads(kPortsMap, "10007") == best);
-  node.proxy.leave_out({{{"/best", 0}, {best, "it is too long"}}});
-  node.steer({});
+  node.proxy.exclude_ports({{{"/best", 0}, {best, "it is too long"}}});
+  node.reconcile({});
   for (const bool again : {false, true}) {
     CAPTURE(again);
     CHECK(leads(kPathsMap, host + '/') == plain);
@@ -381,7 +383,7 @@ TEST_CASE("edge proxy: with more instances than slots the first serve, and a rel
   for (unsigned i = 0; i < 20; ++i) {
     cluster.put(task_of("/app0", 50 + i, labels_of("app0.example.org")));
   }
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   CHECK(node.haproxy.serving(node.backend_of("app0.example.org")).size() == kSpareSlots);
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "slots");
   node.reload();
@@ -394,9 +396,9 @@ TEST_CASE("edge proxy: a slot is used again once its last connection has ended")
   Node node = started(cluster, 1);
   for (unsigned i = 0; i < 40; ++i) {  // the emulated HAProxy fails a slot that moves while busy
     cluster.put(task_of("/app0", 100 + i, labels_of("app0.example.org")));
-    node.steer(cluster.take());
+    node.reconcile(cluster.take());
     cluster.erase(task_of("/app0", i == 0 ? 1 : 99 + i, {}));
-    node.steer(cluster.take());
+    node.reconcile(cluster.take());
     if (i % 3 == 0) node.rest_slots();
   }
   CHECK(node.haproxy.serving(node.backend_of("app0.example.org")) ==
@@ -409,7 +411,7 @@ TEST_CASE("edge proxy: no service port goes while Marathon has yet to say which 
   Task task = task_of("/db", 1, {{"HAPROXY_GROUP", "external"}});
   task.app = Shared{MarathonApp{"/db", {port(10007)}, {{"HAPROXY_GROUP", "external"}}}};
   cluster.put(task);
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   node.reload();
   const Map ports = node.haproxy.found().maps.at(std::string{kPortsMap});
   REQUIRE(ports.size() == 1);
@@ -420,8 +422,8 @@ TEST_CASE("edge proxy: no service port goes while Marathon has yet to say which 
   next.proxy.adopt_haproxy_state(next.haproxy.found());
   cluster.put(task);
   next.apps.apply(cluster.all());
-  CHECK(next.proxy.steer(next.apps, true).empty());
-  next.haproxy.tell(next.proxy.steer(next.apps, false));
+  CHECK(next.proxy.reconcile(next.apps, true).empty());
+  next.haproxy.tell(next.proxy.reconcile(next.apps, false));
   CHECK(next.haproxy.found().maps.at(std::string{kPortsMap}).empty());
 }
 
@@ -431,16 +433,16 @@ TEST_CASE("edge proxy: a service port beyond the range is opened, unless another
   Task task = task_of("/db", 90, {{"HAPROXY_GROUP", "external"}});
   task.app = Shared{MarathonApp{"/db", {port(5432)}, {{"HAPROXY_GROUP", "external"}}}};
   cluster.put(task);
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "settings");
   CHECK(node.proxy.wanted_binds().contains({port(5432), {}}));
   CHECK(bound_ports(node.files.at("haproxy.cfg")).contains(port(5432)));
   task.state = TaskState::killing;  // no reload for a port whose app is away for a moment
   cluster.put(task);
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   CHECK(bound_ports(node.files.at("haproxy.cfg")).contains(port(5432)));
   node.proxy.set_unavailable({{Bind{port(5432), {}}, "in use"}});
-  node.steer({});
+  node.reconcile({});
   CHECK(!bound_ports(node.files.at("haproxy.cfg")).contains(port(5432)));
 }
 
@@ -453,7 +455,7 @@ TEST_CASE("edge proxy: a port of the range that another program has is left out 
   CHECK(node.proxy.wanted_binds().contains({port(10050), {}}));
   CHECK(opens(10050));
   node.proxy.set_unavailable({{Bind{port(10050), {}}, "in use"}});
-  node.steer({});
+  node.reconcile({});
   CHECK(!opens(10050));
   CHECK((opens(10000) && opens(10049) && opens(10051) && opens(10100)));
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "settings");
@@ -466,14 +468,14 @@ TEST_CASE("edge proxy: a way in for hosts that another program has is left out a
   CHECK(!node.proxy.wanted_binds().contains({port(443), {}}));  // there is no certificate
   secure.crt_list = "/certs/list";
   node.proxy.set_settings(secure);
-  node.steer({});
+  node.reconcile({});
   node.reload();
   const Bind http{port(80), {}};
   const Bind https{port(443), {}};
   for (const auto& [lost, other] : {std::pair{http, https}, std::pair{https, http}}) {
     CHECK(node.proxy.wanted_binds().contains(lost));
     node.proxy.set_unavailable({{lost, "in use"}});
-    node.steer({});
+    node.reconcile({});
     const auto opened = bound_ports(node.files.at("haproxy.cfg"));
     CHECK(!opened.contains(lost.port));
     CHECK(opened.contains(other.port));
@@ -492,7 +494,7 @@ TEST_CASE("edge proxy: an app's own port is opened where the edge listens, unles
     Task task = task_of("/a", 50, labels);
     task.app = Shared{MarathonApp{"/a", {port(7000)}, labels}};
     cluster.put(task);
-    node.steer(cluster.take());
+    node.reconcile(cluster.take());
     const auto own = std::ranges::find_if(
         node.files, [](const auto& file) { return file.first.starts_with("backends/own_"); });
     REQUIRE(own != node.files.end());
@@ -519,7 +521,7 @@ TEST_CASE("edge proxy: a port that an app opens by itself is opened once, and by
   put("/b", 60, 10005, {{"HAPROXY_0_BIND_OPTIONS", "tfo"}});
   put("/c", 70, 7000, {{"HAPROXY_0_BIND_ADDR", "10.0.0.9"}});
   put("/d", 80, 80, {{"HAPROXY_0_BIND_OPTIONS", "tfo"}});  // the edge's own
-  node.steer(cluster.take());
+  node.reconcile(cluster.take());
   const std::string& main = node.files.at("haproxy.cfg");
   CHECK(main.find("bind 0.0.0.0:10000-10004\n  bind 0.0.0.0:10006-10100\n") != std::string::npos);
   const auto opened = [&] {
@@ -537,7 +539,7 @@ TEST_CASE("edge proxy: a port that an app opens by itself is opened once, and by
   CHECK(node.proxy.wanted_binds().contains(taken));
   node.reload();
   node.proxy.set_unavailable({{taken, "in use"}});
-  node.steer({});
+  node.reconcile({});
   CHECK(std::ranges::count(opened(), '\n') == 1);
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "settings");
 }
@@ -564,13 +566,13 @@ TEST_CASE("edge proxy: whatever happens, HAProxy serves what there is") {
         std::advance(task, below(static_cast<unsigned>(cluster.tasks().size())));
         cluster.erase(*task->second);
       }
-      node.steer(cluster.take());
+      node.reconcile(cluster.take());
       if (below(5) == 0) node.rest_slots();
       if (what == 10) node.reload();
       if (what == 11) node.read_haproxy_state();
       const bool waits = !node.proxy.reload_reason(node.haproxy.mark()).empty();
       for (const auto& [port, served] : node.apps.ports()) {
-        const Proxy::Place place = node.proxy.place_of(port);
+        const Proxy::Placement place = node.proxy.placement_of(port);
         CHECK((waits || !place.backend.empty() || served.serving.empty()));
         if (place.backend.empty()) continue;
         CHECK(node.haproxy.serving(place.backend).size() + place.missing == served.serving.size());
@@ -579,7 +581,7 @@ TEST_CASE("edge proxy: whatever happens, HAProxy serves what there is") {
     node.reload();
     CHECK(node.proxy.reload_reason(node.haproxy.mark()).empty());
     for (const auto& [port, served] : node.apps.ports()) {
-      CHECK(node.haproxy.serving(node.proxy.place_of(port).backend) == served.serving);
+      CHECK(node.haproxy.serving(node.proxy.placement_of(port).backend) == served.serving);
     }
     CHECK(node.read_haproxy_state().empty());
   });

@@ -9,8 +9,8 @@
 
 #include "edge/core/compare.hpp"
 #include "edge/core/config_text.hpp"
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/sections.hpp"
-#include "edge/core/words.hpp"
 #include "tests/unit/edge/samples.hpp"
 
 namespace muster::edge {
@@ -64,7 +64,7 @@ TEST_CASE("edge recipes: server options apply in every published spelling") {
     const AppRules rules = app_with("/app", row.labels);
     CHECK(problems(rules) == "");
     REQUIRE(rules.ports.size() == 1);
-    CHECK(joined(rules.ports[0].own.server_options) == row.options);
+    CHECK(joined(rules.ports[0].dedicated.server_options) == row.options);
   }
 }
 
@@ -170,20 +170,20 @@ TEST_CASE("edge recipes: templates close or configure the service port") {
                          "frontend {backend}\n  bind {bindAddr}:{servicePort}{bindOptions} ssl crt "
                          "/etc/ssl/a.pem no-sslv3\n  timeout client 1h"}});
   CHECK(problems(rules) == "");
-  CHECK(own_bind_lines(rules.ports.at(0), {IpAddress{IpAddress::V4{}}}, "/certs") ==
+  CHECK(dedicated_bind_lines(rules.ports.at(0), {IpAddress{IpAddress::V4{}}}, "/certs") ==
         "  bind 0.0.0.0:10000 ssl crt /certs/a.pem no-sslv3\n  timeout client 1h\n");
   const Labels charts{{"VHOST", "a.org"}, {"HTTP_BACKEND_REVPROXY_PATH", "/charts\\3"}};
-  CHECK(app_with("/app", charts).ports.at(0).own.location_path == "/charts");
+  CHECK(app_with("/app", charts).ports.at(0).dedicated.location_path == "/charts");
 }
 
 TEST_CASE("edge recipes: Marathon's port count separates ports that have the same number") {
   const std::vector<TaskPort> ports{task_port(514), task_port(514, "", "udp"), task_port(9000),
                                     task_port(53, "", "udp"), task_port(53)};
-  CHECK(count_ports(ports, 5).at(2) == &ports[2]);
-  CHECK((count_ports(ports, 4) == std::vector{ports.data(), &ports[1], &ports[2], &ports[4]}));
-  CHECK((count_ports(ports) == std::vector{ports.data(), &ports[2], &ports[4]}));
+  CHECK(indexed_ports(ports, 5).at(2) == &ports[2]);
+  CHECK((indexed_ports(ports, 4) == std::vector{ports.data(), &ports[1], &ports[2], &ports[4]}));
+  CHECK((indexed_ports(ports) == std::vector{ports.data(), &ports[2], &ports[4]}));
   const std::vector<TaskPort> mapped_twice{task_port(80), task_port(80), task_port(81)};
-  CHECK(count_ports(mapped_twice, 3).size() == 3);
+  CHECK(indexed_ports(mapped_twice, 3).size() == 3);
 }
 
 TEST_CASE("edge recipes: a canary shares only the route with the same host and paths") {
@@ -205,12 +205,12 @@ TEST_CASE("edge recipes: a canary shares only the route with the same host and p
 }
 
 TEST_CASE("edge recipes: marathon-lb's suffix and path-only rules compare as equal") {
-  const OldConfig old = read_old_config(
+  const MarathonLbConfig old = parse_marathon_lb_config(
       "frontend marathon_https_in\n  bind *:443\n  acl path_api path_beg /api\n"
       "  use_backend web_10000 if { ssl_fc_sni -m end .a.org }\n  use_backend api_10000 if "
       "path_api\n",
       "");
-  CHECK(old.unread.empty());
+  CHECK(old.unparsed_backends.empty());
   CHECK(old.routes.find("x.y.a.org", "/")->to.app == "web_10000");
   CHECK(old.routes.find("b.org", "/api")->to.app == "api_10000");
   CHECK(old.routes.find("end", "/") == nullptr);
@@ -224,7 +224,8 @@ TEST_CASE(
   settings.ports = {10000, 10001};
   settings.additions.sections = "backend old\n";
   const AppRules tls = app_with("/app", {{"VHOST", "a.org"}, {"SSL_PASSTHROUGH", "true"}});
-  const std::string text = main_text(settings, {}, section_text(tls.ports.at(0), "own").frontend);
+  const std::string text =
+      main_config_text(settings, {}, section_text(tls.ports.at(0), "own").frontend);
   std::set<std::string_view> names;
   std::size_t defaults = 0;
   for (const std::string_view line : split(text, "\n")) {

@@ -31,7 +31,7 @@ TEST_CASE("edge routes: 10,000 random sets of labels go where marathon-lb's rule
         routes.set(app.read);
         apps.insert_or_assign(id, std::move(app));
       }
-      const auto changes = routes.take_changes();
+      const auto changes = routes.consume_changes();
       for (const std::string& key : changes.paths) {
         const auto now = routes.paths().find(key);
         followed.erase(key);

@@ -6,7 +6,7 @@
 #include <doctest/doctest.h>
 
 #include "edge/core/lookup.hpp"
-#include "edge/core/share.hpp"
+#include "edge/core/rollout.hpp"
 #include "tests/unit/edge/samples.hpp"
 
 namespace muster::edge {
@@ -69,20 +69,20 @@ TEST_CASE("edge routes: a name goes before the wildcard that covers it") {
   CHECK(routes.find("other.a.org", "/x")->to.app == "/any");
   CHECK(routes.find("a.org", "/x") == nullptr);
   CHECK(routes.find("x.www.a.org", "/x") == nullptr);  // as with certificates
-  (void)routes.take_changes();
+  (void)routes.consume_changes();
   routes.erase("/any");
-  CHECK(routes.take_changes().paths == std::set<std::string>{"*.a.org/"});
+  CHECK(routes.consume_changes().paths == std::set<std::string>{"*.a.org/"});
 }
 
 TEST_CASE("edge routes: changes name what is new, another, or gone") {
   Routes routes;
   routes.set(at("/web", "a.org"));
   routes.set(at("/api", "b.org"));
-  CHECK(routes.take_changes().paths == std::set<std::string>{"a.org/", "b.org/"});
+  CHECK(routes.consume_changes().paths == std::set<std::string>{"a.org/", "b.org/"});
   routes.set(at("/web", "a.org"));
-  CHECK(routes.take_changes().empty());
+  CHECK(routes.consume_changes().empty());
   routes.set(at("/web", "c.org"));
-  const auto changes = routes.take_changes();
+  const auto changes = routes.consume_changes();
   CHECK(changes.paths == std::set<std::string>{"a.org/", "c.org/"});
   CHECK(changes.zones == changes.paths);
   CHECK(changes.ports.empty());
@@ -100,9 +100,9 @@ TEST_CASE("edge routes: a service port is one app's, unless they have addresses 
   CHECK((routes.ports() ==
          std::map<Bind, AppPort>{{all, {"/a", 0}},
                                  {{port(5432), IpAddress::parse("10.0.0.1")}, {"/c", 0}}}));
-  (void)routes.take_changes();
+  (void)routes.consume_changes();
   routes.erase("/a");
-  CHECK(routes.take_changes().ports == std::set<Bind>{all});
+  CHECK(routes.consume_changes().ports == std::set<Bind>{all});
   CHECK(routes.ports().at(all).app == "/b");
 }
 
@@ -123,9 +123,9 @@ TEST_CASE("edge routes: the old instances of a deployment group rest as new ones
   struct Row {
     std::string old;
     std::string young;
-    std::size_t fit;
+    std::size_t healthy;
     std::uint32_t target;
-    std::string resting;
+    std::string draining;
   };
   const std::vector<Row> rows{
       {"dcba", "", 0, 1, ""},     {"dcba", "xy", 0, 1, ""},        {"dcba", "xy", 1, 1, "a"},
@@ -133,26 +133,27 @@ TEST_CASE("edge routes: the old instances of a deployment group rest as new ones
       {"dcba", "xy", 2, 9, ""},
   };
   for (const Row& row : rows) {
-    CAPTURE(row.resting);
-    std::vector<Version> versions{{"/blue", {"2020-02-02", row.target}, tasks(row.young), row.fit},
-                                  {"/green", {"2020-01-01", 99}, tasks(row.old), row.old.size()}};
-    const Sharing sharing = share(versions);
+    CAPTURE(row.draining);
+    std::vector<AppVersion> versions{
+        {"/blue", {"2020-02-02", row.target}, tasks(row.young), row.healthy},
+        {"/green", {"2020-01-01", 99}, tasks(row.old), row.old.size()}};
+    const RolloutPlan sharing = plan_rollout(versions);
     CHECK(sharing.leader == 1);
-    CHECK(sharing.resting == tasks(row.resting));
+    CHECK(sharing.draining == tasks(row.draining));
   }
 }
 
 TEST_CASE("edge routes: of two versions that stay, the one that was scaled last is the newer one") {
   const auto green = [](std::string scaled) {
-    return Version{"/green", {"2020-01-01", 3, true, std::move(scaled)}, tasks("ab"), 2};
+    return AppVersion{"/green", {"2020-01-01", 3, true, std::move(scaled)}, tasks("ab"), 2};
   };
   const auto blue = [](bool stays) {
-    return Version{"/blue", {"2020-02-02", 3, stays, "2020-02-03"}, tasks("xy"), 2};
+    return AppVersion{"/blue", {"2020-02-02", 3, stays, "2020-02-03"}, tasks("xy"), 2};
   };
-  const auto resting = [](const Version& one, const Version& other) {
+  const auto resting = [](const AppVersion& one, const AppVersion& other) {
     const std::vector versions{one, other};
-    const Sharing sharing = share(versions);
-    return versions[sharing.leader].app + ' ' + sharing.resting.at(0).str();
+    const RolloutPlan sharing = plan_rollout(versions);
+    return versions[sharing.leader].app + ' ' + sharing.draining.at(0).str();
   };
   CHECK(resting(green("2020-02-02"), blue(true)) == "/green a");
   CHECK(resting(green("2020-02-04"), blue(true)) == "/blue x");

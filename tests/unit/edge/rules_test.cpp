@@ -25,10 +25,10 @@ std::string shown(const PortRules& port) {
   if (port.redirect_to_https) out += " https";
   if (port.hsts) out += " hsts";
   if (!port.root_redirect.empty()) out += " root=" + port.root_redirect;
-  const OwnSection& own = port.own;
+  const DedicatedSection& own = port.dedicated;
   if (own.auth) out += " auth=" + own.auth->realm + '/' + own.auth->user;
   for (const Prefix& network : own.allowed) out += " from=" + network.to_string();
-  if (!own.cut_path.empty()) out += " cut=" + own.cut_path;
+  if (!own.strip_path.empty()) out += " cut=" + own.strip_path;
   if (!own.location_path.empty()) out += " location=" + own.location_path;
   if (!own.balance.empty()) out += " balance=" + own.balance;
   if (own.bind_address) out += " at=" + own.bind_address->to_string();
@@ -188,11 +188,11 @@ TEST_CASE("edge rules: what keeps clients away is read whole, or keeps all away"
 TEST_CASE("edge rules: ports are counted as the app declares them") {
   const std::vector<TaskPort> ports{task_port(53, "dns"), task_port(53, "dns", "udp"),
                                     task_port(80, "web"), task_port(90, "stats", "udp")};
-  const auto counted = count_ports(ports);
+  const auto counted = indexed_ports(ports);
   REQUIRE(counted.size() == 3);
   CHECK(counted[1]->number == port(80));
   const std::vector<TaskPort> turned{task_port(53, "dns", "udp"), task_port(53, "dns")};
-  CHECK(count_ports(turned).front()->protocol == "tcp");
+  CHECK(indexed_ports(turned).front()->protocol == "tcp");
 
   const Labels labels{{"HAPROXY_1_VHOST", "a.org"}, {"HAPROXY_2_VHOST", "b.org"}};
   const AppRules rules = read_rules("/app", labels, {}, ports, {{"*"}});

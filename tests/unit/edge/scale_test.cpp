@@ -24,7 +24,7 @@ AppRules app_with_paths(const std::string& name, const std::string& host, std::s
 TEST_CASE("edge routes: 10,000 apps share one host") {
   Routes routes;
   for (int i = 0; i < 10'000; ++i) routes.set(app_with_paths("/a" + std::to_string(i), "a.org", 1));
-  CHECK(routes.take_changes().paths.size() == 10'000);
+  CHECK(routes.consume_changes().paths.size() == 10'000);
   CHECK(routes.find("a.org", "/a9999/0/x")->to.app == "/a9999");
 }
 

@@ -53,14 +53,15 @@ class Rig {
     asio::thread_pool disk{1};
     prometheus::Registry registry;
     EdgeOptions options;
-    options.settings.folder = path("edge");
+    options.settings.directory = path("edge");
     options.settings.stats_socket = path("stats.sock");
     options.master_socket = path("master.sock");
     options.crt_list = path("crt-list");
     options.additions = path("edge.d");
-    options.reach = {false, [](const std::string& file) { return !file.ends_with(".secret"); },
-                     [](const std::string&) { return true; }};
-    options.check_settings = options.try_refused = Duration{10};
+    options.permissions = {false,
+                           [](const std::string& file) { return !file.ends_with(".secret"); },
+                           [](const std::string&) { return true; }};
+    options.settings_check_interval = options.rejected_retry_interval = Duration{10};
     Edge edge{context.get_executor(), disk, options, registry};
     TaskGroup tasks{context.get_executor()};
     tasks.spawn(edge.run());
@@ -90,7 +91,7 @@ TEST_CASE("an operator's file that HAProxy could not read is named, and never tr
   rig.put("edge.d/defaults.cfg", "errorfile 503 /etc/503.secret\n");
   rig.put("edge.d/global.cfg", "maxconn 7\n");
   CHECK(rig.run([](const Edge& edge) {
-    const auto& refused = edge.status().refused_files;
+    const auto& refused = edge.status().rejected_files;
     return refused.size() == 1 && refused.begin()->first == "defaults.cfg" &&
            refused.begin()->second.find("/etc/503.secret") != std::string::npos &&
            edge.proxy().settings().additions.global.find("maxconn 7") != std::string::npos;
@@ -103,12 +104,12 @@ TEST_CASE("an operator's file that was refused is tried again, though no file th
   bool refused = false;
   CHECK(rig.run([&](const Edge& edge) {
     const auto& additions = edge.proxy().settings().additions;
-    if (!refused && edge.status().refused_files.contains("defaults.cfg")) {
+    if (!refused && edge.status().rejected_files.contains("defaults.cfg")) {
       refused = true;
       CHECK(additions.defaults.empty());
       rig.put("503.http", "x");
     }
-    return refused && edge.status().refused_files.empty() && !additions.defaults.empty();
+    return refused && edge.status().rejected_files.empty() && !additions.defaults.empty();
   }));
   const std::size_t trials = rig.trials();
   CHECK(trials > 1);

@@ -15,8 +15,8 @@ std::string shown(const Template& found) {
   if (found.redirect_to_https) out += "https\n";
   for (const auto& option : found.server_options) out += "server: " + option + '\n';
   for (const auto& host : found.hosts) out += "host: " + host + '\n';
-  for (const auto& line : found.left_out) out += "left out: " + line + '\n';
-  for (const auto& line : found.guards) out += "guards: " + line + '\n';
+  for (const auto& line : found.ignored) out += "left out: " + line + '\n';
+  for (const auto& line : found.restricting) out += "guards: " + line + '\n';
   return out;
 }
 

@@ -1,0 +1,161 @@
+// muster-edge-certs validates certificates, installs the valid ones for HAProxy and reloads it. It
+// is a separate program so that the daemon never reads private keys. With --thumbprint, it prints
+// an ACME account's thumbprint for edge.acme_thumbprint.
+
+#include <algorithm>
+#include <chrono>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <string>
+#include <string_view>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <sys/un.h>
+#include <system_error>
+#include <thread>
+#include <unistd.h>
+#include <utility>
+#include <vector>
+
+#include "base/io/state_file.hpp"
+#include "base/shown_text.hpp"
+#include "edge/io/certs/directories.hpp"
+#include "edge/io/certs/haproxy_check.hpp"
+#include "edge/io/certs/thumbprint.hpp"
+
+namespace muster::edge::certs {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr auto kSettle = std::chrono::milliseconds{300};  // while files are still being copied
+constexpr int kMaxPasses = 100;
+constexpr int kReloadTimeoutSeconds = 30;
+
+std::int64_t now() {
+  return std::chrono::duration_cast<std::chrono::seconds>(
+             std::chrono::system_clock::now().time_since_epoch())
+      .count();
+}
+
+/// Returns false if HAProxy is not running. The master closes the connection after the reload.
+bool request_reload(const std::string& socket) {
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  if (socket.size() >= sizeof address.sun_path) return false;
+  std::memcpy(address.sun_path, socket.data(), socket.size());
+  const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  const timeval timeout{.tv_sec = kReloadTimeoutSeconds, .tv_usec = 0};
+  ::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  constexpr std::string_view kCommand = "reload\n";
+  const bool sent =
+      ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
+      ::send(fd, kCommand.data(), kCommand.size(), MSG_NOSIGNAL) ==
+          static_cast<ssize_t>(kCommand.size());
+  ::shutdown(fd, SHUT_WR);
+  char response = 0;
+  while (sent && ::read(fd, &response, 1) > 0) {
+  }
+  ::close(fd);
+  return sent;
+}
+
+void print_summary(const Selection& selection) {
+  for (const RejectedFile& rejected : selection.rejected) {
+    std::fprintf(stderr, "%s: %s\n", printable(rejected.file).c_str(), rejected.reason.c_str());
+  }
+  std::size_t hosts = 0;
+  for (const ValidCertificate& served : selection.served)
+    hosts += served.listed ? served.hosts.size() : 0;
+  std::fprintf(stderr, "found certificates for %zu host names; skipped %zu files\n", hosts,
+               selection.rejected.size());
+}
+
+int install_certificates(const std::string& directory, const std::string& state,
+                         const std::string& master) {
+  bool changed = false;
+  std::string seen;
+  Selection selection;
+  // systemd does not run the program again for changes during this run, so repeat until stable.
+  for (int pass = 0; pass < kMaxPasses; ++pass) {
+    const std::string signature = signature_of(directory);
+    if (pass > 0 && signature == seen) break;
+    seen = signature;
+    SourceFiles found = read_sources(directory);
+    selection = select_certificates(found.sources, now());
+    for (RejectedFile& rejected : found.rejected) selection.rejected.push_back(std::move(rejected));
+    exclude_rejected_by_haproxy(selection, state);
+    InstalledCopies copies{state, selection};
+    copies.restore_previous(selection, now());
+    if (const auto written = copies.write(selection); !written) {
+      std::fprintf(stderr, "cannot write to %s: %s\n", state.c_str(),
+                   written.error().message().c_str());
+      return 1;
+    }
+    changed = changed || copies.changed();
+    std::this_thread::sleep_for(kSettle);
+  }
+  print_summary(selection);
+  if (changed && !master.empty() && request_reload(master)) {
+    std::fprintf(stderr, "requested an HAProxy reload\n");
+  }
+  return 0;
+}
+
+/// Returns the file itself, or all files below a directory. In an ACME client's directory, only
+/// `accounts` is searched, because the rest contains certificate keys.
+std::vector<fs::path> files_at(const fs::path& path, std::error_code& error) {
+  std::error_code none;
+  if (!fs::is_directory(path, none)) return {path};
+  const bool clients = fs::is_directory(path / "accounts", none);
+  std::vector<fs::path> files;
+  fs::recursive_directory_iterator at{clients ? path / "accounts" : path, error};
+  for (; !error && at != fs::recursive_directory_iterator{}; at.increment(error)) {
+    if (at->is_regular_file(none)) files.push_back(at->path());
+  }
+  std::ranges::sort(files);
+  return files;
+}
+
+/// With several accounts (a client has one for each CA), also prints the file names.
+int show_thumbprints(const char* path) {
+  std::error_code error;
+  const std::vector<fs::path> files = files_at(path, error);
+  std::string reason = error ? error.message() : "no ACME account key found";
+  std::vector<std::pair<std::string, fs::path>> found;
+  for (const fs::path& file : files) {
+    const auto bytes = read_file(file, std::size_t{1} << 20);
+    if (!bytes) {
+      reason = bytes.error().message();
+      continue;
+    }
+    const std::string_view text{reinterpret_cast<const char*>(bytes->data()), bytes->size()};
+    if (const auto thumbprint = thumbprint_of(text)) found.emplace_back(*thumbprint, file);
+  }
+  if (found.empty()) {
+    std::fprintf(stderr, "muster-edge-certs: %s: %s\n", path, reason.c_str());
+    return 1;
+  }
+  for (const auto& [thumbprint, file] : found) {
+    const std::string name = found.size() > 1 ? "  " + printable(file.string()) : "";
+    std::printf("%s%s\n", thumbprint.c_str(), name.c_str());
+  }
+  return 0;
+}
+
+}  // namespace
+}  // namespace muster::edge::certs
+
+int main(int count, char** words) {
+  if (count == 3 && std::string_view{words[1]} == "--thumbprint") {
+    return muster::edge::certs::show_thumbprints(words[2]);
+  }
+  if (count != 3 && count != 4) {
+    std::fprintf(stderr,
+                 "usage: muster-edge-certs CERT-DIRECTORY STATE-DIRECTORY [MASTER-SOCKET]\n"
+                 "       muster-edge-certs --thumbprint FILE|DIRECTORY\n");
+    return 2;
+  }
+  return muster::edge::certs::install_certificates(words[1], words[2], count == 4 ? words[3] : "");
+}

@@ -1,0 +1,48 @@
+#pragma once
+
+// Selects the certificates that HAProxy gets. Keys are matched by content rather than file name, so
+// a key can be in the certificate's file or, as with certbot and lego, next to it.
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace muster::edge::certs {
+
+struct Source {
+  std::string file;  // relative path: "www.pem", "www.example.org/fullchain.pem"
+  std::string bytes;
+};
+
+struct ValidCertificate {
+  std::string file;
+  std::string pem;                 // certificate, chain and key, as HAProxy reads them
+  std::vector<std::string> hosts;  // sorted, including wildcards
+  std::int64_t not_before = 0;     // Unix time
+  std::int64_t not_after = 0;
+  int key_type = 0;  // EVP_PKEY base ID
+  /// The certificate is in the crt-list. False if another one covers its hosts and expires later.
+  bool listed = true;
+};
+
+struct RejectedFile {
+  std::string file;
+  std::string reason;  // shown after the file name
+};
+
+struct Selection {
+  std::vector<ValidCertificate> served;  // sorted by file name
+  std::vector<RejectedFile> rejected;
+};
+
+/// Pairs the certificates with their keys, and rejects those that are unusable at the Unix time
+/// `now`.
+Selection select_certificates(const std::vector<Source>& sources, std::int64_t now);
+
+/// Sorts by file name, and sets ValidCertificate::listed.
+void sort_and_deduplicate(Selection& selection);
+
+/// Generates a self-signed certificate for no host, for use while there is no other certificate.
+std::string make_placeholder_certificate();
+
+}  // namespace muster::edge::certs

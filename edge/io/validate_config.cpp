@@ -1,0 +1,61 @@
+#include "edge/io/validate_config.hpp"
+
+#include <filesystem>
+#include <fstream>
+#include <system_error>
+
+#include "edge/core/additions.hpp"
+#include "edge/core/proxy.hpp"
+#include "edge/io/certs/selection.hpp"
+#include "edge/io/haproxy_client.hpp"
+
+namespace muster::edge {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr Duration kValidationTimeout{60'000};  // 10,000 sections take about a second of CPU time
+
+bool write_validation_file(const fs::path& path, const std::string& text) {
+  std::ofstream file{path, std::ios::binary};
+  file << text;
+  file.close();
+  return !file.fail();
+}
+
+ValidationResult validate_in(const fs::path& directory, const MainSettings& settings,
+                             std::span<const ConfigFragment> fragments) {
+  static const std::string placeholder = certs::make_placeholder_certificate();
+  const fs::path certificate = directory / "placeholder.pem";
+  const fs::path config = directory / "try.cfg";
+  for (const std::string_view map : all_maps()) {
+    if (!write_validation_file(directory / map, {})) return std::nullopt;
+  }
+  if (!write_validation_file(certificate, placeholder) ||
+      !write_validation_file(config,
+                             validation_config_text(settings, fragments, certificate.string()))) {
+    return std::nullopt;
+  }
+  const ProgramResult result =
+      run_program({"haproxy", "-c", "-f", config.string()}, kValidationTimeout);
+  if (result.status < 0) return std::nullopt;
+  if (result.status == 0) return std::string{};
+  const std::string alert = first_alert(result.output);
+  return alert.empty() ? "`haproxy -c` exited with status " + std::to_string(result.status) : alert;
+}
+
+}  // namespace
+
+ValidationResult validate_config(MainSettings settings, std::span<const ConfigFragment> fragments) {
+  const fs::path directory = fs::path{settings.directory} / "trial";
+  settings.directory = directory.string();
+  std::error_code error;
+  fs::create_directories(directory, error);
+  // The configuration contains password hashes.
+  if (!error) fs::permissions(directory, fs::perms::owner_all, error);
+  ValidationResult outcome = error ? std::nullopt : validate_in(directory, settings, fragments);
+  fs::remove_all(directory, error);
+  return outcome;
+}
+
+}  // namespace muster::edge
