@@ -155,10 +155,23 @@ void HealthTracker::apply(App app, TimePoint now, MarathonUpdate& update) {
   awaiting_readiness_.erase(id);
   const bool has_older_tasks = std::ranges::any_of(
       app.tasks, [&app](const AppTask& task) { return task.version < app.config_version; });
+  const bool has_serving_tasks = std::ranges::any_of(app.tasks, [&before](const AppTask& task) {
+    const auto known = before.find(task.id);
+    if (known == before.end() || !task.started) return false;
+    return !known->second.published || known->second.published->health == Health::healthy;
+  });
   for (const AppTask& task : app.tasks) {
     if (entry.tasks.contains(task.id)) continue;
     auto known = before.extract(task.id);
     TaskEntry current = known ? std::move(known.mapped()) : new_entry(task);
+    if (new_leader_) {
+      // A pending task may have passed under the previous leader, so it keeps waiting only if other
+      // tasks can take its traffic. The new leader repeats the health and readiness checks.
+      const bool keeps_waiting =
+          has_serving_tasks && current.published && current.published->health == Health::pending;
+      current.is_new = !task.started || keeps_waiting;
+      if (keeps_waiting) current.readiness = {};
+    }
     CheckedTask result =
         update_task(current, task, app, {.has_older_tasks = has_older_tasks, .now = now});
     if (result.health == Health::pending) {
@@ -186,8 +199,7 @@ CheckedTask HealthTracker::update_task(TaskEntry& entry, const AppTask& task, co
     entry.is_new = true;
     entry.staged_at = task.staged_at;
   }
-  const bool has_checks = app.has_marathon_checks();
-  if (new_leader_ || !has_checks) entry.is_new = has_checks && !task.started;
+  if (!app.has_marathon_checks()) entry.is_new = false;
   entry.first_success = first_success_of(task);
   entry.result = evaluate(entry, task, app);
   context.is_new = entry.is_new;

@@ -20,7 +20,7 @@ namespace muster::marathon {
 /// leader changes.
 /// - healthy: all checks succeeded most recently. This also persists while a result is missing.
 /// - pending: a check has no result, and the task started under the current leader. A task that
-/// waits for its readiness check is pending, too.
+/// waits for its readiness check is pending, too. It outlasts a leader change if other tasks serve.
 /// - no result otherwise, so the task receives traffic. A new leader starts without results, and a
 /// missing result never removes an active backend.
 class HealthTracker {

@@ -7,7 +7,11 @@ bool Readiness::update(const AppTask& task, const App& app, const Context& conte
   if (task.ready.value_or(false)) state_ = State::passed;
   if (state_ == State::passed) return false;
   if (app.deploying && task.ready.has_value()) {
-    state_ = State::result_optional;
+    // The deployment step cannot end while older tasks run. If the result disappears before then, a
+    // new leader has lost it and will repeat the check.
+    state_ = context.has_older_tasks ? State::awaiting_result : State::result_optional;
+    replaces_tasks_ = context.has_older_tasks;
+    deadline_.reset();
     return true;
   }
   if (state_ == State::awaiting_result && awaits_first_result(task, app, context)) return true;
@@ -22,7 +26,7 @@ bool Readiness::awaits_first_result(const AppTask& task, const App& app, const C
   if (!task.started) return true;
   if (!deadline_) {
     deadline_ = context.now + *app.readiness_timeout + kResultMargin;
-    replaces_tasks_ = context.has_older_tasks;
+    replaces_tasks_ = replaces_tasks_ || context.has_older_tasks;
   }
   // Once Marathon has killed all older tasks, it considers their replacements ready.
   return context.now < *deadline_ && (!replaces_tasks_ || context.has_older_tasks);

@@ -96,9 +96,7 @@ TEST_CASE("a failure takes a task out, and only a new result brings it back") {
   CHECK(shown(tracker.apply(app("/a", {task("t", 1, {passed(30, 31, 29)})}))) == " t=healthy@31");
 }
 
-TEST_CASE(
-    "a new leader has lost all results: nothing is taken out, the failing stay, and the pending "
-    "are let in") {
+TEST_CASE("a new leader without results leaves healthy, failing and pending tasks as they are") {
   const std::vector<App> before{
       app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)}), task("new", 20)})};
   const std::vector<App> lost{
@@ -107,7 +105,7 @@ TEST_CASE(
   tracker.apply_all({app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)})})}, true);
   REQUIRE(shown(tracker.apply(before.front())) == " new=pending@20");
   SUBCASE("after an interruption") {
-    CHECK(shown(tracker.apply_all(lost, true)) == " -new");
+    CHECK(shown(tracker.apply_all(lost, true)).empty());
     CHECK(is_empty(tracker.apply_all(lost, false)));
     // It was not followed when they started, but from now on the new one is.
     CHECK(shown(tracker.apply(app("/a", {task("good", 1), task("bad", 1), task("new", 20),
@@ -115,7 +113,13 @@ TEST_CASE(
           " next=pending@40");
   }
   SUBCASE("or with none, as seen by polls") {
-    CHECK(shown(tracker.apply_all(lost, false)) == " -new");
+    CHECK(shown(tracker.apply_all(lost, false)).empty());
+    CHECK(shown(tracker.apply(app("/a", {task("good", 1), task("bad", 1),
+                                         task("new", 20, {passed(50)})}))) == " new=healthy@50");
+  }
+  SUBCASE("a pending task is admitted if no other task serves") {
+    CHECK(shown(tracker.apply_all({app("/a", {task("bad", 1), task("new", 20)})}, true)) ==
+          " -new -good");
   }
   SUBCASE("the same leader is followed on, and what started meanwhile is pending") {
     std::vector<App> same = before;

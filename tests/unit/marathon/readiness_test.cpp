@@ -1,6 +1,7 @@
 // A task's state before its first health check and during readiness checks, from Marathon's JSON.
 
 #include <string>
+#include <utility>
 
 #include <doctest/doctest.h>
 
@@ -40,7 +41,9 @@ struct Deployment {
                           ',' + task + "}]}}");
     REQUIRE(apps.has_value());
     REQUIRE(apps->problems.empty());
-    const MarathonUpdate update = tracker.apply(apps->list.front(), now);
+    const MarathonUpdate update = std::exchange(leader_changed, false)
+                                      ? tracker.apply_all(apps->list, true, now)
+                                      : tracker.apply(apps->list.front(), now);
     for (const CheckedTask& result : update.tasks) {
       REQUIRE(result.key.task.str() == "new");
       health = result.health;
@@ -54,6 +57,7 @@ struct Deployment {
   TimePoint now{};
   int staged = 30;
   bool has_old_task = true;
+  bool leader_changed = false;  // before the next response
 };
 
 }  // namespace
@@ -86,6 +90,7 @@ TEST_CASE("a healthy task waits for its readiness check") {
     app.read(checks + R"("deployments":[],)" + ready("false"), healthy);
   }
   SUBCASE("until the deployment step is over") {
+    app.has_old_task = false;
     app.read(checks + kDeploying, healthy);
   }
   SUBCASE("until Marathon has been unreachable for long") {
@@ -105,6 +110,32 @@ TEST_CASE("a missing readiness result delays a new task only briefly") {
   SUBCASE("Marathon has killed the old tasks") {
     app.has_old_task = false;
   }
+  CHECK(app.read(deploying) == Health::unchecked);
+}
+
+TEST_CASE("a task that is not ready waits for a new leader to repeat the check") {
+  Deployment app;
+  const std::string deploying = std::string{kReadiness} + kDeploying;
+  CHECK(app.read(deploying + ready("false")) == Health::pending);
+  app.now += std::chrono::minutes{5};
+  app.leader_changed = true;
+  CHECK(app.read(deploying) == Health::pending);
+  SUBCASE("the check passes") {
+    CHECK(app.read(deploying + ready("true")) == Health::unchecked);
+  }
+  SUBCASE("the result never arrives") {
+    app.now += std::chrono::seconds{10} + Readiness::kResultMargin;
+    CHECK(app.read(deploying) == Health::unchecked);
+  }
+}
+
+TEST_CASE("a failed readiness result that disappears does not admit a task while old tasks run") {
+  Deployment app;
+  const std::string deploying = std::string{kReadiness} + kDeploying;
+  CHECK(app.read(deploying + ready("false")) == Health::pending);
+  app.now += std::chrono::minutes{5};
+  CHECK(app.read(deploying) == Health::pending);
+  app.has_old_task = false;
   CHECK(app.read(deploying) == Health::unchecked);
 }
 
