@@ -4,6 +4,7 @@
 #include <charconv>
 #include <set>
 #include <utility>
+#include <variant>
 
 #include "base/ascii.hpp"
 #include "base/utf8.hpp"
@@ -74,6 +75,26 @@ std::string label_error(const ApiSources& from, const AppTasks& tasks) {
   return {};
 }
 
+/// Returns a reason if the load balancer rejects an address VIP of these tasks. The reserved
+/// addresses depend on each node's configuration, so the label itself is valid.
+std::string rejected_address(const ApiSources& from, const AppTasks& tasks) {
+  std::set<Vip> missing;
+  for (const auto& task : tasks) {
+    for (const TaskPort& port : task->ports) {
+      if (port.endpoints.empty()) continue;
+      for (const VipLabel& label : port.vips) {
+        const auto* const address = std::get_if<IpAddress>(&label.host);
+        if (address != nullptr) missing.insert({label.protocol, {*address, label.port}});
+      }
+    }
+  }
+  if (missing.empty() || from.balancer == nullptr) return {};
+  for (const lb::Balancer::VipStatus& status : from.balancer->vips()) missing.erase(status.vip);
+  if (missing.empty()) return {};
+  return "ignores the VIP " + to_string(missing.begin()->endpoint) +
+         " (its log gives the reason); use a named VIP or an address that the cluster does not use";
+}
+
 /// Why this node does not serve yet what it knows; empty: it does.
 std::string behind(const ApiSources& from) {
   const std::vector<std::string> reasons = not_ready(from);
@@ -91,8 +112,11 @@ std::string arrival_of(const ApiSources& from, const std::string& subject) {
   const std::size_t end = std::min(subject.find('\n'), subject.size());
   const AppTasks tasks = of_framework(tasks_of(from, subject.substr(0, end)),
                                       subject.substr(std::min(end + 1, subject.size())));
-  const std::string error = label_error(from, counted_tasks(tasks));
-  return digest_of(tasks) + ' ' + (error.empty() ? behind(from) : error);
+  const AppTasks counted = counted_tasks(tasks);
+  std::string reason = label_error(from, counted);
+  if (reason.empty()) reason = behind(from);
+  if (reason.empty()) reason = rejected_address(from, counted);
+  return digest_of(tasks) + ' ' + reason;
 }
 
 std::string why_missing(const NodeSaid& node, const std::string& digest) {

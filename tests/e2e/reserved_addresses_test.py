@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """VIP labels cannot claim addresses that the cluster uses. Usage: reserved_addresses_test.py MUSTER"""
 
-from harness import line_mentions
+from harness import line_mentions, mentions
 from single_node import SERVER_A, SingleNodeTest, api, run
 
 SECOND_NAME_SERVER = "10.9.0.53"
@@ -23,6 +23,10 @@ def address_vips():
     return {vip["vip"] for vip in api("/v1/vips") or [] if vip["vip"][0].isdigit()}
 
 
+def arrival():
+    return api("/v1/arrived?app=web") or {}
+
+
 class ReservedAddressesTest(SingleNodeTest):
     def test_only_unused_addresses_become_vips(self):
         self.name_server.addresses["marathon.example.org"] = "10.9.0.4"
@@ -34,6 +38,15 @@ class ReservedAddressesTest(SingleNodeTest):
 
         self.reload(CONFIG.replace('["10.9.0.1"]', '["10.9.0.99"]'))
         self.wait_until(lambda: address_vips() == {"10.9.0.1:53"})
+
+    def test_a_deployment_with_a_rejected_address_does_not_arrive(self):
+        self.start_master(["10.9.0.1:53", FREE])
+        self.start_daemon('dns.upstreams = ["10.9.0.1"]\n')
+        self.wait_until(lambda: any(mentions(node["why"], "10.9.0.1:53") for node in arrival().get("nodes", [])))
+        self.assertFalse(arrival().get("arrived"))
+
+        self.reload('dns.upstreams = ["10.9.0.2"]\n')
+        self.wait_until(lambda: arrival().get("arrived"))
 
 
 run(SECOND_NAME_SERVER)
