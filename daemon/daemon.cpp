@@ -100,12 +100,11 @@ Daemon::Impl::Impl(Config config, std::function<Config()> reload)
     };
     balancer_ = std::make_unique<lb::Balancer>(control, std::move(*driver), options, registry_);
     exposition_.add(balancer_->connections());
-    networks_->on_ranges_change([this](lb::forward::OverlayTraffic traffic) {
-      balancer_->set_overlay(std::move(traffic));
-    });
   }
+  networks_->on_ranges_change(
+      [this](lb::forward::OverlayTraffic traffic) { apply_overlay_ranges(std::move(traffic)); });
   if (config_.dns.enabled) {
-    const dns::ServerOptions options = dns_options(config_);
+    const dns::ServerOptions options = dns_options(config_, overlay_ranges_);
     upstreams_ = options.upstreams;
     dns_ = std::make_unique<dns::Server>(control, workers_.get_executor(), options, registry_);
     exposition_.add(dns_->collectable());

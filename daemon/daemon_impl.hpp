@@ -130,6 +130,8 @@ class Daemon::Impl {
   boost::json::object control(const boost::json::object& request, Control::Peer peer);
   asio::awaitable<void> follow_upstreams();
   void take_upstreams(const SystemUpstreams& found);
+  void reconfigure_dns();
+  void apply_overlay_ranges(lb::forward::OverlayTraffic traffic);
   void reload();
   asio::awaitable<void> wait_for_signal();
 
@@ -170,6 +172,7 @@ class Daemon::Impl {
                    }};
   asio::steady_timer names_timer_{context_};
   std::vector<dns::Upstream> upstreams_;  // that it was given
+  std::vector<Prefix> overlay_ranges_;    // including previous ranges that are still in use
   bool looking_at_upstreams_ = false;
   std::unique_ptr<mesos::Observer> observer_;  // null: no masters are configured
   std::unique_ptr<mesos::AgentPoller> agent_;  // null: the master says what runs here

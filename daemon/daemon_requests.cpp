@@ -103,12 +103,26 @@ void Daemon::Impl::take_upstreams(const SystemUpstreams& found) {
   if (!found.problem.empty() && upstreams_.empty()) log_once_.warn("dns: " + found.problem);
   const std::vector<dns::Upstream>& upstreams = found.servers;
   if (upstreams.empty() || upstreams == upstreams_) return;
-  Config config = config_;
-  config.dns.upstreams = upstreams_ = upstreams;
-  dns_->reconfigure(dns_options(config));
+  upstreams_ = upstreams;
+  reconfigure_dns();
   address_guard_.reload(upstreams);
   spdlog::info("dns: the system's name servers changed; the first upstream is now {}",
                to_string(upstreams.front()));
+}
+
+// Uses the known upstreams, so that the control thread does not read resolv.conf.
+void Daemon::Impl::reconfigure_dns() {
+  Config config = config_;
+  config.dns.upstreams = upstreams_;
+  dns_->reconfigure(dns_options(config, overlay_ranges_));
+}
+
+void Daemon::Impl::apply_overlay_ranges(lb::forward::OverlayTraffic traffic) {
+  if (traffic.ranges != overlay_ranges_) {  // reconfiguring empties the DNS caches
+    overlay_ranges_ = traffic.ranges;
+    if (dns_ != nullptr) reconfigure_dns();
+  }
+  if (balancer_ != nullptr) balancer_->set_overlay(std::move(traffic));
 }
 
 // Applies what can change while it serves, and names the rest. All or nothing of a file is taken.
@@ -132,7 +146,7 @@ void Daemon::Impl::reload() {
   for (const std::string& doubt : doubts(*next)) spdlog::warn("SIGHUP: {}", doubt);
   const ConfigChange change = take_live_options(config_, *next);
   if (dns_ != nullptr) {
-    const dns::ServerOptions dns = dns_options(config_);
+    const dns::ServerOptions dns = dns_options(config_, overlay_ranges_);
     upstreams_ = dns.upstreams;
     dns_->reconfigure(dns);
   }

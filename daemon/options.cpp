@@ -220,7 +220,7 @@ lb::BalancerOptions balancer_options(const Config& config) {
   return options;
 }
 
-dns::ServerOptions dns_options(const Config& config) {
+dns::ServerOptions dns_options(const Config& config, const std::vector<Prefix>& overlay_ranges) {
   dns::ServerOptions options;
   options.listen = config.dns.listen;
   options.workers = config.dns.workers;
@@ -238,10 +238,8 @@ dns::ServerOptions dns_options(const Config& config) {
   }
   add_dns_names(config.dns, options);
   add_dns_limits(config.dns, options);
-  for (const ContainerNetwork& network : config.networks.all) {
-    options.recursion_from.push_back(network.subnet);
-    if (network.subnet6) options.recursion_from.push_back(*network.subnet6);
-  }
+  options.recursion_from.insert(options.recursion_from.end(), overlay_ranges.begin(),
+                                overlay_ranges.end());
   return options;
 }
 

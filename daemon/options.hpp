@@ -21,7 +21,8 @@ mesos::Access master_access(const Config::Mesos&);
 mesos::AgentPollerOptions agent_options(const Config&);
 marathon::ClientOptions marathon_options(const Config::Marathon&);
 cluster::ClusterOptions cluster_options(const Config&);
-dns::ServerOptions dns_options(const Config&);
+/// Clients in `overlay_ranges` may query external names, whatever `dns.recursion_from` is.
+dns::ServerOptions dns_options(const Config&, const std::vector<Prefix>& overlay_ranges);
 lb::BalancerOptions balancer_options(const Config&);
 edge::EdgeOptions edge_options(const Config&);
 /// Whom balancing must not take away from this node, as far as they are said by address.
