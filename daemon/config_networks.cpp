@@ -32,8 +32,8 @@ Verdict reject_subnet(const std::string& text, const std::string& example) {
 }
 
 bool is_overlay_state(std::string_view text) {
-  if (!text.ends_with(network::kOverlayState)) return false;
-  text.remove_suffix(network::kOverlayState.size());
+  if (!text.ends_with(network::kOverlayStatePath)) return false;
+  text.remove_suffix(network::kOverlayStatePath.size());
   return http::Url::parse(text).has_value();
 }
 

@@ -142,10 +142,11 @@ Parts Daemon::Impl::parts() {
   parts.edge = edge_state();
   if (edge_certificates_ != nullptr && edge_certificates_->report()) {
     for (const auto& one : edge_certificates_->report()->certificates) {
-      parts.certificates.push_back({"The ingress certificate " + one.file, one.begins, one.ends});
+      parts.certificates.push_back(
+          {"The ingress certificate " + one.file, one.not_before, one.not_after});
     }
-    for (const auto& one : edge_certificates_->report()->refused) {
-      parts.refused_certificates.push_back(one.file + ": " + one.why);
+    for (const auto& one : edge_certificates_->report()->rejected) {
+      parts.refused_certificates.push_back(one.file + ": " + one.reason);
     }
   }
   return parts;
