@@ -67,7 +67,7 @@ Result<std::size_t> Rules::count_outdated(const NodeFile& node) {
     const bool intact = table->there && table->flags == 0 &&
                         table->comment == table_comment(node) &&
                         table->objects == expected.objects && *rules == expected.rules;
-    if (!intact) ++count;
+    if (!intact || !is_original_table(socket_, family)) ++count;
   }
   return count;
 }

@@ -9,8 +9,10 @@
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nfnetlink.h>
 #include <linux/rtnetlink.h>
 
+#include "base/io/nft/notes.hpp"
 #include "base/sha1.hpp"
 #include "network/core/addresses.hpp"
 #include "network/io/rule_writer.hpp"
@@ -32,6 +34,13 @@ constexpr std::string_view kTunnelName = "muster0";
 constexpr std::array<std::string_view, 2> kPorts{"tcp_ports", "udp_ports"};
 constexpr std::array<std::string_view, 2> kAddressPorts{"tcp_address_ports", "udp_address_ports"};
 constexpr std::string_view kHairpinSet = "itself";
+
+/// Returns the user data of the hairpin set. Its type is unknown to `nft`, which omits it from a
+/// saved ruleset.
+std::vector<std::uint8_t> origin_marker() {
+  constexpr std::uint8_t kPrivateType = 0xF0;
+  return nft::Notes{}.number(kPrivateType, 1).bytes();
+}
 
 /// A network's ranges in one address family.
 struct Ranges {
@@ -109,8 +118,9 @@ class NetworkTable : private OverlayRuleWriter {
                  .data_type = service.key_type,
                  .data_size = service.key_size});
     }
-    set(kHairpinSet,
-        {.key_type = nft::concat(address_type(), address_type()), .key_size = 2 * address_size()});
+    set(kHairpinSet, {.key_type = nft::concat(address_type(), address_type()),
+                      .key_size = 2 * address_size(),
+                      .notes = origin_marker()});
   }
 
   /// meta mark set 0
@@ -386,6 +396,20 @@ nft::SchemaCounts write_table(netlink::Writer& out, netlink::Socket& socket, con
 nft::SchemaCounts count_table(netlink::Socket& socket, const NodeFile& node, Family family) {
   netlink::Writer unused;
   return write_table(unused, socket, node, family);
+}
+
+bool is_original_table(netlink::Socket& socket, Family family) {
+  netlink::Writer out;
+  nft::begin(out, NFT_MSG_GETSET, NLM_F_ACK, socket.next_sequence(), nft::nf_family(family));
+  out.text(NFTA_SET_TABLE, kContainerTable);
+  out.text(NFTA_SET_NAME, kHairpinSet);
+  out.end();
+  bool marked = false;
+  const auto done = socket.request(out.bytes(), [&marked](const netlink::Message& message) {
+    const auto data = netlink::find(message.attributes(sizeof(nfgenmsg)), NFTA_SET_USERDATA);
+    marked = std::ranges::equal(data.value, origin_marker());
+  });
+  return done && marked;
 }
 
 std::string port_map_name(Protocol protocol, bool by_address) {

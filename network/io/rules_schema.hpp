@@ -26,6 +26,9 @@ nft::SchemaCounts write_table(netlink::Writer& out, netlink::Socket& socket, con
                               Family family);
 /// Returns the numbers of objects and rules that write_table() creates.
 nft::SchemaCounts count_table(netlink::Socket& socket, const NodeFile& node, Family family);
+/// Returns false if the table is unreadable or was loaded from a saved ruleset. Such a copy has
+/// the right rules, but the host ports of the containers that ran when it was saved.
+bool is_original_table(netlink::Socket& socket, Family family);
 
 /// A set or map element that belongs to a container.
 struct ContainerElement {
