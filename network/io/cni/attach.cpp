@@ -60,6 +60,16 @@ Result<NodeState, Error> load_node_state(const Config& config) {
   return state;
 }
 
+/// Returns true if the mapping would receive containers' queries to the daemon. A check for
+/// listeners misses this while the daemon is stopped.
+bool captures_dns(const HostPort& port, const NodeFile& node) {
+  constexpr std::uint16_t kDnsPort = 53;
+  if (port.port.number() != kDnsPort || !port.applies_to(Family::v4)) return false;
+  return std::ranges::any_of(node.networks, [&port](const NodeNetwork& network) {
+    return network.name_server && (!port.address || port.address == network.name_server);
+  });
+}
+
 /// Rejects a mapping that no traffic could use, or that would take over a process's port.
 Result<void, Error> check_host_port(const HostPort& port, const AttachmentId& call,
                                     const Config& config, const NodeState& state) {
@@ -72,6 +82,11 @@ Result<void, Error> check_host_port(const HostPort& port, const AttachmentId& ca
     return Error{Code::refused, "cannot map host port " + to_string(port) +
                                     " on an IPv6 address: overlay network '" + config.name +
                                     "' has no subnet6"};
+  }
+  if (captures_dns(port, state.node)) {
+    return Error{Code::refused, "host port " + to_string(port) +
+                                    " is in use by muster's DNS server for containers; choose "
+                                    "another host port"};
   }
   // The listener may be the runtime's reservation of the port for this same container.
   if (!has_listener(port) || !has_listener(port, runtime_sockets(call.container))) return {};
