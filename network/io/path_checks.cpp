@@ -16,10 +16,14 @@ namespace muster::network {
 namespace {
 
 /// A setting that cannot be read is not reported.
-bool is_sysctl_off(const std::string& path) {
+bool sysctl_equals(const std::string& path, int expected) {
   std::ifstream file{"/proc/sys/" + path};
-  int value = 1;
-  return file >> value && value == 0;
+  int value = 0;
+  return file >> value && value == expected;
+}
+
+bool is_sysctl_off(const std::string& path) {
+  return sysctl_equals(path, 0);
 }
 
 /// Returns true if the family has routing rules besides the kernel's default rules.
@@ -100,6 +104,12 @@ std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress&
   }
   const bool dual_stack = std::ranges::any_of(
       node.networks, [](const NodeNetwork& network) { return network.cluster6.has_value(); });
+  if (dual_stack && sysctl_equals("net/ipv6/conf/default/disable_ipv6", 1)) {
+    problems.push_back(
+        {"IPv6 is disabled (net.ipv6.conf.default.disable_ipv6 = 1), so containers cannot join a "
+         "network with subnet6",
+         "remove subnet6, or run: sysctl -w net.ipv6.conf.all.disable_ipv6=0"});
+  }
   if (dual_stack && is_sysctl_off("net/ipv6/conf/all/forwarding")) {
     problems.push_back(
         {"IPv6 forwarding is disabled (net.ipv6.conf.all.forwarding = 0), so "
