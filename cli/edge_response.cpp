@@ -34,6 +34,7 @@ edge::PortRules rules_of(const boost::json::value& app) {
   rules.redirect_to_https = is_true(app, "redirect_to_https");
   rules.root_redirect = text(app, "root_redirect");
   rules.canary_percent = edge::parse_number<unsigned>(text(app, "canary_percent"));
+  rules.dedicated.tls_passthrough = is_true(app, "tls_passthrough");
   rules.dedicated.bind_address = IpAddress::parse(text(app, "bind_address"));
   return rules;
 }

@@ -11,9 +11,10 @@ AccessRules access_rules_of(const PortRules& port) {
   const DedicatedSection& dedicated = port.dedicated;
   const bool trusts_proxy_header =
       !dedicated.allowed.empty() && is_one_of(dedicated.bind_options, "accept-proxy");
-  AccessRules rules{dedicated.auth, dedicated.allowed, trusts_proxy_header, dedicated.bind_address,
-                    dedicated.closed_frontends};
+  AccessRules rules{dedicated.auth,         dedicated.allowed,          trusts_proxy_header,
+                    dedicated.bind_address, dedicated.closed_frontends, port.service_port_closed};
   std::ranges::sort(rules.allowed);
+  std::ranges::sort(rules.closed_frontends);
   return rules;
 }
 

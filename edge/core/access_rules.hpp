@@ -19,6 +19,7 @@ struct AccessRules {
   bool trusts_proxy_header = false;  // clients can choose the address that `allowed` checks
   std::optional<IpAddress> bind_address;
   std::vector<std::string> closed_frontends;
+  bool service_port_closed = false;
   friend auto operator<=>(const AccessRules&, const AccessRules&) = default;
 };
 

@@ -146,6 +146,7 @@ void Apps::update_app(const Key& key, std::set<std::string>& stale) {
   if (!app.rules.name.empty()) {
     members_[app.rules.name].erase(key);
     stale.insert(app.rules.name);
+    canary_access_.remove(app.name, app.rules, stale);
   }
   if (app.tasks.empty()) {
     index_protected_vips(key, app, nullptr, stale);
@@ -154,6 +155,7 @@ void Apps::update_app(const Key& key, std::set<std::string>& stale) {
     return;
   }
   index_protected_vips(key, app, &parse_labels(app), stale);
+  canary_access_.add(app.name, app.rules, stale);
   members_[app.rules.name].insert(key);
   stale.insert(app.rules.name);
 }
@@ -225,12 +227,25 @@ void Apps::add_vip_instances(const App& app, const PortRules& rules, ServedPort&
     } else if (owners != protected_vips_.end() && std::ranges::any_of(owners->second, differs)) {
       report(
           "belongs to an app with different access rules; use the same AUTH, "
-          "BACKEND_NETWORK_ALLOWED_ACL and BIND_ADDR");
+          "BACKEND_NETWORK_ALLOWED_ACL, BIND_ADDR and empty templates");
     } else {
       served.instances.push_back(
           {app.tasks.begin()->first, {address->second, vip.port}, healthy, false, false});
     }
   }
+}
+
+void Apps::disable_unprotected_canaries(AppRules& rules) const {
+  std::erase_if(rules.ports, [&](const PortRules& port) {
+    const auto bypassed = canary_access_.find_bypassed_app(port);
+    if (!bypassed) return false;
+    rules.problems.push_back({"HAPROXY_" + std::to_string(port.index) + "_CANARY_PERCENT",
+                              "would bypass the access rules of " + *bypassed +
+                                  ": copy its AUTH, BACKEND_NETWORK_ALLOWED_ACL and empty "
+                                  "templates; the port is not exposed",
+                              port.hosts});
+    return true;
+  });
 }
 
 std::vector<AppVersion> Apps::versions_of(const Members& members) {
@@ -253,7 +268,8 @@ Apps::Merged Apps::merge(const Members& members, const std::string& name) const 
       out.rules.problems.push_back(std::move(problem));
     }
   }
-  for (const PortRules& port : leader->rules.ports) {
+  disable_unprotected_canaries(out.rules);
+  for (const PortRules& port : out.rules.ports) {
     Members exposing = members;
     std::erase_if(exposing,
                   [&port](const App* app) { return find_port(app->rules, port.index) == nullptr; });

@@ -17,6 +17,7 @@
 
 #include "base/cluster_delta.hpp"
 #include "edge/core/access_rules.hpp"
+#include "edge/core/canary_access.hpp"
 #include "edge/core/rollout.hpp"
 #include "edge/core/routes.hpp"
 #include "edge/core/rules.hpp"
@@ -97,6 +98,7 @@ class Apps {
   const Task& parse_labels(App&) const;
   void index_protected_vips(const Key&, App&, const Task*, std::set<std::string>& stale);
   void add_vip_instances(const App&, const PortRules&, ServedPort&, AppRules& out) const;
+  void disable_unprotected_canaries(AppRules&) const;
   static std::vector<AppVersion> versions_of(const Members&);
   Merged merge(const Members&, const std::string& name) const;
   std::vector<Merged> merge_all(const std::string& name) const;
@@ -113,6 +115,7 @@ class Apps {
   std::map<VipName, std::set<std::string>> vip_users_;  // values are AppRules::name
   /// The access rules of the exposed ports that back each VIP.
   std::map<VipTarget, std::map<Key, AccessRules>> protected_vips_;
+  CanaryAccess canary_access_;
   std::map<AppPort, ServedPort> ports_;
   std::map<std::string, std::vector<LabelProblem>> problems_;
   std::set<AppPort> changed_;

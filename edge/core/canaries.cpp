@@ -29,8 +29,6 @@ void Canaries::attach(std::size_t primary, Route& route) const {
   const Claim* const canary = find(primary);
   if (canary == nullptr) return;
   route.canary = Canary{canary->to, *canary->rules->canary_percent};
-  // The primary's password protects the whole route, including the canary's share.
-  if (claims_[primary]->rules->dedicated.auth) route.guard = route.to;
 }
 
 }  // namespace muster::edge

@@ -55,6 +55,7 @@ class HostTableBuilder {
     if (claims_.empty()) return {};
     canaries_ = Canaries{claims_, host_claims};
     host_claims_ = host_claims;
+    apply_passthrough();
     out_.zones.emplace(host_ + '/', base());
     for (const auto& [path, match] : exact_) add(zone_of(path), path, match);
     add_zones();
@@ -66,6 +67,16 @@ class HostTableBuilder {
   /// `-i /` matches every path, like `/`.
   Matches& matches_of(const PathPrefix& path) {
     return path.any_case && path.text != "/" ? any_case_ : exact_;
+  }
+
+  /// A passthrough app that wins "/" receives the host's connections, and therefore all its paths.
+  void apply_passthrough() {
+    const auto root = exact_.find("/");
+    if (root == exact_.end()) return;
+    const std::size_t winner = root->second.first;
+    if (winner >= host_claims_ || !claims_[winner]->rules->dedicated.tls_passthrough) return;
+    for (auto& [path, match] : exact_) match.first = winner;
+    for (auto& [path, match] : any_case_) match.first = winner;
   }
 
   Matches::const_iterator zone_of(std::string_view path) const {

@@ -12,16 +12,18 @@ std::string map_path(std::string_view directory, std::string_view map) {
 }
 
 /// Returns the rules that look up `host` and txn.path in the order of matching_hosts(). The host is
-/// untrusted. Truncating it at the first separator ensures that it matches only its own keys.
+/// untrusted. Truncating it at the first separator ensures that it matches only its own keys. With
+/// `stop_at_host`, a host that has routes only for other paths does not fall back to a wildcard.
 std::string host_lookup_lines(const std::string& rule, std::string_view host,
-                              std::string_view directory) {
+                              std::string_view directory, bool stop_at_host) {
   const std::string name = std::string{host} + ",field(1,:/>),rtrim(.)";
   const std::string set_route = rule + " set-var(txn.route) ";
-  const std::string in_paths = ",concat(,txn.path),map_beg(" + map_path(directory, kPathsMap) + ')';
+  const std::string in_paths = ",concat(,txn.path),map_beg(" + map_path(directory, kPathsMap);
   const std::string if_missing = " if !{ var(txn.route) -m found }\n";
   const std::string in_zones = ",concat(,txn.path),lower,map_beg(" +
-                               map_path(directory, kZonesMap) + ')' + in_paths + if_missing;
-  std::string out = set_route + name + in_paths + '\n' + set_route + name + in_zones;
+                               map_path(directory, kZonesMap) + ')' + in_paths +
+                               (stop_at_host ? ",-)" : ")") + if_missing;
+  std::string out = set_route + name + in_paths + ")\n" + set_route + name + in_zones;
   for (std::size_t depth = 1; depth <= kMaxSubdomainDepth; ++depth) {
     out += rule + " set-var(txn.rest) " + (depth == 1 ? name : "var(txn.rest)") + ",field(2,.,0)" +
            if_missing;
@@ -80,7 +82,7 @@ std::string route_lookup_lines(std::string_view directory, bool tls) {
   return acme_lookup_line(directory) + "  http-request allow if " + exact(kHostsMap) +
          (tls ? " || " + exact(kTlsHostsMap) : std::string{}) +
          "\n  http-request set-var(txn.path) path\n" +
-         host_lookup_lines("  http-request", "req.hdr(host)", directory) +
+         host_lookup_lines("  http-request", "req.hdr(host)", directory, false) +
          (tls ? ""
               : "  http-request redirect scheme https code 301 if"
                 " { var(txn.route),field(2,|) -m str s }\n");
@@ -90,7 +92,7 @@ std::string route_lookup_lines(std::string_view directory, bool tls) {
 std::string sni_lookup_lines(std::string_view directory) {
   return "  tcp-request content set-var(txn.sni) req.ssl_sni if { req.ssl_hello_type 1 }\n"
          "  tcp-request content set-var(txn.path) str(/)\n" +
-         host_lookup_lines("  tcp-request content", "var(txn.sni)", directory);
+         host_lookup_lines("  tcp-request content", "var(txn.sni)", directory, true);
 }
 
 std::string route_dispatch_lines(std::string_view backend_rules) {

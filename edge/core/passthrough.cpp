@@ -23,6 +23,13 @@ bool is_connection_rule(std::string_view line) {
   return words.size() > 1 && words[0] == "tcp-request" && words[1] == "connection";
 }
 
+/// Connection rules may refer to the ACLs and the stick table of their frontend.
+bool belongs_in_tcp_frontend(std::string_view line) {
+  const auto words = split(line);
+  return is_connection_rule(line) ||
+         (!words.empty() && (words[0] == "acl" || words[0] == "stick-table"));
+}
+
 std::string termination_socket(const MainSettings& settings) {
   const std::string& stats = settings.stats_socket;
   return "unix@" + stats.substr(0, stats.rfind('/') + 1) + "https.sock";
@@ -46,7 +53,7 @@ std::string passthrough_sections(const MainSettings& settings, const std::string
     out += listen_line(address, std::to_string(settings.https)) + '\n';
   }
   // The inner frontend logs the requests and enforces the timeouts of terminated connections.
-  out += "  timeout client 1h\n" + filter_lines(settings.additions.http, is_connection_rule) +
+  out += "  timeout client 1h\n" + filter_lines(settings.additions.http, belongs_in_tcp_frontend) +
          "  tcp-request inspect-delay 5s\n" + sni_lookup_lines(settings.directory) + acls +
          "  use_backend %[var(txn.route),field(1,|)] if passthrough\n";
   if (settings.crt_list.empty()) return out;
@@ -67,7 +74,17 @@ std::string termination_bind(const MainSettings& settings) {
 }
 
 std::string without_connection_rules(std::string_view rules) {
-  return filter_lines(rules, [](std::string_view line) { return !is_connection_rule(line); });
+  std::string out;
+  for (const std::string_view line : split(rules, "\n")) {
+    if (!is_connection_rule(line)) {
+      out.append(line).append("\n");
+    } else if (const auto words = split(line);
+               words.size() > 2 && words[2].starts_with("track-sc")) {
+      // Session rules see the client address from the PROXY header.
+      out.append("  tcp-request session ").append(line.substr(line.find("track-sc"))).append("\n");
+    }
+  }
+  return out;
 }
 
 }  // namespace muster::edge

@@ -24,6 +24,7 @@ std::string passthrough_sections(const MainSettings& settings, const std::string
 std::string termination_bind(const MainSettings& settings);
 
 /// Returns the operator's HTTP rules without the connection rules, which move to the TCP frontend.
+/// Tracking rules also remain as session rules, because HTTP rate limits read their counters.
 std::string without_connection_rules(std::string_view rules);
 
 /// The HTTPS frontend's rule for a request whose Host header, but not its SNI name, belongs to a

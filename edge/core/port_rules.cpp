@@ -383,7 +383,7 @@ class PortReader {
       apply_settings(name, parsed);
       apply_routes(name, parsed);
       if (parsed.has_frontend && !parsed.has_bind && name == "FRONTEND_HEAD")
-        service_port_closed_ = true;
+        rules_.service_port_closed = true;
       if (!parsed.bind.empty()) apply_bind(name, parsed.bind);
       report_directives(name, parsed);
     }
@@ -393,7 +393,7 @@ class PortReader {
   void apply_empty_template(std::string_view name) {
     const TemplateScope scope = scope_of_template(name);
     if (scope == TemplateScope::service_port) {
-      service_port_closed_ = true;
+      rules_.service_port_closed = true;
     } else if (name.starts_with("BACKEND_REDIRECT_") || name.ends_with("HEALTHCHECK_OPTIONS")) {
       return;
     } else if (scope == TemplateScope::backend) {
@@ -525,7 +525,7 @@ class PortReader {
         !has_alpn) {
       dedicated.bind_options.emplace_back("alpn h2,http/1.1");  // gRPC clients require ALPN
     }
-    if (service_port_closed_) rules_.port.reset();
+    if (rules_.service_port_closed) rules_.port.reset();
   }
 
   const PortLabels& labels_;
@@ -533,7 +533,6 @@ class PortReader {
   PortRules rules_;
   std::set<std::string> known_hosts_;  // index of rules_.hosts
   std::vector<std::string> vhosts_;    // rules_.hosts before templates add to them
-  bool service_port_closed_ = false;
   bool disabled_ = false;
 };
 

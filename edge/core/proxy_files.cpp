@@ -36,17 +36,20 @@ std::string Proxy::claim_bind(const Apps& apps, const AppPort& port, const PortR
 }
 
 /// An app keeps its service port while it has no healthy instance, which avoids a reload.
-/// Overlapping listeners would share connections, so the first app by name wins.
+/// Overlapping listeners would share connections, so the first app by name wins. Canaries come
+/// last.
 void Proxy::assign_binds(const Apps& apps) {
   wanted_binds_.clear();
   closed_ports_.clear();
   bool needs_https = !settings_.crt_list.empty();
-  for (const auto& [port, served] : apps.ports()) {
-    if (excluded_.contains(port)) continue;
-    needs_https = needs_https || served.rules.dedicated.tls_passthrough;
-    if (!served.rules.port) continue;
-    std::string reason = claim_bind(apps, port, served.rules);
-    if (!reason.empty()) closed_ports_.emplace(port, std::move(reason));
+  for (const bool canaries : {false, true}) {
+    for (const auto& [port, served] : apps.ports()) {
+      if (served.rules.canary_percent.has_value() != canaries || excluded_.contains(port)) continue;
+      needs_https = needs_https || served.rules.dedicated.tls_passthrough;
+      if (!served.rules.port) continue;
+      std::string reason = claim_bind(apps, port, served.rules);
+      if (!reason.empty()) closed_ports_.emplace(port, std::move(reason));
+    }
   }
   for (std::size_t number = settings_.ports.first; number <= settings_.ports.last; ++number) {
     const auto port = Port::from(number);

@@ -52,6 +52,21 @@ Bind bind_of(const PortRules& rules) {
   return {*rules.port, rules.dedicated.bind_address};
 }
 
+/// Returns the first of `claims` that is not absent, or null. A canary gets a service port only if
+/// no other app requests it.
+const AppPort* service_port_owner(
+    const std::map<std::string, std::vector<PortRules>, std::less<>>& apps,
+    const std::set<AppPort>& claims, const std::set<AppPort>& absent) {
+  const AppPort* canary = nullptr;
+  for (const AppPort& claim : claims) {
+    if (absent.contains(claim)) continue;
+    const auto rules = std::ranges::find(apps.at(claim.app), claim.index, &PortRules::index);
+    if (!rules->canary_percent) return &claim;
+    if (canary == nullptr) canary = &claim;
+  }
+  return canary;
+}
+
 }  // namespace
 
 bool operator<(const Claim& a, const Claim& b) {
@@ -209,10 +224,8 @@ Routes::Tables Routes::without(const std::set<AppPort>& absent) const {
     replace(out.paths, host, std::move(table.paths), changed);
   }
   for (const Bind& bind : binds) {
-    const std::set<AppPort>& claims = binds_.at(bind);
-    const auto first =
-        std::ranges::find_if(claims, [&](const AppPort& to) { return !absent.contains(to); });
-    if (first == claims.end()) {
+    const AppPort* const first = service_port_owner(apps_, binds_.at(bind), absent);
+    if (first == nullptr) {
       out.ports.erase(bind);
     } else {
       out.ports.insert_or_assign(bind, *first);
@@ -224,15 +237,15 @@ Routes::Tables Routes::without(const std::set<AppPort>& absent) const {
 void Routes::rebuild(const Bind& bind) {
   const auto claims = binds_.find(bind);
   const auto known = tables_.ports.find(bind);
-  if (claims->second.empty()) {
+  const AppPort* const first = service_port_owner(apps_, claims->second, {});
+  if (first == nullptr) {
     binds_.erase(claims);
     changes_.ports.insert(bind);
     tables_.ports.erase(known);
     return;
   }
-  const AppPort& first = *claims->second.begin();
-  if (known != tables_.ports.end() && known->second == first) return;
-  tables_.ports.insert_or_assign(bind, first);
+  if (known != tables_.ports.end() && known->second == *first) return;
+  tables_.ports.insert_or_assign(bind, *first);
   changes_.ports.insert(bind);
 }
 
@@ -263,8 +276,9 @@ std::vector<Shadowed> Routes::shadowed() const {
   for (const auto& [bind, claims] : binds_) {
     const std::string where = (bind.address ? bind.address->to_string() : std::string{}) + ':' +
                               std::to_string(bind.port.number());
-    for (auto loser = std::next(claims.begin()); loser != claims.end(); ++loser) {
-      out.push_back({*loser, *claims.begin(), where});
+    const AppPort& owner = tables_.ports.at(bind);
+    for (const AppPort& claim : claims) {
+      if (claim != owner) out.push_back({claim, owner, where});
     }
   }
   return out;

@@ -79,6 +79,13 @@ void read_deployment(const Labels& labels, AppRules& out) {
     }
     return;
   }
+  // As a member, the canary would replace the group's instances regardless of its percentage.
+  const auto is_canary = [](const PortRules& port) { return port.canary_percent.has_value(); };
+  if (std::ranges::any_of(out.ports, is_canary)) {
+    out.problems.push_back({"HAPROXY_DEPLOYMENT_GROUP",
+                            "has no effect with CANARY_PERCENT: remove one of the labels"});
+    return;
+  }
   out.name = (group.starts_with('/') ? "" : "/") + std::string{group};
   out.deployment.emplace().started_at = value_of(labels, "HAPROXY_DEPLOYMENT_STARTED_AT");
   out.deployment->scaled_at = value_of(labels, "HAPROXY_DEPLOYMENT_SCALED_AT");

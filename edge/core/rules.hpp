@@ -53,8 +53,9 @@ struct VipTarget {
 
 /// The configuration that labels request for one port of an app.
 struct PortRules {
-  std::size_t index = 0;     // {n} in the label names
-  std::optional<Port> port;  // the service port, if it is known
+  std::size_t index = 0;             // {n} in the label names
+  std::optional<Port> port;          // the service port, if it is known
+  bool service_port_closed = false;  // by an empty template; `port` is then unset
   Mode mode = Mode::tcp;
   std::vector<std::string> hosts;  // lower case; see host_patterns.hpp
   std::vector<PathPrefix> paths;   // on each host; empty: all

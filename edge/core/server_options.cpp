@@ -92,10 +92,11 @@ std::optional<std::vector<std::string>> options_of_protocol(std::string_view pro
   using Options = std::vector<std::string>;
   if (protocol == "http") return Options{};
   if (protocol == "https") return Options{"ssl", "verify none"};
-  if (protocol == "h2c" || protocol == "grpc") return Options{"proto h2"};
-  if (protocol == "h2" || protocol == "grpcs") {
-    return Options{"ssl", "verify none", "alpn h2", "proto h2"};
-  }
+  if (protocol == "grpc") return Options{"proto h2"};
+  if (protocol == "grpcs") return Options{"ssl", "verify none", "alpn h2", "proto h2"};
+  // Few servers support WebSocket over HTTP/2 (RFC 8441).
+  if (protocol == "h2c") return Options{"proto h2", "ws h1"};
+  if (protocol == "h2") return Options{"ssl", "verify none", "alpn h2", "proto h2", "ws h1"};
   return std::nullopt;
 }
 

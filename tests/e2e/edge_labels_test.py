@@ -184,6 +184,9 @@ def recipes(directory):
         acl secure hdr(X-Forwarded-Proto) https
         redirect scheme https unless {{ ssl_fc }} or secure""")
     launch("hsts", VHOST="hsts.test", USE_HSTS="true", BACKEND_HSTS_OPTIONS=r"rspadd Strict-Transport-Security:\ max-age=31536000;\ includeSubDomains")
+    launch("socket", VHOST="socket.test", BACKEND_PROTOCOL="h2c")  # the instance supports only HTTP/1.1
+    upgrade = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA=="}
+    until("WebSocket requests reach an h2c app over HTTP/1.1", lambda: request("socket.test", headers=upgrade)["app"] == "socket")
     await_apps(secure="secure.test", proxied="proxied.test", db="idle.test", fixed="fixed.test", offloaded="offloaded.test", hsts="hsts.test")
     check("the app receives the PROXY header", request("proxied.test")["proxy_header"].startswith(f"PROXY TCP4 {NODE} "))
     trace = json.loads(muster("trace", "http://secure.test/", "--json"))
@@ -237,6 +240,18 @@ def passthrough(directory):
     until("other hosts are still terminated", lambda: request("edge.test", sni="edge.test")["app"] == "terminated")
     headers = request("edge.test", sni="edge.test", source="127.0.0.7")["headers"]
     check("they see the client's address and port 443", (headers["x-forwarded-for"], headers["x-forwarded-port"]) == (["127.0.0.7"], ["443"]), headers)
+    launch("below", VHOST="api.app.test", PATH="/v1")
+    until("an exact host with only a path precedes the wildcard", lambda: request("api.app.test", "/v1", sni="api.app.test")["app"] == "below")
+    (directory / "edge.d").mkdir(exist_ok=True)
+    (directory / "edge.d/http.cfg").write_text("""
+        acl blocked src 127.0.0.9
+        stick-table type ip size 1k expire 1h store http_req_cnt
+        tcp-request connection reject if blocked
+        tcp-request connection track-sc0 src
+        http-request deny deny_status 429 if { src 127.0.0.8 } { sc_http_req_cnt(0) gt 1 }""")
+    until("the operator's rate limit applies", lambda: request("edge.test", sni="edge.test", source="127.0.0.8")["status"] == 429)
+    until("passthrough works with the operator's rules", lambda: request("app.test", sni="app.test")["app"] == "opaque")
+    check("the operator's connection rules apply", request("edge.test", sni="edge.test", source="127.0.0.9")["status"] is None)
 
 
 def grpc_calls(directory):

@@ -54,7 +54,7 @@ TEST_CASE("edge recipes: server options apply in every published spelling") {
       {{{"BACKEND_SERVER_HTTP_HEALTHCHECK_OPTIONS", "  check check-ssl verify none"}}, ""},
       {{{"BACKEND_HEAD", "backend {backend}\n  default-server maxconn 7"}}, "maxconn 7"},
       {{{"BACKEND_PROTOCOL", " gRPC "}}, "proto h2"},
-      {{{"BACKEND_PROTOCOL", "h2"}}, "ssl alpn h2 proto h2 verify none"},
+      {{{"BACKEND_PROTOCOL", "h2"}}, "ssl alpn h2 proto h2 verify none ws h1"},
       {{{"BACKEND_PROTOCOL", "https"},
         {label, server + " verify required ca-file /etc/haproxy/ca.pem"}},
        "ssl ca-file /etc/haproxy/ca.pem verify required"},
@@ -195,7 +195,6 @@ TEST_CASE("edge recipes: a canary shares only the route with the same host and p
   const Route& shared = *routes.find("a.org", "/");
   CHECK(shared.to.app == "/web");
   CHECK((shared.canary == Canary{{"/a-canary", 0}, 10}));
-  CHECK(shared.guard == shared.to);
   CHECK_FALSE(routes.find("a.org", "/api")->canary);
   CHECK_FALSE(routes.find("b.org", "/")->canary);
   const auto is_host_route = [](const Shadowed& one) { return one.what.starts_with("a.org"); };
