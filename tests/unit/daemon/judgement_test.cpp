@@ -354,7 +354,7 @@ TEST_CASE("a certificate is told of in its last part") {
 }
 
 TEST_CASE("what is over soon is no problem, and each problem is news twice") {
-  Problems problems;
+  daemon::Problems problems;
   const Finding old{"state_old", Level::warn, "old"};
   const Finding cut{"cut_off", Level::bad, "cut"};
   CHECK(problems.take({old}, kStart).begun.empty());
