@@ -63,7 +63,8 @@ def measure_start(bench: Any, directory: pathlib.Path) -> tuple[float, float]:
         if not serves_first_app():
             raise RuntimeError("HAProxy does not serve the apps")
         bench.note(f"HAProxy: {proxy.all_cpu():.1f} s of CPU, {memory_megabytes(proxy.worker() or 0):.0f} MB")
-        return daemon.cpu_seconds(), slowest
+        cpu = daemon.cpu_seconds()
+    return cpu, slowest
 
 
 def run(bench: Any, row: Any) -> list[Any]:
