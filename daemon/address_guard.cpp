@@ -1,5 +1,6 @@
 #include "daemon/address_guard.hpp"
 
+#include <string_view>
 #include <utility>
 
 #include "base/io/token.hpp"
@@ -10,6 +11,8 @@ namespace {
 
 constexpr Duration kGuardInterval{1'000};
 constexpr unsigned kPeerLookups = 8;  // concurrent; a configuration lists only a few servers
+/// DC/OS's load balancer assigns its VIPs to this interface, and they must survive a migration.
+constexpr std::string_view kDcosVipInterface = "minuteman";
 
 }  // namespace
 
@@ -74,7 +77,7 @@ boost::asio::awaitable<void> AddressGuard::run() {
 void AddressGuard::report_own_addresses() {
   std::set<IpAddress> claimed;
   if (!claims_.empty()) {
-    for (const IpAddress& address : dns::local_addresses()) {
+    for (const IpAddress& address : dns::local_addresses(kDcosVipInterface)) {
       if (claims_.contains(address)) claimed.insert(address);
     }
   }

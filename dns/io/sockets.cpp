@@ -259,12 +259,12 @@ void forget_interface(msghdr& message) noexcept {
   }
 }
 
-std::vector<IpAddress> local_addresses() {
+std::vector<IpAddress> local_addresses(std::string_view ignored_interface) {
   std::vector<IpAddress> out;
   ifaddrs* list = nullptr;
   if (getifaddrs(&list) != 0) return out;
   for (const ifaddrs* at = list; at != nullptr; at = at->ifa_next) {
-    if (at->ifa_addr == nullptr) continue;
+    if (at->ifa_addr == nullptr || ignored_interface == at->ifa_name) continue;
     sockaddr_storage storage{};
     const bool v4 = at->ifa_addr->sa_family == AF_INET;
     if (!v4 && at->ifa_addr->sa_family != AF_INET6) continue;

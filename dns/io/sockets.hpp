@@ -5,6 +5,7 @@
 #include <cstring>
 #include <optional>
 #include <span>
+#include <string_view>
 #include <sys/socket.h>
 #include <utility>
 #include <vector>
@@ -84,6 +85,6 @@ Result<std::vector<ListenSockets>> bind_listeners(const IpAddress& address,
                                                   std::span<FileDescriptor> kept = {});
 
 /// All addresses of this machine's interfaces: what a wildcard socket answers to.
-std::vector<IpAddress> local_addresses();
+std::vector<IpAddress> local_addresses(std::string_view ignored_interface = {});
 
 }  // namespace muster::dns

@@ -53,6 +53,8 @@ def walk():
         until("the ingress uses the port in a task's resources",
               lambda: "plain" in on(2, "curl", "-s", "-m", "5", "-H", "Host: plain.example.org", "http://10.66.0.1/"))
 
+    # A VIP that DC/OS's load balancer still holds during a migration is not a node's address.
+    on(2, "sh", "-c", f"ip link add minuteman type bridge && ip address add {UNUSED_ADDRESS}/32 dev minuteman")
     on(2, "ip", "address", "add", f"{SECONDARY_ADDRESS}/32", "dev", "lo")
     until("all nodes refuse a node's secondary address as a VIP",
           lambda: all(address_vips(node) == {f"{UNUSED_ADDRESS}:80"} for node in NODES), lambda: [address_vips(node) for node in NODES])

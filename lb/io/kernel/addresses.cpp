@@ -64,9 +64,27 @@ struct Addresses {
   bool link_local = false;
 };
 
+/// Returns 0 if the socket's namespace has no such interface.
+std::uint32_t interface_index(netlink::Socket& socket, std::string_view name) {
+  netlink::Writer out;
+  out.begin(RTM_GETLINK, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), ifinfomsg{});
+  out.text(IFLA_IFNAME, name);
+  out.end();
+  std::uint32_t index = 0;
+  (void)socket.request(out.bytes(), [&](const netlink::Message& message) {
+    const auto link = message.fixed<ifinfomsg>();
+    if (message.header.nlmsg_type != RTM_NEWLINK || !link) return;
+    index = static_cast<std::uint32_t>(link->ifi_index);
+  });
+  return index;
+}
+
 Addresses find_addresses(netlink::Socket& socket) {
   Addresses found;
+  // VIPs are not the node's addresses: a label that claims a node's address is rejected.
+  const std::uint32_t dcos_vips = interface_index(socket, kDcosVips);
   const auto take = [&](const ifaddrmsg& about, const IpAddress& address) {
+    if (about.ifa_index == dcos_vips) return;
     found.link_local = found.link_local || address.is_link_local();
     if (!address.is_unicast() || address.is_loopback()) return;
     if (about.ifa_scope != RT_SCOPE_UNIVERSE || is_dcos_dns(address)) {
