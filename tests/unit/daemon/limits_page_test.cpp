@@ -25,6 +25,7 @@
 #include "dns/core/forwarder.hpp"
 #include "dns/core/upstream_stream.hpp"
 #include "dns/io/tcp_connections.hpp"
+#include "edge/core/host_patterns.hpp"
 #include "edge/core/rules.hpp"
 #include "gossip/core/asker.hpp"
 #include "gossip/core/shard_types.hpp"
@@ -45,6 +46,7 @@
 #include "mesos/io/agent_poller.hpp"
 #include "mesos/io/observer.hpp"
 #include "metrics/http_server.hpp"
+#include "network/core/previous_ranges.hpp"
 #include "tests/support/source_dir.hpp"
 
 namespace muster {
@@ -148,6 +150,10 @@ constexpr Line kLines[] = {
      "so many calls of all nodes are added up, and the connections of others are counted"},
     {"Records in `/v1/records`", 100'000, 0,
      "so many records are listed, and no more are asked for than there may be"},
+    {"Subdomain levels that an ingress suffix template matches", edge::kMaxSubdomainDepth, 0,
+     "edge recipes: a suffix pattern matches a limited number of subdomain levels"},
+    {"Previous overlay ranges that stay routed", network::kMaxPreviousRanges, 0,
+     "the number of previous ranges is limited"},
     {"Change history", daemon::RecentChanges::kMax, 0,
      "recent changes: masses are one line, that grows while they come, and memory is bounded"},
     {"Per-VIP metric series", lb::ConnectionMetrics::kMaxSeries, 0,

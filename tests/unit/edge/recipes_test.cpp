@@ -9,6 +9,7 @@
 
 #include "edge/core/compare.hpp"
 #include "edge/core/config_text.hpp"
+#include "edge/core/host_patterns.hpp"
 #include "edge/core/label_syntax.hpp"
 #include "edge/core/sections.hpp"
 #include "tests/unit/edge/samples.hpp"
@@ -157,6 +158,13 @@ TEST_CASE("edge recipes: templates and labels select the hosts") {
     REQUIRE(rules.ports.size() == 1);
     CHECK(joined(rules.ports[0].hosts) == row.hosts);
   }
+}
+
+TEST_CASE("edge recipes: a suffix pattern matches a limited number of subdomain levels") {
+  std::string name = "a.org";
+  for (std::size_t level = 0; level < kMaxSubdomainDepth; ++level) name.insert(0, "x.");
+  CHECK(std::ranges::count(matching_hosts(name), "**.a.org") == 1);
+  CHECK(std::ranges::count(matching_hosts("x." + name), "**.a.org") == 0);
 }
 
 TEST_CASE("edge recipes: templates close or configure the service port") {

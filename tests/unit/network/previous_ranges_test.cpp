@@ -55,6 +55,17 @@ TEST_CASE("a previous range is kept unless a configured range overlaps it") {
   }
 }
 
+TEST_CASE("the number of previous ranges is limited") {
+  const std::vector current{configured("dcos", "9.0.0.0/8")};
+  std::vector<ContainerNetwork> earlier;
+  for (std::size_t i = 0; i <= kMaxPreviousRanges; ++i) {
+    CHECK(previous_ranges(file_of(earlier), current).size() == i);
+    const std::string subnet = "10." + std::to_string(i) + ".0.0/16";
+    earlier.push_back(configured("net" + std::to_string(i), subnet.c_str()));
+  }
+  CHECK(previous_ranges(file_of(earlier), current).size() == kMaxPreviousRanges);
+}
+
 TEST_CASE("only the name of a previous range maps to another network") {
   CHECK(configured_name("a.b.previous.9.0.0.0") == "a.b");
   for (const char* name : {"dcos", "a.previous.b", "a.previous.1"})
