@@ -35,7 +35,7 @@ class StubHandler(http.server.BaseHTTPRequestHandler):
         response = self.server.responses.get(url.path)
         apps = urllib.parse.parse_qs(url.query).get("app")
         if url.path == "/v1/tasks" and apps:
-            response = [task for task in response if task["name"] in apps]
+            response = [task for task in response if task["name"] == ".".join(reversed(apps[0].strip("/").split("/")))]
         body = json.dumps(response).encode()
         self.send_response(404 if response is None else 200)
         self.send_header("Content-Length", str(len(body)))

@@ -73,7 +73,7 @@ const std::vector<Key>& keys() {
       {"edge.app_id_port", "9093", edge},
       {"edge.ports", "20000-20010", edge},
       {"edge.address", "10.0.0.1", edge},
-      {"edge.reserved_ports", "2222", edge},
+      {"edge.reserved_ports", "2222-2223", edge},
       {"edge.directory", "/d", edge},
       {"edge.sockets", "/s", edge},
       {"edge.certificates", "/c", edge},
