@@ -75,9 +75,10 @@ TEST_CASE("by iptables: what somebody flushes is put back, and VIPs work meanwhi
   REQUIRE(eventually([&] { return !net.node.shell(our_routes()).empty(); }));
   const std::string right = net.node.shell(list_rules());
   const std::string whole = looked_into(net.node);
+  // The last command fails if a repair has already restored the rule that uses the set.
   constexpr const char* kAll =
       "iptables-legacy -F; iptables-legacy -X; iptables-legacy -t nat -F; "
-      "iptables-legacy -t nat -X; ipset flush muster-vips; ipset destroy muster-hairpin";
+      "iptables-legacy -t nat -X; ipset flush muster-vips; ipset destroy muster-hairpin || true";
   for (const std::string harm :
        {"iptables-legacy -F", "iptables-legacy -t nat -F", "ip6tables-legacy -t nat -F",
         "iptables-legacy -F MUSTER-REFUSE", "iptables-legacy -t nat -D PREROUTING 1", kAll,
