@@ -18,3 +18,18 @@ set_tests_properties(
   "however many addresses there are, all have their turn within the limit"
   "an unresponsive or refusing address does not use up the connect timeout"
   PROPERTIES LABELS timing)
+
+# These cases can time out on an overloaded machine, so each claims a whole core (see test_slots in common.sh).
+set(load_sensitive
+  "whoever looks sees the connections of this moment"
+  "many namespaces are served, and a change reaches them all")
+set_tests_properties(${load_sensitive} PROPERTIES PROCESSORS 4)
+
+# The bpf stage runs them, and the load balancer's cases with time limits, under ASan. There they run alone.
+foreach(name ${load_sensitive}
+    "a few foreign flushes in a row are each mended at once, and a stream of them is not"
+    "a connection costs the same among ten thousand VIPs as among ten"
+    "backends that restart one after another refuse nobody, though they are slow to listen"
+    "a VIP's open connections, their bytes and the time to connect are shown")
+  set_tests_properties("bpf:${name}" PROPERTIES RUN_SERIAL TRUE)
+endforeach()
