@@ -45,7 +45,7 @@ AppTasks of_framework(AppTasks tasks, const std::string& framework) {
   return tasks;
 }
 
-/// Returns the number of instances that Marathon is asked to run, if it is known for all tasks.
+/// Returns Marathon's configured instance count, if the count is known for all tasks.
 std::optional<std::size_t> marathon_instances(const ApiSources& from, const AppTasks& tasks) {
   const auto& marathons = from.marathons.checks().marathons();
   std::set<const MarathonAppStatus*> apps;

@@ -61,8 +61,8 @@ asio::awaitable<Follower::Outcome> Follower::identify() {
   co_return Outcome{};
 }
 
-/// Polls the app list until Mesos knows one of its tasks. Meanwhile there is no task to which a
-/// result could apply, so this is not an outage.
+/// Polls the app list until Mesos reports one of the listed tasks. The wait is not an outage,
+/// because no health check result could apply to a task yet.
 asio::awaitable<Follower::Outcome> Follower::identify_by_tasks() {
   using Sample = std::optional<std::vector<TaskId>>;
   for (;;) {

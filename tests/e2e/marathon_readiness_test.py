@@ -36,7 +36,7 @@ def walk():
     until("a ready task is a backend", everywhere(1, 0))
     dev("scale", "/web", 2)
     until("a new task waits while the old one serves", everywhere(1, 1))
-    until("muster wait fails meanwhile", lambda: muster_json(2, "wait", "web", "--timeout", "0")[0] == 3)
+    until("muster wait fails while an instance is not ready", lambda: muster_json(2, "wait", "web", "--timeout", "0")[0] == 3)
     make_ready()
     status, result = muster_json(2, "wait", "/web", "--timeout", "60")
     check("muster wait succeeds once the task is ready", status == 0 and result["tasks"] == 2, result)
