@@ -21,7 +21,7 @@ find_package(PkgConfig REQUIRED)
 # Prefers the system's Python to one from pyenv or conda, because the tests import Debian's modules.
 find_program(Python3_EXECUTABLE python3 HINTS /usr/bin REQUIRED)
 
-foreach(folder base mesos marathon gossip cluster lb dns edge network metrics dev daemon cli)
+foreach(folder base mesos marathon gossip cluster lb dns edge network metrics dev host config api daemon cli)
   if(EXISTS ${PROJECT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

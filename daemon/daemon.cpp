@@ -9,13 +9,13 @@
 #include <boost/asio/post.hpp>
 
 #include "base/io/bulk.hpp"
-#include "daemon/agent_place.hpp"
-#include "daemon/api.hpp"
+#include "config/options.hpp"
+#include "config/own_address.hpp"
 #include "daemon/daemon_impl.hpp"
-#include "daemon/notify.hpp"
-#include "daemon/options.hpp"
-#include "daemon/own_address.hpp"
-#include "daemon/port_owner.hpp"
+#include "daemon/gossip/agent_address.hpp"
+#include "daemon/http/api.hpp"
+#include "host/notify.hpp"
+#include "host/port_owner.hpp"
 #include "lb/io/driver_choice.hpp"
 
 namespace muster::daemon {

@@ -3,7 +3,7 @@
 #include <functional>
 #include <memory>
 
-#include "daemon/config.hpp"
+#include "config/config.hpp"
 
 namespace muster::daemon {
 

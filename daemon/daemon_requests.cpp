@@ -7,10 +7,10 @@
 #include <boost/asio/signal_set.hpp>
 #include <boost/json/array.hpp>
 
+#include "config/options.hpp"
 #include "daemon/daemon_impl.hpp"
-#include "daemon/next_start.hpp"
-#include "daemon/notify.hpp"
-#include "daemon/options.hpp"
+#include "daemon/validate.hpp"
+#include "host/notify.hpp"
 
 namespace muster::daemon {
 namespace {

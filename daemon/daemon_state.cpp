@@ -11,7 +11,7 @@
 #include "base/io/cluster_parts.hpp"
 #include "base/io/state_file.hpp"
 #include "daemon/daemon_impl.hpp"
-#include "daemon/kept_names.hpp"
+#include "daemon/dns/zone_cache.hpp"
 #include "lb/io/driver_choice.hpp"
 
 namespace muster::daemon {

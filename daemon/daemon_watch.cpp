@@ -5,10 +5,10 @@
 
 #include <boost/asio/post.hpp>
 
-#include "cli/resolv.hpp"
+#include "cli/setup/resolv.hpp"
+#include "config/options.hpp"
 #include "daemon/daemon_impl.hpp"
-#include "daemon/options.hpp"
-#include "daemon/served_folders.hpp"
+#include "daemon/lb/served_directories.hpp"
 #include "lb/io/driver_choice.hpp"
 
 namespace muster::daemon {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "daemon/config.hpp"
+#include "config/config.hpp"
 
 namespace muster::daemon {
 

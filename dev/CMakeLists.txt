@@ -2,26 +2,26 @@ find_package(CLI11 REQUIRED)
 find_package(OpenSSL REQUIRED)
 
 muster_library(dev::core
-  HEADERS app.hpp app_fields.hpp app_reader.hpp base64.hpp dns_query.hpp json_writer.hpp load_report.hpp
-    marathon_api.hpp marathon_json.hpp marathon_json_parts.hpp marathon_state.hpp master_api.hpp
-    master_faults.hpp master_json.hpp master_json_parts.hpp master_model.hpp master_state.hpp merge_toml.hpp network_plan.hpp
-    own_networks.hpp port_pool.hpp task_group.hpp task_plan.hpp terminal.hpp
-    app_recovery.hpp
-  SOURCES agent_api.cpp agent_json.cpp app_fields.cpp app_health.cpp app_parse.cpp app_ports.cpp app_reader.cpp app_text.cpp base64.cpp dns_query.cpp json_writer.cpp load_report.cpp
-    marathon_api.cpp marathon_checks.cpp marathon_events.cpp marathon_info.cpp marathon_json.cpp marathon_json_parts.cpp marathon_readiness.cpp marathon_state.cpp
-    master_api.cpp master_faults.cpp master_json_parts.cpp master_json_v0.cpp master_json_v1.cpp master_state.cpp merge_toml.cpp
-    network_plan.cpp own_networks.cpp port_pool.cpp task_environment.cpp task_plan.cpp terminal.cpp
-    app_pods.cpp task_group.cpp
-    app_recovery.cpp
+  HEADERS apps/app.hpp apps/app_fields.hpp apps/app_reader.hpp base64.hpp load/dns_query.hpp json_writer.hpp load/load_report.hpp
+    marathon/marathon_api.hpp marathon/marathon_json.hpp marathon/marathon_json_parts.hpp marathon/marathon_state.hpp mesos/master_api.hpp
+    mesos/master_faults.hpp mesos/master_json.hpp mesos/master_json_parts.hpp mesos/master_model.hpp mesos/master_state.hpp merge_toml.hpp cluster/network_plan.hpp
+    cluster/own_networks.hpp apps/port_pool.hpp apps/task_group.hpp apps/task_plan.hpp terminal.hpp
+    apps/app_recovery.hpp
+  SOURCES mesos/agent_api.cpp mesos/agent_json.cpp apps/app_fields.cpp apps/app_health.cpp apps/app_parse.cpp apps/app_ports.cpp apps/app_reader.cpp apps/app_text.cpp base64.cpp load/dns_query.cpp json_writer.cpp load/load_report.cpp
+    marathon/marathon_api.cpp marathon/marathon_checks.cpp marathon/marathon_events.cpp marathon/marathon_info.cpp marathon/marathon_json.cpp marathon/marathon_json_parts.cpp marathon/marathon_readiness.cpp marathon/marathon_state.cpp
+    mesos/master_api.cpp mesos/master_faults.cpp mesos/master_json_parts.cpp mesos/master_json_v0.cpp mesos/master_json_v1.cpp mesos/master_state.cpp merge_toml.cpp
+    cluster/network_plan.cpp cluster/own_networks.cpp apps/port_pool.cpp apps/task_environment.cpp apps/task_plan.cpp terminal.cpp
+    apps/app_pods.cpp apps/task_group.cpp
+    apps/app_recovery.cpp
   DEPENDS muster::base muster::dns::core Boost::json Boost::url)
 
 muster_library(dev::io
-  HEADERS app_files.hpp cluster.hpp cluster_impl.hpp cni.hpp commands.hpp control.hpp daemons.hpp fail.hpp fd.hpp health.hpp
-    http_server.hpp http_text.hpp launcher.hpp load.hpp marathon_server.hpp node.hpp reaper.hpp run.hpp sandbox.hpp
-    serve.hpp supervisor.hpp
-  SOURCES app_files.cpp cluster.cpp cluster_control.cpp cluster_faults.cpp cluster_marathon.cpp cni.cpp commands.cpp control.cpp daemons.cpp health.cpp
-    http_server.cpp http_text.cpp launcher.cpp launcher_control.cpp launcher_health.cpp launcher_unreachable.cpp load.cpp
-    marathon_faults.cpp marathon_server.cpp node.cpp reaper.cpp run.cpp sandbox.cpp serve.cpp supervisor.cpp
+  HEADERS apps/app_files.hpp cluster/cluster.hpp cluster/cluster_impl.hpp cluster/cni.hpp commands.hpp control.hpp cluster/daemons.hpp fail.hpp fd.hpp cluster/health.hpp
+    http_server.hpp http_text.hpp cluster/launcher.hpp load/load.hpp marathon/marathon_server.hpp cluster/node.hpp cluster/reaper.hpp run.hpp cluster/sandbox.hpp
+    load/serve.hpp cluster/supervisor.hpp
+  SOURCES apps/app_files.cpp cluster/cluster.cpp cluster/cluster_control.cpp cluster/cluster_faults.cpp cluster/cluster_marathon.cpp cluster/cni.cpp commands.cpp control.cpp cluster/daemons.cpp cluster/health.cpp
+    http_server.cpp http_text.cpp cluster/launcher.cpp cluster/launcher_control.cpp cluster/launcher_health.cpp cluster/launcher_unreachable.cpp load/load.cpp
+    marathon/marathon_faults.cpp marathon/marathon_server.cpp cluster/node.cpp cluster/reaper.cpp run.cpp cluster/sandbox.cpp load/serve.cpp cluster/supervisor.cpp
   DEPENDS muster::dev::core muster::base::io muster::metrics::gzip OpenSSL::SSL)
 
 add_executable(muster-dev main.cpp)

@@ -13,7 +13,7 @@
 
 #include <boost/json/serialize.hpp>
 
-#include "dev/app_files.hpp"
+#include "dev/apps/app_files.hpp"
 #include "dev/control.hpp"
 #include "dev/terminal.hpp"
 

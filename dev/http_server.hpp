@@ -9,7 +9,7 @@
 #include <boost/asio/awaitable.hpp>
 
 #include "dev/http_text.hpp"
-#include "dev/master_api.hpp"
+#include "dev/mesos/master_api.hpp"
 
 namespace muster::dev {
 

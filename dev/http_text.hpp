@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "dev/master_api.hpp"
+#include "dev/mesos/master_api.hpp"
 
 namespace muster::dev {
 

@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "base/nearest.hpp"
-#include "dev/app_files.hpp"
+#include "dev/apps/app_files.hpp"
+#include "dev/cluster/network_plan.hpp"
 #include "dev/commands.hpp"
-#include "dev/load.hpp"
-#include "dev/network_plan.hpp"
+#include "dev/load/load.hpp"
+#include "dev/load/serve.hpp"
 #include "dev/run.hpp"
-#include "dev/serve.hpp"
 
 namespace fs = std::filesystem;
 using namespace muster::dev;

@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "base/file_text.hpp"
-#include "dev/app_files.hpp"
-#include "dev/supervisor.hpp"
+#include "dev/apps/app_files.hpp"
+#include "dev/cluster/supervisor.hpp"
 
 namespace muster::dev {
 

@@ -1,6 +1,6 @@
 muster_test(cli_test LABEL unit
   SOURCES unit/cli/cli_test.cpp unit/cli/compare_test.cpp unit/cli/import_marathon_lb_test.cpp unit/cli/network_docker_test.cpp unit/cli/network_install_test.cpp unit/cli/redact_test.cpp unit/cli/resolv_test.cpp unit/cli/trace_url_test.cpp
-  DEPENDS muster::cli::keys)
+  DEPENDS muster::cli)
 muster_test(cli_rate_test LABEL unit SOURCES unit/cli/connection_rate_test.cpp DEPENDS muster::cli)
 
 muster_script_test("cli: help, options and output against a stub daemon" LABELS unit asan TIMEOUT 120

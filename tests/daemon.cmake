@@ -5,23 +5,22 @@ muster_test(daemon_test LABEL unit
     unit/daemon/notify_test.cpp unit/daemon/only_one_test.cpp unit/daemon/own_address_test.cpp
     unit/daemon/port_owner_test.cpp unit/daemon/publishers_test.cpp
     unit/daemon/saver_test.cpp unit/daemon/upstreams_test.cpp
-  DEPENDS muster::daemon::address muster::daemon::config muster::daemon::parts muster::daemon::publishers
-    muster_test_netns)
+  DEPENDS muster::daemon muster_test_netns)
 muster_test(daemon_system_test LABEL unit
   SOURCES unit/daemon/system_test.cpp
-  DEPENDS muster::daemon::system)
+  DEPENDS muster::host)
 muster_test(daemon_judgement_test LABEL unit
   SOURCES unit/daemon/judgement_test.cpp unit/daemon/vip_outage_problem_test.cpp
-  DEPENDS muster::daemon::judgement)
+  DEPENDS muster::daemon)
 muster_test(daemon_listings_test LABEL unit
   SOURCES unit/daemon/calls_test.cpp unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp
-  DEPENDS muster::daemon::listings muster::cli)
+  DEPENDS muster::daemon muster::cli)
 muster_test(daemon_programs_test LABEL unit
   SOURCES unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp unit/daemon/programs_test.cpp unit/daemon/selection_test.cpp
-  DEPENDS muster::daemon::programs)
+  DEPENDS muster::daemon)
 muster_test(limits_page_test LABEL unit
   SOURCES unit/daemon/limits_page_test.cpp
-  DEPENDS muster::daemon::parts muster::lb::io muster::marathon::io muster::mesos::io muster::metrics)
+  DEPENDS muster::daemon muster::lb::io muster::marathon::io muster::mesos::io muster::metrics)
 
 muster_script_test("daemon: missing state, reloads and check-config" LABELS e2e asan COMMAND e2e/daemon_test.py ${muster})
 muster_script_test("daemon: the startup log reports version, driver, addresses and readiness" TIMEOUT 120

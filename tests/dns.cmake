@@ -21,7 +21,7 @@ endforeach()
 
 muster_test(dns_import_test LABEL unit
   SOURCES unit/dns/import_test.cpp
-  DEPENDS muster::cli muster::daemon::config)
+  DEPENDS muster::cli muster::config)
 
 # For bench/run dns. The tests with real clients also use the server.
 foreach(program server load)

@@ -194,11 +194,11 @@ def check_equal(what, actual, expected):
 
 
 def check_source():
-    source = "".join(file.read_text() for file in sorted((SOURCE / "daemon").glob("api*.cpp")))
+    source = "".join(file.read_text() for file in sorted((SOURCE / "daemon").rglob("api*.cpp")))
     routes = set(re.findall(r'"(/v1/[^"]+)"', source))
     check_equal("the file lists exactly the /v1 routes in the source",
                 {route.partition("{")[0] for route in SPEC.operations if route.startswith("/v1/")}, routes)
-    kinds = set(re.findall(r'Kind\{"(\w+)"', (SOURCE / "daemon/judgement.hpp").read_text()))
+    kinds = set(re.findall(r'Kind\{"(\w+)"', (SOURCE / "daemon/health/health.hpp").read_text()))
     check_equal("the file lists exactly the problem kinds in the source", set(SPEC.keys["Problem.kind"]["enum"]), kinds)
     undescribed = [name for name, schema in SPEC.keys.items() if not schema.get("description")]
     check("every key has a description", not undescribed, undescribed)

@@ -131,7 +131,7 @@ test('without a judgement of the daemon the page says no more than whether it is
 const repositoryFile = (path) => new URL(`../../${path}`, import.meta.url);
 
 test('every problem kind of the daemon has a section in the runbook', () => {
-  const kinds = [...readFileSync(repositoryFile('daemon/judgement.hpp'), 'utf8').matchAll(/Kind\{"(\w+)"/g)].map((match) => match[1]);
+  const kinds = [...readFileSync(repositoryFile('daemon/health/health.hpp'), 'utf8').matchAll(/Kind\{"(\w+)"/g)].map((match) => match[1]);
   assert.deepEqual([...kRunbookSections.keys()].sort(), kinds.sort());
   const runbook = readFileSync(repositoryFile('docs/runbook.md'), 'utf8');
   const anchors = [...runbook.matchAll(/^#+ (.*)$|^<a id="(.*)"><\/a>$/gm)]

@@ -3,7 +3,7 @@
 #include <chrono>
 #include <utility>
 
-#include "dev/master_json.hpp"
+#include "dev/mesos/master_json.hpp"
 #include "mesos/core/agent_state.hpp"
 
 namespace muster::testing {

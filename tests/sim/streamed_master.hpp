@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/rng.hpp"
-#include "dev/master_state.hpp"
+#include "dev/mesos/master_state.hpp"
 #include "mesos/core/master_state.hpp"
 #include "tests/sim/whole.hpp"
 

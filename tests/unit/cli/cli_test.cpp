@@ -12,14 +12,14 @@
 #include <boost/json.hpp>
 #include <doctest/doctest.h>
 
-#include "cli/backend_states.hpp"
-#include "cli/balancer_line.hpp"
 #include "cli/commands.hpp"
-#include "cli/find_vip.hpp"
-#include "cli/keys.hpp"
-#include "cli/packet_queues.hpp"
-#include "cli/problems.hpp"
+#include "cli/setup/keys.hpp"
+#include "cli/show/backend_states.hpp"
+#include "cli/show/balancer_line.hpp"
+#include "cli/show/find_vip.hpp"
+#include "cli/show/problems.hpp"
 #include "cli/table.hpp"
+#include "cli/trace/packet_queues.hpp"
 #include "gossip/io/seal.hpp"
 #include "tests/support/golden.hpp"
 #include "tests/support/test_folder.hpp"

@@ -1,4 +1,4 @@
-#include "cli/compare.hpp"
+#include "cli/migrate/compare.hpp"
 
 #include <string>
 #include <vector>

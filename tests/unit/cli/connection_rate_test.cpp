@@ -1,4 +1,4 @@
-#include "cli/connection_rate.hpp"
+#include "cli/show/connection_rate.hpp"
 
 #include <doctest/doctest.h>
 

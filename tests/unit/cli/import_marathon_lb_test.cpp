@@ -1,4 +1,4 @@
-#include "cli/import_marathon_lb.hpp"
+#include "cli/migrate/import_marathon_lb.hpp"
 
 #include <algorithm>
 #include <string>

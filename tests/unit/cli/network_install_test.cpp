@@ -1,11 +1,11 @@
-#include "cli/network_install.hpp"
+#include "cli/setup/network_install.hpp"
 
 #include <filesystem>
 
 #include <doctest/doctest.h>
 
 #include "cli/commands.hpp"
-#include "cli/system_files.hpp"
+#include "cli/setup/system_files.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::cli {

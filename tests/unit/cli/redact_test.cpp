@@ -1,4 +1,4 @@
-#include "cli/redact.hpp"
+#include "cli/setup/redact.hpp"
 
 #include <doctest/doctest.h>
 

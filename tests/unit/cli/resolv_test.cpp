@@ -1,4 +1,4 @@
-#include "cli/resolv.hpp"
+#include "cli/setup/resolv.hpp"
 
 #include <array>
 #include <cstdio>
@@ -14,7 +14,7 @@
 #include <doctest/doctest.h>
 
 #include "cli/commands.hpp"
-#include "cli/resolved.hpp"
+#include "cli/setup/resolved.hpp"
 #include "tests/support/source_dir.hpp"
 
 namespace muster::cli {

@@ -5,8 +5,8 @@
 #include <doctest/doctest.h>
 
 #include "cli/ask.hpp"
-#include "cli/edge_response.hpp"
-#include "cli/web_request.hpp"
+#include "cli/show/edge_response.hpp"
+#include "cli/trace/web_request.hpp"
 
 namespace muster::cli {
 namespace {

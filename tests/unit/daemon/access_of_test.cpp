@@ -1,9 +1,8 @@
-#include "daemon/access_of.hpp"
-
 #include <unistd.h>
 
 #include <doctest/doctest.h>
 
+#include "host/file_access.hpp"
 #include "tests/support/skip.hpp"
 #include "tests/support/test_folder.hpp"
 

@@ -1,8 +1,8 @@
-#include "daemon/agent_place.hpp"
-
 #include <string>
 
 #include <doctest/doctest.h>
+
+#include "daemon/gossip/agent_address.hpp"
 
 using namespace muster;
 using namespace muster::daemon;

@@ -1,6 +1,6 @@
 // What nodes tell of their calls, added up, and the names by which people ask.
 
-#include "daemon/calls.hpp"
+#include "daemon/queries/calls.hpp"
 
 #include <boost/json.hpp>
 #include <doctest/doctest.h>

@@ -7,7 +7,7 @@
 
 #include <doctest/doctest.h>
 
-#include "daemon/config.hpp"
+#include "config/config.hpp"
 
 namespace muster::daemon {
 namespace {

@@ -6,7 +6,7 @@
 #include <doctest/doctest.h>
 
 #include "base/io/http/secret.hpp"
-#include "daemon/config.hpp"
+#include "config/config.hpp"
 #include "tests/support/skip.hpp"
 #include "tests/support/test_folder.hpp"
 #include "tests/unit/daemon/message_checks.hpp"

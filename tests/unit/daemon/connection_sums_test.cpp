@@ -1,4 +1,4 @@
-#include "daemon/connection_sums.hpp"
+#include "daemon/queries/connection_sums.hpp"
 
 #include <doctest/doctest.h>
 

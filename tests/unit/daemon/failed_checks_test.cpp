@@ -1,4 +1,4 @@
-#include "daemon/failed_checks.hpp"
+#include "daemon/queries/failed_checks.hpp"
 
 #include <string>
 #include <vector>

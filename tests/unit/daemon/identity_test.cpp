@@ -1,4 +1,4 @@
-#include "daemon/identity.hpp"
+#include "daemon/gossip/identity.hpp"
 
 #include <filesystem>
 #include <fstream>

@@ -1,5 +1,3 @@
-#include "daemon/judgement.hpp"
-
 #include <set>
 #include <string>
 #include <utility>
@@ -7,6 +5,7 @@
 
 #include <doctest/doctest.h>
 
+#include "daemon/health/health.hpp"
 #include "tests/support/golden.hpp"
 #include "tests/unit/daemon/message_checks.hpp"
 

@@ -1,11 +1,10 @@
-#include "daemon/kept_names.hpp"
-
 #include <cstddef>
 #include <filesystem>
 #include <iterator>
 
 #include <doctest/doctest.h>
 
+#include "daemon/dns/zone_cache.hpp"
 #include "dns/core/catalog.hpp"
 #include "dns/core/names_file.hpp"
 #include "tests/support/test_folder.hpp"

@@ -1,4 +1,4 @@
-#include "daemon/key_rings.hpp"
+#include "daemon/gossip/key_rings.hpp"
 
 #include <string>
 #include <vector>

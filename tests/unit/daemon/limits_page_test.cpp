@@ -19,8 +19,8 @@
 #include "cluster/core/external.hpp"
 #include "cluster/core/records.hpp"
 #include "cluster/core/vip_allocator.hpp"
-#include "daemon/calls.hpp"
 #include "daemon/changes.hpp"
+#include "daemon/queries/calls.hpp"
 #include "dns/core/catalog.hpp"
 #include "dns/core/forwarder.hpp"
 #include "dns/core/upstream_stream.hpp"
@@ -219,14 +219,14 @@ std::string all_tests() {
   return std::regex_replace(text, std::regex{"\"\\s*\n\\s*\""}, "");
 }
 
-/// Rows whose limit is a constant private to daemon/config_vips.cpp, with that constant's name.
+/// Rows whose limit is a constant private to config/config_vips.cpp, with that constant's name.
 constexpr std::pair<const char*, const char*> kStaticVipRows[] = {
     {"Static VIPs (`[[vip]]`) per node", "kMaxVips"},
     {"Backends per static VIP", "kMaxBackends"},
 };
 
 std::size_t static_vip_limit(const std::string& constant) {
-  const std::string source = read(fs::path{testing::source_dir()} / "daemon/config_vips.cpp");
+  const std::string source = read(fs::path{testing::source_dir()} / "config/config_vips.cpp");
   std::smatch match;
   REQUIRE(std::regex_search(source, match, std::regex{constant + " = ([0-9]+);"}));
   return std::stoul(match[1].str());

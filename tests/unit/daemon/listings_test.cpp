@@ -1,6 +1,6 @@
 // What the balancer, the API and the client call a VIP, from a task's label to `muster vip`.
 
-#include "daemon/listings.hpp"
+#include "daemon/lb/listings.hpp"
 
 #include <algorithm>
 #include <memory>
@@ -12,9 +12,9 @@
 #include <boost/json.hpp>
 #include <doctest/doctest.h>
 
-#include "cli/backend_states.hpp"
-#include "cli/find_vip.hpp"
-#include "daemon/rehearsal.hpp"
+#include "cli/show/backend_states.hpp"
+#include "cli/show/find_vip.hpp"
+#include "daemon/lb/dry_run.hpp"
 #include "tests/support/fake_driver.hpp"
 #include "tests/support/lb_samples.hpp"
 

@@ -1,4 +1,4 @@
-#include "daemon/notify.hpp"
+#include "host/notify.hpp"
 
 #include <array>
 #include <cstddef>

@@ -1,4 +1,4 @@
-#include "daemon/only_one.hpp"
+#include "host/only_one.hpp"
 
 #include <sys/prctl.h>
 #include <sys/syscall.h>

@@ -1,4 +1,4 @@
-#include "daemon/own_address.hpp"
+#include "config/own_address.hpp"
 
 #include <string>
 #include <vector>

@@ -1,4 +1,4 @@
-#include "daemon/port_owner.hpp"
+#include "host/port_owner.hpp"
 
 #include <filesystem>
 #include <fstream>

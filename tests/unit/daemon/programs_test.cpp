@@ -9,8 +9,8 @@
 #include <boost/asio/io_context.hpp>
 #include <doctest/doctest.h>
 
-#include "daemon/arrival.hpp"
-#include "daemon/watched_lists.hpp"
+#include "daemon/http/blocking_queries.hpp"
+#include "daemon/queries/rollout.hpp"
 #include "tests/unit/daemon/message_checks.hpp"
 
 using namespace muster;

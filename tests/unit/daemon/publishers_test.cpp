@@ -1,4 +1,4 @@
-#include "daemon/publishers.hpp"
+#include "daemon/gossip/publishers.hpp"
 
 #include <filesystem>
 #include <fstream>

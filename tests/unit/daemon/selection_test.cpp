@@ -8,7 +8,7 @@
 #include "base/app_name.hpp"
 #include "base/rng.hpp"
 #include "base/vip_query.hpp"
-#include "daemon/arrival.hpp"
+#include "daemon/queries/rollout.hpp"
 #include "tests/support/seeds.hpp"
 
 using namespace muster;

@@ -1,4 +1,4 @@
-#include "daemon/system.hpp"
+#include "host/system.hpp"
 
 #include <cstdlib>
 

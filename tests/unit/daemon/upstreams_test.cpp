@@ -1,4 +1,4 @@
-#include "daemon/upstreams.hpp"
+#include "host/upstreams.hpp"
 
 #include <filesystem>
 #include <fstream>

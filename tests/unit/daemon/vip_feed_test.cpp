@@ -1,4 +1,4 @@
-#include "daemon/vip_feed.hpp"
+#include "daemon/lb/vip_feed.hpp"
 
 #include <memory>
 #include <string>

@@ -5,8 +5,8 @@
 
 #include <doctest/doctest.h>
 
-#include "daemon/judgement.hpp"
-#include "daemon/unserved_vips.hpp"
+#include "daemon/health/health.hpp"
+#include "daemon/health/unserved_vips.hpp"
 #include "tests/support/lb_samples.hpp"
 
 namespace muster::daemon {

@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "dev/app.hpp"
+#include "dev/apps/app.hpp"
 #include "tests/support/golden.hpp"
 #include "tests/support/text_match.hpp"
 

@@ -1,4 +1,4 @@
-#include "dev/app.hpp"
+#include "dev/apps/app.hpp"
 
 #include <filesystem>
 #include <fstream>

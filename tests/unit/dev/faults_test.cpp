@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "dev/master_faults.hpp"
+#include "dev/mesos/master_faults.hpp"
 
 using namespace muster::dev;
 

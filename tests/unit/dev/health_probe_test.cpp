@@ -13,7 +13,7 @@
 #include <doctest/doctest.h>
 
 #include "base/io/token.hpp"
-#include "dev/health.hpp"
+#include "dev/cluster/health.hpp"
 #include "tests/support/test_certificates.hpp"
 
 namespace asio = boost::asio;

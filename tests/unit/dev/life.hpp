@@ -3,10 +3,10 @@
 #include <string>
 #include <vector>
 
-#include "dev/app.hpp"
-#include "dev/master_json.hpp"
-#include "dev/master_state.hpp"
-#include "dev/task_plan.hpp"
+#include "dev/apps/app.hpp"
+#include "dev/apps/task_plan.hpp"
+#include "dev/mesos/master_json.hpp"
+#include "dev/mesos/master_state.hpp"
 
 namespace muster::testing {
 

@@ -1,10 +1,10 @@
-#include "dev/load.hpp"
+#include "dev/load/load.hpp"
 
 #include <boost/json/parse.hpp>
 #include <doctest/doctest.h>
 
-#include "dev/dns_query.hpp"
-#include "dev/load_report.hpp"
+#include "dev/load/dns_query.hpp"
+#include "dev/load/load_report.hpp"
 
 using namespace muster;
 using namespace muster::dev;

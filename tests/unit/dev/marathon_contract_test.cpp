@@ -5,7 +5,7 @@
 #include <boost/json/serialize.hpp>
 #include <doctest/doctest.h>
 
-#include "dev/marathon_json.hpp"
+#include "dev/marathon/marathon_json.hpp"
 #include "tests/support/skip.hpp"
 #include "tests/unit/dev/marathon_life.hpp"
 #include "tests/unit/dev/shape.hpp"

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "dev/marathon_state.hpp"
+#include "dev/marathon/marathon_state.hpp"
 
 namespace muster::testing {
 

@@ -5,8 +5,8 @@
 #include <boost/json/parse.hpp>
 #include <doctest/doctest.h>
 
-#include "dev/marathon_api.hpp"
-#include "dev/marathon_json.hpp"
+#include "dev/marathon/marathon_api.hpp"
+#include "dev/marathon/marathon_json.hpp"
 #include "tests/unit/dev/marathon_life.hpp"
 
 namespace json = boost::json;

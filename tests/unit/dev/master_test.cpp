@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "dev/json_writer.hpp"
-#include "dev/master_api.hpp"
+#include "dev/mesos/master_api.hpp"
 #include "tests/unit/dev/life.hpp"
 #include "tests/unit/dev/shape.hpp"
 

@@ -1,8 +1,8 @@
-#include "dev/own_networks.hpp"
+#include "dev/cluster/own_networks.hpp"
 
 #include <doctest/doctest.h>
 
-#include "dev/task_plan.hpp"
+#include "dev/apps/task_plan.hpp"
 
 using namespace muster::dev;
 

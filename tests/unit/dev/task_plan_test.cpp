@@ -1,11 +1,11 @@
-#include "dev/task_plan.hpp"
+#include "dev/apps/task_plan.hpp"
 
 #include <algorithm>
 
 #include <doctest/doctest.h>
 
-#include "dev/health.hpp"
-#include "dev/network_plan.hpp"
+#include "dev/cluster/health.hpp"
+#include "dev/cluster/network_plan.hpp"
 
 using namespace muster::dev;
 

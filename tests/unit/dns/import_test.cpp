@@ -1,4 +1,4 @@
-#include "cli/import.hpp"
+#include "cli/migrate/import.hpp"
 
 #include <algorithm>
 #include <string>
@@ -7,7 +7,7 @@
 
 #include <doctest/doctest.h>
 
-#include "daemon/config.hpp"
+#include "config/config.hpp"
 #include "tests/support/golden.hpp"
 
 using namespace muster;

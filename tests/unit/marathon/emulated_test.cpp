@@ -8,7 +8,7 @@
 #include <doctest/doctest.h>
 
 #include "base/rng.hpp"
-#include "dev/marathon_json.hpp"
+#include "dev/marathon/marathon_json.hpp"
 #include "marathon/core/health_tracker.hpp"
 #include "marathon/core/hints.hpp"
 #include "tests/support/seeds.hpp"

@@ -1,0 +1,394 @@
+#include "cli/command_line.hpp"
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <cstdio>
+#include <filesystem>
+#include <map>
+
+#include "base/nearest.hpp"
+#include "cli/ask.hpp"
+#include "cli/command_help.hpp"
+
+namespace muster::daemon::command_line {
+namespace {
+
+constexpr const char* kMainFooter =
+    "Exit status:\n"
+    "  0  Success\n"
+    "  1  Failure, such as an unreachable daemon or an unknown name\n"
+    "  2  Invalid arguments or configuration\n"
+    "  3  The command ran and found a problem, or timed out\n"
+    "\n"
+    "Run `muster help COMMAND` for the options and examples of a command.\n";
+
+/// Adds the arguments of one command.
+class CommandBuilder {
+ public:
+  CommandBuilder(CLI::App& command, Arguments& given) : command_{command}, given_{given} {}
+
+  /// Adds an option with a value. `value_name` stands for the value in the help.
+  template <class T>
+  CLI::Option* option(const char* name, const char* value_name, T& value, const char* help) {
+    return command_.add_option(name, value, help)->option_text(value_name);
+  }
+  template <class T>
+  CLI::Option* positional(const char* name, T& value, const char* help) {
+    return command_.add_option(name, value, help);
+  }
+  CLI::Option* action(std::string& value, const std::vector<std::string>& choices,
+                      const char* help) {
+    std::string list;
+    for (const std::string& choice : choices) list += (list.empty() ? "" : ",") + choice;
+    return positional("action", value, help)
+        ->option_text('{' + list + '}')
+        ->check(CLI::IsMember(choices));
+  }
+  void flag(const char* name, bool& value, const char* help) {
+    command_.add_flag(name, value, help);
+  }
+
+  CLI::Option* config() {
+    return option("--config", "FILE", given_.config_file, "Read this configuration file")
+        ->capture_default_str();
+  }
+  void overrides() {
+    option("--set", "KEY=VALUE", given_.set, "Override a configuration key; can be repeated")
+        ->allow_extra_args(false);
+  }
+  void address() {
+    option("--address", "HOST:PORT", given_.address,
+           "Query the daemon at this HTTP address (default: metrics.listen from the local "
+           "configuration, or 127.0.0.1:61421)");
+  }
+  void json() { flag("--json", given_.json, "Print JSON"); }
+  void timeout() {
+    option("--timeout,--time", "DURATION", given_.wait.seconds,
+           "Wait at most this long: 90s, 5m, 1h")
+        ->default_str(std::to_string(given_.wait.seconds) + 's')
+        ->transform(CLI::AsNumberWithUnit(
+            std::map<std::string, unsigned>{{"s", 1}, {"m", 60}, {"h", 3600}}));
+  }
+  /// Adds the hidden option with which tests redirect changes to another root directory.
+  void root(std::filesystem::path& value) { command_.add_option("--root", value)->group(""); }
+
+ private:
+  CLI::App& command_;
+  Arguments& given_;
+};
+
+/// Defines all commands, in the order of the help.
+class CommandTable {
+ public:
+  CommandTable(CLI::App& app, Arguments& given) : app_{app}, given_{given} {
+    group_ = "Daemon and node setup";
+    add_daemon();
+    add_host_setup();
+    add_keys();
+    group_ = "Cluster state";
+    add_status();
+    add_listings();
+    group_ = "Troubleshooting";
+    add_troubleshooting();
+    group_ = "Deployments";
+    add_deployments();
+    add_drains();
+    group_ = "Migration";
+    add_migration();
+    group_ = "Help";
+    add("help", "Show the help for a command", {"help wait"})
+        .positional("command", given_.wanted, "Command name");
+    add("version", "Print the version", {"version"});
+  }
+
+ private:
+  using Examples = std::vector<std::string>;
+
+  CommandBuilder add(const char* name, const char* description, const Examples& examples) {
+    std::string footer = examples.size() == 1 ? "Example:\n" : "Examples:\n";
+    for (const std::string& example : examples) footer += "  muster " + example + '\n';
+    CLI::App* const command = app_.add_subcommand(name, description);
+    command->group(group_)->footer(footer);
+    return {*command, given_};
+  }
+  /// Adds a command that queries the daemon and can print JSON.
+  CommandBuilder add_client(const char* name, const char* description, const Examples& examples) {
+    CommandBuilder command = add(name, description, examples);
+    command.address();
+    command.json();
+    return command;
+  }
+
+  void add_daemon() {
+    auto agent = add("agent", "Run the muster daemon", {"agent --set dns.ttl_seconds=10"});
+    agent.config();
+    agent.overrides();
+    agent.flag("--print-config", given_.print_config, "Print the effective configuration and exit");
+
+    add("check",
+        "Check that this host can run muster, and suggest fixes\n"
+        "Run as root to test the drivers. Exits with 1 if the daemon or its overlay network cannot "
+        "work.",
+        {"check"})
+        .config();
+
+    auto check_config =
+        add("check-config", "Validate a configuration file", {"check-config muster.toml"});
+    check_config.positional("file", given_.config_file, "Same as --config")
+        ->excludes(check_config.config());
+    check_config.overrides();
+    check_config.flag("--reference", given_.reference, "List all configuration keys and exit");
+
+    auto cleanup = add("cleanup",
+                       "Remove muster's rules and routes from the kernel\n"
+                       "Stop the daemon first. Requires root.",
+                       {"cleanup"});
+    cleanup.config();
+    cleanup.overrides();
+  }
+
+  void add_host_setup() {
+    auto resolv = add("resolv",
+                      "Configure this host's resolver (resolv.conf) to use muster\n"
+                      "Also supports systemd-resolved. To look up a name, use `muster resolve`.",
+                      {"resolv install"});
+    resolv.action(given_.action, {"install", "remove", "check"}, "Apply, undo or test the setup")
+        ->required();
+    resolv.config();
+    resolv.root(given_.resolver.root);
+
+    auto network = add("network",
+                       "Set up the Mesos agent or Docker for overlay networks\n"
+                       "To see the state of the networks, use `muster networks`.",
+                       {"network install", "network docker dcos"});
+    network
+        .action(given_.action, {"install", "remove", "docker"},
+                "install writes CNI files and enables IP forwarding; remove deletes the files; "
+                "docker prints a `docker network create` command")
+        ->required();
+    network.positional("name", given_.wanted, "Network name, for docker");
+    network.config();
+    network
+        .option("--folder", "DIR", given_.network.cni_directory,
+                "Use this CNI directory, the Mesos agent's --network_cni_config_dir")
+        ->default_str(given_.network.cni_directory.string());
+    network.root(given_.network.root);
+  }
+
+  void add_keys() {
+    auto keys = add("keys",
+                    "List, generate and rotate gossip keys\n"
+                    "The list marks this node's primary key, which encrypts, as `seals`, and keys "
+                    "that only decrypt as `opens`.",
+                    {"keys list", "keys add < new.key"});
+    keys.action(given_.keys.action, {"list", "new", "public", "add", "use", "drop"},
+                "new generates a key; public prints the public key for a signing key on stdin; add "
+                "installs a key from stdin; use makes a key primary; drop removes a key")
+        ->capture_default_str();
+    keys.positional("id", given_.keys.id, "Key ID, for use and drop");
+    keys.json();
+    keys.config();
+    given_.keys.socket.clear();  // Empty selects control.socket from the configuration.
+    keys.option("--socket", "PATH", given_.keys.socket,
+                "Use this control socket (default: control.socket)");
+    keys.flag("--force", given_.keys.force, "Proceed even if nodes would lose contact");
+  }
+
+  void add_status() {
+    add_client("status",
+               "Show this node's health and problems\n"
+               "Exits with 3 if the node is not ready or has a problem.",
+               {"status"})
+        .flag("--ready", given_.ready, "Base the exit status on readiness only");
+    add_client("members", "List the cluster's nodes with their status and role", {"members"});
+    add_client("vips", "List all VIPs and their backends", {"vips"});
+    add_client("vip", "Show one VIP and explain the state of each backend", {"vip web"})
+        .positional("name", given_.wanted, "VIP name (web, web.marathon:80), DNS name or address")
+        ->required();
+    add_client("tasks", "List Mesos tasks", {"tasks web"})
+        .positional("app", given_.wanted, "Task name or Marathon app ID (default: all tasks)");
+    add_client("records", "List the cluster's DNS records", {"records web"})
+        .positional("name", given_.wanted, "Text that the record name must contain");
+  }
+
+  void add_listings() {
+    add_client("networks",
+               "List overlay networks and each node's subnets\n"
+               "To set up a node, use `muster network`.",
+               {"networks"});
+    auto edge = add_client("edge", "Show this edge node's ingress routes and certificates",
+                           {"edge", "edge compare http://10.0.0.9:9090"});
+    edge.action(given_.action, {"compare"}, "Compare the routes with a running marathon-lb");
+    edge.positional("url", given_.line, "URL of marathon-lb, for compare");
+    add_client("calls", "Show the service map: which apps connect to which VIPs", {"calls web"})
+        .positional("name", given_.wanted, "App or VIP name (default: all, busiest first)");
+    add_client("changes", "List recent cluster events, newest first", {"changes"});
+
+    auto top = add_client("top", "Monitor connection rates per VIP", {"top --interval 5"});
+    top.option("--interval", "SECONDS", given_.top.interval_seconds, "Set the refresh interval")
+        ->capture_default_str()
+        ->check(CLI::Range(1, 3600));
+    top.option("--count", "N", given_.top.count, "Exit after N samples (default: never)");
+    top.option("--rows", "N", given_.top.rows, "Show at most N VIPs (default: fill the terminal)");
+  }
+
+  void add_troubleshooting() {
+    add_client("trace",
+               "Test each step of a connection to a VIP, container or URL\n"
+               "Run as root to include the kernel state. Exits with 3 if a step fails.",
+               {"trace web.marathon:80", "trace https://www.example.org/api"})
+        .positional("name", given_.wanted,
+                    "VIP as NAME:PORT or NAME:PORT/udp, container address, or ingress URL")
+        ->required();
+
+    auto resolve = add("resolve",
+                       "Look up a name in muster's DNS server, like dig\n"
+                       "To configure the host's resolver, use `muster resolv`.",
+                       {"resolve _web._tcp.marathon.mesos SRV"});
+    resolve.positional("name", given_.question.name, "Domain name")->required();
+    resolve
+        .positional("type", given_.question.type,
+                    "A, AAAA, SRV, PTR, SOA, NS, TXT, ANY or a number")
+        ->capture_default_str();
+    resolve.address();
+    resolve.option("--server", "HOST:PORT", given_.dns_server, "Query this DNS server instead");
+
+    add_client("connectivity", "Test the network paths between nodes", {"connectivity"});
+
+    auto debug = add("debug", "Collect diagnostics for a bug report, with secrets redacted",
+                     {"debug --output report.txt"});
+    debug.address();
+    debug.config();
+    debug.option("--output", "FILE", given_.output,
+                 "Write to this new file, or - for stdout (default: muster-debug-HOST-TIME.txt)");
+  }
+
+  void add_deployments() {
+    auto wait = add_client("wait",
+                           "Wait until an app's tasks are ready on all nodes\n"
+                           "Without --since, tasks from the previous deployment also count.",
+                           {"wait web --instances 3 --timeout 5m"});
+    wait.positional("app", given_.wanted, "Task name or Marathon app ID")->required();
+    wait.timeout();
+    wait.option("--instances", "N", given_.wait.instances,
+                "Require this number of tasks (default: Marathon's number, if known)");
+    wait.option("--since", "UNIX_TIME", given_.wait.since,
+                "Require that no task is older than this");
+    wait.option("--framework", "NAME", given_.wait.framework,
+                "Consider only the tasks of this framework (name or ID)");
+
+    auto drained =
+        add_client("drained",
+                   "Wait until no node has connections to the given tasks\n"
+                   "Warns if a task still receives new connections; `muster drain` stops them.",
+                   {"drained web.instance-1 --timeout 90s"});
+    drained.positional("task", given_.wait.what, "Task IDs, as listed by `muster tasks`")
+        ->required();
+    drained.timeout();
+  }
+
+  void add_drains() {
+    auto drain = add("drain",
+                     "Stop new connections to the given tasks on all nodes\n"
+                     "Open connections continue, and the drain lasts until the task ends. Exits "
+                     "with 3 if a node cannot apply it.",
+                     {"drain web.instance-1"});
+    auto undrain = add("undrain", "Undo `muster drain`", {"undrain web.instance-1"});
+    for (CommandBuilder* const command : {&drain, &undrain}) {
+      command->positional("task", given_.drain.tasks, "Task IDs, as listed by `muster tasks`")
+          ->required();
+      command->json();
+      command->config();
+      command->option("--socket", "PATH", given_.drain.socket,
+                      "Use this control socket (default: control.socket)");
+      command->option("--framework", "NAME", given_.drain.framework,
+                      "Select the framework, by name or ID, if several have the task ID");
+    }
+  }
+
+  void add_migration() {
+    auto importer = add("import",
+                        "Convert Mesos-DNS, DC/OS or marathon-lb settings to TOML\n"
+                        "Prints the configuration to stdout and conversion notes to stderr.",
+                        {"import config.json", "import marathon-lb 'sse --group external'"});
+    importer
+        .positional("file", given_.wanted,
+                    "Mesos-DNS config.json, DC/OS dcos-dns.json, or the word marathon-lb")
+        ->required();
+    importer.positional("line", given_.line, "Quoted marathon-lb command line");
+    add_client("compare", "Compare VIPs or DNS records with dcos-net or Mesos-DNS",
+               {"compare http://127.0.0.1:62080"})
+        .positional("name", given_.wanted, "URL of dcos-net or Mesos-DNS")
+        ->required();
+  }
+
+  CLI::App& app_;
+  Arguments& given_;
+  std::string group_;
+};
+
+const CLI::App* find_command(const CLI::App& app, const std::string& name) {
+  const std::vector<const CLI::App*> commands = app.get_subcommands(nullptr);
+  const auto found = std::ranges::find_if(
+      commands, [&name](const CLI::App* command) { return command->get_name() == name; });
+  return found == commands.end() ? nullptr : *found;
+}
+
+int report_unknown_command(const CLI::App& app, const std::string& name) {
+  std::vector<std::string> names;
+  for (const CLI::App* command : app.get_subcommands(nullptr)) names.push_back(command->get_name());
+  const auto similar = nearest(name, names);
+  const std::string hint =
+      similar ? "did you mean \"" + *similar + "\"?" : "run `muster help` to list the commands";
+  return cli::complain("unknown command \"" + name + "\"; " + hint, cli::kUsage);
+}
+
+/// Reports a parse error in one line. `first` is the first argument on the command line.
+int report_usage_error(const CLI::App& app, const CLI::ParseError& error,
+                       const std::string& first) {
+  if (first.empty()) {
+    std::fputs(render_help(app).c_str(), stderr);
+    return cli::kUsage;
+  }
+  if (first.front() == '-') {
+    return cli::complain("expected a command before " + first + ", as in `muster vips --json`",
+                         cli::kUsage);
+  }
+  if (find_command(app, first) == nullptr) return report_unknown_command(app, first);
+  return cli::complain(std::string{error.what()} + "; see `muster " + first + " --help`",
+                       cli::kUsage);
+}
+
+int print_help(const CLI::App& app, const std::string& name) {
+  const CLI::App* const page = name.empty() ? &app : find_command(app, name);
+  if (page == nullptr) return report_unknown_command(app, name);
+  cli::print(render_help(*page));
+  return cli::kGood;
+}
+
+}  // namespace
+
+std::optional<int> parse(int argc, char** argv, const std::string& version, Arguments& arguments) {
+  CLI::App app{"muster: service discovery and load balancing for Apache Mesos", "muster"};
+  app.formatter_fn([](const CLI::App* page, const std::string&, CLI::AppFormatMode) {
+    return render_help(*page);
+  });
+  app.set_help_flag("-h,--help", "Show the help");
+  app.set_version_flag("--version", "muster " + version)->description("Print the version");
+  app.require_subcommand(1);
+  app.footer(kMainFooter);
+  const CommandTable table{app, arguments};
+  try {
+    app.parse(argc, argv);
+  } catch (const CLI::ParseError& error) {
+    if (error.get_exit_code() == 0) return app.exit(error);  // --help, --version
+    return report_usage_error(app, error, argc > 1 ? argv[1] : "");
+  }
+  arguments.command = app.get_subcommands().front()->get_name();
+  if (arguments.command == "help") return print_help(app, arguments.wanted);
+  if (arguments.command != "version") return std::nullopt;
+  cli::print("muster " + version + '\n');
+  return cli::kGood;
+}
+
+}  // namespace muster::daemon::command_line

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cli/commands.hpp"
+#include "cli/setup/keys.hpp"
+#include "cli/setup/network_install.hpp"
+#include "cli/setup/resolv.hpp"
+#include "cli/show/drain.hpp"
+
+/// The commands and options of `muster`, with their help. main.cpp runs the commands.
+namespace muster::daemon::command_line {
+
+/// The parsed command line. Each command reads only the fields that its options fill.
+struct Arguments {
+  std::string command;
+  std::string config_file = "/etc/muster/muster.toml";
+  std::vector<std::string> set;  // section.key=value
+  bool print_config = false;
+  bool reference = false;
+  std::string address;  // empty: metrics.listen of the local configuration
+  bool json = false;
+  bool ready = false;
+  std::string action;
+  std::string wanted;  // the main positional argument: an app, a VIP, a file or a URL
+  std::string line;    // marathon-lb's command line or URL
+  std::string dns_server;
+  std::string output;
+  cli::TopOptions top;
+  cli::ResolveOptions question;
+  cli::ResolvOptions resolver;
+  cli::NetworkOptions network;
+  cli::KeysOptions keys;
+  cli::DrainOptions drain;
+  cli::WaitOptions wait;
+};
+
+/// Parses the command line into `arguments`. Returns an exit status if nothing is left to run,
+/// because the help, the version or a usage error has been printed.
+std::optional<int> parse(int argc, char** argv, const std::string& version, Arguments& arguments);
+
+}  // namespace muster::daemon::command_line

@@ -1,0 +1,320 @@
+#include <algorithm>
+#include <cstdio>
+#include <cstdlib>
+#include <exception>
+#include <filesystem>
+#include <functional>
+#include <map>
+#include <set>
+#include <spdlog/spdlog.h>
+#include <stdexcept>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/ask.hpp"
+#include "cli/command_line.hpp"
+#include "cli/commands.hpp"
+#include "cli/migrate/compare.hpp"
+#include "cli/migrate/import.hpp"
+#include "cli/migrate/import_marathon_lb.hpp"
+#include "cli/setup/debug.hpp"
+#include "cli/setup/keys.hpp"
+#include "cli/setup/network_docker.hpp"
+#include "cli/setup/network_install.hpp"
+#include "cli/setup/preflight.hpp"
+#include "cli/setup/resolv.hpp"
+#include "cli/trace/probe.hpp"
+#include "config/config.hpp"
+#include "config/options.hpp"
+#include "daemon/daemon.hpp"
+#include "daemon/lb/served_directories.hpp"
+#include "daemon/logging.hpp"
+#include "daemon/version.hpp"
+#include "host/notify.hpp"
+#include "host/only_one.hpp"
+#include "lb/io/balancer.hpp"
+#include "lb/io/driver_choice.hpp"
+#include "network/io/removal.hpp"
+
+namespace {
+
+using namespace muster;
+
+int run_agent(const std::string& path, const std::vector<std::string>& set) {
+  const auto load = [path, given = daemon::overrides(set)] {
+    return daemon::load_config(path, given);
+  };
+  try {
+    for (;;) {
+      const daemon::Config config = load();
+      daemon::set_up_logging(config.log);
+      for (const std::string& doubt : daemon::doubts(config)) spdlog::warn("{}", doubt);
+      daemon::Daemon daemon{config, load};
+      const int status = daemon.run();
+      // A service manager does that itself, and has kept the sockets for it.
+      if (!daemon.starts_anew() || std::getenv("NOTIFY_SOCKET") != nullptr) return status;
+    }
+  } catch (const std::exception&) {
+    daemon::drop_kept_sockets();
+    throw;
+  }
+}
+
+int cleanup(const std::string& config_file, const std::vector<std::string>& set) {
+  if (!daemon::OnlyOne::acquire()) {
+    return cli::complain(
+        "cannot clean up: the daemon is running and would restore its rules; stop it first "
+        "(systemctl stop muster)");
+  }
+  const daemon::Config config = daemon::config_or_defaults(config_file, set);
+  std::vector<std::string> folders = config.lb.namespace_folders;
+  const std::vector<std::string> former = daemon::former_folders(config);
+  folders.insert(folders.end(), former.begin(), former.end());
+  const auto removed =
+      lb::cleanup("muster", folders, config.lb.namespace_helper, config.lb.ipset_helper);
+  if (!removed) {
+    std::fprintf(stderr, "muster: cannot clean up: %s; this command requires root\n",
+                 removed.error().message().c_str());
+    return 1;
+  }
+  daemon::forget_folders(config);
+  const auto networks = network::remove_from_kernel();
+  for (const std::string& what : *removed) std::printf("removed %s\n", what.c_str());
+  if (!networks) {
+    std::fprintf(stderr, "muster: cannot remove the overlay networks: %s\n",
+                 networks.error().message().c_str());
+    return 1;
+  }
+  for (const std::string& what : networks->removed) std::printf("removed %s\n", what.c_str());
+  if (!networks->users.empty()) {
+    std::printf(
+        "kept the overlay networks because containers still use them (%s); run this command again "
+        "after they exit\n",
+        network::abbreviated_list(networks->users).c_str());
+  } else if (removed->empty() && networks->removed.empty()) {
+    std::printf("nothing to remove\n");
+  }
+  return 0;
+}
+
+// What the kernel holds for `vip`, read through the `name`d driver: the one the daemon writes with.
+cli::KernelView look_into_kernel(const Vip& vip, const std::string& name,
+                                 const daemon::Config::Lb& given) {
+  const lb::DriverConfig config = daemon::driver_config(given);
+  cli::KernelView view;
+  const auto made = lb::make_driver(name, config.table, given.ipset_helper);
+  if (!made) {
+    view.problem = "cannot read the kernel state: " + made.error().message();
+    return view;
+  }
+  lb::Driver& driver = **made;
+  const auto opened = driver.open(config);
+  if (!opened) {
+    view.problem = "cannot read the kernel state: " + opened.error().message();
+    return view;
+  }
+  const auto state = driver.read();
+  if (!state) {
+    view.problem = "cannot read the kernel state: " + state.error().message();
+    return view;
+  }
+  const auto found = state->vips.find(vip);
+  if (found == state->vips.end()) return view;
+  view.balanced = found->second.selector.has_value();
+  std::set<Endpoint> backends;
+  for (const auto& slot : found->second.slots) {
+    if (slot) backends.insert(*slot);
+  }
+  view.backends.assign(backends.begin(), backends.end());
+  return view;
+}
+
+using daemon::command_line::Arguments;
+using Run = std::function<int(Arguments&)>;
+
+// Thrown for arguments that CLI11 takes and we do not.
+class UsageError : public std::runtime_error {
+ public:
+  using std::runtime_error::runtime_error;
+};
+
+Endpoint endpoint_of(const char* option, const std::string& text, const char* example) {
+  const auto endpoint = cli::resolve_endpoint(text);
+  if (endpoint) return *endpoint;
+  throw UsageError{std::string{option} + ": " + endpoint.error() + "; use a value like " + example};
+}
+
+cli::Target target_of(const Arguments& given) {
+  return {given.address.empty()
+              ? daemon::http_address(daemon::config_or_defaults(given.config_file, {}))
+              : endpoint_of("--address", given.address, "127.0.0.1:61421"),
+          given.json};
+}
+
+std::string version_line() {
+  const std::string revision = daemon::kRevision;
+  return std::string{daemon::kVersion} + (revision.empty() ? "" : " (revision " + revision + ')');
+}
+
+int debug_command(Arguments& given) {
+  std::string configuration;
+  try {
+    configuration = daemon::print_config(given.config_file, daemon::overrides({}));
+  } catch (const daemon::ConfigError& error) {
+    configuration = error.what();
+  }
+  return cli::debug(target_of(given), {.output = given.output,
+                                       .version = version_line(),
+                                       .config = daemon::config_or_defaults(given.config_file, {}),
+                                       .configuration = std::move(configuration)});
+}
+
+int agent_command(Arguments& given) {
+  if (!given.print_config) return run_agent(given.config_file, given.set);
+  std::fputs(daemon::print_config(given.config_file, daemon::overrides(given.set)).c_str(), stdout);
+  return 0;
+}
+
+int check_config_command(Arguments& given) {
+  if (!given.reference) return daemon::check_config(given.config_file, given.set);
+  std::fputs(daemon::config_reference().c_str(), stdout);
+  return 0;
+}
+
+int keys_command(Arguments& given) {
+  given.keys.json = given.json;
+  if (given.keys.socket.empty()) {
+    given.keys.socket = daemon::config_or_defaults(given.config_file, {}).control.socket;
+  }
+  if (cli::edits_keys(given.keys.action)) {
+    given.keys.file = daemon::load_config(given.config_file, daemon::overrides({})).gossip.key_file;
+  }
+  return cli::keys(given.keys);
+}
+
+cli::DrainOptions drain_options(const Arguments& given) {
+  cli::DrainOptions options = given.drain;
+  options.json = given.json;
+  if (options.socket.empty()) {
+    options.socket = daemon::config_or_defaults(given.config_file, {}).control.socket;
+  }
+  return options;
+}
+
+int resolve(Arguments& given) {
+  if (!given.dns_server.empty()) {
+    given.question.server = endpoint_of("--server", given.dns_server, "127.0.0.1:53");
+  }
+  return cli::resolve(target_of(given), given.question);
+}
+
+int resolv(Arguments& given) {
+  // Removing goes by what is there, so that it works whatever has become of the configuration.
+  if (given.action == "remove") return cli::resolv_remove(given.resolver);
+  const bool install = given.action == "install";
+  std::error_code ignored;
+  const bool strict = install && std::filesystem::exists(given.config_file, ignored);
+  const daemon::Config config = strict
+                                    ? daemon::load_config(given.config_file, daemon::overrides({}))
+                                    : daemon::config_or_defaults(given.config_file, {});
+  given.resolver.listen = config.dns.enabled ? config.dns.listen : std::vector<Endpoint>{};
+  given.resolver.domain = config.dns.domain;
+  return install ? cli::resolv_install(given.resolver) : cli::resolv_check(given.resolver);
+}
+
+int network_command(Arguments& given) {
+  if (given.action == "remove") return cli::network_remove(given.network);
+  cli::NetworkOptions options =
+      daemon::network_options(daemon::load_config(given.config_file, daemon::overrides({})));
+  options.cni_directory = given.network.cni_directory;
+  options.root = given.network.root;
+  if (given.action == "docker") return cli::network_docker(options, given.wanted);
+  return cli::network_install(options);
+}
+
+int trace_command(Arguments& given) {
+  const auto config = daemon::config_or_defaults(given.config_file, {}).lb;
+  const auto kernel = [&](const Vip& vip, const std::string& driver) {
+    return look_into_kernel(vip, driver, config);
+  };
+  return cli::trace(target_of(given), {given.wanted, kernel});
+}
+
+int import_command(Arguments& given) {
+  return given.wanted == "marathon-lb" ? cli::import_line(given.line)
+                                       : cli::import_file(given.wanted);
+}
+
+int edge_command(Arguments& given) {
+  return given.action.empty() ? cli::edge(target_of(given))
+                              : cli::compare_edge(target_of(given), given.line);
+}
+
+int wait_command(Arguments& given) {
+  given.wait.what = {given.wanted};
+  return cli::wait(target_of(given), given.wait);
+}
+
+// Adapts a client command that takes no argument.
+Run client(int (*command)(const cli::Target&)) {
+  return [command](Arguments& given) { return command(target_of(given)); };
+}
+
+// Adapts a client command that takes one positional argument.
+Run client(int (*command)(const cli::Target&, const std::string&)) {
+  return [command](Arguments& given) { return command(target_of(given), given.wanted); };
+}
+
+int run(int argc, char** argv) {
+  Arguments arguments;
+  const auto status = daemon::command_line::parse(argc, argv, version_line(), arguments);
+  if (status) return *status;
+  const std::map<std::string, Run> handlers{
+      {"agent", agent_command},
+      {"calls", client(cli::calls)},
+      {"changes", client(cli::changes)},
+      {"check", [](Arguments& given) { return daemon::preflight(given.config_file); }},
+      {"check-config", check_config_command},
+      {"cleanup", [](Arguments& given) { return cleanup(given.config_file, given.set); }},
+      {"compare", client(cli::compare)},
+      {"connectivity", client(cli::connectivity)},
+      {"debug", debug_command},
+      {"drain", [](Arguments& given) { return cli::drain(drain_options(given)); }},
+      {"drained", [](Arguments& given) { return cli::drained(target_of(given), given.wait); }},
+      {"edge", edge_command},
+      {"import", import_command},
+      {"keys", keys_command},
+      {"members", client(cli::members)},
+      {"network", network_command},
+      {"networks", client(cli::networks)},
+      {"records", client(cli::records)},
+      {"resolv", resolv},
+      {"resolve", resolve},
+      {"status", client(arguments.ready ? cli::ready : cli::status)},
+      {"tasks", client(cli::tasks)},
+      {"top", [](Arguments& given) { return cli::top(target_of(given), given.top); }},
+      {"trace", trace_command},
+      {"undrain", [](Arguments& given) { return cli::undrain(drain_options(given)); }},
+      {"vip", client(cli::vip)},
+      {"vips", client(cli::vips)},
+      {"wait", wait_command},
+  };
+  return handlers.at(arguments.command)(arguments);
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+  try {
+    const int status = run(argc, argv);
+    if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return status;
+    return cli::complain("cannot write to stdout: the output is incomplete; check the disk space");
+  } catch (const daemon::ConfigError& error) {
+    return cli::complain(error.what(), cli::kUsage);
+  } catch (const UsageError& error) {
+    return cli::complain(error.what(), cli::kUsage);
+  } catch (const std::exception& error) {
+    return cli::complain(error.what());
+  }
+}

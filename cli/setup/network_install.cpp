@@ -1,0 +1,257 @@
+#include "cli/setup/network_install.hpp"
+
+#include <algorithm>
+#include <fstream>
+#include <system_error>
+
+#include <boost/json/serialize.hpp>
+
+#include "base/json_text.hpp"
+#include "cli/ask.hpp"
+#include "cli/commands.hpp"
+#include "cli/setup/system_files.hpp"
+#include "network/core/addresses.hpp"
+#include "network/core/json_fields.hpp"
+#include "network/core/node_file.hpp"
+
+namespace muster::cli {
+namespace {
+
+namespace files = std::filesystem;
+
+constexpr const char* kPluginType = "muster-cni";
+constexpr const char* kSysctlFile = "etc/sysctl.d/60-muster-network.conf";
+constexpr const char* kForward4 = "net/ipv4/ip_forward";
+constexpr const char* kForward6 = "net/ipv6/conf/all/forwarding";
+
+files::path under_root(const files::path& root, const files::path& path) {
+  return root / path.relative_path();
+}
+
+std::string node_file_directory(const NetworkOptions& options) {
+  return options.state / network::kStateSubdirectory;
+}
+
+/// Returns the text that network_install() writes for a network whose node.json is in `directory`.
+std::string cni_file(const std::string& name, const std::string& directory) {
+  std::string out = "{\"name\": ";
+  append_json_string(out, name);
+  out += ", \"type\": ";
+  append_json_string(out, kPluginType);
+  if (directory != network::kDefaultDirectory) {
+    out += ", \"folder\": ";
+    append_json_string(out, directory);
+  }
+  return out + "}\n";
+}
+
+/// A file that configures muster-cni in the form that Mesos reads, as opposed to a plugin list.
+struct CniFile {
+  files::path path;
+  std::string name;
+  std::string directory;
+  boost::json::object content;
+  bool is_generated = false;  // exactly as network_install() wrote it
+};
+
+std::optional<CniFile> read_cni_file(const files::path& path) {
+  std::error_code ignored;
+  if (!files::is_regular_file(path, ignored)) return std::nullopt;
+  const std::string text = read_text_file(path).value_or("");
+  const auto object = network::parse_object(text);
+  if (!object) return std::nullopt;
+  const auto string_at = [&object](std::string_view key, std::string_view fallback) {
+    const boost::json::value* value = object->if_contains(key);
+    const bool is_set = value != nullptr && value->is_string();
+    return std::string{is_set ? std::string_view{value->get_string()} : fallback};
+  };
+  if (string_at("type", "") != kPluginType) return std::nullopt;
+  CniFile file{path, string_at("name", ""), string_at("folder", network::kDefaultDirectory),
+               *object};
+  file.is_generated =
+      path.filename() == file.name + ".json" && text == cni_file(file.name, file.directory);
+  return file;
+}
+
+std::vector<CniFile> read_cni_files(const NetworkOptions& options) {
+  std::vector<CniFile> all;
+  std::error_code ignored;
+  for (const auto& entry :
+       files::directory_iterator{under_root(options.root, options.cni_directory), ignored}) {
+    if (auto file = read_cni_file(entry.path())) all.push_back(*std::move(file));
+  }
+  std::ranges::sort(all, {}, &CniFile::path);
+  return all;
+}
+
+/// Writes a network's configuration. An operator's file for the network keeps its other keys.
+int write_cni_file(const NetworkOptions& options, const std::string& name) {
+  const std::string directory = node_file_directory(options);
+  files::path path = under_root(options.root, options.cni_directory) / (name + ".json");
+  std::string text = cni_file(name, directory);
+  std::vector<CniFile> all = read_cni_files(options);
+  if (const auto existing = std::ranges::find(all, name, &CniFile::name); existing != all.end()) {
+    if (existing->directory == directory) return kGood;
+    path = existing->path;
+    existing->content["folder"] = directory;
+    if (!existing->is_generated) text = boost::json::serialize(existing->content) + '\n';
+  } else if (!read_text_file(path).value_or("").empty()) {
+    return complain("cannot write " + path.string() +
+                    ": the file exists and is not a valid muster-cni configuration for network " +
+                    name + "; correct or delete it");
+  }
+  if (!place_text_file(path, text)) return not_written(path);
+  print("wrote " + path.string() + '\n');
+  return kGood;
+}
+
+/// Returns the plugin directory of this binary's package or build tree.
+files::path find_plugins() {
+  std::error_code ignored;
+  const files::path own = files::read_symlink("/proc/self/exe", ignored).parent_path();
+  for (const files::path& directory : {own.parent_path() / "libexec/cni", own}) {
+    if (files::exists(directory / "muster-cni", ignored)) return directory;
+  }
+  return "/usr/libexec/cni";
+}
+
+/// Removes the files that network_install() generated, except for the networks in `kept`.
+int remove_files(const NetworkOptions& options, const std::vector<std::string>& kept) {
+  for (const CniFile& file : read_cni_files(options)) {
+    if (std::ranges::find(kept, file.name) != kept.end()) continue;
+    if (!file.is_generated) {
+      print("kept " + file.path.string() +
+            " because it was written or edited manually; delete it if you no longer need it\n");
+      continue;
+    }
+    if (std::error_code error; !files::remove(file.path, error)) {
+      return complain("cannot remove " + file.path.string() + ": " + error.message());
+    }
+    print("removed " + file.path.string() + '\n');
+  }
+  return kGood;
+}
+
+/// Returns the interfaces that accept router advertisements. Enabling forwarding makes them stop,
+/// unless `accept_ra` is 2.
+std::vector<std::string> router_advertisement_interfaces(const files::path& root) {
+  std::vector<std::string> names;
+  std::error_code ignored;
+  for (const auto& entry : files::directory_iterator{root / "proc/sys/net/ipv6/conf", ignored}) {
+    const std::string name = entry.path().filename();
+    const std::string value = read_text_file(entry.path() / "accept_ra").value_or("");
+    const bool own = network::parse_container_interface(name) || name == "lo" || name == "all";
+    if (!own && (value.starts_with('1') || value.starts_with('2'))) names.push_back(name);
+  }
+  std::sort(names.begin(), names.end());
+  return names;
+}
+
+bool write_sysctl(const files::path& root, const std::string& name, const char* value) {
+  std::ofstream out{root / "proc/sys" / name};
+  out << value << '\n';
+  out.close();
+  return !out.fail();
+}
+
+int enable_forwarding(const NetworkOptions& options) {
+  std::string text =
+      "# Written by `muster network install`; `muster network remove` removes it.\n"
+      "net.ipv4.ip_forward = 1\n";
+  bool done = write_sysctl(options.root, kForward4, "1");
+  if (options.v6) {
+    for (const std::string& name : router_advertisement_interfaces(options.root)) {
+      done = write_sysctl(options.root, "net/ipv6/conf/" + name + "/accept_ra", "2") && done;
+      // The slash form allows dots in the interface name, as in eth0.5.
+      text += "-net/ipv6/conf/" + name + "/accept_ra = 2\n";
+    }
+    text += "net.ipv6.conf.all.forwarding = 1\n";
+    done = write_sysctl(options.root, kForward6, "1") && done;
+  }
+  if (!done) return complain("cannot enable IP forwarding; run this command as root");
+  const files::path path = options.root / kSysctlFile;
+  if (read_text_file(path) == text) return kGood;
+  if (!place_text_file(path, text)) return not_written(path);
+  print("wrote " + path.string() + ": IP forwarding is enabled and persists across reboots\n");
+  return kGood;
+}
+
+std::size_t count_containers(const files::path& root) {
+  std::error_code ignored;
+  std::size_t count = 0;
+  for (const auto& entry : files::directory_iterator{root / "sys/class/net", ignored}) {
+    if (network::parse_container_interface(entry.path().filename().string())) ++count;
+  }
+  return count;
+}
+
+}  // namespace
+
+int network_install(const NetworkOptions& options) {
+  if (options.names.empty()) {
+    return complain(
+        "no overlay network is configured; add a section like [network.dcos] with a subnet to "
+        "muster.toml",
+        kUsage);
+  }
+  if (const int done = remove_files(options, options.names); done != kGood) return done;
+  for (const std::string& name : options.names) {
+    if (const int done = write_cni_file(options, name); done != kGood) return done;
+  }
+  if (const int done = enable_forwarding(options); done != kGood) return done;
+  const files::path plugins = options.plugins.empty() ? find_plugins() : options.plugins;
+  print(
+      "Restart the Mesos agent with these options to use the networks:\n  "
+      "--network_cni_config_dir=" +
+      options.cni_directory.string() + "\n  --network_cni_plugins_dir=" + plugins.string() + '\n');
+  return kGood;
+}
+
+std::vector<std::string> missing_install_steps(const NetworkOptions& options) {
+  std::vector<std::string> missing;
+  const auto is_off = [&options](const char* name) {
+    return read_text_file(options.root / "proc/sys" / name).value_or("1").starts_with('0');
+  };
+  if (is_off(kForward4) || (options.v6 && is_off(kForward6))) {
+    missing.emplace_back("IP forwarding is disabled, so containers on this node are unreachable");
+  }
+  const files::path directory = under_root(options.root, options.cni_directory);
+  std::error_code ignored;
+  if (!files::is_directory(directory, ignored)) {
+    missing.push_back("the CNI configuration directory " + options.cni_directory.string() +
+                      " does not exist (ignore this if the Mesos agent uses another directory)");
+    return missing;
+  }
+  const std::vector<CniFile> all = read_cni_files(options);
+  for (const std::string& name : options.names) {
+    const auto file = std::ranges::find(all, name, &CniFile::name);
+    if (file != all.end() && file->directory == node_file_directory(options)) continue;
+    missing.push_back("no current CNI configuration for network " + name + " in " +
+                      options.cni_directory.string() +
+                      " (ignore this if the Mesos agent uses another directory)");
+  }
+  return missing;
+}
+
+int network_remove(const NetworkOptions& options) {
+  if (const int done = remove_files(options, {}); done != kGood) return done;
+  std::error_code error;
+  const files::path path = options.root / kSysctlFile;
+  if (files::remove(path, error)) {
+    print("removed " + path.string() +
+          ": IP forwarding stays enabled until the next reboot, because other software may need "
+          "it\n");
+  } else if (error) {
+    return complain("cannot remove " + path.string() + ": " + error.message());
+  }
+  if (const std::size_t count = count_containers(options.root); count > 0) {
+    print("containers still attached to overlay networks on this node: " + std::to_string(count) +
+          "; they stay connected\n");
+  }
+  print(
+      "To remove the tunnel and its rules, delete the [network] sections from muster.toml and "
+      "restart the daemon after the last container has exited.\n");
+  return kGood;
+}
+
+}  // namespace muster::cli

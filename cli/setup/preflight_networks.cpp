@@ -1,0 +1,167 @@
+#include <algorithm>
+#include <exception>
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/thread_pool.hpp>
+
+#include "base/io/netlink.hpp"
+#include "cli/ask.hpp"
+#include "cli/setup/preflight.hpp"
+#include "cli/table.hpp"
+#include "daemon/network/agent_cni_check.hpp"
+#include "network/core/addresses.hpp"
+#include "network/io/path_checks.hpp"
+#include "network/io/state_directory.hpp"
+#include "network/io/tunnel.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// Returns node.json, or an empty file if the daemon has not written it.
+network::NodeFile saved_node_file(const Config& config) {
+  const auto directory = network::StateDirectory::open(
+      (config.state.directory / network::kStateSubdirectory).string());
+  if (!directory) return {};
+  auto node = directory->read_node_file();
+  return node ? *std::move(node) : network::NodeFile{};
+}
+
+/// Returns this node's subnets, in which routes to local containers are expected.
+std::vector<Prefix> own_subnets(const Config& config) {
+  std::vector<Prefix> own;
+  for (const network::NodeNetwork& network : saved_node_file(config).networks) {
+    own.insert(own.end(), network.subnets.begin(), network.subnets.end());
+    if (network.subnet6) own.push_back(*network.subnet6);
+  }
+  return own;
+}
+
+/// Returns the configured networks as the daemon would describe them. If this node has no subnet
+/// yet, uses the first subnet of the range.
+network::NodeFile expected_node_file(const Config& config) {
+  const network::NodeFile saved = saved_node_file(config);
+  network::NodeFile node;
+  for (const ContainerNetwork& configured : config.networks.all) {
+    const network::NodeNetwork* const known = saved.find(configured.name);
+    const bool allocated =
+        known != nullptr && known->cluster == configured.subnet && !known->subnets.empty();
+    const Prefix subnet =
+        allocated ? known->subnets.front() : Prefix{configured.subnet.address, kNodeSubnetLength};
+    node.networks.push_back({.name = configured.name,
+                             .cluster = configured.subnet,
+                             .cluster6 = configured.subnet6,
+                             .subnets = {subnet},
+                             .subnet6 = {},
+                             .docker = configured.docker,
+                             .mtu = 0,
+                             .name_server = config.dns.enabled
+                                                ? std::optional{network::node_address(subnet)}
+                                                : std::nullopt});
+  }
+  return node;
+}
+
+void add_missing(const std::vector<network::PathProblem>& problems,
+                 std::vector<lb::Finding>& found) {
+  for (const network::PathProblem& problem : problems) {
+    found.push_back({lb::Finding::Level::missing, cli::printable(problem.description),
+                     cli::printable(problem.remedy)});
+  }
+}
+
+void check_packet_path(const Config& config, std::vector<lb::Finding>& found) {
+  const network::NodeFile node = expected_node_file(config);
+  const IpAddress self = config.node.own().value_or(network::v4_from_number(0));
+  add_missing(network::check_forwarding(node, self, {}), found);
+  const std::uint32_t link_mtu = network::mtu_of_address(self);
+  if (const auto problem = network::check_mtu(config.networks.all, self, link_mtu))
+    add_missing({*problem}, found);
+  // With lb.forward_accept, the daemon adds the rules, and reports a chain that still drops.
+  if (config.lb.enabled && config.lb.forward_accept) return;
+  const auto firewall =
+      network::check_firewall(node, {.self = self,
+                                     .tunnel_port = config.networks.port,
+                                     .agent_port = agent_port(config),
+                                     .suggest_forward_accept = config.lb.enabled});
+  if (firewall) add_missing(*firewall, found);
+}
+
+void check_cni_setup(const Config& config, std::vector<lb::Finding>& found) {
+  boost::asio::io_context context;
+  boost::asio::thread_pool workers{1};
+  std::optional<AgentCniProblems> problems;
+  boost::asio::co_spawn(context, check_agent_cni(config, workers),
+                        [&](const std::exception_ptr&, std::optional<AgentCniProblems> result) {
+                          problems = std::move(result);
+                          context.stop();
+                        });
+  context.run();
+  workers.join();
+  if (problems) return add_missing(*problems, found);
+  // Without the agent's flags, only the default directory can be checked.
+  for (const std::string& gap : cli::missing_install_steps(network_options(config))) {
+    if (gap.find("forwarding") != std::string::npos) continue;  // see check_packet_path()
+    found.push_back({lb::Finding::Level::advice, gap, "muster network install"});
+  }
+}
+
+/// Adds the problems that only the running daemon knows, such as unreachable nodes.
+void add_daemon_problems(const Config& config, std::vector<lb::Finding>& found) {
+  const auto response = cli::ask_daemon({.daemon = http_address(config)}, "/v1/networks");
+  if (!response) return;
+  for (const boost::json::value& problem : cli::list(*response, "problems")) {
+    if (!problem.is_string()) continue;
+    const std::string text = cli::printable(std::string{problem.get_string()});
+    const auto repeats = [&text](const lb::Finding& finding) {
+      return text.starts_with(finding.what);
+    };
+    if (std::ranges::none_of(found, repeats))
+      found.push_back({lb::Finding::Level::missing, text, ""});
+  }
+}
+
+void check_routes(const Config& config, std::vector<lb::Finding>& found) {
+  auto routes = netlink::Socket::open(NETLINK_ROUTE);
+  const auto foreign =
+      routes ? network::foreign_routes(*routes, config.networks.all, own_subnets(config))
+             : Result<std::vector<std::string>>{routes.error()};
+  if (!foreign) {
+    found.push_back({lb::Finding::Level::advice,
+                     "cannot read the routing table: " + foreign.error().message(), ""});
+    return;
+  }
+  for (const std::string& route : *foreign) {
+    found.push_back({lb::Finding::Level::missing,
+                     "a route on this node overlaps an overlay network: " + route,
+                     "delete the route, or choose an unused subnet in muster.toml"});
+  }
+}
+
+}  // namespace
+
+cli::NetworkOptions network_options(const Config& config) {
+  cli::NetworkOptions options;
+  for (const ContainerNetwork& one : config.networks.all) {
+    options.names.push_back(one.name);
+    options.v6 = options.v6 || one.subnet6.has_value();
+  }
+  if (!config.state.directory.empty()) options.state = config.state.directory;
+  return options;
+}
+
+std::vector<lb::Finding> check_networks(const Config& config) {
+  std::vector<lb::Finding> found;
+  if (config.networks.all.empty()) return found;
+  check_routes(config, found);
+  check_packet_path(config, found);
+  check_cni_setup(config, found);
+  add_daemon_problems(config, found);
+  if (!found.empty()) return found;
+  for (const ContainerNetwork& one : config.networks.all) {
+    found.push_back({lb::Finding::Level::good, one.name + ", " + one.subnet.to_string(), ""});
+  }
+  return found;
+}
+
+}  // namespace muster::daemon

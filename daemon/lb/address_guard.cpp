@@ -1,0 +1,121 @@
+#include "daemon/lb/address_guard.hpp"
+
+#include <string_view>
+#include <utility>
+
+#include "base/io/token.hpp"
+#include "dns/io/sockets.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr Duration kGuardInterval{1'000};
+constexpr unsigned kPeerLookups = 8;  // concurrent; a configuration lists only a few servers
+/// DC/OS's load balancer assigns its VIPs to this interface, and they must survive a migration.
+constexpr std::string_view kDcosVipInterface = "minuteman";
+
+}  // namespace
+
+AddressGuard::AddressGuard(const boost::asio::any_io_executor& control, const Config& config,
+                           cluster::External& external, Hooks hooks)
+    : control_{control},
+      config_{config},
+      external_{external},
+      hooks_{std::move(hooks)},
+      hosts_{control, [this] { reserve(); }} {}
+
+void AddressGuard::reload(const std::vector<dns::Upstream>& system_name_servers) {
+  peers_ = cluster_peers(config_);
+  for (const dns::Upstream& server : system_name_servers) {
+    peers_.push_back({server.endpoint.address.to_string(), "/etc/resolv.conf"});
+  }
+  std::set<std::string> names;
+  for (const ClusterPeer& peer : peers_) {
+    if (!IpAddress::parse(peer.host)) names.insert(peer.host);
+  }
+  hosts_.set_hosts(names);
+  reserve();
+}
+
+void AddressGuard::spawn(TaskGroup& tasks) {
+  for (unsigned worker = 0; worker < kPeerLookups; ++worker) tasks.spawn(hosts_.run_worker());
+  if (config_.gossip.enabled) tasks.spawn(run());
+}
+
+void AddressGuard::note(const ClusterDelta& delta) {
+  for (const Change<Task>& change : delta.tasks) {
+    if (change.after) count_claims(*change.after, true);
+    if (change.before) count_claims(*change.before, false);
+  }
+}
+
+void AddressGuard::count_claims(const Task& task, bool add) {
+  for (const TaskPort& port : task.ports) {
+    for (const VipLabel& vip : port.vips) {
+      const auto* const address = std::get_if<IpAddress>(&vip.host);
+      if (address == nullptr) continue;
+      if (add) {
+        ++claims_[*address];
+      } else if (const auto found = claims_.find(*address); found != claims_.end()) {
+        if (--found->second == 0) claims_.erase(found);
+      }
+    }
+  }
+}
+
+boost::asio::awaitable<void> AddressGuard::run() {
+  boost::asio::steady_timer timer{control_};
+  for (;;) {
+    report_own_addresses();
+    update_node_addresses();
+    timer.expires_after(kGuardInterval);
+    const auto [error] = co_await timer.async_wait(kToken);
+    if (error) co_return;
+  }
+}
+
+void AddressGuard::report_own_addresses() {
+  std::set<IpAddress> claimed;
+  if (!claims_.empty()) {
+    for (const IpAddress& address : dns::local_addresses(kDcosVipInterface)) {
+      if (claims_.contains(address)) claimed.insert(address);
+    }
+  }
+  external_.report_addresses(std::move(claimed));
+  hooks_.replicate();
+}
+
+void AddressGuard::update_node_addresses() {
+  const auto members = hooks_.members();
+  if (members == nullptr) return;
+  const std::set<IpAddress> reported = external_.node_addresses().reported_by(*members);
+  std::vector<IpAddress> addresses{reported.begin(), reported.end()};
+  for (const Member& member : *members) {
+    for (const Endpoint& endpoint : member.endpoints) addresses.push_back(endpoint.address);
+  }
+  if (addresses == node_addresses_) return;
+  node_addresses_ = std::move(addresses);
+  reserve();
+}
+
+void AddressGuard::reserve() const {
+  lb::ReservedAddresses reserved;
+  for (const ClusterPeer& peer : peers_) {
+    const auto literal = IpAddress::parse(peer.host);
+    const auto addresses = literal ? std::vector{*literal} : hosts_.at(peer.host).addresses;
+    for (const IpAddress& address : addresses) {
+      reserved.hosts.emplace(address, "the address belongs to a server in " + peer.key);
+    }
+  }
+  for (const IpAddress& address : node_addresses_) {
+    reserved.hosts.emplace(address, "the address belongs to a node");
+  }
+  for (const ContainerNetwork& network : config_.networks.all) {
+    const std::string reason = "the address is in the overlay network " + network.name;
+    reserved.ranges.emplace(network.subnet, reason);
+    if (network.subnet6) reserved.ranges.emplace(*network.subnet6, reason);
+  }
+  hooks_.reserve(std::move(reserved));
+}
+
+}  // namespace muster::daemon

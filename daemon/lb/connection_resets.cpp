@@ -1,0 +1,89 @@
+#include "daemon/lb/connection_resets.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <spdlog/spdlog.h>
+#include <utility>
+#include <vector>
+
+#include <boost/asio/this_coro.hpp>
+
+#include "base/io/token.hpp"
+#include "base/io/worker.hpp"
+#include "base/time.hpp"
+#include "dns/io/sockets.hpp"
+#include "lb/core/superseded.hpp"
+#include "lb/io/kernel/tcp_reset.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// The delay doubles after each sweep, so the last one comes after about 50 s. By then even the
+/// JVM's default DNS cache of 30 s has expired.
+constexpr Duration kFirstResetDelay{50};
+constexpr unsigned kResetSweeps = 10;
+/// The first sweeps keep the NAT entries, so that the resets that the old task's own node sends can
+/// still reach clients in containers.
+constexpr unsigned kSweepsKeepingFlows = 2;
+
+bool is_superseded(const std::shared_ptr<const Task>& task) {
+  return task != nullptr && task->exclusion == Exclusion::superseded;
+}
+
+lb::TcpResets reset_superseded(const std::vector<cluster::KeptTask::Ptr>& tasks,
+                               bool delete_flows) {
+  const std::vector<IpAddress> node = dns::local_addresses();
+  lb::SupersededEndpoints superseded{node};
+  for (const auto& task : tasks) superseded.add(task->task());
+  return lb::reset_tcp_connections(superseded.endpoints(), delete_flows);
+}
+
+}  // namespace
+
+void ConnectionResets::note(const ClusterDelta& delta) {
+  for (const auto& [before, after] : delta.tasks) {
+    if (is_superseded(before) == is_superseded(after)) continue;
+    if (is_superseded(before)) {
+      superseded_.erase(key_of(*before));
+      continue;
+    }
+    superseded_.insert(key_of(*after));
+    sweeps_done_ = 0;
+    timer_.cancel();
+  }
+}
+
+boost::asio::awaitable<void> ConnectionResets::run() {
+  const auto state = co_await boost::asio::this_coro::cancellation_state;
+  // The deadline only moves closer, so a burst of superseded tasks cannot postpone the sweeps.
+  TimePoint due = TimePoint::max();
+  while (state.cancelled() == boost::asio::cancellation_type::none) {
+    if (!superseded_.empty() && sweeps_done_ < kResetSweeps) {
+      due = std::min(due, Clock::now() + kFirstResetDelay * (1U << sweeps_done_));
+    }
+    timer_.expires_at(due);
+    const auto [error] = co_await timer_.async_wait(kToken);
+    if (error) continue;
+    due = TimePoint::max();
+    if (!superseded_.empty()) co_await sweep(sweeps_done_++ >= kSweepsKeepingFlows);
+  }
+}
+
+boost::asio::awaitable<void> ConnectionResets::sweep(bool delete_flows) {
+  auto work = [tasks = view_.list(), delete_flows] {
+    return reset_superseded(tasks, delete_flows);
+  };
+  auto working = on_worker<lb::TcpResets>(pool_, std::move(work));
+  const lb::TcpResets resets = co_await std::move(working);
+  if (resets.sockets + resets.flows > 0) {
+    spdlog::info("lb: reset {} sockets and {} forwarded connections of superseded tasks",
+                 resets.sockets, resets.flows);
+  }
+  if (resets.error) {
+    log_once_.warn("lb: cannot reset all connections to superseded MUSTER_SINGLE tasks: " +
+                   resets.error.message() +
+                   "; this requires CAP_NET_ADMIN and a kernel with CONFIG_INET_DIAG_DESTROY");
+  }
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,63 @@
+#include "daemon/lb/dry_run.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "lb/core/vip_table.hpp"
+
+namespace muster::daemon {
+namespace {
+
+template <class T, class Map>
+std::vector<Change<T>> news_of(const Map& things) {
+  std::vector<Change<T>> out;
+  out.reserve(things.size());
+  for (const auto& [key, thing] : things) out.push_back({nullptr, thing});
+  return out;
+}
+
+}  // namespace
+
+std::function<ClusterDelta()> all_of(const cluster::Table& view) {
+  ClusterDelta all;
+  all.complete = true;
+  all.agents = news_of<Agent>(view.agents());
+  all.masters = news_of<Master>(view.masters());
+  all.vips = news_of<VipAllocation>(view.vips());
+  return [others = std::move(all), tasks = view.list()] {
+    ClusterDelta whole = others;
+    whole.tasks.reserve(tasks.size());
+    for (const auto& task : tasks) {
+      whole.tasks.push_back({nullptr, std::make_shared<const Task>(task->task())});
+    }
+    return whole;
+  };
+}
+
+std::vector<lb::Balancer::VipStatus> rehearse(const ClusterDelta& all,
+                                              const std::set<IpAddress>& node) {
+  lb::VipTable table;
+  (void)table.set_node(node);
+  (void)table.apply(all);
+  std::vector<lb::Balancer::VipStatus> out;
+  out.reserve(table.size());
+  for (const Vip& vip : table.vips()) {
+    auto& status = out.emplace_back(
+        lb::Balancer::VipStatus{.name = table.name_of(vip), .vip = vip, .backends = {}});
+    const auto standby = table.standby(vip);
+    const auto service = table.desired(vip);
+    if (service) {
+      status.policy = service->policy;
+      status.affinity_seconds = service->affinity_seconds;
+    }
+    for (const Backend& backend : service ? service->backends : std::vector<Backend>{}) {
+      status.backends.push_back(
+          {.endpoint = backend.endpoint,
+           .weight = backend.weight,
+           .stands_by = std::ranges::binary_search(standby, backend.endpoint)});
+    }
+  }
+  return out;
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,50 @@
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+
+#include "base/io/http/ask.hpp"
+#include "base/io/resolver.hpp"
+#include "base/result.hpp"
+#include "cluster/core/subnets.hpp"
+#include "config/config.hpp"
+#include "network/core/dcos_overlay.hpp"
+
+namespace boost::asio {
+class thread_pool;
+}
+namespace prometheus {
+class Registry;
+}
+
+namespace muster::daemon {
+
+/// Implements `network.adopt`: imports the subnet allocations of DC/OS's overlay from its master.
+/// Only the node that allocates subnets polls the master. Control thread only.
+class NetworkAdoption {
+ public:
+  NetworkAdoption(boost::asio::any_io_executor control, boost::asio::thread_pool& workers,
+                  const Config&, prometheus::Registry&);
+
+  /// Runs until canceled. Calls `on_change` after passing allocations to `subnets`.
+  boost::asio::awaitable<void> run(cluster::Subnets& subnets, std::function<void()> on_change);
+  /// Returns why the import failed or is incomplete, or an empty string.
+  const std::string& error() const noexcept { return error_; }
+
+ private:
+  using Allocations = std::vector<network::OverlaySubnet>;
+  boost::asio::awaitable<Result<Allocations, std::string>> fetch_allocations(std::string url);
+  cluster::SubnetMap valid_allocations(const Allocations& allocations);
+
+  const Config& config_;
+  Resolver resolver_;
+  http::AskMetrics metrics_;
+  http::Asker asker_;
+  std::string error_;
+};
+
+}  // namespace muster::daemon

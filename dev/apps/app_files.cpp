@@ -1,0 +1,82 @@
+#include "dev/apps/app_files.hpp"
+
+#include <algorithm>
+#include <cstdio>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+
+#include "base/shown_text.hpp"
+
+namespace muster::dev {
+
+namespace {
+
+AppFile load_file(const std::string& file, bool stand_ins = false) {
+  auto parsed = parse_apps(read_file(file), stand_ins);
+  if (!parsed) {
+    throw UsageError{file + ": " + parsed.error().where + ": " + parsed.error().what};
+  }
+  return std::move(*parsed);
+}
+
+/// Two files may not have the same app.
+void add_apps(std::vector<App> more, const std::string& file, std::vector<App>& apps) {
+  for (App& app : more) {
+    if (std::ranges::find(apps, app.id, &App::id) != apps.end()) {
+      throw UsageError{file + ": app " + app.id + " is defined twice"};
+    }
+    apps.push_back(std::move(app));
+  }
+}
+
+}  // namespace
+
+void complain(const UsageError& error) {
+  std::fprintf(stderr, "muster-dev: %s\n", printable(error.what()).c_str());
+}
+
+std::string read_file(const std::string& path) {
+  std::error_code ignored;
+  if (std::filesystem::is_directory(path, ignored))
+    throw UsageError{path + ": expected a file, got a directory"};
+  std::ifstream in{path, std::ios::binary};
+  if (!in) throw UsageError{path + ": cannot read the file"};
+  return {std::istreambuf_iterator<char>{in}, {}};
+}
+
+std::vector<App> load_apps(const std::vector<std::string>& files, bool stand_ins) {
+  std::vector<App> apps;
+  for (const std::string& file : files) {
+    AppFile parsed = load_file(file, stand_ins);
+    for (const std::string& notice : folded(parsed.notices)) {
+      std::fprintf(stderr, "muster-dev: note: %s: %s\n", file.c_str(), printable(notice).c_str());
+    }
+    add_apps(std::move(parsed.apps), file, apps);
+  }
+  return apps;
+}
+
+int check_files(const std::vector<std::string>& files) {
+  std::vector<App> apps;
+  int status = 0;
+  for (const std::string& file : files) {
+    try {
+      AppFile parsed = load_file(file);
+      std::printf("%s: %zu %s\n", file.c_str(), parsed.apps.size(),
+                  parsed.apps.size() == 1 ? "app" : "apps");
+      for (const App& app : parsed.apps) std::fputs(describe(app).c_str(), stdout);
+      for (const std::string& notice : folded(parsed.notices)) {
+        std::printf("note: %s\n", printable(notice).c_str());
+      }
+      add_apps(std::move(parsed.apps), file, apps);
+    } catch (const UsageError& error) {
+      std::fflush(stdout);
+      complain(error);
+      status = 2;
+    }
+  }
+  return status;
+}
+
+}  // namespace muster::dev

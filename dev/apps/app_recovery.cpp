@@ -1,0 +1,52 @@
+#include "dev/apps/app_recovery.hpp"
+
+#include <algorithm>
+#include <optional>
+
+namespace muster::dev {
+namespace {
+
+constexpr double kMaxUnreachableSeconds = 4e9;  // still fits a timer; about 127 years
+
+void read_volumes(const JsonPlace& app, App& into) {
+  const auto container = app.find("container");
+  const auto volumes = container ? container->find_filled("volumes") : std::nullopt;
+  if (!volumes) return;
+  volumes->notice("muster-dev mounts no volumes; a persistent volume only pins instances to nodes");
+  into.resident = std::ranges::any_of(volumes->items(), [](const JsonPlace& volume) {
+    return volume.value().is_object() && volume.find("persistent").has_value();
+  });
+}
+
+void read_unreachable_strategy(const JsonPlace& strategy, App& into) {
+  if (strategy.value().is_string()) {
+    strategy.one_of({"disabled"});
+    into.replaces_unreachable = false;
+    return;
+  }
+  strategy.only({"inactiveAfterSeconds", "expungeAfterSeconds"});
+  if (const auto seconds = strategy.find("inactiveAfterSeconds")) {
+    into.inactive_after_seconds = seconds->number(0, kMaxUnreachableSeconds);
+  }
+  if (const auto seconds = strategy.find("expungeAfterSeconds")) {
+    into.expunge_after_seconds = seconds->number(0, kMaxUnreachableSeconds);
+  }
+  into.expunge_after_seconds = std::max(into.expunge_after_seconds, into.inactive_after_seconds);
+}
+
+}  // namespace
+
+void read_recovery(const JsonPlace& app, App& into) {
+  read_volumes(app, into);
+  if (const auto strategy = app.find_filled("unreachableStrategy")) {
+    read_unreachable_strategy(*strategy, into);
+  }
+  // The data of a resident instance is on its agent, so Marathon waits for that agent to return.
+  if (into.resident) into.replaces_unreachable = false;
+  if (const auto selection = app.find_filled("killSelection")) {
+    into.kills_oldest_first =
+        selection->one_of({"YOUNGEST_FIRST", "OLDEST_FIRST"}) == "OLDEST_FIRST";
+  }
+}
+
+}  // namespace muster::dev

@@ -1,0 +1,12 @@
+#pragma once
+
+#include "dev/apps/app.hpp"
+#include "dev/apps/app_reader.hpp"
+
+namespace muster::dev {
+
+/// Reads the fields that decide what happens to an instance after a failure: persistent volumes,
+/// `unreachableStrategy` and `killSelection`. Throws AppFault.
+void read_recovery(const JsonPlace& app, App& into);
+
+}  // namespace muster::dev

@@ -1,0 +1,95 @@
+#include "dev/apps/task_group.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace muster::dev {
+
+namespace {
+
+/// Replaces the container name in `pod.instance-UUID.CONTAINER.N`.
+std::string with_container(const std::string& id, const std::string& container) {
+  const std::size_t end = id.rfind('.');
+  return id.substr(0, id.rfind('.', end - 1) + 1) + container + id.substr(end);
+}
+
+MesosTask container_task(const App& pod, const PodContainer& container, const Placement& at,
+                         const std::string& first_id, const std::string& agent_id) {
+  const auto slice = [&container](const auto& all) {
+    const auto first = all.begin() + static_cast<std::ptrdiff_t>(container.first_port);
+    return std::vector(first, first + static_cast<std::ptrdiff_t>(container.port_count));
+  };
+  App part = pod;
+  part.ports = slice(pod.ports);
+  part.labels = container.labels;
+  part.cpus = container.cpus;
+  part.mem = container.mem;
+  part.checks.clear();
+  Placement part_at = at;
+  part_at.host_ports = slice(at.host_ports);
+  MesosTask task = mesos_task(part, part_at, with_container(first_id, container.name), agent_id);
+  task.name = container.name;
+  // "shop.instance-UUID.api.1" has the executor "instance-shop.UUID.1".
+  constexpr std::string_view kInstance = ".instance-";
+  const std::size_t mark = first_id.rfind(kInstance);
+  const std::size_t uuid = mark + kInstance.size();
+  task.executor_id = "instance-" + first_id.substr(0, mark) + '.' +
+                     first_id.substr(uuid, first_id.find('.', uuid) - uuid) +
+                     first_id.substr(first_id.rfind('.'));
+  // The network belongs to the executor, so only status updates show it.
+  task.container.reset();
+  if (container.has_health_check) task.health_check = mesos_task(pod, at, "", "").health_check;
+  return task;
+}
+
+}  // namespace
+
+std::string expand_task_template(std::string text, unsigned instance, const std::string& uuid) {
+  for (const auto& [key, value] : {std::pair{std::string_view{"{n}"}, std::to_string(instance)},
+                                   std::pair{std::string_view{"{uuid}"}, uuid}}) {
+    for (std::size_t at = text.find(key); at != std::string::npos; at = text.find(key, at)) {
+      text.replace(at, key.size(), value);
+      at += value.size();
+    }
+  }
+  return text;
+}
+
+std::string first_task_id(const App& app, const std::string& marathon_id, unsigned instance,
+                          const std::string& random_uuid) {
+  if (!app.id_template.empty()) return expand_task_template(app.id_template, instance, random_uuid);
+  if (app.containers.empty()) return marathon_id;
+  return with_container(marathon_id, app.containers.front().name);
+}
+
+std::vector<MesosTask> instance_tasks(const App& app, const Placement& at, unsigned instance,
+                                      const std::string& first_id, const std::string& agent_id) {
+  std::vector<MesosTask> tasks;
+  tasks.reserve(std::max<std::size_t>(app.containers.size(), 1));
+  for (const PodContainer& container : app.containers) {
+    tasks.push_back(container_task(app, container, at, first_id, agent_id));
+  }
+  if (!tasks.empty()) return tasks;
+  MesosTask& task = tasks.emplace_back(mesos_task(app, at, first_id, agent_id));
+  task.has_discovery = app.has_discovery;
+  if (!app.name_template.empty()) task.name = expand_task_template(app.name_template, instance, "");
+  return tasks;
+}
+
+std::vector<TaskUpdate> instance_updates(const App& app, const std::string& first_id,
+                                         const MesosStatus& status) {
+  if (app.containers.empty()) return {{first_id, status}};
+  std::vector<TaskUpdate> updates;
+  for (const PodContainer& container : app.containers) {
+    MesosStatus own = status;
+    if (!container.has_health_check) {
+      if (status.reason == StatusReason::health_check_updated) continue;
+      own.healthy.reset();
+    }
+    if (status.state == MesosState::starting) own.networks.clear();
+    updates.push_back({with_container(first_id, container.name), std::move(own)});
+  }
+  return updates;
+}
+
+}  // namespace muster::dev

@@ -1,0 +1,231 @@
+#include "dev/marathon/marathon_json.hpp"
+
+#include <algorithm>
+
+#include "dev/cluster/network_plan.hpp"
+#include "dev/json_writer.hpp"
+#include "dev/marathon/marathon_json_parts.hpp"
+
+namespace muster::dev {
+
+namespace {
+
+void networks(JsonWriter& out, const App& app) {
+  out.begin_array("networks").begin_object();
+  if (app.network == NetworkMode::container) out.text("name", app.network_name);
+  out.text("mode", app.network == NetworkMode::host     ? "host"
+                   : app.network == NetworkMode::bridge ? "container/bridge"
+                                                        : "container");
+  for (const std::string& name : app.further_networks) {
+    out.end_object().begin_object().text("name", name).text("mode", "container");
+  }
+  out.end_object().end_array();
+}
+
+std::string protocol_of(const AppPort& port) {
+  return port.protocols.size() == 1 ? port.protocols.front() : "udp,tcp";
+}
+
+void app_mappings(JsonWriter& out, const App& app) {
+  out.begin_array("portMappings");
+  for (const AppPort& port : app.ports) {
+    out.begin_object().integer("containerPort", port.container_port.value_or(0));
+    if (port.wants_host_port) out.integer("hostPort", port.fixed_host_port.value_or(0));
+    label_object(out, "labels", port.labels);
+    if (port.name) out.text("name", *port.name);
+    if (!port.network_name.empty()) {
+      out.begin_array("networkNames").text(port.network_name).end_array();
+    }
+    out.text("protocol", protocol_of(port)).integer("servicePort", port.service_port).end_object();
+  }
+  out.end_array();
+}
+
+void app_container(JsonWriter& out, const App& app) {
+  const bool own_network = app.network != NetworkMode::host;
+  if (!app.container && !own_network) return;
+  const AppContainer box = app.container.value_or(AppContainer{});
+  out.begin_object("container").text("type", box.docker ? "DOCKER" : "MESOS");
+  if (!box.image.empty()) {
+    out.begin_object("docker").boolean("forcePullImage", false).text("image", box.image);
+    out.begin_array("parameters").end_array().boolean("privileged", false).end_object();
+  }
+  out.begin_array("volumes").end_array();
+  if (own_network) app_mappings(out, app);
+  out.end_object();
+}
+
+void port_definitions(JsonWriter& out, const App& app) {
+  out.begin_array("portDefinitions");
+  for (const AppPort& port : app.ports) {
+    out.begin_object();
+    if (!port.labels.empty()) label_object(out, "labels", port.labels);
+    out.integer("port", port.service_port);
+    if (port.name) out.text("name", *port.name);
+    out.text("protocol", protocol_of(port)).end_object();
+  }
+  out.end_array();
+}
+
+void readiness_definition(JsonWriter& out, const App& app) {
+  const AppReadinessCheck& check = *app.readiness_check;
+  out.begin_array("readinessChecks").begin_object().text("name", check.name);
+  out.text("protocol", check.tls ? "HTTPS" : "HTTP").text("path", check.path);
+  out.text("portName", app.ports[check.port_index].name.value_or(""));
+  marathon_number(out, "intervalSeconds", check.interval_seconds);
+  marathon_number(out, "timeoutSeconds", check.timeout_seconds);
+  out.begin_array("httpStatusCodesForReady");
+  for (const unsigned status : check.ready_statuses) out.raw(std::to_string(status));
+  out.end_array().boolean("preserveLastResponse", false).end_object().end_array();
+}
+
+void readiness_results(JsonWriter& out, const Marathon::AppRecord& record) {
+  out.begin_array("readinessCheckResults");
+  for (const auto& [id, instance] : record.instances) {
+    if (!has_readiness_check(record, instance) || !instance.ready) continue;
+    out.begin_object().text("name", record.app.readiness_check->name);
+    out.text("taskId", instance.task_id).boolean("ready", *instance.ready).end_object();
+  }
+  out.end_array();
+}
+
+/// What its definition holds, with Marathon's defaults for what muster-dev does not know.
+void definition(JsonWriter& out, const App& app, const std::string& configured) {
+  out.text("id", app.id);
+  if (!app.args.empty()) {
+    out.begin_array("args");
+    for (const std::string& arg : app.args) out.text(arg);
+    out.end_array();
+  }
+  marathon_number(out, "backoffFactor", app.backoff_factor);
+  marathon_number(out, "backoffSeconds", app.backoff_seconds);
+  if (!app.cmd.empty()) out.text("cmd", app.cmd);
+  app_container(out, app);
+  marathon_number(out, "cpus", app.cpus);
+  marathon_number(out, "disk", app.disk);
+  if (!app.env.empty()) label_object(out, "env", app.env);
+  out.text("executor", "");
+  if (!app.checks.empty()) {
+    out.begin_array("healthChecks");
+    for (const AppHealthCheck& check : app.checks) out.raw(check_json(check));
+    out.end_array();
+  }
+  out.integer("instances", app.instances);
+  label_object(out, "labels", app.labels);
+  marathon_number(out, "maxLaunchDelaySeconds", app.max_launch_delay_seconds);
+  marathon_number(out, "mem", app.mem);
+  out.integer("gpus", app.gpus);
+  networks(out, app);
+  const bool host = app.network == NetworkMode::host;
+  if (host) port_definitions(out, app);
+  if (app.readiness_check) readiness_definition(out, app);
+  out.boolean("requirePorts", host && std::ranges::any_of(app.ports, [](const AppPort& port) {
+                                return port.fixed_host_port.has_value();
+                              }));
+  out.begin_object("upgradeStrategy").integer("maximumOverCapacity", 1);
+  out.integer("minimumHealthCapacity", 1).end_object();
+  out.text("version", app.version).begin_object("versionInfo");
+  out.text("lastScalingAt", app.version).text("lastConfigChangeAt", configured).end_object();
+  out.text("killSelection", "YOUNGEST_FIRST").begin_object("unreachableStrategy");
+  out.integer("inactiveAfterSeconds", 0).integer("expungeAfterSeconds", 0).end_object();
+}
+
+void check_result(JsonWriter& out, const std::string& instance, const CheckResult& result) {
+  out.begin_object().boolean("alive", result.alive());
+  out.integer("consecutiveFailures", result.consecutive_failures);
+  if (result.first_success) out.text("firstSuccess", marathon_time(*result.first_success));
+  out.text("instanceId", "instance [" + instance + "]");  // Scala's own words for it
+  if (result.last_success) out.text("lastSuccess", marathon_time(*result.last_success));
+  if (result.last_failure) {
+    out.text("lastFailure", marathon_time(*result.last_failure));
+    out.text("lastFailureCause", result.last_failure_cause);
+  }
+  out.end_object();
+}
+
+void app_task(JsonWriter& out, const App& app, const Marathon::Instance& instance,
+              bool service_ports) {
+  const bool active = !is_terminal(instance.state);
+  out.begin_object().text("appId", app.id).begin_array("healthCheckResults");
+  for (const auto& [check, one] : instance.results)
+    check_result(out, instance_id(instance.task_id), one);
+  out.end_array().text("host", node_address(instance.at.node)).text("id", instance.task_id);
+  ip_addresses(out, instance.addresses);
+  out.begin_array("ports");
+  if (active) host_ports(out, instance.at);
+  out.end_array().begin_array("servicePorts");
+  if (service_ports) {
+    for (const AppPort& port : app.ports) out.raw(std::to_string(port.service_port));
+  }
+  out.end_array().text("slaveId", instance.agent_id).text("state", to_string(instance.state));
+  if (active) {
+    out.text("stagedAt", marathon_time(instance.staged));
+    if (instance.running) out.text("startedAt", marathon_time(*instance.running));
+    out.text("version", instance.version);
+  }
+  out.begin_array("localVolumes").end_array().end_object();
+}
+
+void task_counts(JsonWriter& out, const Marathon::AppRecord& record) {
+  unsigned staged = 0;
+  unsigned running = 0;
+  unsigned healthy = 0;
+  unsigned unhealthy = 0;
+  for (const auto& [id, one] : record.instances) {
+    if (one.state == MesosState::staging || one.state == MesosState::starting) ++staged;
+    if (one.state == MesosState::running) ++running;
+    if (one.results.empty()) continue;  // it counts as neither
+    const bool good =
+        std::ranges::all_of(one.results, [](const auto& entry) { return entry.second.alive(); });
+    ++(good ? healthy : unhealthy);
+  }
+  out.integer("tasksStaged", staged).integer("tasksRunning", running);
+  out.integer("tasksHealthy", healthy).integer("tasksUnhealthy", unhealthy);
+}
+
+void app_info(JsonWriter& out, const Marathon::AppRecord& record, bool with_tasks,
+              bool with_readiness) {
+  out.begin_object();
+  definition(out, record.app, record.configured);
+  task_counts(out, record);
+  out.begin_array("deployments");
+  if (record.deployment) out.begin_object().text("id", record.deployment->id).end_object();
+  out.end_array();
+  if (with_readiness) readiness_results(out, record);
+  if (with_tasks) {
+    out.begin_array("tasks");
+    for (const auto& [id, instance] : record.instances) app_task(out, record.app, instance, false);
+    out.end_array();
+  }
+  out.end_object();
+}
+
+}  // namespace
+
+std::string marathon_apps(const Marathon& marathon, bool with_tasks, bool with_readiness) {
+  JsonWriter out;
+  out.begin_object().begin_array("apps");
+  for (const auto& [id, record] : marathon.apps())
+    app_info(out, record, with_tasks, with_readiness);
+  return std::move(out.end_array().end_object()).str();
+}
+
+std::string marathon_app(const Marathon::AppRecord& record, bool with_readiness) {
+  JsonWriter out;
+  app_info(out, record, true, with_readiness);
+  return "{\"app\":" + out.str() + "}";
+}
+
+std::string marathon_tasks(const Marathon& marathon, const std::string& app_id) {
+  JsonWriter out;
+  out.begin_object().begin_array("tasks");
+  for (const auto& [id, record] : marathon.apps()) {
+    if (!app_id.empty() && id != app_id) continue;
+    for (const auto& [instance_id, instance] : record.instances) {
+      app_task(out, record.app, instance, true);
+    }
+  }
+  return std::move(out.end_array().end_object()).str();
+}
+
+}  // namespace muster::dev

@@ -1,0 +1,219 @@
+#include "dev/marathon/marathon_state.hpp"
+
+#include <algorithm>
+#include <cstdio>
+#include <ctime>
+#include <set>
+#include <utility>
+
+#include "dev/marathon/marathon_json.hpp"
+#include "dev/mesos/master_state.hpp"
+
+namespace muster::dev {
+
+namespace {
+
+// Marathon's defaults of --local_port_min and --local_port_max.
+constexpr std::uint16_t kFirstServicePort = 10000;
+constexpr std::uint16_t kLastServicePort = 20000;
+
+std::string_view condition_of(MesosState state) noexcept {
+  switch (state) {
+    case MesosState::staging:
+      return "Staging";
+    case MesosState::starting:
+      return "Starting";
+    case MesosState::running:
+      return "Running";
+    case MesosState::killing:
+      return "Killing";
+    case MesosState::finished:
+      return "Finished";
+    case MesosState::failed:
+      return "Failed";
+    case MesosState::killed:
+      return "Killed";
+    case MesosState::lost:
+      return "Gone";
+    case MesosState::unreachable:
+      return "Unreachable";
+  }
+  return "Unknown";
+}
+
+}  // namespace
+
+std::string marathon_time(WallTime time) {
+  const std::time_t seconds = time / 1'000'000'000;
+  std::tm parts{};
+  ::gmtime_r(&seconds, &parts);
+  char text[32];
+  const std::size_t size = std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
+  std::snprintf(text + size, sizeof text - size, ".%03dZ",
+                static_cast<int>(time / 1'000'000 % 1000));
+  return text;
+}
+
+std::string instance_id(const std::string& task_id) {
+  return task_id.substr(0, task_id.rfind("._app."));
+}
+
+void assign_service_ports(std::vector<App>& apps) {
+  std::set<std::uint16_t> used;
+  for (const App& app : apps) {
+    for (const AppPort& port : app.ports) used.insert(port.service_port);
+  }
+  std::uint16_t next = kFirstServicePort;
+  for (App& app : apps) {
+    for (AppPort& port : app.ports) {
+      if (port.service_port != 0) continue;
+      while (next < kLastServicePort && !used.insert(next).second) ++next;
+      port.service_port = next;
+    }
+  }
+}
+
+Marathon::Found Marathon::find(const std::string& task_id) {
+  for (auto& [id, record] : apps_) {
+    const auto instance = record.instances.find(instance_id(task_id));
+    if (instance == record.instances.end()) continue;
+    const bool same = instance->second.task_id == task_id;
+    return {.app = &record, .instance = same ? &instance->second : nullptr};
+  }
+  return {.app = nullptr, .instance = nullptr};
+}
+
+void Marathon::add_app(App app, WallTime now) {
+  if (!is_marathon_app(app)) return;
+  if (app.version.empty()) app.version = marathon_time(now);
+  AppRecord& record = apps_[app.id];
+  record.configured = app.version;
+  record.app = std::move(app);
+  deploy(record, {"StartApplication", "ScaleApplication"}, now);
+}
+
+std::string Marathon::scale(const std::string& app_id, unsigned instances, WallTime now) {
+  if (!apps_.contains(app_id)) return marathon_time(now);
+  AppRecord& record = apps_.at(app_id);
+  if (record.app.instances == instances) return record.app.version;
+  record.app.instances = instances;
+  record.app.version = marathon_time(now);
+  deploy(record, {"ScaleApplication"}, now);
+  end_deployment_if_done(record, now);
+  return record.app.version;
+}
+
+void Marathon::deploy(AppRecord& record, std::vector<std::string> steps, WallTime now) {
+  const App& app = record.app;
+  if (record.deployment) {  // forced, as with ?force=true
+    events_.push_back(event_deployment("deployment_failed", app.id, *record.deployment, 0, now));
+  }
+  const Deployment& deployment = record.deployment.emplace(
+      Deployment{.id = make_uuid(rng_), .version = app.version, .steps = std::move(steps)});
+  events_.push_back(event_deployment("deployment_info", app.id, deployment, 0, now));
+  if (record.removed) {
+    for (std::size_t i = 0; i < app.checks.size(); ++i) {
+      events_.push_back(event_of_app("remove_health_check_event", app.id, now));
+    }
+    record.rounds.clear();
+  } else {
+    begin_rounds(record, now);
+  }
+  events_.push_back(event_group_changed(app.version, now));
+  for (std::size_t step = 1; step < deployment.steps.size(); ++step) {
+    events_.push_back(
+        event_deployment("deployment_step_success", app.id, deployment, step - 1, now));
+    events_.push_back(event_deployment("deployment_info", app.id, deployment, step, now));
+  }
+}
+
+void Marathon::end_deployment_if_done(AppRecord& record, WallTime now) {
+  const App& app = record.app;
+  if (!record.deployment || record.instances.size() != app.instances) return;
+  const bool done = std::ranges::all_of(record.instances, [&](const auto& entry) {
+    const Instance& instance = entry.second;
+    if (has_readiness_check(record, instance) && instance.ready != true) return false;
+    return instance.state == MesosState::running && health_of(app, instance) == true;
+  });
+  if (done && !record.removed) end_deployment(record, now);
+}
+
+void Marathon::end_deployment(AppRecord& record, WallTime now) {
+  const App& app = record.app;
+  const Deployment& deployment = *record.deployment;
+  const std::size_t last = deployment.steps.size() - 1;
+  events_.push_back(event_deployment("deployment_step_success", app.id, deployment, last, now));
+  events_.push_back(event_deployment("deployment_success", app.id, deployment, last, now));
+  record.deployment.reset();
+}
+
+void Marathon::launch(const std::string& app_id, const std::string& task_id,
+                      const std::string& agent_id, Placement at, WallTime now) {
+  if (!apps_.contains(app_id)) return;
+  AppRecord& record = apps_.at(app_id);
+  Instance& instance = record.instances[instance_id(task_id)];
+  // Results are by instance: until the next round they are still those of the task before.
+  instance = {.task_id = task_id,
+              .agent_id = agent_id,
+              .version = record.app.version,
+              .at = std::move(at),
+              .addresses = {},
+              .staged = now,
+              .running = {},
+              .results = std::move(instance.results)};
+  events_.push_back(event_instance(instance, record.app, "Scheduled", false, now));
+  events_.push_back(event_instance(instance, record.app, "Provisioned", true, now));
+}
+
+void Marathon::update(const std::string& task_id, const MesosStatus& status) {
+  const auto [record, instance] = find(task_id);
+  if (instance == nullptr) return;
+  const App& app = record->app;
+  const bool changed = instance->state != status.state;
+  instance->state = status.state;
+  if (!status.networks.empty()) instance->addresses = status.networks.front().addresses;
+  if (!instance->running && status.state == MesosState::running) instance->running = status.time;
+  events_.push_back(event_status(*instance, app, status.message, status.time));
+  if (changed) {
+    events_.push_back(
+        event_instance(*instance, app, condition_of(status.state), true, status.time));
+  }
+  const AppHealthCheck* check = mesos_check(app);
+  if (status.healthy && check != nullptr) {
+    const auto place = static_cast<std::size_t>(check - app.checks.data());
+    result({.app_id = app.id, .task_id = task_id, .check = place},
+           *status.healthy ? std::nullopt : std::optional<std::string>{""}, status.time);
+  }
+  end_deployment_if_done(*record, status.time);
+}
+
+void Marathon::expunge(const std::string& task_id, WallTime now) {
+  const auto [record, instance] = find(task_id);
+  if (instance == nullptr) return;
+  record->instances.erase(instance_id(task_id));
+  end_deployment_if_done(*record, now);
+  drop_if_gone(*record, now);
+}
+
+void Marathon::remove(const std::string& app_id, WallTime now) {
+  if (!apps_.contains(app_id)) return;
+  AppRecord& record = apps_.at(app_id);
+  record.removed = true;
+  record.app.version = marathon_time(now);
+  record.app.instances = 0;
+  deploy(record, {"StopApplication"}, now);
+  drop_if_gone(record, now);
+}
+
+void Marathon::drop_if_gone(AppRecord& record, WallTime now) {
+  if (!record.removed || !record.instances.empty()) return;
+  events_.push_back(event_of_app("app_terminated_event", record.app.id, now));
+  end_deployment(record, now);
+  apps_.erase(std::string{record.app.id});
+}
+
+std::vector<std::string> Marathon::take_events() {
+  return std::exchange(events_, {});
+}
+
+}  // namespace muster::dev

@@ -1,0 +1,3 @@
+muster_library(host
+  DIRECTORIES .
+  DEPENDS muster::base::http muster::base::io muster::dns::io muster::lb::io)

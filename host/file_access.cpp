@@ -1,0 +1,33 @@
+#include "host/file_access.hpp"
+
+#include <grp.h>
+#include <sys/wait.h>
+#include <unistd.h>
+#include <vector>
+
+#include "base/io/users.hpp"
+
+namespace muster::daemon {
+
+Access access_of(const std::string& user, const std::filesystem::path& file) {
+  const auto found = find_user(user);
+  if (!found) return Access::granted;
+  const std::vector<gid_t> groups = groups_of(*found);
+  const std::filesystem::path folder = file.has_parent_path() ? file.parent_path() : ".";
+  const pid_t child = ::fork();
+  if (child < 0) return Access::granted;
+  if (child == 0) {
+    const bool became = ::setgroups(groups.size(), groups.data()) == 0 &&
+                        ::setgid(found->group) == 0 && ::setuid(found->id) == 0;
+    Access access = Access::granted;
+    if (became && ::access(file.c_str(), R_OK) != 0) {
+      access = ::access(folder.c_str(), X_OK) != 0 ? Access::no_folder : Access::no_file;
+    }
+    ::_exit(static_cast<int>(access));
+  }
+  int status = 0;
+  const bool ended = ::waitpid(child, &status, 0) == child && WIFEXITED(status);
+  return ended ? static_cast<Access>(WEXITSTATUS(status)) : Access::granted;
+}
+
+}  // namespace muster::daemon
