@@ -60,7 +60,7 @@ endfunction()
 # Registers a script under tests/. The default label is e2e. TIMED registers the script a second time with the label
 # timing; tests/stage then sets MUSTER_TIMING=1, which makes the script enforce its time limits.
 function(muster_script_test name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "TIMED" "TIMEOUT;PROCESSORS" "LABELS;COMMAND")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "TIMED;PYTEST" "TIMEOUT;PROCESSORS" "LABELS;COMMAND")
   set(defaults LABELS e2e TIMEOUT 300 PROCESSORS 1)
   while(defaults)
     list(POP_FRONT defaults key value)
@@ -70,7 +70,9 @@ function(muster_script_test name)
   endwhile()
   list(POP_FRONT arg_COMMAND script)
   set(command ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${arg_COMMAND})
-  if(script MATCHES "\\.py$")
+  if(arg_PYTEST)
+    list(PREPEND command Python3::Interpreter -B -m pytest --exitfirst)
+  elseif(script MATCHES "\\.py$")
     list(PREPEND command Python3::Interpreter -B)
   endif()
 
@@ -82,10 +84,24 @@ function(muster_script_test name)
     add_test(NAME "${test}" COMMAND ${command})
     # COST makes CTest start the tests with the longest timeouts first, so that none of them runs alone at the end.
     set_tests_properties("${test}" PROPERTIES LABELS "${area};${arg_LABELS}" TIMEOUT ${arg_TIMEOUT} COST ${arg_TIMEOUT}
-      PROCESSORS ${arg_PROCESSORS} SKIP_RETURN_CODE 77)
+      PROCESSORS ${arg_PROCESSORS} SKIP_RETURN_CODE 77
+      ENVIRONMENT "MUSTER_BUILD=${PROJECT_BINARY_DIR};PYTEST_DISABLE_PLUGIN_AUTOLOAD=1")
     list(APPEND arg_LABELS timing)
   endforeach()
 endfunction()
+
+# muster_pytest(<name> <file> [SELECT <expression>] [<option of muster_script_test>...])
+#
+# Registers a pytest file under tests/. SELECT is an expression for pytest's -k, for a file whose cases need different
+# labels. The run stops at the first failure, so that its logs are printed before the timeout expires.
+function(muster_pytest name file)
+  cmake_parse_arguments(PARSE_ARGV 2 arg "" "SELECT" "")
+  if(arg_SELECT)
+    list(APPEND file -k "${arg_SELECT}")
+  endif()
+  muster_script_test("${name}" PYTEST ${arg_UNPARSED_ARGUMENTS} COMMAND ${file})
+endfunction()
+
 set(muster $<TARGET_FILE:muster>)
 set(dev_and_muster $<TARGET_FILE:muster-dev> ${muster})
 

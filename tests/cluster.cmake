@@ -11,7 +11,7 @@ muster_test(cluster_exclusions_test LABEL unit
   SOURCES unit/cluster/drain_test.cpp unit/cluster/succession_test.cpp
   DEPENDS muster::cluster::core)
 muster_script_test("stateful apps: a replaced instance does not come back" TIMED COMMAND e2e/stateful_test.py ${dev_and_muster})
-muster_script_test("drain: a drained task gets no connections on any node" COMMAND e2e/drain_test.py ${dev_and_muster})
+muster_pytest("drain: a drained task gets no connections on any node" e2e/drain_test.py)
 
 muster_test(cluster_sim_test LABEL sim
   SOURCES sim/agents_sim_test.cpp sim/churn_sim_test.cpp sim/streamed_master.cpp sim/subnets_sim_test.cpp sim/whole_sim_test.cpp

@@ -1,75 +1,102 @@
-#!/usr/bin/env python3
-"""`muster drain` and `muster undrain` on a cluster of three nodes: drain_test.py MUSTER-DEV MUSTER"""
+"""`muster drain`, `muster undrain` and `muster drained` on a cluster of three nodes."""
 
 import json
 
-from harness import mentions
-from web_cluster import MUSTER, NODES, URL, backends, check, dev, get, metric, muster_json, on, publisher, run, until
+import pytest
+
+from testkit import mentions, wait_until
+from testkit.cluster import WEB_URL, Cluster
 
 SOCKET = "/run/muster/control.sock"  # each node has a private /run
 SUCCESS, FAILURE, PROBLEM = 0, 1, 3
 
 
-def control(node, command, *tasks):
-    return dev("exec", node, "--", MUSTER, command, *tasks, "--socket", SOCKET, "--json")
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster() as cluster:
+        yield cluster
 
 
-def all_have(count):
-    return all(backends(node) == count for node in NODES)
+@pytest.fixture
+def task(cluster):
+    """The ID of a task of /web that receives connections."""
+    cluster.wait_for_members()
+    cluster.wait_for_backends(3)
+    return cluster.get(1, "/v1/tasks?app=web")[0]["id"]
 
 
-def responders(node):
+@pytest.fixture
+def drained_task(cluster, task):
+    """The ID of a task that was drained through a node other than the publisher."""
+    publisher = wait_until(cluster.publisher)
+    done = control(cluster, next(node for node in cluster.nodes if node != publisher), "drain", task)
+    assert done.returncode == SUCCESS and json.loads(done.stdout)[0]["ignored_by"] == [], done
+    cluster.wait_for_backends(2)
+    yield task
+    if cluster.backends(1) != 3:
+        undrain(cluster, task)
+
+
+def control(cluster, node, command, task):
+    return cluster.muster(node, command, task, "--socket", SOCKET, "--json")
+
+
+def undrain(cluster, task):
+    wait_until(lambda: control(cluster, cluster.publisher() or 1, "undrain", task).returncode == SUCCESS, "undrain succeeds")
+    cluster.wait_for_backends(3)
+
+
+def responses(cluster, node):
     """Returns the responses to 30 new connections through the VIP."""
-    return on(node, "curl", "-s", "-m", "10", "-H", "Connection: close", f"{URL}?[1-30]")
+    return cluster.output(node, "curl", "-s", "-m", "10", "-H", "Connection: close", f"{WEB_URL}?[1-30]")
 
 
-def receiving(task):
-    status, result = muster_json(1, "drained", task, "--timeout", "60s")
+def still_receiving(cluster, task):
+    """Returns the exit status of `muster drained`, and the tasks that it reports as still receiving connections."""
+    status, result = cluster.muster_json(1, "drained", task, "--timeout", "60s")
     return status, [one["task"] for one in result.get("receiving", [])]
 
 
-def drain(task):
-    warning = dev("exec", 1, "--", MUSTER, "drained", task, "--timeout", "60s").stderr
-    check("drained: warns that the task still receives connections", mentions(warning, task) and receiving(task) == (SUCCESS, [task]), warning)
-    until("a publisher is elected", publisher)
-    follower = next(node for node in NODES if node != publisher())
-    done = control(follower, "drain", task)
-    check("drain: succeeds on a follower", done.returncode == SUCCESS and json.loads(done.stdout)[0]["ignored_by"] == [], done)
-    until("every node stops using the task", lambda: all_have(2))
-    until("the other tasks respond", lambda: "task web." in responders(2))
-    check("the task receives no new connections", not any(task in responders(node) for node in NODES))
-    rows = [row for vip in muster_json(3, "vip", "web")[1] for row in vip["backends"] if row["task"] == task]
-    check("muster vip shows the drain", [row["state"] for row in rows] == ["draining"] and "undrain" in rows[0]["why"], rows)
-    until("drained: no longer warns", lambda: receiving(task) == (SUCCESS, []))
-    done = control(1, "drain", "web.no-such-task")
-    check("drain: fails for an unknown task", done.returncode == FAILURE and mentions(done.stderr, "web.no-such-task"), done)
+def test_drained_warns_about_a_task_that_still_receives_connections(cluster, task):
+    assert mentions(cluster.muster(1, "drained", task, "--timeout", "60s").stderr, task)
+    assert still_receiving(cluster, task) == (SUCCESS, [task])
 
 
-def restart(task):
-    former = publisher()
-    other = next(node for node in NODES if node != former)
-    dev("kill-agent", former)
-    until("another node takes over as publisher", lambda: publisher() not in (None, former))
-    until("drain: names the node whose daemon is down", lambda: (done := control(other, "drain", task)).returncode == PROBLEM
-          and json.loads(done.stdout)[0]["ignored_by"] == [{"address": f"10.66.0.{former}", "reason": "daemon_down"}])
-    check("the drain survives the change of publisher", backends(other) == 2)
-    for node in set(NODES) - {former}:
-        until(f"node {node} has saved the drain", lambda: metric(node, "muster_cluster_unsaved_since_timestamp_seconds") == 0)
-        dev("kill-agent", node)
-    for node in NODES:
-        dev("start-agent", node)
-    until("the cluster forms again", lambda: publisher() and all(get("/v1/status", node).get("gossip", {}).get("members_alive") == 3 for node in NODES))
-    until("the drain survives a restart of all daemons", lambda: all_have(2))
+def test_drain_fails_for_an_unknown_task(cluster, task):
+    done = control(cluster, 1, "drain", "web.no-such-task")
+    assert done.returncode == FAILURE
+    assert mentions(done.stderr, "web.no-such-task")
 
 
-def walk():
-    until("all nodes have three backends", lambda: all_have(3))
-    task = get("/v1/tasks?app=web", 1)[0]["id"]
-    drain(task)
-    restart(task)
-    until("undrain: succeeds", lambda: control(publisher() or 1, "undrain", task).returncode == SUCCESS)
-    until("every node uses the task again", lambda: all_have(3))
-    until("the task receives connections", lambda: task in responders(2))
+def test_drained_task_receives_no_new_connections(cluster, drained_task):
+    wait_until(lambda: "task web." in responses(cluster, 2), "the other tasks respond")
+    for node in cluster.nodes:
+        assert drained_task not in responses(cluster, node)
+    wait_until(lambda: still_receiving(cluster, drained_task) == (SUCCESS, []), "`muster drained` no longer warns")
 
 
-run(walk)
+def test_vip_command_shows_the_drain(cluster, drained_task):
+    rows = [row for vip in cluster.muster_json(3, "vip", "web")[1] for row in vip["backends"] if row["task"] == drained_task]
+    assert [row["state"] for row in rows] == ["draining"]
+    assert "undrain" in rows[0]["why"]
+
+
+def test_drain_survives_a_publisher_change_and_a_restart_until_undrain(cluster, drained_task):
+    former = cluster.publisher()
+    others = [node for node in cluster.nodes if node != former]
+    with cluster.daemon_killed(former):
+        wait_until(lambda: cluster.publisher() in others, "another node is the publisher")
+        wait_until(lambda: (done := control(cluster, others[0], "drain", drained_task)).returncode == PROBLEM
+                   and json.loads(done.stdout)[0]["ignored_by"] == [{"address": f"10.66.0.{former}", "reason": "daemon_down"}],
+                   "drain reports the node whose daemon is down")
+        assert cluster.backends(others[0]) == 2
+        for node in others:
+            wait_until(lambda: cluster.metric(node, "muster_cluster_unsaved_since_timestamp_seconds") == 0, f"node {node} has saved the drain")
+            cluster.dev("kill-agent", node)
+    for node in others:
+        cluster.dev("start-agent", node, check=False)
+    cluster.wait_for_members()
+    cluster.wait_for_backends(2)
+
+    undrain(cluster, drained_task)
+    wait_until(lambda: drained_task in responses(cluster, 2), "the task receives connections again")

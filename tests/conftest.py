@@ -1,0 +1,82 @@
+"""Connects pytest to testkit and CTest: common fixtures, logs for failures, and the exit status for skips."""
+
+import os
+import pathlib
+import tempfile
+
+import pytest
+
+pytest.register_assert_rewrite("testkit")  # must precede the first import
+
+from testkit import require_namespaces, require_programs  # noqa: E402
+from testkit.logs import watched_logs  # noqa: E402
+from testkit.namespaces import private_namespaces  # noqa: E402
+from testkit.skips import SKIP_STATUS  # noqa: E402
+
+
+@pytest.fixture(scope="module")
+def module_namespaces():
+    """Runs the rest of the module in private network, mount and UTS namespaces."""
+    require_namespaces()
+    require_programs("ip")
+    with private_namespaces():
+        yield
+
+
+@pytest.fixture
+def namespaces():
+    """Runs one case in private network, mount and UTS namespaces."""
+    require_namespaces()
+    require_programs("ip")
+    with private_namespaces():
+        yield
+
+
+def temporary_directory():
+    # Unlike pytest's tmp_path, the path is short enough for Unix sockets, and parallel runs do not share a parent.
+    with tempfile.TemporaryDirectory(prefix="muster-test.") as name:
+        yield pathlib.Path(name)
+
+
+directory = pytest.fixture(temporary_directory, name="directory")
+module_directory = pytest.fixture(temporary_directory, name="module_directory", scope="module")
+
+
+def pytest_addoption(parser):
+    parser.addoption("--reverse", action="store_true", help="run the cases in reverse order, to check that they are independent")
+
+
+def pytest_configure():
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    for name in ("http_proxy", "https_proxy", "all_proxy"):  # tests connect only to their own servers
+        os.environ.pop(name, None)
+        os.environ.pop(name.upper(), None)
+
+
+def pytest_collection_modifyitems(config, items):
+    if config.getoption("reverse"):
+        items.reverse()
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    report = (yield).get_result()
+    if report.failed:
+        report.sections.extend(watched_logs())
+
+
+def skip_reasons(terminal):
+    return sorted({report.longrepr[2].removeprefix("Skipped: ") for report in terminal.stats.get("skipped", [])})
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Prints every skip in the format that tools/run-ctest reads, even if other cases ran."""
+    for reason in skip_reasons(terminalreporter):
+        terminalreporter.write_line(f"SKIPPED: {reason}")
+
+
+def pytest_sessionfinish(session, exitstatus):
+    """Exits with the skip status only if nothing passed and nothing failed."""
+    terminal = session.config.pluginmanager.get_plugin("terminalreporter")
+    if exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED) and skip_reasons(terminal) and not terminal.stats.get("passed"):
+        session.exitstatus = SKIP_STATUS

@@ -1,0 +1,29 @@
+"""Time limits, and named checks for the scripts that do not run in pytest."""
+
+import os
+import sys
+from typing import NoReturn
+
+failures: list[str] = []
+
+
+def check(what: str, holds: object, detail: object = "") -> bool:
+    """Prints and records the result of a check, and returns it. In pytest, use `assert` instead."""
+    print(f"ok      {what}" if holds else f"FAILED  {what}\n  {detail}", flush=True)
+    if not holds:
+        failures.append(what)
+    return bool(holds)
+
+
+def finish() -> NoReturn:
+    """Lists the failed checks, and exits with status 1 if there were any."""
+    print(f"{len(failures)} failed" + "".join(f"\n  {what}" for what in failures), flush=True)
+    sys.exit(1 if failures else 0)
+
+
+def check_duration(what: str, seconds: float, limit: float) -> None:
+    """Prints a measured duration. If MUSTER_TIMING=1, also asserts that it is below the limit."""
+    __tracebackhide__ = True
+    description = f"{what} (took {seconds:.2f} s, limit {limit:.2f} s)"
+    print(description, flush=True)
+    assert seconds < limit or os.environ.get("MUSTER_TIMING") != "1", description

@@ -1,0 +1,211 @@
+"""A muster-dev cluster: an emulated Mesos master and Marathon, and nodes that each run a daemon in their own namespaces."""
+
+import contextlib
+import itertools
+import json
+import os
+import pathlib
+import subprocess
+import tempfile
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+from .logs import watch_log
+from .programs import BUILD, background, run
+from .skips import require_namespaces, require_programs
+from .text import mentions, metric_value
+from .waiting import LIMIT, wait_until
+
+WEB_URL = "http://web.marathon.l4lb.thisdcos.directory/"
+
+Json = dict[str, Any]
+
+_cluster_numbers = itertools.count()
+
+
+def app(app_id: str = "/web", instances: int = 3, **fields: Any) -> Json:
+    """Returns the definition of an app behind the VIP APP_ID:80. Its tasks respond to HTTP requests with their ID."""
+    return {"id": app_id, "cmd": "exec muster-dev serve --http $PORT0", "instances": instances,
+            "portDefinitions": [{"port": 0, "labels": {"VIP_0": f"{app_id}:80"}}], **fields}
+
+
+WEB_APP = app(healthChecks=[{"protocol": "MESOS_HTTP", "path": "/health", "delaySeconds": 0, "gracePeriodSeconds": 60,
+                             "intervalSeconds": 1, "timeoutSeconds": 20}])
+
+
+class Cluster:
+    """A context manager that starts the cluster, waits until it is ready, and shows its logs after a failure.
+
+    Node N has the address 10.66.0.N. `options` are for muster-dev, and `config` is TOML for every daemon.
+    """
+
+    def __init__(self, apps: Iterable[Json] = (WEB_APP,), *, nodes: int = 3, options: Sequence[object] = (), config: str = "",
+                 build: pathlib.Path = BUILD, daemon: object = None, start_timeout: int = LIMIT) -> None:
+        self.name = f"test{os.getpid()}x{next(_cluster_numbers)}"
+        self.nodes = tuple(range(1, nodes + 1))
+        self.dev_path, self.muster_path = str(build / "muster-dev"), str(build / "muster")
+        self._apps, self._config, self._start_timeout = list(apps), config, start_timeout
+        self._options = ["--nodes", nodes, "--muster", daemon or self.muster_path, *options]
+
+    def __enter__(self) -> "Cluster":
+        require_namespaces()
+        require_programs("curl", "ip", "nft")
+        with contextlib.ExitStack() as stack:
+            self.directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="muster-test.")))
+            self.log_path = self.directory / "muster-dev.log"
+            log = stack.enter_context(self.log_path.open("w"))
+            self.process = subprocess.Popen([self.dev_path, "--name", self.name, *map(str, self._options), *self._write_files()],
+                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            stack.callback(self._stop)
+            stack.enter_context(watch_log("muster-dev log", self.log_path))
+            for node in self.nodes[:5]:  # more would bury the failure
+                stack.enter_context(watch_log(f"log of node {node}", lambda node=node: self.log(node)))  # type: ignore[misc]
+                stack.enter_context(watch_log(f"status of node {node}", lambda node=node: self.get(node, "/v1/status")))  # type: ignore[misc]
+            self.dev("wait", "--seconds", self._start_timeout, timeout=self._start_timeout + 30)
+            self._cleanup = stack.pop_all()
+        return self
+
+    def __exit__(self, *error: Any) -> None:
+        self._cleanup.__exit__(*error)
+
+    def _write_files(self) -> list[str]:
+        """Writes the configuration and the app definitions. Returns the arguments that pass them to muster-dev."""
+        arguments = []
+        if self._config:
+            (self.directory / "extra.toml").write_text(self._config)
+            arguments += ["--extra-config", str(self.directory / "extra.toml")]
+        for number, definition in enumerate(self._apps):
+            (self.directory / f"app{number}.json").write_text(json.dumps(definition))
+            arguments.append(str(self.directory / f"app{number}.json"))
+        return arguments
+
+    def _stop(self) -> None:
+        self.process.terminate()
+        try:
+            self.process.wait(LIMIT)
+        finally:
+            self.process.kill()
+
+    # Commands
+
+    def dev(self, command: str, *arguments: object, check: bool = True, **options: Any) -> subprocess.CompletedProcess[str]:
+        """Runs a muster-dev command, such as `scale` or `kill-agent`. A failure raises unless `check` is false."""
+        return run(self.dev_path, command, "--name", self.name, *arguments, check=check, **options)
+
+    def command(self, node: int, *command: object) -> list[str]:
+        """Returns the command line that runs a command on a node."""
+        return [self.dev_path, "exec", "--name", self.name, str(node), "--", *map(str, command)]
+
+    def run(self, node: int, *command: object, **options: Any) -> subprocess.CompletedProcess[str]:
+        return run(*self.command(node, *command), **options)
+
+    def output(self, node: int, *command: object) -> str:
+        """Returns the standard output of a command on a node, whatever its exit status."""
+        return self.run(node, *command).stdout
+
+    def background(self, node: int, *command: object, **options: Any) -> contextlib.AbstractContextManager[subprocess.Popen[Any]]:
+        """Runs a command on a node until the context closes. `options` are those of Popen."""
+        return background(*self.command(node, *command), **options)
+
+    def muster(self, node: int, *arguments: object) -> subprocess.CompletedProcess[str]:
+        return self.run(node, self.muster_path, *arguments)
+
+    def muster_json(self, node: int, *arguments: object) -> tuple[int, Any]:
+        """Returns the exit status and the output of `muster ARGUMENTS --json`. The output is {} if the command printed none."""
+        done = self.muster(node, *arguments, "--json")
+        return done.returncode, json.loads(done.stdout or "{}")
+
+    # Observations
+
+    def log(self, node: int) -> str:
+        return self.dev("logs", node, check=False).stdout
+
+    def get(self, node: int, path: str) -> Any:
+        """Returns an API response, or {} if the daemon is unreachable or not ready."""
+        return json.loads(self.output(node, "curl", "-sf", "-m", "10", f"http://localhost:61421{path}") or "{}")
+
+    def scrape(self, node: int) -> str:
+        return self.output(node, "curl", "-sf", "-m", "10", "http://localhost:61421/metrics")
+
+    def metric(self, node: int, series: str) -> float | None:
+        """Returns None if the series is absent or the daemon is unreachable."""
+        return metric_value(self.scrape(node), series)
+
+    def problems(self, node: int) -> dict[str, str] | None:
+        """Returns the node's problem texts by kind, or None if the daemon is unreachable."""
+        status = self.get(node, "/v1/status")
+        return {one["kind"]: one["text"] for one in status["problems"]} if status else None
+
+    def has_problem(self, node: int, kind: str, *identifiers: object, command: Sequence[str] = ("status",)) -> bool:
+        """Returns true if the node has this problem, its text contains the identifiers, and `muster COMMAND` prints that text."""
+        text = (self.problems(node) or {}).get(kind, "")
+        return bool(text) and mentions(text, *identifiers) and text in self.muster(node, *command).stdout
+
+    def lacks_problem(self, node: int, kind: str) -> bool:
+        """Returns true only if the daemon responds and does not report this problem."""
+        found = self.problems(node)
+        return found is not None and kind not in found
+
+    def tasks(self, app_id: str) -> list[Json]:
+        """Returns an app's tasks according to muster-dev, independently of any daemon."""
+        return [task for task in json.loads(self.dev("ps", "--json").stdout)["tasks"] if task["app"] == app_id]
+
+    def task_states(self, app_id: str) -> list[str]:
+        return [task["state"] for task in self.tasks(app_id)]
+
+    def backends(self, node: int, name: str = "web") -> int:
+        """Returns the number of active backends of a named VIP, or -1 if the daemon is unreachable or not ready."""
+        vips = self.get(node, "/v1/vips")
+        if vips == {}:
+            return -1
+        return sum(backend["weight"] > 0 for vip in vips if vip["vip"].startswith(f"{name}.") for backend in vip["backend"])
+
+    def publisher(self) -> int | None:
+        return next((node for node in self.nodes if self.get(node, "/v1/status").get("gossip", {}).get("role") == "publisher"), None)
+
+    def wait_for_backends(self, count: int, name: str = "web", nodes: Sequence[int] = ()) -> None:
+        """Waits until a named VIP has this many active backends on the given nodes, by default on all."""
+        __tracebackhide__ = True
+        nodes = nodes or self.nodes
+        wait_until(lambda: all(self.backends(node, name) == count for node in nodes), f"{name} has {count} backends on nodes {nodes}",
+                   detail=lambda: {node: self.backends(node, name) for node in nodes})
+
+    def wait_for_members(self) -> None:
+        """Waits until every node sees all nodes alive, and one of them is the publisher."""
+        __tracebackhide__ = True
+        wait_until(lambda: all(self.get(node, "/v1/status").get("gossip", {}).get("members_alive") == len(self.nodes) for node in self.nodes)
+                   and self.publisher(), "all nodes are alive and a publisher is elected")
+
+    # Faults
+
+    def inject_faults(self, address: str, *steps: object) -> None:
+        """Sets the faults of the emulated master or agent at HOST:PORT; dev/README.md lists the steps."""
+        response = self.output(1, "curl", "-s", "-m", "10", "-d", json.dumps(steps), f"http://{address}/dev/faults")
+        assert response == "done", f"{address} rejected the faults {steps}: {response}"
+
+    @contextlib.contextmanager
+    def daemon_killed(self, *nodes: int) -> Iterator[None]:
+        """Kills the daemons of these nodes, and starts them again on exit."""
+        for node in nodes:
+            self.dev("kill-agent", node)
+        try:
+            yield
+        finally:
+            for node in nodes:
+                self.dev("start-agent", node, check=False)
+
+    @contextlib.contextmanager
+    def disconnected(self, node: int) -> Iterator[None]:
+        self.dev("cut", node)
+        try:
+            yield
+        finally:
+            self.dev("heal", node)
+
+    @contextlib.contextmanager
+    def master_stopped(self) -> Iterator[None]:
+        self.dev("master", "stop")
+        try:
+            yield
+        finally:
+            self.dev("master", "start")

@@ -1,0 +1,92 @@
+"""Builds the events of the Mesos operator API, and streams them to subscribers."""
+
+import json
+import queue
+
+from .mesos import FRAMEWORK_ID, Json, agent_id, port, status
+from .web import Handler, Server
+
+HEARTBEAT_SECONDS = 15
+AGENTS = 100
+
+
+def value(text: str) -> dict[str, str]:
+    return {"value": text}
+
+
+def task(number: int, vips: int) -> Json:
+    """Returns task `number` of app `number % vips`. Each app has one VIP, and the tasks are spread over all agents."""
+    app, agent = f"app{number % vips}", number % AGENTS
+    host_port = 31000 + number // AGENTS % 1000
+    ids = {"task_id": value(f"{app}.{number}"), "agent_id": value(agent_id(agent))}
+    return {
+        "name": app, **ids, "framework_id": value(FRAMEWORK_ID), "state": "TASK_RUNNING",
+        "resources": [
+            {"name": "cpus", "type": "SCALAR", "scalar": {"value": 0.1}},
+            {"name": "mem", "type": "SCALAR", "scalar": {"value": 32.0}},
+            {"name": "ports", "type": "RANGES", "ranges": {"range": [{"begin": host_port, "end": host_port}]}}],
+        "statuses": [status(f"10.77.{number // 100_000}.{agent + 1}", **ids, source="SOURCE_EXECUTOR", timestamp=1.0 + number)],
+        "discovery": {"visibility": "FRAMEWORK", "name": app, "ports": {"ports": [port(host_port, f"/{app}:80")]}},
+    }
+
+
+def subscribed(tasks: list[Json]) -> bytes:
+    """Returns the first event of a stream, which contains the complete state."""
+    agents = [{
+        "agent_info": {"hostname": f"10.77.0.{number + 1}", "port": 5051, "id": value(agent_id(number)), "resources": []},
+        "active": True, "deactivated": False, "version": "1.11.0", "pid": f"slave(1)@10.77.0.{number + 1}:5051",
+        "registered_time": {"nanoseconds": 1}} for number in range(AGENTS)]
+    framework = {
+        "framework_info": {"user": "root", "name": "marathon", "id": value(FRAMEWORK_ID), "hostname": "marathon.mesos"},
+        "active": True, "connected": True, "recovered": False, "registered_time": {"nanoseconds": 1}}
+    state = {
+        "get_tasks": {"tasks": tasks, "unreachable_tasks": [], "completed_tasks": []},
+        "get_executors": {"executors": []},
+        "get_frameworks": {"frameworks": [framework], "completed_frameworks": []},
+        "get_agents": {"agents": agents, "recovered_agents": []}}
+    event = {"type": "SUBSCRIBED", "subscribed": {"get_state": state, "heartbeat_interval_seconds": HEARTBEAT_SECONDS}}
+    return json.dumps(event).encode()
+
+
+class StreamingMaster(Server):
+    """Streams the state, then heartbeats and published events. `tasks` is a list, or a count for task()."""
+
+    def __init__(self, address: tuple[str, int], tasks: int | list[Json], vips: int = 1) -> None:
+        first_event = subscribed([task(number, vips) for number in range(tasks)] if isinstance(tasks, int) else tasks)
+        self.state_bytes = len(first_event)
+        self.subscribers: list[queue.SimpleQueue[bytes]] = []
+        subscribers = self.subscribers
+
+        class StreamHandler(Handler):
+            protocol_version = "HTTP/1.1"
+
+            def do_POST(self) -> None:
+                if json.loads(self.read_body())["type"] != "SUBSCRIBE":
+                    self.send_error(501)
+                    return
+                self.send_response(200)
+                self.send_header("Content-Type", "application/json")
+                self.send_header("Transfer-Encoding", "chunked")
+                self.end_headers()
+                self.send_event(first_event)
+                events: queue.SimpleQueue[bytes] = queue.SimpleQueue()
+                subscribers.append(events)
+                while True:
+                    try:
+                        self.send_event(events.get(timeout=HEARTBEAT_SECONDS))
+                    except queue.Empty:
+                        self.send_event(b'{"type":"HEARTBEAT"}')
+
+            def do_GET(self) -> None:
+                self.send_error(404)
+
+            def send_event(self, event: bytes) -> None:
+                record = b"%d\n" % len(event) + event
+                self.wfile.write(b"%x\r\n" % len(record) + record + b"\r\n")
+
+        super().__init__(address, StreamHandler)
+
+    def publish(self, event: Json) -> None:
+        text = json.dumps(event).encode()
+        for events in self.subscribers:
+            events.put(text)

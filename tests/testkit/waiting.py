@@ -1,0 +1,30 @@
+"""Polling with a deadline."""
+
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+LIMIT = 90  # seconds to wait for any condition, on a machine that is busy with other tests
+
+T = TypeVar("T")
+
+
+class WaitTimeout(AssertionError):
+    """A condition did not become true in time."""
+
+
+def poll(condition: Callable[[], T], timeout: float = LIMIT, interval: float = 0.1) -> T:
+    """Calls `condition` until its result is true or the timeout expires. Returns the last result."""
+    deadline = time.monotonic() + timeout
+    while not (result := condition()) and time.monotonic() < deadline:
+        time.sleep(interval)
+    return result
+
+
+def wait_until(condition: Callable[[], T], what: str = "", *, detail: Callable[[], object] | None = None,
+               timeout: float = LIMIT, interval: float = 0.1) -> T:
+    """Returns the first true result of `condition`, or raises WaitTimeout with `what` and the result of `detail`."""
+    __tracebackhide__ = True
+    if result := poll(condition, timeout, interval):
+        return result
+    raise WaitTimeout(f"timed out after {timeout:g} s" + (f" waiting until {what}" if what else "") + (f"\n{detail()}" if detail else ""))
