@@ -58,7 +58,7 @@ void Gossip::enter(TimePoint now) {
   monitor_.forgive(now);
   jury_.forget_votes();
   inquiries_.clear();
-  if (refute_at_) refute_at_ = now + Duration{500} * (1U << std::min(flaps_, 7U));
+  if (refute_at_) refute_at_ = now + refutation_delay();
 }
 
 void Gossip::on_datagram(const Endpoint& from, std::span<const std::byte> bytes, TimePoint now,

@@ -251,6 +251,7 @@ class Gossip {
   void announce_self(std::uint32_t epoch, std::uint32_t seq, MemberStatus, TimePoint, Effects&);
   void begin_epoch(std::uint32_t above, TimePoint now, Effects&);
   void refute(std::uint32_t seq, TimePoint now, Effects&);
+  Duration refutation_delay() const;
   void inquire(const MemberHead&, TimePoint now);
   void on_alert(const Alert&, const NodeUid& from, TimePoint now, Effects&);
   void judge(const NodeUid* subject, TimePoint now, Effects&);
@@ -310,6 +311,7 @@ class Gossip {
   std::optional<TimePoint> refute_at_;
   std::uint32_t refute_seq_ = 0;
   unsigned flaps_ = 0;
+  unsigned stall_flaps_ = 0;  // the flaps that followed a stall of this process
   TimePoint last_flap_{};
   std::optional<Endpoint> yielded_to_;
   bool used_up_ = false;                   // see Effects::epoch

@@ -9,6 +9,8 @@ namespace {
 
 constexpr Duration kJudgementGap{20};
 constexpr Duration kFlapMemory{60'000};
+// Being declared dead within this time after a stall is attributed to the stall.
+constexpr Duration kStallMemory{1'000};
 constexpr Duration kTellGap{250};
 // Where places are short. Old news of them has died down, and the shell has heard that they went.
 constexpr Duration kJustGone{10'000};
@@ -159,13 +161,19 @@ bool Gossip::yields_to(std::uint64_t instance, const Endpoint& at, TimePoint now
 void Gossip::refute(std::uint32_t seq, TimePoint now, Effects& fx) {
   refute_seq_ = std::max({refute_seq_, seq, self().seq + 1});
   if (refute_at_) return;
-  if (now - last_flap_ > kFlapMemory) flaps_ = 0;
+  if (now - last_flap_ > kFlapMemory) flaps_ = stall_flaps_ = 0;
+  if (now < quiet_until_ + kStallMemory) ++stall_flaps_;
   ++stats_.refutations;
   last_flap_ = now;
   if (++flaps_ == 1) return announce_self(self().epoch, refute_seq_, MemberStatus::alive, now, fx);
-  // Found dead again and again: this node stalls. Each return costs the cluster a broadcast and a
-  // new hearing, so it returns only after running a while without a pause; enter() starts anew.
-  refute_at_ = now + Duration{500} * (1U << std::min(flaps_, 7U));
+  refute_at_ = now + refutation_delay();
+}
+
+/// Each return costs the cluster a broadcast, so a node that keeps stalling must run for 2, 4, ...
+/// 64 s without a stall first. A partition says nothing about the node's own health, and one that
+/// heals unevenly declares the node dead several times, so partitions do not lengthen the delay.
+Duration Gossip::refutation_delay() const {
+  return Duration{500} * (1U << std::clamp(stall_flaps_, 1U, 7U));
 }
 
 void Gossip::announce_self(std::uint32_t epoch, std::uint32_t seq, MemberStatus status,
