@@ -45,7 +45,7 @@ std::vector<Line> lines_of(const std::string& file) {
   return lines;
 }
 
-std::string joined(const std::vector<Line>& lines) {
+std::string key_file_text(const std::vector<Line>& lines) {
   std::string text;
   for (const Line& line : lines) text += line.text + '\n';
   return text;
@@ -221,7 +221,7 @@ std::string with_key(const std::string& file, const std::string& key) {
     return {};
   }
   lines.push_back({key, *parsed});
-  return joined(lines);
+  return key_file_text(lines);
 }
 
 std::string with_key_first(const std::string& file, const std::string& id) {
@@ -231,7 +231,7 @@ std::string with_key_first(const std::string& file, const std::string& id) {
   const auto first = std::find_if(lines.begin(), lines.end(),
                                   [](const Line& line) { return line.key.has_value(); });
   std::rotate(first, wanted, wanted + 1);
-  return joined(lines);
+  return key_file_text(lines);
 }
 
 std::string without_key(const std::string& file, const std::string& id) {
@@ -241,7 +241,7 @@ std::string without_key(const std::string& file, const std::string& id) {
   lines.erase(wanted);
   const bool left = std::any_of(lines.begin(), lines.end(),
                                 [](const Line& line) { return line.key.has_value(); });
-  return left ? joined(lines) : std::string{};
+  return left ? key_file_text(lines) : std::string{};
 }
 
 bool edits_keys(const std::string& action) {

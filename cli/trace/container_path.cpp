@@ -12,7 +12,7 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr Duration kConnectLimit{3000};  // a SYN and one retransmission
+constexpr Duration kContainerConnectLimit{3000};  // a SYN and one retransmission
 
 bool lies_in(const IpAddress& address, const std::string& prefix) {
   const auto range = Prefix::parse(prefix);
@@ -107,7 +107,7 @@ int trace_container(ContainerWays& ways, const std::string& what, Steps& steps) 
               "skipped: no port given; use " + what + ":PORT to test a connection");
     return steps.finish();
   }
-  const Probe probe = connect_to({to}, kConnectLimit).front();
+  const Probe probe = connect_to({to}, kContainerConnectLimit).front();
   steps.check(probe.accepted, "connect",
               to_string(to) + (probe.accepted ? " connected in " + took(probe.milliseconds)
                                               : ": " + probe.error));

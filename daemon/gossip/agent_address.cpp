@@ -2,12 +2,10 @@
 
 #include <cstdint>
 
+#include "config/config.hpp"
+
 namespace muster::daemon {
-namespace {
-
-constexpr std::uint16_t kAgentPort = 5051;
-
-}  // namespace
+namespace {}  // namespace
 
 AgentPlace place_agent(const std::optional<Endpoint>& configured, const IpAddress& gossip,
                        const std::optional<IpAddress>& v4, const std::optional<IpAddress>& v6) {

@@ -40,14 +40,14 @@ std::string host_and_port(const VipLabel& label) {
 }
 
 template <class Range, class Text>
-json::array texts(const Range& range, Text text) {
+json::array json_list(const Range& range, Text text) {
   json::array list;
   for (const auto& item : range) list.emplace_back(text(item));
   return list;
 }
 
-json::array addresses_of(const std::vector<IpAddress>& addresses) {
-  return texts(addresses, [](const IpAddress& address) { return address.to_string(); });
+json::array address_list(const std::vector<IpAddress>& addresses) {
+  return json_list(addresses, [](const IpAddress& address) { return address.to_string(); });
 }
 
 json::object port_json(const TaskPort& port) {
@@ -55,8 +55,8 @@ json::object port_json(const TaskPort& port) {
       {"name", port.name},
       {"protocol", port.protocol},
       {"number", port.number.number()},
-      {"endpoints", texts(port.endpoints, [](const Endpoint& e) { return to_string(e); })},
-      {"vips", texts(port.vips, [](const VipLabel& label) { return vip_label(label); })},
+      {"endpoints", json_list(port.endpoints, [](const Endpoint& e) { return to_string(e); })},
+      {"vips", json_list(port.vips, [](const VipLabel& label) { return vip_label(label); })},
   };
 }
 
@@ -110,7 +110,7 @@ json::object task_json(const Task& task, bool unseen, std::string reason) {
       {"framework", task.framework_name},
       {"framework_id", task.framework_id.str()},
       {"agent_id", task.agent_id.str()},
-      {"agent_addresses", addresses_of(task.agent_addresses)},
+      {"agent_addresses", address_list(task.agent_addresses)},
       {"agent_zone", task.agent_zone},
       {"state", to_string(task.state)},
       {"health", to_string(health_of(task))},
@@ -118,8 +118,8 @@ json::object task_json(const Task& task, bool unseen, std::string reason) {
       {"host_down", task.host_down},
       {"agent_unseen", unseen},
       {"exclusion", to_string(task.exclusion)},
-      {"addresses", addresses_of(task.addresses)},
-      {"ports", texts(task.ports, port_json)},
+      {"addresses", address_list(task.addresses)},
+      {"ports", json_list(task.ports, port_json)},
   };
 }
 
