@@ -204,7 +204,7 @@ class Cluster:
 
     @contextlib.contextmanager
     def master_stopped(self) -> Iterator[None]:
-        self.dev("master", "stop")
+        self.dev("master", "kill")
         try:
             yield
         finally:
