@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/app.hpp"
-#include "base/ascii.hpp"
+#include "base/text.hpp"
 
 namespace muster {
 namespace {
@@ -46,7 +46,7 @@ bool is_restarted_task(const TaskId& task) noexcept {
 }
 
 AppName::AppName(std::string_view text)
-    : text_{ascii::normalize(text)}, task_name_{marathon_task_name(text_)} {
+    : text_{ascii_lower(trim(text))}, task_name_{marathon_task_name(text_)} {
   std::string_view id = text_;
   while (id.ends_with('/')) id.remove_suffix(1);
   prefix_ = task_prefix(id);
@@ -59,14 +59,14 @@ void AppName::note(const TaskId& task) noexcept {
 bool AppName::matches_id(const TaskId& task) const noexcept {
   // The first comparison rejects most tasks without parsing their IDs.
   const std::string_view id = task.str();
-  return !prefix_.empty() && ascii::equals_ignoring_case(id.substr(0, prefix_.size()), prefix_) &&
+  return !prefix_.empty() && equals_ignoring_case(id.substr(0, prefix_.size()), prefix_) &&
          task_prefix(task).size() == prefix_.size();
 }
 
 bool AppName::matches(const TaskId& task, std::string_view task_name) const noexcept {
   if (empty() || matches_id(task)) return true;
-  const bool same_name = ascii::equals_ignoring_case(task_name, text_);
-  if (!same_name && (task_name_.empty() || !ascii::equals_ignoring_case(task_name, task_name_))) {
+  const bool same_name = equals_ignoring_case(task_name, text_);
+  if (!same_name && (task_name_.empty() || !equals_ignoring_case(task_name, task_name_))) {
     return false;
   }
   // The name matches, but a Marathon task ID would belong to an app or pod with another ID.

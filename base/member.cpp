@@ -18,6 +18,25 @@ std::string_view to_string(MemberStatus status) noexcept {
   return "unknown";
 }
 
+std::string Member::address() const {
+  return endpoints.empty() ? id.str() : endpoints.front().address.to_string();
+}
+
+std::string Member::address_and_port() const {
+  return endpoints.empty() ? id.str() : to_string(endpoints.front());
+}
+
+std::optional<std::string_view> Member::tag(std::string_view key) const {
+  const auto found = metadata.find(std::string{key});
+  if (found == metadata.end()) return std::nullopt;
+  return found->second;
+}
+
+bool Member::tag_contains(std::string_view key, std::string_view text) const {
+  const auto value = tag(key);
+  return value && value->find(text) != std::string_view::npos;
+}
+
 void erase_replaced(std::vector<Member>& members) {
   // The dead are few: what they have is what is looked for.
   std::map<Endpoint, std::uint32_t> epochs;  // of the latest that lives there; 0: nobody

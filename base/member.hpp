@@ -32,6 +32,16 @@ struct Member {
   AgentId agent;                           // of the Mesos agent on this node; may be empty
   std::optional<Endpoint> agent_endpoint;  // of that agent's HTTP API
   std::map<std::string, std::string> metadata;
+
+  /// Returns the preferred IP address for display, or the node ID if there is no endpoint.
+  std::string address() const;
+  /// Like address(), with the gossip port.
+  std::string address_and_port() const;
+  /// Returns the metadata value for `key`. The view is valid until `metadata` changes.
+  std::optional<std::string_view> tag(std::string_view key) const;
+  /// Returns true if the tag exists and has `text` as a substring.
+  bool tag_contains(std::string_view key, std::string_view text) const;
+
   friend bool operator==(const Member&, const Member&) = default;
 };
 

@@ -86,6 +86,17 @@ std::string_view to_string(Exclusion exclusion) noexcept {
   return "none";
 }
 
+std::string host_text(const VipLabel& label) {
+  const auto* name = std::get_if<VipName>(&label.host);
+  return name != nullptr ? name->str() : std::get<IpAddress>(label.host).to_string();
+}
+
+std::string to_string(const VipLabel& label) {
+  const auto* name = std::get_if<VipName>(&label.host);
+  if (name == nullptr) return to_string(Endpoint{std::get<IpAddress>(label.host), label.port});
+  return name->str() + ':' + std::to_string(label.port.number());
+}
+
 TaskKey key_of(const Task& task) {
   return {task.framework_id, task.id};
 }

@@ -81,6 +81,11 @@ struct VipLabel {
   friend auto operator<=>(const VipLabel&, const VipLabel&) = default;
 };
 
+/// Returns the VIP's name or IP address: `web.marathon` or `10.1.2.3`.
+std::string host_text(const VipLabel&);
+/// Returns the host and port, without the protocol: `web.marathon:80` or `[fd00::1]:80`.
+std::string to_string(const VipLabel&);
+
 /// A port of a task, after discovery, port mappings and resources have been brought together.
 struct TaskPort {
   std::string name;       // of the DiscoveryInfo port; may be empty

@@ -1,13 +1,13 @@
 #include "base/vip_query.hpp"
 
-#include "base/ascii.hpp"
 #include "base/endpoint.hpp"
+#include "base/text.hpp"
 
 namespace muster {
 
 VipQuery VipQuery::parse(std::string_view text) {
   constexpr std::string_view kVipZone = ".l4lb.thisdcos.directory";
-  const std::string normalized = ascii::normalize(text);
+  const std::string normalized = ascii_lower(trim(text));
   text = normalized;
   VipQuery out;
   if (const auto slash = text.rfind('/'); slash != std::string_view::npos && slash > 0) {

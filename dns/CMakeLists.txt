@@ -19,4 +19,4 @@ muster_library(dns::io
     io/tcp_connections.hpp io/tls_session.hpp io/tls_upstream.hpp io/udp_socket.hpp io/worker.hpp io/zone_builder.hpp
   SOURCES io/client.cpp io/counters.cpp io/notifier.cpp io/relay.cpp io/server.cpp io/sockets.cpp
     io/tcp_connections.cpp io/tls_session.cpp io/tls_upstream.cpp io/udp_socket.cpp io/worker.cpp io/zone_builder.cpp
-  DEPENDS muster::dns::core muster::base::http muster::base::io prometheus-cpp::core OpenSSL::SSL)
+  DEPENDS muster::dns::core muster::base::http muster::base::io muster::metrics::instruments OpenSSL::SSL)

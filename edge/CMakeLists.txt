@@ -21,7 +21,7 @@ muster_library(edge::io
   HEADERS io/certificate_watch.hpp io/controller.hpp io/stats_collector.hpp io/edge.hpp io/config_directory.hpp io/haproxy_user.hpp io/port_probe.hpp io/start_watch.hpp io/validate_config.hpp
   SOURCES io/certificate_watch.cpp io/stats_collector.cpp io/edge.cpp io/edge_ports.cpp io/edge_recovery.cpp io/edge_validation.cpp io/edge_reload.cpp
     io/edge_settings.cpp io/config_directory.cpp io/haproxy_user.cpp io/port_probe.cpp io/start_watch.cpp io/validate_config.cpp
-  DEPENDS muster::edge::core muster::edge::certs muster::base::io prometheus-cpp::core)
+  DEPENDS muster::edge::core muster::edge::certs muster::base::io muster::metrics::instruments)
 
 # A separate library and program, so that the daemon never reads private keys.
 find_package(OpenSSL REQUIRED)

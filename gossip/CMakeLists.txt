@@ -18,4 +18,4 @@ muster_library(gossip::io
     io/stream.hpp
   SOURCES io/node.cpp io/node_metrics.cpp io/node_net.cpp io/node_work.cpp io/seal.cpp
     io/sign.cpp io/stream.cpp
-  DEPENDS muster::gossip::core muster::base::io PkgConfig::SODIUM prometheus-cpp::core)
+  DEPENDS muster::gossip::core muster::base::io PkgConfig::SODIUM muster::metrics::instruments)

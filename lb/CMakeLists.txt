@@ -91,7 +91,7 @@ muster_library(lb::io
     io/nft/schema.cpp io/nft/udp.cpp
     io/kernel/route_table.cpp io/nft/address_vips.cpp io/nft/final_counts.cpp
     io/connections_metrics.cpp io/connections_traffic.cpp io/kernel/inet_sockets.cpp
-  DEPENDS muster::lb::core muster::lb::netns muster::base::io prometheus-cpp::core ${bpf_libraries})
+  DEPENDS muster::lb::core muster::lb::netns muster::base::io muster::metrics::instruments ${bpf_libraries})
 
 # Who calls whom, read while somebody looks.
 muster_library(lb::calls

@@ -13,7 +13,7 @@ muster_library(mesos::io
     io/record_queue.hpp io/redirect.hpp io/zk_detector.hpp
   SOURCES io/agent_poller.cpp io/observer.cpp io/observer_agents.cpp io/observer_ask.cpp
     io/observer_metrics.cpp io/observer_stream.cpp io/redirect.cpp io/zk_detector.cpp
-  DEPENDS muster::mesos::core muster::base::http)
+  DEPENDS muster::mesos::core muster::base::http muster::metrics::instruments)
 
 add_executable(mesos_state_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/mesos_state_bench.cpp)
 target_link_libraries(mesos_state_bench PRIVATE muster::mesos::core muster::base::io muster::allocator muster_options)

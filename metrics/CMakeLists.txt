@@ -1,5 +1,10 @@
 find_package(prometheus-cpp REQUIRED COMPONENTS core)
 
+muster_library(metrics::instruments
+  HEADERS instruments.hpp
+  SOURCES instruments.cpp
+  DEPENDS prometheus-cpp::core)
+
 muster_library(metrics::gzip
   HEADERS gzip.hpp
   SOURCES gzip.cpp
@@ -8,7 +13,7 @@ muster_library(metrics::gzip
 muster_library(metrics
   HEADERS exposition.hpp http_encoding.hpp http_server.hpp markdown.hpp
   SOURCES exposition.cpp http_encoding.cpp http_exchange.cpp http_reply.cpp http_request.cpp http_server.cpp markdown.cpp
-  DEPENDS muster::base muster::base::io muster::metrics::gzip prometheus-cpp::core)
+  DEPENDS muster::base muster::base::io muster::metrics::gzip muster::metrics::instruments)
 
 # The status page's files become part of the program: nothing to install, nothing to go missing.
 set(page_files)

@@ -16,8 +16,8 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
-#include "base/io/on_pool.hpp"
 #include "base/io/token.hpp"
+#include "base/io/worker.hpp"
 #include "metrics/http_request.hpp"
 #include "metrics/http_server_impl.hpp"
 
@@ -231,7 +231,7 @@ asio::awaitable<HttpResponse> HttpServer::Impl::render(Reply reply) {
                                         encoding = std::move(reply.encoding)] {
     return guarded([&] { return encode(make(), encoding); });
   };
-  HttpResponse response = co_await on_pool(workers, std::move(work));
+  HttpResponse response = co_await on_worker<HttpResponse>(workers, std::move(work));
   if (sent > 0 && sent + response.body.size() > options.max_unsent_bytes) {
     response = try_later("server busy: the response buffer is full; retry later");
   }

@@ -1,6 +1,6 @@
 muster_test(metrics_test LABEL unit THREADS
   SOURCES unit/metrics/http_encoding_test.cpp unit/metrics/http_request_test.cpp unit/metrics/http_server_test.cpp
-    unit/metrics/exposition_test.cpp unit/metrics/markdown_test.cpp unit/metrics/state_file_test.cpp
+    unit/metrics/exposition_test.cpp unit/metrics/instruments_test.cpp unit/metrics/markdown_test.cpp unit/metrics/state_file_test.cpp
   DEPENDS muster::metrics)
 
 muster_script_test("status page: works in a browser" LABELS page TIMEOUT 600 COMMAND page/run ${dev_and_muster})

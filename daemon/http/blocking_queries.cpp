@@ -11,8 +11,8 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/this_coro.hpp>
 
-#include "base/io/on_pool.hpp"
 #include "base/io/token.hpp"
+#include "base/io/worker.hpp"
 #include "metrics/http_encoding.hpp"
 
 namespace muster::daemon {
@@ -263,7 +263,7 @@ asio::awaitable<Work> WatchedLists::rebuild(std::string list, std::uint64_t inde
     cpu_time += thread_cpu_time() - worker_start;
     return response;
   };
-  auto body = std::make_shared<const HttpResponse>(co_await on_pool(pool_, job));
+  auto body = std::make_shared<const HttpResponse>(co_await on_worker<HttpResponse>(pool_, job));
   charge(cpu_time);
   const std::scoped_lock lock{mutex_};
   List& known = lists_[list];

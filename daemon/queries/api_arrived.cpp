@@ -6,7 +6,7 @@
 #include <utility>
 #include <variant>
 
-#include "base/ascii.hpp"
+#include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "daemon/gossip/cluster_query.hpp"
 #include "daemon/http/api_parts.hpp"
@@ -40,7 +40,7 @@ AppTasks tasks_of(const ApiSources& from, const std::string& app) {
 AppTasks of_framework(AppTasks tasks, const std::string& framework) {
   std::erase_if(tasks, [&framework](const auto& task) {
     return !framework.empty() && task->framework_id.str() != framework &&
-           !ascii::equals_ignoring_case(task->framework_name, framework);
+           !equals_ignoring_case(task->framework_name, framework);
   });
   return tasks;
 }

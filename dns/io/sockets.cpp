@@ -6,7 +6,6 @@
 #include <charconv>
 #include <cstddef>
 #include <cstring>
-#include <ifaddrs.h>
 #include <net/if.h>
 #include <netinet/in.h>
 #include <unistd.h>
@@ -140,10 +139,6 @@ Result<ListenSockets> bind_pair(const IpAddress& address, std::optional<Port> po
 
 }  // namespace
 
-FileDescriptor::~FileDescriptor() {
-  if (fd_ >= 0) close(fd_);
-}
-
 SocketAddress to_socket_address(const IpAddress& address, std::optional<Port> port) {
   SocketAddress out;
   const std::uint16_t number = htons(port ? port->number() : std::uint16_t{0});
@@ -257,22 +252,6 @@ void forget_interface(msghdr& message) noexcept {
       std::memcpy(CMSG_DATA(at), &info, sizeof info);
     }
   }
-}
-
-std::vector<IpAddress> local_addresses(std::string_view ignored_interface) {
-  std::vector<IpAddress> out;
-  ifaddrs* list = nullptr;
-  if (getifaddrs(&list) != 0) return out;
-  for (const ifaddrs* at = list; at != nullptr; at = at->ifa_next) {
-    if (at->ifa_addr == nullptr || ignored_interface == at->ifa_name) continue;
-    sockaddr_storage storage{};
-    const bool v4 = at->ifa_addr->sa_family == AF_INET;
-    if (!v4 && at->ifa_addr->sa_family != AF_INET6) continue;
-    std::memcpy(&storage, at->ifa_addr, v4 ? sizeof(sockaddr_in) : sizeof(sockaddr_in6));
-    if (const auto address = address_of(storage)) out.push_back(*address);
-  }
-  freeifaddrs(list);
-  return out;
 }
 
 }  // namespace muster::dns

@@ -11,28 +11,15 @@
 #include <vector>
 
 #include "base/endpoint.hpp"
+#include "base/io/local_addresses.hpp"
+#include "base/io/unique_fd.hpp"
 #include "base/result.hpp"
 #include "dns/core/upstream.hpp"
 
 namespace muster::dns {
 
-/// A file descriptor that is closed unless released.
-class FileDescriptor {
- public:
-  FileDescriptor() = default;
-  explicit FileDescriptor(int fd) noexcept : fd_{fd} {}
-  FileDescriptor(FileDescriptor&& other) noexcept : fd_{std::exchange(other.fd_, -1)} {}
-  FileDescriptor& operator=(FileDescriptor&& other) noexcept {
-    std::swap(fd_, other.fd_);
-    return *this;
-  }
-  ~FileDescriptor();
-  int get() const noexcept { return fd_; }
-  int release() noexcept { return std::exchange(fd_, -1); }
-
- private:
-  int fd_ = -1;
-};
+using FileDescriptor = UniqueFd;
+using muster::local_addresses;
 
 struct SocketAddress {
   sockaddr_storage storage{};
@@ -83,8 +70,5 @@ std::optional<Endpoint> bound_to(const FileDescriptor&);
 Result<std::vector<ListenSockets>> bind_listeners(const IpAddress& address,
                                                   std::optional<Port> port, unsigned workers,
                                                   std::span<FileDescriptor> kept = {});
-
-/// All addresses of this machine's interfaces: what a wildcard socket answers to.
-std::vector<IpAddress> local_addresses(std::string_view ignored_interface = {});
 
 }  // namespace muster::dns

@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/hash.hpp"
 #include "base/id.hpp"
 #include "base/time.hpp"
 
@@ -42,16 +43,7 @@ struct NodeUid {
   friend constexpr auto operator<=>(const NodeUid&, const NodeUid&) noexcept = default;
 };
 
-/// The finaliser of SplitMix64: every input bit reaches every output bit. Not for secrets.
-constexpr std::uint64_t mix(std::uint64_t z) noexcept {
-  z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9ULL;
-  z = (z ^ (z >> 27)) * 0x94D049BB133111EBULL;
-  return z ^ (z >> 31);
-}
-
-constexpr std::uint64_t mix(std::uint64_t seed, std::uint64_t value) noexcept {
-  return mix(seed * 0x9E3779B97F4A7C15ULL + value);
-}
+using muster::mix;
 
 /// FNV-1a with a strong finish.
 constexpr std::uint64_t hash_text(std::string_view text, std::uint64_t seed = 0) noexcept {

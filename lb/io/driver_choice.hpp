@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/preflight_result.hpp"
 #include "lb/io/kernel/driver.hpp"
 
 namespace muster::lb {
@@ -23,13 +24,7 @@ Result<std::unique_ptr<Driver>> make_driver(std::string_view name,
                                             const std::string& table = "muster",
                                             const std::string& helper = std::string{kIpsetHelper});
 
-/// One line of the preflight.
-struct Finding {
-  enum class Level : std::uint8_t { good, advice, missing };
-  Level level = Level::good;
-  std::string what;
-  std::string remedy = {};  // what would mend it; empty if nothing need be
-};
+using Finding = PreflightResult;
 
 /// What this kernel and namespace have for the driver of that name (auto: for the one it would
 /// take), and what would mend what they have not. Leaves nothing behind. A driver works if nothing

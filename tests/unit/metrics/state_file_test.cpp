@@ -33,7 +33,7 @@ TEST_CASE("a state file is replaced as a whole and read back") {
   const auto read = read_file(file, 10);
   REQUIRE(read.has_value());
   CHECK(*read == bytes("the second"));
-  REQUIRE(replace_file(file, {}));
+  REQUIRE(replace_file(file, ""));
   CHECK(read_file(file, 0)->empty());
   CHECK_FALSE(fs::exists(file.string() + ".new"));
   struct stat info {};
