@@ -11,21 +11,21 @@ namespace muster {
 namespace {
 
 constexpr std::string_view kPrefix = "HAPROXY_";
-constexpr std::size_t kUuid = 36;
+constexpr std::size_t kUuidChars = 36;
 
 char upper(char c) noexcept {
   return static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
 }
 
 bool is_uuid(std::string_view text) noexcept {
-  return text.size() == kUuid && text[8] == '-' && text[13] == '-' && text[18] == '-' &&
+  return text.size() == kUuidChars && text[8] == '-' && text[13] == '-' && text[18] == '-' &&
          text[23] == '-';
 }
 
 std::size_t size_of(const Labels& labels) noexcept {
-  std::size_t octets = 0;
-  for (const auto& [name, value] : labels) octets += name.size() + value.size();
-  return octets;
+  std::size_t bytes = 0;
+  for (const auto& [name, value] : labels) bytes += name.size() + value.size();
+  return bytes;
 }
 
 }  // namespace
@@ -51,14 +51,14 @@ std::string_view task_prefix(const TaskId& task) noexcept {
 }
 
 bool is_edge_label(std::string_view name) noexcept {
-  name = without_scheduler(name);
+  name = strip_aurora_prefix(name);
   return name.size() > kPrefix.size() &&
          std::ranges::equal(name.substr(0, kPrefix.size()), kPrefix, {}, upper);
 }
 
 void keep_edge_label(std::string_view name, std::string_view value, Labels& kept) {
   if (!is_edge_label(name) || kept.contains(std::string{kTooManyEdgeLabels})) return;
-  std::string key{without_scheduler(name)};
+  std::string key{strip_aurora_prefix(name)};
   std::ranges::transform(key, key.begin(), upper);
   std::string text{value};
   if (text.size() > kMaxEdgeLabel) text = std::string{cut_text(to_utf8(text), kMaxEdgeLabel)} + "…";

@@ -12,10 +12,10 @@
 
 namespace muster {
 
-/// By name.
+/// Label values by name.
 using Labels = std::map<std::string, std::string>;
 
-/// An app of Marathon's, with what its tasks do not say.
+/// The properties of a Marathon app that its tasks do not carry.
 struct MarathonApp {
   std::string id;                   // "/shop/web"
   std::vector<Port> service_ports;  // in the order in which the app declares its ports
@@ -23,23 +23,24 @@ struct MarathonApp {
   friend auto operator<=>(const MarathonApp&, const MarathonApp&) = default;
 };
 
-/// What the ids of an app's tasks begin with, up to a dot: `shop_web` for "/shop/web".
+/// Returns the prefix of an app's task IDs, without the dot: `shop_web` for "/shop/web".
 std::string task_prefix(std::string_view app);
-/// That of a task of Marathon's: `shop_web.instance-…`, `shop_web.<uuid>`; empty: it is none.
+/// Returns the app prefix of a Marathon task ID (`shop_web.instance-…` or `shop_web.<uuid>`), or an
+/// empty string for the IDs of other schedulers.
 std::string_view task_prefix(const TaskId&) noexcept;
 
-// Labels that say how an app is reached from outside the cluster: those of marathon-lb, HAPROXY_….
+// Edge labels are marathon-lb's HAPROXY_* labels, which configure an app's ingress.
 
-inline constexpr std::size_t kMaxEdgeLabel = 4000;         // octets of one's value
-inline constexpr std::size_t kMaxEdgeLabels = 16U * 1024;  // NOLINT: of an app's, together
+inline constexpr std::size_t kMaxEdgeLabel = 4000;         // bytes per value
+inline constexpr std::size_t kMaxEdgeLabels = 16U * 1024;  // NOLINT: bytes per app
 
-/// What stands for all labels of an app that has more than kMaxEdgeLabels. One that is left out may
-/// have been the one that keeps strangers away.
+/// Replaces all edge labels of an app whose labels exceed kMaxEdgeLabels. Dropping only some would
+/// be unsafe, because a dropped label might restrict access.
 inline constexpr std::string_view kTooManyEdgeLabels = "HAPROXY_TOO_LONG";
 
 bool is_edge_label(std::string_view name) noexcept;
-/// Adds it if it is one, by its name in capitals. A value that is too long ends in "…", which no
-/// reader takes for a whole one.
+/// Adds the label to `kept`, with an uppercase name, if it is an edge label. A value that is too
+/// long is truncated and ends in "…", so that no parser accepts it as complete.
 void keep_edge_label(std::string_view name, std::string_view value, Labels& kept);
 
 }  // namespace muster

@@ -8,20 +8,19 @@
 
 namespace muster {
 
-/// A network in which each container has an address that all others reach, as a node's
-/// configuration names it.
+/// A configured overlay network, in which each container has a cluster-wide reachable address.
 struct ContainerNetwork {
   std::string name;
-  Prefix subnet;                  // IPv4; each node has a /24 of it, or several
-  std::optional<Prefix> subnet6;  // IPv6, a /64: a /80 of it goes with each /24
-  bool docker = false;            // the upper half of each is for Docker's containers
+  Prefix subnet;                  // IPv4; each node gets one or more /24 subnets
+  std::optional<Prefix> subnet6;  // an IPv6 /64, with one /80 for each /24
+  bool docker = false;            // reserve the upper half of each /24 for Docker
   friend bool operator==(const ContainerNetwork&, const ContainerNetwork&) = default;
 };
 
 inline constexpr std::uint8_t kNodeSubnetLength = 24;
 
-/// The part of `subnet6` that goes with a node's IPv4 subnet: fd01:b::/64 and 9.2.3.0/24 make
-/// fd01:b:0:0:203::/80.
+/// Returns the part of `subnet6` that corresponds to a node's IPv4 subnet: fd01:b::/64 and
+/// 9.2.3.0/24 give fd01:b:0:0:203::/80.
 Prefix subnet6_of(const Prefix& subnet6, const Prefix& subnet);
 
 }  // namespace muster

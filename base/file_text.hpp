@@ -5,8 +5,8 @@
 
 namespace muster {
 
-/// What stands in a file, as UTF-8, whichever editor saved it. A byte-order mark goes, UTF-16 is
-/// converted, with or without one, and an octet that is no UTF-8 becomes U+FFFD.
-std::string text_of_file(std::string_view octets);
+/// Converts the content of a text file to UTF-8. Removes a byte-order mark, converts UTF-16 (with
+/// or without a mark), and replaces invalid bytes with U+FFFD.
+std::string text_of_file(std::string_view bytes);
 
 }  // namespace muster

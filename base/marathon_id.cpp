@@ -1,9 +1,9 @@
 #include "base/marathon_id.hpp"
 
-#include <charconv>
 #include <string>
 
 #include "base/app.hpp"
+#include "base/text.hpp"
 
 namespace muster {
 namespace {
@@ -14,22 +14,14 @@ constexpr std::size_t kUuidFirstDash = 8;
 constexpr std::uint64_t kUuidTicksPerMs = 10'000;
 constexpr std::uint64_t kUuidTicksAtUnixEpoch = 0x01B21DD213814000;
 
-std::optional<std::uint64_t> parse_id_number(std::string_view digits, int base) {
-  std::uint64_t value = 0;
-  const char* const end = digits.data() + digits.size();
-  const auto [last, error] = std::from_chars(digits.data(), end, value, base);
-  if (error != std::errc{} || last != end) return std::nullopt;
-  return value;
-}
-
 std::optional<std::int64_t> parse_uuid_time(std::string_view uuid) {
   for (const std::size_t dash : {8U, 13U, 18U, 23U}) {
     if (uuid[dash] != '-') return std::nullopt;
   }
-  const auto low = parse_id_number(uuid.substr(0, 8), 16);
-  const auto middle = parse_id_number(uuid.substr(9, 4), 16);
-  const auto high = parse_id_number(uuid.substr(14, 4), 16);
-  const auto node = parse_id_number(uuid.substr(24), 16);
+  const auto low = parse_number<std::uint64_t>(uuid.substr(0, 8), 16);
+  const auto middle = parse_number<std::uint64_t>(uuid.substr(9, 4), 16);
+  const auto high = parse_number<std::uint64_t>(uuid.substr(14, 4), 16);
+  const auto node = parse_number<std::uint64_t>(uuid.substr(24), 16);
   if (!low || !middle || !high || !node || *high >> 12 != 1) return std::nullopt;
   const std::uint64_t ticks = (*high & 0xFFF) << 48 | *middle << 32 | *low;
   if (ticks < kUuidTicksAtUnixEpoch) return std::nullopt;
@@ -42,7 +34,7 @@ Incarnation incarnation_of(const TaskId& id) {
   const std::string_view text = id.str();
   const std::size_t dot = text.rfind('.');
   if (dot == std::string_view::npos) return {text, 0};
-  const auto number = parse_id_number(text.substr(dot + 1), 10);
+  const auto number = parse_number<std::uint64_t>(text.substr(dot + 1));
   const std::string_view instance = text.substr(0, dot);
   // Other schedulers number concurrent tasks in the same way: `worker.1`, `worker.2`.
   if (!number || task_prefix(TaskId{std::string{instance}}).empty()) return {text, 0};

@@ -7,33 +7,33 @@
 
 namespace muster {
 
-/// Whether what a server has begun to send comes fast enough to be waited for. One that
-/// sends an octet now and then is never silent, and would keep the next one from being asked.
+/// Enforces a minimum transfer rate. A server that trickles bytes never triggers an idle timeout,
+/// and would otherwise prevent failover to the next server.
 class Pace {
  public:
-  static constexpr Duration kMax{10 * 60'000};                            // of one answer or record
-  static constexpr std::size_t kOctetsPerSecond = std::size_t{64} << 10;  // less is too slow
+  static constexpr Duration kMax{10 * 60'000};                           // per response or record
+  static constexpr std::size_t kBytesPerSecond = std::size_t{64} << 10;  // the minimum rate
 
-  /// `grace`: what it may take at any rate.
-  explicit Pace(Duration grace, TimePoint now) noexcept : grace_{grace}, begun_{now} {}
+  /// `grace` is the time allowed regardless of the rate.
+  explicit Pace(Duration grace, TimePoint now) noexcept : grace_{grace}, started_{now} {}
 
-  /// An answer or a record begins.
+  /// Starts measuring a new response or record.
   void begin(TimePoint now) noexcept {
-    begun_ = now;
-    octets_ = 0;
+    started_ = now;
+    bytes_ = 0;
   }
 
-  /// So many octets more have come by now. False: too slowly.
-  bool allows(std::size_t octets, TimePoint now) noexcept {
-    octets_ += octets;
-    const Duration earned{static_cast<Duration::rep>(octets_ * 1000 / kOctetsPerSecond)};
-    return now - begun_ <= std::min(kMax, grace_ + earned);
+  /// Counts `bytes` more received bytes. Returns false if the transfer is too slow.
+  bool allows(std::size_t bytes, TimePoint now) noexcept {
+    bytes_ += bytes;
+    const Duration earned{static_cast<Duration::rep>(bytes_ * 1000 / kBytesPerSecond)};
+    return now - started_ <= std::min(kMax, grace_ + earned);
   }
 
  private:
   Duration grace_;
-  TimePoint begun_;
-  std::size_t octets_ = 0;
+  TimePoint started_;
+  std::size_t bytes_ = 0;
 };
 
 }  // namespace muster

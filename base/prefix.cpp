@@ -1,7 +1,6 @@
 #include "base/prefix.hpp"
 
-#include <charconv>
-#include <system_error>
+#include "base/text.hpp"
 
 namespace muster {
 
@@ -10,15 +9,12 @@ std::optional<Prefix> Prefix::parse(std::string_view text) {
   const auto address = IpAddress::parse(text.substr(0, slash));
   if (!address) return std::nullopt;
   if (slash == std::string_view::npos) return whole(*address);
-  const std::string_view digits = text.substr(slash + 1);
-  unsigned length = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), length);
-  const bool all_read = error == std::errc{} && end == digits.data() + digits.size();
-  if (!all_read || length > address->octets().size() * 8) return std::nullopt;
-  for (unsigned bit = length; bit < address->octets().size() * 8; ++bit) {
+  const auto length = parse_number<unsigned>(text.substr(slash + 1));
+  if (!length || *length > address->octets().size() * 8) return std::nullopt;
+  for (unsigned bit = *length; bit < address->octets().size() * 8; ++bit) {
     if ((address->octets()[bit / 8] & (0x80U >> (bit % 8))) != 0) return std::nullopt;
   }
-  return Prefix{*address, static_cast<std::uint8_t>(length)};
+  return Prefix{*address, static_cast<std::uint8_t>(*length)};
 }
 
 Prefix Prefix::whole(const IpAddress& address) {

@@ -10,13 +10,13 @@
 
 namespace muster {
 
-/// All addresses that begin with the same `length` bits. Those beyond are zero.
+/// A CIDR prefix. The bits of `address` beyond `length` are zero.
 struct Prefix {
   IpAddress address;
   std::uint8_t length = 0;
-  /// `11.0.0.0/8`, `fd00::/8`, or an address for itself alone. Empty for anything else.
+  /// Parses `11.0.0.0/8`, `fd00::/8` or a single address. Rejects an address with host bits set.
   static std::optional<Prefix> parse(std::string_view text);
-  static Prefix whole(const IpAddress& address);  // only this one
+  static Prefix whole(const IpAddress& address);  // the /32 or /128 of this address
   bool contains(const IpAddress& other) const noexcept;
   IpAddress last() const noexcept;
   std::string to_string() const;

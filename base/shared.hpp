@@ -6,8 +6,8 @@
 
 namespace muster {
 
-/// A value that many things have in common and nobody changes: one copy in memory, compared by what
-/// it says. Without one it reads as `T{}`.
+/// An immutable, reference-counted value that compares by content. A default-constructed Shared
+/// dereferences to `T{}`.
 template <class T>
 class Shared {
  public:
@@ -15,11 +15,11 @@ class Shared {
   explicit Shared(T value) : value_{std::make_shared<const T>(std::move(value))} {}
 
   const T& operator*() const noexcept {
-    static const T kNothing{};  // NOLINT(readability-identifier-naming): a constant
-    return value_ == nullptr ? kNothing : *value_;
+    static const T kDefault{};  // NOLINT(readability-identifier-naming): a constant
+    return value_ == nullptr ? kDefault : *value_;
   }
   const T* operator->() const noexcept { return &**this; }
-  /// True if there is one, whatever it says.
+  /// Returns true if a value was set, even one equal to `T{}`.
   explicit operator bool() const noexcept { return value_ != nullptr; }
 
   friend bool operator==(const Shared& a, const Shared& b) {

@@ -9,39 +9,39 @@
 namespace muster {
 namespace {
 
-constexpr char32_t kNoUtf8 = 0xFFFD;
+constexpr char32_t kReplacementCharacter = 0xFFFD;
 
 struct Range {
   char32_t first;
   char32_t last;
 };
 
-// Controls, marks of direction, line separators, and what is drawn as nothing (Unicode, general
-// categories Cc, Cf, Zl, Zp). Sorted.
-constexpr std::array<Range, 14> kNotPlain{{{0x0, 0x1F},
-                                           {0x7F, 0x9F},
-                                           {0xAD, 0xAD},
-                                           {0x61C, 0x61C},
-                                           {0x115F, 0x1160},
-                                           {0x180E, 0x180E},
-                                           {0x200B, 0x200F},
-                                           {0x2028, 0x202E},
-                                           {0x2060, 0x206F},
-                                           {0x3164, 0x3164},
-                                           {0xFEFF, 0xFEFF},
-                                           {0xFFA0, 0xFFA0},
-                                           {0xFFF9, 0xFFFB},
-                                           {0xE0000, 0xE007F}}};
+// Control characters, bidirectional marks, line separators and invisible characters (Unicode
+// general categories Cc, Cf, Zl, Zp). Sorted.
+constexpr std::array<Range, 14> kUnsafe{{{0x0, 0x1F},
+                                         {0x7F, 0x9F},
+                                         {0xAD, 0xAD},
+                                         {0x61C, 0x61C},
+                                         {0x115F, 0x1160},
+                                         {0x180E, 0x180E},
+                                         {0x200B, 0x200F},
+                                         {0x2028, 0x202E},
+                                         {0x2060, 0x206F},
+                                         {0x3164, 0x3164},
+                                         {0xFEFF, 0xFEFF},
+                                         {0xFFA0, 0xFFA0},
+                                         {0xFFF9, 0xFFFB},
+                                         {0xE0000, 0xE007F}}};
 
-// Marks that stand on the character before them.
-constexpr std::array<Range, 6> kNarrow{{{0x300, 0x36F},
-                                        {0x1AB0, 0x1AFF},
-                                        {0x1DC0, 0x1DFF},
-                                        {0x20D0, 0x20FF},
-                                        {0xFE00, 0xFE0F},
-                                        {0xFE20, 0xFE2F}}};
+// Combining marks.
+constexpr std::array<Range, 6> kZeroWidth{{{0x300, 0x36F},
+                                           {0x1AB0, 0x1AFF},
+                                           {0x1DC0, 0x1DFF},
+                                           {0x20D0, 0x20FF},
+                                           {0xFE00, 0xFE0F},
+                                           {0xFE20, 0xFE2F}}};
 
-// East Asian Wide and Fullwidth, and pictures (UAX #11), in large steps.
+// East Asian Wide and Fullwidth characters and emoji (UAX #11), approximated by whole blocks.
 constexpr std::array<Range, 12> kWide{{{0x1100, 0x115E},
                                        {0x2E80, 0x303E},
                                        {0x3041, 0xA4CF},
@@ -67,13 +67,14 @@ ShownCharacter shown_character(std::string_view text) noexcept {
   const auto first = static_cast<std::uint8_t>(text.front());
   if (first < 0x80) return {first, 1, first >= 0x20 && first != 0x7F, 1};
   const std::size_t octets = first >= 0xF0 ? 4 : first >= 0xE0 ? 3 : 2;
-  if (text.size() < octets || !is_utf8(text.substr(0, octets))) return {kNoUtf8, 1, false, 1};
+  if (text.size() < octets || !is_utf8(text.substr(0, octets)))
+    return {kReplacementCharacter, 1, false, 1};
   char32_t code = first & (0xFFU >> (octets + 1));
   for (std::size_t at = 1; at < octets; ++at) {
     code = code << 6 | (static_cast<std::uint8_t>(text[at]) & 0x3FU);
   }
-  const unsigned columns = is_in(kNarrow, code) ? 0 : is_in(kWide, code) ? 2 : 1;
-  return {code, octets, !is_in(kNotPlain, code), columns};
+  const unsigned columns = is_in(kZeroWidth, code) ? 0 : is_in(kWide, code) ? 2 : 1;
+  return {code, octets, !is_in(kUnsafe, code), columns};
 }
 
 std::string printable(std::string_view text) {

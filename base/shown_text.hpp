@@ -6,21 +6,21 @@
 
 namespace muster {
 
-/// A character as somebody would see it.
+/// The display properties of one character.
 struct ShownCharacter {
-  char32_t code;       // U+FFFD: the octet is no UTF-8
-  std::size_t octets;  // at least one
-  /// It shows what it is: it neither drives a terminal, nor ends a line, nor turns the direction of
-  /// writing around, nor is invisible, so that two names could look alike.
+  char32_t code;       // U+FFFD for invalid UTF-8
+  std::size_t octets;  // the encoded length, at least 1
+  /// True if the character is safe to print. Control characters, line separators, bidirectional
+  /// marks and invisible characters are not.
   bool plain;
-  unsigned columns;  // that a terminal takes for it: 0, 1 or 2
+  unsigned columns;  // the width in a terminal: 0, 1 or 2
 };
 
-/// The one that begins `text`, which is not empty.
+/// Decodes the first character of the non-empty `text`.
 ShownCharacter shown_character(std::string_view text) noexcept;
 
-/// `text` with every character that is not plain as '?': a task's name must not be able to drive
-/// the terminal of whoever looks at it, nor look like another's.
+/// Replaces each byte of an unsafe character with '?', so that a task name can neither control the
+/// user's terminal nor imitate another name.
 std::string printable(std::string_view text);
 
 }  // namespace muster

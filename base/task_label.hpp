@@ -4,8 +4,8 @@
 
 namespace muster {
 
-/// A task label's name as its app has it: Aurora writes a prefix before each.
-constexpr std::string_view without_scheduler(std::string_view label) noexcept {
+/// Removes the prefix that Apache Aurora adds to the name of each task label.
+constexpr std::string_view strip_aurora_prefix(std::string_view label) noexcept {
   constexpr std::string_view kAurora = "org.apache.aurora.metadata.";
   return label.starts_with(kAurora) ? label.substr(kAurora.size()) : label;
 }

@@ -1,12 +1,12 @@
 #include "base/vip_query.hpp"
 
 #include "base/endpoint.hpp"
+#include "base/id.hpp"
 #include "base/text.hpp"
 
 namespace muster {
 
 VipQuery VipQuery::parse(std::string_view text) {
-  constexpr std::string_view kVipZone = ".l4lb.thisdcos.directory";
   const std::string normalized = ascii_lower(trim(text));
   text = normalized;
   VipQuery out;
@@ -25,7 +25,7 @@ VipQuery VipQuery::parse(std::string_view text) {
     text = text.substr(0, colon);
   }
   if (text.ends_with('.')) text.remove_suffix(1);
-  if (text.ends_with(kVipZone)) text.remove_suffix(kVipZone.size());
+  if (text.ends_with(kVipSuffix)) text.remove_suffix(kVipSuffix.size());
   out.path = text;
   out.host = text;
   std::erase_if(out.host, [](char c) { return c == '/' || c == '[' || c == ']'; });

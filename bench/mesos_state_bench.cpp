@@ -11,8 +11,8 @@
 #include <string>
 #include <string_view>
 
-#include "base/io/beside.hpp"
 #include "base/io/large_pages.hpp"
+#include "base/io/run_both.hpp"
 #include "mesos/core/master_state.hpp"
 
 namespace {

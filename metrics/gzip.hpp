@@ -5,7 +5,7 @@
 
 namespace muster::metrics {
 
-/// `body` as one gzip member (RFC 1952).
+/// Compresses `body` into one gzip member (RFC 1952).
 std::string gzip(std::string_view body);
 
 }  // namespace muster::metrics

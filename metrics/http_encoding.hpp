@@ -7,26 +7,27 @@
 
 namespace muster::metrics {
 
-/// How a client would have its answer.
+/// The request headers that affect the encoding of the response.
 struct Encoding {
   bool gzip = false;
-  std::string known;  // If-None-Match: the tags of what it has already
+  std::string if_none_match;  // the ETags that the client has cached
 };
 
-/// What an Accept-Encoding header says of gzip (RFC 9110 §12.5.3).
+/// Returns true if an Accept-Encoding header allows gzip (RFC 9110 §12.5.3).
 bool accepts_gzip(std::string_view accept_encoding);
 
-/// Whether a client wants JSON, by its Accept header: then errors are JSON, too.
+/// Returns true if an Accept header lists JSON. Such a client also receives errors as JSON.
 bool accepts_json(std::string_view accept);
-/// An error in plain text as `{"error": "…"}`; anything else as it is.
+/// Converts a plain-text error to `{"error": "…"}`. Returns other responses unchanged.
 HttpResponse error_as_json(HttpResponse response);
 
-/// Compresses the body ahead, for an answer that many clients get. encode() takes it from there.
+/// Compresses the body in advance, for a response that many clients share. encode() reuses the
+/// result.
 void compress(HttpResponse& response);
 
-/// A response that may be kept (`Cache-Control: no-cache`) gets a tag, and becomes a 304 without a
-/// body if the client has it. What is left is compressed where that is worth its while. It takes
-/// time in proportion to the body: for the worker pool.
+/// Adds an ETag to a cacheable response (`Cache-Control: no-cache`), and turns the response into a
+/// 304 if the client has that ETag. Otherwise compresses a large body. Call it on the worker pool,
+/// because it takes time proportional to the body.
 HttpResponse encode(HttpResponse response, const Encoding& encoding);
 
 }  // namespace muster::metrics

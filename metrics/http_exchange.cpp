@@ -1,4 +1,4 @@
-// What goes over one connection: the request's head, and the response.
+// Reads request headers from a connection and writes responses to it.
 
 #include <algorithm>
 #include <array>
@@ -14,9 +14,9 @@ namespace muster::metrics {
 namespace {
 
 constexpr std::size_t kWriteBytes =
-    std::size_t{256} * 1024;  // one write's size: progress is seen in these steps
-// What a client still sends after an error is read for this long: closing with unread octets
-// sends a reset, and that would take the answer away from it.
+    std::size_t{256} * 1024;  // per write; the write timeout restarts after each
+// Before closing, discard the client's input for this long. Closing with unread bytes sends a TCP
+// reset, which could destroy the response.
 constexpr Duration kLingerTime{1000};
 constexpr std::size_t kLingerBytes = std::size_t{64} * 1024;
 
@@ -57,8 +57,8 @@ asio::awaitable<bool> HttpServer::Impl::write(Connection& connection, const Http
     Impl& impl;
     std::size_t& sum;
     std::size_t size;
-    Unsent(Impl& owner, bool waits, std::size_t bytes)
-        : impl{owner}, sum{owner.unsent[waits ? 1 : 0]}, size{bytes} {
+    Unsent(Impl& owner, bool is_blocking, std::size_t bytes)
+        : impl{owner}, sum{owner.unsent[is_blocking ? 1 : 0]}, size{bytes} {
       add();
     }
     ~Unsent() {
@@ -70,7 +70,7 @@ asio::awaitable<bool> HttpServer::Impl::write(Connection& connection, const Http
       impl.unsent_bytes.Increment(static_cast<double>(size));
     }
   };
-  const Unsent unsent_now{*this, connection.waits, response.body.size()};
+  const Unsent unsent_now{*this, connection.is_blocking, response.body.size()};
   const std::array<asio::const_buffer, 2> parts{
       asio::buffer(head), with_body ? asio::buffer(response.body) : asio::const_buffer{}};
   beast::buffers_suffix<std::array<asio::const_buffer, 2>> rest{parts};
@@ -88,13 +88,13 @@ asio::awaitable<bool> HttpServer::Impl::write(Connection& connection, const Http
   co_return true;
 }
 
-asio::awaitable<void> HttpServer::Impl::say_goodbye(Connection& connection) {
+asio::awaitable<void> HttpServer::Impl::close_gracefully(Connection& connection) {
   ErrorCode ignored;
   connection.stream.socket().shutdown(tcp::socket::shutdown_send, ignored);
   connection.stream.expires_after(kLingerTime);
-  std::array<char, kReadBytes> scrap{};
+  std::array<char, kReadBytes> discarded{};
   for (std::size_t total = 0; total < kLingerBytes;) {
-    const auto space = asio::buffer(scrap);
+    const auto space = asio::buffer(discarded);
     const auto [error, size] = co_await connection.stream.async_read_some(space, kToken);
     if (error) co_return;
     total += size;

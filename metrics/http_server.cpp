@@ -21,11 +21,11 @@ constexpr int kBacklog = 128;
 constexpr Duration kAcceptPause{100};  // when descriptors ran out: until some are closed
 
 /// Whose client has owed us something for longest; null: nobody's does.
-Connection* slowest(const std::list<Connection*>& all, bool waits,
+Connection* slowest(const std::list<Connection*>& all, bool is_blocking,
                     std::optional<TimePoint> Connection::*since) {
   Connection* found = nullptr;
   for (Connection* const one : all) {
-    if (one->evicted || one->waits != waits || !(one->*since)) continue;
+    if (one->evicted || one->is_blocking != is_blocking || !(one->*since)) continue;
     if (found == nullptr || one->*since < found->*since) found = one;
   }
   return found;
@@ -141,19 +141,19 @@ asio::awaitable<void> HttpServer::Impl::run() {
 }
 
 /// Among those that wait, or among the others.
-bool HttpServer::Impl::make_room(bool waits) {
-  const std::size_t most = waits ? options.max_waiting : options.max_connections;
+bool HttpServer::Impl::make_room(bool is_blocking) {
+  const std::size_t most = is_blocking ? options.max_waiting : options.max_connections;
   std::size_t all = 0;
   std::size_t evicted = 0;
   for (const Connection* one : connections) {
-    if (one->waits != waits) continue;
+    if (one->is_blocking != is_blocking) continue;
     ++all;
     evicted += one->evicted ? 1U : 0U;
   }
   // Those on their way out are not counted, but they too have a bound.
   if (all - evicted < most) return all < 2 * most;
-  Connection* out = slowest(connections, waits, &Connection::waiting_since);
-  if (out == nullptr) out = slowest(connections, waits, &Connection::writing_since);
+  Connection* out = slowest(connections, is_blocking, &Connection::waiting_since);
+  if (out == nullptr) out = slowest(connections, is_blocking, &Connection::writing_since);
   if (out == nullptr) return false;
   out->evicted = true;
   out->stream.close();
@@ -181,22 +181,22 @@ asio::awaitable<void> HttpServer::Impl::serve(std::unique_ptr<Connection> owned)
     if (!something) co_return;
     Parser parser;
     parser.header_limit(static_cast<std::uint32_t>(options.max_header_bytes));
-    parser.body_limit(boost::none);  // a body is never read: decide() refuses it
+    parser.body_limit(boost::none);  // a body is never read: plan_reply() refuses it
     const ErrorCode error = co_await read_header(connection, buffer, parser);
     connection.waiting_since.reset();
     Reply reply;
     if (error == http::error::header_limit || error == http::error::buffer_overflow) {
       malformed.Increment();
-      reply = refuse(11, plain(431, "request headers too large"));
+      reply = refuse(11, text_response(431, "request headers too large"));
     } else if (error.category() == http::make_error_code(http::error::bad_line_ending).category() &&
                error != http::error::end_of_stream && error != http::error::partial_message) {
       malformed.Increment();
-      reply = refuse(11, plain(400, "malformed HTTP request: " + error.message()));
+      reply = refuse(11, text_response(400, "malformed HTTP request: " + error.message()));
     } else if (error) {
       co_return;
     } else {
-      reply = decide(parser, connection);
-      reply.waited = connection.waits;
+      reply = plan_reply(parser, connection);
+      reply.waited = connection.is_blocking;
       if (reply.work.wait && !co_await wait(connection, reply)) co_return;
     }
     const bool keep_alive = reply.keep_alive;
@@ -211,7 +211,7 @@ asio::awaitable<void> HttpServer::Impl::serve(std::unique_ptr<Connection> owned)
     if (!sent) co_return;
     if (!keep_alive) break;
   }
-  co_await say_goodbye(connection);
+  co_await close_gracefully(connection);
 }
 
 }  // namespace muster::metrics

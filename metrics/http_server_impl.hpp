@@ -32,32 +32,32 @@ struct Connection {
   explicit Connection(tcp::socket socket)
       : stream{std::move(socket)}, waiting_since{Clock::now()} {}
   beast::tcp_stream stream;
-  std::optional<TimePoint> waiting_since;  // set while the client owes us a request
-  std::optional<TimePoint> writing_since;  // likewise to take something of its answer
+  std::optional<TimePoint> waiting_since;  // set while waiting for the client's request
+  std::optional<TimePoint> writing_since;  // set while waiting for the client to read
   bool evicted = false;
-  bool waits = false;  // is of those that wait: see HttpOptions::max_waiting
+  bool is_blocking = false;  // has served a blocking query; see HttpOptions::max_waiting
 };
 
-/// What is to be answered to one request, and whether the connection goes on.
+/// The plan for responding to one request.
 struct Reply {
-  Work work;  // empty: `ready` it is
+  Work work;  // if empty, `ready` is the response
   HttpResponse ready;
   Encoding encoding = {};
   unsigned version = 11;
   bool keep_alive = false;
   bool head = false;
-  bool json = false;    // errors are
-  bool waited = false;  // is made beside the others, and takes no place of theirs
+  bool json = false;    // send errors as JSON
+  bool waited = false;  // uses the separate worker slot for blocking queries
 };
 
-/// A line of text.
-HttpResponse plain(unsigned status, std::string text);
-/// Ends the connection.
+/// Returns a plain-text response of one line.
+HttpResponse text_response(unsigned status, std::string text);
+/// Returns a reply that sends `response` and closes the connection.
 Reply refuse(unsigned version, HttpResponse response);
 std::string head_of(const HttpResponse& response, unsigned version, bool keep_alive);
 
-// http_server.cpp: which connections are served, and in which order. http_exchange.cpp: what goes
-// over a connection. http_reply.cpp: what is answered, and when it is made.
+// http_server.cpp accepts and evicts connections, http_exchange.cpp reads and writes them, and
+// http_reply.cpp validates requests and schedules the work.
 struct HttpServer::Impl {
   using Request = http::request<http::empty_body>;
   using Parser = http::request_parser<http::empty_body>;
@@ -80,9 +80,9 @@ struct HttpServer::Impl {
   asio::awaitable<HttpResponse> make(Reply);
   asio::awaitable<HttpResponse> render(Reply);
   asio::awaitable<bool> write(Connection&, const HttpResponse&, std::string head, bool with_body);
-  asio::awaitable<void> say_goodbye(Connection&);
-  Reply decide(const Parser&, const Connection&);
-  bool make_room(bool waits);
+  asio::awaitable<void> close_gracefully(Connection&);
+  Reply plan_reply(const Parser&, const Connection&);
+  bool make_room(bool is_blocking);
   void count_closed(const char* reason) { closed.Add({{"reason", reason}}).Increment(); }
   void count_answer(unsigned status) {
     requests.Add({{"code", std::to_string(status)}}).Increment();
@@ -95,13 +95,14 @@ struct HttpServer::Impl {
   tcp::acceptor acceptor;
   std::optional<Endpoint> bound;
   std::list<Connection*> connections;
-  std::array<std::size_t, 2> unsent{};  // the second: to those that wait
-  // Semaphores: one element for each response being made, for the listing among them, and for the
-  // one after a wait.
+  /// Buffered bytes: [0] ordinary requests, [1] blocking queries.
+  std::array<std::size_t, 2> unsent{};
+  // Semaphores that limit concurrent work: for ordinary responses, for list responses among them,
+  // and for responses to blocking queries.
   Slots rendering;
   Slots listing;
   Slots waited;
-  std::size_t listings = 0;  // being made, and waiting for that
+  std::size_t listings = 0;  // list responses that are running or queued
 
   prometheus::Family<prometheus::Counter>& requests;
   prometheus::Family<prometheus::Counter>& closed;

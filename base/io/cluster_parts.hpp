@@ -10,8 +10,8 @@
 
 namespace muster {
 
-/// A state on its way from the thread that reads it to one that makes something of it: part by
-/// part, so that both work at the same time.
+/// A blocking queue that streams the saved cluster state, as deltas, from the thread that decodes
+/// it to a consumer thread, so that both work in parallel.
 class ClusterParts {
  public:
   void add(ClusterDelta part) {
@@ -21,7 +21,7 @@ class ClusterParts {
     }
     changed_.notify_one();
   }
-  /// That was all.
+  /// Marks the end of the stream.
   void end() {
     {
       const std::scoped_lock lock{mutex_};
@@ -29,7 +29,7 @@ class ClusterParts {
     }
     changed_.notify_one();
   }
-  /// Waits for the next part; none: that was all.
+  /// Blocks until a part is available. Returns nothing at the end of the stream.
   std::optional<ClusterDelta> next() {
     std::unique_lock lock{mutex_};
     changed_.wait(lock, [this] { return ended_ || !parts_.empty(); });

@@ -12,10 +12,10 @@
 namespace muster::conntrack {
 namespace {
 
-/// Stale flows taken away in one go; what is beyond is found by the next flush.
+/// The limit of deletions per call. The next call finds the rest.
 constexpr std::size_t kMaxStale = 1'000'000;
 
-/// Compare the protocol only: bit of CTA_PROTO_NUM in the kernel's nf_internals.h.
+/// Filters by protocol only. This is the bit of CTA_PROTO_NUM in the kernel's nf_internals.h.
 constexpr std::uint32_t kFilterProtocol = 1U << 3;
 
 struct Flow {
@@ -41,13 +41,14 @@ Flow identify_flow(netlink::Bytes attributes) {
           .zone = netlink::find(attributes, CTA_ZONE).u16_be()};
 }
 
-std::optional<Flow> stale(netlink::Bytes attributes, Family family, const IsStale& is_stale) {
+std::optional<Flow> identify_if_stale(netlink::Bytes attributes, Family family,
+                                      const IsStale& is_stale) {
   const netlink::Bytes original = netlink::find(attributes, CTA_TUPLE_ORIG).value;
-  const auto dialled = flow_end(original, family, IPPROTO_UDP, FlowEnd::destination);
-  if (!dialled) return std::nullopt;
+  const auto destination = flow_end(original, family, IPPROTO_UDP, FlowEnd::destination);
+  if (!destination) return std::nullopt;
   const auto server = flow_end(netlink::find(attributes, CTA_TUPLE_REPLY).value, family,
                                IPPROTO_UDP, FlowEnd::source);
-  if (!is_stale(*dialled, server)) return std::nullopt;
+  if (!is_stale(*destination, server)) return std::nullopt;
   return identify_flow(attributes);
 }
 
@@ -67,17 +68,17 @@ Result<void> dump(netlink::Socket& socket, Family family, std::optional<std::uin
   const auto done = socket.request(out.bytes(), [&each](const netlink::Message& message) {
     each(message.attributes(sizeof(nfgenmsg)));
   });
-  // Conntrack changes all the time: a dump that says so is complete enough, for no flow that was
-  // there from beginning to end is missing from it.
+  // EINTR means that the table changed during the dump. That is harmless: the dump still contains
+  // every flow that existed throughout.
   if (!done && done.error().value() != EINTR) return done.error();
   return {};
 }
 
-Result<void> forget(netlink::Socket& socket, Family family, const Flow& flow) {
+Result<void> send_delete(netlink::Socket& socket, Family family, const Flow& flow) {
   netlink::Writer out;
   begin(out, socket, IPCTNL_MSG_CT_DELETE, NLM_F_ACK, family);
   out.attribute(CTA_TUPLE_ORIG | NLA_F_NESTED, flow.original);
-  out.u32(CTA_ID, flow.id);  // so that a new flow in its place is safe
+  out.u32(CTA_ID, flow.id);  // protects a newer flow with the same tuple
   if (flow.zone) out.u16_be(CTA_ZONE, *flow.zone);
   out.end();
   return socket.transact(out.bytes());
@@ -102,8 +103,8 @@ std::optional<Endpoint> flow_end(netlink::Bytes tuple, Family family, std::uint8
   if (!port) return std::nullopt;
   const int type = family == Family::v4 ? (source ? CTA_IP_V4_SRC : CTA_IP_V4_DST)
                                         : (source ? CTA_IP_V6_SRC : CTA_IP_V6_DST);
-  netlink::Bytes octets = netlink::find(ip, static_cast<std::uint16_t>(type)).value;
-  const auto address = nft::read_address(octets, family);
+  netlink::Bytes bytes = netlink::find(ip, static_cast<std::uint16_t>(type)).value;
+  const auto address = nft::read_address(bytes, family);
   return address ? std::optional{Endpoint{*address, *port}} : std::nullopt;
 }
 
@@ -111,20 +112,21 @@ Result<std::size_t> forget_udp(netlink::Socket& socket, Family family, const IsS
   std::vector<Flow> flows;
   const auto read = each_flow(socket, family, IPPROTO_UDP, [&](netlink::Bytes attributes) {
     if (flows.size() >= kMaxStale) return;
-    if (auto flow = stale(attributes, family, is_stale)) flows.push_back(std::move(*flow));
+    if (auto flow = identify_if_stale(attributes, family, is_stale))
+      flows.push_back(std::move(*flow));
   });
   if (!read) return read.error();
   std::size_t count = 0;
   for (const Flow& flow : flows) {
-    const auto gone = forget(socket, family, flow);
-    if (!gone && gone.error().value() != ENOENT) return gone.error();
-    count += gone ? 1U : 0U;
+    const auto deleted = send_delete(socket, family, flow);
+    if (!deleted && deleted.error().value() != ENOENT) return deleted.error();
+    count += deleted ? 1U : 0U;
   }
   return count;
 }
 
 Result<void> delete_flow(netlink::Socket& socket, Family family, netlink::Bytes attributes) {
-  return forget(socket, family, identify_flow(attributes));
+  return send_delete(socket, family, identify_flow(attributes));
 }
 
 }  // namespace muster::conntrack

@@ -9,24 +9,26 @@
 #include "base/io/netlink.hpp"
 #include "base/result.hpp"
 
-/// The kernel's table of flows. Errors: what the kernel said.
+/// Access to the kernel's connection tracking table. Errors are the kernel's errno values.
 namespace muster::conntrack {
 
 enum class FlowEnd : std::uint8_t { source, destination };
-/// One end of a flow, out of CTA_TUPLE_ORIG or _REPLY; none: of another protocol (IPPROTO_).
+/// Extracts an endpoint from a CTA_TUPLE_ORIG or CTA_TUPLE_REPLY attribute. Returns nothing unless
+/// the tuple has the given `protocol` (an IPPROTO_* value).
 std::optional<Endpoint> flow_end(netlink::Bytes tuple, Family family, std::uint8_t protocol,
                                  FlowEnd which);
 
-/// Hands each flow of `protocol` (IPPROTO_) in conntrack's table to `each`, with the attributes
-/// that begin behind its nfgenmsg. Filtered by the kernel from 5.8 on.
+/// Calls `each` with the attributes (after the nfgenmsg) of every flow of `protocol`. Kernels
+/// before Linux 5.8 do not filter, so `each` may also receive flows of other protocols.
 Result<void> each_flow(netlink::Socket& socket, Family family, std::uint8_t protocol,
                        const std::function<void(netlink::Bytes)>& each);
 
-/// By where a udp flow was sent, and the server that answers it: none if that cannot be said.
-using IsStale = std::function<bool(const Endpoint& dialled, const std::optional<Endpoint>& server)>;
-/// Forgets each udp flow that is stale, so that its next packet is translated anew: a client that
-/// holds on to its socket would otherwise send to the same place for ever. tcp needs no such thing.
-/// Returns how many flows went.
+/// Decides whether a UDP flow is stale, given its original destination and, if known, the server
+/// that it was translated to.
+using IsStale =
+    std::function<bool(const Endpoint& destination, const std::optional<Endpoint>& server)>;
+/// Deletes stale UDP flows, so that their next packet is translated again. A client that keeps its
+/// socket would otherwise send to the same server forever. Returns the number of deleted flows.
 Result<std::size_t> forget_udp(netlink::Socket& socket, Family family, const IsStale& is_stale);
 
 /// Deletes one flow, given the attributes that each_flow() passed for it. Fails with ENOENT if the

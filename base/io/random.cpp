@@ -11,7 +11,7 @@ namespace muster {
 void fill_random(void* out, std::size_t size) {
   const ssize_t got = ::getrandom(out, size, 0);
   if (got >= 0 && static_cast<std::size_t>(got) == size) return;
-  MUSTER_ASSERT(got < 0 && errno == ENOSYS);  // up to 256 octets come whole
+  MUSTER_ASSERT(got < 0 && errno == ENOSYS);  // reads of up to 256 bytes are never partial
   // Linux before 3.17.
   std::ifstream device{"/dev/urandom", std::ios::binary};
   device.read(static_cast<char*>(out), static_cast<std::streamsize>(size));

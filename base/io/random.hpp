@@ -4,8 +4,7 @@
 
 namespace muster {
 
-/// Fills `out` with the kernel's randomness, which nobody can guess. Never fails: without it the
-/// process ends.
+/// Fills `out`, at most 256 bytes, with cryptographically secure random bytes. Aborts on failure.
 void fill_random(void* out, std::size_t size);
 
 }  // namespace muster

@@ -5,7 +5,7 @@
 
 namespace muster {
 
-/// What an Asio operation is started with: it is awaited, and its error comes back as a value.
+/// An Asio completion token for co_await that returns errors in a tuple instead of throwing.
 inline constexpr auto kToken = boost::asio::as_tuple(boost::asio::use_awaitable);
 
 }  // namespace muster

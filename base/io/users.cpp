@@ -1,16 +1,18 @@
 #include "base/io/users.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <fstream>
+
+#include "base/text.hpp"
 
 namespace muster {
 namespace {
 
-std::vector<std::string> split(const std::string& text, char at) {
+/// Unlike split(), keeps empty fields.
+std::vector<std::string> split_fields(const std::string& text, char separator) {
   std::vector<std::string> parts(1);
   for (const char c : text) {
-    if (c == at) {
+    if (c == separator) {
       parts.emplace_back();
     } else {
       parts.back() += c;
@@ -19,22 +21,15 @@ std::vector<std::string> split(const std::string& text, char at) {
   return parts;
 }
 
-std::optional<unsigned> number(const std::string& text) {
-  unsigned value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return value;
-}
-
-/// The first that `wanted` takes. Fields: passwd(5).
+/// Returns the first user that satisfies `wanted`. See passwd(5) for the fields.
 template <typename Wanted>
 std::optional<User> find(const std::filesystem::path& file, Wanted wanted) {
   std::ifstream in{file};
   for (std::string line; std::getline(in, line);) {
-    const std::vector<std::string> fields = split(line, ':');
+    const std::vector<std::string> fields = split_fields(line, ':');
     if (fields.size() < 4) continue;
-    const auto id = number(fields[2]);
-    const auto group = number(fields[3]);
+    const auto id = parse_number<unsigned>(fields[2]);
+    const auto group = parse_number<unsigned>(fields[3]);
     if (!id || !group) continue;
     User user{fields[0], *id, *group};
     if (wanted(user)) return user;
@@ -56,11 +51,11 @@ std::vector<gid_t> groups_of(const User& user, const std::filesystem::path& file
   std::vector<gid_t> out{user.group};
   std::ifstream in{file};
   for (std::string line; std::getline(in, line);) {
-    const std::vector<std::string> fields = split(line, ':');  // group(5)
+    const std::vector<std::string> fields = split_fields(line, ':');  // group(5)
     if (fields.size() < 4) continue;
-    const auto id = number(fields[2]);
+    const auto id = parse_number<unsigned>(fields[2]);
     if (!id || *id == user.group) continue;
-    const std::vector<std::string> members = split(fields[3], ',');
+    const std::vector<std::string> members = split_fields(fields[3], ',');
     if (std::ranges::find(members, user.name) != members.end()) out.push_back(*id);
   }
   return out;

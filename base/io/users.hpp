@@ -7,9 +7,8 @@
 #include <sys/types.h>
 #include <vector>
 
-/// The users of this machine, read from its files. Not by getpwnam() and its like: those load
-/// modules of the machine's name services (sssd, LDAP, systemd) into this process, which a static
-/// program does not survive.
+/// Looks up users and groups in /etc/passwd and /etc/group. getpwnam() and related functions load
+/// NSS modules (sssd, LDAP, systemd), which crashes a statically linked program.
 namespace muster {
 
 struct User {
@@ -18,12 +17,12 @@ struct User {
   gid_t group = 0;
 };
 
-/// Nothing also where the file cannot be read.
+/// Returns nothing if the user does not exist or the file is unreadable.
 std::optional<User> find_user(std::string_view name,
                               const std::filesystem::path& file = "/etc/passwd");
 std::optional<User> find_user(uid_t id, const std::filesystem::path& file = "/etc/passwd");
 
-/// Its own group first, then those that name it as a member.
+/// Returns the user's primary group, followed by the supplementary groups.
 std::vector<gid_t> groups_of(const User& user, const std::filesystem::path& file = "/etc/group");
 
 }  // namespace muster

@@ -9,17 +9,16 @@ namespace muster {
 namespace dom = simdjson::dom;
 
 std::optional<dom::element> JsonReader::read(std::string_view json) {
-  if (json.empty()) return std::nullopt;  // a member that is not there
+  if (json.empty()) return std::nullopt;  // an absent member
   const bool fits = json.size() <= kMaxElement;
   if (fits && !has_surrogate(json)) {
     if (const auto whole = read_strictly(json)) return whole;
   }
-  const auto rest = rescue_json(json, fits ? kMaxElement : kMaxPart);
-  return rest && rest->size() <= kMaxElement ? read_strictly(*rest) : std::nullopt;
+  const auto repaired = rescue_json(json, fits ? kMaxElement : kMaxPart);
+  return repaired && repaired->size() <= kMaxElement ? read_strictly(*repaired) : std::nullopt;
 }
 
-/// simdjson reads up to SIMDJSON_PADDING octets past the end, so an extent is copied into a buffer
-/// that has them.
+/// Copies the text, because simdjson reads up to SIMDJSON_PADDING bytes past the end.
 std::optional<dom::element> JsonReader::read_strictly(std::string_view json) {
   if (buffer_.size() < json.size() + simdjson::SIMDJSON_PADDING) {
     buffer_.resize(2 * json.size() + simdjson::SIMDJSON_PADDING);

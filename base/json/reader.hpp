@@ -8,19 +8,19 @@
 
 namespace muster {
 
-/// Reads the parts of a large JSON document, each from its own extent (see JsonScan), and of a part
-/// that simdjson refuses what can be read of it.
+/// Parses individual values of a large JSON document, as located by JsonScan. If simdjson rejects a
+/// value, the reader recovers its valid parts.
 ///
-/// Keeps its buffers from one call to the next: they stay as large as the largest part. One thread
-/// at a time.
+/// The buffers are reused and stay as large as the largest value. Not thread-safe.
 class JsonReader {
  public:
-  // simdjson takes some 14 octets for each of a text that is all numbers. Beyond this only what has
-  // at most kMaxPart octets is read: a framework that is offered all of a large cluster is larger.
+  // simdjson needs up to about 14 bytes per input byte. Of a value above kMaxElement, only the
+  // members up to kMaxPart are parsed. A framework that is offered all of a large cluster exceeds
+  // the limit.
   static constexpr std::size_t kMaxElement = std::size_t{8} << 20;
   static constexpr std::size_t kMaxPart = std::size_t{1} << 20;
 
-  /// The element, or what can be read of it; valid until the next call.
+  /// Returns the value or its valid parts. The result is valid until the next call.
   std::optional<simdjson::dom::element> read(std::string_view json);
 
  private:

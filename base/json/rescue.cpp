@@ -1,64 +1,61 @@
 #include "base/json/rescue.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <simdjson.h>
 #include <utility>
 
 #include "base/json/scan.hpp"
+#include "base/text.hpp"
 #include "base/utf8.hpp"
 
 namespace muster {
 namespace {
 
-// The deepest that muster reads, an address in a status, lies 9 levels down.
+// The deepest value that muster reads, an address in a task status, is at level 9.
 constexpr unsigned kMaxDepth = 16;
-constexpr std::size_t kMaxScalar = 400;  // more digits than any number that is one has
+constexpr std::size_t kMaxScalar = 400;  // longer than any valid number
 
-/// The unit of UTF-16 that `text` begins with, as a backslash, a `u` and four hexadecimal digits.
-std::optional<unsigned> unit_of(std::string_view text) noexcept {
+/// Parses the UTF-16 code unit of the `\uXXXX` escape at the start of `text`.
+std::optional<unsigned> parse_code_unit(std::string_view text) noexcept {
   if (text.size() < 6 || text[0] != '\\' || text[1] != 'u') return std::nullopt;
-  unsigned unit = 0;
-  const char* const end = text.data() + 6;
-  const auto [at, error] = std::from_chars(text.data() + 2, end, unit, 16);
-  return error == std::errc{} && at == end ? std::optional{unit} : std::nullopt;
+  return parse_number<unsigned>(text.substr(2, 4), 16);
 }
 
 struct Escape {
   std::size_t size;
-  bool good;
+  bool valid;
 };
 
-/// What `text`, which begins with a backslash, escapes.
-Escape escape_of(std::string_view text) noexcept {
-  const auto unit = unit_of(text);
+/// Measures and validates the escape sequence at the start of `text`.
+Escape parse_escape(std::string_view text) noexcept {
+  const auto unit = parse_code_unit(text);
   if (!unit) {
     constexpr std::string_view kShort = "\"\\/bfnrt";
-    const bool good = text.size() > 1 && kShort.find(text[1]) != std::string_view::npos;
-    return {good ? 2U : 1U, good};
+    const bool valid = text.size() > 1 && kShort.find(text[1]) != std::string_view::npos;
+    return {valid ? 2U : 1U, valid};
   }
   if (*unit < 0xD800 || *unit > 0xDFFF) return {6, true};
-  const auto other = unit_of(text.substr(6));
+  const auto other = parse_code_unit(text.substr(6));
   const bool pair = *unit < 0xDC00 && other && *other >= 0xDC00 && *other <= 0xDFFF;
   return {pair ? 12U : 6U, pair};
 }
 
-class Rescue {
+class JsonRepairer {
  public:
-  explicit Rescue(std::size_t max_part) : max_part_{max_part} {}
+  explicit JsonRepairer(std::size_t max_part) : max_part_{max_part} {}
 
-  /// Appends what can be read of `json`; false: nothing.
+  /// Appends the repaired value. Returns false, and appends nothing, if it cannot be repaired.
   bool value(std::string_view json, unsigned depth) {
     if (depth > 0 && json.size() > max_part_) return false;
     const std::size_t before = out_.size();
     JsonScan scan{json};
     const char first = scan.peek();
-    const bool good = first == '{'   ? depth < kMaxDepth && object(scan, depth)
-                      : first == '[' ? depth < kMaxDepth && array(scan, depth)
-                      : first == '"' ? text(scan.skip())
-                                     : scalar(scan.skip());
-    if (!good) out_.resize(before);
-    return good;
+    const bool valid = first == '{'   ? depth < kMaxDepth && object(scan, depth)
+                       : first == '[' ? depth < kMaxDepth && array(scan, depth)
+                       : first == '"' ? text(scan.skip())
+                                      : scalar(scan.skip());
+    if (!valid) out_.resize(before);
+    return valid;
   }
 
   std::string take() && { return std::move(out_); }
@@ -69,7 +66,7 @@ class Rescue {
     scan.object([&](std::string_view key) {
       const std::size_t before = out_.size();
       if (out_.back() != '{') out_ += ',';
-      characters(key);
+      append_string(key);
       out_ += ':';
       if (!value(scan.skip(), depth + 1)) out_.resize(before);
     });
@@ -89,26 +86,26 @@ class Rescue {
 
   bool text(std::string_view quoted) {
     if (quoted.size() < 2) return false;
-    characters(quoted.substr(1, quoted.size() - 2));
+    append_string(quoted.substr(1, quoted.size() - 2));
     return true;
   }
 
-  void characters(std::string_view given) {
+  void append_string(std::string_view raw) {
     constexpr std::string_view kHex = "0123456789abcdef";
-    const std::string good = to_utf8(given);
-    std::string_view rest = good;
+    const std::string valid = to_utf8(raw);
+    std::string_view rest = valid;
     out_ += '"';
     while (!rest.empty()) {
-      const auto octet = static_cast<unsigned char>(rest.front());
+      const auto byte = static_cast<unsigned char>(rest.front());
       std::size_t size = 1;
-      if (octet == '\\') {
-        const Escape escape = escape_of(rest);
+      if (byte == '\\') {
+        const Escape escape = parse_escape(rest);
         size = escape.size;
-        out_ += escape.good ? rest.substr(0, size) : "\\ufffd";
-      } else if (octet < 0x20) {
+        out_ += escape.valid ? rest.substr(0, size) : "\\ufffd";
+      } else if (byte < 0x20) {
         out_ += "\\u00";
-        out_ += kHex[octet >> 4];
-        out_ += kHex[octet & 15];
+        out_ += kHex[byte >> 4];
+        out_ += kHex[byte & 15];
       } else {
         out_ += rest.front();
       }
@@ -117,11 +114,11 @@ class Rescue {
     out_ += '"';
   }
 
-  /// Numbers beyond 64 bits are none to simdjson, which alone knows what it takes.
-  bool scalar(std::string_view word) {
-    if (word.empty() || word.size() > kMaxScalar) return false;
-    if (parser_.parse(word.data(), word.size()).error() != simdjson::SUCCESS) return false;
-    out_ += word;
+  /// Lets simdjson validate the value, since it also rejects numbers beyond 64 bits.
+  bool scalar(std::string_view token) {
+    if (token.empty() || token.size() > kMaxScalar) return false;
+    if (parser_.parse(token.data(), token.size()).error() != simdjson::SUCCESS) return false;
+    out_ += token;
     return true;
   }
 
@@ -133,9 +130,9 @@ class Rescue {
 }  // namespace
 
 std::optional<std::string> rescue_json(std::string_view json, std::size_t max_part) {
-  Rescue rescue{max_part};
-  if (!rescue.value(json, 0)) return std::nullopt;
-  return std::move(rescue).take();
+  JsonRepairer repairer{max_part};
+  if (!repairer.value(json, 0)) return std::nullopt;
+  return std::move(repairer).take();
 }
 
 bool has_surrogate(std::string_view json) noexcept {

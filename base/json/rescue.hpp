@@ -7,13 +7,13 @@
 
 namespace muster {
 
-/// What can be read of a JSON value that simdjson refuses, as JSON that it takes: octets that are
-/// no UTF-8 become U+FFFD, and a value inside that cannot be read, or has more than `max_part`
-/// octets, is left out alone (null in an array). Nothing if the value itself cannot be read.
+/// Repairs a JSON value that simdjson rejects. Invalid UTF-8 becomes U+FFFD. A nested value that is
+/// invalid or larger than `max_part` bytes is omitted from an object, or becomes null in an array.
+/// Returns nothing if the outermost value is invalid.
 std::optional<std::string> rescue_json(std::string_view json, std::size_t max_part);
 
-/// True where an escape names half a character of UTF-16. Where its other half is missing simdjson
-/// writes what is no UTF-8, and says nothing.
+/// Returns true if the text has an escaped UTF-16 surrogate. simdjson silently produces invalid
+/// UTF-8 for an unpaired one.
 bool has_surrogate(std::string_view json) noexcept;
 
 }  // namespace muster

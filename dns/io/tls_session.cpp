@@ -103,7 +103,7 @@ Result<std::shared_ptr<const TlsContext>, std::string> TlsContext::load(
     const std::string& ca_file) {
   ERR_clear_error();
   const std::shared_ptr<TlsContext> made = make(ca_file);
-  const int read = ca_file.empty() ? http::believe_system(made->get())
+  const int read = ca_file.empty() ? http::trust_system_authorities(made->get())
                                    : SSL_CTX_load_verify_file(made->get(), ca_file.c_str());
   if (read != 1) {
     return (ca_file.empty() ? std::string{"system CA certificates"} : ca_file) +

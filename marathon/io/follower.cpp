@@ -88,7 +88,7 @@ asio::awaitable<void> Follower::run() {
     auto visiting = run_session();
     const Outcome outcome = co_await std::move(visiting);
     co_await leave_if_cancelled();
-    const bool denied = outcome.visit == Visit::denied;
+    const bool denied = outcome.attempt == Attempt::denied;
     if (!outcome.error.empty()) {
       resumes_polling_ = false;
       server().state = "waiting";
@@ -98,8 +98,8 @@ asio::awaitable<void> Follower::run() {
       shared_.update_status();
       shared_.handle_outages();
     }
-    if (!denied) denied_.forget();
-    co_await sleep_for((denied ? denied_ : backoff_).after(outcome.visit, rng_));
+    if (!denied) denied_.reset();
+    co_await sleep_for((denied ? denied_ : backoff_).after(outcome.attempt, rng_));
   }
 }
 
@@ -117,7 +117,7 @@ asio::awaitable<Follower::Outcome> Follower::run_session() {
     server().apps = server().checked = 0;
     server().last_error.clear();
     co_await marathon.released.async_wait(kToken);
-    co_return Outcome{.visit = Visit::lasted};
+    co_return Outcome{.attempt = Attempt::stable};
   }
   auto following = follow(marathon);
   co_return co_await std::move(following);
@@ -135,7 +135,7 @@ asio::awaitable<Follower::Outcome> Follower::follow(Marathon& marathon) {
   }
   Outcome outcome;
   co_await either(follow_events(outcome), refresh_apps(marathon, outcome));
-  if (outcome.visit == Visit::lasted) marathon.last_contact = Clock::now();
+  if (outcome.attempt == Attempt::stable) marathon.last_contact = Clock::now();
   resumes_polling_ = outcome.error.empty() && !streaming_;
   if (!resumes_polling_) server().apps = server().checked = 0;
   co_return outcome;
@@ -180,16 +180,16 @@ asio::awaitable<void> Follower::refresh_apps(Marathon& marathon, Outcome& outcom
         complete = Clock::now();
         queue_.record_list_duration(std::chrono::duration_cast<Duration>(*complete - now));
       }
-      outcome.visit = Visit::lasted;
+      outcome.attempt = Attempt::stable;
       record_success(marathon);
       continue;
     }
-    if (http::denies(answer.status)) outcome.visit = Visit::denied;
-    if (outcome.visit == Visit::denied || ++failures == kMaxFailures) co_return;
+    if (http::is_auth_failure(answer.status)) outcome.attempt = Attempt::denied;
+    if (outcome.attempt == Attempt::denied || ++failures == kMaxFailures) co_return;
     if (!streaming_) interrupted_ = true;
     server().last_error = answer.error;
     shared_.metrics.count_problem("marathon", answer.error);
-    co_await sleep_for(backoff_.after(Visit::vain, rng_));
+    co_await sleep_for(backoff_.after(Attempt::unavailable, rng_));
     if (!complete) queue_ = {};  // the app list must come first
     schedule_refresh(complete ? request->app : std::string{});
   }

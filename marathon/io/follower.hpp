@@ -81,7 +81,7 @@ class Follower {
   };
   struct Outcome {
     std::string error{};  // empty if the session ended normally
-    Visit visit = Visit::vain;
+    Attempt attempt = Attempt::unavailable;
   };
 
   boost::asio::awaitable<Outcome> run_session();

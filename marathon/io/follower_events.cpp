@@ -29,7 +29,7 @@ asio::awaitable<void> Follower::follow_events(Outcome& outcome) {
   for (;;) {
     const TimePoint requested = Clock::now();
     std::string error;
-    Duration delay = retry.after(Visit::denied, rng_);  // `denied` backs off to the maximum
+    Duration delay = retry.after(Attempt::denied, rng_);  // `denied` backs off to the maximum
     {
       auto opening = open_events();
       auto stream = co_await std::move(opening);

@@ -99,7 +99,7 @@ asio::awaitable<Follower::Response> Follower::get(std::string target) {
         co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
     out = error_response(url, head.status, what, path);
   }
-  const bool denied = http::denies(out.status);
+  const bool denied = http::is_auth_failure(out.status);
   shared_.metrics.count_request(denied ? "denied" : out.status == 200 ? "ok" : "failed");
   if (out.status == 200) record_response();
   co_return out;

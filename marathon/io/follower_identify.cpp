@@ -41,7 +41,9 @@ asio::awaitable<Follower::Outcome> Follower::identify() {
     co_return co_await std::move(identifying);
   }
   if (!response.error.empty()) {
-    co_return Outcome{response.error, http::denies(response.status) ? Visit::denied : Visit::vain};
+    co_return Outcome{response.error, http::is_auth_failure(response.status)
+                                          ? Attempt::denied
+                                          : Attempt::unavailable};
   }
   const auto info = parse_info(response.body);
   if (!info) {
@@ -69,8 +71,9 @@ asio::awaitable<Follower::Outcome> Follower::identify_by_tasks() {
     auto getting = get("/v2/apps?embed=apps.tasks");
     Response response = co_await std::move(getting);
     if (!response.error.empty()) {
-      co_return Outcome{response.error,
-                        http::denies(response.status) ? Visit::denied : Visit::vain};
+      co_return Outcome{response.error, http::is_auth_failure(response.status)
+                                            ? Attempt::denied
+                                            : Attempt::unavailable};
     }
     auto parse = [body = std::move(response.body)] { return sample_task_ids(body); };
     auto parsing = on_worker<Sample>(shared_.workers, std::move(parse));

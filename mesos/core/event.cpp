@@ -82,7 +82,7 @@ void read_subscribed(JsonScan& scan, SnapshotBuilder& builder) {
 /// All but the joining of a SUBSCRIBED event, whose parts are left in `builder`.
 Result<Event, ParseError> read_event(std::string_view json,
                                      std::unique_ptr<SnapshotBuilder>& builder,
-                                     const Beside& beside = in_turn) {
+                                     const RunBoth& run_both = run_sequentially) {
   Event event;
   Parts parts;
   JsonScan scan{json};
@@ -90,7 +90,7 @@ Result<Event, ParseError> read_event(std::string_view json,
     if (key == "type") {
       parts.type = scan.skip();
     } else if (key == "subscribed" && scan.peek() == '{') {
-      if (!builder) builder = std::make_unique<SnapshotBuilder>(beside);
+      if (!builder) builder = std::make_unique<SnapshotBuilder>(run_both);
       read_subscribed(scan, *builder);
     } else if (is_content(key)) {
       parts.content = scan.skip();
@@ -117,9 +117,9 @@ Result<Event, ParseError> parse_event(std::string_view json, const KnownHosts& h
 }
 
 Result<Event, ParseError> consume_event(std::string json, const KnownHosts& hosts,
-                                        const Beside& beside) {
+                                        const RunBoth& run_both) {
   std::unique_ptr<SnapshotBuilder> builder;
-  auto event = read_event(json, builder, beside);
+  auto event = read_event(json, builder, run_both);
   if (event && builder) builder->read_tasks();
   std::string{}.swap(json);
   if (event && builder) event->content = std::move(*builder).finish(hosts);

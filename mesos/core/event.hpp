@@ -49,6 +49,6 @@ Result<Event, ParseError> parse_event(std::string_view json, const KnownHosts& h
 
 /// The same, but frees the text as soon as all is read.
 Result<Event, ParseError> consume_event(std::string json, const KnownHosts& hosts = {},
-                                        const Beside& beside = in_turn);
+                                        const RunBoth& run_both = run_sequentially);
 
 }  // namespace muster::mesos

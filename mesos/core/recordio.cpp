@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/make_room.hpp"
+#include "base/try_reserve.hpp"
 
 namespace muster::mesos {
 
@@ -37,7 +37,7 @@ bool RecordIoDecoder::read_header() {
     if (c == '\n' && digits_ > 0) {
       digits_ = 0;
       in_record_ = true;
-      if (!make_room(record_, wanted_)) error_ = RecordError::no_memory;
+      if (!try_reserve(record_, wanted_)) error_ = RecordError::no_memory;
       return !error_;
     }
     if (c < '0' || c > '9' || ++digits_ > kMaxHeaderDigits) {

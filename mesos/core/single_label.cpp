@@ -17,7 +17,7 @@ std::string_view strip_label_blanks(std::string_view text) {
 }  // namespace
 
 bool is_single_label(std::string_view key) {
-  return is_same_name(without_scheduler(strip_label_blanks(key)), "muster_single");
+  return is_same_name(strip_aurora_prefix(strip_label_blanks(key)), "muster_single");
 }
 
 std::optional<bool> parse_single_value(std::string_view value) {

@@ -143,8 +143,8 @@ Result<Snapshot, ParseError> parse_state(std::string_view json, const KnownHosts
 }
 
 Result<Snapshot, ParseError> consume_state(std::string json, const KnownHosts& hosts,
-                                           const Beside& beside) {
-  SnapshotBuilder builder{beside};
+                                           const RunBoth& run_both) {
+  SnapshotBuilder builder{run_both};
   if (const auto error = read_state(json, builder)) return *error;
   builder.read_tasks();
   std::string{}.swap(json);

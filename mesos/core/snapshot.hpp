@@ -9,10 +9,10 @@
 #include <utility>
 #include <vector>
 
-#include "base/beside.hpp"
 #include "base/observation.hpp"
 #include "base/problems.hpp"
 #include "base/result.hpp"
+#include "base/run_both.hpp"
 #include "base/time.hpp"
 #include "mesos/core/packed_task.hpp"
 
@@ -63,7 +63,7 @@ Result<Snapshot, ParseError> parse_state(std::string_view json, const KnownHosts
 /// The same, but frees the text as soon as all is read: what is then built from it is nearly as
 /// large.
 Result<Snapshot, ParseError> consume_state(std::string json, const KnownHosts& hosts = {},
-                                           const Beside& beside = in_turn);
+                                           const RunBoth& run_both = run_sequentially);
 
 /// Parses the answer to the operator API's GET_STATE. The same guarantees.
 Result<Snapshot, ParseError> parse_get_state(std::string_view json, const KnownHosts& hosts = {});

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/beside.hpp"
 #include "base/json/scan.hpp"
+#include "base/run_both.hpp"
 #include "mesos/core/elements.hpp"
 #include "mesos/core/snapshot.hpp"
 
@@ -26,8 +26,8 @@ inline constexpr std::size_t kMaxFrameworkMember = 8 * kMaxText;  // of its JSON
 /// Gathers what a document says, in whatever order it says it, and joins it at the end.
 class SnapshotBuilder {
  public:
-  /// `beside`: for the work on many tasks, which takes longest.
-  explicit SnapshotBuilder(Beside beside = in_turn) : beside_{std::move(beside)} {}
+  /// `run_both`: for the work on many tasks, which takes longest.
+  explicit SnapshotBuilder(RunBoth run_both = run_sequentially) : beside_{std::move(run_both)} {}
 
   /// The text has to stay until read_tasks() or finish().
   void add_task(std::string_view json);
@@ -78,7 +78,7 @@ class SnapshotBuilder {
   void join(std::span<const std::pair<const FrameworkId*, Entry*>> tasks, Joined& out) const;
   void join_tasks();
 
-  const Beside beside_;
+  const RunBoth beside_;
   std::vector<std::string_view> texts_;  // of tasks, not read yet
   Snapshot snapshot_;
   ElementParser elements_{snapshot_.problems};

@@ -72,7 +72,7 @@ LabelFault take_single_label(std::string_view value, TaskInfo& info) {
 
 LabelFault take_task_label(std::string_view key, std::string_view value, TaskInfo& info) {
   if (is_single_label(key)) return take_single_label(value, info);
-  key = without_scheduler(key).substr(0, kMaxText);
+  key = strip_aurora_prefix(key).substr(0, kMaxText);
   if (key.size() < 3 || (key[0] != 'v' && key[0] != 'V')) return {};
   std::string lower{key};
   for (char& c : lower) {

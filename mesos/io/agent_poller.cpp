@@ -159,10 +159,10 @@ asio::awaitable<void> AgentPoller::Impl::run() {
       gap_ = options_.changing;
       last_.reset();  // its next answer is told, changed or not: others may speak for it by now
       // Whatever is wrong, it is the one agent that there is to ask.
-      co_await sleep_for(backoff_.after(Visit::denied, rng_));
+      co_await sleep_for(backoff_.after(Attempt::denied, rng_));
       continue;
     }
-    backoff_.forget();
+    backoff_.reset();
     status_.state = "polling";
     if (!status_.last_error.empty()) spdlog::info("Mesos agent: {} is responding", status_.agent);
     status_.last_error.clear();

@@ -100,7 +100,7 @@ void Observer::Impl::take_masters(std::vector<MasterInfo> masters) {
     targets_.extend(std::move(list));
   } else {
     targets_.replace(std::move(list));
-    backoff_.forget();
+    backoff_.reset();
     restart();
   }
   names_are_new_ = true;
@@ -129,9 +129,9 @@ asio::awaitable<void> Observer::Impl::watch_masters() {
     const bool round_is_over = targets_.failed(ending.learnt);
     if (!round_is_over && !ending.learnt) continue;
     show("waiting", {});
-    Visit visit = ending.denied ? Visit::denied : Visit::vain;
+    Attempt visit = ending.denied ? Attempt::denied : Attempt::unavailable;
     if (ending.learnt) {
-      visit = Clock::now() - begun >= kStable ? Visit::lasted : Visit::was_short;
+      visit = Clock::now() - begun >= kStable ? Attempt::stable : Attempt::short_lived;
     }
     co_await either(sleep_for(backoff_.after(visit, rng_)), until_changed());
   }
@@ -178,7 +178,7 @@ asio::awaitable<Ending> Observer::Impl::visit(Target target) {
   const bool withheld = status == 401 && !found.trusted && !authorization(options_.access).empty();
   if (status != 200 && (withheld || !refuses_streaming(status))) {
     std::string error = co_await refusal(std::move(*opened));
-    co_return Ending{.error = std::move(error), .denied = denies(status)};
+    co_return Ending{.error = std::move(error), .denied = is_auth_failure(status)};
   }
   not_found_ = 0;
   metrics_.count_problem("streaming_refused",

@@ -3,9 +3,9 @@
 #include <functional>
 #include <string_view>
 
-#include "base/io/beside.hpp"
 #include "base/io/bulk.hpp"
 #include "base/io/large_pages.hpp"
+#include "base/io/run_both.hpp"
 #include "base/io/worker.hpp"
 #include "base/pace.hpp"
 #include "mesos/core/recordio.hpp"
@@ -203,7 +203,7 @@ asio::awaitable<Ending> Observer::Impl::poll_once(Target target) {
   const MasterUrl url = opened->target.url;
   if (const unsigned status = opened->head.status; status != 200) {
     std::string error = co_await refusal(std::move(*opened));
-    co_return Ending{.error = std::move(error), .denied = denies(status)};
+    co_return Ending{.error = std::move(error), .denied = is_auth_failure(status)};
   }
   const LargePages pages{opened->head.content_length.value_or(0) >= LargePages::kWorthIt};
   std::string body;

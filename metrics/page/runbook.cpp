@@ -10,7 +10,7 @@
 namespace muster::metrics {
 namespace {
 
-constexpr const char* kBookPolicy =
+constexpr const char* kRunbookPolicy =
     "default-src 'none'; style-src 'self'; img-src 'self'; base-uri 'none'; "
     "frame-ancestors 'none'";
 
@@ -36,19 +36,19 @@ them under <code>/usr/share/doc/muster/</code>.</p></footer>
 </html>
 )";
 
-std::string html_of(std::string_view book) {
-  return kRunbookHeader + render_markdown(book) + kRunbookFooter;
+std::string html_of(std::string_view runbook) {
+  return kRunbookHeader + render_markdown(runbook) + kRunbookFooter;
 }
 
 }  // namespace
 
 HttpResponse runbook_response() {
   const auto& files = embedded_files();
-  const auto book = std::ranges::find(files, "runbook.md", &EmbeddedFile::name);
+  const auto runbook = std::ranges::find(files, "runbook.md", &EmbeddedFile::name);
   return {200,
           "text/html; charset=utf-8",
-          html_of(book == files.end() ? std::string_view{} : book->content),
-          {{"Content-Security-Policy", kBookPolicy},
+          html_of(runbook == files.end() ? std::string_view{} : runbook->content),
+          {{"Content-Security-Policy", kRunbookPolicy},
            {"X-Content-Type-Options", "nosniff"},
            {"Referrer-Policy", "no-referrer"},
            {"Cache-Control", "no-cache"}}};

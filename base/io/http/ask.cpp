@@ -7,9 +7,9 @@
 
 #include "base/io/http/secret.hpp"
 #include "base/io/worker.hpp"
-#include "base/make_room.hpp"
 #include "base/pace.hpp"
 #include "base/problems.hpp"
+#include "base/try_reserve.hpp"
 
 // GCC 12 does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
@@ -43,7 +43,7 @@ asio::awaitable<std::string> read_answer(HttpSession& session, const HttpHead& h
       "the response is larger than the limit of " + std::to_string(limits.octets) + " bytes";
   const auto length = head.content_length;
   if (length && *length > limits.octets) co_return too_large;
-  if (!make_room(body, length.value_or(0))) {
+  if (!try_reserve(body, length.value_or(0))) {
     co_return "not enough memory for a response of " + std::to_string(*length) + " bytes";
   }
   std::vector<char> piece(kReadSize);
@@ -56,7 +56,7 @@ asio::awaitable<std::string> read_answer(HttpSession& session, const HttpHead& h
     if (!pace.allows(*size, Clock::now()))
       co_return std::string{"the response is arriving too slowly"};
     if (body.size() + *size > body.capacity() && body.size() >= kMayBeLarge) {
-      make_room(body, limits.octets);  // else it grows bit by bit
+      try_reserve(body, limits.octets);  // else it grows bit by bit
     }
     body.append(piece.data(), *size);
   }

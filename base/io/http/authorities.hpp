@@ -2,21 +2,21 @@
 
 #include <filesystem>
 
-typedef struct ssl_ctx_st SSL_CTX;  // as OpenSSL has it
+typedef struct ssl_ctx_st SSL_CTX;  // from OpenSSL
 
 namespace muster::http {
 
-/// Where this system keeps the certificates of those whom it believes.
+/// The location of the system's trusted CA certificates.
 struct Authorities {
-  std::filesystem::path place;  // a file or folder; empty: nowhere that we know of
-  bool known = false;           // OpenSSL looks there by itself
+  std::filesystem::path place;  // a file or directory; empty if none was found
+  bool is_default = false;      // OpenSSL searches this location by default
 };
 
-/// What SSL_CERT_FILE and SSL_CERT_DIR say goes first, then where Debian has them, for which
-/// OpenSSL was built, then where others have them.
+/// Looks at SSL_CERT_FILE and SSL_CERT_DIR first, then at OpenSSL's built-in (Debian) paths, and
+/// then at the paths of other distributions.
 Authorities system_authorities(const std::filesystem::path& root = "/");
 
-/// Has `context` believe them. Returns 1, or what OpenSSL returns for an error.
-int believe_system(SSL_CTX* context);
+/// Makes `context` trust the system's CAs. Returns OpenSSL's result, which is 1 on success.
+int trust_system_authorities(SSL_CTX* context);
 
 }  // namespace muster::http

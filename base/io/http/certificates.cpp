@@ -20,7 +20,8 @@ std::string Certificates::load() {
                     ssl::context::no_tlsv1_1);
   ErrorCode error;
   if (files_.ca.empty()) {
-    if (believe_system(made->native_handle()) != 1) return "cannot read the system CA certificates";
+    if (trust_system_authorities(made->native_handle()) != 1)
+      return "cannot read the system CA certificates";
   } else {
     made->load_verify_file(files_.ca, error);
   }

@@ -19,17 +19,17 @@ namespace {
 
 constexpr Duration kNextAttempt{250};  // RFC 8305, §5
 
-/// The attempts under way. Their handlers keep it, as the coroutine may be gone before them.
+/// The concurrent attempts. Their handlers share ownership, because they can outlive the coroutine.
 struct Race {
   Race(const asio::any_io_executor& executor, std::size_t size) : changed{executor} {
-    sockets.reserve(size);  // so that none moves while it connects
+    sockets.reserve(size);  // a connecting socket must not move
   }
 
   void begin(const tcp::endpoint& to, const std::shared_ptr<Race>& self) {
     const std::size_t index = sockets.size();
     sockets.emplace_back(changed.get_executor());
     sockets.back().async_connect(to, [self, index](ErrorCode result) {
-      if (!result && !self->won) self->won = index;
+      if (!result && !self->winner) self->winner = index;
       if (result) {
         self->error = result;
         ++self->failed;
@@ -45,13 +45,13 @@ struct Race {
 
   asio::steady_timer changed;  // cancelled when an attempt has ended
   std::vector<tcp::socket> sockets;
-  std::optional<std::size_t> won;
+  std::optional<std::size_t> winner;
   std::size_t failed = 0;
-  ErrorCode error = asio::error::host_not_found;  // of no address at all
+  ErrorCode error = asio::error::host_not_found;  // the result if there is no address
 };
 
-/// The first one's family, the other one, and so on.
-std::vector<IpAddress> by_turns(std::vector<IpAddress> addresses) {
+/// Alternates the address families, starting with the family of the first address.
+std::vector<IpAddress> interleave_families(std::vector<IpAddress> addresses) {
   if (addresses.empty()) return addresses;
   const bool first_is_v4 = addresses.front().is_v4();
   const auto others = std::stable_partition(
@@ -72,32 +72,32 @@ std::vector<IpAddress> by_turns(std::vector<IpAddress> addresses) {
 
 asio::awaitable<Result<tcp::socket>> connect_to_first(std::vector<IpAddress> addresses, Port port,
                                                       Duration limit) {
-  const std::vector<IpAddress> order = by_turns(std::move(addresses));
+  const std::vector<IpAddress> order = interleave_families(std::move(addresses));
   const auto executor = co_await asio::this_coro::executor;
   const auto race = std::make_shared<Race>(executor, order.size());
-  struct Closing {
+  struct CloseOnExit {
     Race& race;
-    ~Closing() { race.close(); }
-  } closing{*race};
+    ~CloseOnExit() { race.close(); }
+  } close_on_exit{*race};
   const TimePoint end = Clock::now() + limit;
-  // Many addresses all have their turn in the first half of the time.
+  // With many addresses, shorten the delay so that all attempts start within half of the timeout.
   const Duration step =
       std::min<Duration>(kNextAttempt, limit / static_cast<int>(2 * order.size() + 1));
   TimePoint next{};
-  while (!race->won) {
+  while (!race->winner) {
     const TimePoint now = Clock::now();
-    const std::size_t begun = race->sockets.size();
+    const std::size_t started = race->sockets.size();
     if (now >= end) co_return ErrorCode{asio::error::timed_out};
-    if (begun < order.size() && (now >= next || race->failed == begun)) {
-      race->begin(to_asio<tcp::endpoint>({order[begun], port}), race);
+    if (started < order.size() && (now >= next || race->failed == started)) {
+      race->begin(to_asio<tcp::endpoint>({order[started], port}), race);
       next = now + step;
       continue;
     }
     if (race->failed == order.size()) co_return race->error;
-    race->changed.expires_at(begun < order.size() ? std::min(next, end) : end);
+    race->changed.expires_at(started < order.size() ? std::min(next, end) : end);
     co_await race->changed.async_wait(asio::as_tuple(asio::use_awaitable));
   }
-  co_return std::move(race->sockets[*race->won]);
+  co_return std::move(race->sockets[*race->winner]);
 }
 
 }  // namespace muster::http

@@ -11,10 +11,11 @@
 
 namespace muster::http {
 
-/// Connects to the first of `addresses` that answers. Each has its turn, the two families by turns:
-/// one that says nothing does not keep the next one waiting (RFC 8305, §4 and 5).
+/// Connects to the first address that accepts. Attempts are staggered and alternate between IPv4
+/// and IPv6, so that an unresponsive address does not block the others (Happy Eyeballs, RFC 8305 §4
+/// and §5).
 ///
-/// Errors: timed_out after `limit`; that of the last address to fail where all have.
+/// Fails with timed_out after `limit`, or with the last error if all addresses fail.
 boost::asio::awaitable<Result<boost::asio::ip::tcp::socket>> connect_to_first(
     std::vector<IpAddress> addresses, Port port, Duration limit);
 

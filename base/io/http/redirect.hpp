@@ -10,11 +10,11 @@ namespace muster::http {
 
 bool is_redirect(unsigned status) noexcept;
 
-/// True where the same credentials, or none, will not be let in the next time either.
-bool denies(unsigned status) noexcept;
+/// Returns true for 401 and 403, which a retry with the same credentials does not fix.
+bool is_auth_failure(unsigned status) noexcept;
 
-/// Where `location` (a whole URL, or `//host:port` as Mesos has it) leads to from `from`; only
-/// scheme, host and port count. The error is what is wrong with it.
+/// Resolves `location`, an absolute URL or Mesos's `//host:port`, against `from`. Uses only its
+/// scheme, host and port. Returns an error message for an invalid or unsafe redirect.
 Result<Url, std::string> redirected(const Url& from, std::string_view location);
 
 }  // namespace muster::http

@@ -4,7 +4,7 @@
 
 namespace muster::http {
 
-/// When a certificate is valid, in Unix time.
+/// A certificate's validity period, in Unix seconds.
 struct Validity {
   std::int64_t begins = 0;
   std::int64_t ends = 0;

@@ -42,13 +42,13 @@ std::optional<IpAddress> read_address(netlink::Bytes& rest, Family family) {
   if (rest.size() < size) return std::nullopt;
   std::optional<IpAddress> address;
   if (family == Family::v4) {
-    IpAddress::V4 octets{};
-    std::copy_n(rest.begin(), 4, octets.begin());
-    address.emplace(octets);
+    IpAddress::V4 bytes{};
+    std::copy_n(rest.begin(), 4, bytes.begin());
+    address.emplace(bytes);
   } else {
-    IpAddress::V6 octets{};
-    std::copy_n(rest.begin(), 16, octets.begin());
-    address.emplace(octets);
+    IpAddress::V6 bytes{};
+    std::copy_n(rest.begin(), 16, bytes.begin());
+    address.emplace(bytes);
   }
   rest = rest.subspan(size);
   return address;

@@ -5,9 +5,9 @@
 
 namespace muster::nft {
 
-/// nft's notes beside a table or set: nested (type, length, value) octets. The kernel keeps them
-/// unread; without them nft could not read back what it prints of a map whose key holds a slot
-/// number.
+/// Builds the user data of a table or set, in the nested type-length-value format of the `nft`
+/// command. The kernel stores it as opaque bytes. Without it, `nft` cannot parse its own listing of
+/// a map whose key contains a slot number.
 class Notes {
  public:
   Notes& note(std::uint8_t type, const std::vector<std::uint8_t>& value) {

@@ -11,9 +11,9 @@
 namespace muster::nft {
 namespace {
 
-/// The kernel calls a dump interrupted when anything in any table has changed. Where others do that
-/// all the time no read would ever succeed; and of changes to our own table we know.
-Result<void> whatever_interrupted(Result<void> done) {
+/// The kernel marks a dump as interrupted if any table changes. On a host where other programs
+/// change rules constantly, no dump would succeed. Callers track changes to their own table.
+Result<void> ignore_interruption(Result<void> done) {
   if (!done && done.error().value() == EINTR) return {};
   return done;
 }
@@ -37,7 +37,7 @@ bool is_there(netlink::Socket& socket) {
   begin(out, NFT_MSG_GETGEN, NLM_F_ACK, socket.next_sequence(), AF_UNSPEC);
   out.end();
   const auto done = socket.request(out.bytes(), [](const netlink::Message&) {});
-  // So it answers for any part of netfilter that it does not have.
+  // The kernel returns these errors for a netfilter subsystem that it lacks.
   return done || (done.error().value() != EINVAL && done.error().value() != EOPNOTSUPP);
 }
 
@@ -50,7 +50,7 @@ Result<TableInfo> read_table(netlink::Socket& socket, Family family, std::string
   const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
     const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
     const netlink::Bytes note = netlink::find(attributes, NFTA_TABLE_USERDATA).value;
-    // type 0, one octet of length, text with its zero
+    // The format is type 0, a length byte, and NUL-terminated text.
     if (note.size() > 2 && note[0] == 0) {
       table.comment = netlink::Attribute{0, note.subspan(2)}.text();
     }
@@ -102,7 +102,7 @@ Result<std::uint32_t> count_rules(netlink::Socket& socket, Family family, std::s
     const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
     if (netlink::find(attributes, NFTA_RULE_TABLE).text() == table) ++count;
   });
-  if (const auto counted = whatever_interrupted(done); !counted) return counted.error();
+  if (const auto counted = ignore_interruption(done); !counted) return counted.error();
   return count;
 }
 
@@ -114,10 +114,10 @@ Result<void> dump_set(netlink::Socket& socket, Family family, std::string_view t
   out.text(NFTA_SET_ELEM_LIST_TABLE, table);
   out.text(NFTA_SET_ELEM_LIST_SET, set);
   out.end();
-  return whatever_interrupted(socket.request(out.bytes(), each));
+  return ignore_interruption(socket.request(out.bytes(), each));
 }
 
-/// "Add, delete" is nft's way to say so.
+/// Adds the table first, so that the deletion cannot fail with ENOENT.
 void write_removal(netlink::Writer& out, netlink::Socket& socket, std::string_view table,
                    Family family) {
   for (const std::uint16_t message : {NFT_MSG_NEWTABLE, NFT_MSG_DELTABLE}) {
@@ -137,7 +137,7 @@ void write_flush(netlink::Writer& out, netlink::Socket& socket, std::string_view
 }
 
 Result<void> commit(netlink::Socket& socket, netlink::Writer& out) {
-  // On the last message rather than on the end mark, whose acknowledgement came with Linux 6.10.
+  // Request the ACK on the last message: the batch end is acknowledged only since Linux 6.10.
   out.flag_last(NLM_F_ACK);
   end_batch(out, socket.next_sequence());
   return socket.transact(out.bytes());

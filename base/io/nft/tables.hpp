@@ -11,49 +11,50 @@
 #include "base/io/netlink.hpp"
 #include "base/result.hpp"
 
-/// What a program asks of nf_tables about a table of its own, and how it has a batch carried out.
-/// Errors: what the kernel said; Socket::detail() may have its words.
+/// Queries about an nftables table, and helpers to build and commit a batch. Errors are the
+/// kernel's errno values; Socket::detail() may have its message.
 namespace muster::nft {
 
-/// Whether the kernel has nf_tables at all.
+/// Returns true if the kernel supports nf_tables.
 bool is_there(netlink::Socket& socket);
 
 struct TableInfo {
   bool there = false;
-  std::string comment;  // kept by Linux 5.10 and later
+  std::string comment;  // stored by Linux 5.10 and later
   std::uint32_t objects = 0;
-  std::uint32_t flags = 0;  // dormant, or owned by a program
+  std::uint32_t flags = 0;  // NFT_TABLE_F_*: dormant, or owned by a process
 };
 Result<TableInfo> read_table(netlink::Socket& socket, Family family, std::string_view table);
 
-/// 1 if the table has a chain of that name, else 0.
+/// Returns 1 if the table has the chain, and 0 otherwise.
 Result<std::size_t> count_chains(netlink::Socket& socket, Family family, std::string_view table,
                                  std::string_view chain);
 Result<std::uint32_t> count_rules(netlink::Socket& socket, Family family, std::string_view table);
 
-/// Seconds that conntrack keeps a flow in `state` by a timeout policy of the table; none: there is
-/// no such policy.
+/// Returns the conntrack timeout, in seconds, that a timeout policy of the table sets for `state`.
+/// Returns nothing if the policy does not exist.
 std::optional<std::uint32_t> read_flow_timeout(netlink::Socket& socket, Family family,
                                                std::string_view table, std::string_view policy,
                                                std::uint16_t state);
 
-/// Each message of the elements of one set. May be torn if others change the ruleset meanwhile.
+/// Calls `each` for every message in a dump of the set's elements. The dump may be inconsistent if
+/// the ruleset changes meanwhile.
 Result<void> dump_set(netlink::Socket& socket, Family family, std::string_view table,
                       std::string_view set,
                       const std::function<void(const netlink::Message&)>& each);
 
-/// Appends what removes a table, whether or not it is there.
+/// Appends messages that delete a table. They also succeed if the table does not exist.
 void write_removal(netlink::Writer& out, netlink::Socket& socket, std::string_view table,
                    Family family);
 
-/// Appends what removes all rules of a chain.
+/// Appends a message that deletes all rules of a chain.
 void write_flush(netlink::Writer& out, netlink::Socket& socket, std::string_view table,
                  Family family, std::string_view chain);
 
-/// The ruleset's generation: up by one with every transaction of anybody. 0 if it is not told.
+/// Returns the ruleset's generation, which every transaction increments, or 0 on failure.
 std::uint32_t generation(netlink::Socket& socket);
 
-/// Ends the batch that `out` holds and has the kernel carry it out.
+/// Ends the batch in `out` and applies it as one transaction.
 Result<void> commit(netlink::Socket& socket, netlink::Writer& out);
 
 }  // namespace muster::nft

@@ -72,23 +72,26 @@ TEST_SUITE_BEGIN("mesos/io/patience");
 TEST_CASE("a master that is away or not ready is asked every 3 s at least, others are spared") {
   const Duration min{250};
   const Duration max{30'000};
-  for (const Visit visit : {Visit::vain, Visit::denied, Visit::was_short, Visit::lasted}) {
+  for (const Attempt visit :
+       {Attempt::unavailable, Attempt::denied, Attempt::short_lived, Attempt::stable}) {
     CAPTURE(static_cast<int>(visit));
     Backoff backoff{min, max};
     Rng rng{17};
     CHECK(backoff.after(visit, rng) <= min);
     Duration pause{};
     for (int i = 0; i < 40; ++i) pause = backoff.after(visit, rng);
-    CHECK(pause <= (visit == Visit::vain ? Duration{3'000} : visit == Visit::lasted ? min : max));
-    if (visit != Visit::lasted) {
-      CHECK(pause >= (visit == Visit::vain ? Duration{1'500} : Duration{15'000}));
+    CHECK(pause <= (visit == Attempt::unavailable ? Duration{3'000}
+                    : visit == Attempt::stable    ? min
+                                                  : max));
+    if (visit != Attempt::stable) {
+      CHECK(pause >= (visit == Attempt::unavailable ? Duration{1'500} : Duration{15'000}));
     }
     // What one master did says nothing of another, nor silence of one that speaks again.
-    if (visit == Visit::vain) {
-      CHECK(backoff.after(Visit::was_short, rng) <= min);
-      CHECK(backoff.after(Visit::vain, rng) <= min);
+    if (visit == Attempt::unavailable) {
+      CHECK(backoff.after(Attempt::short_lived, rng) <= min);
+      CHECK(backoff.after(Attempt::unavailable, rng) <= min);
     } else {
-      backoff.forget();
+      backoff.reset();
       CHECK(backoff.after(visit, rng) <= min);
     }
   }
@@ -102,7 +105,7 @@ TEST_CASE("an answer may take as long as its size allows") {
   }
   CHECK_FALSE(pace.allows(1, begun + std::chrono::seconds{31}));
   pace.begin(begun);
-  CHECK(pace.allows(Pace::kOctetsPerSecond * 60, begun + std::chrono::seconds{90}));
+  CHECK(pace.allows(Pace::kBytesPerSecond * 60, begun + std::chrono::seconds{90}));
   CHECK_FALSE(pace.allows(1, begun + std::chrono::seconds{91}));
   CHECK_FALSE(pace.allows(std::size_t{1} << 30, begun + Pace::kMax + std::chrono::seconds{1}));
 }

@@ -63,7 +63,7 @@ TEST_CASE("an answer is compressed only for a client that takes gzip") {
 }
 
 TEST_CASE("a compressed answer is the same text, and says what it depends on") {
-  const HttpResponse packed = encode({.body = kLong}, {.gzip = true, .known = {}});
+  const HttpResponse packed = encode({.body = kLong}, {.gzip = true, .if_none_match = {}});
   CHECK(packed.body.size() < 200);
   CHECK(unpacked(packed.body) == kLong);
   CHECK(header(packed, "Content-Encoding") == "gzip");
@@ -72,7 +72,7 @@ TEST_CASE("a compressed answer is the same text, and says what it depends on") {
   CHECK(plain.body == kLong);
   CHECK(header(plain, "Content-Encoding").empty());
   CHECK(header(plain, "Vary") == "Accept-Encoding");
-  const HttpResponse brief = encode({.body = "ok\n"}, {.gzip = true, .known = {}});
+  const HttpResponse brief = encode({.body = "ok\n"}, {.gzip = true, .if_none_match = {}});
   CHECK(brief.body == "ok\n");
   CHECK(header(brief, "Content-Encoding").empty());
 }
@@ -82,7 +82,7 @@ TEST_CASE("an answer for many clients is compressed once, and each gets it as it
   compress(shared);
   const std::string packed = shared.gzipped;
   CHECK(unpacked(packed) == kLong);
-  CHECK(encode(shared, {.gzip = true, .known = {}}).body == packed);
+  CHECK(encode(shared, {.gzip = true, .if_none_match = {}}).body == packed);
   CHECK(encode(shared, {}).body == kLong);
 }
 
@@ -90,17 +90,17 @@ TEST_CASE("what a client has already is not sent again, if it may be kept at all
   const HttpResponse kept{.body = kLong, .headers = {{"Cache-Control", "no-cache"}}};
   const std::string tag = header(encode(kept, {}), "ETag");
   REQUIRE(!tag.empty());
-  CHECK(header(encode(kept, {.gzip = true, .known = {}}), "ETag") == tag);
-  const HttpResponse same = encode(kept, {.gzip = true, .known = "\"other\", " + tag});
+  CHECK(header(encode(kept, {.gzip = true, .if_none_match = {}}), "ETag") == tag);
+  const HttpResponse same = encode(kept, {.gzip = true, .if_none_match = "\"other\", " + tag});
   CHECK(same.status == 304);
   CHECK(same.body.empty());
   HttpResponse changed = kept;
   changed.body += 'y';
-  CHECK(encode(changed, {.gzip = false, .known = tag}).status == 200);
+  CHECK(encode(changed, {.gzip = false, .if_none_match = tag}).status == 200);
   CHECK(header(encode({.body = kLong}, {}), "ETag").empty());
   HttpResponse failed = kept;
   failed.status = 503;
-  CHECK(encode(failed, {.gzip = false, .known = tag}).status == 503);
+  CHECK(encode(failed, {.gzip = false, .if_none_match = tag}).status == 503);
 }
 
 TEST_SUITE_END();

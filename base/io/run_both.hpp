@@ -5,7 +5,7 @@
 
 namespace muster {
 
-/// A Beside that has a thread for the other.
+/// A RunBoth that runs `other` on a new thread.
 inline void on_two_threads(const std::function<void()>& one, const std::function<void()>& other) {
   auto done = std::async(std::launch::async, other);
   one();
