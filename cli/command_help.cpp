@@ -4,7 +4,7 @@
 #include <sstream>
 #include <vector>
 
-namespace muster::daemon::command_line {
+namespace muster::cli::command_line {
 namespace {
 
 constexpr std::size_t kPageWidth = 80;
@@ -93,4 +93,4 @@ std::string render_help(const CLI::App& app) {
   return out + '\n' + app.get_footer();
 }
 
-}  // namespace muster::daemon::command_line
+}  // namespace muster::cli::command_line

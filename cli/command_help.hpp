@@ -3,7 +3,7 @@
 #include <CLI/CLI.hpp>
 #include <string>
 
-namespace muster::daemon::command_line {
+namespace muster::cli::command_line {
 
 /// Renders the help page of `muster` or of one command, wrapped to 80 columns.
 ///
@@ -12,4 +12,4 @@ namespace muster::daemon::command_line {
 /// layout.
 std::string render_help(const CLI::App& app);
 
-}  // namespace muster::daemon::command_line
+}  // namespace muster::cli::command_line

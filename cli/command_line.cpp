@@ -10,7 +10,7 @@
 #include "cli/ask.hpp"
 #include "cli/command_help.hpp"
 
-namespace muster::daemon::command_line {
+namespace muster::cli::command_line {
 namespace {
 
 constexpr const char* kMainFooter =
@@ -391,4 +391,4 @@ std::optional<int> parse(int argc, char** argv, const std::string& version, Argu
   return cli::kGood;
 }
 
-}  // namespace muster::daemon::command_line
+}  // namespace muster::cli::command_line

@@ -11,7 +11,7 @@
 #include "cli/show/drain.hpp"
 
 /// The commands and options of `muster`, with their help. main.cpp runs the commands.
-namespace muster::daemon::command_line {
+namespace muster::cli::command_line {
 
 /// The parsed command line. Each command reads only the fields that its options fill.
 struct Arguments {
@@ -41,4 +41,4 @@ struct Arguments {
 /// because the help, the version or a usage error has been printed.
 std::optional<int> parse(int argc, char** argv, const std::string& version, Arguments& arguments);
 
-}  // namespace muster::daemon::command_line
+}  // namespace muster::cli::command_line

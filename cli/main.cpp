@@ -6,12 +6,12 @@
 #include <functional>
 #include <map>
 #include <set>
-#include <spdlog/spdlog.h>
 #include <stdexcept>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "cli/agent.hpp"
 #include "cli/ask.hpp"
 #include "cli/command_line.hpp"
 #include "cli/commands.hpp"
@@ -26,12 +26,9 @@
 #include "cli/setup/resolv.hpp"
 #include "cli/trace/probe.hpp"
 #include "config/config.hpp"
-#include "config/options.hpp"
-#include "daemon/daemon.hpp"
-#include "daemon/lb/served_directories.hpp"
-#include "daemon/logging.hpp"
-#include "daemon/version.hpp"
-#include "host/notify.hpp"
+#include "config/own_address.hpp"
+#include "config/startup.hpp"
+#include "host/namespace_directories.hpp"
 #include "host/only_one.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/driver_choice.hpp"
@@ -41,35 +38,16 @@ namespace {
 
 using namespace muster;
 
-int run_agent(const std::string& path, const std::vector<std::string>& set) {
-  const auto load = [path, given = daemon::overrides(set)] {
-    return daemon::load_config(path, given);
-  };
-  try {
-    for (;;) {
-      const daemon::Config config = load();
-      daemon::set_up_logging(config.log);
-      for (const std::string& doubt : daemon::doubts(config)) spdlog::warn("{}", doubt);
-      daemon::Daemon daemon{config, load};
-      const int status = daemon.run();
-      // A service manager does that itself, and has kept the sockets for it.
-      if (!daemon.starts_anew() || std::getenv("NOTIFY_SOCKET") != nullptr) return status;
-    }
-  } catch (const std::exception&) {
-    daemon::drop_kept_sockets();
-    throw;
-  }
-}
-
 int cleanup(const std::string& config_file, const std::vector<std::string>& set) {
-  if (!daemon::OnlyOne::acquire()) {
+  if (!host::OnlyOne::acquire()) {
     return cli::complain(
         "cannot clean up: the daemon is running and would restore its rules; stop it first "
         "(systemctl stop muster)");
   }
-  const daemon::Config config = daemon::config_or_defaults(config_file, set);
+  const config::Config config = config::config_or_defaults(config_file, set);
   std::vector<std::string> folders = config.lb.namespace_folders;
-  const std::vector<std::string> former = daemon::former_folders(config);
+  const std::vector<std::string> former =
+      host::former_namespace_directories(config.state.directory, folders);
   folders.insert(folders.end(), former.begin(), former.end());
   const auto removed =
       lb::cleanup("muster", folders, config.lb.namespace_helper, config.lb.ipset_helper);
@@ -78,7 +56,7 @@ int cleanup(const std::string& config_file, const std::vector<std::string>& set)
                  removed.error().message().c_str());
     return 1;
   }
-  daemon::forget_folders(config);
+  host::forget_namespace_directories(config.state.directory);
   const auto networks = network::remove_from_kernel();
   for (const std::string& what : *removed) std::printf("removed %s\n", what.c_str());
   if (!networks) {
@@ -100,8 +78,8 @@ int cleanup(const std::string& config_file, const std::vector<std::string>& set)
 
 // What the kernel holds for `vip`, read through the `name`d driver: the one the daemon writes with.
 cli::KernelView look_into_kernel(const Vip& vip, const std::string& name,
-                                 const daemon::Config::Lb& given) {
-  const lb::DriverConfig config = daemon::driver_config(given);
+                                 const config::Config::Lb& given) {
+  const lb::DriverConfig config = config::driver_config(given);
   cli::KernelView view;
   const auto made = lb::make_driver(name, config.table, given.ipset_helper);
   if (!made) {
@@ -130,7 +108,7 @@ cli::KernelView look_into_kernel(const Vip& vip, const std::string& name,
   return view;
 }
 
-using daemon::command_line::Arguments;
+using cli::command_line::Arguments;
 using Run = std::function<int(Arguments&)>;
 
 // Thrown for arguments that CLI11 takes and we do not.
@@ -147,48 +125,50 @@ Endpoint endpoint_of(const char* option, const std::string& text, const char* ex
 
 cli::Target target_of(const Arguments& given) {
   return {given.address.empty()
-              ? daemon::http_address(daemon::config_or_defaults(given.config_file, {}))
+              ? config::http_address(config::config_or_defaults(given.config_file))
               : endpoint_of("--address", given.address, "127.0.0.1:61421"),
           given.json};
-}
-
-std::string version_line() {
-  const std::string revision = daemon::kRevision;
-  return std::string{daemon::kVersion} + (revision.empty() ? "" : " (revision " + revision + ')');
 }
 
 int debug_command(Arguments& given) {
   std::string configuration;
   try {
-    configuration = daemon::print_config(given.config_file, daemon::overrides({}));
-  } catch (const daemon::ConfigError& error) {
+    configuration = config::print_config(given.config_file, config::Overrides::from_environment());
+  } catch (const config::ConfigError& error) {
     configuration = error.what();
   }
   return cli::debug(target_of(given), {.output = given.output,
-                                       .version = version_line(),
-                                       .config = daemon::config_or_defaults(given.config_file, {}),
+                                       .version = cli::version_line(),
+                                       .config = config::config_or_defaults(given.config_file),
                                        .configuration = std::move(configuration)});
 }
 
 int agent_command(Arguments& given) {
-  if (!given.print_config) return run_agent(given.config_file, given.set);
-  std::fputs(daemon::print_config(given.config_file, daemon::overrides(given.set)).c_str(), stdout);
+  if (!given.print_config) return cli::run_agent(given.config_file, given.set);
+  std::fputs(config::print_config(given.config_file, config::Overrides::from_environment(given.set))
+                 .c_str(),
+             stdout);
   return 0;
 }
 
+int check_command(Arguments& given) {
+  return cli::preflight(given.config_file, [&] { cli::check_config(given.config_file, {}); });
+}
+
 int check_config_command(Arguments& given) {
-  if (!given.reference) return daemon::check_config(given.config_file, given.set);
-  std::fputs(daemon::config_reference().c_str(), stdout);
+  if (!given.reference) return cli::check_config(given.config_file, given.set);
+  std::fputs(config::config_reference().c_str(), stdout);
   return 0;
 }
 
 int keys_command(Arguments& given) {
   given.keys.json = given.json;
   if (given.keys.socket.empty()) {
-    given.keys.socket = daemon::config_or_defaults(given.config_file, {}).control.socket;
+    given.keys.socket = config::config_or_defaults(given.config_file).control.socket;
   }
   if (cli::edits_keys(given.keys.action)) {
-    given.keys.file = daemon::load_config(given.config_file, daemon::overrides({})).gossip.key_file;
+    given.keys.file = config::load_config(given.config_file, config::Overrides::from_environment())
+                          .gossip.key_file;
   }
   return cli::keys(given.keys);
 }
@@ -197,7 +177,7 @@ cli::DrainOptions drain_options(const Arguments& given) {
   cli::DrainOptions options = given.drain;
   options.json = given.json;
   if (options.socket.empty()) {
-    options.socket = daemon::config_or_defaults(given.config_file, {}).control.socket;
+    options.socket = config::config_or_defaults(given.config_file).control.socket;
   }
   return options;
 }
@@ -215,9 +195,9 @@ int resolv(Arguments& given) {
   const bool install = given.action == "install";
   std::error_code ignored;
   const bool strict = install && std::filesystem::exists(given.config_file, ignored);
-  const daemon::Config config = strict
-                                    ? daemon::load_config(given.config_file, daemon::overrides({}))
-                                    : daemon::config_or_defaults(given.config_file, {});
+  const config::Config config =
+      strict ? config::load_config(given.config_file, config::Overrides::from_environment())
+             : config::config_or_defaults(given.config_file);
   given.resolver.listen = config.dns.enabled ? config.dns.listen : std::vector<Endpoint>{};
   given.resolver.domain = config.dns.domain;
   return install ? cli::resolv_install(given.resolver) : cli::resolv_check(given.resolver);
@@ -225,8 +205,8 @@ int resolv(Arguments& given) {
 
 int network_command(Arguments& given) {
   if (given.action == "remove") return cli::network_remove(given.network);
-  cli::NetworkOptions options =
-      daemon::network_options(daemon::load_config(given.config_file, daemon::overrides({})));
+  cli::NetworkOptions options = cli::network_options(
+      config::load_config(given.config_file, config::Overrides::from_environment()));
   options.cni_directory = given.network.cni_directory;
   options.root = given.network.root;
   if (given.action == "docker") return cli::network_docker(options, given.wanted);
@@ -234,7 +214,7 @@ int network_command(Arguments& given) {
 }
 
 int trace_command(Arguments& given) {
-  const auto config = daemon::config_or_defaults(given.config_file, {}).lb;
+  const auto config = config::config_or_defaults(given.config_file).lb;
   const auto kernel = [&](const Vip& vip, const std::string& driver) {
     return look_into_kernel(vip, driver, config);
   };
@@ -268,13 +248,13 @@ Run client(int (*command)(const cli::Target&, const std::string&)) {
 
 int run(int argc, char** argv) {
   Arguments arguments;
-  const auto status = daemon::command_line::parse(argc, argv, version_line(), arguments);
+  const auto status = cli::command_line::parse(argc, argv, cli::version_line(), arguments);
   if (status) return *status;
   const std::map<std::string, Run> handlers{
       {"agent", agent_command},
       {"calls", client(cli::calls)},
       {"changes", client(cli::changes)},
-      {"check", [](Arguments& given) { return daemon::preflight(given.config_file); }},
+      {"check", check_command},
       {"check-config", check_config_command},
       {"cleanup", [](Arguments& given) { return cleanup(given.config_file, given.set); }},
       {"compare", client(cli::compare)},
@@ -310,7 +290,7 @@ int main(int argc, char** argv) {
     const int status = run(argc, argv);
     if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return status;
     return cli::complain("cannot write to stdout: the output is incomplete; check the disk space");
-  } catch (const daemon::ConfigError& error) {
+  } catch (const config::ConfigError& error) {
     return cli::complain(error.what(), cli::kUsage);
   } catch (const UsageError& error) {
     return cli::complain(error.what(), cli::kUsage);

@@ -1,157 +1,143 @@
 #pragma once
 
+#include <cstdint>
 #include <filesystem>
 #include <map>
 #include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "base/container_network.hpp"
 #include "base/endpoint.hpp"
 #include "base/external_vip.hpp"
-#include "base/time.hpp"
-#include "dns/core/upstream.hpp"
+#include "dns/io/server.hpp"
+#include "edge/io/edge.hpp"
+#include "lb/io/balancer.hpp"
+#include "marathon/io/client.hpp"
+#include "mesos/io/observer.hpp"
 
-namespace muster::daemon {
+namespace muster::config {
 
-inline constexpr std::uint16_t kAgentPort = 5051;  // of a Mesos agent that says no other
+inline constexpr std::uint16_t kAgentPort = 5051;  // the default port of a Mesos agent
 inline constexpr std::uint16_t kGossipPort = 61420;
 
-/// What is wrong with a configuration: one line, `file:line: key: what was expected, what is
-/// there`. Thrown before the first socket is opened; main() prints it and exits with 2.
+/// An invalid configuration. The message is one line: `file:line: key: expected ..., got ...`.
+/// It is thrown before the first socket is opened, and the process exits with status 2.
 class ConfigError : public std::runtime_error {
  public:
   using std::runtime_error::runtime_error;
 };
 
-/// Something that a right configuration needs is not there yet, such as a secret that comes late
-/// while the machine boots. main() exits with 1, and the service is started again.
+/// A valid configuration needs something that does not exist yet, such as a secret that is
+/// provisioned during boot. The process exits with status 1, so that its service is restarted.
 class Unavailable : public std::runtime_error {
  public:
   using std::runtime_error::runtime_error;
 };
 
-/// The daemon's configuration, complete with its defaults. docs/configuration.md is its manual.
+/// A file that the daemon reads.
+struct File {
+  enum class Kind : std::uint8_t {
+    secret,       // a password, a token or keys, one per line
+    private_key,  // PEM
+    certificate,  // PEM
+    ca_bundle,    // PEM
+  };
+  std::string key;
+  Kind kind;
+  std::filesystem::path path;
+};
+
+/// A server that the daemon connects to. The VIP range, the overlay networks and VIP labels are
+/// checked against all peers, so that none of them can make a server unreachable.
+struct Peer {
+  enum class Kind : std::uint8_t {
+    mesos_master,
+    zookeeper,
+    mesos_agent,
+    gossip_seed,
+    marathon,
+    dcos_overlay,
+    name_server,
+  };
+  std::string key;
+  Kind kind;
+  std::string host;  // an IP address or a host name
+  Port port;
+
+  /// Returns true for a service that may run in the cluster, behind a named VIP.
+  bool may_be_named_vip() const {
+    return kind == Kind::marathon || kind == Kind::dcos_overlay || kind == Kind::name_server;
+  }
+};
+
+/// A port or a range of ports that the daemon or its HAProxy opens.
+struct Listener {
+  enum class Kind : std::uint8_t { dns, http, gossip, ingress_health, haproxy };
+  std::string key;
+  Kind kind;
+  std::optional<IpAddress> address;  // empty: the node's own addresses; see endpoints_of()
+  Port first;
+  Port last;
+
+  bool is_ingress() const { return kind == Kind::ingress_health || kind == Kind::haproxy; }
+};
+
+/// Values that are set outside the file. The environment overrides the file, and `--set` overrides
+/// both.
+struct Overrides {
+  std::map<std::string, std::string> environment;  // MUSTER_DNS_TTL_SECONDS=10
+  std::vector<std::string> set;                    // dns.ttl_seconds=10
+  /// Collects the variables of this process that start with MUSTER_, and adds `set`.
+  static Overrides from_environment(std::vector<std::string> set = {});
+};
+
+/// The daemon's configuration, including defaults. docs/configuration.md describes the keys.
+///
+/// A section extends its feature's option struct with the keys that only the daemon uses. Secrets
+/// and facts about the host are missing; config/startup.hpp adds them.
 struct Config {
   struct Node {
-    std::optional<IpAddress> v4;    // `address`: of this node, one per family;
-    std::optional<IpAddress> v6;    // empty: found from the kernel's routes
-    std::optional<Endpoint> agent;  // of the Mesos agent here; none: `address`, port 5051
-    /// Not of the file: what with_own_address() found, where `address` is not set.
-    std::optional<IpAddress> found{};
-    /// By which others reach this node; empty: it has no way to them.
+    std::optional<IpAddress> v4;  // `address`, one per family
+    std::optional<IpAddress> v6;
+    std::optional<Endpoint> agent;     // the local Mesos agent; empty: `address`, port 5051
+    std::optional<IpAddress> found{};  // set by with_own_address() if `address` is not set
+    /// Returns the address at which other nodes reach this one, or nothing without a route.
     std::optional<IpAddress> own() const { return v4 ? v4 : v6 ? v6 : found; }
-    friend bool operator==(const Node&, const Node&) = default;
+    /// Returns all of `v4`, `v6` and `found` that are set.
+    std::vector<IpAddress> addresses() const;
+    std::uint16_t agent_port() const { return agent ? agent->port.number() : kAgentPort; }
   };
-  /// As whom masters, or an agent, are asked.
-  struct Credentials {
-    std::string username;
-    std::filesystem::path password_file;
-    std::filesystem::path token_file;
-    std::filesystem::path ca_file;
-    std::filesystem::path cert_file;
-    std::filesystem::path key_file;
-    friend bool operator==(const Credentials&, const Credentials&) = default;
+  struct Mesos : muster::mesos::ObserverOptions {
+    std::vector<std::string> masters_text;  // `masters` as written, for the Mesos-DNS API
+    std::string observer = "auto";          // or "yes", "no": whether it may connect to the master
+    bool source_is_agent = false;           // the node polls the local Mesos agent for its tasks
+    std::optional<http::Url> agent;         // empty: node.agent over HTTP
+    http::Access agent_access;              // the `agent_*` keys
+    bool has_masters() const { return !masters.empty() || zookeeper.has_value(); }
   };
-  struct Mesos : Credentials {
-    std::vector<std::string> masters;  // URLs; empty only with gossip, or zookeeper
-    std::string zookeeper;             // zk://host:port/path, without user and password
-    std::string zookeeper_auth;        // user:password; never shown
-    std::filesystem::path zk_auth_file;
-    bool https = false;             // of the masters that zookeeper names
-    std::string observer = "auto";  // or "yes", "no": may this node ask the master?
-    bool poll = false;              // `mode = "poll"`
-    Duration poll_interval{5000};
-    /// `source = "agent"`: this node asks the agent beside it what runs there.
-    bool speaks = false;
-    std::string agent;         // URL; empty: node.agent by http
-    Credentials agent_access;  // its options begin with `agent_`
-    friend bool operator==(const Mesos&, const Mesos&) = default;
-  };
-  struct Marathon : Credentials {
-    std::vector<std::string> urls;  // empty: this node asks none
-    friend bool operator==(const Marathon&, const Marathon&) = default;
-  };
-  struct Dns {
+  using Marathon = muster::marathon::ClientOptions;  // unused if `urls` is empty
+  struct Dns : muster::dns::ServerOptions {
     bool enabled = true;
-    std::vector<Endpoint> listen;
-    unsigned workers = 1;
-    std::string domain = "mesos";
-    std::uint32_t ttl_seconds = 5;
-    std::optional<std::vector<muster::dns::Upstream>> upstreams;  // none: the system's
-    std::map<std::string, std::vector<muster::dns::Upstream>> zones;
-    std::filesystem::path upstream_ca_file;
-    // Text where dns/ has the type: checked here, made there.
-    bool rfc952 = false;
-    std::uint16_t srv_weight = 1;
-    std::vector<std::string> ip_sources{"netinfo", "host"};
-    std::vector<std::string> doubts;  // what was left out or replaced while it was read
-    std::string soa_mname;
-    std::string soa_rname;
-    std::uint32_t soa_refresh = 60;
-    std::uint32_t soa_retry = 180;
-    std::uint32_t soa_expire = 86400;
-    std::uint32_t soa_minimum = 1;
-    std::vector<IpAddress> public_addresses;
-    std::string cluster_key;
-    std::map<std::string, std::string> cnames;
-    bool healthy_only = false;
-    std::optional<std::vector<std::string>> recursion_from;  // none: private networks
-    std::vector<std::string> transfer_to;
-    std::vector<Endpoint> notify;
-    unsigned rate_limit = 0;
-    unsigned query_log = 0;
-    bool parallel = false;
-    std::size_t cache_megabytes = 16;
-    bool enumerate = true;
-    std::vector<Endpoint> http_listen;  // of Mesos-DNS's HTTP API, besides metrics.listen
-    friend bool operator==(const Dns&, const Dns&) = default;
+    bool use_system_upstreams = true;   // `upstreams` is not set
+    bool enumerate = true;              // serve /v1/enumerate and /v1/axfr
+    std::vector<Endpoint> http_listen;  // serves the Mesos-DNS API, as metrics.listen does
   };
-  struct Lb {
+  struct Lb : muster::lb::BalancerOptions {
     bool enabled = true;
-    std::string vip_range_v4 = "11.0.0.0/8";  // a network that Prefix takes
-    std::string vip_range_v6 = "fd01:c::/64";
     std::string driver = "auto";  // or "ipvs", "nft", "bpf"
-    std::string ipvs_scheduler = "wlc";
-    Duration ipvs_drain{std::chrono::minutes{10}};
-    std::string guard = "auto";  // or "nft", "iptables"
     std::string ipset_helper = "/run/muster-ipset.sock";
-    std::string bpf_cgroup = {};
-    bool forward_accept = false;
-    std::vector<std::string> namespace_folders{"/var/run/dcos/cni/l4lb"};
-    std::string namespace_helper = "/run/muster-netns.sock";
-    friend bool operator==(const Lb&, const Lb&) = default;
   };
-  /// The way in from outside, by a HAProxy on this node.
-  struct Edge {
-    bool enabled = false;  // there is an [edge] section
-    std::vector<std::string> groups;
-    bool strict = false;
-    bool unlabeled_apps = false;
-    std::vector<IpAddress> addresses;
-    std::uint16_t http_port = 80;  // 0: none, and so with the others
-    std::uint16_t https_port = 443;
-    std::uint16_t health_port = 9090;
-    std::uint16_t app_id_port = 9091;
-    std::uint16_t first_port = 10000;  // service ports that are always bound
-    std::uint16_t last_port = 10100;
-    /// The first and last port of each range that no app may open: SSH, Mesos and its tasks.
-    std::vector<std::pair<std::uint16_t, std::uint16_t>> reserved_ports{
-        {22, 22}, {5050, 5051}, {31000, 32000}};
-    std::filesystem::path directory = "/var/lib/muster/edge";
-    std::filesystem::path sockets = "/run/muster-edge";
+  struct Edge : muster::edge::EdgeOptions {
+    bool enabled = false;              // the file has an [edge] section
+    std::uint16_t health_port = 9090;  // 0: disabled
     std::filesystem::path certificates = "/var/lib/muster-edge";
-    std::string acme_thumbprint;
-    std::filesystem::path additions = "/etc/muster/edge.d";
-    friend bool operator==(const Edge&, const Edge&) = default;
   };
-  /// Networks in which each container has an address that all others reach.
   struct Networks {
-    std::uint16_t port = 64000;  // UDP, between nodes
-    std::string adopt;           // where DC/OS's masters tell of their overlay; empty: nowhere
+    std::uint16_t port = 64000;  // the tunnel's UDP port
+    std::string adopt;           // the URL of DC/OS's overlay state, or empty
     std::vector<ContainerNetwork> all;
     /// The settings of a network that may differ between nodes.
     struct Local {
@@ -166,32 +152,33 @@ struct Config {
   struct Metrics {
     std::vector<Endpoint> listen{{IpAddress{IpAddress::V4{127, 0, 0, 1}}, *Port::from(61421)}};
     std::vector<std::string> allowed_hosts;
-    friend bool operator==(const Metrics&, const Metrics&) = default;
   };
   struct Gossip {
-    bool enabled = false;                    // there is a [gossip] section
-    std::optional<Endpoint> listen;          // none: the node's address
-    std::vector<Endpoint> advertise;         // empty: `listen`
-    std::vector<std::string> join;           // address:port or name:port
-    std::filesystem::path key_file;          // one key a line; the first one seals
-    bool insecure = false;                   // beyond loopback without a key
-    std::string cluster = "muster";          // nodes of another name are refused
-    std::vector<std::string> publishers;     // 64 hexadecimal digits each; empty: all may publish
-    std::filesystem::path signing_key_file;  // of this node, if it may
-    friend bool operator==(const Gossip&, const Gossip&) = default;
+    bool enabled = false;             // by default, whether the file has a [gossip] section
+    std::optional<Endpoint> listen;   // empty: the node's addresses
+    std::vector<Endpoint> advertise;  // empty: `listen`
+    std::vector<std::string> join;    // address:port or name:port
+    std::filesystem::path key_file;   // one key per line; the first encrypts
+    bool insecure = false;            // no key is required outside loopback
+    std::string cluster = "muster";
+    std::vector<std::string> publishers;  // 64 hexadecimal digits each; empty: all may publish
+    std::filesystem::path signing_key_file;
   };
   struct State {
-    std::filesystem::path directory = "/var/lib/muster";  // empty: nothing is kept
-    friend bool operator==(const State&, const State&) = default;
+    std::filesystem::path directory = "/var/lib/muster";  // empty: nothing is saved
   };
   struct Control {
-    std::filesystem::path socket = "/run/muster/control.sock";  // empty: none
-    friend bool operator==(const Control&, const Control&) = default;
+    std::filesystem::path socket = "/run/muster/control.sock";  // empty: disabled
   };
   struct Log {
     std::string level = "info";
     std::string format = "text";
-    friend bool operator==(const Log&, const Log&) = default;
+  };
+  /// The input from which the configuration was parsed.
+  struct Source {
+    std::string text;
+    std::string name;
+    Overrides overrides;
   };
 
   Node node;
@@ -208,59 +195,52 @@ struct Config {
   std::vector<ExternalVip> vips;
   Networks networks;
 
-  std::map<std::string, std::string> set;  // what is not left at its default: path and value
-  friend bool operator==(const Config&, const Config&) = default;
+  // Recorded while the keys are read.
+  std::vector<File> files;
+  std::vector<Peer> peers;                    // ordered by kind
+  std::vector<Listener> listeners;            // of enabled features only
+  std::vector<std::string> warnings;          // valid settings that are probably unintended
+  std::map<std::string, std::string> values;  // the TOML text of each key that is set
+  Source source;                              // a reload does not change it
 };
 
-/// What a new configuration changed: paths of options, separated by commas.
-struct ConfigChange {
-  std::string applied;
-  std::string later;  // needs a restart
-};
-
-/// Takes over from `next` what can change while the daemon serves (OptionHelp::live).
-ConfigChange take_live_options(Config& config, const Config& next);
-
-/// One thing that can be set, for the manual and for those who ask what is set.
-struct OptionHelp {
-  std::string path;      // `dns.ttl_seconds`
-  std::string fallback;  // the default, in Markdown or as it would stand in the file
-  std::string meaning;
-  bool live = false;  // SIGHUP applies it
-};
-
-/// What is set outside of the file. It goes over the file's; the command line's goes over all.
-struct Overrides {
-  std::map<std::string, std::string> environment;  // MUSTER_DNS_TTL_SECONDS=10
-  std::vector<std::string> set;                    // dns.ttl_seconds=10
-  /// Those variables of this process that start with MUSTER_.
-  static Overrides from_environment();
-};
-
-/// Reads the file at `path`. Throws ConfigError; every key that is not known is an error too.
+/// Reads the file at `path`. Throws ConfigError, also for an unknown key.
 Config load_config(const std::filesystem::path& path, const Overrides& overrides);
 
-/// Whether nobody but owner and group can read a file that holds a secret, and nobody but the
-/// owner write it. False also where it cannot be asked.
-bool is_private(const std::filesystem::path& file);
-/// Throws ConfigError where it is not, and Unavailable where it is not there or this user cannot
-/// read it. Both name `key`.
-void require_private(const std::filesystem::path& file, std::string_view key);
-
-/// The same from text; `name` stands for the file in messages.
+/// Parses `text`, like load_config(). `name` is the file name in messages.
 Config parse_config(std::string_view text, std::string_view name, const Overrides& overrides = {});
 
-/// What is allowed and hardly meant, a line each: every reader of a configuration says them.
-std::vector<std::string> doubts(const Config& config);
+/// For client commands: loads the file with the environment's overrides and `set`. A missing file
+/// counts as empty. Returns the defaults if the configuration is invalid or unreadable.
+Config config_or_defaults(const std::filesystem::path& path, std::vector<std::string> set = {});
 
-/// Every option that there is, section by section.
+/// The keys that differ between two configurations, separated by commas.
+struct ConfigChange {
+  std::string applied;
+  std::string needs_restart;
+};
+
+/// Replaces `running` with a configuration that has the reloadable keys of `next` and otherwise its
+/// own. Throws ConfigError and changes nothing if the two conflict, for example if a new overlay
+/// network overlaps the VIP range that is in use.
+ConfigChange apply_reloadable_keys(Config& running, const Config& next);
+
+/// The documentation of one key.
+struct OptionHelp {
+  std::string path;      // `dns.ttl_seconds`
+  std::string fallback;  // the default, as Markdown or TOML
+  std::string meaning;
+  bool live = false;  // reloadable with SIGHUP
+};
+
+/// Returns all keys, section by section.
 std::vector<OptionHelp> config_options();
 
-/// The options as the table of docs/configuration.md.
+/// Returns the table of keys in docs/configuration.md.
 std::string config_reference();
 
-/// What is in force, as a file that could be read again: what is set, and as comments the defaults.
-/// Passwords in URLs are left out. Throws ConfigError as load_config() does.
+/// Returns the effective configuration as a valid file, with the defaults as comments and without
+/// passwords in URLs. Throws ConfigError like load_config().
 std::string print_config(const std::filesystem::path& path, const Overrides& overrides);
 
-}  // namespace muster::daemon
+}  // namespace muster::config

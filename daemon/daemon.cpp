@@ -9,8 +9,8 @@
 #include <boost/asio/post.hpp>
 
 #include "base/io/bulk.hpp"
-#include "config/options.hpp"
 #include "config/own_address.hpp"
+#include "daemon/config.hpp"
 #include "daemon/daemon_impl.hpp"
 #include "daemon/gossip/agent_address.hpp"
 #include "daemon/http/api.hpp"
@@ -27,7 +27,7 @@ constexpr Duration kSaveDelay{2000};      // a burst of changes costs one write 
 }  // namespace
 
 Daemon::Impl::Impl(Config config, std::function<Config()> reload)
-    : config_{with_own_address(std::move(config))},
+    : config_{config::with_own_address(std::move(config))},
       reload_{std::move(reload)},
       problems_{prometheus::BuildCounter()
                     .Name("muster_cluster_problems_total")
@@ -46,16 +46,16 @@ Daemon::Impl::Impl(Config config, std::function<Config()> reload)
                           "by hold-down")
                     .Register(registry_)
                     .Add({})},
-      cluster_{cluster_options(config_)} {
+      cluster_{config::cluster_options(config_)} {
   const auto control = context_.get_executor();
-  if (!config_.mesos.masters.empty() || !config_.mesos.zookeeper.empty()) {
+  if (config_.mesos.has_masters()) {
     observer_ = std::make_unique<mesos::Observer>(
-        control, workers_, observer_options(config_.mesos), registry_,
+        control, workers_, config::observer_options(config_.mesos), registry_,
         [this](Observation observation) { observe(std::move(observation)); });
   }
-  if (config_.mesos.speaks) {
+  if (config_.mesos.source_is_agent) {
     agent_ = std::make_unique<mesos::AgentPoller>(
-        control, workers_, agent_options(config_), registry_,
+        control, workers_, config::agent_options(config_), registry_,
         [this](const Observation& observation) { observe_agent_state(observation); });
   }
   marathons_ = std::make_unique<Marathons>(control, workers_, config_, cluster_, registry_,
@@ -94,7 +94,7 @@ Daemon::Impl::Impl(Config config, std::function<Config()> reload)
   if (config_.lb.enabled) {
     auto driver = lb::make_driver(config_.lb.driver, "muster", config_.lb.ipset_helper);
     if (!driver) throw ConfigError{"lb.driver: " + driver.error().message()};
-    lb::BalancerOptions options = balancer_options(config_);
+    lb::BalancerOptions options = config::balancer_options(config_);
     options.on_verdict = [this](std::string what, std::string text) {
       changes_.note(std::move(what), std::move(text), std::chrono::system_clock::now());
     };
@@ -104,7 +104,8 @@ Daemon::Impl::Impl(Config config, std::function<Config()> reload)
   networks_->on_ranges_change(
       [this](lb::forward::OverlayTraffic traffic) { apply_overlay_ranges(std::move(traffic)); });
   if (config_.dns.enabled) {
-    const dns::ServerOptions options = dns_options(config_, overlay_ranges_);
+    const dns::ServerOptions options =
+        config::dns_options(config_, config::dns_upstreams(config_), overlay_ranges_);
     upstreams_ = options.upstreams;
     dns_ = std::make_unique<dns::Server>(control, workers_.get_executor(), options, registry_);
     exposition_.add(dns_->collectable());
@@ -169,21 +170,21 @@ bool Daemon::Impl::listen() {
   for (const Http& http : http_) {
     if (const auto done = http.server->start(); !done) {
       spdlog::error("http: cannot listen on {}: {}{}", to_string(http.at), done.error().message(),
-                    bind_advice(done.error(), {http.at}, http.option));
+                    host::bind_advice(done.error(), {http.at}, http.option));
       return false;
     }
   }
-  auto kept = take_kept_sockets();
+  auto kept = host::take_kept_sockets();
   if (dns_ != nullptr) {
     if (const auto done = dns_->bind(std::move(kept)); !done) {
       spdlog::error("dns: {}{}", dns_->status().last_error,
-                    bind_advice(done.error(), config_.dns.listen, "dns.listen"));
+                    host::bind_advice(done.error(), config_.dns.listen, "dns.listen"));
       return false;
     }
-    keep_sockets(dns_->sockets());
+    host::keep_sockets(dns_->sockets());
   }
   if (balancer_ != nullptr) {
-    auto only = OnlyOne::acquire();
+    auto only = host::OnlyOne::acquire();
     if (!only) {
       spdlog::error(
           "lb: another muster daemon is already load balancing on this node; stop it, or set "
@@ -252,7 +253,7 @@ int Daemon::Impl::run() {
     const auto restored = restore();
     started = taken.get();
     if (started) look_for_left_behind();
-    address_guard_.reload(system_upstreams(config_.dns.listen).servers);
+    address_guard_.reload(host::system_upstreams(config_.dns.listen).servers);
     static_vips_.declare_initial();
     if (restored && edge_ != nullptr) edge_->apply(*restored);
     if (started && restored && note(*restored) && balances_) {
@@ -296,10 +297,10 @@ int Daemon::Impl::run() {
     if (dns_ != nullptr) tasks_.spawn(follow_upstreams());
     if (saver_ != nullptr) tasks_.spawn(saver_->run());
     tasks_.spawn(wait_for_signal());
-    tasks_.spawn(keep_watchdog());
+    tasks_.spawn(host::keep_watchdog());
     tasks_.spawn(end_start());
     tasks_.spawn(look_around());
-    notify("READY=1");
+    host::notify("READY=1");
     run_with_bulk(context_);
   }
   if (mesh_ != nullptr) mesh_->stop();
@@ -307,7 +308,7 @@ int Daemon::Impl::run() {
   workers_.join();
   answers_.join();
   counts_.join();
-  if (!started) drop_kept_sockets();
+  if (!started) host::drop_kept_sockets();
   const int status = started && !starts_anew() ? 0 : 1;
   finish_saving(status);
   return status;

@@ -3,7 +3,7 @@
 #include <functional>
 #include <memory>
 
-#include "config/config.hpp"
+#include "daemon/config.hpp"
 
 namespace muster::daemon {
 

@@ -129,7 +129,7 @@ class Daemon::Impl {
   void open_control();
   boost::json::object control(const boost::json::object& request, Control::Peer peer);
   asio::awaitable<void> follow_upstreams();
-  void take_upstreams(const SystemUpstreams& found);
+  void take_upstreams(const host::SystemUpstreams& found);
   void reconfigure_dns();
   void apply_overlay_ranges(lb::forward::OverlayTraffic traffic);
   void reload();
@@ -156,7 +156,7 @@ class Daemon::Impl {
   AddressGuard address_guard_{context_.get_executor(), config_, external_, address_guard_hooks()};
   bool working_ = false;                    // work_on() is under way
   std::shared_ptr<Observation> in_work_;    // keeps its destruction for us to place
-  std::optional<OnlyOne> only_;             // before what it is held for
+  std::optional<host::OnlyOne> only_;       // before what it is held for
   std::unique_ptr<lb::Balancer> balancer_;  // null: switched off
   bool balances_ = false;                   // it has started
   bool can_balance_ = false;                // it has not, and could by now

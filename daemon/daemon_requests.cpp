@@ -7,7 +7,7 @@
 #include <boost/asio/signal_set.hpp>
 #include <boost/json/array.hpp>
 
-#include "config/options.hpp"
+#include "daemon/config.hpp"
 #include "daemon/daemon_impl.hpp"
 #include "daemon/validate.hpp"
 #include "host/notify.hpp"
@@ -89,17 +89,17 @@ asio::awaitable<void> Daemon::Impl::follow_upstreams() {
     timer.expires_after(kLookAtUpstreams);
     const auto [error] = co_await timer.async_wait(kToken);
     if (error) co_return;
-    if (config_.dns.upstreams || std::exchange(looking_at_upstreams_, true)) continue;
+    if (!config_.dns.use_system_upstreams || std::exchange(looking_at_upstreams_, true)) continue;
     asio::post(disk_, [this, own = config_.dns.listen] {
-      asio::post(context_, [this, found = system_upstreams(own)] { take_upstreams(found); });
+      asio::post(context_, [this, found = host::system_upstreams(own)] { take_upstreams(found); });
     });
   }
 }
 
 // None is no reason to forget those that were: the file may be half written.
-void Daemon::Impl::take_upstreams(const SystemUpstreams& found) {
+void Daemon::Impl::take_upstreams(const host::SystemUpstreams& found) {
   looking_at_upstreams_ = false;
-  if (config_.dns.upstreams) return;  // a reload has set them meanwhile
+  if (!config_.dns.use_system_upstreams) return;  // a reload has set them meanwhile
   if (!found.problem.empty() && upstreams_.empty()) log_once_.warn("dns: " + found.problem);
   const std::vector<dns::Upstream>& upstreams = found.servers;
   if (upstreams.empty() || upstreams == upstreams_) return;
@@ -112,9 +112,7 @@ void Daemon::Impl::take_upstreams(const SystemUpstreams& found) {
 
 // Uses the known upstreams, so that the control thread does not read resolv.conf.
 void Daemon::Impl::reconfigure_dns() {
-  Config config = config_;
-  config.dns.upstreams = upstreams_;
-  dns_->reconfigure(dns_options(config, overlay_ranges_));
+  dns_->reconfigure(config::dns_options(config_, upstreams_, overlay_ranges_));
 }
 
 void Daemon::Impl::apply_overlay_ranges(lb::forward::OverlayTraffic traffic) {
@@ -130,6 +128,7 @@ void Daemon::Impl::reload() {
   const bool has_keys = mesh_ != nullptr && !config_.gossip.key_file.empty();
   if (has_keys && mesh_->reload_keys().empty()) spdlog::info("SIGHUP: reloaded the gossip keys");
   std::optional<Config> next;
+  config::ConfigChange change;
   try {
     next = reload_();
     if (!next->node.own()) next->node.found = config_.node.found;
@@ -138,30 +137,30 @@ void Daemon::Impl::reload() {
     };
     try_start(*next, warn);
     try_restart(config_, *next, warn);
-    check_live_options(config_, *next);
+    change = config::apply_reloadable_keys(config_, *next);
   } catch (const ConfigError& error) {
     spdlog::error("SIGHUP: the configuration is invalid and was not applied: {}", error.what());
     return;
   }
-  for (const std::string& doubt : doubts(*next)) spdlog::warn("SIGHUP: {}", doubt);
-  const ConfigChange change = take_live_options(config_, *next);
+  for (const std::string& doubt : next->warnings) spdlog::warn("SIGHUP: {}", doubt);
   if (dns_ != nullptr) {
-    const dns::ServerOptions dns = dns_options(config_, overlay_ranges_);
+    const dns::ServerOptions dns =
+        config::dns_options(config_, config::dns_upstreams(config_), overlay_ranges_);
     upstreams_ = dns.upstreams;
     dns_->reconfigure(dns);
   }
   networks_->reload();
   static_vips_.reload();
-  address_guard_.reload(system_upstreams(config_.dns.listen).servers);
+  address_guard_.reload(host::system_upstreams(config_.dns.listen).servers);
   // A level that hides this line is set after it.
   const auto level = spdlog::level::from_str(config_.log.level);
   spdlog::set_level(std::min(level, spdlog::get_level()));
   spdlog::info("SIGHUP: {}",
                change.applied.empty() ? "nothing to apply" : "applied " + change.applied);
-  if (!change.later.empty()) {
+  if (!change.needs_restart.empty()) {
     spdlog::warn(
         "SIGHUP: these changes require a restart, which does not interrupt connections: {}",
-        change.later);
+        change.needs_restart);
   }
   spdlog::set_level(level);
 }
@@ -178,7 +177,7 @@ asio::awaitable<void> Daemon::Impl::wait_for_signal() {
     }
     reload();
   }
-  notify("STOPPING=1");
+  host::notify("STOPPING=1");
   tasks_.stop();
 }
 

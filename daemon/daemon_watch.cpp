@@ -5,10 +5,10 @@
 
 #include <boost/asio/post.hpp>
 
-#include "cli/setup/resolv.hpp"
-#include "config/options.hpp"
+#include "daemon/config.hpp"
 #include "daemon/daemon_impl.hpp"
-#include "daemon/lb/served_directories.hpp"
+#include "host/namespace_directories.hpp"
+#include "host/system_resolver.hpp"
 #include "lb/io/driver_choice.hpp"
 
 namespace muster::daemon {
@@ -59,7 +59,7 @@ void Daemon::Impl::note_age() {
 void Daemon::Impl::look_at_resolver() {
   if (dns_ == nullptr || std::exchange(looking_at_resolver_, true)) return;
   asio::post(disk_, [this, listen = config_.dns.listen] {
-    std::string found = cli::resolv_undone({.listen = listen});
+    std::string found = host::resolv_undone(listen);
     asio::post(context_, [this, found = std::move(found)]() mutable {
       looking_at_resolver_ = false;
       if (!found.empty() && found != resolver_undone_) spdlog::warn("dns: {}", found);
@@ -72,8 +72,8 @@ void Daemon::Impl::look_at_resolver() {
 // iptables' lock. What is served goes on while the daemon starts anew.
 void Daemon::Impl::look_for_driver() {
   if (balancer_ == nullptr || balances_ || std::exchange(trying_driver_, true)) return;
-  asio::post(workers_, [this, lb = config_.lb, needed = needed_addresses(config_)] {
-    lb::DriverConfig config = driver_config(lb);
+  asio::post(workers_, [this, lb = config_.lb, needed = config::needed_addresses(config_)] {
+    lb::DriverConfig config = config::driver_config(lb);
     config.needed = needed;
     const auto driver = lb::make_driver(lb.driver, config.table, lb.ipset_helper);
     const bool can = driver && (*driver)->open(config);
@@ -90,12 +90,14 @@ void Daemon::Impl::look_for_driver() {
 // An earlier run withdraws nothing when it ends: who switches balancing off has to be told.
 void Daemon::Impl::look_for_left_behind() {
   if (balances_) {
-    asio::post(disk_, [config = config_] { remember_folders(config); });
+    asio::post(disk_, [config = config_] {
+      host::record_namespace_directories(config.state.directory, config.lb.namespace_folders);
+    });
     look_beside();
     return;
   }
   if (lb::present() == 0) return;
-  if (!only_ && !OnlyOne::acquire()) return;  // they are another muster's
+  if (!only_ && !host::OnlyOne::acquire()) return;  // they are another muster's
   left_behind_ =
       "rules from a previous run still route traffic using stale state; run `muster cleanup` to "
       "remove them";
@@ -105,7 +107,8 @@ void Daemon::Impl::look_for_left_behind() {
 // Containers' namespaces that lb.namespace_folders has named before keep what they had then.
 void Daemon::Impl::look_beside() {
   asio::post(workers_, [config = config_] {
-    const std::vector<std::string> folders = former_folders(config);
+    const std::vector<std::string> folders =
+        host::former_namespace_directories(config.state.directory, config.lb.namespace_folders);
     const lb::Beside done =
         lb::cleanup_beside(folders, config.lb.namespace_folders, config.lb.namespace_helper);
     std::string names;

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "config/config.hpp"
+#include "daemon/config.hpp"
 
 namespace muster::daemon {
 

@@ -6,9 +6,8 @@
 #include <boost/asio/ip/tcp.hpp>
 
 #include "base/io/to_asio.hpp"
-#include "config/config_values.hpp"
-#include "config/options.hpp"
 #include "config/own_address.hpp"
+#include "daemon/config.hpp"
 #include "daemon/gossip/publishers.hpp"
 #include "lb/core/cut_off.hpp"
 #include "lb/io/driver_choice.hpp"
@@ -16,22 +15,11 @@
 namespace muster::daemon {
 namespace {
 
-struct TcpListener {
-  const char* key;
-  Endpoint endpoint;
-};
-
-/// Returns the addresses that a start must be able to bind. DNS is not among them, because it can
-/// listen on addresses that the node does not have yet.
-std::vector<TcpListener> tcp_listeners(const Config& config) {
-  std::vector<TcpListener> all;
-  const auto add = [&all](const char* key, const std::vector<Endpoint>& endpoints) {
-    for (const Endpoint& endpoint : endpoints) all.push_back({key, endpoint});
-  };
-  add("metrics.listen", config.metrics.listen);
-  if (config.dns.enabled) add("dns.http_listen", config.dns.http_listen);
-  if (config.gossip.enabled) add("gossip.listen", gossip_listen(config));
-  return all;
+/// Returns true for the listeners that a start must be able to bind. DNS can listen on addresses
+/// that the node does not have yet, and the ingress retries.
+bool is_required(const config::Listener& listener) {
+  return listener.kind == config::Listener::Kind::http ||
+         listener.kind == config::Listener::Kind::gossip;
 }
 
 ErrorCode try_bind(const Endpoint& endpoint) {
@@ -50,7 +38,7 @@ ErrorCode try_bind(const Endpoint& endpoint) {
 void require_gossip_key(const Config& config) {
   const Config::Gossip& gossip = config.gossip;
   if (!gossip.enabled || gossip.insecure || !gossip.key_file.empty()) return;
-  const IpAddress at = gossip_listen(config).front().address;
+  const IpAddress at = config::gossip_listen(config).front().address;
   if (at.is_loopback()) return;
   throw ConfigError{"gossip.key_file: cannot listen on " + at.to_string() +
                     " without a gossip key; create one with `openssl rand -hex 32` and use it on "
@@ -65,9 +53,10 @@ void try_start(const Config& config, const std::function<void(const std::string&
       later(error.what());
     }
   };
-  attempt([&] { (void)observer_options(config.mesos); });
-  if (config.mesos.speaks) attempt([&] { (void)agent_options(config); });
-  if (!config.marathon.urls.empty()) attempt([&] { (void)marathon_options(config.marathon); });
+  attempt([&] { (void)config::observer_options(config.mesos); });
+  if (config.mesos.source_is_agent) attempt([&] { (void)config::agent_options(config); });
+  if (!config.marathon.urls.empty())
+    attempt([&] { (void)config::marathon_options(config.marathon); });
   if (config.lb.enabled) {
     const auto driver = lb::make_driver(config.lb.driver);
     if (!driver) throw ConfigError{"lb.driver: " + driver.error().message()};
@@ -81,29 +70,22 @@ void try_start(const Config& config, const std::function<void(const std::string&
 
 void try_restart(const Config& running, const Config& next,
                  const std::function<void(const std::string&)>& later) {
-  const std::vector<TcpListener> open = tcp_listeners(running);
-  for (const TcpListener& listener : tcp_listeners(next)) {
-    const ErrorCode error = try_bind(listener.endpoint);
-    const bool is_own_port = std::ranges::any_of(open, [&listener](const TcpListener& other) {
-      return other.endpoint.port == listener.endpoint.port;
+  for (const config::Listener& listener : next.listeners) {
+    if (!is_required(listener)) continue;
+    const bool is_own_port = std::ranges::any_of(running.listeners, [&listener](const auto& open) {
+      return is_required(open) && open.first == listener.first;
     });
-    if (!error || (is_own_port && error == boost::asio::error::address_in_use)) continue;
-    later(std::string{listener.key} + ": cannot listen on " + to_string(listener.endpoint) + ": " +
-          error.message());
+    for (const Endpoint& endpoint : config::endpoints_of(listener, next.node)) {
+      const ErrorCode error = try_bind(endpoint);
+      if (!error || (is_own_port && error == boost::asio::error::address_in_use)) continue;
+      later(listener.key + ": cannot listen on " + to_string(endpoint) + ": " + error.message());
+    }
   }
   if (!next.lb.enabled) return;
   for (const std::string& range : {next.lb.vip_range_v4, next.lb.vip_range_v6}) {
-    const std::string conflict = lb::cut_off(needed_addresses(next), *Prefix::parse(range));
+    const std::string conflict = lb::cut_off(config::needed_addresses(next), *Prefix::parse(range));
     if (!conflict.empty()) later("lb: " + conflict);
   }
-}
-
-void check_live_options(const Config& running, const Config& next) {
-  Config combined = running;
-  (void)take_live_options(combined, next);
-  constexpr std::string_view kWhere = "with the settings that are in use until a restart";
-  check_vips(combined, kWhere);
-  check_networks(combined, kWhere);
 }
 
 }  // namespace muster::daemon

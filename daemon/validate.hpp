@@ -3,7 +3,7 @@
 #include <functional>
 #include <string>
 
-#include "config/config.hpp"
+#include "daemon/config.hpp"
 
 namespace muster::daemon {
 
@@ -17,10 +17,6 @@ void try_start(const Config& config, const std::function<void(const std::string&
 /// sockets and its load balancer driver.
 void try_restart(const Config& running, const Config& next,
                  const std::function<void(const std::string&)>& later);
-
-/// For a reload: throws ConfigError if a reloadable key of `next` conflicts with a value that stays
-/// in use until a restart, such as the VIP range.
-void check_live_options(const Config& running, const Config& next);
 
 /// Throws ConfigError where gossip would have to listen beyond loopback without a key.
 void require_gossip_key(const Config& config);

@@ -18,7 +18,7 @@
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
-namespace muster::daemon {
+namespace muster::host {
 namespace {
 
 template <class Number>
@@ -116,4 +116,4 @@ boost::asio::awaitable<void> keep_watchdog() {
   }
 }
 
-}  // namespace muster::daemon
+}  // namespace muster::host

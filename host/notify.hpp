@@ -8,7 +8,7 @@
 
 #include "dns/io/sockets.hpp"
 
-namespace muster::daemon {
+namespace muster::host {
 
 /// Tells the service manager that started us, by the protocol of sd_notify(3): `READY=1`,
 /// `STOPPING=1`, `STATUS=...`. Without one (NOTIFY_SOCKET is not set), or if it does not listen,
@@ -33,4 +33,4 @@ void drop_kept_sockets();
 /// hangs is noticed. Returns at once where no watchdog is set; else runs until cancelled.
 boost::asio::awaitable<void> keep_watchdog();
 
-}  // namespace muster::daemon
+}  // namespace muster::host

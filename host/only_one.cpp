@@ -14,7 +14,7 @@
 
 #include "base/io/users.hpp"
 
-namespace muster::daemon {
+namespace muster::host {
 namespace {
 
 constexpr unsigned kNetAdmin = 12;  // linux/capability.h, CAP_NET_ADMIN
@@ -100,4 +100,4 @@ OnlyOne::~OnlyOne() {
   if (fd_ >= 0) ::close(fd_);
 }
 
-}  // namespace muster::daemon
+}  // namespace muster::host

@@ -4,7 +4,7 @@
 
 #include "base/result.hpp"
 
-namespace muster::daemon {
+namespace muster::host {
 
 /// That no other muster balances in this network namespace: two would undo each other's rules for
 /// ever. It is the listening on an abstract unix socket, which belongs to the namespace, leaves
@@ -29,4 +29,4 @@ class OnlyOne {
   int fd_;
 };
 
-}  // namespace muster::daemon
+}  // namespace muster::host

@@ -12,7 +12,7 @@
 
 #include "base/io/users.hpp"
 
-namespace muster::daemon {
+namespace muster::host {
 namespace {
 
 namespace fs = std::filesystem;
@@ -135,4 +135,4 @@ std::string bind_advice(const ErrorCode& error, const std::vector<Endpoint>& wan
   return {};
 }
 
-}  // namespace muster::daemon
+}  // namespace muster::host

@@ -8,7 +8,7 @@
 #include "base/endpoint.hpp"
 #include "base/result.hpp"
 
-namespace muster::daemon {
+namespace muster::host {
 
 enum class Transport : std::uint8_t { tcp, udp_and_tcp };
 
@@ -24,4 +24,4 @@ std::string port_owner(const std::vector<Endpoint>& wanted,
 std::string bind_advice(const ErrorCode& error, const std::vector<Endpoint>& wanted,
                         const std::string& option);
 
-}  // namespace muster::daemon
+}  // namespace muster::host

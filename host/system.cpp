@@ -9,7 +9,7 @@
 
 #include "base/io/http/authorities.hpp"
 
-namespace muster::daemon {
+namespace muster::host {
 namespace {
 
 namespace fs = std::filesystem;
@@ -145,4 +145,4 @@ std::vector<lb::Finding> check_installed(std::string_view name, const fs::path& 
   return found;
 }
 
-}  // namespace muster::daemon
+}  // namespace muster::host

@@ -8,7 +8,7 @@
 #include "lb/io/driver_choice.hpp"
 
 /// What kind of Linux this is and what it lacks, for `muster check`. `root`: for tests.
-namespace muster::daemon {
+namespace muster::host {
 
 enum class Package : std::uint8_t { kernel_modules, certificates, iptables };
 
@@ -29,4 +29,4 @@ std::vector<lb::Finding> check_system(const std::filesystem::path& root = "/");
 std::vector<lb::Finding> check_installed(std::string_view name,
                                          const std::filesystem::path& root = "/");
 
-}  // namespace muster::daemon
+}  // namespace muster::host

@@ -5,7 +5,7 @@
 
 #include "dns/io/server.hpp"
 
-namespace muster::daemon {
+namespace muster::host {
 namespace {
 
 // Where systemd-resolved answers the machine's own programs; systemd-resolved.service(8).
@@ -40,4 +40,4 @@ SystemUpstreams system_upstreams(const std::vector<Endpoint>& own,
   return out;
 }
 
-}  // namespace muster::daemon
+}  // namespace muster::host

@@ -7,7 +7,7 @@
 #include "base/endpoint.hpp"
 #include "dns/core/upstream.hpp"
 
-namespace muster::daemon {
+namespace muster::host {
 
 /// The name servers that this machine has from its network.
 struct SystemUpstreams {
@@ -20,4 +20,4 @@ struct SystemUpstreams {
 SystemUpstreams system_upstreams(const std::vector<Endpoint>& own,
                                  const std::filesystem::path& root = "/");
 
-}  // namespace muster::daemon
+}  // namespace muster::host

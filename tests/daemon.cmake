@@ -1,14 +1,17 @@
+muster_test(config_test LABEL unit
+  SOURCES unit/config/config_test.cpp unit/config/keys_test.cpp unit/config/own_address_test.cpp unit/config/parsing_test.cpp
+  DEPENDS muster::config muster_test_netns)
+muster_test(host_test LABEL unit
+  SOURCES unit/host/file_access_test.cpp unit/host/notify_test.cpp unit/host/only_one_test.cpp unit/host/port_owner_test.cpp
+    unit/host/system_test.cpp unit/host/upstreams_test.cpp
+  DEPENDS muster::host muster_test_netns)
 muster_test(daemon_test LABEL unit
-  SOURCES unit/daemon/access_of_test.cpp unit/daemon/agent_place_test.cpp unit/daemon/changes_test.cpp unit/daemon/config_keys_test.cpp
-    unit/daemon/config_reading_test.cpp unit/daemon/config_test.cpp unit/daemon/control_test.cpp
+  SOURCES unit/daemon/agent_place_test.cpp unit/daemon/changes_test.cpp
+    unit/daemon/control_test.cpp
     unit/daemon/identity_test.cpp unit/daemon/kept_names_test.cpp unit/daemon/key_rings_test.cpp unit/daemon/name_queue_test.cpp
-    unit/daemon/notify_test.cpp unit/daemon/only_one_test.cpp unit/daemon/own_address_test.cpp
-    unit/daemon/port_owner_test.cpp unit/daemon/publishers_test.cpp
-    unit/daemon/saver_test.cpp unit/daemon/upstreams_test.cpp
+    unit/daemon/publishers_test.cpp
+    unit/daemon/saver_test.cpp
   DEPENDS muster::daemon muster_test_netns)
-muster_test(daemon_system_test LABEL unit
-  SOURCES unit/daemon/system_test.cpp
-  DEPENDS muster::host)
 muster_test(daemon_judgement_test LABEL unit
   SOURCES unit/daemon/judgement_test.cpp unit/daemon/vip_outage_problem_test.cpp
   DEPENDS muster::daemon)

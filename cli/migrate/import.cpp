@@ -54,10 +54,9 @@ std::vector<std::string> masters_beside(const std::filesystem::path& path) {
 void judge(ImportedConfig& made, std::string_view rest) {
   try {
     const std::string whole = made.toml + std::string{rest};
-    for (std::string& doubt : daemon::doubts(daemon::parse_config(whole, "muster.toml"))) {
-      made.notes.push_back(std::move(doubt));
-    }
-  } catch (const daemon::ConfigError& error) {
+    const auto warnings = config::parse_config(whole, "muster.toml").warnings;
+    made.notes.insert(made.notes.end(), warnings.begin(), warnings.end());
+  } catch (const config::ConfigError& error) {
     made.problem = error.what();
   }
 }

@@ -6,7 +6,7 @@
 
 #include "base/endpoint.hpp"
 #include "cli/migrate/import_draft.hpp"
-#include "config/config_values.hpp"
+#include "config/values.hpp"
 #include "dns/core/upstream.hpp"
 
 namespace muster::cli {
@@ -36,7 +36,7 @@ class MesosDnsImporter {
  private:
   std::string name(const char* key, const std::string& text) const {
     std::string found = without_blanks(text);
-    if (!daemon::is_zone_name(found)) {
+    if (!config::is_zone_name(found)) {
       in_.fail(key, "a domain name like \"mesos\", got " + in_toml(text));
     }
     return found;

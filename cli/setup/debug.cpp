@@ -101,14 +101,11 @@ bool write_new(const std::filesystem::path& path, const std::string& text) {
 
 }  // namespace
 
-std::vector<std::string> secrets_of(const daemon::Config& config) {
+std::vector<std::string> secrets_of(const config::Config& config) {
   std::vector<std::string> out;
-  for (const auto& path :
-       {config.mesos.zk_auth_file, config.mesos.password_file, config.mesos.token_file,
-        config.mesos.agent_access.password_file, config.mesos.agent_access.token_file,
-        config.marathon.password_file, config.marathon.token_file, config.gossip.key_file,
-        config.gossip.signing_key_file}) {
-    for (std::string& line : lines_of(path)) {
+  for (const config::File& file : config.files) {
+    if (file.kind != config::File::Kind::secret) continue;
+    for (std::string& line : lines_of(file.path)) {
       // Of `user:password` the password is as good alone, and so is a token without its kind.
       for (const char mark : {':', '=', ' '}) {
         const std::size_t at = line.find(mark);

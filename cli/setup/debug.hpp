@@ -12,7 +12,7 @@ namespace muster::cli {
 struct DebugOptions {
   std::filesystem::path output;  // empty: a new file in the current folder; "-": stdout
   std::string version;
-  daemon::Config config;      // the daemon's, which says where its secrets are
+  config::Config config;      // the daemon's, which says where its secrets are
   std::string configuration;  // the same, as people read it
 };
 
@@ -22,6 +22,6 @@ int debug(const Target&, const DebugOptions&);
 
 /// Passwords, tokens and keys out of the files that the configuration names, as far as this user
 /// may read them, and out of its URLs.
-std::vector<std::string> secrets_of(const daemon::Config&);
+std::vector<std::string> secrets_of(const config::Config&);
 
 }  // namespace muster::cli

@@ -9,7 +9,8 @@
 #include "base/json_text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
-#include "cli/setup/system_files.hpp"
+#include "cli/setup/write_error.hpp"
+#include "host/system_files.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/json_fields.hpp"
 #include "network/core/node_file.hpp"
@@ -57,7 +58,7 @@ struct CniFile {
 std::optional<CniFile> read_cni_file(const files::path& path) {
   std::error_code ignored;
   if (!files::is_regular_file(path, ignored)) return std::nullopt;
-  const std::string text = read_text_file(path).value_or("");
+  const std::string text = host::read_text_file(path).value_or("");
   const auto object = network::parse_object(text);
   if (!object) return std::nullopt;
   const auto string_at = [&object](std::string_view key, std::string_view fallback) {
@@ -95,12 +96,12 @@ int write_cni_file(const NetworkOptions& options, const std::string& name) {
     path = existing->path;
     existing->content["folder"] = directory;
     if (!existing->is_generated) text = boost::json::serialize(existing->content) + '\n';
-  } else if (!read_text_file(path).value_or("").empty()) {
+  } else if (!host::read_text_file(path).value_or("").empty()) {
     return complain("cannot write " + path.string() +
                     ": the file exists and is not a valid muster-cni configuration for network " +
                     name + "; correct or delete it");
   }
-  if (!place_text_file(path, text)) return not_written(path);
+  if (!host::place_text_file(path, text)) return report_write_error(path);
   print("wrote " + path.string() + '\n');
   return kGood;
 }
@@ -139,7 +140,7 @@ std::vector<std::string> router_advertisement_interfaces(const files::path& root
   std::error_code ignored;
   for (const auto& entry : files::directory_iterator{root / "proc/sys/net/ipv6/conf", ignored}) {
     const std::string name = entry.path().filename();
-    const std::string value = read_text_file(entry.path() / "accept_ra").value_or("");
+    const std::string value = host::read_text_file(entry.path() / "accept_ra").value_or("");
     const bool own = network::parse_container_interface(name) || name == "lo" || name == "all";
     if (!own && (value.starts_with('1') || value.starts_with('2'))) names.push_back(name);
   }
@@ -170,8 +171,8 @@ int enable_forwarding(const NetworkOptions& options) {
   }
   if (!done) return complain("cannot enable IP forwarding; run this command as root");
   const files::path path = options.root / kSysctlFile;
-  if (read_text_file(path) == text) return kGood;
-  if (!place_text_file(path, text)) return not_written(path);
+  if (host::read_text_file(path) == text) return kGood;
+  if (!host::place_text_file(path, text)) return report_write_error(path);
   print("wrote " + path.string() + ": IP forwarding is enabled and persists across reboots\n");
   return kGood;
 }
@@ -210,7 +211,7 @@ int network_install(const NetworkOptions& options) {
 std::vector<std::string> missing_install_steps(const NetworkOptions& options) {
   std::vector<std::string> missing;
   const auto is_off = [&options](const char* name) {
-    return read_text_file(options.root / "proc/sys" / name).value_or("1").starts_with('0');
+    return host::read_text_file(options.root / "proc/sys" / name).value_or("1").starts_with('0');
   };
   if (is_off(kForward4) || (options.v6 && is_off(kForward6))) {
     missing.emplace_back("IP forwarding is disabled, so containers on this node are unreachable");

@@ -12,72 +12,18 @@
 #include "cli/show/problems.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/packet_queues.hpp"
-#include "config/options.hpp"
 #include "config/own_address.hpp"
-#include "daemon/daemon.hpp"
-#include "daemon/validate.hpp"
+#include "config/startup.hpp"
 #include "dns/io/sockets.hpp"
-#include "host/file_access.hpp"
 #include "host/port_owner.hpp"
 #include "host/system.hpp"
 #include "lb/io/driver_choice.hpp"
 
-namespace muster::daemon {
+namespace muster::cli {
 namespace {
 
-// The packaged daemon runs as the user `muster`, whoever checks its configuration.
-void require_readable(const std::filesystem::path& path, const std::string& start) {
-  std::error_code unseen;
-  if (!std::filesystem::exists(path, unseen)) throw ConfigError{start + "file not found"};
-  if (::geteuid() != 0) return;
-  switch (access_of("muster", path)) {
-    case Access::granted:
-      return;
-    case Access::no_file:
-      throw ConfigError{
-          start + "user muster cannot read the file; run chown root:muster and chmod 640 on it"};
-    case Access::no_folder:
-      throw ConfigError{start +
-                        "user muster cannot access the file's directory; run chown root:muster and "
-                        "chmod 750 on the directory"};
-  }
-}
-
-// What keeps the daemon from starting, or from hearing of Mesos, and is found only by looking at
-// this machine. Not for the daemon itself: it had better serve what it knows than refuse to start
-// for a certificate.
-void check_surroundings(const Config& config) {
-  const Config::Mesos& mesos = config.mesos;
-  const std::pair<const char*, const std::filesystem::path&> files[] = {
-      {"mesos.zk_auth_file", mesos.zk_auth_file},
-      {"mesos.password_file", mesos.password_file},
-      {"mesos.token_file", mesos.token_file},
-      {"mesos.ca_file", mesos.ca_file},
-      {"mesos.cert_file", mesos.cert_file},
-      {"mesos.key_file", mesos.key_file},
-      {"mesos.agent_password_file", mesos.agent_access.password_file},
-      {"mesos.agent_token_file", mesos.agent_access.token_file},
-      {"mesos.agent_ca_file", mesos.agent_access.ca_file},
-      {"mesos.agent_cert_file", mesos.agent_access.cert_file},
-      {"mesos.agent_key_file", mesos.agent_access.key_file},
-      {"marathon.password_file", config.marathon.password_file},
-      {"marathon.token_file", config.marathon.token_file},
-      {"marathon.ca_file", config.marathon.ca_file},
-      {"marathon.cert_file", config.marathon.cert_file},
-      {"marathon.key_file", config.marathon.key_file},
-      {"dns.upstream_ca_file", config.dns.upstream_ca_file},
-      {"gossip.key_file", config.gossip.key_file},
-      {"gossip.signing_key_file", config.gossip.signing_key_file},
-  };
-  for (const auto& [key, path] : files) {
-    if (path.empty()) continue;
-    const std::string start = path.string() + ": " + key + ": ";
-    require_readable(path, start);
-    if (!std::string_view{key}.ends_with("ca_file")) continue;
-    if (dns::ca_file_problem(path.string()).empty()) continue;
-    throw ConfigError{start + "expected PEM certificates"};
-  }
-}
+using config::Config;
+using host::Transport;
 
 // `needed` is false for a feature that the configuration does not use.
 void show(const lb::Finding& finding, bool needed = true) {
@@ -97,13 +43,13 @@ void check_address(Config& config) {
     if (at) show({Level::good, at->to_string() + ": node.address", ""});
   }
   if (config.node.own()) return;
-  const auto found = find_own_address(named_peers(config), kFindAddress);
+  const auto found = host::find_own_address(config::route_targets(config), host::kLookupTimeout);
   if (!found) {
     return show({Level::advice, "no route to other nodes: this node would run standalone",
                  "set node.address to the address that other nodes use to reach this host"});
   }
   config.node.found = found->address;
-  show({Level::good, found->address.to_string() + ": " + found->why, ""});
+  show({Level::good, found->address.to_string() + ": " + found->reason, ""});
 }
 
 // Rules of another balancer's that outlived it. Without them there is nothing to say.
@@ -131,30 +77,28 @@ bool check_ports(const Config& config, const boost::json::value& status) {
   // Only root can see which process holds another user's socket. Without root, a port counts as the
   // daemon's if it has the same owner as the HTTP port on which the daemon just responded.
   const std::string daemon_owner =
-      status.is_null() ? "" : port_owner({http_address(config)}, Transport::tcp);
-  const auto look = [&](const Endpoint& at, const char* option, Transport transport) {
-    const std::string owner = port_owner({at}, transport);
+      status.is_null() ? "" : host::port_owner({http_address(config)}, Transport::tcp);
+  const auto look = [&](const Endpoint& at, const std::string& option, Transport transport) {
+    const std::string owner = host::port_owner({at}, transport);
     const bool ours = owner.starts_with("muster ") || owner.ends_with(" muster") ||
                       (!owner.empty() && owner == daemon_owner);
     lb::Finding finding{Level::good, to_string(at) + (ours ? " is in use by muster" : " is free"),
                         ""};
     if (!owner.empty() && !ours) {
       finding = {Level::missing, to_string(at) + " is in use by " + owner,
-                 std::string{"stop that process, or choose another address in "} + option};
+                 "stop that process, or choose another address in " + option};
       good = false;
     }
     show(finding);
   };
-  if (config.dns.enabled) {
-    for (const Endpoint& at : config.dns.listen) look(at, "dns.listen", Transport::udp_and_tcp);
-    for (const Endpoint& at : config.dns.http_listen) look(at, "dns.http_listen", Transport::tcp);
-  }
-  if (config.gossip.enabled) {
-    for (const Endpoint& at : gossip_listen(config)) {
-      look(at, "gossip.listen", Transport::udp_and_tcp);
+  for (const config::Listener& listener : config.listeners) {
+    // During a migration, marathon-lb may still hold the ingress ports.
+    if (listener.is_ingress()) continue;
+    const bool tcp_only = listener.kind == config::Listener::Kind::http;
+    for (const Endpoint& at : config::endpoints_of(listener, config.node)) {
+      look(at, listener.key, tcp_only ? Transport::tcp : Transport::udp_and_tcp);
     }
   }
-  for (const Endpoint& at : config.metrics.listen) look(at, "metrics.listen", Transport::tcp);
   return good;
 }
 
@@ -188,7 +132,7 @@ std::string check_drivers(const Config& given) {
   for (const std::string name : {"nft", "ipvs", "bpf"}) {
     auto findings = lb::check_driver(name, config, given.lb.ipset_helper);
     const bool works = std::ranges::count(findings, Level::missing, &lb::Finding::level) == 0;
-    if (!works) std::ranges::move(check_installed(name), std::back_inserter(findings));
+    if (!works) std::ranges::move(host::check_installed(name), std::back_inserter(findings));
     // `auto` selects the first driver that works, and never bpf.
     const bool eligible = given.lb.driver == name || (given.lb.driver == "auto" && name != "bpf");
     if (works && eligible && selected.empty()) selected = name;
@@ -213,52 +157,11 @@ void show_problems_here(const boost::json::value& status) {
 
 }  // namespace
 
-Overrides overrides(const std::vector<std::string>& set) {
-  Overrides out = Overrides::from_environment();
-  out.set = set;
-  return out;
-}
-
-Config config_or_defaults(const std::string& path, const std::vector<std::string>& set) {
-  constexpr std::string_view kLeast = "mesos.masters = \"http://none:5050\"";
-  try {
-    const Overrides given = overrides(set);
-    std::error_code ignored;
-    return std::filesystem::exists(path, ignored) ? load_config(path, given)
-                                                  : parse_config(kLeast, "defaults", given);
-  } catch (const ConfigError&) {
-    return parse_config(kLeast, "defaults");
-  }
-}
-
-Endpoint http_address(const Config& config) {
-  Endpoint at = config.metrics.listen.front();
-  if (at.address.is_unspecified()) {
-    at.address = *IpAddress::parse(at.address.is_v4() ? "127.0.0.1" : "::1");
-  }
-  return at;
-}
-
-int check_config(const std::string& path, const std::vector<std::string>& set) {
-  Config config = with_own_address(load_config(path, overrides(set)));
-  require_readable(path, path + ": ");
-  check_surroundings(config);
-  try_start(config, [](const std::string& missing) { throw Unavailable{missing}; });
-  const std::vector<std::string> given = doubts(config);
-  // Only reads: else this node's identity would be made, or its epoch moved, by root.
-  config.state.directory.clear();
-  const Daemon never_run{std::move(config), {}};
-  std::printf("%s: valid\n", path.c_str());
-  for (const std::string& doubt : given)
-    std::printf("  warning: %s\n", cli::printable(doubt).c_str());
-  return 0;
-}
-
-int preflight(const std::string& config_file) {
-  Config given = config_or_defaults(config_file, {});
+int preflight(const std::string& config_file, const std::function<void()>& check_config) {
+  Config given = config::config_or_defaults(config_file);
   const std::string& wanted = given.lb.driver;
   std::printf("system\n");
-  for (const lb::Finding& finding : check_system()) show(finding);
+  for (const lb::Finding& finding : host::check_system()) show(finding);
   const std::string taken = check_drivers(given);
   const std::vector<std::string>& folders = given.lb.namespace_folders;
   std::error_code ignored;
@@ -281,7 +184,7 @@ int preflight(const std::string& config_file) {
   const bool address = check_own_address(given);
   if (!config_file.empty() && std::filesystem::exists(config_file, ignored)) {
     std::printf("configuration\n  ");
-    (void)check_config(config_file, {});
+    check_config();
   }
   show_problems_here(status);
   const bool balances = !given.lb.enabled || !taken.empty();
@@ -299,4 +202,4 @@ int preflight(const std::string& config_file) {
   return balances && ports && address && overlay_works ? 0 : 1;
 }
 
-}  // namespace muster::daemon
+}  // namespace muster::cli

@@ -9,14 +9,18 @@
 #include "cli/ask.hpp"
 #include "cli/setup/preflight.hpp"
 #include "cli/table.hpp"
-#include "daemon/network/agent_cni_check.hpp"
+#include "config/own_address.hpp"
+#include "config/startup.hpp"
+#include "host/agent_cni_check.hpp"
 #include "network/core/addresses.hpp"
 #include "network/io/path_checks.hpp"
 #include "network/io/state_directory.hpp"
 #include "network/io/tunnel.hpp"
 
-namespace muster::daemon {
+namespace muster::cli {
 namespace {
+
+using config::Config;
 
 /// Returns node.json, or an empty file if the daemon has not written it.
 network::NodeFile saved_node_file(const Config& config) {
@@ -82,7 +86,7 @@ void check_packet_path(const Config& config, std::vector<lb::Finding>& found) {
   const auto firewall =
       network::check_firewall(node, {.self = self,
                                      .tunnel_port = config.networks.port,
-                                     .agent_port = agent_port(config),
+                                     .agent_port = config.node.agent_port(),
                                      .suggest_forward_accept = config.lb.enabled});
   if (firewall) add_missing(*firewall, found);
 }
@@ -90,12 +94,14 @@ void check_packet_path(const Config& config, std::vector<lb::Finding>& found) {
 void check_cni_setup(const Config& config, std::vector<lb::Finding>& found) {
   boost::asio::io_context context;
   boost::asio::thread_pool workers{1};
-  std::optional<AgentCniProblems> problems;
-  boost::asio::co_spawn(context, check_agent_cni(config, workers),
-                        [&](const std::exception_ptr&, std::optional<AgentCniProblems> result) {
-                          problems = std::move(result);
-                          context.stop();
-                        });
+  std::optional<host::AgentCniProblems> problems;
+  boost::asio::co_spawn(
+      context,
+      host::check_agent_cni(config::try_agent_options(config), config.networks.all, workers),
+      [&](const std::exception_ptr&, std::optional<host::AgentCniProblems> result) {
+        problems = std::move(result);
+        context.stop();
+      });
   context.run();
   workers.join();
   if (problems) return add_missing(*problems, found);
@@ -164,4 +170,4 @@ std::vector<lb::Finding> check_networks(const Config& config) {
   return found;
 }
 
-}  // namespace muster::daemon
+}  // namespace muster::cli

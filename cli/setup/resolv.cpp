@@ -14,8 +14,10 @@
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/setup/resolved.hpp"
-#include "cli/setup/system_files.hpp"
+#include "cli/setup/write_error.hpp"
 #include "cli/trace/probe.hpp"
+#include "host/system_files.hpp"
+#include "host/system_resolver.hpp"
 
 namespace muster::cli {
 namespace {
@@ -23,27 +25,10 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr std::string_view kMark = "# Written by `muster resolv install`";
-constexpr const char* kResolvConf = "etc/resolv.conf";
-constexpr const char* kFormer = "etc/resolv.conf.before-muster";
 constexpr const char* kLeaseHook = "etc/dhcp/dhclient-enter-hooks.d/muster";
 constexpr std::size_t kMaxServers = 3;  // MAXNS of glibc
-constexpr std::uint16_t kDnsPort = 53;
 constexpr const char* kProbeName = "thisnode.thisdcos.directory";
 constexpr const char* kNoName = "nobody-has-this-name.thisdcos.directory.";
-
-// What resolvers can be told; empty: muster answers on other ports only.
-std::optional<IpAddress> server_of(const ResolvOptions& options) {
-  const auto found = std::ranges::find_if(
-      options.listen, [](const Endpoint& at) { return at.port.number() == kDnsPort; });
-  if (found == options.listen.end()) return std::nullopt;
-  if (!found->address.is_unspecified()) return found->address;
-  return IpAddress::parse(found->address.is_v4() ? "127.0.0.1" : "::1");
-}
-
-bool names(const std::string& resolv_conf, const std::string& server) {
-  const auto servers = values_of(resolv_conf, "nameserver ");
-  return std::ranges::find(servers, server) != servers.end();
-}
 
 std::string without(const std::string& resolv_conf, const std::string& server) {
   std::string out;
@@ -62,7 +47,7 @@ std::string lease_hook(const std::string& server) {
                     "; `muster resolv remove` removes it.\n"
                     "# Keeps muster first in resolv.conf after each DHCP lease.\n"
                     "muster_server=" +
-                    server + "\nif [ -e /" + kFormer + " ]; then\n";
+                    server + "\nif [ -e /" + host::kResolvConfBackup + " ]; then\n";
   for (const std::string name :
        {"new_domain_name_servers", "new_dhcp6_name_servers", "old_dhcp6_name_servers"}) {
     out += "  " + name + "=${" + name + ":+$muster_server $" + name + "}\n";
@@ -72,8 +57,8 @@ std::string lease_hook(const std::string& server) {
 
 // The server that the hook has dhclient write; empty: there is no hook of ours.
 std::string hooked_server(const fs::path& root) {
-  const std::string hook = read_text_file(root / kLeaseHook).value_or("");
-  const auto servers = values_of(hook, "muster_server=");
+  const std::string hook = host::read_text_file(root / kLeaseHook).value_or("");
+  const auto servers = host::values_of(hook, "muster_server=");
   return hook.starts_with(kMark) && !servers.empty() ? servers.front() : "";
 }
 
@@ -81,8 +66,9 @@ std::string hooked_server(const fs::path& root) {
 int keep_first(const fs::path& root, const std::string& server) {
   std::error_code ignored;
   const fs::path hook = root / kLeaseHook;
-  if (fs::is_directory(hook.parent_path(), ignored) && read_text_file(hook) != lease_hook(server)) {
-    if (!write_text_file(hook, lease_hook(server))) return not_written(hook);
+  if (fs::is_directory(hook.parent_path(), ignored) &&
+      host::read_text_file(hook) != lease_hook(server)) {
+    if (!host::write_text_file(hook, lease_hook(server))) return report_write_error(hook);
     print("wrote " + hook.string() +
           ": muster remains the first name server after DHCP renewals\n");
   }
@@ -128,7 +114,7 @@ std::string resolv_conf_with(const std::string& former, const IpAddress& server)
 }
 
 int resolv_install(const ResolvOptions& options) {
-  const auto address = server_of(options);
+  const auto address = host::resolver_address(options.listen);
   if (!address) {
     return complain(options.listen.empty() ? "cannot configure the resolver: dns.enabled is false"
                                            : "cannot configure the resolver: it can only use port "
@@ -136,31 +122,32 @@ int resolv_install(const ResolvOptions& options) {
                     kUsage);
   }
   const std::string server = address->to_string();
-  if (resolved_manages(options.root)) return install_in_resolved(options, server);
-  const fs::path path = options.root / kResolvConf;
-  const fs::path backup = options.root / kFormer;
+  if (host::uses_systemd_resolved(options.root)) return install_in_resolved(options, server);
+  const fs::path path = options.root / host::kResolvConf;
+  const fs::path backup = options.root / host::kResolvConfBackup;
   const std::string hooked = hooked_server(options.root);
-  std::string former = read_text_file(path).value_or("");
+  std::string former = host::read_text_file(path).value_or("");
   const bool installed = former.starts_with(kMark) || !hooked.empty();
-  if (installed && names(former, server)) {
+  if (installed && host::lists_name_server(former, server)) {
     print(path.string() + " already uses muster\n");
     return keep_first(options.root, server);
   }
   std::error_code error;
   if (former.starts_with(kMark)) {  // muster listened elsewhere
-    former = read_text_file(backup).value_or("");
+    former = host::read_text_file(backup).value_or("");
   } else {
     if (!hooked.empty()) former = without(former, hooked);
     std::error_code ignored;  // there may be neither
     fs::remove(backup, ignored);
     if (fs::is_symlink(fs::symlink_status(path, ignored))) {
       fs::copy_symlink(path, backup, error);
-    } else if (!write_text_file(backup, former)) {
-      return not_written(backup);
+    } else if (!host::write_text_file(backup, former)) {
+      return report_write_error(backup);
     }
     if (error) return complain("cannot write " + backup.string() + ": " + error.message());
   }
-  if (!write_text_file(path, resolv_conf_with(former, *address))) return not_written(path);
+  if (!host::write_text_file(path, resolv_conf_with(former, *address)))
+    return report_write_error(path);
   print("wrote " + path.string() + ": muster (" + server +
         ") is now the first name server; the previous file is saved as " + backup.string() + '\n');
   return keep_first(options.root, server);
@@ -172,28 +159,29 @@ int resolv_remove(const ResolvOptions& options) {
   const std::string hooked = hooked_server(options.root);
   if (const int done = remove_from_resolved(options.root, found); done != kGood) return done;
   const fs::path hook = options.root / kLeaseHook;
-  if (read_text_file(hook).value_or("").starts_with(kMark)) {
+  if (host::read_text_file(hook).value_or("").starts_with(kMark)) {
     found = true;
     if (!fs::remove(hook, error)) {
       return complain("cannot remove " + hook.string() + ": " + error.message());
     }
     print("removed " + hook.string() + '\n');
   }
-  const fs::path path = options.root / kResolvConf;
-  const fs::path backup = options.root / kFormer;
+  const fs::path path = options.root / host::kResolvConf;
+  const fs::path backup = options.root / host::kResolvConfBackup;
   if (!fs::exists(fs::symlink_status(backup, error))) {
     if (!found) print("nothing to remove\n");
     return kGood;
   }
-  const std::string text = read_text_file(path).value_or("");
+  const std::string text = host::read_text_file(path).value_or("");
   if (text.starts_with(kMark)) {
     fs::rename(backup, path, error);
     if (error) return complain("cannot restore " + path.string() + ": " + error.message());
     print("restored the previous " + path.string() + '\n');
     return kGood;
   }
-  if (!hooked.empty() && names(text, hooked)) {  // of a lease since, which is newer than the former
-    if (!write_text_file(path, without(text, hooked))) return not_written(path);
+  if (!hooked.empty() &&
+      host::lists_name_server(text, hooked)) {  // of a lease since, which is newer than the former
+    if (!host::write_text_file(path, without(text, hooked))) return report_write_error(path);
     print("removed muster from " + path.string() + '\n');
   } else {
     print(path.string() + " was modified after `muster resolv install`; leaving it unchanged\n");
@@ -202,23 +190,10 @@ int resolv_remove(const ResolvOptions& options) {
   return kGood;
 }
 
-std::string resolv_undone(const ResolvOptions& options) {
-  std::error_code ignored;
-  const bool in_file = fs::exists(fs::symlink_status(options.root / kFormer, ignored));
-  const bool in_drop_in = !told_resolved(options.root).empty();
-  const auto server = server_of(options);
-  if (!server || (!in_file && !in_drop_in)) return {};
-  if (in_drop_in && resolved_manages(options.root)) return {};
-  const fs::path path = options.root / kResolvConf;
-  if (names(read_text_file(path).value_or(""), server->to_string())) return {};
-  return path.string() + " was overwritten and no longer lists muster (" + server->to_string() +
-         "), so cluster names do not resolve on this host; run `muster resolv install` again";
-}
-
 int resolv_check(const ResolvOptions& options) {
-  const auto text = read_text_file(options.root / kResolvConf).value_or("");
-  const bool resolved = resolved_manages(options.root);
-  const std::string servers = joined(values_of(text, "nameserver "));
+  const auto text = host::read_text_file(options.root / host::kResolvConf).value_or("");
+  const bool resolved = host::uses_systemd_resolved(options.root);
+  const std::string servers = host::joined(host::values_of(text, "nameserver "));
   print("name servers in resolv.conf: " + (servers.empty() ? "none" : servers) +
         (resolved ? " (systemd-resolved)" : "") + '\n');
   const std::string probe = kProbeName;
@@ -237,16 +212,17 @@ int resolv_check(const ResolvOptions& options) {
           "first; set `options ndots:1` in resolv.conf\n");
     return kTrouble;
   }
-  const auto address = server_of(options);
+  const auto address = host::resolver_address(options.listen);
   const std::string server = address ? address->to_string() : "";
-  const auto told = told_resolved(options.root);
+  const auto told = host::drop_in_servers(options.root);
   if (!address) {
     print(probe + " does not resolve: muster does not listen on port 53; check dns.listen\n");
   } else if (resolved && !told.empty() && !is_in_resolved(options, server)) {
     print(probe +
           " does not resolve: the systemd-resolved settings are outdated; run `muster resolv "
           "install` again\n");
-  } else if (resolved ? std::ranges::find(told, server) != told.end() : names(text, server)) {
+  } else if (resolved ? std::ranges::find(told, server) != told.end()
+                      : host::lists_name_server(text, server)) {
     print(probe + " does not resolve, although the resolver uses muster (" + server +
           "); check `muster status`\n");
   } else {

@@ -32,10 +32,6 @@ int resolv_remove(const ResolvOptions&);
 /// Whether a name that only muster knows is found by this machine's resolver. kTrouble: it is not.
 int resolv_check(const ResolvOptions&);
 
-/// What resolv_install() did and somebody has undone since, with what mends it; empty: nothing.
-/// Reads some small files.
-std::string resolv_undone(const ResolvOptions&);
-
 /// The resolv.conf that puts `server` before those of `former`; at most three, which is all that
 /// glibc reads. search and options of `former` are kept, but for timeout, attempts and rotate.
 std::string resolv_conf_with(const std::string& former, const IpAddress& server);

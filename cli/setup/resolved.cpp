@@ -9,14 +9,15 @@
 
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
-#include "cli/setup/system_files.hpp"
+#include "cli/setup/write_error.hpp"
+#include "host/system_files.hpp"
+#include "host/system_resolver.hpp"
 
 namespace muster::cli {
 namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kDropIn = "etc/systemd/resolved.conf.d/muster.conf";
 constexpr const char* kAnchors = "etc/dnssec-trust-anchors.d/muster.negative";
 constexpr const char* kResolvedConf = "etc/systemd/resolved.conf";
 
@@ -58,7 +59,7 @@ std::set<std::string> anchored(const fs::path& root, std::string_view ending) {
     for (fs::directory_iterator file{root / folder, error}, end; !error && file != end;
          file.increment(error)) {
       if (file->path().extension() != ending || file->path() == root / kAnchors) continue;
-      std::istringstream lines{read_text_file(file->path()).value_or("")};
+      std::istringstream lines{host::read_text_file(file->path()).value_or("")};
       for (std::string line; std::getline(lines, line);) {
         std::istringstream words{line};
         std::string domain;
@@ -85,7 +86,7 @@ std::string without_anchor_comments(const std::string& contents) {
 }
 
 std::string anchors_for(const ResolvOptions& options) {
-  std::string out = ';' + std::string{kInstalled} +
+  std::string out = ';' + std::string{host::kInstallMarker} +
                     "; `muster resolv remove` removes it.\n"
                     "; The cluster domains are unsigned, so DNSSEC validation is disabled.\n";
   for (const std::string& domain : clusters_domains(options)) out += domain + '\n';
@@ -104,7 +105,7 @@ std::string anchors_for(const ResolvOptions& options) {
 }
 
 std::string drop_in_for(const ResolvOptions& options, const std::string& server) {
-  std::string out = '#' + std::string{kInstalled} +
+  std::string out = '#' + std::string{host::kInstallMarker} +
                     "; `muster resolv remove` removes it.\n[Resolve]\nDNS=" + server + "\nDomains=";
   for (const std::string& domain : clusters_domains(options)) {
     out += (out.ends_with('=') ? "~" : " ~") + domain;
@@ -122,38 +123,31 @@ void reload_resolved(const fs::path& root) {
 /// Servers of the administrator's, which systemd-resolved has in one list with muster, before it.
 void name_others(const fs::path& root) {
   const fs::path path = root / kResolvedConf;
-  const auto others = values_of(read_text_file(path).value_or(""), "DNS=");
+  const auto others = host::values_of(host::read_text_file(path).value_or(""), "DNS=");
   if (others.empty()) return;
-  print("warning: DNS= in " + path.string() + " (" + joined(others) +
+  print("warning: DNS= in " + path.string() + " (" + host::joined(others) +
         ") takes precedence over muster, even for cluster names; move these servers to "
         "dns.upstreams in muster.toml\n");
 }
 
 }  // namespace
 
-bool resolved_manages(const fs::path& root) {
-  constexpr const char* kConf = "etc/resolv.conf";
-  std::error_code error;
-  const fs::path target = fs::read_symlink(root / kConf, error);
-  if (!error && target.string().find("systemd/resolve") != std::string::npos) return true;
-  const auto text = read_text_file(root / kConf);
-  return text && text->find("nameserver 127.0.0.53") != std::string::npos;
-}
-
 bool is_in_resolved(const ResolvOptions& options, const std::string& server) {
-  return read_text_file(options.root / kDropIn) == drop_in_for(options, server) &&
-         without_anchor_comments(read_text_file(options.root / kAnchors).value_or("")) ==
+  return host::read_text_file(options.root / host::kResolvedDropIn) ==
+             drop_in_for(options, server) &&
+         without_anchor_comments(host::read_text_file(options.root / kAnchors).value_or("")) ==
              without_anchor_comments(anchors_for(options));
 }
 
 int install_in_resolved(const ResolvOptions& options, const std::string& server) {
-  const fs::path drop_in = options.root / kDropIn;
+  const fs::path drop_in = options.root / host::kResolvedDropIn;
   const fs::path anchors = options.root / kAnchors;
   if (is_in_resolved(options, server)) {
     print(drop_in.string() + " is already up to date\n");
   } else {
-    if (!place_text_file(anchors, anchors_for(options))) return not_written(anchors);
-    if (!place_text_file(drop_in, drop_in_for(options, server))) return not_written(drop_in);
+    if (!host::place_text_file(anchors, anchors_for(options))) return report_write_error(anchors);
+    if (!host::place_text_file(drop_in, drop_in_for(options, server)))
+      return report_write_error(drop_in);
     print("wrote " + drop_in.string() + ": muster (" + server +
           ") now resolves the cluster domains\nwrote " + anchors.string() +
           ": DNSSEC validation is disabled for the cluster domains\n");
@@ -165,10 +159,10 @@ int install_in_resolved(const ResolvOptions& options, const std::string& server)
 
 int remove_from_resolved(const fs::path& root, bool& found) {
   bool removed = false;
-  for (const char* file : {kDropIn, kAnchors}) {
+  for (const char* file : {host::kResolvedDropIn, kAnchors}) {
     const fs::path path = root / file;
-    const std::string text = read_text_file(path).value_or("");
-    if (text.find(kInstalled) != 1) continue;
+    const std::string text = host::read_text_file(path).value_or("");
+    if (text.find(host::kInstallMarker) != 1) continue;
     std::error_code error;
     if (!fs::remove(path, error)) {
       return complain("cannot remove " + path.string() + ": " + error.message());
@@ -179,11 +173,6 @@ int remove_from_resolved(const fs::path& root, bool& found) {
   if (removed) reload_resolved(root);
   found = found || removed;
   return kGood;
-}
-
-std::vector<std::string> told_resolved(const fs::path& root) {
-  const std::string text = read_text_file(root / kDropIn).value_or("");
-  return text.find(kInstalled) == 1 ? values_of(text, "DNS=") : std::vector<std::string>{};
 }
 
 }  // namespace muster::cli

@@ -10,9 +10,6 @@
 /// told which domains are muster's, and that nobody signs them.
 namespace muster::cli {
 
-/// Whether it does, going by where resolv.conf leads.
-bool resolved_manages(const std::filesystem::path& root);
-
 /// A drop-in that sends the cluster's domains to `server`, and trust anchors for where DNSSEC is
 /// validated. Says what it did; returns kGood or kFailed.
 int install_in_resolved(const ResolvOptions& options, const std::string& server);
@@ -22,8 +19,5 @@ bool is_in_resolved(const ResolvOptions& options, const std::string& server);
 
 /// Takes both away; sets `found` if there was any.
 int remove_from_resolved(const std::filesystem::path& root, bool& found);
-
-/// The servers that the drop-in names; none: it is not there.
-std::vector<std::string> told_resolved(const std::filesystem::path& root);
 
 }  // namespace muster::cli

@@ -12,16 +12,19 @@ namespace {
 dns::MesosDnsSettings mesos_dns_settings(const ApiSources& from) {
   const Config::Dns& dns = from.config.dns;
   dns::MesosDnsSettings out;
-  out.masters = from.config.mesos.masters;
-  for (const dns::Upstream& upstream : dns.upstreams.value_or(std::vector<dns::Upstream>{})) {
+  out.masters = from.config.mesos.masters_text;
+  for (const dns::Upstream& upstream : dns.upstreams) {
     out.resolvers.push_back(to_string(upstream));
   }
-  for (const auto& [zone, upstreams] : dns.zones) {
+  for (const auto& [zone, upstreams] : dns.zone_upstreams) {
     out.zone_resolvers[zone] = std::vector<std::string>(upstreams.size());
     std::transform(upstreams.begin(), upstreams.end(), out.zone_resolvers[zone].begin(),
                    [](const dns::Upstream& upstream) { return to_string(upstream); });
   }
-  out.ip_sources = dns.ip_sources;
+  out.ip_sources.clear();
+  for (const dns::IpSource source : dns.naming.ip_sources) {
+    out.ip_sources.emplace_back(source == dns::IpSource::host ? "host" : "netinfo");
+  }
   out.domain = dns.domain;
   if (!dns.listen.empty()) {
     out.listener = dns.listen.front().address.to_string();
@@ -37,13 +40,13 @@ dns::MesosDnsSettings mesos_dns_settings(const ApiSources& from) {
   out.ttl = dns.ttl_seconds;
   out.refresh_seconds = 1;  // changes show at once; pollers should not come more often
   out.timeout = 5;
-  out.soa_refresh = dns.soa_refresh;
-  out.soa_retry = dns.soa_retry;
-  out.soa_expire = dns.soa_expire;
-  out.soa_minimum = dns.soa_minimum;
-  out.srv_weight = dns.srv_weight;
-  out.rfc952 = dns.rfc952;
-  out.external_on = !dns.upstreams || !dns.upstreams->empty();
+  out.soa_refresh = dns.soa.refresh;
+  out.soa_retry = dns.soa.retry;
+  out.soa_expire = dns.soa.expire;
+  out.soa_minimum = dns.soa.minimum;
+  out.srv_weight = dns.naming.srv_weight;
+  out.rfc952 = dns.naming.rfc952;
+  out.external_on = dns.use_system_upstreams || !dns.upstreams.empty();
   out.enumeration_on = dns.enumerate;
   return out;
 }

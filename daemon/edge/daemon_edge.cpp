@@ -3,7 +3,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "config/options.hpp"
+#include "daemon/config.hpp"
 #include "daemon/daemon_impl.hpp"
 #include "daemon/http/api.hpp"
 #include "edge/io/config_directory.hpp"
@@ -39,8 +39,8 @@ std::string publisher_without_labels(const Mesh& mesh) {
 
 void Daemon::Impl::make_edge() {
   if (!config_.edge.enabled) return;
-  edge_ = std::make_unique<edge::Edge>(context_.get_executor(), disk_, edge_options(config_),
-                                       registry_);
+  edge_ = std::make_unique<edge::Edge>(context_.get_executor(), disk_,
+                                       config::edge_options(config_), registry_);
   exposition_.add(edge_->stats_collector());
   edge_certificates_ = std::make_unique<edge::CertificateWatch>(
       context_.get_executor(), disk_, config_.edge.certificates, registry_,
@@ -49,7 +49,7 @@ void Daemon::Impl::make_edge() {
 
 // Without this, every boot would start HAProxy with stale instances.
 void Daemon::Impl::remove_stale_edge_config() const {
-  const std::filesystem::path& directory = config_.edge.directory;
+  const std::filesystem::path directory = config_.edge.settings.directory;
   // With a different state directory, the files belong to another daemon, such as in muster-dev.
   if (edge_ != nullptr || directory.parent_path() != config_.state.directory) return;
   if (!edge::remove_main_file(directory)) return;
@@ -60,7 +60,7 @@ void Daemon::Impl::remove_stale_edge_config() const {
 
 void Daemon::Impl::prepare_health(const ApiSources& sources) {
   if (edge_ == nullptr || config_.edge.health_port == 0) return;
-  for (const IpAddress& address : config_.edge.addresses) {
+  for (const IpAddress& address : config_.edge.settings.addresses) {
     const Endpoint at{address, *Port::from(config_.edge.health_port)};
     metrics::HttpOptions options{.listen = at, .allowed_hosts = config_.metrics.allowed_hosts};
     options.allowed_hosts.push_back('.' + config_.dns.domain);
@@ -90,7 +90,7 @@ bool Daemon::Impl::listen_for_health() {
     // Look up the port's owner only once, because that reads all of /proc.
     if (std::exchange(one.error, done.error()) != done.error()) {
       one.why = "cannot listen on " + to_string(one.at) + ": " + done.error().message() +
-                bind_advice(done.error(), {one.at}, "edge.health_port");
+                host::bind_advice(done.error(), {one.at}, "edge.health_port");
       spdlog::warn("edge: {}", one.why);
     }
     health_error_ = one.why;

@@ -5,14 +5,13 @@
 #include "config/config.hpp"
 
 namespace muster::daemon {
-namespace {}  // namespace
 
 AgentPlace place_agent(const std::optional<Endpoint>& configured, const IpAddress& gossip,
                        const std::optional<IpAddress>& v4, const std::optional<IpAddress>& v6) {
   AgentPlace place{configured, {}};
   const bool reachable = gossip.is_unicast();
   if (!place.own && (v4 || v6 || reachable)) {
-    place.own = Endpoint{v4 ? *v4 : v6 ? *v6 : gossip, *Port::from(kAgentPort)};
+    place.own = Endpoint{v4 ? *v4 : v6 ? *v6 : gossip, *Port::from(config::kAgentPort)};
   }
   // Others would ask themselves on loopback, and always be answered.
   if (place.own && place.own->address.is_loopback() && reachable) place.own->address = gossip;

@@ -43,7 +43,7 @@ std::map<std::string, std::string> about_self(const Config& config, const Publis
   auto about = publishers.endorsement();
   about.emplace("version", kVersion);
   about.emplace(kAbilitiesKey, kAbilities);
-  about.emplace(kSourceKey, config.mesos.speaks ? "agent" : "master");
+  about.emplace(kSourceKey, config.mesos.source_is_agent ? "agent" : "master");
   if (const std::string boot = boot_id(); !boot.empty()) about.emplace(cluster::kBootKey, boot);
   return about;
 }
@@ -151,7 +151,7 @@ bool Mesh::start() {
                            "hexadecimal digits, the same on every node) or gossip.insecure = true"
                   : nameless
                       ? "; there is no address to advertise to other nodes, so set node.address"
-                      : bind_advice(node.error(), {listen}, "gossip.listen"));
+                      : host::bind_advice(node.error(), {listen}, "gossip.listen"));
     return false;
   }
   node_ = std::move(*node);

@@ -22,8 +22,8 @@
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/external.hpp"
 #include "cluster/core/participant.hpp"
-#include "config/config.hpp"
 #include "config/own_address.hpp"
+#include "daemon/config.hpp"
 #include "daemon/gossip/identity.hpp"
 #include "daemon/gossip/key_rings.hpp"
 #include "daemon/gossip/publishers.hpp"
@@ -156,7 +156,7 @@ class Mesh {
   void perform(cluster::Steps);
   bool reach() const;
   void watch_address(TimePoint now);
-  void consider_address(const std::optional<OwnAddress>&);
+  void consider_address(const std::optional<host::OwnAddress>&);
   void start_anew();
   void on_yield(const Endpoint& other);
   void on_members(const std::vector<Member>&);

@@ -37,7 +37,7 @@ gossip::NodeOptions Mesh::node_options() {
   options.insecure = from.insecure;
   options.notary = publishers_.notary();
   const std::optional<IpAddress> own = config_.node.own();
-  const std::vector<Endpoint> listen = gossip_listen(config_);
+  const std::vector<Endpoint> listen = config::gossip_listen(config_);
   options.listen = listen.front();
   options.listen_also.assign(listen.begin() + 1, listen.end());
   if (!from.listen && !config_.node.v4 && !config_.node.v6 &&
@@ -183,14 +183,14 @@ void Mesh::watch_address(TimePoint now) {
   const bool joined = status_.alive > 1;
   if (joined && !node_->stats().isolated) return other_address_.reset();
   next_guess_ = TimePoint::max();  // names may take a while
-  asio::post(workers_, [this, peers = named_peers(config_)] {
-    asio::post(control_, [this, found = find_own_address(peers, kFindAddress)] {
+  asio::post(workers_, [this, peers = config::route_targets(config_)] {
+    asio::post(control_, [this, found = host::find_own_address(peers, host::kLookupTimeout)] {
       if (!stopped_) consider_address(found);
     });
   });
 }
 
-void Mesh::consider_address(const std::optional<OwnAddress>& found) {
+void Mesh::consider_address(const std::optional<host::OwnAddress>& found) {
   next_guess_ = Clock::now() + kNextGuess;
   const std::optional<IpAddress> at = found ? std::optional{found->address} : std::nullopt;
   // While an interface is set up anew another one may stand in for it, and we would stay there.
@@ -198,7 +198,7 @@ void Mesh::consider_address(const std::optional<OwnAddress>& found) {
   if (!at || at == guess_ || !lasts) return;
   const auto ours = dns::local_addresses();
   const bool still_ours = guess_ && std::ranges::find(ours, *guess_) != ours.end();
-  if (still_ours && !found->sure) return;
+  if (still_ours && !found->from_target) return;
   spdlog::warn("gossip: this node's address changed to {}; restarting to listen there",
                at->to_string());
   start_anew();

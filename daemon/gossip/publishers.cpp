@@ -9,6 +9,7 @@
 
 #include "base/file_text.hpp"
 #include "cluster/core/election.hpp"
+#include "config/secrets.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -23,7 +24,7 @@ std::vector<gossip::Key> read_key_file(const std::filesystem::path& path, std::s
   if (path.empty()) return keys;
   const std::string wanted = std::to_string(most) + (most == 1 ? " key" : " keys") +
                              " of 64 hexadecimal digits, one per line";
-  require_private(path, option);
+  config::require_private(path, option);
   std::ifstream file{path, std::ios::binary};
   std::istringstream in{text_of_file(std::string{std::istreambuf_iterator<char>{file}, {}})};
   unsigned number = 0;
@@ -60,7 +61,7 @@ Publishers::Publishers(const Config& config, NodeId self) : self_{std::move(self
   hindrance_ = secret ? "gossip.publishers does not include this node's public key " +
                             gossip::to_string(gossip::public_key(*secret))
                       : "gossip.publishers is set, but this node has no gossip.signing_key_file";
-  if (config.mesos.speaks) {
+  if (config.mesos.source_is_agent) {
     throw ConfigError{"mesos.source: \"agent\" requires this node to sign its tasks: " +
                       hindrance_};
   }

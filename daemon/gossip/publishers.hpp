@@ -11,7 +11,7 @@
 
 #include "base/id.hpp"
 #include "base/member.hpp"
-#include "config/config.hpp"
+#include "daemon/config.hpp"
 #include "gossip/io/sign.hpp"
 
 namespace muster::daemon {

@@ -10,8 +10,8 @@
 
 #include "base/time.hpp"
 #include "cluster/core/cluster.hpp"
-#include "config/config.hpp"
 #include "daemon/changes.hpp"
+#include "daemon/config.hpp"
 #include "daemon/health/health.hpp"
 #include "daemon/name_queue.hpp"
 #include "dns/io/server.hpp"

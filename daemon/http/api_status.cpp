@@ -234,7 +234,7 @@ Answer status_answer(const ApiSources& from) {
   if (from.config.node.v6) addresses.emplace_back(from.config.node.v6->to_string());
   if (from.config.node.found) addresses.emplace_back(from.config.node.found->to_string());
   if (addresses.empty()) {
-    const auto found = find_own_address(named_peers(from.config), Duration{0});
+    const auto found = host::find_own_address(config::route_targets(from.config), Duration{0});
     if (found) addresses.emplace_back(found->address.to_string());
   }
   json::object status{

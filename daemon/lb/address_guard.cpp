@@ -25,12 +25,13 @@ AddressGuard::AddressGuard(const boost::asio::any_io_executor& control, const Co
       hosts_{control, [this] { reserve(); }} {}
 
 void AddressGuard::reload(const std::vector<dns::Upstream>& system_name_servers) {
-  peers_ = cluster_peers(config_);
+  peers_ = config_.peers;
   for (const dns::Upstream& server : system_name_servers) {
-    peers_.push_back({server.endpoint.address.to_string(), "/etc/resolv.conf"});
+    peers_.push_back({"/etc/resolv.conf", config::Peer::Kind::name_server,
+                      server.endpoint.address.to_string(), server.endpoint.port});
   }
   std::set<std::string> names;
-  for (const ClusterPeer& peer : peers_) {
+  for (const config::Peer& peer : peers_) {
     if (!IpAddress::parse(peer.host)) names.insert(peer.host);
   }
   hosts_.set_hosts(names);
@@ -100,7 +101,7 @@ void AddressGuard::update_node_addresses() {
 
 void AddressGuard::reserve() const {
   lb::ReservedAddresses reserved;
-  for (const ClusterPeer& peer : peers_) {
+  for (const config::Peer& peer : peers_) {
     const auto literal = IpAddress::parse(peer.host);
     const auto addresses = literal ? std::vector{*literal} : hosts_.at(peer.host).addresses;
     for (const IpAddress& address : addresses) {

@@ -13,7 +13,7 @@
 #include "base/cluster_delta.hpp"
 #include "base/io/task_group.hpp"
 #include "cluster/core/external.hpp"
-#include "config/cluster_peers.hpp"
+#include "daemon/config.hpp"
 #include "daemon/lb/host_cache.hpp"
 #include "lb/core/reserved_addresses.hpp"
 
@@ -51,7 +51,7 @@ class AddressGuard {
   cluster::External& external_;
   Hooks hooks_;
   HostCache hosts_;
-  std::vector<ClusterPeer> peers_;
+  std::vector<config::Peer> peers_;
   std::vector<IpAddress> node_addresses_;    // of all gossip members
   std::map<IpAddress, std::size_t> claims_;  // the number of VIP labels with each address
 };

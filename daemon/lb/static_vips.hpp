@@ -12,7 +12,7 @@
 #include "base/io/task_group.hpp"
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/external.hpp"
-#include "config/config.hpp"
+#include "daemon/config.hpp"
 #include "daemon/lb/host_cache.hpp"
 
 namespace muster::daemon {

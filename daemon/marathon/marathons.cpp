@@ -6,7 +6,7 @@
 
 #include "base/io/either.hpp"
 #include "cluster/core/join_deltas.hpp"
-#include "config/options.hpp"
+#include "daemon/config.hpp"
 
 namespace muster::daemon {
 
@@ -19,7 +19,7 @@ Marathons::Marathons(asio::any_io_executor control, asio::thread_pool& workers,
   if (config.marathon.urls.empty()) return;
   status_.wanted = true;
   client_ = std::make_unique<marathon::Client>(
-      std::move(control), workers, marathon_options(config.marathon), registry,
+      std::move(control), workers, config::marathon_options(config.marathon), registry,
       [this](const MarathonUpdate& update) { on_update(update); },
       [this](const FrameworkId& framework) { return checks_.known(framework); },
       [this](const std::vector<TaskId>& tasks) { return find_framework(tasks); });

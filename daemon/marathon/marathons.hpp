@@ -21,7 +21,7 @@
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/task_gate.hpp"
 #include "cluster/core/watch.hpp"
-#include "config/config.hpp"
+#include "daemon/config.hpp"
 #include "daemon/marathon/restart_times.hpp"
 #include "marathon/io/client.hpp"
 

@@ -6,7 +6,7 @@
 
 #include "cluster/core/network_part.hpp"
 #include "cluster/core/subnets.hpp"
-#include "config/config.hpp"
+#include "daemon/config.hpp"
 #include "network/core/node_file.hpp"
 
 namespace muster::daemon {

@@ -8,7 +8,7 @@
 
 #include "base/io/http/redirect.hpp"
 #include "base/io/token.hpp"
-#include "config/options.hpp"
+#include "daemon/config.hpp"
 
 // GCC 12 does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
@@ -44,7 +44,7 @@ NetworkAdoption::NetworkAdoption(asio::any_io_executor control, asio::thread_poo
                 .expiry = "muster_mesos_certificate_expiry_timestamp_seconds"}},
       asker_{std::move(control),
              workers,
-             master_access(config.mesos),
+             config::master_access(config.mesos),
              {kAdoptConnectTimeout, kAdoptResponseTimeout},
              metrics_} {}
 

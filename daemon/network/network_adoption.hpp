@@ -11,7 +11,7 @@
 #include "base/io/resolver.hpp"
 #include "base/result.hpp"
 #include "cluster/core/subnets.hpp"
-#include "config/config.hpp"
+#include "daemon/config.hpp"
 #include "network/core/dcos_overlay.hpp"
 
 namespace boost::asio {

@@ -178,9 +178,10 @@ asio::awaitable<void> Networks::watch_agent(asio::thread_pool& workers) {
   for (;;) {
     Duration pause = kOverlayIdleInterval;
     if (is_configured()) {
-      auto checking = check_agent_cni(config_, workers);
+      auto checking =
+          host::check_agent_cni(config::try_agent_options(config_), config_.networks.all, workers);
       const auto problems = co_await std::move(checking);
-      agent_problems_ = problems.value_or(AgentCniProblems{});
+      agent_problems_ = problems.value_or(host::AgentCniProblems{});
       pause = problems && problems->empty() ? kAgentCheckInterval : kAgentRecheckInterval;
     }
     agent_timer_.expires_after(pause);
@@ -486,7 +487,7 @@ void Networks::apply() {
       .local_subnets = {},
       .node = {},
       .directory = {},
-      .agent_port = agent_port(config_),
+      .agent_port = config_.node.agent_port(),
       .suggest_forward_accept = config_.lb.enabled && !config_.lb.forward_accept};
   update_probed_paths(input, spec.plan);
   spec.node = node_file(spec.plan.mtu);

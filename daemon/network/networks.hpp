@@ -20,11 +20,11 @@
 #include "base/member.hpp"
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/subnets.hpp"
-#include "config/config.hpp"
-#include "daemon/network/agent_cni_check.hpp"
+#include "daemon/config.hpp"
 #include "daemon/network/container_settings.hpp"
 #include "daemon/network/network_adoption.hpp"
 #include "daemon/network/pmtu_prober.hpp"
+#include "host/agent_cni_check.hpp"
 #include "lb/core/forward.hpp"
 #include "network/io/overlay.hpp"
 
@@ -187,7 +187,7 @@ class Networks {
   std::vector<ContainerNetwork> previous_;  // see network/core/previous_ranges.hpp
   RangesChanged ranges_changed_;
   std::map<IpAddress, TimePoint> down_since_;  // participants whose host is down
-  AgentCniProblems agent_problems_;
+  host::AgentCniProblems agent_problems_;
   std::string adoption_error_;    // why the import cannot start
   bool has_node_address_ = true;  // a local interface has the node's address
   bool write_pending_ = false;    // the files changed during a write

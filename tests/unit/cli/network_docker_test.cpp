@@ -5,7 +5,7 @@
 #include <doctest/doctest.h>
 
 #include "cli/commands.hpp"
-#include "cli/setup/system_files.hpp"
+#include "host/system_files.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::cli {
@@ -45,7 +45,8 @@ TEST_CASE("network docker: refused where Docker would get addresses that it must
   const NetworkOptions options{.names = {}, .root = folder.path()};
   const fs::path state = folder.path() / "var/lib/muster/network";
   const auto tell = [&](const network::NodeNetwork& network) {
-    place_text_file(state / network::kNodeFile, encode(network::NodeFile{.networks = {network}}));
+    host::place_text_file(state / network::kNodeFile,
+                          encode(network::NodeFile{.networks = {network}}));
   };
   CHECK(network_docker(options, "dcos") == kFailed);
   tell(dcos());
@@ -64,10 +65,11 @@ TEST_CASE("network docker: refused where Docker would get addresses that it must
   // Containers of before: one has ended, one is in the other half, and one has an address of it.
   tell(dcos());
   const auto start = [&](const char* interface, const char* address, bool runs) {
-    place_text_file(state / "containers" / interface,
-                    std::string{R"({"version":1,"network":"dcos","container":"c","interface":)"} +
-                        R"("eth0","since":1,"address":")" + address + "\"}");
-    if (runs) place_text_file(folder.path() / "sys/class/net" / interface, "");
+    host::place_text_file(
+        state / "containers" / interface,
+        std::string{R"({"version":1,"network":"dcos","container":"c","interface":)"} +
+            R"("eth0","since":1,"address":")" + address + "\"}");
+    if (runs) host::place_text_file(folder.path() / "sys/class/net" / interface, "");
   };
   start("mu09000581", "9.0.5.129", false);
   start("mu09000505", "9.0.5.5", true);

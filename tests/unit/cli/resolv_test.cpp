@@ -15,6 +15,7 @@
 
 #include "cli/commands.hpp"
 #include "cli/setup/resolved.hpp"
+#include "host/system_resolver.hpp"
 #include "tests/support/source_dir.hpp"
 
 namespace muster::cli {
@@ -85,13 +86,14 @@ TEST_CASE("a resolv.conf that somebody writes anew is noticed") {
   const Root root;
   const ResolvOptions options{.root = root.path};
   root.write("nameserver 192.0.2.1\n");
-  CHECK(resolv_undone(options).empty());  // nobody has asked for anything
+  CHECK(
+      host::resolv_undone(options.listen, options.root).empty());  // nobody has asked for anything
   REQUIRE(resolv_install(options) == 0);
-  CHECK(resolv_undone(options).empty());
+  CHECK(host::resolv_undone(options.listen, options.root).empty());
   root.write("nameserver 192.0.2.1\n");
-  CHECK(resolv_undone(options).find("127.0.0.1") != std::string::npos);
+  CHECK(host::resolv_undone(options.listen, options.root).find("127.0.0.1") != std::string::npos);
   REQUIRE(resolv_install(options) == 0);
-  CHECK(resolv_undone(options).empty());
+  CHECK(host::resolv_undone(options.listen, options.root).empty());
 }
 
 TEST_CASE("a resolv.conf that leads past systemd-resolved is noticed") {
@@ -99,11 +101,11 @@ TEST_CASE("a resolv.conf that leads past systemd-resolved is noticed") {
   const ResolvOptions options{.root = root.path};
   root.write("nameserver 127.0.0.53\n");
   REQUIRE(resolv_install(options) == 0);
-  CHECK(resolv_undone(options).empty());
+  CHECK(host::resolv_undone(options.listen, options.root).empty());
   root.write("nameserver 192.0.2.1\n");
-  CHECK_FALSE(resolv_undone(options).empty());
+  CHECK_FALSE(host::resolv_undone(options.listen, options.root).empty());
   root.write("nameserver 127.0.0.1\n");
-  CHECK(resolv_undone(options).empty());
+  CHECK(host::resolv_undone(options.listen, options.root).empty());
 }
 
 TEST_CASE("resolv install and remove leave everything as it was, also when done twice") {

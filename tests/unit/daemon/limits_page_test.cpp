@@ -219,14 +219,14 @@ std::string all_tests() {
   return std::regex_replace(text, std::regex{"\"\\s*\n\\s*\""}, "");
 }
 
-/// Rows whose limit is a constant private to config/config_vips.cpp, with that constant's name.
+/// Rows whose limit is a constant private to config/vips.cpp, with that constant's name.
 constexpr std::pair<const char*, const char*> kStaticVipRows[] = {
     {"Static VIPs (`[[vip]]`) per node", "kMaxVips"},
     {"Backends per static VIP", "kMaxBackends"},
 };
 
 std::size_t static_vip_limit(const std::string& constant) {
-  const std::string source = read(fs::path{testing::source_dir()} / "config/config_vips.cpp");
+  const std::string source = read(fs::path{testing::source_dir()} / "config/vips.cpp");
   std::smatch match;
   REQUIRE(std::regex_search(source, match, std::regex{constant + " = ([0-9]+);"}));
   return std::stoul(match[1].str());

@@ -30,7 +30,7 @@ std::string public_of(char digit) {
   return gossip::to_string(gossip::public_key(*gossip::parse_key(std::string(64, digit))));
 }
 
-Config config(const std::filesystem::path& key) {
+Config signing_config(const std::filesystem::path& key) {
   Config config;
   config.gossip.publishers = {public_of('1'), public_of('2')};
   config.gossip.signing_key_file = key;
@@ -56,8 +56,8 @@ std::string role(const Member& member) {
 
 TEST_CASE("who says that it publishes is not believed without a listed key's word for it") {
   const Folder folder;
-  const Publishers first{config(folder.secret('1')), NodeId{"first"}};
-  const Publishers reader{config({}), NodeId{"reader"}};
+  const Publishers first{signing_config(folder.secret('1')), NodeId{"first"}};
+  const Publishers reader{signing_config({}), NodeId{"reader"}};
   CHECK(first.hindrance().empty());
   CHECK_FALSE(reader.hindrance().empty());
   CHECK(reader.endorsement().empty());
@@ -91,12 +91,12 @@ TEST_CASE("a key file is read however an editor has saved it") {
 
 TEST_CASE("a key that is not listed, is no secret or is none is said by name") {
   const Folder folder;
-  const Publishers other{config(folder.secret('3')), NodeId{"three"}};
+  const Publishers other{signing_config(folder.secret('3')), NodeId{"three"}};
   CHECK(other.hindrance().find(public_of('3')) != std::string::npos);
-  Config speaks = config(folder.secret('3'));
-  speaks.mesos.speaks = true;
+  Config speaks = signing_config(folder.secret('3'));
+  speaks.mesos.source_is_agent = true;
   CHECK_THROWS_AS((Publishers{speaks, NodeId{"three"}}), ConfigError);
-  CHECK_THROWS_AS((Publishers{config(folder.path() / "none"), NodeId{"one"}}), Unavailable);
+  CHECK_THROWS_AS((Publishers{signing_config(folder.path() / "none"), NodeId{"one"}}), Unavailable);
   const auto open = folder.secret('1', std::filesystem::perms::all);
-  CHECK_THROWS_AS((Publishers{config(open), NodeId{"one"}}), ConfigError);
+  CHECK_THROWS_AS((Publishers{signing_config(open), NodeId{"one"}}), ConfigError);
 }

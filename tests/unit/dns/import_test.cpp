@@ -90,18 +90,18 @@ TEST_CASE("what is no Mesos-DNS configuration is refused, and the key is named")
 TEST_CASE("the least configuration keeps Mesos-DNS's defaults, and muster reads it") {
   const auto made = import_config(R"({"masters":["10.101.160.15:5050"]})");
   REQUIRE(made.has_value());
-  const auto config = daemon::parse_config(made->toml, "imported");
-  CHECK(config.mesos.masters == std::vector<std::string>{"http://10.101.160.15:5050"});
+  const auto config = config::parse_config(made->toml, "imported");
+  CHECK(config.mesos.masters_text == std::vector<std::string>{"http://10.101.160.15:5050"});
   CHECK(config.dns.ttl_seconds == 60);
   CHECK(config.dns.domain == "mesos");
   REQUIRE(config.dns.listen.size() == 1);
   CHECK(to_string(config.dns.listen[0]) == "0.0.0.0:53");
-  REQUIRE(config.dns.upstreams.has_value());
-  REQUIRE(config.dns.upstreams->size() == 1);
-  CHECK(to_string(config.dns.upstreams->front()) == "8.8.8.8:53");
+  REQUIRE_FALSE(config.dns.use_system_upstreams);
+  REQUIRE(config.dns.upstreams.size() == 1);
+  CHECK(to_string(config.dns.upstreams.front()) == "8.8.8.8:53");
   REQUIRE(config.dns.http_listen.size() == 1);
   CHECK(to_string(config.dns.http_listen[0]) == "0.0.0.0:8123");
-  CHECK(config.dns.soa_retry == 600);
+  CHECK(config.dns.soa.retry == 600);
   CHECK(made->notes.empty());
   CHECK(made->problem.empty());
 }
@@ -125,23 +125,23 @@ TEST_CASE("a whole configuration is taken over, and what has no counterpart is n
   })");
   REQUIRE(made.has_value());
   CAPTURE(made->toml);
-  const auto config = daemon::parse_config(made->toml, "imported");
-  CHECK(config.mesos.zookeeper == "zk://10.101.160.15:2181/mesos");
-  CHECK(config.mesos.https);
-  CHECK(config.mesos.username == "my-\"principal\"");
+  const auto config = config::parse_config(made->toml, "imported");
+  CHECK(to_string(*config.mesos.zookeeper) == "zk://10.101.160.15:2181/mesos");
+  CHECK(config.mesos.zookeeper_https);
+  CHECK(config.mesos.access.basic_user == "my-\"principal\"");
   CHECK(made->toml.find("super-secret") == std::string::npos);
   CHECK(config.dns.ttl_seconds == 30);
   CHECK(config.dns.domain == "corp.mesos");
   CHECK(to_string(config.dns.listen.at(0)) == "[fd00::1]:5353");
-  CHECK(config.dns.upstreams->size() == 2);
-  CHECK(config.dns.zones.at("weave").size() == 1);
-  CHECK(config.dns.rfc952);
-  CHECK(config.dns.srv_weight == 7);
+  CHECK(config.dns.upstreams.size() == 2);
+  CHECK(config.dns.zone_upstreams.at("weave").size() == 1);
+  CHECK(config.dns.naming.rfc952);
+  CHECK(config.dns.naming.srv_weight == 7);
   CHECK_FALSE(config.dns.enumerate);
-  CHECK(config.dns.ip_sources == std::vector<std::string>{"netinfo", "host"});
+  CHECK(config.dns.naming.ip_sources == std::vector{dns::IpSource::netinfo, dns::IpSource::host});
   CHECK(config.dns.soa_mname == "ns1.mesos");
   CHECK(config.dns.soa_rname == "root.ns1.mesos");
-  CHECK(config.dns.soa_retry == 600);
+  CHECK(config.dns.soa.retry == 600);
   CHECK(to_string(config.dns.http_listen.at(0)) == "0.0.0.0:8124");
   for (const char* const key :
        {"Masters", "mesosCredentials", "mesosHTTPSOn", "KeyFile", "RefreshSeconds",
@@ -155,31 +155,31 @@ TEST_CASE("a whole configuration is taken over, and what has no counterpart is n
 TEST_CASE("nothing is forwarded where Mesos-DNS did not, and an empty list is the system's") {
   const auto off = import_config(R"({"masters":["a:1"],"externalon":false})");
   REQUIRE(off.has_value());
-  const auto none = daemon::parse_config(off->toml, "imported");
-  REQUIRE(none.dns.upstreams.has_value());
-  CHECK(none.dns.upstreams->empty());
+  const auto none = config::parse_config(off->toml, "imported");
+  REQUIRE_FALSE(none.dns.use_system_upstreams);
+  CHECK(none.dns.upstreams.empty());
   const auto system = import_config(R"({"masters":["a:1"],"resolvers":[]})");
   REQUIRE(system.has_value());
-  CHECK_FALSE(daemon::parse_config(system->toml, "imported").dns.upstreams.has_value());
+  CHECK(config::parse_config(system->toml, "imported").dns.use_system_upstreams);
 }
 
 TEST_CASE("with ZooKeeper alone it is followed, its password left for a file") {
   const auto made = import_config(R"({"zk":"zk://h:2181/mesos","mesosHTTPSOn":true})");
   REQUIRE(made.has_value());
   CHECK_FALSE(noted(*made, "zk"));
-  const auto config = daemon::parse_config(made->toml, "imported");
-  CHECK(config.mesos.zookeeper == "zk://h:2181/mesos");
-  CHECK(config.mesos.https);
+  const auto config = config::parse_config(made->toml, "imported");
+  CHECK(to_string(*config.mesos.zookeeper) == "zk://h:2181/mesos");
+  CHECK(config.mesos.zookeeper_https);
   const auto secret =
       import_config(R"({"zk":"zk://mesos:hunter2@h,i/mesos","CertFile":"/c","KeyFile":"/k"})");
   REQUIRE(secret.has_value());
   CHECK(noted(*secret, "zk"));
   CHECK(secret->toml.find("hunter2") == std::string::npos);
-  const auto second = daemon::parse_config(secret->toml, "imported");
-  CHECK(second.mesos.zookeeper == "zk://h:2181,i:2181/mesos");
-  CHECK(second.mesos.zk_auth_file == "/etc/muster/zk-auth");
-  CHECK(second.mesos.cert_file == "/c");
-  CHECK(second.mesos.key_file == "/k");
+  const auto second = config::parse_config(secret->toml, "imported");
+  CHECK(to_string(*second.mesos.zookeeper) == "zk://h:2181,i:2181/mesos");
+  CHECK(second.mesos.zookeeper_auth_file == "/etc/muster/zk-auth");
+  CHECK(second.mesos.access.cert_file == "/c");
+  CHECK(second.mesos.access.key_file == "/k");
 }
 
 TEST_CASE("a ZooKeeper that is found by muster's own names is said to be") {
@@ -204,21 +204,21 @@ TEST_CASE("Mesos-DNS goes by ZooKeeper where both are named, and so does muster"
   const auto both = import_config(
       R"({"zk": "zk://10.0.0.1:2181/mesos", "masters": ["127.0.0.1:5050"], "domain": "mesos"})");
   REQUIRE(both.has_value());
-  const auto config = daemon::parse_config(both->toml, "imported");
-  CHECK(config.mesos.zookeeper == "zk://10.0.0.1:2181/mesos");
+  const auto config = config::parse_config(both->toml, "imported");
+  CHECK(to_string(*config.mesos.zookeeper) == "zk://10.0.0.1:2181/mesos");
   CHECK(config.mesos.masters.empty());
   CHECK(noted(*both, "Masters"));
 
   // ZooKeeper by names that muster answers itself would never be found.
   const auto own = import_config(R"({"zk":"zk://zk-1.zk:2181/mesos","masters":["10.0.0.1:5050"]})");
   REQUIRE(own.has_value());
-  CHECK(daemon::parse_config(own->toml, "imported").mesos.masters ==
+  CHECK(config::parse_config(own->toml, "imported").mesos.masters_text ==
         std::vector<std::string>{"http://10.0.0.1:5050"});
   const auto beside =
       import_config(R"({"zk":"zk://zk-1.zk:2181/mesos"})",
                     {.name = "mesos-dns.json", .masters = {"10.0.0.2:5050", "[fd00::3]:5050"}});
   REQUIRE(beside.has_value());
-  CHECK(daemon::parse_config(beside->toml, "imported").mesos.masters ==
+  CHECK(config::parse_config(beside->toml, "imported").mesos.masters_text ==
         std::vector<std::string>{"http://10.0.0.2:5050", "http://[fd00::3]:5050"});
 }
 
@@ -277,7 +277,7 @@ TEST_CASE("listeners are what Go makes of them") {
     const auto made = import_config(R"({"masters":["a:1"],"listener":")" + given +
                                     R"(","httplistener":")" + given + "\"}");
     REQUIRE(made.has_value());
-    const auto config = daemon::parse_config(made->toml, "imported");
+    const auto config = config::parse_config(made->toml, "imported");
     CHECK(to_string(config.dns.listen.at(0)) == listen + ":53");
     CHECK(to_string(config.dns.http_listen.at(0)) == listen + ":8123");
   }
@@ -288,10 +288,10 @@ TEST_CASE("what Mesos-DNS does not look at is no reason to refuse its file") {
     "zoneResolvers":{"corp":["10.0.0.1"]},"refreshSeconds":"60","timeout":[],"ttl":604800,
     "SOAExpire":4294967295,"SOASerial":1,"File":"/c.json","soaminttl":null})");
   REQUIRE(made.has_value());
-  const auto config = daemon::parse_config(made->toml, "imported");
-  CHECK(config.dns.zones.empty());
+  const auto config = config::parse_config(made->toml, "imported");
+  CHECK(config.dns.zone_upstreams.empty());
   CHECK(config.dns.ttl_seconds == 86400);
-  CHECK(config.dns.soa_expire == 2147483647);
+  CHECK(config.dns.soa.expire == 2147483647);
   for (const char* const key : {"ZoneResolvers", "RefreshSeconds", "Timeout", "TTL", "SOAExpire"}) {
     CAPTURE(std::string{key});
     CHECK(noted(*made, key));
@@ -302,7 +302,7 @@ TEST_CASE("what Mesos-DNS does not look at is no reason to refuse its file") {
 TEST_CASE("an upstream that is muster itself is left out") {
   const auto made = import_config(R"({"masters":["a:1"],"resolvers":["127.0.0.1","10.0.0.2"]})");
   REQUIRE(made.has_value());
-  CHECK(daemon::parse_config(made->toml, "imported").dns.upstreams->size() == 1);
+  CHECK(config::parse_config(made->toml, "imported").dns.upstreams.size() == 1);
   CHECK(noted(*made, "Resolvers"));
 }
 
@@ -379,23 +379,23 @@ TEST_CASE("the configuration of DC/OS's DNS becomes what a node beside dcos-net 
   CAPTURE(made->toml);
   CHECK(made->notes.empty());
   CHECK(made->problem.empty());
-  const auto config = daemon::parse_config(made->toml, "imported");
-  CHECK(config.mesos.masters ==
+  const auto config = config::parse_config(made->toml, "imported");
+  CHECK(config.mesos.masters_text ==
         std::vector<std::string>{"http://10.0.0.1:5050", "http://10.0.0.2:5050"});
   CHECK(config.dns.listen.size() == 4);
   CHECK(to_string(config.dns.listen.at(3)) == "198.51.100.3:53");
-  CHECK(config.dns.upstreams->size() == 2);
-  CHECK(config.dns.zones.at("corp.example").size() == 2);
-  CHECK(config.dns.ip_sources == std::vector<std::string>{"host", "netinfo"});
-  CHECK(config.dns.recursion_from->front() == "9.0.0.0/8");
+  CHECK(config.dns.upstreams.size() == 2);
+  CHECK(config.dns.zone_upstreams.at("corp.example").size() == 2);
+  CHECK(config.dns.naming.ip_sources == std::vector{dns::IpSource::host, dns::IpSource::netinfo});
+  CHECK(config.dns.recursion_from.front().to_string() == "9.0.0.0/8");
 
   // The pairs of DC/OS 1.10, on a master.
   const auto older = import_config(R"({"upstream_resolvers": ["8.8.8.8"], "udp_port": 53,
     "forward_zones": [["a.contoso.com", [["1.1.1.1", 53], ["2.2.2.2", 53]]]]})",
                                    hints);
   REQUIRE_MESSAGE(older.has_value(), older.error());
-  const auto master = daemon::parse_config(older->toml, "imported");
-  CHECK(master.dns.zones.at("a.contoso.com").size() == 2);
+  const auto master = config::parse_config(older->toml, "imported");
+  CHECK(master.dns.zone_upstreams.at("a.contoso.com").size() == 2);
   CHECK(to_string(master.dns.listen.at(0)) == "0.0.0.0:53");
 
   const auto alone = import_config(R"({"upstream_resolvers": ["8.8.8.8"]})");

@@ -1,0 +1,82 @@
+#include "host/port_owner.hpp"
+
+#include <filesystem>
+#include <fstream>
+#include <unistd.h>
+
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/ip/udp.hpp>
+#include <boost/system/errc.hpp>
+#include <doctest/doctest.h>
+
+#include "tests/support/test_folder.hpp"
+#include "tests/unit/daemon/message_checks.hpp"
+
+namespace muster::host {
+namespace {
+
+namespace asio = boost::asio;
+namespace errc = boost::system::errc;
+
+std::string own() {
+  return " (pid " + std::to_string(::getpid()) + ')';
+}
+
+Endpoint at(const char* address, std::uint16_t port) {
+  return {*IpAddress::parse(address), *Port::from(port)};
+}
+
+TEST_CASE("who has a port is named: this very process here") {
+  asio::io_context context;
+  const asio::ip::udp::socket udp{context, {asio::ip::make_address("127.0.0.1"), 0}};
+  const std::uint16_t port = udp.local_endpoint().port();
+  CHECK(port_owner({at("127.0.0.1", port)}).ends_with(own()));
+  CHECK(port_owner({at("0.0.0.0", port)}).ends_with(own()));
+  CHECK(port_owner({at("127.0.0.2", port)}).empty());
+  CHECK(port_owner({at("127.0.0.1", port)}, Transport::tcp).empty());
+
+  const asio::ip::tcp::acceptor tcp{context, {asio::ip::make_address("0.0.0.0"), 0}};
+  CHECK(port_owner({at("127.0.0.9", tcp.local_endpoint().port())}).ends_with(own()));
+}
+
+/// A /proc in which each process has the one UDP socket that there is, on 127.0.0.1:53.
+void add_process(const std::filesystem::path& proc, const std::string& pid, const char* name) {
+  std::filesystem::create_directories(proc / pid / "fd");
+  std::filesystem::create_symlink("socket:[4711]", proc / pid / "fd" / "9");
+  std::ofstream{proc / pid / "comm"} << name << '\n';
+}
+
+TEST_CASE("a socket that systemd keeps for a service is the service's") {
+  const muster::testing::TestFolder folder;
+  const std::filesystem::path proc = folder.path();
+  std::filesystem::create_directory(proc / "net");
+  std::ofstream{proc / "net" / "udp"}
+      << "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  "
+         "timeout inode\n"
+      << "  1: 0100007F:0035 00000000:0000 07 00000000:00000000 00:00000000 00000000   998        "
+         "0 4711 2 0 0\n";
+  const std::vector<Endpoint> wanted{at("127.0.0.1", 53)};
+  add_process(proc, "1", "systemd");
+  const auto owner = [&] { return port_owner(wanted, Transport::udp_and_tcp, proc); };
+  CHECK(owner() == "systemd (pid 1)");  // nobody else has it
+  add_process(proc, "812", "muster");
+  CHECK(owner() == "muster (pid 812)");
+}
+
+TEST_CASE("an address that cannot be listened on comes with what to do") {
+  asio::io_context context;
+  const asio::ip::udp::socket udp{context, {asio::ip::make_address("127.0.0.1"), 0}};
+  const std::vector<Endpoint> taken{at("127.0.0.1", udp.local_endpoint().port())};
+  const auto advice = [&](errc::errc_t error) {
+    return bind_advice(make_error_code(error), taken, "dns.listen");
+  };
+  muster::testing::check_mentions(advice(errc::address_in_use), {own(), "dns.listen"});
+  muster::testing::check_mentions(advice(errc::address_not_available), {"dns.listen"});
+  CHECK(advice(errc::address_not_available).find(own()) == std::string::npos);
+  CHECK(advice(errc::permission_denied).find("CAP_NET_BIND_SERVICE") != std::string::npos);
+  CHECK(advice(errc::io_error).empty());
+}
+
+}  // namespace
+}  // namespace muster::host
