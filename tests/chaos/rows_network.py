@@ -83,7 +83,9 @@ def halves(r):
         finally:
             for one in rules:
                 one.__exit__(None, None, None)
-        r.figure(f"recovered {r.until('the cluster recovers', lambda: not r.room.wrong()):.1f} s after the partition ended")
+        recovery = r.until("the cluster recovers", lambda: not r.room.wrong())
+        r.figure(f"recovered {recovery:.1f} s after the partition ended")
+        r.hold("the cluster recovers within 5 s", recovery <= 5)
         seen.steady()
     r.unharmed(seen, lost_with=r.room.all_nodes())
 
