@@ -155,8 +155,8 @@ lb::BalancerOptions balancer_options(const Config& config) {
   return options;
 }
 
-std::vector<lb::Needed> needed_addresses(const Config& config) {
-  std::vector<lb::Needed> all;
+std::vector<lb::RequiredAddress> needed_addresses(const Config& config) {
+  std::vector<lb::RequiredAddress> all;
   for (const Peer& peer : config.peers) {
     const auto address = IpAddress::parse(peer.host);
     if (address) all.push_back({*address, peer.key, peer.may_be_named_vip()});

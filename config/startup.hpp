@@ -28,7 +28,7 @@ dns::ServerOptions dns_options(const Config&, std::vector<dns::Upstream> upstrea
 
 lb::BalancerOptions balancer_options(const Config&);
 /// Returns the peers that are given by IP address. The VIP range must not contain them.
-std::vector<lb::Needed> needed_addresses(const Config&);
+std::vector<lb::RequiredAddress> needed_addresses(const Config&);
 /// Returns a configuration with which a driver inspects the kernel without changing it.
 lb::DriverConfig driver_config(const Config::Lb&);
 

@@ -9,7 +9,7 @@
 #include "config/own_address.hpp"
 #include "daemon/config.hpp"
 #include "daemon/gossip/publishers.hpp"
-#include "lb/core/cut_off.hpp"
+#include "lb/core/range_conflicts.hpp"
 #include "lb/io/driver_choice.hpp"
 
 namespace muster::daemon {
@@ -83,7 +83,8 @@ void try_restart(const Config& running, const Config& next,
   }
   if (!next.lb.enabled) return;
   for (const std::string& range : {next.lb.vip_range_v4, next.lb.vip_range_v6}) {
-    const std::string conflict = lb::cut_off(config::needed_addresses(next), *Prefix::parse(range));
+    const std::string conflict =
+        lb::find_range_conflict(config::needed_addresses(next), *Prefix::parse(range));
     if (!conflict.empty()) later("lb: " + conflict);
   }
 }

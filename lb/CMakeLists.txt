@@ -1,13 +1,13 @@
 find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 
 muster_library(lb::core
-  HEADERS core/address_book.hpp core/calls.hpp core/cut_off.hpp core/forward.hpp core/ipset_text.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/trials.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
+  HEADERS core/address_book.hpp core/calls.hpp core/range_conflicts.hpp core/forward.hpp core/ipset_protocol.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/probe_schedule.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
     core/superseded.hpp
-  SOURCES core/address_book.cpp core/calls.cpp core/cut_off.cpp core/forward.cpp core/ipset_text.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/trials.cpp core/vip_outages.cpp core/vip_table.cpp core/vip_table_fitness.cpp core/vip_table_owners.cpp core/vip_table_tasks.cpp core/weights.cpp
+  SOURCES core/address_book.cpp core/calls.cpp core/range_conflicts.cpp core/forward.cpp core/ipset_protocol.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/probe_schedule.cpp core/vip_outages.cpp core/vip_table.cpp core/vip_table_selection.cpp core/vip_table_owners.cpp core/vip_table_tasks.cpp core/weights.cpp
     core/superseded.cpp
   DEPENDS muster::base)
 
-# The bpf driver is there if its programs can be compiled: deploy/install-deps bpf.
+# The bpf driver is built only if its programs can be compiled (deploy/install-deps bpf).
 option(MUSTER_BPF_DRIVER "Build driver bpf, where clang and libbpf are installed" ON)
 find_program(MUSTER_BPF_CLANG NAMES clang clang-19 clang-16 clang-15 clang-14)
 pkg_check_modules(libbpf IMPORTED_TARGET libbpf>=1.0)
@@ -15,7 +15,7 @@ set(bpf_headers io/bpf/driver.hpp io/bpf/pins.hpp)
 if(MUSTER_BPF_DRIVER AND MUSTER_BPF_CLANG AND libbpf_FOUND)
   set(object ${CMAKE_CURRENT_BINARY_DIR}/balance.bpf.o)
   add_custom_command(OUTPUT ${object}
-    # The headers of asm/ are where the machine's compiler has them, not where a BPF machine's are.
+    # Clang does not search the host's multiarch directory for asm/ headers when it targets BPF.
     COMMAND ${MUSTER_BPF_CLANG} -target bpf -O2 -g -Wall -Wextra -Werror -I/usr/include/${CMAKE_LIBRARY_ARCHITECTURE}
       -c ${CMAKE_CURRENT_SOURCE_DIR}/bpf/balance.bpf.c -o ${object}
     DEPENDS bpf/balance.bpf.c bpf/layout.h VERBATIM)
@@ -26,7 +26,7 @@ if(MUSTER_BPF_DRIVER AND MUSTER_BPF_CLANG AND libbpf_FOUND)
   list(APPEND bpf_headers bpf/layout.h io/bpf/kernel.hpp io/bpf/object.hpp io/bpf/sockets.hpp io/bpf/table.hpp)
   set(bpf_sources io/bpf/driver.cpp io/bpf/kernel.cpp io/bpf/pins.cpp io/bpf/sockets.cpp io/bpf/table.cpp
     ${CMAKE_CURRENT_BINARY_DIR}/bpf_object.cpp)
-  # libbpf wants the kernel's headers, which cannot stand beside the C library's in one source.
+  # libbpf needs kernel headers that conflict with the C library's in one translation unit.
   set_source_files_properties(${bpf_sources} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
   set(bpf_libraries PkgConfig::libbpf)
   set(MUSTER_BPF ON PARENT_SCOPE)
@@ -36,7 +36,7 @@ else()
   set(bpf_libraries)
 endif()
 
-# What runs with CAP_SYS_ADMIN: apart, so that little is linked into what has it.
+# The code that runs with CAP_SYS_ADMIN is a separate library, which keeps the privileged binary small.
 muster_library(lb::netns
   HEADERS io/netns/opener.hpp
   SOURCES io/netns/opener.cpp
@@ -47,9 +47,9 @@ target_include_directories(muster-netns PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(muster-netns PRIVATE muster_options muster::lb::netns)
 set_target_properties(muster-netns PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
 
-# A program of its own, under GPL-2.0 as libipset is: nothing of it is linked into anything else.
-# Nor is it in the portable packages: whoever gets a static one must get the source of all that is linked in, and
-# libmnl's is not to be had where the others' are.
+# muster-ipset is a separate program because libipset is licensed under GPL-2.0. The portable packages omit it: a static
+# binary must be distributed with the source of all its libraries, and libmnl's source is not available from the same
+# place as the others.
 pkg_check_modules(libipset IMPORTED_TARGET libipset)
 if(libipset_FOUND AND NOT MUSTER_PORTABLE)
   add_executable(muster-ipset ipset/main.cpp ipset/rules.cpp ipset/run.cpp ipset/sets.cpp)
@@ -62,22 +62,22 @@ endif()
 muster_library(lb::io
   HEADERS
     io/balancer.hpp io/balancer_impl.hpp io/balancer_metrics.hpp io/connections.hpp io/connections_traffic.hpp io/driver_choice.hpp io/kernel.hpp
-    io/programmer.hpp io/trier.hpp ${bpf_headers}
+    io/programmer.hpp io/backend_prober.hpp ${bpf_headers}
     io/firewall/chains.hpp io/firewall/forward_accept.hpp
     io/ipset/client.hpp io/ipset/rules.hpp io/ipset/sets.hpp
     io/ipvs/cleanup.hpp io/ipvs/driver.hpp io/ipvs/driver_impl.hpp io/ipvs/guard.hpp io/ipvs/guards.hpp
     io/ipvs/guards_parts.hpp io/ipvs/kernel.hpp io/ipvs/messages.hpp io/ipvs/plan.hpp
     io/kernel/conntrack.hpp io/kernel/driver.hpp io/kernel/flow_timeouts.hpp io/kernel/limits.hpp
-    io/kernel/monitor.hpp io/kernel/routes.hpp io/kernel/routes_message.hpp io/kernel/switched_on.hpp
+    io/kernel/monitor.hpp io/kernel/routes.hpp io/kernel/routes_message.hpp io/kernel/sysctl.hpp
     io/kernel/inet_sockets.hpp io/kernel/tcp_reset.hpp io/kernel/unanswered.hpp
     io/netns/client.hpp io/netns/folder_watch.hpp io/netns/namespace_metrics.hpp io/netns/namespaces.hpp
     io/nft/affinity.hpp io/nft/driver.hpp io/nft/elements.hpp io/nft/link.hpp io/nft/notes.hpp
     io/nft/rules.hpp io/nft/schema.hpp io/nft/schema_parts.hpp
     io/kernel/removed_slots.hpp io/kernel/route_table.hpp io/nft/address_vips.hpp io/nft/final_counts.hpp
   SOURCES
-    io/balancer.cpp io/balancer_cleanup.cpp io/balancer_forward.cpp io/balancer_kernel.cpp io/balancer_trials.cpp
+    io/balancer.cpp io/balancer_cleanup.cpp io/balancer_forward.cpp io/balancer_kernel.cpp io/balancer_probes.cpp
     io/balancer_vips.cpp io/connections.cpp io/driver_check.cpp io/driver_choice.cpp io/kernel.cpp io/programmer.cpp
-    io/trier.cpp ${bpf_sources}
+    io/backend_prober.cpp ${bpf_sources}
     io/firewall/chains.cpp io/firewall/forward_accept.cpp
     io/ipset/client.cpp io/ipset/rules.cpp io/ipset/sets.cpp
     io/ipvs/apply.cpp io/ipvs/cleanup.cpp io/ipvs/driver.cpp io/ipvs/guard.cpp io/ipvs/guard_iptables.cpp
@@ -93,7 +93,7 @@ muster_library(lb::io
     io/connections_metrics.cpp io/connections_traffic.cpp io/kernel/inet_sockets.cpp
   DEPENDS muster::lb::core muster::lb::netns muster::base::io muster::metrics::instruments ${bpf_libraries})
 
-# Who calls whom, read while somebody looks.
+# The service map, which is read on demand.
 muster_library(lb::calls
   HEADERS io/calls/call_reader.hpp io/calls/flow_reader.hpp io/calls/owners.hpp
   SOURCES io/calls/call_reader.cpp io/calls/flow_reader.cpp io/calls/owners.cpp

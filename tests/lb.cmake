@@ -1,11 +1,11 @@
 muster_test(lb_core_test LABEL unit
-  SOURCES unit/lb/calls_test.cpp unit/lb/cut_off_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_text_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/trials_test.cpp unit/lb/vip_table_test.cpp
+  SOURCES unit/lb/calls_test.cpp unit/lb/range_conflicts_test.cpp unit/lb/forward_test.cpp unit/lb/ipset_protocol_test.cpp unit/lb/netns_test.cpp unit/lb/outliers_test.cpp unit/lb/plan_test.cpp unit/lb/slots_test.cpp unit/lb/slow_start_test.cpp unit/lb/probe_schedule_test.cpp unit/lb/vip_table_test.cpp
     unit/lb/vip_outages_test.cpp
     unit/lb/superseded_test.cpp
   DEPENDS muster::lb::core)
 set_source_files_properties(unit/lb/netlink_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # its nft hides another
 muster_test(lb_io_test LABEL unit
-  SOURCES unit/lb/balancer_test.cpp unit/lb/connections_test.cpp unit/lb/fake_driver_test.cpp unit/lb/ipset_client_test.cpp unit/lb/ipvs_plan_test.cpp unit/lb/limits_test.cpp unit/lb/netlink_test.cpp unit/lb/programmer_test.cpp unit/lb/trier_test.cpp
+  SOURCES unit/lb/balancer_test.cpp unit/lb/connections_test.cpp unit/lb/fake_driver_test.cpp unit/lb/ipset_client_test.cpp unit/lb/ipvs_plan_test.cpp unit/lb/limits_test.cpp unit/lb/netlink_test.cpp unit/lb/programmer_test.cpp unit/lb/backend_prober_test.cpp
     unit/lb/removed_slots_test.cpp
   DEPENDS muster::lb::io)
 

@@ -3,9 +3,9 @@
 set_tests_properties(
   # lb
   "a few foreign flushes in a row are each mended at once, and a stream of them is not"
-  "rules around IPVS that somebody flushes are back within 2 s"
+  "flushed iptables rules for IPVS are restored within 2 s"
   "a connection costs the same among ten thousand VIPs as among ten"
-  "backends that restart one after another refuse nobody, though they are slow to listen"
+  "no client is refused during a rolling restart of backends that are slow to listen"
   "a VIP's open connections, their bytes and the time to connect are shown"
   # gossip
   "100,000 records published and fetched by a newcomer delay no heartbeat"
@@ -29,7 +29,7 @@ set_tests_properties(${load_sensitive} PROPERTIES PROCESSORS 4)
 foreach(name ${load_sensitive}
     "a few foreign flushes in a row are each mended at once, and a stream of them is not"
     "a connection costs the same among ten thousand VIPs as among ten"
-    "backends that restart one after another refuse nobody, though they are slow to listen"
+    "no client is refused during a rolling restart of backends that are slow to listen"
     "a VIP's open connections, their bytes and the time to connect are shown")
   set_tests_properties("bpf:${name}" PROPERTIES RUN_SERIAL TRUE)
 endforeach()

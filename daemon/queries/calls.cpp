@@ -103,7 +103,7 @@ double number_at(const json::array& call, std::size_t i) {
 }  // namespace
 
 NodeCall node_call(const lb::Call& call, const lb::AddressBook& book) {
-  const auto* called = book.called(call.to);
+  const auto* called = book.find_vip(call.to);
   return {.kind = kind_of(call.from.kind),
           .from = call.from.name,
           .to = called == nullptr ? to_string(call.to) : vip_label(called->label),
@@ -245,7 +245,7 @@ json::object CallTable::json(const CallNames& known, const std::set<std::string>
   json::array vips;
   for (const auto& [label, called] : known.vips) {
     if (!has_any(called->apps, about)) continue;
-    vips.push_back(json::object{{"vip", label}, {"serves", called->serves}});
+    vips.push_back(json::object{{"vip", label}, {"serves", called->has_healthy_backend}});
   }
   out.emplace("apps", strings(about));
   out.emplace("vips", std::move(vips));

@@ -44,7 +44,7 @@ std::string node_text(std::vector<NodeCall> calls, std::uint64_t beyond,
 struct CallNames {
   explicit CallNames(std::shared_ptr<const lb::AddressBook> known);
   std::shared_ptr<const lb::AddressBook> book;
-  std::map<std::string, const lb::AddressBook::Called*> vips;  // by vip_label()
+  std::map<std::string, const lb::AddressBook::VipInfo*> vips;  // by vip_label()
 };
 
 /// Whom somebody asks about.

@@ -29,7 +29,7 @@ std::string way_to(const edge::PortRules& rules) {
 
 struct NodeCalls::Question {
   Tasks tasks = {};
-  lb::AddressBook::Named named = {};
+  lb::AddressBook::Allocations named = {};
   std::map<edge::AppPort, EdgeApp> edge_apps = {};
   std::shared_ptr<edge::StatsCollector> edge = {};  // null: this node is none
 };
@@ -94,7 +94,7 @@ void NodeCalls::forget() {
   reader_ = lb::CallReader{};
   std::string{}.swap(text_);
   Tasks{}.swap(tasks_);
-  lb::AddressBook::Named{}.swap(named_);
+  lb::AddressBook::Allocations{}.swap(named_);
   std::shared_ptr<const CallNames> old;  // ends after the lock: it may be large
   const std::scoped_lock lock{mutex_};
   old.swap(names_);
@@ -122,7 +122,7 @@ std::shared_ptr<const CallNames> NodeCalls::names_of(const Question& question) {
 }
 
 void NodeCalls::read(const Question& question) {
-  const auto began = lb::worked();
+  const auto began = lb::thread_cpu_time();
   const auto names = names_of(question);
   std::vector<NodeCall> calls;
   for (const lb::Call& call : reader_.read(*names->book)) {
@@ -140,8 +140,8 @@ void NodeCalls::read(const Question& question) {
                        .per_second = static_cast<double>(total.per_second)});
     }
   }
-  text_ = node_text(std::move(calls), reader_.beyond());
-  const auto took = std::chrono::ceil<Duration>(lb::worked() - began);
+  text_ = node_text(std::move(calls), reader_.omitted());
+  const auto took = std::chrono::ceil<Duration>(lb::thread_cpu_time() - began);
   due_ = Clock::now() + std::max(kLeastRest, took * kRestFactor);
 }
 

@@ -63,7 +63,7 @@ class NodeCalls {
   lb::CallReader reader_;
   std::string text_;
   Tasks tasks_;  // that names_ has
-  lb::AddressBook::Named named_;
+  lb::AddressBook::Allocations named_;
   std::vector<IpAddress> node_;
   std::unique_ptr<boost::asio::thread_pool> worker_;
 };

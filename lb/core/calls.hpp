@@ -1,13 +1,13 @@
 #pragma once
 
-// Which app calls which Vip, out of the connections that a node has.
+// Computes this node's part of the service map: which app calls which VIP.
 //
-// How it works: conntrack names the source of each connection to a Vip. A container's own address
-// is that of one task. All processes on the node's network share the node's address, so their
-// sockets are asked whose they are (Owner, caller_of()).
+// conntrack gives the source address of each connection to a VIP. A container's address identifies
+// its task. Processes on the host network share the node's address, so they are identified by the
+// owners of their sockets (SocketOwner, identify_caller()).
 //
-// A connection that has ended has no socket any more. It counts for those whose sockets to the same
-// Vip were seen, and mostly for those who open new ones (HostCallers).
+// A closed connection has no socket. Closed connections are divided among the callers that had
+// sockets to the same VIP, mainly those that opened new ones (HostCallers).
 
 #include <compare>
 #include <cstddef>
@@ -25,105 +25,109 @@ namespace muster::lb {
 
 struct Caller {
   enum class Kind : std::uint8_t {
-    app,      // `name`: see app_name()
-    process,  // on the node's network, of no task that is known; `name`: a program, a unit, or ""
-    address,  // of somebody for whom this node is the way
+    app,      // `name` is the result of app_name()
+    process,  // a host process outside any known task; `name` is a program, a unit, or empty
+    address,  // an unknown client that routes through this node; `name` is its address
   };
   Kind kind = Kind::process;
   std::string name = {};
   friend auto operator<=>(const Caller&, const Caller&) = default;
 };
 
-/// What one caller has with one Vip.
+/// The traffic from one caller to one VIP.
 struct Call {
   Caller from;
   Vip to;
-  std::uint64_t open = 0;  // connections now
-  double per_second = 0;   // new ones
+  std::uint64_t open = 0;  // currently open connections
+  double per_second = 0;   // new connections per second
 };
 
-/// The connections from one address to one Vip, as conntrack remembers them.
+/// Counts the conntrack entries from one address to one VIP.
 struct FlowCount {
-  static constexpr double kJustSeconds = 10;
+  static constexpr double kRecentSeconds = 10;
 
   std::uint64_t open = 0;
-  std::uint64_t ended = 0;       // and remembered for some time
-  std::uint64_t just_ended = 0;  // of these, in the last kJustSeconds
-  std::uint64_t cut = 0;         // by a reset: remembered for kJustSeconds only
+  std::uint64_t closed = 0;           // closed, but still in conntrack
+  std::uint64_t recently_closed = 0;  // the subset that closed in the last kRecentSeconds
+  std::uint64_t reset = 0;            // reset or refused; conntrack keeps these for kRecentSeconds
 
-  /// Of the last seconds, or of all that is remembered where that is little. `kept_seconds`: for
-  /// which those that ended are.
-  double per_second(double kept_seconds) const noexcept;
+  /// Estimates the connection rate from the last kRecentSeconds or, if that sample is small, from
+  /// all `retention_seconds` for which conntrack keeps closed connections.
+  double per_second(double retention_seconds) const noexcept;
 };
 
-/// A connection, as conntrack has it.
+/// One conntrack entry.
 struct Flow {
   enum class Stage : std::uint8_t {
-    open,   // or about to be
-    ended,  // and remembered for a while
-    cut,    // by a reset, or refused
+    open,    // includes connections that are being established
+    closed,  // closed normally
+    reset,   // reset or refused
   };
   IpAddress source;
-  Port port;  // there
+  Port port;  // the source port
   Vip vip;
   Stage stage = Stage::open;
-  double left_seconds = 0;  // until it is forgotten
+  double remaining_seconds = 0;  // until the entry expires
 };
 
+/// A summary of the conntrack entries for all VIPs.
 struct Flows {
   static constexpr std::size_t kMaxPairs = 10'000;
-  static constexpr std::size_t kMaxOwn = 100'000;
+  static constexpr std::size_t kMaxLocalFlows = 100'000;
 
-  struct Own {
-    Port port;  // of the node
+  struct LocalFlow {
+    Port port;  // the source port on this node
     Vip vip;
-    friend auto operator<=>(const Own&, const Own&) = default;
+    friend auto operator<=>(const LocalFlow&, const LocalFlow&) = default;
   };
 
-  /// `is_own`: its source is an address of the node.
-  void add(const Flow& flow, bool is_own);
-  double kept_seconds(Protocol protocol) const noexcept {
-    return protocol == Protocol::tcp ? tcp_kept_seconds : udp_kept_seconds;
+  /// `is_local` is true if the flow's source is an address of this node.
+  void add(const Flow& flow, bool is_local);
+  double retention_seconds(Protocol protocol) const noexcept {
+    return protocol == Protocol::tcp ? tcp_retention_seconds : udp_retention_seconds;
   }
 
   std::map<std::pair<IpAddress, Vip>, FlowCount> counts;
-  std::vector<Own> own;           // that are open, from the node's addresses
-  std::uint64_t beyond = 0;       // connections for which there was no room
-  double tcp_kept_seconds = 120;  // for which those that ended are remembered
-  double udp_kept_seconds = 120;
+  std::vector<LocalFlow> local;        // open flows from this node's addresses
+  std::uint64_t omitted = 0;           // flows that exceeded kMaxPairs or kMaxLocalFlows
+  double tcp_retention_seconds = 120;  // how long conntrack keeps closed flows
+  double udp_retention_seconds = 120;
 };
 
-/// What is known of the process that has a socket on the node's network.
-struct Owner {
-  std::string task = {};        // Mesos's id of it, if the process says so
-  std::string program = {};     // "nginx"; empty: not known
-  std::string cgroup = {};      // "/system.slice/nginx.service"; empty: not known
-  std::set<Port> listens = {};  // where others in that cgroup listen
+/// Describes the process that owns a socket on the host network.
+struct SocketOwner {
+  std::string task = {};                // the Mesos task ID from its environment, if any
+  std::string program = {};             // such as "nginx"; empty if unknown
+  std::string cgroup = {};              // such as "/system.slice/nginx.service"; empty if unknown
+  std::set<Port> listening_ports = {};  // the listening ports of all processes in that cgroup
 };
-/// A cgroup tells an app if it is that of one: Docker's or Mesos's own has all of their containers,
-/// where these have theirs in another hierarchy.
-Caller caller_of(const Owner& owner, const AddressBook& book);
+/// Identifies the caller by its task ID, or else by the ports on which its cgroup listens. Shared
+/// cgroups do not identify an app: with cgroup v1, all containers can be in Docker's or Mesos's
+/// own.
+Caller identify_caller(const SocketOwner& owner, const AddressBook& book);
 
-/// Who on the node's network has lately been seen to call each Vip. One thread at a time.
+/// Estimates each host process's share of the connections to a VIP by sampling sockets. Not
+/// thread-safe.
 class HostCallers {
  public:
-  /// Some looks at the sockets begin: what was seen before counts half from now on.
-  void begin();
-  /// The first one after begin() cannot tell which sockets are new.
-  void next_look();
-  void see(const Vip& vip, const Caller& caller, std::uint64_t inode);
-  /// Parts of 1; none: nobody was seen.
+  /// Starts a series of scans, and halves the weight of all earlier samples.
+  void start_round();
+  /// Starts a scan. The first scan of a round treats all sockets as old.
+  void start_scan();
+  void add_sample(const Vip& vip, const Caller& caller, std::uint64_t inode);
+  /// Returns fractions that add up to 1, or nothing if no caller was sampled.
   std::vector<std::pair<Caller, double>> shares(const Vip& vip) const;
 
  private:
-  std::map<Vip, std::map<Caller, double>> seen_;
-  std::set<std::uint64_t> before_;
-  std::set<std::uint64_t> now_;
-  int looks_ = 0;
+  std::map<Vip, std::map<Caller, double>> weights_;
+  std::set<std::uint64_t> previous_inodes_;
+  std::set<std::uint64_t> current_inodes_;
+  int scans_ = 0;
 };
 
-/// All together. `sockets`: whose those of `flows.own` are, as far as is known.
-std::vector<Call> calls_of(const Flows& flows, const std::map<Flows::Own, Caller>& sockets,
-                           const HostCallers& host, const AddressBook& book);
+/// Combines flows and socket samples into calls. `sockets` holds the known owners of `flows.local`.
+std::vector<Call> aggregate_calls(const Flows& flows,
+                                  const std::map<Flows::LocalFlow, Caller>& sockets,
+                                  const HostCallers& host, const AddressBook& book);
 
 }  // namespace muster::lb

@@ -6,7 +6,7 @@
 
 namespace muster::lb {
 
-/// What a VIP can be of, to go through all of it.
+/// Lists for iterating over all address families and protocols.
 inline constexpr std::array kFamilies{Family::v4, Family::v6};
 inline constexpr std::array kProtocols{Protocol::tcp, Protocol::udp};
 

@@ -19,7 +19,7 @@ namespace muster::lb {
 /// ones, and far more than the others of its Vip have: where packets are lost everywhere, nobody
 /// stands out. It then rests, at first for kFirstRest, and twice as long each time it fails again
 /// soon after. How many of a Vip's backends may rest at once is the caller's to limit, and what
-/// becomes of one that has rested (Trials).
+/// becomes of one that has rested (ProbeSchedule).
 class Outliers {
  public:
   static constexpr Duration kHalfLife{5000};

@@ -30,7 +30,7 @@ using Candidates = std::map<Endpoint, Candidate>;
 /// - Of the others no more than half may rest, those first that have rested longest.
 /// - With a preference for near ones, only the nearest that are left are taken; others, once there
 ///   are none.
-/// `resting`, `refusing`: since when (Outliers, Trials).
+/// `resting`, `refusing`: since when (Outliers, ProbeSchedule).
 std::vector<Backend> select(const Candidates& candidates, VipPolicy::Locality locality,
                             const std::map<Endpoint, TimePoint>& resting,
                             const std::map<Endpoint, TimePoint>& refusing = {});

@@ -11,15 +11,15 @@ void VipOutages::record_client_failure(const Vip& vip, TimePoint now) {
   investigation.last_had_backends = now;
 }
 
-void VipOutages::record_probe(const Vip& vip, const Endpoint& backend, Answer answer,
+void VipOutages::record_probe(const Vip& vip, const Endpoint& backend, ProbeResult result,
                               TimePoint now) {
   const auto found = investigations_.find(vip);
   if (found == investigations_.end()) return;
-  if (answer == Answer::yes) {
+  if (result == ProbeResult::accepted) {
     investigations_.erase(found);
     return;
   }
-  found->second.failures[backend] = {.time = now, .refused = answer == Answer::refused};
+  found->second.failures[backend] = {.time = now, .refused = result == ProbeResult::refused};
 }
 
 /// Timeouts alone do not sustain an outage after clients have stopped failing, because a firewall
@@ -27,7 +27,7 @@ void VipOutages::record_probe(const Vip& vip, const Endpoint& backend, Answer an
 bool VipOutages::has_expired(const Investigation& investigation, TimePoint now) {
   if (now - investigation.last_had_backends >= kRestartGap) return true;
   const auto refused = [](const auto& entry) { return entry.second.refused; };
-  return now - investigation.last_client_failure >= Trials::kLongestSilence &&
+  return now - investigation.last_client_failure >= ProbeSchedule::kMaxSilence &&
          !investigation.failures.empty() && std::ranges::none_of(investigation.failures, refused);
 }
 

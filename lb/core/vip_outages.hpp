@@ -9,7 +9,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/time.hpp"
-#include "lb/core/trials.hpp"
+#include "lb/core/probe_schedule.hpp"
 
 namespace muster::lb {
 
@@ -24,14 +24,14 @@ class VipOutages {
   /// Further VIPs are not investigated until others recover.
   static constexpr std::size_t kMaxVips = 1000;
   /// Leaves half of the concurrent probes to ejected backends.
-  static constexpr std::size_t kMaxProbesPerCheck = Trials::kMaxUnderWay / 2;
+  static constexpr std::size_t kMaxProbesPerCheck = ProbeSchedule::kMaxInFlight / 2;
   /// Bounds the time until the recovery of a backend is noticed.
   static constexpr Duration kProbeInterval{5'000};
   /// A VIP that has had no backends for this long was removed rather than restarted.
   static constexpr Duration kRestartGap{120'000};
 
   void record_client_failure(const Vip& vip, TimePoint now);
-  void record_probe(const Vip& vip, const Endpoint& backend, Answer answer, TimePoint now);
+  void record_probe(const Vip& vip, const Endpoint& backend, ProbeResult result, TimePoint now);
 
   /// Returns the sorted backends that may receive a VIP's connections.
   using UsableBackends = std::function<std::vector<Endpoint>(const Vip&)>;

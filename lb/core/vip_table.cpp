@@ -77,9 +77,9 @@ std::vector<Vip> VipTable::apply(const ClusterDelta& delta, TimePoint now) {
   while (!left_out_.empty() && owners_.size() < kMaxVips) {
     own(left_out_.extract(left_out_.begin()).value(), touched);
   }
-  note_starts(touched, now);
-  note_sizes(touched);
-  forget_pasts(touched, delta);
+  update_slow_start(touched, now);
+  report_oversized_vips(touched);
+  forget_replaced_backends(touched, delta);
   complete_ = complete_ || delta.complete;
   return {touched.begin(), touched.end()};
 }

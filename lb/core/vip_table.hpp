@@ -43,11 +43,11 @@
 #include "base/observation.hpp"
 #include "base/task.hpp"
 #include "lb/core/outliers.hpp"
+#include "lb/core/probe_schedule.hpp"
 #include "lb/core/reserved_addresses.hpp"
 #include "lb/core/select.hpp"
 #include "lb/core/service.hpp"
 #include "lb/core/slow_start.hpp"
-#include "lb/core/trials.hpp"
 #include "lb/core/vip_outages.hpp"
 
 namespace muster::lb {
@@ -90,22 +90,26 @@ class VipTable {
   /// A tcp connection through `vip` to `backend` was left unanswered, or refused; true if the
   /// Service may differ now. Vips whose policy is not to eject, and backends that are not theirs,
   /// do not count; nor do this node's own if the client `bypasses` it (macvlan): it cannot reach
-  /// them. May bring trials, as everything does that is told of connections or time.
+  /// them. May bring probes, as everything does that is told of connections or time.
   bool failed(const Vip& vip, const Endpoint& backend, TimePoint now, bool bypasses = false);
   /// Backends to connect to now, to see whether they answer.
-  std::vector<std::pair<Vip, Endpoint>> take_trials(TimePoint now) { return trials_.take(now); }
+  std::vector<std::pair<Vip, Endpoint>> take_due_probes(TimePoint now) {
+    return probes_.take_due(now);
+  }
   /// What came of such a connection; the Service may differ now if that is news.
-  Trials::Outcome tried(const Vip& vip, const Endpoint& backend, Answer answer, TimePoint now);
+  ProbeSchedule::Outcome record_probe(const Vip& vip, const Endpoint& backend, ProbeResult answer,
+                                      TimePoint now);
   /// Returns the VIPs whose backends all fail, with the start of each outage, and schedules the
   /// probes that detect outages and recoveries. Call every second.
   std::map<Vip, TimePoint> check_outages(TimePoint now);
   /// Those that start slowly get more, and backends whose rest is over by `now` are tried; returns
   /// the Vips whose Service may differ now.
   std::vector<Vip> advance(TimePoint now);
-  /// When advance() or take_trials() will have something; none: for the time being neither will.
+  /// When advance() or take_due_probes() will have something; none: for the time being neither
+  /// will.
   std::optional<TimePoint> next() const;
   const Outliers& outliers() const noexcept { return outliers_; }
-  const Trials& trials() const noexcept { return trials_; }
+  const ProbeSchedule& probes() const noexcept { return probes_; }
   const SlowStart& slow_start() const noexcept { return slow_start_; }
 
   /// What `vip` should be; none: nobody declares it.
@@ -179,14 +183,14 @@ class VipTable {
   /// Whether clients can be sent there.
   bool accepts(const Offer& offer) const;
   /// Says so if they cannot.
-  void judge(const Offer& offer);
+  void report_unusable_address(const Offer& offer);
   static std::pair<Offers::iterator, Offers::iterator> range_of(Offers& offers, const TaskKey& key);
   /// Those that follow may be none.
   void replace(Offers& offers, const TaskKey& key, std::vector<Offer> by);
   void leave(Places::value_type* place);
   /// Vips with tasks at these places may have changed.
   void touch_at(const std::function<bool(const Place&)>& concerned, std::set<Vip>& touched,
-                bool judge_again);
+                bool recheck_addresses);
   /// Calls `visit` with each offer of an endpoint of that family that clients can be sent to, and
   /// with the endpoint as this node reaches it.
   template <class Visit>
@@ -210,16 +214,16 @@ class VipTable {
   Offered offers_to(const Vip& vip) const;
   Policy spread_of(const VipPolicy& policy) const;
   Policy policy_for(const Vip& vip, const VipPolicy& policy) const;
-  void note_starts(const std::set<Vip>& touched, TimePoint now);
+  void update_slow_start(const std::set<Vip>& touched, TimePoint now);
   /// Says which have more backends than there is room for.
-  void note_sizes(const std::set<Vip>& touched);
+  void report_oversized_vips(const std::set<Vip>& touched);
   /// Those that may take tcp connections of `vip`, sorted; with `bypasses` none of this node's own.
   std::vector<Endpoint> usable_of(const Vip& vip, bool bypasses) const;
   /// The usable backends, or the last resort backends if there are none; sorted.
   std::vector<Endpoint> serving_backends(const Vip& vip) const;
-  void try_neighbours(const Vip& vip, const Endpoint& backend);
+  void probe_neighbours(const Vip& vip, const Endpoint& backend);
   /// Whoever comes to where another's backend was has no past.
-  void forget_pasts(const std::set<Vip>& touched, const ClusterDelta& delta);
+  void forget_replaced_backends(const std::set<Vip>& touched, const ClusterDelta& delta);
   void apply_agent(const Change<Agent>& change, std::set<Vip>& touched);
   /// `agent`: this node's; null: none is known.
   void set_agent(const Agent* agent, std::set<Vip>& touched);
@@ -268,7 +272,7 @@ class VipTable {
   Declared::value_type* declared_last_ = nullptr;  // of it, where a task was put last
   Places places_;
   Outliers outliers_;
-  Trials trials_;
+  ProbeSchedule probes_;
   VipOutages outages_;
   SlowStart slow_start_;
   bool complete_ = false;  // the first whole state has been taken in

@@ -1,4 +1,4 @@
-// What a task offers to the Vips that its labels name.
+// The part of VipTable that converts tasks to offers: the endpoints that they provide to VIPs.
 
 #include <algorithm>
 #include <iterator>
@@ -14,14 +14,16 @@ bool contains(const std::vector<IpAddress>& addresses, const IpAddress& address)
   return std::find(addresses.begin(), addresses.end(), address) != addresses.end();
 }
 
-/// On its own node a port published on the agent's address is reached at the container itself:
-/// whoever publishes it there does so with a translation of his own, and a connection can be
-/// translated only once.
+/// Returns the container's own endpoint for a port that is published on the Mesos agent's address.
+/// Local clients must use it, because publishing uses DNAT and a connection is translated only
+/// once.
 Endpoint local_endpoint(const Task& task, const TaskPort& port, const Endpoint& endpoint) {
   if (!port.container_port || !contains(task.agent_addresses, endpoint.address)) return endpoint;
   for (const IpAddress& address : task.addresses) {
-    const bool own = !contains(task.agent_addresses, address) && address.is_unicast();
-    if (own && address.family() == endpoint.address.family() && !address.is_loopback()) {
+    const bool is_container_address =
+        !contains(task.agent_addresses, address) && address.is_unicast();
+    if (is_container_address && address.family() == endpoint.address.family() &&
+        !address.is_loopback()) {
       return {address, *port.container_port};
     }
   }
@@ -30,20 +32,20 @@ Endpoint local_endpoint(const Task& task, const TaskPort& port, const Endpoint& 
 
 }  // namespace
 
-/// A loopback address leads each client to itself, and what is for the node's own processes alone
-/// would be open to its containers. Only where no agent has another is one meant so: then all of
-/// the cluster is on one machine. DNS has it alike.
+/// A loopback backend would send each client to its own host, and expose host-only services to
+/// containers. It is accepted only if all Mesos agents have loopback addresses, which means that
+/// the cluster runs on one machine. DNS applies the same rule.
 bool VipTable::accepts(const Offer& offer) const {
   const IpAddress& address = offer.at->address;
   if (address.is_unicast() && !address.is_loopback()) return true;
   return far_agents_ == 0 && contains(offer.place->first.addresses, address);
 }
 
-void VipTable::judge(const Offer& offer) {
+void VipTable::report_unusable_address(const Offer& offer) {
   if (!offer.at || accepts(offer)) return;
   const IpAddress& address = offer.at->address;
   const Place& place = offer.place->first;
-  if (contains(place.addresses, address)) {  // one line for all that it runs
+  if (contains(place.addresses, address)) {  // one report for all of the agent's tasks
     return problem({"backend_address", "agent " + place.agent.str(),
                     "tasks on this Mesos agent cannot be backends because its address " +
                         address.to_string() +
@@ -74,21 +76,21 @@ std::vector<std::pair<VipLabel, VipTable::Offer>> VipTable::offers_of(const Task
         }
         place = &*at;
       }
-      const Offer none{.task = task.id,
-                       .place = place,
-                       .policy = policy,
-                       .at = {},
-                       .inside = {},
-                       .weight = weight.value_or(0),
-                       .host_down = task.host_down};
-      if (!weight || port.endpoints.empty()) found.emplace_back(label, none);
+      const Offer without_endpoint{.task = task.id,
+                                   .place = place,
+                                   .policy = policy,
+                                   .at = {},
+                                   .inside = {},
+                                   .weight = weight.value_or(0),
+                                   .host_down = task.host_down};
+      if (!weight || port.endpoints.empty()) found.emplace_back(label, without_endpoint);
       if (!weight) continue;
       for (const Endpoint& endpoint : port.endpoints) {
-        Offer& offer = found.emplace_back(label, none).second;
+        Offer& offer = found.emplace_back(label, without_endpoint).second;
         offer.at = endpoint;
         const Endpoint inside = local_endpoint(task, port, endpoint);
         if (inside != endpoint) offer.inside = inside;
-        judge(offer);
+        report_unusable_address(offer);
       }
     }
   }
@@ -104,7 +106,7 @@ std::pair<VipTable::Offers::iterator, VipTable::Offers::iterator> VipTable::rang
     const FrameworkId& framework = offer.place->first.framework;
     return framework == key.framework ? offer.task < key.task : framework < key.framework;
   };
-  // Much comes in order.
+  // Tasks often arrive in sorted order.
   if (offers.empty() || is_before(offers.back())) return {offers.end(), offers.end()};
   const auto first = std::partition_point(offers.begin(), offers.end(), is_before);
   const auto last = std::find_if_not(first, offers.end(), [&key](const Offer& offer) {
@@ -117,36 +119,36 @@ void VipTable::leave(Places::value_type* place) {
   if (--place->second.offers == 0) places_.erase(place->first);
 }
 
-void VipTable::replace(Offers& offers, const TaskKey& key, std::vector<Offer> by) {
-  for (const Offer& offer : by) ++offer.place->second.offers;
+void VipTable::replace(Offers& offers, const TaskKey& key, std::vector<Offer> replacements) {
+  for (const Offer& offer : replacements) ++offer.place->second.offers;
   const auto [first, last] = range_of(offers, key);
-  std::vector<Places::value_type*> left;
-  for (auto each = first; each != last; ++each) left.push_back(each->place);
+  std::vector<Places::value_type*> released;
+  for (auto each = first; each != last; ++each) released.push_back(each->place);
   const auto at = offers.erase(first, last) - offers.begin();
-  const std::size_t size = offers.size() + by.size();
-  if (size > offers.capacity()) offers.reserve(size + size / 8);  // most have a few, and keep them
-  offers.insert(offers.begin() + at, std::make_move_iterator(by.begin()),
-                std::make_move_iterator(by.end()));
-  for (Places::value_type* const place : left) leave(place);
+  const std::size_t size = offers.size() + replacements.size();
+  if (size > offers.capacity()) offers.reserve(size + size / 8);  // most lists stay small
+  offers.insert(offers.begin() + at, std::make_move_iterator(replacements.begin()),
+                std::make_move_iterator(replacements.end()));
+  for (Places::value_type* const place : released) leave(place);
 }
 
-void VipTable::touch_at(const std::function<bool(const Place&)>& concerned, std::set<Vip>& touched,
-                        bool judge_again) {
+void VipTable::touch_at(const std::function<bool(const Place&)>& is_affected,
+                        std::set<Vip>& touched, bool recheck_addresses) {
   std::set<const Places::value_type*> places;
   for (auto& place : places_) {
-    if (!concerned(place.first)) continue;
+    if (!is_affected(place.first)) continue;
     place.second.local = is_here(place.first.addresses);
     places.insert(&place);
   }
   if (places.empty()) return;
   for (const auto& [label, offers] : declared_) {
-    bool any = false;
+    bool affected = false;
     for (const Offer& offer : offers) {
       if (!places.contains(offer.place)) continue;
-      any = true;
-      if (judge_again) judge(offer);
+      affected = true;
+      if (recheck_addresses) report_unusable_address(offer);
     }
-    if (!any) continue;
+    if (!affected) continue;
     for (const Vip& vip : vips_of(label)) touched.insert(vip);
   }
 }
@@ -169,7 +171,7 @@ void VipTable::apply_task(const Change<Task>& change, std::set<Vip>& touched) {
     if (declared_last_ == &*declared) declared_last_ = nullptr;
     declared_.erase(declared);
   };
-  // It stays until all are there.
+  // Hold a reference, so that withdrawing old offers does not erase the place.
   Places::value_type* const place = after.empty() ? nullptr : after.front().second.place;
   if (place != nullptr) ++place->second.offers;
   const std::span<const TaskPort> before =
@@ -188,7 +190,7 @@ void VipTable::apply_task(const Change<Task>& change, std::set<Vip>& touched) {
     for (; from != after.end() && from->first == label; ++from) {
       offers.push_back(std::move(from->second));
     }
-    if (declared_last_ == nullptr || declared_last_->first != label) {  // much comes in order
+    if (declared_last_ == nullptr || declared_last_->first != label) {  // labels often repeat
       declared_last_ = &*declared_.try_emplace(label).first;
     }
     Offers& declared = declared_last_->second;
@@ -197,7 +199,7 @@ void VipTable::apply_task(const Change<Task>& change, std::set<Vip>& touched) {
     if (std::equal(first, last, offers.begin(), offers.end())) continue;
     replace(declared, key, std::move(offers));
     if (is_new) {
-      own(label, touched);
+      is_container_address(label, touched);
     } else {
       touch(label);
     }

@@ -47,7 +47,7 @@ Balancer::Impl::Impl(asio::any_io_executor control, std::unique_ptr<Driver> driv
       registry_{registry},
       limits_{registry},
       wake_{control},
-      trier_{std::make_shared<Trier>(control)},
+      prober_{std::make_shared<BackendProber>(control)},
       host_{std::make_shared<Host>(*this, std::move(driver))} {}
 
 Result<DriverConfig> Balancer::Impl::driver_config() {
@@ -102,7 +102,7 @@ Result<Capabilities> Balancer::Impl::open(const DriverConfig& config) {
   }
   for (const auto& range : {config.range_v4, config.range_v6}) {
     if (!range) continue;
-    for (const auto& one : perhaps_cut_off(config.needed, *range)) shared_.log.warn("lb: " + one);
+    for (const auto& one : range_warnings(config.needed, *range)) shared_.log.warn("lb: " + one);
   }
   return opened;
 }
@@ -163,7 +163,7 @@ void Balancer::Impl::follow(const ClusterDelta& delta) {
   if (delta.agents.empty() && delta.masters.empty()) return;
   host_->renew_sources();
   for (const auto& range : {shared_.range_v4, shared_.range_v6}) {
-    const std::string lost = range ? cut_off(delta, *range) : std::string{};
+    const std::string lost = range ? find_range_conflict(delta, *range) : std::string{};
     if (lost.empty()) continue;
     shared_.log.warn("lb: " + lost + ": " + make_error_code(Errc::range_taken).message());
   }

@@ -52,7 +52,7 @@ struct BalancerOptions {
   /// bpf: see DriverConfig.
   std::string bpf_cgroup = {};
   /// See DriverConfig.
-  std::vector<Needed> needed = {};
+  std::vector<RequiredAddress> needed = {};
   /// Folders whose files name further network namespaces to serve, each an absolute path.
   std::vector<std::string> namespace_folders = {};
   /// Where muster-netns listens, for a process that may not enter namespaces itself.

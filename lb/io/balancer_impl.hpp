@@ -17,12 +17,12 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 
+#include "lb/io/backend_prober.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/connections.hpp"
 #include "lb/io/kernel.hpp"
 #include "lb/io/kernel/limits.hpp"
 #include "lb/io/netns/namespaces.hpp"
-#include "lb/io/trier.hpp"
 
 namespace muster::lb {
 
@@ -77,11 +77,11 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   void note(const std::vector<Unanswered>& connections, bool bypass);
   std::string text_of(const Vip& vip) const;
   void ejected(const Vip& vip, const Endpoint& backend, const char* why);
-  void taken_back(const Vip& vip, const Endpoint& backend);
+  void report_restored(const Vip& vip, const Endpoint& backend);
   /// The backends that take connections of `vips` may be others now.
   void reselect(const std::vector<Vip>& vips, TimePoint now);
-  void try_backends();
-  void tried(const Vip& vip, const Endpoint& backend, Answer answer);
+  void start_due_probes();
+  void record_probe(const Vip& vip, const Endpoint& backend, ProbeResult answer);
   bool advance(TimePoint now);
   void note_node(std::set<IpAddress> addresses);
   void retire_others();
@@ -127,7 +127,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   std::shared_ptr<Reading> counting_;  // the counters alone are being read; null: they are not
   TimePoint count_due_{};              // not before
   asio::steady_timer wake_;
-  std::shared_ptr<Trier> trier_;
+  std::shared_ptr<BackendProber> prober_;
 
   std::shared_ptr<const ConnectionTotals> totals_;
   std::shared_ptr<ConnectionMetrics> connections_ = std::make_shared<ConnectionMetrics>();

@@ -130,7 +130,8 @@ void Balancer::Impl::export_state() {
   metrics.quarantined.Set(static_cast<double>(programmer.quarantined()));
   metrics.healthy.Set(host_->healthy() ? 1 : 0);
   const VipTable& table = shared_.table;
-  metrics.ejected.Set(static_cast<double>(table.outliers().resting() + table.trials().out()));
+  metrics.ejected.Set(
+      static_cast<double>(table.outliers().resting() + table.probes().ejected_count()));
   metrics.starting.Set(static_cast<double>(table.slow_start().starting()));
 }
 
@@ -164,7 +165,7 @@ bool Balancer::Impl::advance(TimePoint now) {
 void Balancer::Impl::on_tick() {
   const TimePoint now = Clock::now();
   if (advance(now)) work(now);
-  try_backends();
+  start_due_probes();
   if (forward_due_ && now >= *forward_due_) keep_forward(true);
   host_->tick(now);
   if (namespaces_) namespaces_->tick(now);
@@ -194,7 +195,8 @@ asio::awaitable<void> Balancer::Impl::tick() {
 
 asio::awaitable<void> Balancer::Impl::run() {
   // Nothing may be under way when the loop is to end.
-  const std::shared_ptr<Trier> trying{trier_.get(), [trier = trier_](Trier*) { trier->stop(); }};
+  const std::shared_ptr<BackendProber> trying{
+      prober_.get(), [prober = prober_](BackendProber*) { prober->stop(); }};
   using Operation = decltype(asio::co_spawn(control_, tick(), asio::deferred));
   Driver& driver = host_->driver();
   std::vector<Operation> all;

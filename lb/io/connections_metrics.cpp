@@ -1,4 +1,4 @@
-// What is shown of connections when somebody scrapes.
+// Exports the connection counts as Prometheus metrics.
 
 #include <chrono>
 #include <string>
@@ -17,7 +17,8 @@ void ConnectionMetrics::show(std::shared_ptr<const ConnectionTotals> totals,
   const std::scoped_lock lock{mutex_};
   totals_.swap(totals);
   names_.swap(names);
-  std::erase_if(failed_, [this](const auto& one) { return !totals_->vips.contains(one.first); });
+  std::erase_if(failed_,
+                [this](const auto& entry) { return !totals_->vips.contains(entry.first); });
 }
 
 void ConnectionMetrics::read_traffic(ConnectionCounter& counter) {
@@ -38,10 +39,10 @@ namespace {
 
 using SeriesLabels = std::vector<prometheus::ClientMetric::Label>;
 
-/// Series of one name.
-class ShownFamily {
+/// Collects the series of one metric.
+class FamilyBuilder {
  public:
-  ShownFamily(const char* name, prometheus::MetricType type, const char* help) {
+  FamilyBuilder(const char* name, prometheus::MetricType type, const char* help) {
     family_.name = name;
     family_.help = help;
     family_.type = type;
@@ -64,36 +65,38 @@ class ShownFamily {
 constexpr auto kCounter = prometheus::MetricType::Counter;
 constexpr auto kGauge = prometheus::MetricType::Gauge;
 
-struct ShownFamilies {
-  ShownFamily vips{"muster_lb_vip_connections_total", kCounter,
-                   "New connections through a VIP from this node since the daemon started, as last "
-                   "read from the kernel"};
-  ShownFamily backends{"muster_lb_backend_connections_total", kCounter,
-                       "New connections from this node to a backend since it was added to the VIP"};
-  ShownFamily open{"muster_lb_vip_open_connections", kGauge,
-                   "Open TCP connections through a VIP on this node"};
-  ShownFamily bytes{
+struct ConnectionFamilies {
+  FamilyBuilder vips{
+      "muster_lb_vip_connections_total", kCounter,
+      "New connections through a VIP from this node since the daemon started, as last "
+      "read from the kernel"};
+  FamilyBuilder backends{
+      "muster_lb_backend_connections_total", kCounter,
+      "New connections from this node to a backend since it was added to the VIP"};
+  FamilyBuilder open{"muster_lb_vip_open_connections", kGauge,
+                     "Open TCP connections through a VIP on this node"};
+  FamilyBuilder bytes{
       "muster_lb_vip_bytes_total", kCounter,
       "Bytes sent and received by clients of a VIP; requires muster_lb_bytes_counted to be 1"};
-  ShownFamily connect{"muster_lb_vip_connect_seconds", kGauge,
-                      "Median backend connect time of the open connections from this node's host "
-                      "processes to a VIP, in seconds"};
-  ShownFamily failed{"muster_lb_vip_failed_connections_total", kCounter,
-                     "Connections through a VIP that a backend refused or did not respond to"};
-  ShownFamily counts{
+  FamilyBuilder connect{"muster_lb_vip_connect_seconds", kGauge,
+                        "Median backend connect time of the open connections from this node's host "
+                        "processes to a VIP, in seconds"};
+  FamilyBuilder failed{"muster_lb_vip_failed_connections_total", kCounter,
+                       "Connections through a VIP that a backend refused or did not respond to"};
+  FamilyBuilder bytes_counted{
       "muster_lb_bytes_counted", kGauge,
       "1 if conntrack byte accounting (net.netfilter.nf_conntrack_acct) is enabled on this node"};
 
   void add(const SeriesLabels& vip, const VipTraffic& traffic) {
     if (traffic.open > 0) open.add(vip, traffic.open);
-    if (traffic.octets != Octets{}) {
-      const auto add_bytes = [&](const char* direction, std::uint64_t octets) {
+    if (traffic.bytes != ByteCounts{}) {
+      const auto add_bytes = [&](const char* direction, std::uint64_t byte_count) {
         SeriesLabels labels = vip;
         labels.push_back({"direction", direction});
-        bytes.add(std::move(labels), octets);
+        bytes.add(std::move(labels), byte_count);
       };
-      add_bytes("sent", traffic.octets.sent);
-      add_bytes("received", traffic.octets.received);
+      add_bytes("sent", traffic.bytes.sent);
+      add_bytes("received", traffic.bytes.received);
     }
     if (!traffic.connect) return;
     connect.add(vip, std::chrono::duration<double>(*traffic.connect).count());
@@ -110,16 +113,17 @@ struct ShownFamilies {
 
   std::vector<prometheus::MetricFamily> take() {
     std::vector<prometheus::MetricFamily> all;
-    for (ShownFamily* family : {&vips, &backends, &open, &bytes, &connect, &failed, &counts}) {
+    for (FamilyBuilder* family :
+         {&vips, &backends, &open, &bytes, &connect, &failed, &bytes_counted}) {
       all.push_back(family->take());
     }
     return all;
   }
 };
 
-/// What is known of `key`; else nothing at all.
+/// Returns the value for `key`, or a default value if the key or the map is missing.
 template <class Map>
-typename Map::mapped_type known_of(const Map* map, const Vip& key) {
+typename Map::mapped_type value_or_default(const Map* map, const Vip& key) {
   if (map == nullptr) return {};
   const auto found = map->find(key);
   return found == map->end() ? typename Map::mapped_type{} : found->second;
@@ -136,36 +140,36 @@ std::vector<prometheus::MetricFamily> ConnectionMetrics::Collect() const {
   const auto failed = failed_;
   if (on_scrape_) on_scrape_();
   lock.unlock();
-  ShownFamilies shown;
-  if (!totals) return shown.take();
+  ConnectionFamilies families;
+  if (!totals) return families.take();
   const SeriesLabels others{{"vip", "other"}, {"name", ""}};
   VipTraffic other_traffic;
   std::uint64_t other_failed = 0;
   for (const auto& [vip, total] : totals->vips) {
     const std::string text = to_string(vip);
-    const std::string name = known_of(names.get(), vip);
-    const VipTraffic one = known_of(traffic ? &traffic->vips : nullptr, vip);
-    const std::uint64_t refusals = known_of(&failed, vip);
-    shown.add(text, name, total);
+    const std::string name = value_or_default(names.get(), vip);
+    const VipTraffic vip_traffic = value_or_default(traffic ? &traffic->vips : nullptr, vip);
+    const std::uint64_t failures = value_or_default(&failed, vip);
+    families.add(text, name, total);
     if (total.shown) {
-      shown.add({{"vip", text}, {"name", name}}, one);
-      if (refusals > 0) shown.failed.add({{"vip", text}, {"name", name}}, refusals);
+      families.add({{"vip", text}, {"name", name}}, vip_traffic);
+      if (failures > 0) families.failed.add({{"vip", text}, {"name", name}}, failures);
       continue;
     }
-    other_traffic.open += one.open;
-    other_traffic.octets.sent += one.octets.sent;
-    other_traffic.octets.received += one.octets.received;
-    other_failed += refusals;
+    other_traffic.open += vip_traffic.open;
+    other_traffic.bytes.sent += vip_traffic.bytes.sent;
+    other_traffic.bytes.received += vip_traffic.bytes.received;
+    other_failed += failures;
   }
-  if (totals->other_vips > 0) shown.vips.add(others, totals->other_vips);
+  if (totals->other_vips > 0) families.vips.add(others, totals->other_vips);
   if (totals->other_backends > 0) {
-    shown.backends.add({{"vip", "other"}, {"name", ""}, {"backend", "other"}},
-                       totals->other_backends);
+    families.backends.add({{"vip", "other"}, {"name", ""}, {"backend", "other"}},
+                          totals->other_backends);
   }
-  shown.add(others, other_traffic);
-  if (other_failed > 0) shown.failed.add(others, other_failed);
-  if (traffic) shown.counts.add({}, std::uint64_t{traffic->counts_octets});
-  return shown.take();
+  families.add(others, other_traffic);
+  if (other_failed > 0) families.failed.add(others, other_failed);
+  if (traffic) families.bytes_counted.add({}, std::uint64_t{traffic->counts_bytes});
+  return families.take();
 }
 
 }  // namespace muster::lb

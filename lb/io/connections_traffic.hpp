@@ -14,59 +14,59 @@
 
 namespace muster::lb {
 
-/// Octets of a connection, or of many, with the headers of IP and TCP.
-struct Octets {
+/// Byte counts of one or more connections, including IP and TCP headers.
+struct ByteCounts {
   std::uint64_t sent = 0;  // by the client
   std::uint64_t received = 0;
-  friend auto operator<=>(const Octets&, const Octets&) = default;
+  friend auto operator<=>(const ByteCounts&, const ByteCounts&) = default;
 };
 
-/// What each flow has carried since the reading before, by conntrack's id of it. Flows stay in the
-/// table for two minutes after their end, so that few are missed.
-class OctetGrowth {
+/// Computes the bytes that each flow carried since the previous read, keyed by conntrack ID. Few
+/// flows are missed, because conntrack keeps closed flows for two minutes.
+class ByteDeltas {
  public:
-  /// Flows remembered; what others carry is not counted.
+  /// Further flows are not counted.
   static constexpr std::size_t kMaxFlows = 1'000'000;
 
   void next_reading();
-  /// The first reading has no news: it may have been carried before this process began.
-  Octets update(std::uint32_t flow, const Octets& now);
+  /// Returns zero during the first read, because those bytes may predate this process.
+  ByteCounts update(std::uint32_t flow, const ByteCounts& now);
 
  private:
-  std::unordered_map<std::uint32_t, Octets> before_;
-  std::unordered_map<std::uint32_t, Octets> now_;
+  std::unordered_map<std::uint32_t, ByteCounts> before_;
+  std::unordered_map<std::uint32_t, ByteCounts> now_;
   int readings_ = 0;
 };
 
-/// The tcp connections through one Vip, from this node and its containers.
+/// The TCP traffic to one VIP from this node and its containers.
 struct VipTraffic {
-  std::uint64_t open = 0;  // now
-  Octets octets = {};      // since this process began to count
-  /// What connect() takes this node's own programs, if no packet is lost: the median of those that
-  /// are connected now.
+  std::uint64_t open = 0;  // currently open connections
+  ByteCounts bytes = {};   // since this process started counting
+  /// The median, over the open connections of host processes, of the minimum round-trip time. This
+  /// approximates the duration of connect() without packet loss.
   std::optional<std::chrono::microseconds> connect = {};
 };
 struct Traffic {
   std::map<Vip, VipTraffic> vips;
-  bool counts_octets = false;  // conntrack does: net.netfilter.nf_conntrack_acct
+  bool counts_bytes = false;  // net.netfilter.nf_conntrack_acct is enabled
 };
 
-/// What the calling thread has worked: waiting for a busy machine does not count.
-std::chrono::nanoseconds worked();
+/// Returns the CPU time that the calling thread has used.
+std::chrono::nanoseconds thread_cpu_time();
 
-/// Reads what conntrack and the sockets of this node say of Vips. One thread at a time.
+/// Reads per-VIP traffic from conntrack and the socket table. Not thread-safe.
 class TrafficReader {
  public:
   using IsVip = std::function<bool(const Vip&)>;
-  /// Null: not yet again. However many connections there are, reading them takes one part in a
-  /// hundred of a processor.
+  /// Returns null if it is too early for another read. Reads are spaced to use about 1% of a CPU,
+  /// regardless of the number of connections.
   std::shared_ptr<const Traffic> read(const IsVip& is_vip);
 
  private:
   void read_flows(const IsVip& is_vip);
   void read_sockets(const IsVip& is_vip);
 
-  OctetGrowth growth_;
+  ByteDeltas growth_;
   Traffic traffic_;
   TimePoint due_{};
 };

@@ -11,7 +11,7 @@
 #include "lb/io/driver_choice.hpp"
 #include "lb/io/firewall/chains.hpp"
 #include "lb/io/kernel/routes.hpp"
-#include "lb/io/kernel/switched_on.hpp"
+#include "lb/io/kernel/sysctl.hpp"
 #include "lb/io/nft/rules.hpp"
 
 namespace muster::lb {
@@ -229,7 +229,7 @@ std::vector<Finding> check_driver(std::string_view name, const DriverConfig& con
   }
   for (const auto& range : {config.range_v4, config.range_v6}) {
     if (!range) continue;
-    for (const std::string& one : perhaps_cut_off(config.needed, *range)) {
+    for (const std::string& one : range_warnings(config.needed, *range)) {
       findings.push_back(
           {Level::advice, one,
            "set lb.vip_range_v4 or lb.vip_range_v6 to a different range, the same on all nodes"});

@@ -31,7 +31,7 @@ std::string taken_away(const DriverConfig& config) {
     if (!range) continue;
     std::string found = socket ? routes::neighbour_in(*socket, *range) : std::string{};
     if (!found.empty()) return found + " overlaps the VIP range " + range->to_string();
-    found = cut_off(config.needed, *range);
+    found = find_range_conflict(config.needed, *range);
     if (!found.empty()) return found;
   }
   return {};

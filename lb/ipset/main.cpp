@@ -1,23 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //
-// muster-ipset: sets and rules around IPVS, for a daemon that asks over a socket. systemd gives it
-// the socket it listens on (sd_listen_fds(3)); it ends when nobody has been connected for a while.
-// Each connection has a process of its own, so that one that waits for iptables' lock holds up no
-// other.
+// muster-ipset maintains the ipsets and iptables rules of the IPVS guard on behalf of the daemon.
+// systemd passes the listening socket (sd_listen_fds(3)), and the helper exits when it is idle.
+// Each connection has its own process, so a wait for the iptables lock blocks no other connection.
 //
-// A message is a request, and gets one message in answer: `ok`, or `no` and the reason, each
-// followed by what there is to tell, a line each. Addresses are numbers.
+// Each request message gets one response message: `ok` followed by result lines, or `no REASON`.
+// Addresses must be numeric. The first line of a request is the command:
 //
-//   edit                  then lines `add SET ELEMENT`, `del SET ELEMENT`: carried out in order, up
-//                         to the first that cannot be (sets.hpp: edit())
-//   rules                 makes the sets, and has the rules as they must be: the first of their
-//                         chains. Then lines, as below. Tells `changed`, and chains that drop what
-//                         they do not know
-//   try                   whether that can be done; leaves nothing. Tells of chains as above
-//     4 ADDRESS, 6 ADDRESS    a family, and an address in its range of VIPs that nobody has
-//     accept NETWORK          accept connections that were opened to there
-//     accept ADDRESS tcp|udp PORT
-//   remove                takes sets and rules away, and tells which there were
+//   edit     Applies the following `add SET ELEMENT` and `del SET ELEMENT` lines in order, and
+//            stops at the first failure (see Sets::edit()).
+//   rules    Creates the sets, and installs the rules first in their chains. Responds with
+//            `changed` if it changed any rule, and lists the chains with a DROP policy.
+//   try      Checks that `rules` would succeed, without lasting changes. Lists the same chains.
+//   remove   Removes all sets and rules, and lists them.
+//
+// `rules` and `try` take these lines:
+//
+//   4 ADDRESS, 6 ADDRESS          Enables a family. ADDRESS is an unused address in its VIP range.
+//   accept NETWORK                Accepts connections whose original destination is in NETWORK.
+//   accept ADDRESS tcp|udp PORT   Accepts connections to one VIP.
 
 #include <algorithm>
 #include <arpa/inet.h>
@@ -48,155 +49,157 @@ namespace {
 
 constexpr int kListenFd = 3;  // SD_LISTEN_FDS_START
 constexpr int kIdleMilliseconds = 60'000;
-constexpr int kMaxConnections = 8;  // a daemon has two, and `muster check` one
+constexpr int kMaxConnections = 8;  // the daemon uses two, and `muster check` one
 constexpr std::size_t kMaxMessage = 65'536;
 
-/// One connection at a time works on rules, also if its daemon has hung up meanwhile: what is
-/// removed stays so.
-class Turn {
+/// Serializes rule changes across connections, so that a request from a daemon that has since
+/// exited cannot restore rules that a later request removed.
+class RulesLock {
  public:
-  Turn() : fd_{::open("/proc/self/exe", O_RDONLY | O_CLOEXEC)} { ::flock(fd_, LOCK_EX); }
-  Turn(const Turn&) = delete;
-  Turn& operator=(const Turn&) = delete;
-  ~Turn() { ::close(fd_); }
+  RulesLock() : fd_{::open("/proc/self/exe", O_RDONLY | O_CLOEXEC)} { ::flock(fd_, LOCK_EX); }
+  RulesLock(const RulesLock&) = delete;
+  RulesLock& operator=(const RulesLock&) = delete;
+  ~RulesLock() { ::close(fd_); }
 
  private:
   int fd_;
 };
 
-std::string no(const std::string& why) {
-  return "no " + why;
+std::string error_response(const std::string& reason) {
+  return "no " + reason;
 }
-/// `lines` each with its end, of which the last has no use.
-std::string ok(const std::string& lines) {
+/// `lines` are newline-terminated; the response omits the last newline.
+std::string ok_response(const std::string& lines) {
   return lines.empty() ? "ok" : "ok\n" + lines.substr(0, lines.size() - 1);
 }
 
 bool is_address(const std::string& text, bool v6) {
-  std::array<unsigned char, 16> octets{};
-  return ::inet_pton(v6 ? AF_INET6 : AF_INET, text.c_str(), octets.data()) == 1;
+  std::array<unsigned char, 16> bytes{};
+  return ::inet_pton(v6 ? AF_INET6 : AF_INET, text.c_str(), bytes.data()) == 1;
 }
 
-/// `accept …` as a match of conntrack's; empty: it is none.
-std::string match_of(std::istringstream& words, bool& v6) {
-  std::string where;
+/// Converts the arguments of an `accept` line to a conntrack match. Returns an empty string if they
+/// are malformed.
+std::string parse_accept(std::istringstream& words, bool& v6) {
+  std::string destination;
   std::string protocol;
   unsigned port = 0;
-  words >> where;
-  const std::string address = where.substr(0, where.find('/'));
+  words >> destination;
+  const std::string address = destination.substr(0, destination.find('/'));
   v6 = address.find(':') != std::string::npos;
-  const std::string length = where.size() > address.size() ? where.substr(address.size() + 1) : "";
+  const std::string length =
+      destination.size() > address.size() ? destination.substr(address.size() + 1) : "";
   const bool digits = length.size() <= 3 && std::all_of(length.begin(), length.end(), [](char c) {
                         return c >= '0' && c <= '9';
                       });
   if (!is_address(address, v6) || !digits) return {};
-  if (!(words >> protocol)) return "--ctorigdst " + where;
+  if (!(words >> protocol)) return "--ctorigdst " + destination;
   if ((protocol != "tcp" && protocol != "udp") || !(words >> port) || port > 65535) return {};
-  return "--ctproto " + protocol + " --ctorigdst " + where + " --ctorigdstport " +
+  return "--ctproto " + protocol + " --ctorigdst " + destination + " --ctorigdstport " +
          std::to_string(port);
 }
 
-/// The families that a request names; none: it is not understood.
-std::vector<Wanted> families(std::istringstream& lines) {
-  std::vector<Wanted> all;
+/// Parses the lines of a `rules` or `try` request. Returns an empty list if they are malformed.
+std::vector<FamilyRules> parse_families(std::istringstream& lines) {
+  std::vector<FamilyRules> families;
   std::vector<std::string> accept[2];
   for (std::string line; std::getline(lines, line);) {
     std::istringstream words{line};
-    std::string first;
-    words >> first;
-    if (first == "accept") {
+    std::string keyword;
+    words >> keyword;
+    if (keyword == "accept") {
       bool v6 = false;
-      const std::string match = match_of(words, v6);
+      const std::string match = parse_accept(words, v6);
       if (match.empty()) return {};
       accept[v6 ? 1 : 0].push_back(match);
       continue;
     }
-    Wanted wanted{.v6 = first == "6"};
-    if (!(words >> wanted.nobody) || (first != "4" && first != "6") ||
-        !is_address(wanted.nobody, wanted.v6)) {
+    FamilyRules wanted{.v6 = keyword == "6"};
+    if (!(words >> wanted.unused_address) || (keyword != "4" && keyword != "6") ||
+        !is_address(wanted.unused_address, wanted.v6)) {
       return {};
     }
-    all.push_back(wanted);
+    families.push_back(wanted);
   }
-  for (Wanted& wanted : all) wanted.accept = accept[wanted.v6 ? 1 : 0];
-  return all;
+  for (FamilyRules& wanted : families) wanted.accept = accept[wanted.v6 ? 1 : 0];
+  return families;
 }
 
-std::string answer_edit(std::istringstream& text, Sets& sets) {
+std::string handle_edit(std::istringstream& text, Sets& sets) {
   std::vector<std::string> lines;
   for (std::string line; std::getline(text, line);) {
-    if (!is_edit(line)) return no("malformed request");
+    if (!is_valid_edit(line)) return error_response("malformed request");
     lines.push_back(line);
   }
   const std::string problem = sets.edit(lines);
-  return problem.empty() ? "ok" : no(problem);
+  return problem.empty() ? "ok" : error_response(problem);
 }
 
-/// Of what could not be done whole nothing is to stay, but for what was there before.
-void undo(const std::vector<Wanted>& all, Sets& sets) {
-  for (const Wanted& wanted : all) {
+/// Removes the rules and sets that a failed request created, and keeps those that already existed.
+void roll_back(const std::vector<FamilyRules>& families, Sets& sets) {
+  for (const FamilyRules& wanted : families) {
     std::string removed;
     if (sets.is_new(wanted.v6)) remove(wanted.v6, removed);
   }
-  sets.settle(false);
+  sets.finish_creation(false);
 }
 
-std::string answer_rules(std::istringstream& lines, Sets& sets) {
-  const std::vector<Wanted> all = families(lines);
-  if (all.empty()) return no("malformed request");
-  std::string told;
+std::string handle_rules(std::istringstream& lines, Sets& sets) {
+  const std::vector<FamilyRules> families = parse_families(lines);
+  if (families.empty()) return error_response("malformed request");
+  std::string changed_line;
   std::string dropping;
-  for (const Wanted& wanted : all) {
+  for (const FamilyRules& wanted : families) {
     Outcome outcome{.problem = sets.create(wanted.v6, false)};
-    if (outcome.problem.empty()) outcome = put(wanted);
+    if (outcome.problem.empty()) outcome = install(wanted);
     if (!outcome.problem.empty()) {
-      undo(all, sets);
-      return no(outcome.problem);
+      roll_back(families, sets);
+      return error_response(outcome.problem);
     }
-    if (outcome.changed) told = "changed\n";
+    if (outcome.changed) changed_line = "changed\n";
     dropping += outcome.dropping;
   }
-  sets.settle(true);
-  return ok(told + dropping);
+  sets.finish_creation(true);
+  return ok_response(changed_line + dropping);
 }
 
-std::string answer_try(std::istringstream& lines, Sets& sets) {
-  const std::vector<Wanted> all = families(lines);
-  if (all.empty()) return no("malformed request");
+std::string handle_try(std::istringstream& lines, Sets& sets) {
+  const std::vector<FamilyRules> families = parse_families(lines);
+  if (families.empty()) return error_response("malformed request");
   std::string dropping;
-  for (const Wanted& wanted : all) {
+  for (const FamilyRules& wanted : families) {
     Outcome outcome{.problem = sets.create(wanted.v6, true)};
-    if (outcome.problem.empty()) outcome = try_out(wanted);
-    sets.settle(false);
-    if (!outcome.problem.empty()) return no(outcome.problem);
+    if (outcome.problem.empty()) outcome = check_support(wanted);
+    sets.finish_creation(false);
+    if (!outcome.problem.empty()) return error_response(outcome.problem);
     dropping += outcome.dropping;
   }
-  return ok(dropping);
+  return ok_response(dropping);
 }
 
-/// Rules first: a set that one looks into cannot go.
-std::string answer_remove(Sets& sets) {
+/// Removes the rules first, because a set cannot be destroyed while a rule references it.
+std::string handle_remove(Sets& sets) {
   std::string removed;
-  std::string first;
+  std::string first_error;
   for (const bool v6 : {false, true}) {
     const std::string rules = remove(v6, removed);
-    const std::string left = sets.destroy(v6, removed);
-    if (first.empty() && !left.empty()) first = rules.empty() ? left : rules;
+    const std::string set_error = sets.destroy(v6, removed);
+    if (first_error.empty() && !set_error.empty()) first_error = rules.empty() ? set_error : rules;
   }
-  if (!first.empty()) return no(first);
-  return ok(removed);
+  if (!first_error.empty()) return error_response(first_error);
+  return ok_response(removed);
 }
 
-std::string answer(const std::string& request, Sets& sets) {
+std::string handle_request(const std::string& request, Sets& sets) {
   std::istringstream lines{request};
   std::string verb;
   std::getline(lines, verb);
-  if (verb == "edit") return answer_edit(lines, sets);
-  const Turn turn;
-  if (verb == "rules") return answer_rules(lines, sets);
-  if (verb == "try") return answer_try(lines, sets);
-  if (verb == "remove") return answer_remove(sets);
-  return no("malformed request");
+  if (verb == "edit") return handle_edit(lines, sets);
+  const RulesLock lock;
+  if (verb == "rules") return handle_rules(lines, sets);
+  if (verb == "try") return handle_try(lines, sets);
+  if (verb == "remove") return handle_remove(sets);
+  return error_response("malformed request");
 }
 
 void serve(int connection) {
@@ -208,30 +211,32 @@ void serve(int connection) {
     if (size <= 0) return;
     const bool fits = static_cast<std::size_t>(size) <= kMaxMessage;
     const std::string request{message.data(), static_cast<std::size_t>(size)};
-    const std::string said = fits ? answer(request, sets) : no("request too large");
-    if (said.starts_with("no")) std::fprintf(stderr, "%s\n", said.c_str() + 3);
-    if (::send(connection, said.data(), std::min(said.size(), kMaxMessage), MSG_NOSIGNAL) < 0)
+    const std::string response =
+        fits ? handle_request(request, sets) : error_response("request too large");
+    if (response.starts_with("no")) std::fprintf(stderr, "%s\n", response.c_str() + 3);
+    if (::send(connection, response.data(), std::min(response.size(), kMaxMessage), MSG_NOSIGNAL) <
+        0)
       return;
   }
 }
 
-/// Whoever has ended; returns how many are left.
+/// Reaps exited children and returns the number still running.
 int reap(int running) {
   while (running > 0 && ::waitpid(-1, nullptr, WNOHANG) > 0) --running;
   return running;
 }
 
-void begin(int connection) {
+void run_child(int connection) {
   ::prctl(PR_SET_PDEATHSIG, SIGTERM);
   ::close(kListenFd);
   serve(connection);
   std::exit(0);
 }
 
-int listen() {
+int accept_connections() {
   int running = 0;
   for (;;) {
-    // Those that end meanwhile are counted a second later at most.
+    // Poll at least once a second while there are children to reap.
     pollfd listener{.fd = kListenFd, .events = POLLIN, .revents = 0};
     const int ready = ::poll(&listener, 1, running > 0 ? 1000 : kIdleMilliseconds);
     running = reap(running);
@@ -242,14 +247,14 @@ int listen() {
     if (connection < 0 && errno != EINTR && errno != ECONNABORTED && errno != EAGAIN) return 1;
     if (connection < 0) continue;
     const pid_t child = running < kMaxConnections ? ::fork() : -1;
-    if (child == 0) begin(connection);
+    if (child == 0) run_child(connection);
     if (child > 0) ++running;
     ::close(connection);
   }
 }
 
-/// systemd has given this process, and not a parent of it, exactly one socket.
-bool was_given_socket() {
+/// Returns true if systemd passed exactly one socket to this process, rather than to an ancestor.
+bool is_socket_activated() {
   const auto number = [](const char* name) {
     const char* text = std::getenv(name);
     long value = -1;
@@ -263,11 +268,11 @@ bool was_given_socket() {
 }  // namespace muster_ipset
 
 int main(int argc, char** /*argv*/) {
-  if (argc != 1 || !muster_ipset::was_given_socket()) {
+  if (argc != 1 || !muster_ipset::is_socket_activated()) {
     std::fprintf(stderr,
                  "muster-ipset: this helper takes no arguments and requires a socket from systemd; "
                  "start muster-ipset.socket instead\n");
     return 2;
   }
-  return muster_ipset::listen();
+  return muster_ipset::accept_connections();
 }

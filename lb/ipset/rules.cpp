@@ -18,51 +18,53 @@ constexpr const char* kMark = " --comment muster-";
 
 struct Rule {
   std::string chain;
-  std::string what;
+  std::string spec;
 };
 struct Table {
   const char* name;
-  std::string chain;               // our own
-  std::vector<std::string> steps;  // in it
-  std::vector<Rule> ways;          // to it, in others' chains; each is to be the first
+  std::string chain;                     // muster's own chain
+  std::vector<std::string> chain_rules;  // the rules of that chain
+  std::vector<Rule> entry_rules;         // inserted at the start of built-in chains
 };
 
-/// README.md of lb and docs/adr/011 say what they are for. `only_try`: in chains that nobody jumps
-/// to.
-std::vector<Table> tables(const Wanted& wanted, bool only_try) {
-  const auto in = [set = " -m set --match-set " + prefix(wanted.v6, only_try) + "-"](
-                      const char* kind, const char* where) { return set + kind + " " + where; };
-  const std::string own = only_try ? "MUSTER-TRY-" : "MUSTER-";
-  const std::string keep = own + "KEEP";
-  const std::string refuse = own + "REFUSE";
+/// Returns the desired rules; docs/adr/011 explains them. With `dry_run`, the chains and sets have
+/// temporary names.
+std::vector<Table> tables(const FamilyRules& wanted, bool dry_run) {
+  const auto in_set = [set = " -m set --match-set " + prefix(wanted.v6, dry_run) + "-"](
+                          const char* kind, const char* where) { return set + kind + " " + where; };
+  const std::string chain_prefix = dry_run ? "MUSTER-TRY-" : "MUSTER-";
+  const std::string keep = chain_prefix + "KEEP";
+  const std::string refuse = chain_prefix + "REFUSE";
   const std::string balanced = " -m ipvs --ipvs --vdir ORIGINAL --vmethod MASQ";
-  const std::string opened = " -m conntrack --ctstate NEW";
+  const std::string is_new = " -m conntrack --ctstate NEW";
 
-  Table nat{.name = "nat", .chain = keep, .steps = {}, .ways = {}};
-  nat.steps = {in("refused", "dst,dst") + " -j DNAT --to-destination " + wanted.nobody,
-               " -j ACCEPT"};
-  nat.ways = {{"PREROUTING", in("addresses", "dst") + " -j " + keep},
-              {"OUTPUT", in("addresses", "dst") + " -j " + keep},
-              {"POSTROUTING", balanced + in("hairpin", "src,dst") + " -j MASQUERADE"},
-              {"POSTROUTING", balanced + in("bridges", "src,dst") + " -j MASQUERADE"}};
+  Table nat{.name = "nat", .chain = keep, .chain_rules = {}, .entry_rules = {}};
+  nat.chain_rules = {
+      in_set("refused", "dst,dst") + " -j DNAT --to-destination " + wanted.unused_address,
+      " -j ACCEPT"};
+  nat.entry_rules = {{"PREROUTING", in_set("addresses", "dst") + " -j " + keep},
+                     {"OUTPUT", in_set("addresses", "dst") + " -j " + keep},
+                     {"POSTROUTING", balanced + in_set("hairpin", "src,dst") + " -j MASQUERADE"},
+                     {"POSTROUTING", balanced + in_set("bridges", "src,dst") + " -j MASQUERADE"}};
 
-  Table filter{.name = "filter", .chain = refuse, .steps = {}, .ways = {}};
-  filter.steps = {in("vips", "dst,dst") + (wanted.accept.empty() ? " -j RETURN" : " -j ACCEPT"),
-                  " -p tcp -j REJECT --reject-with tcp-reset",
-                  std::string{" -j REJECT --reject-with "} +
-                      (wanted.v6 ? "icmp6-port-unreachable" : "icmp-port-unreachable")};
-  filter.ways = {{"INPUT", opened + in("addresses", "dst") + " -j " + refuse},
-                 {"OUTPUT", opened + in("addresses", "dst") + " -j " + refuse}};
+  Table filter{.name = "filter", .chain = refuse, .chain_rules = {}, .entry_rules = {}};
+  filter.chain_rules = {
+      in_set("vips", "dst,dst") + (wanted.accept.empty() ? " -j RETURN" : " -j ACCEPT"),
+      " -p tcp -j REJECT --reject-with tcp-reset",
+      std::string{" -j REJECT --reject-with "} +
+          (wanted.v6 ? "icmp6-port-unreachable" : "icmp-port-unreachable")};
+  filter.entry_rules = {{"INPUT", is_new + in_set("addresses", "dst") + " -j " + refuse},
+                        {"OUTPUT", is_new + in_set("addresses", "dst") + " -j " + refuse}};
   for (const std::string& match : wanted.accept) {
-    filter.ways.push_back(
+    filter.entry_rules.push_back(
         {"INPUT", " -m conntrack --ctstate RELATED,ESTABLISHED " + match + " -j ACCEPT"});
-    filter.ways.push_back({"FORWARD", " -m conntrack " + match + " -j ACCEPT"});
+    filter.entry_rules.push_back({"FORWARD", " -m conntrack " + match + " -j ACCEPT"});
   }
   return {nat, filter};
 }
 
-/// Says of a rule which text it is of: what is there need not be compared word by word, which each
-/// version of iptables prints its own way.
+/// Returns a hash of the desired rules, which is stored in their comments. Comparing tags avoids
+/// comparing rule text, which each iptables version prints differently.
 std::string tag_of(const std::vector<Table>& tables) {
   std::uint32_t hash = 2166136261U;  // FNV-1a
   const auto add = [&hash](const std::string& text) {
@@ -71,24 +73,24 @@ std::string tag_of(const std::vector<Table>& tables) {
     }
   };
   for (const Table& table : tables) {
-    for (const std::string& step : table.steps) add(step);
-    for (const Rule& way : table.ways) add(way.chain + way.what);
+    for (const std::string& rule : table.chain_rules) add(rule);
+    for (const Rule& entry : table.entry_rules) add(entry.chain + entry.spec);
   }
   std::array<char, 8> digits{};
   const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), hash, 16).ptr;
   return "muster-" + std::string{digits.data(), end};
 }
 
-/// `-m comment` comes last of the matches.
+/// Inserts `-m comment` as the last match.
 std::string with_tag(const std::string& rule, const std::string& tag) {
   const auto target = rule.rfind(" -j ");
   return rule.substr(0, target) + " -m comment --comment " + tag + rule.substr(target);
 }
 
-/// What iptables-save lists.
+/// The parsed output of iptables-save.
 struct Listing {
   std::map<std::string, std::vector<std::string>> rules;  // by `TABLE CHAIN`, without `-A CHAIN`
-  std::map<std::string, std::string> policies;            // of chains; `-`: one that somebody made
+  std::map<std::string, std::string> policies;  // by `TABLE CHAIN`; `-` for a user-defined chain
 };
 
 Listing parse(const std::string& text) {
@@ -109,44 +111,45 @@ Listing parse(const std::string& text) {
   return found;
 }
 
-/// The host's own iptables, so that its two kinds are not mixed. Where that is the one for
-/// nf_tables, which the kernel does not have, nobody uses it, and the other one serves: from then
-/// on, in this process, without another try.
-class Program {
+/// Runs the host's default iptables, to avoid mixing the nft and legacy variants. If the default
+/// fails, as the nft variant does without nf_tables, this process uses the legacy variant from then
+/// on.
+class Iptables {
  public:
-  explicit Program(bool v6) : name_{name(v6)} {}
+  explicit Iptables(bool v6) : name_{name(v6)} {}
 
   std::string list(Listing& found) {
-    Done done = run({name_ + "-save"});
-    if (done.status > 0 && !name_.ends_with("-legacy")) {
-      const Done legacy = run({name_ + "-legacy-save"});
+    CommandResult result = run({name_ + "-save"});
+    if (result.status > 0 && !name_.ends_with("-legacy")) {
+      const CommandResult legacy = run({name_ + "-legacy-save"});
       if (legacy.status == 0) {
         name_ += "-legacy";
-        done = legacy;
+        result = legacy;
       }
     }
-    if (done.status != 0) return problem("-save", done, {});
-    found = parse(done.out);
+    if (result.status != 0) return problem("-save", result, {});
+    found = parse(result.out);
     return {};
   }
   std::string restore(const std::string& input) const {
-    const Done done = run({name_ + "-restore", "-w", "5", "--noflush"}, input);
-    return done.status == 0 ? std::string{} : problem("-restore", done, input);
+    const CommandResult result = run({name_ + "-restore", "-w", "5", "--noflush"}, input);
+    return result.status == 0 ? std::string{} : problem("-restore", result, input);
   }
 
  private:
-  std::string problem(const char* what, const Done& done, const std::string& input) const {
-    std::string text = name_ + what + ": ";
-    if (done.status == 127) return text + "command not found; install iptables";
-    std::string said = done.err;
-    std::replace(said.begin(), said.end(), '\n', ' ');
-    text += said.substr(0, 400);
-    const auto line = said.find("line ");
+  std::string problem(const char* suffix, const CommandResult& result,
+                      const std::string& input) const {
+    std::string text = name_ + suffix + ": ";
+    if (result.status == 127) return text + "command not found; install iptables";
+    std::string message = result.err;
+    std::replace(message.begin(), message.end(), '\n', ' ');
+    text += message.substr(0, 400);
+    const auto line = message.find("line ");
     if (line == std::string::npos || input.empty()) return text;
-    int number = std::atoi(said.c_str() + line + 5);
+    int number = std::atoi(message.c_str() + line + 5);
     std::istringstream lines{input};
-    for (std::string one; number > 0 && std::getline(lines, one); --number) {
-      if (number == 1 && one != "COMMIT") text += "(" + one + ")";
+    for (std::string item; number > 0 && std::getline(lines, item); --number) {
+      if (number == 1 && item != "COMMIT") text += "(" + item + ")";
     }
     return text;
   }
@@ -159,36 +162,36 @@ class Program {
   std::string& name_;
 };
 
-/// Whether a table is as put() leaves it.
-bool is_there(const Table& table, const Listing& found, const std::string& tag) {
+/// Returns true if the table's rules are current and first in their chains.
+bool is_installed(const Table& table, const Listing& found, const std::string& tag) {
   const std::string start = std::string{table.name} + " ";
   const auto current = [&](const std::string& rule) {
     return rule.find(" --comment " + tag) != std::string::npos;
   };
-  const auto own = found.rules.find(start + table.chain);
-  if (own == found.rules.end() || own->second.size() != table.steps.size() ||
-      !std::all_of(own->second.begin(), own->second.end(), current)) {
+  const auto own_chain = found.rules.find(start + table.chain);
+  if (own_chain == found.rules.end() || own_chain->second.size() != table.chain_rules.size() ||
+      !std::all_of(own_chain->second.begin(), own_chain->second.end(), current)) {
     return false;
   }
   std::map<std::string, std::size_t> wanted;
-  for (const Rule& way : table.ways) ++wanted[start + way.chain];
+  for (const Rule& entry : table.entry_rules) ++wanted[start + entry.chain];
   for (const auto& [chain, rules] : found.rules) {
     if (!chain.starts_with(start) || chain == start + table.chain) continue;
     const std::size_t first = wanted[chain];
-    const auto ours = static_cast<std::size_t>(std::count_if(
+    const auto tagged = static_cast<std::size_t>(std::count_if(
         rules.begin(), rules.end(),
         [](const std::string& rule) { return rule.find(kMark) != std::string::npos; }));
-    if (ours != first || rules.size() < first ||
+    if (tagged != first || rules.size() < first ||
         !std::all_of(rules.begin(), rules.begin() + static_cast<std::ptrdiff_t>(first), current)) {
       return false;
     }
   }
-  return std::all_of(wanted.begin(), wanted.end(), [&](const auto& one) {
-    return one.second == 0 || found.rules.contains(one.first);
+  return std::all_of(wanted.begin(), wanted.end(), [&](const auto& item) {
+    return item.second == 0 || found.rules.contains(item.first);
   });
 }
 
-/// The lines that delete our rules in others' chains of a table.
+/// Returns the iptables-restore lines that delete muster's rules outside its own chain.
 std::string deletions(const char* table, const std::string& chain, const Listing& found) {
   const std::string start = std::string{table} + " ";
   std::string lines;
@@ -205,14 +208,14 @@ std::string deletions(const char* table, const std::string& chain, const Listing
 std::string insertions(const Table& table, const std::string& tag) {
   std::string lines;
   std::map<std::string, int> at;
-  for (const Rule& way : table.ways) {
-    lines +=
-        "-I " + way.chain + " " + std::to_string(++at[way.chain]) + with_tag(way.what, tag) + "\n";
+  for (const Rule& entry : table.entry_rules) {
+    lines += "-I " + entry.chain + " " + std::to_string(++at[entry.chain]) +
+             with_tag(entry.spec, tag) + "\n";
   }
   return lines;
 }
 
-std::string dropping(const Listing& found, bool v6) {
+std::string dropping_chains(const Listing& found, bool v6) {
   std::string lines;
   for (const char* chain : {"INPUT", "FORWARD"}) {
     const std::string name = std::string{"filter "} + chain;
@@ -232,59 +235,59 @@ std::string dropping(const Listing& found, bool v6) {
 
 }  // namespace
 
-Outcome put(const Wanted& wanted) {
+Outcome install(const FamilyRules& wanted) {
   const std::vector<Table> all = tables(wanted, false);
   const std::string tag = tag_of(all);
-  Program program{wanted.v6};
+  Iptables iptables{wanted.v6};
   Listing found;
   Outcome outcome;
-  outcome.problem = program.list(found);
+  outcome.problem = iptables.list(found);
   if (!outcome.problem.empty()) return outcome;
-  outcome.dropping = dropping(found, wanted.v6);
+  outcome.dropping = dropping_chains(found, wanted.v6);
   std::string input;
   for (const Table& table : all) {
-    if (is_there(table, found, tag)) continue;
+    if (is_installed(table, found, tag)) continue;
     input += std::string{"*"} + table.name + "\n:" + table.chain + " - [0:0]\n";
-    for (const std::string& step : table.steps) {
-      input += "-A " + table.chain + with_tag(step, tag) + "\n";
+    for (const std::string& rule : table.chain_rules) {
+      input += "-A " + table.chain + with_tag(rule, tag) + "\n";
     }
     input += deletions(table.name, table.chain, found) + insertions(table, tag) + "COMMIT\n";
   }
   if (input.empty()) return outcome;
-  outcome.problem = program.restore(input);
+  outcome.problem = iptables.restore(input);
   outcome.changed = outcome.problem.empty();
   return outcome;
 }
 
-Outcome try_out(const Wanted& wanted) {
-  Program program{wanted.v6};
+Outcome check_support(const FamilyRules& wanted) {
+  Iptables iptables{wanted.v6};
   Listing found;
   Outcome outcome;
-  outcome.problem = program.list(found);
+  outcome.problem = iptables.list(found);
   if (!outcome.problem.empty()) return outcome;
-  outcome.dropping = dropping(found, wanted.v6);
+  outcome.dropping = dropping_chains(found, wanted.v6);
   std::string input;
   std::string undo;
   for (const Table& table : tables(wanted, true)) {
-    const std::string ways = table.chain + "-WAYS";
-    input +=
-        std::string{"*"} + table.name + "\n:" + table.chain + " - [0:0]\n:" + ways + " - [0:0]\n";
-    for (const std::string& step : table.steps) input += "-A " + table.chain + step + "\n";
-    for (const Rule& way : table.ways) input += "-A " + ways + way.what + "\n";
+    const std::string entry_chain = table.chain + "-WAYS";
+    input += std::string{"*"} + table.name + "\n:" + table.chain + " - [0:0]\n:" + entry_chain +
+             " - [0:0]\n";
+    for (const std::string& rule : table.chain_rules) input += "-A " + table.chain + rule + "\n";
+    for (const Rule& entry : table.entry_rules) input += "-A " + entry_chain + entry.spec + "\n";
     input += "COMMIT\n";
-    undo += std::string{"*"} + table.name + "\n:" + table.chain + " - [0:0]\n:" + ways +
-            " - [0:0]\n-X " + ways + "\n-X " + table.chain + "\nCOMMIT\n";
+    undo += std::string{"*"} + table.name + "\n:" + table.chain + " - [0:0]\n:" + entry_chain +
+            " - [0:0]\n-X " + entry_chain + "\n-X " + table.chain + "\nCOMMIT\n";
   }
-  outcome.problem = program.restore(input);
-  const std::string left = program.restore(undo);
-  if (outcome.problem.empty()) outcome.problem = left;
+  outcome.problem = iptables.restore(input);
+  const std::string undo_error = iptables.restore(undo);
+  if (outcome.problem.empty()) outcome.problem = undo_error;
   return outcome;
 }
 
 std::string remove(bool v6, std::string& removed) {
-  Program program{v6};
+  Iptables iptables{v6};
   Listing found;
-  std::string problem = program.list(found);
+  std::string problem = iptables.list(found);
   if (!problem.empty()) return problem;
   std::string input;
   std::string names;
@@ -298,7 +301,7 @@ std::string remove(bool v6, std::string& removed) {
         std::string{v6 ? "ip6tables" : "iptables"} + " rules in the table " + table.name + "\n";
   }
   if (input.empty()) return {};
-  problem = program.restore(input);
+  problem = iptables.restore(input);
   if (problem.empty()) removed += names;
   return problem;
 }

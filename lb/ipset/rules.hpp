@@ -6,31 +6,32 @@
 
 namespace muster_ipset {
 
-/// What the rules of one family depend on.
-struct Wanted {
+/// The parameters of one address family's rules.
+struct FamilyRules {
   bool v6 = false;
-  /// Nobody's address in the range of VIPs: what a VIP refuses is sent there. REJECT is for the
-  /// table `filter` only, which on the way out comes after IPVS.
-  std::string nobody = {};
-  /// Connections to let through whatever else the chains say, as matches of conntrack's.
+  /// An unused address in the VIP range. Connections to rejecting VIPs are redirected there,
+  /// because REJECT works only in the `filter` table, which runs after IPVS for outgoing packets.
+  std::string unused_address = {};
+  /// Conntrack matches for the connections to accept regardless of other rules.
   std::vector<std::string> accept = {};
 };
 
 struct Outcome {
-  std::string problem = {};  // empty: all is as wanted
+  std::string problem = {};  // empty on success
   bool changed = false;
-  /// Chains of `filter` that drop what they do not know, without a rule of ours that accepts.
+  /// The `filter` chains that have a DROP policy and no accept rule from muster, one per line.
   std::string dropping = {};
 };
 
-/// Makes our rules exactly these, and the first of their chains, in one step for each table; does
-/// nothing if they are so. The sets have to be there.
-Outcome put(const Wanted& wanted);
+/// Installs exactly these rules, first in their chains, atomically for each table. Does nothing if
+/// they are already installed. The sets must exist.
+Outcome install(const FamilyRules& wanted);
 
-/// Whether all that put() needs is there, with rules that no packet meets. Leaves nothing.
-Outcome try_out(const Wanted& wanted);
+/// Checks that install() would succeed, using temporary chains that no packet reaches.
+Outcome check_support(const FamilyRules& wanted);
 
-/// Takes all of ours away; one line for each table that held some.
+/// Removes all of muster's rules and appends a line per affected table to `removed`. Returns an
+/// error message, or an empty string.
 std::string remove(bool v6, std::string& removed);
 
 }  // namespace muster_ipset

@@ -17,7 +17,7 @@ namespace {
 using Clock = std::chrono::steady_clock;
 
 /// iptables-restore waits 5 s for its lock, for each of two tables.
-constexpr std::chrono::seconds kPatience{15};
+constexpr std::chrono::seconds kTimeout{15};
 /// A node with 100,000 rules lists 10 MB.
 constexpr std::size_t kMaxOutput = 64U << 20;
 
@@ -41,8 +41,8 @@ class Pipe {
   std::array<int, 2> ends_{};
 };
 
-[[noreturn]] void become(const std::vector<std::string>& command, const Pipe& in, const Pipe& out,
-                         const Pipe& err) {
+[[noreturn]] void exec_child(const std::vector<std::string>& command, const Pipe& in,
+                             const Pipe& out, const Pipe& err) {
   ::dup2(in.end(0), STDIN_FILENO);
   ::dup2(out.end(1), STDOUT_FILENO);
   ::dup2(err.end(1), STDERR_FILENO);
@@ -54,8 +54,8 @@ class Pipe {
   ::_exit(errno == ENOENT ? 127 : 126);
 }
 
-/// Takes what there is; false: it was the end.
-bool take(int fd, std::string& to) {
+/// Appends the available data to `to`. Returns false at the end of the stream.
+bool read_available(int fd, std::string& to) {
   std::array<char, 65536> part{};
   const auto size = ::read(fd, part.data(), part.size());
   if (size < 0 && (errno == EINTR || errno == EAGAIN)) return true;
@@ -64,22 +64,23 @@ bool take(int fd, std::string& to) {
   return true;
 }
 
-/// Feeds and listens until the program has closed both ends. False: it takes too long.
-bool talk(Pipe& in, Pipe& out, Pipe& err, const std::string& input, Done& done) {
-  const auto limit = Clock::now() + kPatience;
+/// Writes the input and reads the output until the child closes stdout and stderr. Returns false on
+/// timeout.
+bool communicate(Pipe& in, Pipe& out, Pipe& err, const std::string& input, CommandResult& result) {
+  const auto deadline = Clock::now() + kTimeout;
   std::size_t written = 0;
   ::fcntl(in.end(1), F_SETFL, O_NONBLOCK);
   if (input.empty()) in.close(1);
   while (out.end(0) >= 0 || err.end(0) >= 0) {
     const auto left =
-        std::chrono::duration_cast<std::chrono::milliseconds>(limit - Clock::now()).count();
+        std::chrono::duration_cast<std::chrono::milliseconds>(deadline - Clock::now()).count();
     if (left <= 0) return false;
-    std::array<pollfd, 3> all{
+    std::array<pollfd, 3> fds{
         {{out.end(0), POLLIN, 0}, {err.end(0), POLLIN, 0}, {in.end(1), POLLOUT, 0}}};
-    if (::poll(all.data(), all.size(), static_cast<int>(left)) < 0 && errno != EINTR) return false;
-    if (all[0].revents != 0 && !take(out.end(0), done.out)) out.close(0);
-    if (all[1].revents != 0 && !take(err.end(0), done.err)) err.close(0);
-    if (all[2].revents == 0) continue;
+    if (::poll(fds.data(), fds.size(), static_cast<int>(left)) < 0 && errno != EINTR) return false;
+    if (fds[0].revents != 0 && !read_available(out.end(0), result.out)) out.close(0);
+    if (fds[1].revents != 0 && !read_available(err.end(0), result.err)) err.close(0);
+    if (fds[2].revents == 0) continue;
     const auto size = ::write(in.end(1), input.data() + written, input.size() - written);
     if (size > 0) written += static_cast<std::size_t>(size);
     const bool broken = size < 0 && errno != EAGAIN && errno != EINTR;
@@ -90,25 +91,25 @@ bool talk(Pipe& in, Pipe& out, Pipe& err, const std::string& input, Done& done) 
 
 }  // namespace
 
-Done run(const std::vector<std::string>& command, const std::string& input) {
-  Done done;
+CommandResult run(const std::vector<std::string>& command, const std::string& input) {
+  CommandResult result;
   Pipe in;
   Pipe out;
   Pipe err;
-  if (in.end(0) < 0 || out.end(0) < 0 || err.end(0) < 0) return done;
+  if (in.end(0) < 0 || out.end(0) < 0 || err.end(0) < 0) return result;
   const pid_t child = ::fork();
-  if (child < 0) return done;
-  if (child == 0) become(command, in, out, err);
+  if (child < 0) return result;
+  if (child == 0) exec_child(command, in, out, err);
   in.close(0);
   out.close(1);
   err.close(1);
-  const bool ended = talk(in, out, err, input, done);
-  if (!ended) ::kill(child, SIGKILL);
+  const bool finished = communicate(in, out, err, input, result);
+  if (!finished) ::kill(child, SIGKILL);
   int status = 0;
   while (::waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
-  if (ended && WIFEXITED(status)) done.status = WEXITSTATUS(status);
-  if (!ended) done.err = "timed out after " + std::to_string(kPatience.count()) + " s";
-  return done;
+  if (finished && WIFEXITED(status)) result.status = WEXITSTATUS(status);
+  if (!finished) result.err = "timed out after " + std::to_string(kTimeout.count()) + " s";
+  return result;
 }
 
 }  // namespace muster_ipset

@@ -6,13 +6,13 @@
 
 namespace muster_ipset {
 
-struct Done {
-  int status = -1;  // as exit() had it; 127: there is no such program, -1: it took too long
+struct CommandResult {
+  int status = -1;  // the exit status; 127 if not found, -1 on timeout or failure to start
   std::string out;
   std::string err;
 };
 
-/// Runs a program of $PATH with `input` on its standard input, and waits for it, some 15 s at most.
-Done run(const std::vector<std::string>& command, const std::string& input = {});
+/// Runs a program from $PATH with `input` on its standard input, and waits for up to 15 s.
+CommandResult run(const std::vector<std::string>& command, const std::string& input = {});
 
 }  // namespace muster_ipset

@@ -15,8 +15,8 @@
 #include <libipset/data.h>
 #include <libipset/ipset.h>
 
-/// The library asks for a protocol's number with each element. The C library's own would read
-/// /etc/protocols each time, which small systems do not have.
+/// Overrides the C library's function, which libipset calls for every element. The original reads
+/// /etc/protocols each time, and minimal systems do not have that file.
 extern "C" protoent* getprotobyname(const char* name) {
   static std::array<char, 4> tcp{"tcp"};
   static std::array<char, 4> udp{"udp"};
@@ -32,10 +32,10 @@ extern "C" protoent* getprotobyname(const char* name) {
 namespace muster_ipset {
 namespace {
 
-/// Far beyond what a node can balance: without it 65,536 would be the limit.
+/// The default limit of 65,536 elements is too low. This one exceeds what a node can balance.
 constexpr const char* kOptions = " maxelem 4194304";
 
-/// Both are called where `ipset` would print and end the process.
+/// These two callbacks replace libipset's default handlers, which print the error and exit.
 int on_problem(ipset* /*library*/, void* to, int /*status*/, const char* format, ...) {
   std::array<char, 512> text{};
   va_list list;
@@ -67,31 +67,32 @@ std::vector<std::string_view> split(std::string_view text, char at) {
   }
 }
 
-std::optional<unsigned> number(std::string_view text, unsigned most) {
+std::optional<unsigned> parse_unsigned(std::string_view text, unsigned max) {
   unsigned value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc{} || end != text.data() + text.size() || value > most) return std::nullopt;
+  if (error != std::errc{} || end != text.data() + text.size() || value > max) return std::nullopt;
   return value;
 }
 
-/// `1.2.3.4` or `1.2.3.0/24`, and so for IPv6.
+/// Returns true for an address or a prefix, such as `1.2.3.4` or `1.2.3.0/24`.
 bool is_network(std::string_view text, bool v6) {
   const auto slash = text.find('/');
-  std::array<unsigned char, 16> octets{};
+  std::array<unsigned char, 16> bytes{};
   const std::string address{text.substr(0, slash)};
-  if (::inet_pton(v6 ? AF_INET6 : AF_INET, address.c_str(), octets.data()) != 1) return false;
-  return slash == std::string_view::npos || number(text.substr(slash + 1), v6 ? 128 : 32);
+  if (::inet_pton(v6 ? AF_INET6 : AF_INET, address.c_str(), bytes.data()) != 1) return false;
+  return slash == std::string_view::npos || parse_unsigned(text.substr(slash + 1), v6 ? 128 : 32);
 }
 bool is_service(std::string_view text) {
   const bool known = text.starts_with("tcp:") || text.starts_with("udp:");
-  return known && number(text.substr(4), 65535);
+  return known && parse_unsigned(text.substr(4), 65535);
 }
 bool is_interface(std::string_view text) {
-  constexpr std::size_t kMost = 15;  // IFNAMSIZ - 1
-  return !text.empty() && text.size() <= kMost && std::all_of(text.begin(), text.end(), [](char c) {
-    return std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '.' || c == '-' || c == '_' ||
-           c == '@';
-  });
+  constexpr std::size_t kMaxLength = 15;  // IFNAMSIZ - 1
+  return !text.empty() && text.size() <= kMaxLength &&
+         std::all_of(text.begin(), text.end(), [](char c) {
+           return std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '.' || c == '-' ||
+                  c == '_' || c == '@';
+         });
 }
 
 bool is_element(std::string_view kind, std::string_view element, bool v6) {
@@ -103,37 +104,37 @@ bool is_element(std::string_view kind, std::string_view element, bool v6) {
   return kind == "bridges" ? is_interface(parts[1]) : is_service(parts[1]);
 }
 
-/// `Error in line 7: …`: what the library's messages begin with. It counts from its own beginning.
-struct Fault {
-  std::size_t line = 0;  // 0: it names none
+/// A libipset message of the form `Error in line 7: …`. Lines are counted across the whole session.
+struct LibraryError {
+  std::size_t line = 0;  // 0 if the message has no line number
   std::string reason;
 };
-Fault parse_fault(const std::string& problem) {
+LibraryError parse_library_error(const std::string& problem) {
   constexpr std::string_view kStart = "Error in line ";
   const auto colon = problem.find(": ");
   if (!problem.starts_with(kStart) || colon == std::string::npos) return {0, problem};
   const auto line =
-      number(std::string_view{problem}.substr(kStart.size(), colon - kStart.size()), ~0U);
+      parse_unsigned(std::string_view{problem}.substr(kStart.size(), colon - kStart.size()), ~0U);
   return {line.value_or(0), problem.substr(colon + 2)};
 }
 
-/// The library would ask the kernel for a set's type with each element of it.
-class KnownType {
+/// Caches a set's type while it exists. Otherwise libipset queries the kernel for every element.
+class CachedSetType {
  public:
-  KnownType(ipset* library, std::string_view set) : set_{set} {
+  CachedSetType(ipset* library, std::string_view set) : set_{set} {
     struct ipset_session* session = ipset_session(library);
     ipset_session_data_set(session, IPSET_SETNAME, set_.c_str());
     const ipset_type* type = ipset_type_get(session, IPSET_CMD_ADD);
     if (type != nullptr) {
       ipset_cache_add(set_.c_str(), type, ipset_data_family(ipset_session_data(session)));
     }
-    ipset_session_report_reset(session);  // whoever changes the set hears of it
+    ipset_session_report_reset(session);  // the edit itself reports any error
     ipset_data_reset(ipset_session_data(session));
   }
-  KnownType(const KnownType&) = delete;
-  KnownType& operator=(const KnownType&) = delete;
-  /// Somebody may make it anew, of another type.
-  ~KnownType() { ipset_cache_del(set_.c_str()); }
+  CachedSetType(const CachedSetType&) = delete;
+  CachedSetType& operator=(const CachedSetType&) = delete;
+  /// Drops the entry, because another program may recreate the set with a different type.
+  ~CachedSetType() { ipset_cache_del(set_.c_str()); }
 
  private:
   std::string set_;
@@ -141,11 +142,11 @@ class KnownType {
 
 }  // namespace
 
-std::string prefix(bool v6, bool only_try) {
-  return std::string{v6 ? "muster6" : "muster"} + (only_try ? "-try" : "");
+std::string prefix(bool v6, bool dry_run) {
+  return std::string{v6 ? "muster6" : "muster"} + (dry_run ? "-try" : "");
 }
 
-bool is_edit(std::string_view line) {
+bool is_valid_edit(std::string_view line) {
   const auto words = split(line, ' ');
   if (words.size() != 3 || (words[0] != "add" && words[0] != "del")) return false;
   for (const bool v6 : {false, true}) {
@@ -168,9 +169,9 @@ Sets::~Sets() {
   if (library_ != nullptr) ipset_fini(library_);
 }
 
-/// As `ipset restore` does it, which sends up to a hundred elements in one message. What the
-/// library returns does not always say that something went wrong; what it reports does. `exist`: an
-/// element or set that is there, or is not, will do. The library remembers the wish.
+/// Runs the lines like `ipset restore`, which batches up to 100 elements per message. Errors come
+/// from the callbacks, because the return value misses some. With `exist`, adding an existing item
+/// or deleting a missing one succeeds; libipset keeps that option, so it is set on every call.
 std::string Sets::run(const std::vector<std::string>& lines, bool exist) {
   if (library_ == nullptr) return "cannot initialize libipset";
   problem_.clear();
@@ -181,48 +182,48 @@ std::string Sets::run(const std::vector<std::string>& lines, bool exist) {
   if (stream == nullptr) return "out of memory";
   ipset_parse_stream(library_, stream);
   std::fclose(stream);
-  const std::size_t before = std::exchange(seen_, seen_ + lines.size());
+  const std::size_t before = std::exchange(lines_run_, lines_run_ + lines.size());
   while (!problem_.empty() && problem_.back() == '\n') problem_.pop_back();
   std::replace(problem_.begin(), problem_.end(), '\n', ' ');
-  const Fault fault = parse_fault(problem_);
-  const bool which = lines.size() > 1 && fault.line > before && fault.line <= seen_;
-  return (which ? lines[fault.line - before - 1] + ": " : std::string{}) + fault.reason;
+  const LibraryError error = parse_library_error(problem_);
+  const bool names_line = lines.size() > 1 && error.line > before && error.line <= lines_run_;
+  return (names_line ? lines[error.line - before - 1] + ": " : std::string{}) + error.reason;
 }
 
-std::string Sets::create(bool v6, bool only_try) {
+std::string Sets::create(bool v6, bool dry_run) {
   for (const Kind& kind : kKinds) {
-    const std::string name = prefix(v6, only_try) + "-" + kind.name;
+    const std::string name = prefix(v6, dry_run) + "-" + kind.name;
     const std::string line =
         "create " + name + " " + kind.type + " family " + (v6 ? "inet6" : "inet") + kOptions;
     std::string problem = run({line});
     if (problem.empty()) {
-      made_.push_back(name);
+      created_.push_back(name);
       continue;
     }
-    const bool taken = problem.find("same name") != std::string::npos;
-    if (taken) problem = run({line}, true);
+    const bool exists = problem.find("same name") != std::string::npos;
+    if (exists) problem = run({line}, true);
     if (problem.empty()) continue;
     return "ipset " + name + " (" + kind.type + "): " + problem +
-           (taken ? "; another program created a set with this name; to remove it, run: ipset "
-                    "destroy " +
-                        name
-                  : "");
+           (exists ? "; another program created a set with this name; to remove it, run: ipset "
+                     "destroy " +
+                         name
+                   : "");
   }
   return {};
 }
 
 bool Sets::is_new(bool v6) const {
   return static_cast<std::size_t>(std::count_if(
-             made_.begin(), made_.end(), [start = prefix(v6) + "-"](const std::string& name) {
+             created_.begin(), created_.end(), [start = prefix(v6) + "-"](const std::string& name) {
                return name.starts_with(start);
              })) == kKinds.size();
 }
 
-void Sets::settle(bool keep) {
-  for (const std::string& name : made_) {
+void Sets::finish_creation(bool keep) {
+  for (const std::string& name : created_) {
     if (!keep) run({"destroy " + name});
   }
-  made_.clear();
+  created_.clear();
 }
 
 std::string Sets::destroy(bool v6, std::string& removed) {
@@ -240,14 +241,15 @@ std::string Sets::destroy(bool v6, std::string& removed) {
 }
 
 std::string Sets::edit(const std::vector<std::string>& lines) {
-  const auto what = [](const std::string& line) {
+  const auto operation = [](const std::string& line) {
     return std::string_view{line}.substr(0, line.rfind(' '));
   };
   for (auto next = lines.begin(); next != lines.end();) {
     const auto first = next;
-    next = std::find_if(first, lines.end(),
-                        [&](const std::string& line) { return what(line) != what(*first); });
-    std::optional<KnownType> type;
+    next = std::find_if(first, lines.end(), [&](const std::string& line) {
+      return operation(line) != operation(*first);
+    });
+    std::optional<CachedSetType> type;
     if (next - first > 1) type.emplace(library_, split(*first, ' ')[1]);
     const std::string problem = run({first, next}, true);
     if (problem.empty()) continue;

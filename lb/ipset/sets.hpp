@@ -10,24 +10,24 @@ struct ipset;
 
 namespace muster_ipset {
 
-/// What a set's name ends in, and what it holds.
+/// The name suffix and the ipset type of one kind of set.
 struct Kind {
   const char* name;
   const char* type;
 };
 inline constexpr std::array kKinds{
-    Kind{"vips", "hash:ip,port"},       // VIPs that take new connections
-    Kind{"refused", "hash:ip,port"},    // VIPs that refuse at once
-    Kind{"addresses", "hash:net"},      // where VIPs are: the range, and single ones outside it
-    Kind{"hairpin", "hash:net,net"},    // a backend on this node, twice: it was sent to itself
-    Kind{"bridges", "hash:net,iface"},  // a bridge's network and the bridge
+    Kind{"vips", "hash:ip,port"},       // VIPs that accept new connections
+    Kind{"refused", "hash:ip,port"},    // VIPs that reject connections immediately
+    Kind{"addresses", "hash:net"},      // the VIP range, and VIP addresses outside it
+    Kind{"hairpin", "hash:net,net"},    // a local backend as both source and destination
+    Kind{"bridges", "hash:net,iface"},  // a bridge's subnet and its interface
 };
 
-/// `muster` or `muster6`; `-try` is put behind it for sets that are only tried out.
-std::string prefix(bool v6, bool only_try = false);
+/// Returns `muster` or `muster6`, followed by `-try` for the temporary sets of a dry run.
+std::string prefix(bool v6, bool dry_run = false);
 
-/// The sets of this network namespace, by libipset. One at a time: the library keeps its state in
-/// global variables. Each call returns what went wrong, in the library's words; empty: nothing.
+/// Manages this network namespace's sets through libipset. Only one instance may exist, because the
+/// library has global state. Methods return libipset's error message, or an empty string.
 class Sets {
  public:
   Sets();
@@ -35,18 +35,18 @@ class Sets {
   Sets& operator=(const Sets&) = delete;
   ~Sets();
 
-  /// Makes all kinds of sets; those that are there stay as they are.
-  std::string create(bool v6, bool only_try);
-  /// Whether none of that family was there before create().
+  /// Creates the sets that do not exist yet.
+  std::string create(bool v6, bool dry_run);
+  /// Returns true if create() created all of the family's sets.
   bool is_new(bool v6) const;
-  /// Removes what create() has made since the last call. `keep`: it is to stay.
-  void settle(bool keep);
-  /// Removes them, each that is there. `removed` gets their names.
+  /// Keeps or destroys the sets that create() has created since the last call.
+  void finish_creation(bool keep);
+  /// Destroys the family's sets and appends their names to `removed`.
   std::string destroy(bool v6, std::string& removed);
 
-  /// Carries out lines `add SET ELEMENT` or `del SET ELEMENT` in order; whether the element is
-  /// there matters to neither. Those that change one set in one way go together: if one of them
-  /// cannot be, the others may have been, but nothing that comes later.
+  /// Applies `add SET ELEMENT` and `del SET ELEMENT` lines in order; both are idempotent.
+  /// Consecutive lines with the same operation and set form a batch. After a failure, the rest of
+  /// that batch may have been applied, but no later batch.
   std::string edit(const std::vector<std::string>& lines);
 
  private:
@@ -54,12 +54,12 @@ class Sets {
 
   ipset* library_;
   std::string problem_;
-  std::size_t seen_ = 0;  // lines, by the library
-  std::vector<std::string> made_;
+  std::size_t lines_run_ = 0;  // the number of lines passed to libipset so far
+  std::vector<std::string> created_;
 };
 
-/// Whether a line is one that edit() takes: of a set of ours, with numbers only. A name would be
-/// looked up by DNS.
-bool is_edit(std::string_view line);
+/// Returns true if `line` is valid for edit(): it names one of muster's sets, and has only numeric
+/// addresses. libipset would resolve a host name through DNS.
+bool is_valid_edit(std::string_view line);
 
 }  // namespace muster_ipset

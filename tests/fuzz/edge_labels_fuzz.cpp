@@ -14,7 +14,8 @@ using namespace muster::edge;
 
 namespace {
 
-bool is_closed(std::string_view line) {
+/// Returns true if every quote in `line` is closed.
+bool has_balanced_quotes(std::string_view line) {
   char quote = 0;
   for (const char c : line) {
     if (c == quote) {
@@ -26,26 +27,27 @@ bool is_closed(std::string_view line) {
   return quote == 0;
 }
 
-/// Each line begins with a word that is written here: none comes from a label.
-void check_lines(std::string_view text, std::string_view beginnings) {
+/// Checks that each line starts with one of `keywords`, so that a label cannot inject a directive.
+void check_lines(std::string_view text, std::string_view keywords) {
   MUSTER_ASSERT(text.empty() || text.ends_with('\n'));
   for (const std::string_view line : split(text, "\n")) {
     const std::string_view first = split(line).front();
-    MUSTER_ASSERT(std::ranges::count(split(beginnings), first) == 1);
-    MUSTER_ASSERT(is_closed(line));
+    MUSTER_ASSERT(std::ranges::count(split(keywords), first) == 1);
+    MUSTER_ASSERT(has_balanced_quotes(line));
     MUSTER_ASSERT(std::ranges::none_of(line, [](char c) { return c >= '\0' && c < ' '; }));
   }
 }
 
-/// Neither HAProxy's files nor its sockets take it for more than one word.
+/// Checks that HAProxy parses `text` as one word, both in files and on its sockets.
 void check_word(std::string_view text) {
   MUSTER_ASSERT(!text.empty() && text.find_first_of(" \t\r\n;\\'\"") == std::string_view::npos);
 }
 
 }  // namespace
 
-// Lines are labels, NAME=VALUE, with `\n` for an end of line. An empty line begins another app.
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
+// Each input line is a label, NAME=VALUE, in which `\n` encodes a newline. An empty line starts
+// another app.
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer requires this name.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   std::string_view rest{reinterpret_cast<const char*>(data), size};
   const Port port = *Port::from(10000);

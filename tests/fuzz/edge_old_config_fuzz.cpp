@@ -8,8 +8,8 @@
 
 using namespace muster::edge;
 
-// What a marathon-lb answers: its configuration, and behind an empty octet its map of hosts.
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
+// The input is marathon-lb's configuration, a NUL byte, and its host map.
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer requires this name.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text{reinterpret_cast<const char*>(data), size};
   const std::size_t end = std::min(text.find('\0'), size);

@@ -10,12 +10,12 @@ using namespace muster::marathon;
 
 namespace {
 
-void check(const MarathonUpdate& news) {
-  for (const CheckedTask& task : news.tasks) {
+void check(const MarathonUpdate& update) {
+  for (const CheckedTask& task : update.tasks) {
     MUSTER_ASSERT(!task.key.task.empty() && task.health != Health::unchecked);
     MUSTER_ASSERT(task.cause.size() <= kMaxCause);
   }
-  for (const MarathonApp& app : news.apps) {
+  for (const MarathonApp& app : update.apps) {
     MUSTER_ASSERT(app.id.starts_with('/') && app.service_ports.size() <= kMaxPorts);
     MUSTER_ASSERT(app.labels.size() <= kMaxLabels);
   }
@@ -23,8 +23,8 @@ void check(const MarathonUpdate& news) {
 
 }  // namespace
 
-// Lines are the answers to one follower's questions: all apps, one app, or whose the server is.
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
+// Each input line is a Marathon response: the list of apps, one app, or the server information.
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer requires this name.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   std::string_view rest{reinterpret_cast<const char*>(data), size};
   HealthTracker tracker{FrameworkId{"F"}, {}};

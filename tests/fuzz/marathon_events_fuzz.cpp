@@ -9,9 +9,9 @@
 using namespace muster;
 using namespace muster::marathon;
 
-// The first octet says in pieces of what size the rest comes. Whatever it is, events stay within
-// their bound, and name only what can stand in a question.
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
+// The first byte sets the chunk size for the rest. Events must stay within the size limit, and
+// yield only app IDs that are safe to use in a request.
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer requires this name.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   constexpr std::size_t kMaxEvent = 1000;
   if (size == 0) return 0;

@@ -7,8 +7,8 @@
 
 using namespace muster::network;
 
-// What a container runtime says to muster-cni.
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
+// The input is what a container runtime passes to muster-cni.
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer requires this name.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text{reinterpret_cast<const char*>(data), size};
   for (const std::string& domain : parse_resolver_file(text).search) {

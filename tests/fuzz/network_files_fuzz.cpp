@@ -8,8 +8,8 @@
 
 using namespace muster::network;
 
-// The two files between the daemon and muster-cni. The first octet says which.
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
+// Fuzzes the two files that the daemon and muster-cni share. The first byte selects the file.
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer requires this name.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size < 1) return 0;
   const std::string_view text{reinterpret_cast<const char*>(data + 1), size - 1};

@@ -3,8 +3,8 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
-#include "tests/scenarios/lb_foreign.hpp"
 #include "tests/support/skip.hpp"
 
 /// Backends and clients in containers that have addresses of their own.
@@ -22,7 +22,7 @@ TEST_CASE(
   // The client's namespace is the container; who runs it publishes its port as Docker does.
   const auto inside =
       net.client.run([] { return std::make_unique<NameServer>(at("10.1.0.2:8080"), "inside"); });
-  net.node.shell(by_whichever(
+  net.node.shell(firewall_command(
       "add table ip docker; add chain ip docker pre { type nat hook prerouting priority -100; "
       "}; add chain ip docker out { type nat hook output priority -100; }; "
       "add rule ip docker pre ip daddr 10.2.0.254 tcp dport 31000 dnat to 10.1.0.2:8080; "

@@ -10,8 +10,8 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
-#include "tests/scenarios/lb_foreign.hpp"
 #include "tests/support/skip.hpp"
 
 namespace {

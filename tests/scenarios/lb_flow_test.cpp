@@ -5,39 +5,39 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
-#include "tests/scenarios/lb_foreign.hpp"
 
-/// What becomes of a single flow after its first packet.
+/// Conntrack timeouts, UDP responses and rejections of individual flows.
 namespace muster::lb {
 namespace {
 
-/// Where conntrack has the one flow to 11.0.0.1, and for how many more seconds: "CLOSE_WAIT", 3599.
-struct Remembered {
+/// The state and remaining lifetime of the only conntrack entry for 11.0.0.1.
+struct ConntrackEntry {
   std::string state;
   long seconds = 0;
 };
-Remembered remembered(const Netns& node, const std::string& protocol) {
+ConntrackEntry conntrack_entry(const Netns& node, const std::string& protocol) {
   const std::string entry =
       node.shell("conntrack -L -p " + protocol + " --orig-dst 11.0.0.1 2>/dev/null");
   std::istringstream words{entry};
-  Remembered found;
+  ConntrackEntry found;
   std::string skipped;
   words >> skipped >> skipped >> found.seconds >> found.state;
   return found;
 }
 
-TEST_CASE("a connection that one end has closed is remembered while the other works on") {
+TEST_CASE("a half-closed connection stays in conntrack while the peer prepares its response") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("requires nf_tables timeout policies");
   Topology net;
   const Socket listener =
       net.backends.run([] { return Socket::tcp_listener(at("10.2.0.1:8080")); });
-  long least = 3500;
-  SUBCASE("for an hour") {}
-  SUBCASE("for as long as the node's own setting says, if that is longer") {
+  long min_seconds = 3500;
+  SUBCASE("for an hour by default") {}
+  SUBCASE("for the host's timeout if that is longer") {
     net.node.shell("sysctl -qw net.netfilter.nf_conntrack_tcp_timeout_close_wait=7200");
-    least = 7100;
+    min_seconds = 7100;
   }
   Node node{net.node};
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
@@ -53,9 +53,9 @@ TEST_CASE("a connection that one end has closed is remembered while the other wo
       const Socket& other = client_first ? server : *client.socket;
       ::shutdown(first.fd(), SHUT_WR);
       CHECK(other.receive().empty());
-      CHECK(eventually([&] { return remembered(net.node, "tcp").state == "CLOSE_WAIT"; }));
-      CHECK(remembered(net.node, "tcp").seconds > least);
-      if (on_ipvs() && !client_first) {  // IPVS has a time of its own: docs/data-plane.md
+      CHECK(eventually([&] { return conntrack_entry(net.node, "tcp").state == "CLOSE_WAIT"; }));
+      CHECK(conntrack_entry(net.node, "tcp").seconds > min_seconds);
+      if (on_ipvs() && !client_first) {  // IPVS has a separate timeout
         const std::string entry = net.node.shell("grep FIN_WAIT /proc/net/ip_vs_conn");
         CHECK(std::stol(entry.substr(entry.find("FIN_WAIT") + 8)) > 3500);
       }
@@ -66,7 +66,7 @@ TEST_CASE("a connection that one end has closed is remembered while the other wo
   }
 }
 
-TEST_CASE("a udp flow is remembered for as long as an answer may take") {
+TEST_CASE("a UDP flow stays in conntrack long enough for a slow response") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("requires nf_tables timeout policies");
   Topology net;
@@ -75,15 +75,15 @@ TEST_CASE("a udp flow is remembered for as long as an answer may take") {
   node.add(task("1", {literal("11.0.0.1", 53, Protocol::udp)}, {"10.2.0.1:5353"}));
   const Socket client = net.client.run([] { return connect_udp(at("11.0.0.1:53")); });
   CHECK(ask(client) == "10.2.0.1:5353");
-  CHECK(remembered(net.node, "udp").seconds > 110);
-  // conntrack takes it for a stream after two seconds.
+  CHECK(conntrack_entry(net.node, "udp").seconds > 110);
+  // conntrack classifies the flow as a stream after two seconds.
   CHECK(eventually([&] {
     CHECK(ask(client) == "10.2.0.1:5353");
-    return remembered(net.node, "udp").seconds > 290;
+    return conntrack_entry(net.node, "udp").seconds > 290;
   }));
 }
 
-TEST_CASE("udp: a task that listens on all addresses answers clients of its own node") {
+TEST_CASE("a local UDP backend on the wildcard address responds from the correct address") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("the task must listen on its own address");
   Topology net;
@@ -92,7 +92,7 @@ TEST_CASE("udp: a task that listens on all addresses answers clients of its own 
   const auto v6 = net.node.run([] { return std::make_unique<NameServer>(at("[::]:5354"), "v6"); });
   Node node{net.node};
   node.allocate(allocation("dns.marathon", "11.0.0.1", "fd01:c::1"));
-  // The node's address on the other side than its container's.
+  // The backend's address is on a different interface than the client's.
   node.add(task("1", {named("dns.marathon", 53, Protocol::udp)},
                 {"10.2.0.254:5353", "[fd00:2::fe]:5354"}));
   net.client.run([] {
@@ -100,7 +100,7 @@ TEST_CASE("udp: a task that listens on all addresses answers clients of its own 
       CHECK(ask_udp(at("11.0.0.1:53")) == "v4");
       CHECK(ask_udp(at("[fd01:c::1]:53")) == "v6");
     }
-    // A client of the node itself is answered by the address it asked.
+    // A direct request to the node still gets a response from the requested address.
     CHECK(ask_udp(at("10.1.0.1:5353")) == "v4");
   });
   CHECK(v6->last_client()->address == ip("fd00:1::2"));
@@ -111,7 +111,7 @@ TEST_CASE("udp: a task that listens on all addresses answers clients of its own 
   });
 }
 
-TEST_CASE("what a VIP refuses comes to nobody who takes packets behind us, such as IPVS") {
+TEST_CASE("a rejected connection does not reach later hooks, such as IPVS") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("intercepting these packets requires nf_tables");
   Topology net;
@@ -120,7 +120,7 @@ TEST_CASE("what a VIP refuses comes to nobody who takes packets behind us, such 
   Task staging = task("1", {named("empty.marathon", 80)}, {"10.2.0.1:8080"});
   staging.state = TaskState::staging;
   node.add(staging);
-  // The priority at which IPVS takes what a node's own processes send.
+  // IPVS intercepts outgoing packets at this priority.
   net.node.shell(
       "nft 'table ip taker { chain out { type filter hook output priority -98; "
       "ip daddr 11.0.0.9 drop; }; }'");

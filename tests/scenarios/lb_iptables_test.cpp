@@ -1,4 +1,4 @@
-// What concerns the guard of ipset and iptables around IPVS alone.
+// Scenarios specific to the IPVS guard that uses ipsets and iptables.
 
 #include <chrono>
 #include <cstdlib>
@@ -6,8 +6,8 @@
 #include <doctest/doctest.h>
 
 #include "lb/io/ipset/sets.hpp"
+#include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
-#include "tests/scenarios/lb_foreign.hpp"
 #include "tests/support/skip.hpp"
 #include "tests/support/test_folder.hpp"
 
@@ -16,13 +16,13 @@ namespace {
 
 using std::chrono::seconds;
 
-BalancerOptions by_iptables() {
+BalancerOptions iptables_options() {
   BalancerOptions options;
   options.guard = "iptables";
   return options;
 }
 
-/// Why this kernel cannot; empty if it can.
+/// Returns why these tests cannot run, or an empty string.
 std::string iptables_missing() {
   if (!on_iptables()) return "requires MUSTER_LB_DRIVER=ipvs and MUSTER_LB_GUARD=iptables";
   return ipvs_missing();
@@ -51,9 +51,9 @@ bool within(seconds limit, Done done) {
   return true;
 }
 
-/// Of each set of ours how many rules look into it, and its size: quicker than to list the rules,
-/// which in an emulated machine takes longer than to mend them.
-std::string looked_into(const Netns& netns) {
+/// Lists the reference count and size of each of muster's sets. In an emulated machine, listing the
+/// rules would take longer than repairing them.
+std::string set_summary(const Netns& netns) {
   return netns.run([] {
     auto socket = netlink::Socket::open(NETLINK_NETFILTER);
     REQUIRE(socket.has_value());
@@ -66,63 +66,65 @@ std::string looked_into(const Netns& netns) {
   });
 }
 
-TEST_CASE("by iptables: what somebody flushes is put back, and VIPs work meanwhile") {
+TEST_CASE("iptables guard: flushed rules and sets are restored") {
   MUSTER_NEEDS_IPTABLES();
   Topology net;
   const auto server = net.serve("10.2.0.1:8080");
-  Node node{net.node, by_iptables()};
+  Node node{net.node, iptables_options()};
   node.add(web(1));
   REQUIRE(eventually([&] { return !net.node.shell(our_routes()).empty(); }));
-  const std::string right = net.node.shell(list_rules());
-  const std::string whole = looked_into(net.node);
+  const std::string expected_rules = net.node.shell(list_rules());
+  const std::string expected_sets = set_summary(net.node);
   // The last command fails if a repair has already restored the rule that uses the set.
-  constexpr const char* kAll =
+  constexpr const char* kFlushEverything =
       "iptables-legacy -F; iptables-legacy -X; iptables-legacy -t nat -F; "
       "iptables-legacy -t nat -X; ipset flush muster-vips; ipset destroy muster-hairpin || true";
-  for (const std::string harm :
+  for (const std::string damage :
        {"iptables-legacy -F", "iptables-legacy -t nat -F", "ip6tables-legacy -t nat -F",
-        "iptables-legacy -F MUSTER-REFUSE", "iptables-legacy -t nat -D PREROUTING 1", kAll,
-        "ipset flush muster-addresses", "ipset del muster-vips 11.0.0.1,tcp:80",
+        "iptables-legacy -F MUSTER-REFUSE", "iptables-legacy -t nat -D PREROUTING 1",
+        kFlushEverything, "ipset flush muster-addresses", "ipset del muster-vips 11.0.0.1,tcp:80",
         "ipset add muster-refused 11.0.0.9,tcp:80"}) {
-    CAPTURE(harm);
-    net.node.shell(harm);
+    CAPTURE(damage);
+    net.node.shell(damage);
     const auto began = std::chrono::steady_clock::now();
-    CHECK(eventually([&] { return looked_into(net.node) == whole; }));
+    CHECK(eventually([&] { return set_summary(net.node) == expected_sets; }));
     const auto took = std::chrono::steady_clock::now() - began;
-    CHECK(net.node.shell(list_rules()) == right);
-    MESSAGE(harm << ": mended in "
-                 << std::chrono::duration_cast<std::chrono::milliseconds>(took).count() << " ms");
+    CHECK(net.node.shell(list_rules()) == expected_rules);
+    MESSAGE(damage << ": restored in "
+                   << std::chrono::duration_cast<std::chrono::milliseconds>(took).count() << " ms");
     net.client.run([] { CHECK(ask_tcp(at("11.0.0.1:80")) == "10.2.0.1:8080"); });
   }
   CHECK(node.status().healthy);
 }
 
-TEST_CASE("by iptables: ours are first again when another program has put its own there") {
+TEST_CASE(
+    "iptables guard: muster's rules return to the front after another program inserts a rule") {
   MUSTER_NEEDS_IPTABLES();
   Topology net;
   const auto server = net.serve("10.2.0.1:8080");
-  Node node{net.node, by_iptables()};
+  Node node{net.node, iptables_options()};
   node.add(web(1));
-  // As Docker has a host port, which takes the VIP's.
+  // Imitates a Docker host port that captures the VIP's port.
   net.node.shell(
       "iptables-legacy -t nat -I PREROUTING -p tcp --dport 80 -j DNAT --to-destination "
       "10.2.0.9:9999");
   const std::string first = "iptables-legacy -t nat -S PREROUTING | sed -n 2p";
   CHECK(net.node.shell(first).find("muster") == std::string::npos);
-  const bool mended = within(
+  const bool restored = within(
       seconds{30}, [&] { return net.node.shell(first).find("muster") != std::string::npos; });
-  CHECK(mended);
+  CHECK(restored);
   net.client.run([] { CHECK(ask_tcp(at("11.0.0.1:80")) == "10.2.0.1:8080"); });
   CHECK(net.node.shell("iptables-legacy -t nat -S PREROUTING").find("10.2.0.9:9999") !=
         std::string::npos);
 }
 
-TEST_CASE("by iptables: rules, VIPs and the helper change under load, and no connect fails") {
+TEST_CASE(
+    "iptables guard: no connection fails while rules, VIPs and the helper change under load") {
   MUSTER_NEEDS_IPTABLES();
   Topology net;
   const auto one = net.serve("10.2.0.1:8080");
   const auto two = net.serve("10.2.0.2:8080");
-  Node node{net.node, by_iptables()};
+  Node node{net.node, iptables_options()};
   node.apply(Node::delta_of({added(web(1)), added(web(2))}));
   const char* wanted = std::getenv("MUSTER_CONNECTS");
   const long connects = wanted != nullptr ? std::atol(wanted) : 500;
@@ -150,8 +152,7 @@ TEST_CASE("by iptables: rules, VIPs and the helper change under load, and no con
   CHECK(local.bad() == 0);
 }
 
-TEST_CASE(
-    "by iptables: containers reach VIPs though INPUT and FORWARD drop, if muster may accept") {
+TEST_CASE("iptables guard: forward_accept lets containers reach VIPs despite DROP policies") {
   MUSTER_NEEDS_IPTABLES();
   Topology net;
   const auto server = net.serve("10.2.0.1:8080");
@@ -169,12 +170,12 @@ TEST_CASE(
     node.add(task("2", {literal("10.99.0.1", 80)}, {"10.2.0.1:8080"}));
   };
   {
-    Node node{net.node, by_iptables()};
+    Node node{net.node, iptables_options()};
     apply(node);
     CHECK(eventually([&] { return node.status().dropping.size() == 4; }));
     CHECK_FALSE(reaches("11.0.0.1:80"));
   }
-  BalancerOptions options = by_iptables();
+  BalancerOptions options = iptables_options();
   options.forward_accept = true;
   Node node{net.node, options};
   apply(node);
@@ -185,7 +186,7 @@ TEST_CASE(
   CHECK_FALSE(reaches("10.2.0.1:8080"));
 }
 
-TEST_CASE("by iptables: where the kernel has no nf_tables, auto comes to it, and check says so") {
+TEST_CASE("iptables guard: auto selects it without nf_tables, and check reports that") {
   MUSTER_NEEDS_IPTABLES();
   if (!Netns{}.shell("nft add table ip probe >/dev/null 2>&1 && echo yes || true").empty()) {
     testing::skip("requires a kernel without nf_tables");
@@ -215,22 +216,22 @@ TEST_CASE("by iptables: where the kernel has no nf_tables, auto comes to it, and
           std::string::npos);
   });
   const auto server = net.serve("10.2.0.1:8080");
-  Node node{net.node, by_iptables(), "auto"};
+  Node node{net.node, iptables_options(), "auto"};
   node.add(web(1));
   net.client.run([] { CHECK(ask_tcp(at("11.0.0.1:80")) == "10.2.0.1:8080"); });
   CHECK(node.status().driver == "ipvs");
   CHECK(node.status().guard == "iptables");
 }
 
-/// Programs that muster-ipset finds before the node's own.
-class OtherPrograms {
+/// Prepends a directory to $PATH, so that muster-ipset runs substitute programs.
+class SubstitutePrograms {
  public:
-  OtherPrograms() { ::setenv("PATH", (folder_.path().string() + ":" + path_).c_str(), 1); }
-  OtherPrograms(const OtherPrograms&) = delete;
-  OtherPrograms& operator=(const OtherPrograms&) = delete;
-  ~OtherPrograms() { ::setenv("PATH", path_.c_str(), 1); }
+  SubstitutePrograms() { ::setenv("PATH", (folder_.path().string() + ":" + path_).c_str(), 1); }
+  SubstitutePrograms(const SubstitutePrograms&) = delete;
+  SubstitutePrograms& operator=(const SubstitutePrograms&) = delete;
+  ~SubstitutePrograms() { ::setenv("PATH", path_.c_str(), 1); }
 
-  /// An iptables that lacks a match.
+  /// Returns a command that installs an iptables-restore without the ipvs match.
   std::string install() const {
     const std::string folder = folder_.path().string();
     return "for p in iptables ip6tables iptables-legacy ip6tables-legacy; do printf "
@@ -245,62 +246,60 @@ class OtherPrograms {
   std::string path_ = std::getenv("PATH");
 };
 
-TEST_CASE("by iptables: status says why rules cannot be put back, until they can") {
+TEST_CASE("iptables guard: the status reports a failed repair until it succeeds") {
   MUSTER_NEEDS_IPTABLES();
-  const OtherPrograms programs;
+  const SubstitutePrograms programs;
   const Netns netns;
-  Node node{netns, by_iptables()};
-  const std::string right = netns.shell(list_rules());
+  Node node{netns, iptables_options()};
+  const std::string expected_rules = netns.shell(list_rules());
   netns.shell(programs.install());
   netns.shell("iptables-legacy -F");
   CHECK(eventually([&] {
     return node.status().last_error.find("Could not load match ipvs") != std::string::npos;
   }));
   netns.shell(programs.uninstall());
-  CHECK(eventually([&] { return netns.shell(list_rules()) == right; }));
+  CHECK(eventually([&] { return netns.shell(list_rules()) == expected_rules; }));
   CHECK(eventually([&] { return node.status().healthy; }));
 }
 
-/// What keeps the guard from being set up, how that is said, and what heals it.
-struct Trouble {
+/// A condition that prevents the guard's setup.
+struct Obstacle {
   const char* what;
-  const char* begins;
-  const char* said;
-  const char* ends;
+  const char* setup_command;
+  const char* expected_error;
+  const char* fix_command;
 };
 
-TEST_CASE(
-    "by iptables: what is in the way is named, nothing is left half done, and the next try heals "
-    "it") {
+TEST_CASE("iptables guard: a failed setup reports its cause, leaves no rules, and can be retried") {
   MUSTER_NEEDS_IPTABLES();
   DriverConfig config;
   config.range_v4 = Prefix::parse("11.0.0.0/8");
   config.range_v6 = Prefix::parse("fd01:c::/64");
   config.guard = "iptables";
-  const OtherPrograms programs;
+  const SubstitutePrograms programs;
   const std::string install = programs.install();
   const std::string uninstall = programs.uninstall();
-  for (const Trouble& trouble :
-       {Trouble{"a foreign set of our name", "ipset create muster-vips hash:net",
-                "ipset destroy muster-vips", "ipset destroy muster-vips"},
-        Trouble{
+  for (const Obstacle& obstacle :
+       {Obstacle{"a foreign set of our name", "ipset create muster-vips hash:net",
+                 "ipset destroy muster-vips", "ipset destroy muster-vips"},
+        Obstacle{
             "a lock that is held for ever",
             "flock -F /run/xtables.lock sleep 600 >/dev/null 2>&1 & echo $! >/tmp/holder; sleep 1",
             "xtables lock", "kill $(cat /tmp/holder)"},
-        Trouble{"an iptables without a match that is needed", install.c_str(),
-                "Could not load match ipvs", uninstall.c_str()}}) {
-    CAPTURE(trouble.what);
+        Obstacle{"an iptables without a match that is needed", install.c_str(),
+                 "Could not load match ipvs", uninstall.c_str()}}) {
+    CAPTURE(obstacle.what);
     const Netns netns;
-    netns.shell(trouble.begins);
+    netns.shell(obstacle.setup_command);
     netns.run([&] {
       const auto driver = new_driver("ipvs");
       const auto opened = driver->open(config);
       REQUIRE_FALSE(opened.has_value());
       MESSAGE(opened.error().message() << ": " << driver->detail());
-      CHECK(driver->detail().find(trouble.said) != std::string::npos);
+      CHECK(driver->detail().find(obstacle.expected_error) != std::string::npos);
     });
     CHECK(netns.shell(list_rules()).find("MUSTER") == std::string::npos);
-    netns.shell(trouble.ends);
+    netns.shell(obstacle.fix_command);
     netns.run([&] { CHECK(new_driver("ipvs")->open(config).has_value()); });
   }
 }

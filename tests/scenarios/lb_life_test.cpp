@@ -4,8 +4,8 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
-#include "tests/scenarios/lb_foreign.hpp"
 #include "tests/support/driver_contract.hpp"
 
 namespace muster::lb {
@@ -284,7 +284,7 @@ TEST_CASE("a node whose own network lies in the range of VIPs is not cut off fro
   MUSTER_NEEDS_NETNS();
   Topology net;
   const std::string before = ruleset(net.node);
-  const auto start = [&](const char* range, std::vector<Needed> needed = {}) {
+  const auto start = [&](const char* range, std::vector<RequiredAddress> needed = {}) {
     return net.node.run([&] {
       boost::asio::io_context context;
       prometheus::Registry registry;
@@ -353,7 +353,7 @@ TEST_CASE("cleanup removes all that is ours and nothing else") {
   MUSTER_NEEDS_NETNS();
   Topology net;
   net.node.shell(
-      by_whichever(
+      firewall_command(
           "table ip nat { chain POSTROUTING { type nat hook postrouting priority 100; }; }",
           "for p in iptables ip6tables; do $p-legacy -t nat -A POSTROUTING; $p-legacy -L -n; done "
           ">/dev/null") +

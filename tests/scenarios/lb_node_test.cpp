@@ -2,8 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
-#include "tests/scenarios/lb_foreign.hpp"
 
 /// The addresses of nodes: that no VIP takes them away, and that they may change.
 namespace muster::lb {

@@ -7,7 +7,7 @@
 
 #include <doctest/doctest.h>
 
-#include "tests/scenarios/lb_foreign.hpp"
+#include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_policy_fixture.hpp"
 
 /// Shares and preferences of VIPs, and backends that do not answer.
@@ -59,7 +59,7 @@ TEST_CASE("a backend that does not answer is taken out, and comes back") {
     const auto vips = node.call([](Balancer& balancer) { return balancer.vips(); });
     return vips.at(0).backends.at(1).rests;
   };
-  net.backends.shell(dead("10.2.0.2"));
+  net.backends.shell(drop_packets_to("10.2.0.2"));
   Crowd crowd{net.client, at("11.0.0.1:80"), 8};
   CHECK(eventually(rests));
   crowd.end();
@@ -72,7 +72,7 @@ TEST_CASE("a backend that does not answer is taken out, and comes back") {
   CHECK(answers(net.client, "11.0.0.1:80", 20) == std::set<std::string>{"10.2.0.1:8080"});
   CHECK(node.metric("muster_lb_ejections_total") == 1);
   CHECK(node.metric("muster_lb_ejected_backends") == 1);
-  net.backends.shell(alive_again());
+  net.backends.shell(stop_dropping());
   CHECK(eventually([&] { return !rests(); }));
   CHECK(eventually([&] { return answers(net.client, "11.0.0.1:80", 20).size() == 2; }));
 }
@@ -80,16 +80,16 @@ TEST_CASE("a backend that does not answer is taken out, and comes back") {
 TEST_CASE("a VIP keeps its only backend, and one whose policy says so, though they do not answer") {
   MUSTER_NEEDS_NETNS();
   Topology net;
-  net.backends.shell(dead("10.2.0.2"));
+  net.backends.shell(drop_packets_to("10.2.0.2"));
   const auto one = net.serve("10.2.0.1:8080");
   Node node{net.node};
   // Somebody else's translation, as Docker has it for published ports.
   net.node.shell(
       "sysctl -qw net.netfilter.nf_conntrack_tcp_timeout_syn_sent=1; " +
-      by_whichever("table ip published { chain in { type nat hook prerouting priority dstnat; "
-                   "ip daddr 10.1.0.1 tcp dport 8080 dnat to 10.2.0.2:8080; }; }",
-                   "iptables-legacy -t nat -A PREROUTING -d 10.1.0.1 -p tcp --dport 8080 "
-                   "-j DNAT --to-destination 10.2.0.2:8080"));
+      firewall_command("table ip published { chain in { type nat hook prerouting priority dstnat; "
+                       "ip daddr 10.1.0.1 tcp dport 8080 dnat to 10.2.0.2:8080; }; }",
+                       "iptables-legacy -t nat -A PREROUTING -d 10.1.0.1 -p tcp --dport 8080 "
+                       "-j DNAT --to-destination 10.2.0.2:8080"));
   VipLabel patient = literal("11.0.0.2", 80);
   patient.policy.eject = false;
   node.add(task("1", {literal("11.0.0.1", 80), patient}, {"10.2.0.2:8080"}));

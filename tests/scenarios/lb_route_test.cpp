@@ -3,24 +3,24 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
-#include "tests/scenarios/lb_foreign.hpp"
 
-/// A node's own way to VIPs: what fits in its packets, and from which address they come.
+/// The routes from a node to its VIPs: their MTU and source address.
 namespace muster::lb {
 namespace {
 
 const std::string kVip4 = "11.0.0.1:80";
 const std::string kVip6 = "[fd01:c::1]:80";
 
-BalancerOptions at_b0() {
+BalancerOptions options_with_node_addresses() {
   BalancerOptions options;
   options.node_v4 = ip("10.2.0.254");
   options.node_v6 = ip("fd00:2::fe");
   return options;
 }
 
-/// A VIP of both families, its servers, and the node that balances.
+/// A node with a dual-stack VIP and its backends.
 struct Scene {
   explicit Scene(const std::string& prepare = "true", const BalancerOptions& options = {})
       : prepared{net.node.shell(prepare)}, node{net.node, options} {
@@ -28,21 +28,21 @@ struct Scene {
     node.add(task("1", {named("web.marathon", 80)}, {"10.2.0.1:8080", "[fd00:2::1]:8080"}));
   }
 
-  /// Who calls, as the backend sees it.
-  std::string caller(const std::string& vip) const {
-    const auto& server = vip == kVip4 ? four : six;
-    const std::string answer = net.node.run([&] { return ask_tcp(at(vip)); });
-    return answer.starts_with("error") ? answer : server->last_client()->address.to_string();
+  /// Connects to `vip` and returns the client address that the backend sees.
+  std::string source_address(const std::string& vip) const {
+    const auto& server = vip == kVip4 ? server_v4 : server_v6;
+    const std::string response = net.node.run([&] { return ask_tcp(at(vip)); });
+    return response.starts_with("error") ? response : server->last_client()->address.to_string();
   }
 
   Topology net;
-  std::unique_ptr<NameServer> four = net.serve("10.2.0.1:8080");
-  std::unique_ptr<NameServer> six = net.serve("[fd00:2::1]:8080");
+  std::unique_ptr<NameServer> server_v4 = net.serve("10.2.0.1:8080");
+  std::unique_ptr<NameServer> server_v6 = net.serve("[fd00:2::1]:8080");
   std::string prepared;
   Node node;
 };
 
-/// What a udp socket of the node is told to put into one packet.
+/// Returns the path MTU that a UDP socket on `node` reports for `where`.
 int mtu_to(const Netns& node, const std::string& where) {
   return node.run([&] {
     const Endpoint to = at(where);
@@ -56,9 +56,9 @@ int mtu_to(const Netns& node, const std::string& where) {
   });
 }
 
-TEST_CASE("a packet to a VIP holds what the node's network takes, also once that has changed") {
+TEST_CASE("the MTU to a VIP follows the MTU of the node's interface") {
   MUSTER_NEEDS_NETNS();
-  BalancerOptions options = at_b0();
+  BalancerOptions options = options_with_node_addresses();
   options.reconcile_interval = std::chrono::hours{1};
   const Scene scene{"true", options};
   const Netns& node = scene.net.node;
@@ -70,14 +70,14 @@ TEST_CASE("a packet to a VIP holds what the node's network takes, also once that
   CHECK(scene.node.metric("muster_lb_foreign_changes_total") == 0);
 }
 
-TEST_CASE("where the default route has an MTU of its own, packets to VIPs keep to it") {
+TEST_CASE("the MTU to a VIP respects the MTU of the default route") {
   MUSTER_NEEDS_NETNS();
   const Scene scene{"ip route add default via 10.2.0.1 mtu 1300"};
   CHECK(mtu_to(scene.net.node, kVip4) == 1300);
 }
 
-/// What DC/OS leaves behind: routes of its VIPs, and addresses on an interface.
-const std::string kLeftOvers =
+/// The VIP routes and interface addresses that DC/OS leaves behind.
+const std::string kDcosLeftovers =
     "ip route add local 11.0.0.1 dev lo table local; "
     "ip -6 route add local fd01:c::1 dev lo table local; "
     "ip link add spartan type bridge; ip link set spartan up; "
@@ -85,34 +85,35 @@ const std::string kLeftOvers =
     "ip link add minuteman type bridge; ip link set minuteman up; "
     "ip addr add 11.0.0.2/32 dev minuteman";
 
-/// Everybody's routes to VIPs; the kernel lists them in any order.
+/// Returns all programs' routes to VIPs, sorted.
 std::string routes_to_vips(const Netns& node) {
   return node.shell(
       "(ip route show table all; ip -6 route show table all) | grep -e 11.0.0 -e fd01:c | sort -u");
 }
 
-TEST_CASE("routes that others have to VIPs make no VIP the caller") {
+TEST_CASE("another program's local route does not make a VIP the source address") {
   MUSTER_NEEDS_NETNS();
-  BalancerOptions options = at_b0();
-  SUBCASE("there before") {
-    Scene scene{kLeftOvers, options};
-    CHECK(scene.caller(kVip4) == "10.2.0.254");
-    CHECK(scene.caller(kVip6) == "fd00:2::fe");
+  BalancerOptions options = options_with_node_addresses();
+  SUBCASE("the route exists at startup") {
+    Scene scene{kDcosLeftovers, options};
+    CHECK(scene.source_address(kVip4) == "10.2.0.254");
+    CHECK(scene.source_address(kVip6) == "fd00:2::fe");
     scene.node.add(task("2", {literal("11.0.0.2", 80)}, {"10.2.0.1:8080"}));
     scene.net.node.run([] { CHECK(ask_tcp(at("11.0.0.2:80")) == "10.2.0.1:8080"); });
-    CHECK(scene.four->last_client()->address == ip("10.2.0.254"));
+    CHECK(scene.server_v4->last_client()->address == ip("10.2.0.254"));
   }
-  SUBCASE("made later, and gone again") {
+  SUBCASE("the route is added later and removed again") {
     options.reconcile_interval = Duration{50};
     const Scene scene{"true", options};
-    REQUIRE(eventually([&] { return scene.caller(kVip6) == "fd00:2::fe"; }));
+    REQUIRE(eventually([&] { return scene.source_address(kVip6) == "fd00:2::fe"; }));
     const std::string before = routes_to_vips(scene.net.node);
-    scene.net.node.shell(kLeftOvers);
+    scene.net.node.shell(kDcosLeftovers);
     CHECK(eventually([&] {
-      return scene.caller(kVip4) == "10.2.0.254" && scene.caller(kVip6) == "fd00:2::fe";
+      return scene.source_address(kVip4) == "10.2.0.254" &&
+             scene.source_address(kVip6) == "fd00:2::fe";
     }));
     scene.net.node.shell(
-        // Said so that it is not ours that goes.
+        // The extra selectors prevent deleting muster's own routes.
         "ip route del local 11.0.0.1 dev lo proto boot table local; "
         "ip -6 route del local fd01:c::1 dev lo metric 1024 table local; "
         "ip link del spartan; ip link del minuteman");
@@ -122,13 +123,13 @@ TEST_CASE("routes that others have to VIPs make no VIP the caller") {
   }
 }
 
-TEST_CASE("cleaning up leaves others' routes to VIPs as they were") {
+TEST_CASE("cleanup preserves other programs' routes to VIPs") {
   MUSTER_NEEDS_NETNS();
   const Topology net;
-  net.node.shell(kLeftOvers);
+  net.node.shell(kDcosLeftovers);
   const std::string before = routes_to_vips(net.node);
   {
-    Node node{net.node, at_b0()};
+    Node node{net.node, options_with_node_addresses()};
     node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
     CHECK(routes_to_vips(net.node) != before);
   }
@@ -136,31 +137,31 @@ TEST_CASE("cleaning up leaves others' routes to VIPs as they were") {
   CHECK(routes_to_vips(net.node) == before);
 }
 
-TEST_CASE("an address that other nodes have, too, is not the node's own") {
+TEST_CASE("an address that other nodes also have is not used as the source address") {
   MUSTER_NEEDS_NETNS();
-  // Found first, as c0 is older than b0.
+  // The kernel lists these addresses first, because c0 is older than b0.
   std::string first;
-  SUBCASE("DC/OS's for DNS") {
+  SUBCASE("a DC/OS DNS address") {
     first = "198.51.100.1/32 fd01:d::c633:6401/128";
   }
-  SUBCASE("one without a network") {
+  SUBCASE("a /32 or /128 address") {
     first = "10.96.0.1/32 fd00:96::1/128";
   }
   const Scene scene{"ip addr flush dev c0; for a in " + first + "; do ip addr add $a dev c0; done"};
-  CHECK(scene.caller(kVip4) == "10.2.0.254");
-  CHECK(scene.caller(kVip6) == "fd00:2::fe");
+  CHECK(scene.source_address(kVip4) == "10.2.0.254");
+  CHECK(scene.source_address(kVip6) == "fd00:2::fe");
 }
 
-TEST_CASE("a node whose network cannot carry VIPs says so") {
+TEST_CASE("a node without a usable source address reports an error") {
   MUSTER_NEEDS_NETNS();
   const Topology net;
   BalancerOptions options;
   std::string named;
-  SUBCASE("node.address is another machine's") {
+  SUBCASE("node.address belongs to another host") {
     options.node_v4 = ip("10.2.0.77");
     named = "10.2.0.77";
   }
-  SUBCASE("link-local addresses alone") {
+  SUBCASE("only link-local addresses") {
     net.node.shell("ip addr flush dev b0 scope global; ip addr flush dev c0 scope global");
     named = "link-local";
   }
@@ -173,13 +174,13 @@ TEST_CASE("a node whose network cannot carry VIPs says so") {
   CHECK(node.status().last_error.empty());
 }
 
-TEST_CASE("backends that do not answer are noticed where conntrack's events are switched off") {
+TEST_CASE("unresponsive backends are detected even if conntrack events are disabled") {
   MUSTER_NEEDS_NETNS();
   MUSTER_EXCEPT_IPTABLES("enabling conntrack events requires nf_tables");
   const Topology net;
   const auto one = net.serve("10.2.0.1:8080");
   net.node.shell("sysctl -qw net.netfilter.nf_conntrack_events=0");
-  net.backends.shell(dead("10.2.0.2"));
+  net.backends.shell(drop_packets_to("10.2.0.2"));
   Node node{net.node};
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
   node.add(task("2", {literal("11.0.0.1", 80)}, {"10.2.0.2:8080"}));

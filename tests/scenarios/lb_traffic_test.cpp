@@ -13,8 +13,8 @@
 #include <prometheus/collectable.h>
 #include <prometheus/metric_family.h>
 
+#include "tests/scenarios/lb_firewall_commands.hpp"
 #include "tests/scenarios/lb_fixture.hpp"
-#include "tests/scenarios/lb_foreign.hpp"
 
 namespace muster::lb {
 namespace {
@@ -163,7 +163,7 @@ TEST_CASE("neither a listener of the node nor another program's translation take
   const auto everywhere =
       net.node.run([] { return std::make_unique<NameServer>(at("0.0.0.0:81"), "the node"); });
   // As Docker does for a container with host port 80.
-  net.node.shell(by_whichever(
+  net.node.shell(firewall_command(
       "table ip nat { chain docker { tcp dport 80 dnat to 10.2.0.2:9999; }; "
       "chain PREROUTING { type nat hook prerouting priority -100; "
       "fib daddr type local jump docker; }; "

@@ -15,13 +15,13 @@ namespace muster::lb {
 namespace {
 
 constexpr std::uint32_t kListening = 1U << 10;  // TCP_LISTEN
-/// TCP_ESTABLISHED, TCP_SYN_SENT, and closed by one end: TCP_FIN_WAIT2, TCP_CLOSE_WAIT.
+/// TCP_ESTABLISHED, TCP_SYN_SENT, and the half-closed states TCP_FIN_WAIT2 and TCP_CLOSE_WAIT.
 constexpr std::uint32_t kConnected = 1U << 1 | 1U << 2 | 1U << 5 | 1U << 8;
 constexpr std::uint32_t kAnyState = ~0U;
 
-/// Sockets of short connections are gone at once: several looks find more of them.
-constexpr int kLooks = 5;
-constexpr std::chrono::milliseconds kBetweenLooks{15};
+/// Short-lived sockets are easy to miss, so the socket table is scanned several times.
+constexpr int kScans = 5;
+constexpr std::chrono::milliseconds kScanInterval{15};
 
 std::uint64_t cgroup_of(const InetSocket& socket) {
   return netlink::find(socket.attributes, INET_DIAG_CGROUP_ID).u64().value_or(0);
@@ -31,71 +31,71 @@ std::uint64_t cgroup_of(const InetSocket& socket) {
 
 struct CallReader::Sockets {
   std::map<std::uint64_t, std::set<Port>> listeners;  // by cgroup
-  std::map<Port, std::vector<Vip>> udp;               // open flows of the node itself
-  std::map<Flows::Own, Caller> callers;
+  std::map<Port, std::vector<Vip>> udp;               // open UDP flows, by local port
+  std::map<Flows::LocalFlow, Caller> callers;
 };
 
-void CallReader::look(const AddressBook& book, Sockets& sockets) {
-  struct Found {
-    Flows::Own of;
+void CallReader::scan_sockets(const AddressBook& book, Sockets& sockets) {
+  struct VipSocket {
+    Flows::LocalFlow flow;
     std::uint64_t inode;
     std::uint64_t cgroup;
   };
-  std::vector<Found> all;
+  std::vector<VipSocket> all;
   std::set<std::uint64_t> inodes;
-  const auto note = [&](const InetSocket& socket, const Vip& vip) {
-    if (socket.inode == 0 || all.size() >= Flows::kMaxOwn) return;
+  const auto collect = [&](const InetSocket& socket, const Vip& vip) {
+    if (socket.inode == 0 || all.size() >= Flows::kMaxLocalFlows) return;
     all.push_back({{socket.local_port, vip}, socket.inode, cgroup_of(socket)});
     inodes.insert(socket.inode);
   };
   each_inet_socket(IPPROTO_TCP, kConnected, 0, [&](const InetSocket& socket) {
     if (!socket.remote) return;
     const Vip vip{Protocol::tcp, *socket.remote};
-    if (book.called(vip) != nullptr) note(socket, vip);
+    if (book.find_vip(vip) != nullptr) collect(socket, vip);
   });
   if (!sockets.udp.empty()) {
     each_inet_socket(IPPROTO_UDP, kAnyState, 0, [&](const InetSocket& socket) {
-      const auto sends = sockets.udp.find(socket.local_port);
-      if (sends == sockets.udp.end()) return;
-      for (const Vip& vip : sends->second) note(socket, vip);
+      const auto flows = sockets.udp.find(socket.local_port);
+      if (flows == sockets.udp.end()) return;
+      for (const Vip& vip : flows->second) collect(socket, vip);
     });
   }
   owners_.find(inodes);
-  host_.next_look();
-  for (const Found& one : all) {
-    Owner owner = owners_.owner_of(one.inode, one.cgroup);
-    const auto listens = sockets.listeners.find(one.cgroup);
-    if (listens != sockets.listeners.end()) owner.listens = listens->second;
-    const Caller caller = caller_of(owner, book);
-    host_.see(one.of.vip, caller, one.inode);
-    sockets.callers.insert_or_assign(one.of, caller);
+  host_.start_scan();
+  for (const VipSocket& entry : all) {
+    SocketOwner owner = owners_.owner_of(entry.inode, entry.cgroup);
+    const auto listening_ports = sockets.listeners.find(entry.cgroup);
+    if (listening_ports != sockets.listeners.end()) owner.listening_ports = listening_ports->second;
+    const Caller caller = identify_caller(owner, book);
+    host_.add_sample(entry.flow.vip, caller, entry.inode);
+    sockets.callers.insert_or_assign(entry.flow, caller);
   }
 }
 
 std::vector<Call> CallReader::read(const AddressBook& book) {
   const Flows flows = read_flows(book);
-  const bool has_own = std::ranges::any_of(
-      flows.counts, [&](const auto& one) { return book.is_node(one.first.first); });
-  const bool has_short = std::ranges::any_of(flows.counts, [&](const auto& one) {
-    return book.is_node(one.first.first) && one.second.ended + one.second.cut > 0;
+  const bool has_local_flows = std::ranges::any_of(
+      flows.counts, [&](const auto& entry) { return book.is_node(entry.first.first); });
+  const bool has_closed_flows = std::ranges::any_of(flows.counts, [&](const auto& entry) {
+    return book.is_node(entry.first.first) && entry.second.closed + entry.second.reset > 0;
   });
   Sockets sockets;
-  for (const Flows::Own& one : flows.own) {
-    if (one.vip.protocol == Protocol::udp) sockets.udp[one.port].push_back(one.vip);
+  for (const Flows::LocalFlow& entry : flows.local) {
+    if (entry.vip.protocol == Protocol::udp) sockets.udp[entry.port].push_back(entry.vip);
   }
-  host_.begin();
-  if (has_own) {
+  host_.start_round();
+  if (has_local_flows) {
     each_inet_socket(IPPROTO_TCP, kListening, 0, [&](const InetSocket& socket) {
       if (const auto cgroup = cgroup_of(socket))
         sockets.listeners[cgroup].insert(socket.local_port);
     });
   }
-  for (int i = 0; i < (has_short ? kLooks : has_own ? 1 : 0); ++i) {
-    if (i > 0) std::this_thread::sleep_for(kBetweenLooks);
-    look(book, sockets);
+  for (int i = 0; i < (has_closed_flows ? kScans : has_local_flows ? 1 : 0); ++i) {
+    if (i > 0) std::this_thread::sleep_for(kScanInterval);
+    scan_sockets(book, sockets);
   }
-  beyond_ = flows.beyond;
-  return calls_of(flows, sockets.callers, host_, book);
+  omitted_ = flows.omitted;
+  return aggregate_calls(flows, sockets.callers, host_, book);
 }
 
 }  // namespace muster::lb

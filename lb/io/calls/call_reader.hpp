@@ -8,21 +8,21 @@
 
 namespace muster::lb {
 
-/// Reads who calls which Vip from this node. Does nothing by itself. One thread at a time.
+/// Reads this node's part of the service map from the kernel, on demand. Not thread-safe.
 class CallReader {
  public:
-  /// Takes milliseconds, and waits for some more where short connections come from the node itself.
+  /// Blocks for a few milliseconds, or about 60 ms longer if host processes have short connections.
   std::vector<Call> read(const AddressBook& book);
-  /// Connections that the last reading had no room for.
-  std::uint64_t beyond() const noexcept { return beyond_; }
+  /// Returns the number of connections that the last read omitted because of size limits.
+  std::uint64_t omitted() const noexcept { return omitted_; }
 
  private:
   struct Sockets;
-  void look(const AddressBook& book, Sockets& sockets);
+  void scan_sockets(const AddressBook& book, Sockets& sockets);
 
-  Owners owners_;
+  OwnerFinder owners_;
   HostCallers host_;
-  std::uint64_t beyond_ = 0;
+  std::uint64_t omitted_ = 0;
 };
 
 }  // namespace muster::lb

@@ -18,16 +18,16 @@ namespace {
 
 constexpr const char* kTable = "muster";
 
-double setting(const std::string& name, double otherwise) {
+double conntrack_setting(const std::string& name, double fallback) {
   std::ifstream file{"/proc/sys/net/netfilter/nf_conntrack_" + name};
   double seconds = 0;
-  return file >> seconds && seconds > 0 ? seconds : otherwise;
+  return file >> seconds && seconds > 0 ? seconds : fallback;
 }
 
 Flow::Stage stage_of(netlink::Bytes attributes, Protocol protocol) {
   if (protocol == Protocol::udp) {
     const auto status = netlink::find(attributes, CTA_STATUS).u32_be().value_or(0);
-    return (status & IPS_ASSURED) != 0 ? Flow::Stage::open : Flow::Stage::ended;
+    return (status & IPS_ASSURED) != 0 ? Flow::Stage::open : Flow::Stage::closed;
   }
   const netlink::Bytes info = netlink::find(attributes, CTA_PROTOINFO).value;
   const netlink::Bytes tcp = netlink::find(info, CTA_PROTOINFO_TCP).value;
@@ -35,55 +35,56 @@ Flow::Stage stage_of(netlink::Bytes attributes, Protocol protocol) {
     case TCP_CONNTRACK_SYN_SENT:
     case TCP_CONNTRACK_SYN_RECV:
     case TCP_CONNTRACK_ESTABLISHED:
-    case TCP_CONNTRACK_CLOSE_WAIT:  // one end has closed; the other may take an hour
+    case TCP_CONNTRACK_CLOSE_WAIT:  // half-closed, possibly for an hour
       return Flow::Stage::open;
     case TCP_CONNTRACK_CLOSE:
-      return Flow::Stage::cut;
+      return Flow::Stage::reset;
     default:
-      return Flow::Stage::ended;
+      return Flow::Stage::closed;
   }
 }
 
-void take(netlink::Bytes attributes, Protocol protocol, Family family, const AddressBook& book,
-          Flows& flows) {
+void add_flow(netlink::Bytes attributes, Protocol protocol, Family family, const AddressBook& book,
+              Flows& flows) {
   const std::uint8_t number = protocol == Protocol::tcp ? IPPROTO_TCP : IPPROTO_UDP;
   const netlink::Bytes original = netlink::find(attributes, CTA_TUPLE_ORIG).value;
-  const auto dialled = flow_end(original, family, number, FlowEnd::destination);
-  if (!dialled || book.called({protocol, *dialled}) == nullptr) return;
+  const auto destination = flow_end(original, family, number, FlowEnd::destination);
+  if (!destination || book.find_vip({protocol, *destination}) == nullptr) return;
   const auto source = flow_end(original, family, number, FlowEnd::source);
   if (!source) return;
   flows.add({.source = source->address,
              .port = source->port,
-             .vip = {protocol, *dialled},
+             .vip = {protocol, *destination},
              .stage = stage_of(attributes, protocol),
-             .left_seconds =
+             .remaining_seconds =
                  static_cast<double>(netlink::find(attributes, CTA_TIMEOUT).u32_be().value_or(0))},
             book.is_node(source->address));
 }
 
 }  // namespace
 
-double udp_kept_seconds(netlink::Socket& socket) {
+double udp_retention_seconds(netlink::Socket& socket) {
   for (const Family family : {Family::v4, Family::v6}) {
-    const auto own = muster::nft::read_flow_timeout(
+    const auto timeout = muster::nft::read_flow_timeout(
         socket, family, kTable, nft::timeouts_name(Protocol::udp), CTA_TIMEOUT_UDP_UNREPLIED);
-    if (own) return *own;
+    if (timeout) return *timeout;
   }
-  return setting("udp_timeout", Flows{}.udp_kept_seconds);
+  return conntrack_setting("udp_timeout", Flows{}.udp_retention_seconds);
 }
 
 Flows read_flows(const AddressBook& book) {
   Flows flows;
-  flows.tcp_kept_seconds = setting("tcp_timeout_time_wait", flows.tcp_kept_seconds);
+  flows.tcp_retention_seconds =
+      conntrack_setting("tcp_timeout_time_wait", flows.tcp_retention_seconds);
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) return flows;
-  flows.udp_kept_seconds = udp_kept_seconds(*socket);
+  flows.udp_retention_seconds = udp_retention_seconds(*socket);
   for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
     for (const Family family : {Family::v4, Family::v6}) {
-      if (!book.has(protocol, family)) continue;
+      if (!book.has_vips(protocol, family)) continue;
       const std::uint8_t number = protocol == Protocol::tcp ? IPPROTO_TCP : IPPROTO_UDP;
       const auto done = each_flow(*socket, family, number, [&](netlink::Bytes attributes) {
-        take(attributes, protocol, family, book, flows);
+        add_flow(attributes, protocol, family, book, flows);
       });
       if (!done) return flows;
     }

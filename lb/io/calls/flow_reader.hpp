@@ -5,12 +5,12 @@
 
 namespace muster::lb {
 
-/// What conntrack says of connections to Vips that `book` knows, in the calling thread's namespace.
-/// Nothing where it cannot be read.
+/// Reads the conntrack entries for the VIPs in `book`, in the calling thread's network namespace.
+/// Returns an empty or partial result if conntrack cannot be read.
 Flows read_flows(const AddressBook& book);
 
-/// For how long conntrack remembers a udp flow without a second exchange: by the balancer's own
-/// timeouts, or by the node's where its driver or the kernel has none. `socket`: of netfilter.
-double udp_kept_seconds(netlink::Socket& socket);
+/// Returns how long conntrack keeps a UDP flow that has not become a stream: muster's timeout
+/// policy if there is one, or else the host's setting. `socket` is a netfilter socket.
+double udp_retention_seconds(netlink::Socket& socket);
 
 }  // namespace muster::lb

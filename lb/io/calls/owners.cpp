@@ -18,23 +18,23 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::size_t kMaxProcesses = 100'000;  // looked into
+constexpr std::size_t kMaxProcesses = 100'000;  // per scan of /proc
 constexpr std::size_t kMaxCgroups = 100'000;
-constexpr Duration kCgroupsPause{10'000};
-/// A process keeps its environment, and its number goes to another one late.
-constexpr Duration kKeepProcesses{60'000};
-/// So many of others' processes that may not be looked into tell that none may.
-constexpr std::size_t kRefusals = 20;
-constexpr Duration kRefusedPause{600'000};
+constexpr Duration kCgroupScanInterval{10'000};
+/// Process details can be cached, because the environment is fixed and PIDs are reused slowly.
+constexpr Duration kProcessCacheLifetime{60'000};
+/// After this many permission errors, the daemon assumes that it cannot inspect other processes.
+constexpr std::size_t kMaxPermissionErrors = 20;
+constexpr Duration kPermissionRetryDelay{600'000};
 
-/// Of a worker the environment may be overwritten (setproctitle); that of who started it is not.
+/// A worker process may overwrite its environment (setproctitle), so its ancestors are checked too.
 constexpr int kMaxParents = 8;
 constexpr std::size_t kMaxEnvironment = std::size_t{1} << 20;
 
-struct CloseFolder {
-  void operator()(DIR* folder) const noexcept { ::closedir(folder); }
+struct CloseDirectory {
+  void operator()(DIR* directory) const noexcept { ::closedir(directory); }
 };
-using Folder = std::unique_ptr<DIR, CloseFolder>;
+using Directory = std::unique_ptr<DIR, CloseDirectory>;
 
 template <class Number>
 std::optional<Number> number_of(std::string_view text) {
@@ -45,7 +45,7 @@ std::optional<Number> number_of(std::string_view text) {
   return number;
 }
 
-std::string proc(int pid, const char* file) {
+std::string proc_path(int pid, const char* file) {
   return "/proc/" + std::to_string(pid) + '/' + file;
 }
 
@@ -59,24 +59,24 @@ std::string text_of(const std::string& file) {
   return text;
 }
 
-/// Marathon and other schedulers name the task there. The command executor, which Mesos runs for a
-/// task without one of its own, has the task's id.
-std::string task_in(std::string_view environment) {
+/// Returns MESOS_TASK_ID, which Marathon and other schedulers set, or else MESOS_EXECUTOR_ID, which
+/// equals the task ID for Mesos's command executor.
+std::string task_id_in(std::string_view environment) {
   std::string executor;
   while (!environment.empty()) {
-    const std::string_view one = environment.substr(0, environment.find('\0'));
-    environment.remove_prefix(std::min(one.size() + 1, environment.size()));
+    const std::string_view entry = environment.substr(0, environment.find('\0'));
+    environment.remove_prefix(std::min(entry.size() + 1, environment.size()));
     constexpr std::string_view kTask = "MESOS_TASK_ID=";
     constexpr std::string_view kExecutor = "MESOS_EXECUTOR_ID=";
-    if (one.starts_with(kTask)) return std::string{one.substr(kTask.size())};
-    if (one.starts_with(kExecutor)) executor = one.substr(kExecutor.size());
+    if (entry.starts_with(kTask)) return std::string{entry.substr(kTask.size())};
+    if (entry.starts_with(kExecutor)) executor = entry.substr(kExecutor.size());
   }
   return executor;
 }
 
-/// proc(5): the fourth field, behind a name that may hold anything.
+/// Reads the fourth field of /proc/PID/stat. The preceding command name may contain any character.
 int parent_of(int pid) {
-  const std::string stat = text_of(proc(pid, "stat"));
+  const std::string stat = text_of(proc_path(pid, "stat"));
   const std::size_t name_end = stat.rfind(')');
   if (name_end == std::string::npos || name_end + 4 >= stat.size()) return 0;
   const std::string_view rest = std::string_view{stat}.substr(name_end + 4);
@@ -85,18 +85,19 @@ int parent_of(int pid) {
 
 std::string task_of_process(int pid) {
   for (int i = 0; i < kMaxParents && pid > 1; ++i, pid = parent_of(pid)) {
-    if (std::string task = task_in(text_of(proc(pid, "environ"))); !task.empty()) return task;
+    if (std::string task = task_id_in(text_of(proc_path(pid, "environ"))); !task.empty())
+      return task;
   }
   return {};
 }
 
 std::string program_of(int pid) {
-  std::string name = text_of(proc(pid, "comm"));
+  std::string name = text_of(proc_path(pid, "comm"));
   if (name.ends_with('\n')) name.pop_back();
   return name;
 }
 
-/// The unified hierarchy, also where older ones stand beside it.
+/// Returns the mount point of the cgroup v2 hierarchy, also in hybrid mode.
 fs::path cgroup_root() {
   std::error_code none;
   const fs::path root = "/sys/fs/cgroup";
@@ -105,33 +106,36 @@ fs::path cgroup_root() {
 
 }  // namespace
 
-void each_folder(const std::string& root, const std::function<bool(const std::string&)>& note) {
+void for_each_directory(const std::string& root,
+                        const std::function<bool(const std::string&)>& visit) {
   std::vector<std::string> found{root};
   while (!found.empty()) {
     const std::string path = std::move(found.back());
     found.pop_back();
-    if (!note(path)) return;
-    std::error_code gone;
-    for (fs::directory_iterator each{path, gone}, end; !gone && each != end; each.increment(gone)) {
-      std::error_code unread;
-      if (fs::is_directory(each->symlink_status(unread))) found.push_back(each->path().string());
+    if (!visit(path)) return;
+    std::error_code iteration_error;
+    for (fs::directory_iterator each{path, iteration_error}, end; !iteration_error && each != end;
+         each.increment(iteration_error)) {
+      std::error_code status_error;
+      if (fs::is_directory(each->symlink_status(status_error)))
+        found.push_back(each->path().string());
     }
   }
 }
 
-const Owners::Process& Owners::process(int pid) {
+const OwnerFinder::Process& OwnerFinder::process(int pid) {
   const auto known = processes_.find(pid);
   if (known != processes_.end()) return known->second;
   return processes_.emplace(pid, Process{task_of_process(pid), program_of(pid)}).first->second;
 }
 
-bool Owners::look_into(int pid, std::set<std::uint64_t>& wanted) {
-  const Folder folder{::opendir(proc(pid, "fd").c_str())};
-  if (!folder) return errno != EACCES && errno != EPERM;
-  while (const dirent* file = ::readdir(folder.get())) {
+bool OwnerFinder::scan_descriptors(int pid, std::set<std::uint64_t>& wanted) {
+  const Directory directory{::opendir(proc_path(pid, "fd").c_str())};
+  if (!directory) return errno != EACCES && errno != EPERM;
+  while (const dirent* file = ::readdir(directory.get())) {
     std::array<char, 64> target{};
     const ssize_t size =
-        ::readlinkat(::dirfd(folder.get()), file->d_name, target.data(), target.size());
+        ::readlinkat(::dirfd(directory.get()), file->d_name, target.data(), target.size());
     constexpr std::string_view kSocket = "socket:[";
     const std::string_view text{target.data(), size < 0 ? 0 : static_cast<std::size_t>(size)};
     if (!text.starts_with(kSocket)) continue;
@@ -142,10 +146,10 @@ bool Owners::look_into(int pid, std::set<std::uint64_t>& wanted) {
   return true;
 }
 
-void Owners::find(const std::set<std::uint64_t>& inodes) {
+void OwnerFinder::find(const std::set<std::uint64_t>& inodes) {
   const TimePoint now = Clock::now();
-  std::erase_if(by_inode_, [&](const auto& one) { return !inodes.contains(one.first); });
-  if (now - processes_since_ > kKeepProcesses) {
+  std::erase_if(by_inode_, [&](const auto& entry) { return !inodes.contains(entry.first); });
+  if (now - processes_since_ > kProcessCacheLifetime) {
     processes_.clear();
     processes_since_ = now;
   }
@@ -153,38 +157,38 @@ void Owners::find(const std::set<std::uint64_t>& inodes) {
   for (const std::uint64_t inode : inodes) {
     if (!by_inode_.contains(inode)) wanted.insert(inode);
   }
-  if (wanted.empty() || now < refused_until_) return;
-  std::vector<int> callers;  // who had such sockets before has most of them
+  if (wanted.empty() || now < denied_until_) return;
+  std::vector<int> callers;  // earlier callers probably own most of the new sockets
   callers.reserve(processes_.size());
   for (const auto& [pid, process] : processes_) callers.push_back(pid);
-  for (const int pid : callers) look_into(pid, wanted);
-  const Folder folder{::opendir("/proc")};
+  for (const int pid : callers) scan_descriptors(pid, wanted);
+  const Directory directory{::opendir("/proc")};
   std::size_t seen = 0;
-  std::size_t refused = 0;
-  while (!wanted.empty() && folder && seen < kMaxProcesses) {
-    const dirent* const file = ::readdir(folder.get());
+  std::size_t denied = 0;
+  while (!wanted.empty() && directory && seen < kMaxProcesses) {
+    const dirent* const file = ::readdir(directory.get());
     if (file == nullptr) break;
     const auto pid = number_of<int>(file->d_name);
     if (!pid || processes_.contains(*pid)) continue;
     ++seen;
-    if (look_into(*pid, wanted)) continue;
-    if (++refused >= kRefusals && seen < 2 * refused) {
-      refused_until_ = now + kRefusedPause;
+    if (scan_descriptors(*pid, wanted)) continue;
+    if (++denied >= kMaxPermissionErrors && seen < 2 * denied) {
+      denied_until_ = now + kPermissionRetryDelay;
       return;
     }
   }
 }
 
-const std::string& Owners::path_of(std::uint64_t cgroup) {
+const std::string& OwnerFinder::path_of(std::uint64_t cgroup) {
   static const std::string none;
   const auto known = cgroups_.find(cgroup);
   if (known != cgroups_.end()) return known->second;
   const TimePoint now = Clock::now();
-  if (cgroup == 0 || now - cgroups_read_ < kCgroupsPause) return none;
+  if (cgroup == 0 || now - cgroups_read_ < kCgroupScanInterval) return none;
   cgroups_read_ = now;
   cgroups_.clear();
   const std::string root = cgroup_root().string();
-  each_folder(root, [&](const std::string& path) {
+  for_each_directory(root, [&](const std::string& path) {
     struct stat found {};
     if (::stat(path.c_str(), &found) == 0) cgroups_[found.st_ino] = path.substr(root.size());
     return cgroups_.size() < kMaxCgroups;
@@ -193,8 +197,8 @@ const std::string& Owners::path_of(std::uint64_t cgroup) {
   return found == cgroups_.end() ? none : found->second;
 }
 
-Owner Owners::owner_of(std::uint64_t inode, std::uint64_t cgroup) {
-  Owner owner{.cgroup = path_of(cgroup)};
+SocketOwner OwnerFinder::owner_of(std::uint64_t inode, std::uint64_t cgroup) {
+  SocketOwner owner{.cgroup = path_of(cgroup)};
   const auto process = by_inode_.find(inode);
   if (process == by_inode_.end()) return owner;
   owner.task = process->second.task;

@@ -11,19 +11,19 @@
 
 namespace muster::lb {
 
-/// Hands `root` and each folder below it to `note`, until that says no. One that vanishes meanwhile
-/// takes none of the others with it.
-void each_folder(const std::string& root, const std::function<bool(const std::string&)>& note);
+/// Calls `visit` for `root` and each directory below it, until `visit` returns false. A directory
+/// that is removed during the walk does not affect the others.
+void for_each_directory(const std::string& root,
+                        const std::function<bool(const std::string&)>& visit);
 
-/// Whose sockets are, as far as this process may know. Everybody may read cgroups. Which process
-/// has a socket is for root alone, or CAP_SYS_PTRACE with CAP_DAC_READ_SEARCH. One thread at a
-/// time.
-class Owners {
+/// Finds the cgroups and processes that own sockets. Cgroups need no privileges; processes need
+/// root, or CAP_SYS_PTRACE and CAP_DAC_READ_SEARCH. Not thread-safe.
+class OwnerFinder {
  public:
-  /// Before owner_of(): looks for the processes that have these sockets.
+  /// Searches /proc for the processes that own these sockets. Call it before owner_of().
   void find(const std::set<std::uint64_t>& inodes);
-  /// `cgroup`: its id in the unified hierarchy, 0: the kernel does not tell it.
-  Owner owner_of(std::uint64_t inode, std::uint64_t cgroup);
+  /// `cgroup` is the socket's cgroup v2 ID, or 0 if the kernel does not report it.
+  SocketOwner owner_of(std::uint64_t inode, std::uint64_t cgroup);
 
  private:
   struct Process {
@@ -32,14 +32,15 @@ class Owners {
   };
 
   const Process& process(int pid);
-  /// False: this process may not.
-  bool look_into(int pid, std::set<std::uint64_t>& wanted);
+  /// Records the process's sockets and erases them from `wanted`. Returns false if access is
+  /// denied.
+  bool scan_descriptors(int pid, std::set<std::uint64_t>& wanted);
   const std::string& path_of(std::uint64_t cgroup);
 
   std::map<std::uint64_t, Process> by_inode_;
-  std::map<int, Process> processes_;  // that have sockets to Vips
+  std::map<int, Process> processes_;  // those with sockets to VIPs
   TimePoint processes_since_{};
-  TimePoint refused_until_{};
+  TimePoint denied_until_{};
   std::map<std::uint64_t, std::string> cgroups_;
   TimePoint cgroups_read_{};
 };

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "lb/io/firewall/chains.hpp"
-#include "lb/io/kernel/switched_on.hpp"
+#include "lb/io/kernel/sysctl.hpp"
 #include "lb/io/nft/link.hpp"
 #include "lb/io/nft/rules.hpp"
 

@@ -14,10 +14,10 @@
 namespace muster::lb::ipset {
 namespace {
 
-/// More than it ever sends at a time.
+/// The helper never sends a larger message.
 constexpr std::size_t kMaxReply = 65'536;
 
-bool is_gone(const ErrorCode& error) {
+bool is_disconnect(const ErrorCode& error) {
   return error.value() == ECONNRESET || error.value() == EPIPE || error.value() == ENOTCONN;
 }
 
@@ -45,25 +45,26 @@ Result<void> Client::connect() {
   std::memcpy(&address.sun_path[0], path_.data(), path_.size());
   const int fd = ::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
   if (fd < 0) return netlink::errno_code(errno);
-  const bool done = ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
+  const bool connected =
+      ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
   const int error = errno;
   const std::scoped_lock lock{mutex_};
-  if (done && !cancelled_) {
+  if (connected && !cancelled_) {
     fd_ = fd;
     return {};
   }
   ::close(fd);
-  return netlink::errno_code(done ? ECANCELED : error);
+  return netlink::errno_code(connected ? ECANCELED : error);
 }
 
-Result<std::string> Client::exchange(const std::string& request, int seconds) {
+Result<std::string> Client::exchange(const std::string& message, int seconds) {
   if (fd_ < 0) {
-    if (const auto done = connect(); !done) return done.error();
+    if (const auto connected = connect(); !connected) return connected.error();
   }
-  const timeval patience{.tv_sec = seconds, .tv_usec = 0};
-  ::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-  ::setsockopt(fd_, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
-  if (::send(fd_, request.data(), request.size(), MSG_NOSIGNAL) < 0) {
+  const timeval timeout{.tv_sec = seconds, .tv_usec = 0};
+  ::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  ::setsockopt(fd_, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+  if (::send(fd_, message.data(), message.size(), MSG_NOSIGNAL) < 0) {
     return netlink::errno_code(errno);
   }
   std::string reply(kMaxReply, '\0');
@@ -74,23 +75,23 @@ Result<std::string> Client::exchange(const std::string& request, int seconds) {
   return reply;
 }
 
-Result<std::vector<std::string>> Client::ask(const std::string& request, int seconds) {
+Result<std::vector<std::string>> Client::request(const std::string& message, int seconds) {
   detail_.clear();
-  auto reply = exchange(request, seconds);
-  if (!reply && is_gone(reply.error())) {
+  auto reply = exchange(message, seconds);
+  if (!reply && is_disconnect(reply.error())) {
     disconnect();
-    reply = exchange(request, seconds);
+    reply = exchange(message, seconds);
   }
   if (!reply) {
-    // What comes later would be taken for the answer to another request.
+    // A late response would be mistaken for the response to the next request.
     disconnect();
     detail_ = "request to muster-ipset failed at " + path_ + ": " + reply.error().message();
     if (reply.error().value() == ETIMEDOUT) return reply.error();
     return Errc::no_ipset_helper;
   }
-  auto answer = parse_answer(*reply);
-  if (answer && answer->good) return std::move(answer->lines);
-  detail_ = answer ? answer->reason : "unexpected response from muster-ipset at " + path_;
+  auto response = parse_response(*reply);
+  if (response && response->ok) return std::move(response->lines);
+  detail_ = response ? response->reason : "unexpected response from muster-ipset at " + path_;
   return netlink::errno_code(EINVAL);
 }
 

@@ -5,13 +5,12 @@
 #include <vector>
 
 #include "base/result.hpp"
-#include "lb/core/ipset_text.hpp"
+#include "lb/core/ipset_protocol.hpp"
 
 namespace muster::lb::ipset {
 
-/// A connection to muster-ipset. systemd starts it when it is asked for the first time, and again
-/// if it was killed: then the request goes out once more, as each may be carried out twice. One
-/// thread at a time, but for cancel().
+/// A connection to muster-ipset, which systemd starts on demand. Requests are idempotent, so a
+/// request is sent again once if the helper exits. Only cancel() is thread-safe.
 class Client {
  public:
   explicit Client(std::string socket) : path_{std::move(socket)} {}
@@ -19,23 +18,24 @@ class Client {
   Client& operator=(const Client&) = delete;
   ~Client();
 
-  /// What it says beside `ok`. Blocks, no longer than `seconds`. Errors: Errc::no_ipset_helper if
-  /// it cannot be reached, EINVAL if it refuses, ETIMEDOUT; detail() has the reason in words.
-  Result<std::vector<std::string>> ask(const std::string& request, int seconds);
+  /// Returns the lines that follow `ok`. Blocks for up to `seconds`. Fails with
+  /// Errc::no_ipset_helper if the helper is unreachable, EINVAL if it rejects the request, or
+  /// ETIMEDOUT; detail() then describes the error.
+  Result<std::vector<std::string>> request(const std::string& message, int seconds);
 
   const std::string& detail() const noexcept { return detail_; }
 
-  /// Ends what is being asked, and all that will be.
+  /// Aborts the current request and all later ones.
   void cancel();
 
  private:
   Result<void> connect();
   void disconnect();
-  Result<std::string> exchange(const std::string& request, int seconds);
+  Result<std::string> exchange(const std::string& message, int seconds);
 
   std::string path_;
   std::string detail_;
-  std::mutex mutex_;  // of what follows
+  std::mutex mutex_;  // guards the members below
   int fd_ = -1;
   bool cancelled_ = false;
 };

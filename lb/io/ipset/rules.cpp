@@ -11,22 +11,24 @@
 namespace muster::lb::ipset {
 namespace {
 
-constexpr Duration kLook{500};
-/// Somebody else's rule ahead of ours can only be found by having all listed.
-constexpr Duration kOrder{25'000};
-/// Two families, each of which may wait 5 s for the lock, and again for what it then finds.
-constexpr int kRulesPatience = 15;
+constexpr Duration kPollInterval{500};
+/// The rule order is checked rarely, because that requires listing all rules.
+constexpr Duration kOrderCheckInterval{25'000};
+/// Each of the two families may wait 5 s for the iptables lock, and again for a repair.
+constexpr int kRulesTimeoutSeconds = 15;
 
-constexpr const char* kMended = "lb: another process changed iptables; restored the rules for IPVS";
+constexpr const char* kRestoredMessage =
+    "lb: another process changed iptables; restored the rules for IPVS";
 
-/// How many rules look into each kind of set: lb/ipset/rules.cpp.
-struct Looked {
+/// The number of rules in lb/ipset/rules.cpp that reference each kind of set.
+struct SetReferences {
   Kind kind;
   std::uint32_t rules;
 };
-constexpr std::array kLooked{Looked{Kind::vips, 1}, Looked{Kind::refused, 1},
-                             Looked{Kind::addresses, 4}, Looked{Kind::hairpin, 1},
-                             Looked{Kind::bridges, 1}};
+constexpr std::array kExpectedReferences{
+    SetReferences{Kind::vips, 1}, SetReferences{Kind::refused, 1},
+    SetReferences{Kind::addresses, 4}, SetReferences{Kind::hairpin, 1},
+    SetReferences{Kind::bridges, 1}};
 
 }  // namespace
 
@@ -55,41 +57,43 @@ std::string Rules::problem() {
   return problem_;
 }
 
-/// With `asking_` held. `ranges`: of the families whose rules it is about.
-Result<Rules::Told> Rules::ask(const std::vector<Prefix>& ranges, bool only_try) {
-  const auto said = client_.ask(rules_request(ranges, accepted_, only_try), kRulesPatience);
+/// Requests the rules for the families of `ranges`. The caller must hold `request_mutex_`.
+Result<Rules::Report> Rules::request_rules(const std::vector<Prefix>& ranges, bool dry_run) {
+  const auto response =
+      client_.request(rules_request(ranges, accepted_, dry_run), kRulesTimeoutSeconds);
   const std::scoped_lock lock{mutex_};
-  problem_ = said ? std::string{} : client_.detail();
-  if (!said) return said.error() == Errc::no_ipset_helper ? said.error() : Errc::no_iptables;
-  Told told;
-  for (const std::string& line : *said) {
+  problem_ = response ? std::string{} : client_.detail();
+  if (!response)
+    return response.error() == Errc::no_ipset_helper ? response.error() : Errc::no_iptables;
+  Report report;
+  for (const std::string& line : *response) {
     if (line == "changed") {
-      told.changed = true;
+      report.changed = true;
     } else {
-      told.dropping.push_back(line);
+      report.dropping.push_back(line);
     }
   }
-  return told;
+  return report;
 }
 
-Result<Rules::Told> Rules::begin(bool only_try) {
-  const std::scoped_lock asking{asking_};
-  return ask(ranges_, only_try);
+Result<Rules::Report> Rules::install(bool dry_run) {
+  const std::scoped_lock request_lock{request_mutex_};
+  return request_rules(ranges_, dry_run);
 }
 
-Result<Rules::Told> Rules::accept(const std::vector<forward::Accepted>& accepted) {
-  const std::scoped_lock asking{asking_};
-  const bool as_before = accepted_ == accepted;
+Result<Rules::Report> Rules::accept(const std::vector<forward::Accepted>& accepted) {
+  const std::scoped_lock request_lock{request_mutex_};
+  const bool same_rules = accepted_ == accepted;
   accepted_ = accepted;
-  auto told = ask(ranges_);
-  if (told && told->changed && as_before) {
-    told->changed = false;  // by this
-    spdlog::warn(kMended);
+  auto report = request_rules(ranges_);
+  if (report && report->changed && same_rules) {
+    report->changed = false;  // it was a repair, not a change of the accept rules
+    spdlog::warn(kRestoredMessage);
   }
-  return told;
+  return report;
 }
 
-void Rules::changing() {
+void Rules::suspend_size_check() {
   const std::scoped_lock lock{mutex_};
   sizes_.reset();
   ++changes_;
@@ -103,7 +107,7 @@ void Rules::expect(Sizes sizes) {
 
 void Rules::watch(std::function<void()> on_loss) {
   on_loss_ = std::move(on_loss);
-  ordered_ = Clock::now();
+  last_order_check_ = Clock::now();
   thread_ = std::thread{[this] { run(); }};
 }
 
@@ -112,22 +116,22 @@ void Rules::run() {
   if (!socket)
     spdlog::warn("lb: cannot monitor iptables for changes: {}", socket.error().message());
   std::unique_lock lock{mutex_};
-  while (socket && !wake_.wait_for(lock, kLook, [this] { return stopped_; })) {
+  while (socket && !wake_.wait_for(lock, kPollInterval, [this] { return stopped_; })) {
     lock.unlock();
-    look(*socket);
+    poll(*socket);
     lock.lock();
   }
 }
 
-/// Whoever asks how the balancer is shall hear of a new problem, or of its end, at once.
-void Rules::mend(const std::vector<Prefix>& harmed, bool all) {
+/// Calls `on_loss_` when a problem appears or clears, so that the balancer's status is current.
+void Rules::repair(const std::vector<Prefix>& damaged, bool all) {
   const std::string before = problem();
   {
-    const std::scoped_lock asking{asking_};
-    const auto done = ask(harmed);
-    if (done && all) ordered_ = Clock::now();
-    if (done && done->changed) {
-      spdlog::warn(kMended);
+    const std::scoped_lock request_lock{request_mutex_};
+    const auto report = request_rules(damaged);
+    if (report && all) last_order_check_ = Clock::now();
+    if (report && report->changed) {
+      spdlog::warn(kRestoredMessage);
     }
   }
   const std::string now = problem();
@@ -136,12 +140,12 @@ void Rules::mend(const std::vector<Prefix>& harmed, bool all) {
   on_loss_();
 }
 
-void Rules::look(netlink::Socket& socket) {
+void Rules::poll(netlink::Socket& socket) {
   std::unique_lock lock{mutex_};
   const auto sizes = sizes_;
   const std::uint64_t changes = changes_;
-  // Of all families if it is not known which one had a problem.
-  const bool all = !problem_.empty() || Clock::now() - ordered_ >= kOrder;
+  // A problem is not attributed to a family, so all families are repaired.
+  const bool all = !problem_.empty() || Clock::now() - last_order_check_ >= kOrderCheckInterval;
   lock.unlock();
   const auto found = headers(socket);
   if (!found && netlink::is_passing(found.error())) return;
@@ -149,26 +153,28 @@ void Rules::look(netlink::Socket& socket) {
     const auto set = found ? found->find(name) : std::map<std::string, Header>::const_iterator{};
     return !found || set == found->end() ? Header{} : set->second;
   };
-  const auto is_harmed = [&](const Prefix& range) {
-    return std::any_of(kLooked.begin(), kLooked.end(), [&](const Looked& one) {
-      return header(set_name(range.address.family(), one.kind)).references != one.rules;
-    });
+  const auto is_damaged = [&](const Prefix& range) {
+    return std::any_of(
+        kExpectedReferences.begin(), kExpectedReferences.end(), [&](const SetReferences& expected) {
+          return header(set_name(range.address.family(), expected.kind)).references !=
+                 expected.rules;
+        });
   };
-  std::vector<Prefix> harmed;
+  std::vector<Prefix> damaged;
   for (const Prefix& range : ranges_) {
-    if (all || is_harmed(range)) harmed.push_back(range);
+    if (all || is_damaged(range)) damaged.push_back(range);
   }
-  if (!harmed.empty()) mend(harmed, all);
+  if (!damaged.empty()) repair(damaged, all);
   if (!sizes) return;
-  const bool whole = std::all_of(sizes->begin(), sizes->end(), [&](const auto& one) {
-    return header(one.first).elements.value_or(one.second) == one.second;
+  const bool sizes_match = std::all_of(sizes->begin(), sizes->end(), [&](const auto& expected) {
+    return header(expected.first).elements.value_or(expected.second) == expected.second;
   });
   lock.lock();
-  const bool still = changes == changes_ && !stopped_;
+  const bool unchanged = changes == changes_ && !stopped_;
   lock.unlock();
-  // Once: who is told again while he looks begins anew.
-  if (whole || !still || told_ == changes) return;
-  told_ = changes;
+  // Report a mismatch only once, because each report restarts the balancer's read of the kernel.
+  if (sizes_match || !unchanged || reported_changes_ == changes) return;
+  reported_changes_ = changes;
   on_loss_();
 }
 

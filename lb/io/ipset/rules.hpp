@@ -19,17 +19,17 @@
 
 namespace muster::lb::ipset {
 
-/// Elements of each set, by its name.
+/// The number of elements in each set, by set name.
 using Sizes = std::map<std::string, std::uint32_t>;
 
-/// Keeps our rules in iptables, and first of their chains. The kernel tells nobody of a change to
-/// them; but it counts for each set the rules that look into it, so that a thread of this object's
-/// finds a flush within a second. The order is looked at now and then. Any thread may call.
+/// Keeps muster's iptables rules installed and first in their chains. The kernel sends no
+/// notifications for iptables, so a thread polls the reference counts of the ipsets, which reveal a
+/// flush within a second. It checks the rule order less often. Thread-safe.
 class Rules {
  public:
-  struct Told {
+  struct Report {
     bool changed = false;
-    /// Chains that drop by default, and hold no rule of ours that accepts: `ip filter INPUT`.
+    /// Chains with a DROP policy and no accept rule from muster, such as `ip filter INPUT`.
     std::vector<std::string> dropping = {};
   };
 
@@ -39,47 +39,46 @@ class Rules {
   Rules& operator=(const Rules&) = delete;
   ~Rules();
 
-  /// Makes sets and rules, or only finds out whether that can be. Waits for iptables' lock, 5 s for
-  /// each family at worst. Errors: Errc; problem() has the reason.
-  Result<Told> begin(bool only_try);
+  /// Creates the sets and rules, or with `dry_run` only checks that this is possible. May wait 5 s
+  /// per family for the iptables lock. Fails with an Errc, which problem() describes.
+  Result<Report> install(bool dry_run);
 
-  /// The same, with rules that let connections to these through.
-  Result<Told> accept(const std::vector<forward::Accepted>& accepted);
+  /// Like install(), with rules that accept connections to `accepted`.
+  Result<Report> accept(const std::vector<forward::Accepted>& accepted);
 
-  /// Looks after them from now on, in the calling thread's network namespace. `on_loss` is called
-  /// from another thread when sets do not have as many elements as expect() said, and when
-  /// problem() says something new.
+  /// Starts monitoring in the calling thread's network namespace. The monitoring thread calls
+  /// `on_loss` when the set sizes differ from those given to expect(), and when problem() changes.
   void watch(std::function<void()> on_loss);
-  /// Sets are being changed; none are compared before expect().
-  void changing();
+  /// Suspends the size check until the next expect(). Call it before changing the sets.
+  void suspend_size_check();
   void expect(Sizes sizes);
   void stop();
 
-  /// Why the rules are not as they must be; empty: they are, as far as is known.
+  /// Returns why the rules could not be installed, or an empty string.
   std::string problem();
 
  private:
-  Result<Told> ask(const std::vector<Prefix>& ranges, bool only_try = false);
+  Result<Report> request_rules(const std::vector<Prefix>& ranges, bool dry_run = false);
   bool stopped();
-  void look(netlink::Socket& socket);
-  void mend(const std::vector<Prefix>& harmed, bool all);
+  void poll(netlink::Socket& socket);
+  void repair(const std::vector<Prefix>& damaged, bool all);
   void run();
 
-  std::mutex asking_;  // of what follows, and held while iptables works
+  std::mutex request_mutex_;  // guards the members below; held while iptables runs
   Client client_;
   const std::vector<Prefix> ranges_;
   std::vector<forward::Accepted> accepted_;
 
-  std::mutex mutex_;  // of what follows
+  std::mutex mutex_;  // guards the members below
   std::condition_variable wake_;
   std::string problem_;
   std::optional<Sizes> sizes_;
   std::uint64_t changes_ = 0;
   bool stopped_ = false;
 
-  // The thread's own.
-  TimePoint ordered_{};     // when the order was last seen to be right
-  std::uint64_t told_ = 0;  // of a loss after so many changes
+  // Used only by the monitoring thread.
+  TimePoint last_order_check_{};
+  std::uint64_t reported_changes_ = 0;  // the value of `changes_` at the last mismatch report
   std::function<void()> on_loss_;
   std::thread thread_;
 };

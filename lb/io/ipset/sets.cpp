@@ -11,7 +11,7 @@
 namespace muster::lb::ipset {
 namespace {
 
-/// Spoken by all kernels since 2.6.39.
+/// Supported since Linux 2.6.39.
 constexpr std::uint8_t kProtocolVersion = 6;
 
 void begin_list(netlink::Writer& out, netlink::Socket& socket) {
@@ -25,15 +25,15 @@ std::optional<IpAddress> address_in(netlink::Bytes element, std::uint16_t type) 
   const netlink::Bytes parts = netlink::find(element, type).value;
   const netlink::Bytes v4 = netlink::find(parts, IPSET_ATTR_IPADDR_IPV4).value;
   const netlink::Bytes v6 = netlink::find(parts, IPSET_ATTR_IPADDR_IPV6).value;
-  IpAddress::V4 short_one{};
-  IpAddress::V6 long_one{};
-  if (v4.size() == short_one.size()) {
-    std::copy(v4.begin(), v4.end(), short_one.begin());
-    return IpAddress{short_one};
+  IpAddress::V4 v4_bytes{};
+  IpAddress::V6 v6_bytes{};
+  if (v4.size() == v4_bytes.size()) {
+    std::copy(v4.begin(), v4.end(), v4_bytes.begin());
+    return IpAddress{v4_bytes};
   }
-  if (v6.size() != long_one.size()) return std::nullopt;
-  std::copy(v6.begin(), v6.end(), long_one.begin());
-  return IpAddress{long_one};
+  if (v6.size() != v6_bytes.size()) return std::nullopt;
+  std::copy(v6.begin(), v6.end(), v6_bytes.begin());
+  return IpAddress{v6_bytes};
 }
 
 Element element_of(netlink::Bytes data) {
@@ -78,9 +78,9 @@ Result<std::map<std::string, Header>> headers(netlink::Socket& socket) {
     const netlink::Bytes set = message.attributes(sizeof(nfgenmsg));
     const std::string name{netlink::find(set, IPSET_ATTR_SETNAME).text()};
     if (!name.starts_with("muster-") && !name.starts_with("muster6-")) return;
-    const netlink::Bytes about = netlink::find(set, IPSET_ATTR_DATA).value;
-    found[name] = {.references = netlink::find(about, IPSET_ATTR_REFERENCES).u32_be().value_or(0),
-                   .elements = netlink::find(about, IPSET_ATTR_ELEMENTS).u32_be()};
+    const netlink::Bytes data = netlink::find(set, IPSET_ATTR_DATA).value;
+    found[name] = {.references = netlink::find(data, IPSET_ATTR_REFERENCES).u32_be().value_or(0),
+                   .elements = netlink::find(data, IPSET_ATTR_ELEMENTS).u32_be()};
   });
   if (!done) return done.error();
   return found;

@@ -86,8 +86,8 @@ Edits IpvsDriver::before(const Wish& wish, bool reset) const {
     for (const auto& [vip, kept] : known_.services) claim(vip, is_claimed(kept));
   }
   for (const auto& [vip, applied] : wish.vips) {
-    if (applied.selector) claim(vip, !guard_->admits());
-    if (!applied.selector && guard_->admits()) {
+    if (applied.selector) claim(vip, !guard_->vips_set_admits());
+    if (!applied.selector && guard_->vips_set_admits()) {
       vips.erase(vip);
       if (there.vips.contains(vip)) edits.vips.removed.push_back(vip);
     }

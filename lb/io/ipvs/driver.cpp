@@ -109,21 +109,21 @@ Result<Capabilities> IpvsDriver::open(const DriverConfig& config) {
   if (!opened) return opened.error();
   monitor_.emplace(std::move(*opened));
   if (!config.check_only) guard_->watch(*monitor_);
-  if (around->deaf.empty() && !config.check_only) {
+  if (around->ejection_missing.empty() && !config.check_only) {
     auto watch = UnansweredWatch::open();
     if (watch) {
       unanswered_.emplace(std::move(*watch));
     } else if (netlink::is_passing(watch.error())) {
       return watch.error();
     } else {
-      around->deaf = watch.error().message();
+      around->ejection_missing = watch.error().message();
     }
   }
   return Capabilities{.driver = "ipvs",
                       .syn_failover = false,
                       .syn_failover_missing =
                           "IPVS cannot move a connection to another backend after its first packet",
-                      .ejection_missing = around->deaf,
+                      .ejection_missing = around->ejection_missing,
                       .passed_over = {},
                       .guard = std::string{guard_->name()},
                       .dropping = around->dropping};
@@ -187,7 +187,7 @@ Result<std::size_t> IpvsDriver::retire_others() {
 
 /// Nobody is to put back what goes.
 Result<std::vector<std::string>> IpvsDriver::cleanup() {
-  if (guard_) guard_->rest();
+  if (guard_) guard_->stop_repairs();
   return ipvs::cleanup(layout_);
 }
 

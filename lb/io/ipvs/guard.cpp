@@ -53,7 +53,7 @@ class GuardWriter : private nft::VipTableWriter {
     refusing_chain("refuse");
     refused_chains();
     unserved_chains();
-    own_answers(kServedInput, [this] {
+    correct_udp_response_source(kServedInput, [this] {
       load_original_service(Protocol::udp);
       must_be_in(vips(Protocol::udp));
     });
@@ -66,11 +66,11 @@ class GuardWriter : private nft::VipTableWriter {
   static std::string vips(Protocol protocol) { return nft::set_name(nft::Set::vips, protocol); }
 
   void timeouts() {
-    std::vector<FlowTimeout> tcp = patient_timeouts(Protocol::tcp);
+    std::vector<FlowTimeout> tcp = extended_timeouts(Protocol::tcp);
     tcp.push_back({CTA_TIMEOUT_TCP_SYN_SENT, kSynSentSeconds});
     timeout_policy(nft::timeouts_name(Protocol::tcp), Protocol::tcp, tcp);
     timeout_policy(nft::timeouts_name(Protocol::udp), Protocol::udp,
-                   patient_timeouts(Protocol::udp));
+                   extended_timeouts(Protocol::udp));
   }
 
   void sets() {

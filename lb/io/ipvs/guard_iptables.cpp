@@ -1,4 +1,4 @@
-// The guard of ipset and iptables: for kernels without nf_tables, and for who lives in iptables.
+// The IPVS guard built from ipsets and iptables rules, for hosts that do not use nf_tables.
 
 #include <algorithm>
 #include <array>
@@ -9,22 +9,22 @@
 #include <utility>
 #include <variant>
 
-#include "lb/core/ipset_text.hpp"
+#include "lb/core/ipset_protocol.hpp"
 #include "lb/core/kinds.hpp"
 #include "lb/io/ipset/client.hpp"
 #include "lb/io/ipset/rules.hpp"
 #include "lb/io/ipset/sets.hpp"
 #include "lb/io/ipvs/guards.hpp"
 #include "lb/io/ipvs/guards_parts.hpp"
-#include "lb/io/kernel/switched_on.hpp"
+#include "lb/io/kernel/sysctl.hpp"
 
 namespace muster::lb::ipvs {
 namespace {
 
 using ipset::Kind;
 
-/// For one request of changes, which take milliseconds; systemd may have to start the helper first.
-constexpr int kEditPatience = 5;
+/// An edit takes milliseconds, but systemd may have to start the helper first.
+constexpr int kEditTimeoutSeconds = 5;
 
 std::vector<Prefix> ranges_of(const Layout& layout) {
   std::vector<Prefix> ranges;
@@ -34,13 +34,14 @@ std::vector<Prefix> ranges_of(const Layout& layout) {
   return ranges;
 }
 
-/// What there is of `family`; the range is told by `active`.
+/// Adds the sets of `family` to `known`, and sets `active` if they contain the VIP range.
 Result<void> read_ipsets(netlink::Socket& socket, const Layout& layout, Family family, Known& known,
                          bool& active) {
-  const auto read = [&](Kind kind, auto take) {
+  const auto read = [&](Kind kind, auto accept_element) {
     return ipset::each_element(socket, ipset::set_name(family, kind),
                                [&](const ipset::Element& element) {
-                                 if (!element.first || !take(element)) known.intact = false;
+                                 if (!element.first || !accept_element(element))
+                                   known.intact = false;
                                });
   };
   for (const Kind kind : {Kind::vips, Kind::refused}) {
@@ -54,11 +55,11 @@ Result<void> read_ipsets(netlink::Socket& socket, const Layout& layout, Family f
   }
   const auto addresses = read(Kind::addresses, [&](const ipset::Element& element) {
     const Prefix found{*element.first, element.length};
-    const bool whole = found == Prefix::whole(found.address);
-    if (whole) known.sets.addresses.insert(found.address);
-    if (!whole) known.networks.push_back(found);
+    const bool is_single_address = found == Prefix::whole(found.address);
+    if (is_single_address) known.sets.addresses.insert(found.address);
+    if (!is_single_address) known.networks.push_back(found);
     active = active || found == layout.range(family);
-    return whole || found == layout.range(family);
+    return is_single_address || found == layout.range(family);
   });
   if (!addresses) return addresses.error();
   const auto hairpin = read(Kind::hairpin, [&known](const ipset::Element& element) {
@@ -78,9 +79,9 @@ class IptablesGuard final : public Guard {
   void watch(Monitor& monitor) override {
     rules_->watch([&monitor] { monitor.suspect(); });
   }
-  void rest() override { rules_->stop(); }
-  bool admits() const noexcept override { return true; }
-  Result<void> write(bool reset, const Edits& edits, const GuardSets& there) override;
+  void stop_repairs() override { rules_->stop(); }
+  bool vips_set_admits() const noexcept override { return true; }
+  Result<void> write(bool reset, const Edits& edits, const GuardSets& current) override;
   Result<void> read(Known& known) override;
   void adopt(const GuardSets& sets) override;
   Result<std::size_t> publish_bridges(netlink::Socket& routes) override;
@@ -90,8 +91,8 @@ class IptablesGuard final : public Guard {
  private:
   Result<void> send(const ipset::Edits& edits);
   Result<std::size_t> publish_bridges(netlink::Socket& routes, Family family);
-  ipset::Edits in_order(const Edits& edits, bool reset) const;
-  void count(const Edits& edits, const GuardSets& there);
+  ipset::Edits ordered_changes(const Edits& edits, bool reset) const;
+  void update_sizes(const Edits& edits, const GuardSets& current);
 
   std::string helper_;
   Layout layout_;
@@ -108,66 +109,68 @@ Result<Guard::Opened> IptablesGuard::open(const Layout& layout, bool check_only)
     if (layout.accepts) accepted.push_back({.to = range});
   }
   rules_ = std::make_unique<ipset::Rules>(helper_, ranges_of(layout), std::move(accepted));
-  const auto done = rules_->begin(check_only);
-  if (done) return Opened{.deaf = {}, .dropping = done->dropping};
+  const auto done = rules_->install(check_only);
+  if (done) return Opened{.ejection_missing = {}, .dropping = done->dropping};
   detail_ = rules_->problem();
   return done.error();
 }
 
 Result<void> IptablesGuard::send(const ipset::Edits& edits) {
   for (const std::string& request : edits.requests()) {
-    const auto done = client_.ask(request, kEditPatience);
+    const auto done = client_.request(request, kEditTimeoutSeconds);
     if (done) continue;
     detail_ = client_.detail();
-    // Without the helper no VIP is to blame.
+    // Report a missing helper as a timeout, so that no VIP is quarantined for it.
     return done.error() == Errc::no_ipset_helper ? netlink::errno_code(ETIMEDOUT) : done.error();
   }
   return {};
 }
 
-/// What a set holds and is not to hold.
+/// Returns the elements of `current` that are not in `wanted`.
 template <class Item>
-std::vector<Item> leftovers(const std::set<Item>& there, const std::vector<Item>& wanted) {
+std::vector<Item> surplus(const std::set<Item>& current, const std::vector<Item>& wanted) {
   const std::set<Item> all{wanted.begin(), wanted.end()};
-  std::vector<Item> left;
-  std::set_difference(there.begin(), there.end(), all.begin(), all.end(), std::back_inserter(left));
-  return left;
+  std::vector<Item> result;
+  std::set_difference(current.begin(), current.end(), all.begin(), all.end(),
+                      std::back_inserter(result));
+  return result;
 }
 
-/// Each element changes by itself. So what refuses comes first and goes last, and a reset takes
-/// away only what is too much: whoever is served meanwhile stays served.
-Result<void> IptablesGuard::write(bool reset, const Edits& edits, const GuardSets& there) {
+/// Set changes are not atomic. Rejections are therefore added first and removed last, and a reset
+/// removes only surplus elements, so that working VIPs are never interrupted.
+Result<void> IptablesGuard::write(bool reset, const Edits& edits, const GuardSets& current) {
   Edits all = edits;
   if (reset) {
-    Known now;
-    if (const auto read = read_iptables_guard(layout_, now); !read) return read;
-    all.vips.removed = leftovers(now.sets.vips, edits.vips.added);
-    all.refused.removed = leftovers(now.sets.refused, edits.refused.added);
-    all.addresses_removed = leftovers(now.sets.addresses, edits.addresses_added);
+    Known actual;
+    if (const auto read = read_iptables_guard(layout_, actual); !read) return read;
+    all.vips.removed = surplus(actual.sets.vips, edits.vips.added);
+    all.refused.removed = surplus(actual.sets.refused, edits.refused.added);
+    all.addresses_removed = surplus(actual.sets.addresses, edits.addresses_added);
     GuardSets after;
     carry_out(edits, after);
-    for (const IpAddress& address : now.sets.hairpin) {
+    for (const IpAddress& address : actual.sets.hairpin) {
       if (!after.hairpin.contains(address)) all.hairpin.emplace_back(DropHairpin{address});
     }
   }
-  rules_->changing();
-  if (const auto done = send(in_order(all, reset)); !done) return done;
+  rules_->suspend_size_check();
+  if (const auto done = send(ordered_changes(all, reset)); !done) return done;
   if (reset) {
     GuardSets after;
     carry_out(edits, after);
     adopt(after);
     return {};
   }
-  count(edits, there);
+  update_sizes(edits, current);
   rules_->expect(sizes_);
   return {};
 }
 
-ipset::Edits IptablesGuard::in_order(const Edits& edits, bool reset) const {
+ipset::Edits IptablesGuard::ordered_changes(const Edits& edits, bool reset) const {
   ipset::Edits changes;
   for (const Vip& vip : edits.refused.added) changes.change(true, Kind::refused, vip);
   for (const Vip& vip : edits.vips.removed) changes.change(false, Kind::vips, vip);
-  for (const IpAddress& one : edits.addresses_added) changes.change(true, Kind::addresses, one);
+  for (const IpAddress& address : edits.addresses_added)
+    changes.change(true, Kind::addresses, address);
   for (const Command& command : edits.hairpin) {
     if (const auto* put = std::get_if<PutHairpin>(&command)) {
       changes.change(true, Kind::hairpin, put->address);
@@ -177,39 +180,40 @@ ipset::Edits IptablesGuard::in_order(const Edits& edits, bool reset) const {
   }
   for (const Vip& vip : edits.vips.added) changes.change(true, Kind::vips, vip);
   for (const Vip& vip : edits.refused.removed) changes.change(false, Kind::refused, vip);
-  for (const IpAddress& one : edits.addresses_removed) changes.change(false, Kind::addresses, one);
+  for (const IpAddress& address : edits.addresses_removed)
+    changes.change(false, Kind::addresses, address);
   if (reset) {
     for (const Prefix& range : ranges_of(layout_)) changes.change(true, range);
   }
   return changes;
 }
 
-/// What `edits` make of `there`.
-void IptablesGuard::count(const Edits& edits, const GuardSets& there) {
-  const auto note = [this](Kind kind, Family family, bool add, bool was_there) {
-    if (add == was_there) return;
+/// Updates the expected set sizes for applying `edits` to `current`.
+void IptablesGuard::update_sizes(const Edits& edits, const GuardSets& current) {
+  const auto adjust = [this](Kind kind, Family family, bool add, bool was_present) {
+    if (add == was_present) return;
     sizes_[ipset::set_name(family, kind)] += add ? 1U : ~0U;  // modulo 2^32
   };
   const auto vips = [&](Kind kind, const nft::KeyChanges& changes, const std::set<Vip>& set) {
     for (const bool add : {true, false}) {
       for (const Vip& vip : add ? changes.added : changes.removed) {
-        note(kind, vip.endpoint.address.family(), add, set.contains(vip));
+        adjust(kind, vip.endpoint.address.family(), add, set.contains(vip));
       }
     }
   };
-  vips(Kind::vips, edits.vips, there.vips);
-  vips(Kind::refused, edits.refused, there.refused);
+  vips(Kind::vips, edits.vips, current.vips);
+  vips(Kind::refused, edits.refused, current.refused);
   for (const bool add : {true, false}) {
-    for (const IpAddress& one : add ? edits.addresses_added : edits.addresses_removed) {
-      note(Kind::addresses, one.family(), add, there.addresses.contains(one));
+    for (const IpAddress& address : add ? edits.addresses_added : edits.addresses_removed) {
+      adjust(Kind::addresses, address.family(), add, current.addresses.contains(address));
     }
   }
   for (const Command& command : edits.hairpin) {
     const auto* put = std::get_if<PutHairpin>(&command);
     const auto* drop = std::get_if<DropHairpin>(&command);
     if (put == nullptr && drop == nullptr) continue;
-    const IpAddress& one = put != nullptr ? put->address : drop->address;
-    note(Kind::hairpin, one.family(), put != nullptr, there.hairpin.contains(one));
+    const IpAddress& address = put != nullptr ? put->address : drop->address;
+    adjust(Kind::hairpin, address.family(), put != nullptr, current.hairpin.contains(address));
   }
 }
 
@@ -248,24 +252,24 @@ Result<std::size_t> IptablesGuard::publish_bridges(netlink::Socket& routes, Fami
   }
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) return socket.error();
-  std::set<Bridge> there;
+  std::set<Bridge> current;
   const auto read = ipset::each_element(
-      *socket, ipset::set_name(family, Kind::bridges), [&there](const ipset::Element& element) {
+      *socket, ipset::set_name(family, Kind::bridges), [&current](const ipset::Element& element) {
         if (!element.first) return;
-        there.emplace(Prefix{*element.first, element.length}, std::string{element.interface});
+        current.emplace(Prefix{*element.first, element.length}, std::string{element.interface});
       });
   if (!read) return read.error();
   ipset::Edits edits;
   std::size_t changed = 0;
-  const auto change = [&](bool add, const std::set<Bridge>& from, const std::set<Bridge>& but) {
+  const auto change = [&](bool add, const std::set<Bridge>& from, const std::set<Bridge>& except) {
     for (const auto& [network, name] : from) {
-      if (but.contains({network, name})) continue;
+      if (except.contains({network, name})) continue;
       edits.change(add, network, name);
       ++changed;
     }
   };
-  change(true, wanted, there);
-  change(false, there, wanted);
+  change(true, wanted, current);
+  change(false, current, wanted);
   if (const auto done = send(edits); !done) return done.error();
   return changed;
 }
@@ -282,14 +286,14 @@ Result<std::size_t> IptablesGuard::publish_bridges(netlink::Socket& routes) {
 
 std::optional<Result<ForwardOutcome>> IptablesGuard::keep_forward(
     const forward::Acceptance& wanted) {
-  const auto told = rules_->accept(wanted.all);
-  if (!told) return told.error();
+  const auto report = rules_->accept(wanted.all);
+  if (!report) return report.error();
   ForwardOutcome outcome;
-  outcome.changed = told->changed ? 1U : 0U;
+  outcome.changed = report->changed ? 1U : 0U;
   outcome.beyond = wanted.beyond;
   if (wanted.empty()) {
-    std::copy_if(told->dropping.begin(), told->dropping.end(), std::back_inserter(outcome.dropping),
-                 [](const std::string& chain) {
+    std::copy_if(report->dropping.begin(), report->dropping.end(),
+                 std::back_inserter(outcome.dropping), [](const std::string& chain) {
                    return is_on(chain.starts_with("ip6") ? "/proc/sys/net/ipv6/conf/all/forwarding"
                                                          : "/proc/sys/net/ipv4/ip_forward");
                  });
@@ -305,7 +309,7 @@ std::unique_ptr<Guard> make_iptables_guard(const std::string& helper) {
   return std::make_unique<IptablesGuard>(helper);
 }
 
-/// A kernel without ipsets has none of ours.
+/// A kernel without ipset support is treated as having no guard.
 Result<void> read_iptables_guard(const Layout& layout, Known& known) {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) return socket.error();
@@ -332,12 +336,12 @@ Result<std::size_t> count_iptables_guard() {
 }
 
 Result<std::vector<std::string>> remove_iptables_guard(const Layout& layout) {
-  const auto there = count_iptables_guard();
-  if (!there) return there.error();
-  if (*there == 0) return std::vector<std::string>{};
-  constexpr int kRemovePatience = 15;
+  const auto current = count_iptables_guard();
+  if (!current) return current.error();
+  if (*current == 0) return std::vector<std::string>{};
+  constexpr int kRemoveTimeoutSeconds = 15;
   ipset::Client client{layout.helper};
-  auto removed = client.ask("remove", kRemovePatience);
+  auto removed = client.request("remove", kRemoveTimeoutSeconds);
   if (removed) return removed;
   return removed.error() == Errc::no_ipset_helper ? removed.error() : Errc::no_iptables;
 }

@@ -1,4 +1,4 @@
-// The guard of nf_tables: a table of our own for each family, changed in one step.
+// The IPVS guard built from nf_tables: one table per family, which is updated atomically.
 
 #include <algorithm>
 #include <cerrno>
@@ -18,10 +18,10 @@ namespace {
 
 Result<void> read_sets(netlink::Socket& socket, const Layout& layout, Family family, Known& known) {
   using netlink::Message;
-  bool good = true;
+  bool valid = true;
   const auto dump = [&](std::string_view set, auto read) {
     return nft::dump_set(socket, family, layout.table, set,
-                         [&](const Message& message) { good = read(message) && good; });
+                         [&](const Message& message) { valid = read(message) && valid; });
   };
   for (const Protocol protocol : kProtocols) {
     for (const nft::Set set : {nft::Set::vips, nft::Set::refused}) {
@@ -43,9 +43,9 @@ Result<void> read_sets(netlink::Socket& socket, const Layout& layout, Family fam
   });
   if (!done) return done.error();
   KernelState state;
-  (void)pairs.finish(state);  // it has no slots
+  (void)pairs.finish(state);  // the guard has no slots
   known.sets.hairpin.merge(state.hairpin);
-  known.intact = known.intact && good && pairs.strange() == 0;
+  known.intact = known.intact && valid && pairs.strange() == 0;
   return {};
 }
 
@@ -70,7 +70,7 @@ Result<void> read_table(netlink::Socket& socket, const Layout& layout, Family fa
   return {};
 }
 
-/// `expected` counts what each whole table holds; without it tables are not checked.
+/// Reads the tables, and checks them against the object and rule counts in `expected`, if any.
 Result<void> read_tables(const Layout& layout, const std::map<Family, nft::SchemaCounts>& expected,
                          Known& known) {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
@@ -88,14 +88,14 @@ class NftGuard final : public Guard {
   Result<Opened> open(const Layout& layout, bool check_only) override;
   std::uint32_t port() const noexcept override { return nft_ ? nft_->port() : 0; }
   void watch(Monitor& monitor) override { monitor_ = &monitor; }
-  bool admits() const noexcept override { return false; }
-  Result<void> write(bool reset, const Edits& edits, const GuardSets& there) override;
+  bool vips_set_admits() const noexcept override { return false; }
+  Result<void> write(bool reset, const Edits& edits, const GuardSets& current) override;
   Result<void> read(Known& known) override { return read_tables(layout_, expected_, known); }
   Result<std::size_t> publish_bridges(netlink::Socket& routes) override;
   std::string detail() const override { return detail_; }
 
  private:
-  Result<void> try_tables();
+  Result<void> probe_support();
 
   Layout layout_;
   std::map<Family, nft::SchemaCounts> expected_;
@@ -104,8 +104,9 @@ class NftGuard final : public Guard {
   std::string detail_;
 };
 
-/// Builds and removes a table in one transaction, of which nothing is ever seen.
-Result<void> NftGuard::try_tables() {
+/// Tests kernel support by creating and deleting the tables in one transaction, which has no
+/// visible effect.
+Result<void> NftGuard::probe_support() {
   for (const Family family : kFamilies) {
     GuardOptions options = layout_.guard(family);
     options.table += "_probe";
@@ -128,20 +129,20 @@ Result<Guard::Opened> NftGuard::open(const Layout& layout, bool /*check_only*/) 
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) return socket.error();
   nft_.emplace(std::move(*socket));
-  auto able = try_tables();
+  auto supported = probe_support();
   std::string missing;
-  // The guard without is another, and the one that serves would be replaced.
-  if (!able && able.error().value() != EPERM && !netlink::is_passing(able.error())) {
+  // Fall back only after a permanent error, because the reduced tables would replace working ones.
+  if (!supported && supported.error().value() != EPERM && !netlink::is_passing(supported.error())) {
     missing =
         "the kernel does not support nf_tables timeout policies (CONFIG_NF_CT_NETLINK_TIMEOUT) or "
         "conntrack events (CONFIG_NF_CONNTRACK_EVENTS): " +
-        able.error().message();
+        supported.error().message();
     layout_.hears_unanswered = false;
-    able = try_tables();
+    supported = probe_support();
   }
-  if (able) return Opened{.deaf = missing};
-  if (netlink::is_passing(able.error())) return able.error();
-  const int error = able.error().value();
+  if (supported) return Opened{.ejection_missing = missing};
+  if (netlink::is_passing(supported.error())) return supported.error();
+  const int error = supported.error().value();
   if (error == EPERM) return Errc::not_permitted;
   if (error == ETIMEDOUT || error == EPROTONOSUPPORT) return Errc::no_nftables;
   return nft::is_there(*nft_) ? Errc::missing_feature : Errc::no_nftables;

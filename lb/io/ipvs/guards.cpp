@@ -16,14 +16,14 @@ Result<std::size_t> count_guards(const Layout& layout) {
   return sets ? Result<std::size_t>{*tables + *sets} : sets;
 }
 
-Result<std::vector<std::string>> remove_guards(const Layout& layout, std::string_view but) {
+Result<std::vector<std::string>> remove_guards(const Layout& layout, std::string_view except) {
   std::vector<std::string> removed;
-  if (but != "nft") {
+  if (except != "nft") {
     auto tables = remove_nft_guard(layout);
     if (!tables) return tables;
     removed = *std::move(tables);
   }
-  if (but != "iptables") {
+  if (except != "iptables") {
     auto sets = remove_iptables_guard(layout);
     if (!sets) return sets;
     removed.insert(removed.end(), sets->begin(), sets->end());

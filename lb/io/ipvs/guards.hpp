@@ -18,43 +18,47 @@
 
 namespace muster::lb::ipvs {
 
-/// What stands around IPVS: a table of nf_tables (guard.hpp), or ipsets and rules of iptables
-/// (lb/ipset). Control thread only, but for read(), present(), keep_forward() and remove().
+/// The packet filter rules that complement IPVS: they reject unbalanced VIP traffic, and masquerade
+/// where replies would bypass IPVS. Implemented with nf_tables (guard.hpp), or with ipsets and
+/// iptables (lb/ipset). Only read() and keep_forward() may be called outside the control thread.
 class Guard {
  public:
   virtual ~Guard() = default;
-  /// `nft` or `iptables`.
+  /// Returns `nft` or `iptables`.
   virtual std::string_view name() const noexcept = 0;
 
   struct Opened {
-    std::string deaf = {};  // why backends that do not answer are not noticed; empty: they are
+    std::string ejection_missing = {};       // why unresponsive backends cannot be detected, if so
     std::vector<std::string> dropping = {};  // as in Capabilities
   };
-  /// Whether the kernel and this process can, first of all. `check_only`: leaves nothing.
+  /// Checks kernel support and privileges. Call it first. With `check_only`, it changes nothing.
   virtual Result<Opened> open(const Layout& layout, bool check_only) = 0;
-  /// Whose notices of changes are our own.
+  /// Returns the netlink port that identifies notifications of this guard's own changes.
   virtual std::uint32_t port() const noexcept { return 0; }
-  /// `monitor` is told of what others change, and outlives this.
+  /// Reports changes by other programs to `monitor`, which must outlive the guard.
   virtual void watch(Monitor& monitor) = 0;
-  /// Puts nothing right any more.
-  virtual void rest() {}
+  /// Stops repairing the rules.
+  virtual void stop_repairs() {}
 
-  /// Its set `vips` says who takes new connections, and is told when IPVS can; else it says whose
-  /// IPVS's services are, and is told before there are any.
-  virtual bool admits() const noexcept = 0;
+  /// Returns true if the set `vips` admits new connections, so a VIP is added after its IPVS
+  /// service is ready. Otherwise the set marks muster's services, and a VIP is added before its
+  /// service.
+  virtual bool vips_set_admits() const noexcept = 0;
 
-  /// Changes sets, which hold `there`. `reset`: makes the whole anew with nothing but `edits`.
-  virtual Result<void> write(bool reset, const Edits& edits, const GuardSets& there) = 0;
-  /// Adds to `known` what its sets hold, how many families it stands for, and whether it is whole.
+  /// Applies `edits` to the sets, which contain `current`. With `reset`, it rebuilds the guard from
+  /// `edits` alone.
+  virtual Result<void> write(bool reset, const Edits& edits, const GuardSets& current) = 0;
+  /// Adds the set contents to `known`, with the number of families present and whether the guard is
+  /// intact.
   virtual Result<void> read(Known& known) = 0;
-  /// What was read counts from now on.
+  /// Accepts the result of read() as the expected state.
   virtual void adopt(const GuardSets&) {}
 
-  /// Makes the bridges on which answers pass everybody by what they have to be; returns what
-  /// changed. Errors: also if it is known not to be as it must.
+  /// Updates the set of bridges on which replies bypass netfilter, and returns the number of
+  /// changes. Also fails if the guard's rules are known to be broken.
   virtual Result<std::size_t> publish_bridges(netlink::Socket& routes) = 0;
 
-  /// As Driver::keep_forward(); none: it has no rules of its own for that.
+  /// Implements Driver::keep_forward(). Returns nothing if the guard does not manage those rules.
   virtual std::optional<Result<ForwardOutcome>> keep_forward(const forward::Acceptance&) {
     return std::nullopt;
   }
@@ -65,11 +69,11 @@ class Guard {
 std::unique_ptr<Guard> make_nft_guard();
 std::unique_ptr<Guard> make_iptables_guard(const std::string& helper);
 
-/// What is there of any guard's, by whoever made it: adds its sets to `known`.
+/// Adds the sets of both kinds of guard to `known`, even if an earlier process created them.
 Result<void> read_guards(const Layout& layout, Known& known);
-/// Tables and sets of ours.
+/// Returns the number of tables and sets that belong to either kind of guard.
 Result<std::size_t> count_guards(const Layout& layout);
-/// Takes them away, but for those of `but`; one line for each.
-Result<std::vector<std::string>> remove_guards(const Layout& layout, std::string_view but = {});
+/// Removes all guards but the one named `except`. Returns a description of each removed object.
+Result<std::vector<std::string>> remove_guards(const Layout& layout, std::string_view except = {});
 
 }  // namespace muster::lb::ipvs

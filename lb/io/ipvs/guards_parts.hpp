@@ -1,6 +1,6 @@
 #pragma once
 
-// Private to guard*.cpp: what guards.hpp says of all guards, of each.
+// The per-guard implementations of read_guards(), count_guards() and remove_guards().
 
 #include <cstddef>
 #include <string>

@@ -66,8 +66,8 @@ std::set<IpAddress> IpvsDriver::addresses_wanted() const {
 
 /// Whether the guard's set `vips` is to hold the Vip of a service of ours.
 bool IpvsDriver::is_claimed(const ipvs::Kept& kept) const {
-  return !guard_->admits() || std::any_of(kept.weights.begin(), kept.weights.end(),
-                                          [](const auto& one) { return one.second > 0; });
+  return !guard_->vips_set_admits() || std::any_of(kept.weights.begin(), kept.weights.end(),
+                                                   [](const auto& one) { return one.second > 0; });
 }
 
 /// That set is as it has to be.

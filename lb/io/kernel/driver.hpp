@@ -21,9 +21,9 @@
 #include "base/prefix.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "lb/core/cut_off.hpp"
 #include "lb/core/forward.hpp"
 #include "lb/core/plan.hpp"
+#include "lb/core/range_conflicts.hpp"
 
 namespace muster::lb {
 
@@ -75,7 +75,7 @@ struct DriverConfig {
   /// bpf: the cgroup2 folder whose processes are served without nftables. Empty: all, the root's.
   std::string bpf_cgroup = {};
   /// None of them may lie in a range of Vips.
-  std::vector<Needed> needed = {};
+  std::vector<RequiredAddress> needed = {};
   /// open() finds out what there is, and changes no settings.
   bool check_only = false;
 };

@@ -9,13 +9,12 @@
 namespace muster::lb {
 namespace {
 
-/// One end has said all that it has to say, and the other may work on its answer. TCP knows no
-/// limit; an hour is what kube-proxy gives. conntrack's default is a minute.
+/// After a half-close, the peer may still be computing its response. TCP sets no limit; kube-proxy
+/// allows an hour, and conntrack's default is a minute.
 constexpr std::uint32_t kHalfClosedSeconds = 3600;
 
-/// RFC 4787, REQ-5: never less than 2 min, and 5 min recommended. The shorter one is for flows of
-/// less than two seconds: many clients ask each question from a port of its own, and all of those
-/// flows take room in conntrack's table.
+/// RFC 4787, REQ-5, requires 2 minutes and recommends 5. The shorter timeout applies to flows that
+/// last under two seconds, because clients that use a new port per query would fill conntrack.
 constexpr std::uint32_t kUdpSeconds = 120;
 constexpr std::uint32_t kUdpStreamSeconds = 300;
 
@@ -28,7 +27,7 @@ FlowTimeout at_least(std::uint16_t state, std::uint32_t seconds, const std::stri
 
 }  // namespace
 
-std::vector<FlowTimeout> patient_timeouts(Protocol protocol) {
+std::vector<FlowTimeout> extended_timeouts(Protocol protocol) {
   if (protocol == Protocol::tcp) {
     return {at_least(CTA_TIMEOUT_TCP_CLOSE_WAIT, kHalfClosedSeconds, "tcp_timeout_close_wait")};
   }

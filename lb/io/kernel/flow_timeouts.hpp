@@ -9,9 +9,9 @@ namespace muster::lb {
 
 using muster::nft::FlowTimeout;
 
-/// The states in which flows to Vips may be silent for longer than conntrack is patient by default.
-/// A flow that is forgotten is not translated any more: its late answer is lost, and what its
-/// client says next may go to another backend. Where this node's own settings are longer, those.
-std::vector<FlowTimeout> patient_timeouts(Protocol protocol);
+/// Returns the conntrack timeouts that VIP flows need beyond the kernel's defaults, or the host's
+/// settings where those are longer. An expired flow loses its NAT entry: a late response is
+/// dropped, and the client's next packet may reach another backend.
+std::vector<FlowTimeout> extended_timeouts(Protocol protocol);
 
 }  // namespace muster::lb

@@ -1,6 +1,6 @@
 #pragma once
 
-// Private to routes.cpp and addresses.cpp: how rtnetlink writes families and addresses.
+// Converts address families and addresses to and from rtnetlink's representation.
 
 #include <algorithm>
 #include <optional>
@@ -15,15 +15,15 @@ inline unsigned char af_of(Family family) noexcept {
   return family == Family::v4 ? AF_INET : AF_INET6;
 }
 
-inline std::optional<IpAddress> address_of(netlink::Bytes octets) {
-  if (octets.size() == 4) {
+inline std::optional<IpAddress> address_of(netlink::Bytes bytes) {
+  if (bytes.size() == 4) {
     IpAddress::V4 v4{};
-    std::copy(octets.begin(), octets.end(), v4.begin());
+    std::copy(bytes.begin(), bytes.end(), v4.begin());
     return IpAddress{v4};
   }
-  if (octets.size() == 16) {
+  if (bytes.size() == 16) {
     IpAddress::V6 v6{};
-    std::copy(octets.begin(), octets.end(), v6.begin());
+    std::copy(bytes.begin(), bytes.end(), v6.begin());
     return IpAddress{v6};
   }
   return std::nullopt;

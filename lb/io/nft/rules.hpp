@@ -6,7 +6,7 @@
 #include "base/io/nft/table_writer.hpp"
 #include "lb/io/kernel/flow_timeouts.hpp"
 
-/// The words of tables about Vips: those of any table, and what udp servers need.
+/// The nf_tables expression writer, extended with the rules that VIP tables need for UDP.
 namespace muster::lb::nft {
 
 using muster::nft::begin;
@@ -32,9 +32,10 @@ class VipTableWriter : protected TableWriter {
  protected:
   using TableWriter::TableWriter;
 
-  /// Chains that have udp servers of this very node answer from where they were asked. `match_vip`
-  /// writes what holds for datagrams to Vips only, at `priority` of the input hook.
-  void own_answers(std::int32_t priority, const std::function<void()>& match_vip);
+  /// Writes chains that give the responses of local UDP backends the source address that the
+  /// request was sent to. `match_vip` writes the match for VIP traffic, which runs at `priority` in
+  /// the input hook.
+  void correct_udp_response_source(std::int32_t priority, const std::function<void()>& match_vip);
 };
 
 }  // namespace muster::lb::nft

@@ -63,9 +63,9 @@ class SchemaWriter : private FlowWriter {
     rule("prerouting", [this] { jump(NFT_JUMP, "services"); });
     hook("output", NF_INET_LOCAL_OUT, "nat", kDnatPriority);
     rule("output", [this] { jump(NFT_JUMP, "services"); });
-    if (options_.syn_failover) refuse_own_udp("output");  // without timeouts it would pin flows
+    if (options_.syn_failover) reject_local_udp("output");  // without timeouts it would pin flows
     masquerade_chain();
-    own_answers(kFilterPriority, [this] { match_balanced_udp(); });
+    correct_udp_response_source(kFilterPriority, [this] { match_balanced_udp(); });
     guard_chains();
     if (options_.syn_failover) retry_chain();
     return counts_;
@@ -73,11 +73,11 @@ class SchemaWriter : private FlowWriter {
 
  private:
   void timeouts() {
-    std::vector<FlowTimeout> tcp = patient_timeouts(Protocol::tcp);
+    std::vector<FlowTimeout> tcp = extended_timeouts(Protocol::tcp);
     tcp.push_back({CTA_TIMEOUT_TCP_SYN_SENT, kSynSentSeconds});
     tcp.push_back({CTA_TIMEOUT_TCP_CLOSE, kClosedSeconds});
     timeout_policy(timeouts_name(Protocol::tcp), Protocol::tcp, tcp);
-    timeout_policy(timeouts_name(Protocol::udp), Protocol::udp, patient_timeouts(Protocol::udp));
+    timeout_policy(timeouts_name(Protocol::udp), Protocol::udp, extended_timeouts(Protocol::udp));
   }
 
   void sets() {
@@ -238,8 +238,8 @@ class SchemaWriter : private FlowWriter {
 
   /// A reset that answers a SYN, or the news that its backend's machine is not there: the first two
   /// that a client gets are swallowed, where its Vip has another slot to try. The client repeats
-  /// its SYN and is balanced anew, by then without the backend that refused it (Trials). So one
-  /// that has just died costs those who met it a second and not the connection.
+  /// its SYN and is balanced anew, by then without the backend that refused it (ProbeSchedule). So
+  /// one that has just died costs those who met it a second and not the connection.
   void retry_chain() {
     chain("refused_once");
     if (v4_) {

@@ -33,7 +33,7 @@ class FlowWriter : protected VipTableWriter {
   /// A datagram that was translated for the sake of one of our Vips.
   void match_balanced_udp();
   /// Rules at the end of the chain `output` that refuse what udp could not be balanced.
-  void refuse_own_udp(std::string_view output);
+  void reject_local_udp(std::string_view output);
 
   const SchemaOptions& options_;
 };

@@ -15,7 +15,7 @@ using namespace testing;
 
 CallNames names() {
   lb::AddressBook::Tasks tasks;
-  lb::AddressBook::Named vips;
+  lb::AddressBook::Allocations vips;
   for (const char* name : {"web", "web.shop", "Db", "worker"}) {
     std::string host = name;
     if (host == "web.shop") host = "shopweb";

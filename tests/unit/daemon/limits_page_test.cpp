@@ -34,8 +34,8 @@
 #include "lb/core/forward.hpp"
 #include "lb/core/netns_choice.hpp"
 #include "lb/core/outliers.hpp"
+#include "lb/core/probe_schedule.hpp"
 #include "lb/core/slow_start.hpp"
-#include "lb/core/trials.hpp"
 #include "lb/core/vip_table.hpp"
 #include "lb/io/connections.hpp"
 #include "lb/io/kernel/limits.hpp"
@@ -176,7 +176,7 @@ constexpr Line kLines[] = {
      "of backends that start so many do so slowly, the rest at once"},
     {"Backends tracked by outlier detection", lb::Outliers::kMaxTracked, 0,
      "pasts are bounded, and forgotten in time"},
-    {"Backends ejected or being probed", lb::Trials::kMaxKnown, 0,
+    {"Backends ejected or being probed", lb::ProbeSchedule::kMaxTracked, 0,
      "trials are bounded, and what comes of those of backends that left is ignored"},
 };
 

@@ -1,4 +1,4 @@
-// What the reading of calls asks the kernel for beside connections.
+// The directory walk and the conntrack timeouts that the service map depends on.
 
 #include <filesystem>
 #include <fstream>
@@ -19,48 +19,48 @@ namespace {
 
 namespace fs = std::filesystem;
 
-TEST_CASE("a folder that vanishes while all are looked at hides no other one") {
+TEST_CASE("removing a directory during the walk does not hide the others") {
   const testing::TestFolder folder;
   for (const char* name : {"a/1", "b/1", "c/1", "d/1"}) {
     fs::create_directories(folder.path() / name);
   }
   std::set<std::string> seen;
-  std::string gone;
-  each_folder(folder.path().string(), [&](const std::string& path) {
+  std::string removed;
+  for_each_directory(folder.path().string(), [&](const std::string& path) {
     const std::string name = fs::relative(path, folder.path()).string();
-    if (gone.empty() && name != ".") fs::remove_all(folder.path() / (gone = name));
+    if (removed.empty() && name != ".") fs::remove_all(folder.path() / (removed = name));
     seen.insert(name);
     return true;
   });
-  CHECK(seen.size() == 8);  // the root, and all but what was in the one that went
-  CHECK_FALSE(seen.contains(gone + "/1"));
+  CHECK(seen.size() == 8);  // all but the removed directory's child
+  CHECK_FALSE(seen.contains(removed + "/1"));
 
   std::size_t count = 0;
-  each_folder(folder.path().string(), [&](const std::string&) { return ++count < 3; });
+  for_each_directory(folder.path().string(), [&](const std::string&) { return ++count < 3; });
   CHECK(count == 3);
 }
 
-TEST_CASE("udp flows are remembered for as long as the balancer says, or else the node") {
+TEST_CASE("the UDP retention time comes from muster's timeout policy, or else from the host") {
   MUSTER_NEEDS_NETNS();
   const testing::Netns netns;
   std::ifstream file{"/proc/sys/net/netfilter/nf_conntrack_udp_timeout"};
-  double own = 0;
-  if (!(file >> own)) {
+  double host_timeout = 0;
+  if (!(file >> host_timeout)) {
     testing::skip("this kernel has no conntrack sysctl settings");
     return;
   }
-  const auto kept = [&netns] {
+  const auto retention = [&netns] {
     return netns.run([] {
       auto socket = netlink::Socket::open(NETLINK_NETFILTER);
       REQUIRE(socket.has_value());
-      return udp_kept_seconds(*socket);
+      return udp_retention_seconds(*socket);
     });
   };
-  CHECK(kept() == own);
+  CHECK(retention() == host_timeout);
   netns.shell(
       "nft 'table ip muster { ct timeout timeouts_udp { protocol udp; l3proto ip; "
       "policy = { unreplied : 77, replied : 300 }; }; }'");
-  CHECK(kept() == 77);
+  CHECK(retention() == 77);
 }
 
 }  // namespace

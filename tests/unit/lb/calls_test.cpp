@@ -1,4 +1,4 @@
-// Who calls which Vip: whose an address, a socket and a connection that has ended are.
+// The attribution of addresses, sockets and closed connections to callers.
 
 #include "lb/core/calls.hpp"
 
@@ -14,11 +14,11 @@ using namespace testing;
 const IpAddress kNode = ip("10.0.0.1");
 const Vip kDb = tcp("11.0.0.5:5432");
 
-using Shared = std::shared_ptr<const Task>;
+using SharedTask = std::shared_ptr<const Task>;
 
-/// On the agent at `agent`, with an address of its own or that of the agent.
-Shared placed(std::string name, const char* agent, const char* address,
-              std::vector<VipLabel> vips = {}, const char* endpoint = "10.0.0.1:31000") {
+/// Returns a task with `address` that runs on the Mesos agent at `agent`.
+SharedTask task_on_agent(std::string name, const char* agent, const char* address,
+                         std::vector<VipLabel> vips = {}, const char* endpoint = "10.0.0.1:31000") {
   Task one = task(name + ".1", std::move(vips), {endpoint});
   one.name = std::move(name);
   one.agent_addresses = {ip(agent)};
@@ -32,10 +32,10 @@ AddressBook book() {
   outside.name = "db";
   outside.framework_name = "external";
   outside.addresses = {ip("10.9.9.9")};
-  return AddressBook{{placed("shop", "10.0.0.1", "172.17.0.2"),
-                      placed("other", "10.0.0.2", "172.17.0.2", {}, "10.0.0.2:31000"),
-                      placed("cart", "10.0.0.1", "10.0.0.1", {}, "10.0.0.1:31007"),
-                      placed("mail", "10.0.0.1", "10.0.0.1", {}, "10.0.0.1:31008"),
+  return AddressBook{{task_on_agent("shop", "10.0.0.1", "172.17.0.2"),
+                      task_on_agent("other", "10.0.0.2", "172.17.0.2", {}, "10.0.0.2:31000"),
+                      task_on_agent("cart", "10.0.0.1", "10.0.0.1", {}, "10.0.0.1:31007"),
+                      task_on_agent("mail", "10.0.0.1", "10.0.0.1", {}, "10.0.0.1:31008"),
                       std::make_shared<const Task>(outside)},
                      {std::make_shared<const VipAllocation>(VipAllocation{
                          .name = VipName{"db.external"}, .v4 = ip("11.0.0.5"), .v6 = {}})},
@@ -43,7 +43,7 @@ AddressBook book() {
 }
 
 std::string name_at(const AddressBook& all, const char* address) {
-  const std::string* app = all.at_address(ip(address));
+  const std::string* app = all.app_at_address(ip(address));
   return app == nullptr ? "" : *app;
 }
 
@@ -61,34 +61,36 @@ Caller process(std::string name) {
   return {Caller::Kind::process, std::move(name)};
 }
 
-TEST_CASE("a container's address is that of this node's task, though others have it elsewhere") {
+TEST_CASE("a container address maps to the local task, even if other nodes use the same address") {
   const AddressBook all = book();
   CHECK(name_at(all, "172.17.0.2") == "shop");
   CHECK(name_at(all, "10.9.9.9") == "db.external");
-  CHECK(name_at(all, "10.0.0.1").empty());  // many have it
-  REQUIRE(all.called(kDb) != nullptr);
-  CHECK(all.called(kDb)->apps == std::set<std::string>{"db.external"});
-  CHECK(all.called(kDb)->serves);
-  CHECK(all.called(tcp("11.0.0.5:80")) == nullptr);
-  CHECK(*all.at_port(port(31007)) == "cart");
-  CHECK(all.at_port(port(31000)) == nullptr);  // shop's leads into its container
+  CHECK(name_at(all, "10.0.0.1").empty());  // shared by several tasks
+  REQUIRE(all.find_vip(kDb) != nullptr);
+  CHECK(all.find_vip(kDb)->apps == std::set<std::string>{"db.external"});
+  CHECK(all.find_vip(kDb)->has_healthy_backend);
+  CHECK(all.find_vip(tcp("11.0.0.5:80")) == nullptr);
+  CHECK(*all.app_at_port(port(31007)) == "cart");
+  CHECK(all.app_at_port(port(31000)) == nullptr);  // shop's port is mapped into its container
 }
 
-TEST_CASE("a process on the node's network is told by its task, its cgroup or its name") {
+TEST_CASE("a host process is identified by its task, its cgroup or its name") {
   const AddressBook all = book();
   const std::string id = "3f2ac81b9d00e7a5b1c04d6f8e92a37b5c10d4e6f7a8092b3c4d5e6f708192a3";
   const std::string scope = "/system.slice/docker-" + id + ".scope";
   struct Row {
     const char* what;
-    Owner owner;
+    SocketOwner owner;
     Caller caller;
   };
   for (const Row& row : {
            Row{"its environment", {.task = "mail.1", .program = "python3"}, app("mail")},
            Row{"a task elsewhere", {.task = "other.1", .program = "python3"}, process("python3")},
-           Row{"its cgroup listens", {.cgroup = scope, .listens = {port(31007)}}, app("cart")},
+           Row{"its cgroup listens",
+               {.cgroup = scope, .listening_ports = {port(31007)}},
+               app("cart")},
            Row{"two apps listen there",
-               {.cgroup = scope, .listens = {port(31007), port(31008)}},
+               {.cgroup = scope, .listening_ports = {port(31007), port(31008)}},
                process("docker container")},
            Row{"a container that only calls", {.cgroup = scope}, process("docker container")},
            Row{"the same without systemd",
@@ -99,82 +101,85 @@ TEST_CASE("a process on the node's network is told by its task, its cgroup or it
                process("mesos container")},
            Row{"one whose program is known", {.program = "curl", .cgroup = scope}, process("curl")},
            Row{"all of Docker's containers are in one",
-               {.cgroup = "/system.slice/docker.service", .listens = {port(31007)}},
+               {.cgroup = "/system.slice/docker.service", .listening_ports = {port(31007)}},
                process("docker.service")},
            Row{"so are Mesos's",
                {.program = "curl",
                .cgroup = "/system.slice/mesos-slave.service",
-               .listens = {port(31007)}},
+               .listening_ports = {port(31007)}},
                process("curl")},
            Row{"a service",
                {.program = "python3", .cgroup = "/system.slice/backup.service"},
                process("backup.service")},
-           Row{"the root of all cgroups", {.cgroup = "/", .listens = {port(31007)}}, process("")},
+           Row{"the root of all cgroups",
+               {.cgroup = "/", .listening_ports = {port(31007)}},
+               process("")},
            Row{"nothing is known", {}, process("")},
        }) {
     CAPTURE(row.what);
-    CHECK(caller_of(row.owner, all) == row.caller);
+    CHECK(identify_caller(row.owner, all) == row.caller);
   }
 }
 
-TEST_CASE("new connections a second: of the last seconds, or of two minutes where there are few") {
-  CHECK(FlowCount{.ended = 120'000, .just_ended = 10'000}.per_second(120) == doctest::Approx(1000));
-  CHECK(FlowCount{.ended = 12, .just_ended = 1}.per_second(120) == doctest::Approx(0.1));
-  CHECK(FlowCount{.cut = 5}.per_second(120) == doctest::Approx(0.5));  // forgotten sooner
+TEST_CASE("the connection rate uses the last 10 s, or two minutes if there are few connections") {
+  CHECK(FlowCount{.closed = 120'000, .recently_closed = 10'000}.per_second(120) ==
+        doctest::Approx(1000));
+  CHECK(FlowCount{.closed = 12, .recently_closed = 1}.per_second(120) == doctest::Approx(0.1));
+  CHECK(FlowCount{.reset = 5}.per_second(120) == doctest::Approx(0.5));  // resets expire after 10 s
   CHECK(FlowCount{.open = 9}.per_second(120) == 0);
 }
 
-TEST_CASE("connections that have ended count for whoever opens new ones") {
+TEST_CASE("closed connections are attributed to the callers that open new sockets") {
   const AddressBook all = book();
   HostCallers host;
-  host.begin();
-  for (std::uint64_t look = 0; look < 5; ++look) {
-    host.next_look();
-    for (std::uint64_t inode = 1; inode <= 50; ++inode) host.see(kDb, app("cart"), inode);  // kept
-    host.see(kDb, app("mail"), 100 + look);
+  host.start_round();
+  for (std::uint64_t scan = 0; scan < 5; ++scan) {
+    host.start_scan();
+    for (std::uint64_t inode = 1; inode <= 50; ++inode) host.add_sample(kDb, app("cart"), inode);
+    host.add_sample(kDb, app("mail"), 100 + scan);
   }
   Flows flows;
-  flows.counts[{kNode, kDb}] = {.open = 51, .ended = 12'000, .just_ended = 1'000};
-  flows.counts[{ip("172.17.0.2"), kDb}] = {.open = 2, .ended = 120, .just_ended = 10};
+  flows.counts[{kNode, kDb}] = {.open = 51, .closed = 12'000, .recently_closed = 1'000};
+  flows.counts[{ip("172.17.0.2"), kDb}] = {.open = 2, .closed = 120, .recently_closed = 10};
   flows.counts[{ip("10.0.0.77"), kDb}] = {.open = 1};
-  flows.own = {{port(40000), kDb}, {port(40001), kDb}};
-  const auto calls = calls_of(flows, {{{port(40000), kDb}, app("cart")}}, host, all);
+  flows.local = {{port(40000), kDb}, {port(40001), kDb}};
+  const auto calls = aggregate_calls(flows, {{{port(40000), kDb}, app("cart")}}, host, all);
   REQUIRE(calls.size() == 4);
   CHECK(find(calls, app("mail"))->per_second > 90);
-  CHECK(find(calls, app("mail"))->open == 1);  // its socket had gone when it was looked for
+  CHECK(find(calls, app("mail"))->open == 1);  // its socket closed before the scan
   CHECK(find(calls, app("cart"))->per_second < 10);
   CHECK(find(calls, app("cart"))->open == 1);
   CHECK(find(calls, app("shop"))->per_second == doctest::Approx(1));
   CHECK(find(calls, {Caller::Kind::address, "10.0.0.77"})->open == 1);
 }
 
-TEST_CASE("so many callers are counted, and the connections of others are told as such") {
+TEST_CASE("flows beyond the size limits are counted as omitted") {
   const auto source = [](std::size_t i) {
     return IpAddress{IpAddress::V4{10, 1, static_cast<std::uint8_t>(i / 256),
                                    static_cast<std::uint8_t>(i % 256)}};
   };
   Flows flows;
   for (std::size_t i = 0; i < Flows::kMaxPairs; ++i) flows.add({source(i), port(1), kDb}, false);
-  CHECK(flows.beyond == 0);
+  CHECK(flows.omitted == 0);
   flows.add({source(Flows::kMaxPairs), port(1), kDb}, false);
-  CHECK(flows.beyond == 1);
-  flows.add({source(0), port(2), kDb, Flow::Stage::ended, 110}, false);
-  flows.add({source(0), port(3), kDb, Flow::Stage::ended, 90}, false);
-  flows.add({source(0), port(4), kDb, Flow::Stage::cut, 9}, false);
+  CHECK(flows.omitted == 1);
+  flows.add({source(0), port(2), kDb, Flow::Stage::closed, 110}, false);
+  flows.add({source(0), port(3), kDb, Flow::Stage::closed, 90}, false);
+  flows.add({source(0), port(4), kDb, Flow::Stage::reset, 9}, false);
   const FlowCount& count = flows.counts.at({source(0), kDb});
-  CHECK((count.open == 1 && count.ended == 2 && count.just_ended == 1 && count.cut == 1));
+  CHECK((count.open == 1 && count.closed == 2 && count.recently_closed == 1 && count.reset == 1));
 
-  Flows own;
-  for (std::size_t i = 0; i <= Flows::kMaxOwn; ++i)
-    own.add({kNode, port(i % 60'000 + 1), kDb}, true);
-  CHECK(own.own.size() == Flows::kMaxOwn);
-  CHECK(own.beyond == 1);
+  Flows local;
+  for (std::size_t i = 0; i <= Flows::kMaxLocalFlows; ++i)
+    local.add({kNode, port(i % 60'000 + 1), kDb}, true);
+  CHECK(local.local.size() == Flows::kMaxLocalFlows);
+  CHECK(local.omitted == 1);
 }
 
-TEST_CASE("where nobody was seen a process of the node it is") {
+TEST_CASE("closed connections without a socket sample are attributed to an unnamed process") {
   Flows flows;
-  flows.counts[{kNode, kDb}] = {.ended = 120, .just_ended = 10};
-  const auto calls = calls_of(flows, {}, {}, book());
+  flows.counts[{kNode, kDb}] = {.closed = 120, .recently_closed = 10};
+  const auto calls = aggregate_calls(flows, {}, {}, book());
   REQUIRE(calls.size() == 1);
   CHECK(calls.front().from == process(""));
   CHECK(calls.front().per_second == doctest::Approx(1));

@@ -208,8 +208,8 @@ TEST_CASE("a VIP whose connections were opened before the daemon has a series") 
 TEST_CASE("what flows have carried is counted once, and not what they had before the start") {
   struct Row {
     const char* what;
-    std::vector<std::map<std::uint32_t, Octets>> readings;
-    std::vector<Octets> growth;
+    std::vector<std::map<std::uint32_t, ByteCounts>> readings;
+    std::vector<ByteCounts> growth;
   };
   const std::vector<Row> rows{
       {"there from the start", {{{1, {100, 900}}}, {{1, {130, 1900}}}}, {{0, 0}, {30, 1000}}},
@@ -220,13 +220,13 @@ TEST_CASE("what flows have carried is counted once, and not what they had before
   };
   for (const Row& row : rows) {
     CAPTURE(row.what);
-    OctetGrowth growth;
+    ByteDeltas growth;
     for (std::size_t i = 0; i < row.readings.size(); ++i) {
       CAPTURE(i);
       growth.next_reading();
-      Octets sum;
+      ByteCounts sum;
       for (const auto& [flow, now] : row.readings[i]) {
-        const Octets more = growth.update(flow, now);
+        const ByteCounts more = growth.update(flow, now);
         sum = {sum.sent + more.sent, sum.received + more.received};
       }
       CHECK(sum == row.growth[i]);

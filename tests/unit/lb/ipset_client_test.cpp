@@ -21,19 +21,19 @@ namespace {
 
 using namespace testing;
 
-/// In muster-ipset's place: answers each request as it is told to; nothing: hangs up.
+/// Imitates muster-ipset. Closes the connection if the handler returns an empty string.
 class FakeHelper {
  public:
-  using Answer = std::function<std::string(const std::string&)>;
+  using Handler = std::function<std::string(const std::string&)>;
 
-  explicit FakeHelper(Answer answer) : path_{(folder_.path() / "helper").string()} {
+  explicit FakeHelper(Handler handler) : path_{(folder_.path() / "helper").string()} {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     std::memcpy(&address.sun_path[0], path_.data(), path_.size());
     listener_ = ::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
     REQUIRE(::bind(listener_, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0);
     REQUIRE(::listen(listener_, 4) == 0);
-    thread_ = std::thread{[this, answer = std::move(answer)] { run(answer); }};
+    thread_ = std::thread{[this, handler = std::move(handler)] { run(handler); }};
   }
   FakeHelper(const FakeHelper&) = delete;
   FakeHelper& operator=(const FakeHelper&) = delete;
@@ -46,20 +46,20 @@ class FakeHelper {
   int connections() const { return connections_; }
 
  private:
-  void run(const Answer& answer) {
+  void run(const Handler& handler) {
     for (;;) {
-      const int one = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC);
-      if (one < 0) return;
+      const int connection = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC);
+      if (connection < 0) return;
       ++connections_;
       std::string request(65536, '\0');
       for (;;) {
-        const auto size = ::recv(one, request.data(), request.size(), 0);
+        const auto size = ::recv(connection, request.data(), request.size(), 0);
         if (size <= 0) break;
-        const std::string said = answer(request.substr(0, static_cast<std::size_t>(size)));
-        if (said.empty()) break;
-        ::send(one, said.data(), said.size(), MSG_NOSIGNAL);
+        const std::string response = handler(request.substr(0, static_cast<std::size_t>(size)));
+        if (response.empty()) break;
+        ::send(connection, response.data(), response.size(), MSG_NOSIGNAL);
       }
-      ::close(one);
+      ::close(connection);
     }
   }
 
@@ -70,51 +70,51 @@ class FakeHelper {
   std::thread thread_;
 };
 
-TEST_CASE("one connection serves all requests, and a refusal is told in the helper's words") {
+TEST_CASE("requests share one connection, and errors carry the helper's message") {
   const FakeHelper helper{[](const std::string& request) {
     return request == "remove" ? "ok\nipset muster-vips" : "no there is no such set";
   }};
   Client client{helper.path()};
-  const auto removed = client.ask("remove", 5);
+  const auto removed = client.request("remove", 5);
   REQUIRE(removed.has_value());
   CHECK(*removed == std::vector<std::string>{"ipset muster-vips"});
-  const auto refused = client.ask("edit\nadd x 1.2.3.4", 5);
+  const auto refused = client.request("edit\nadd x 1.2.3.4", 5);
   REQUIRE_FALSE(refused.has_value());
   CHECK(refused.error().value() == EINVAL);
   CHECK(client.detail() == "there is no such set");
   CHECK(helper.connections() == 1);
 }
 
-TEST_CASE("a helper that is killed while it is asked is asked once more") {
-  int asked = 0;
-  const FakeHelper helper{[&asked](const std::string&) { return ++asked == 2 ? "" : "ok"; }};
+TEST_CASE("a request is repeated once if the helper exits") {
+  int requests = 0;
+  const FakeHelper helper{[&requests](const std::string&) { return ++requests == 2 ? "" : "ok"; }};
   Client client{helper.path()};
-  for (int i = 0; i < 3; ++i) CHECK(client.ask("rules", 5).has_value());
-  CHECK(asked == 4);
+  for (int i = 0; i < 3; ++i) CHECK(client.request("rules", 5).has_value());
+  CHECK(requests == 4);
   CHECK(helper.connections() == 2);
 }
 
-TEST_CASE("no helper, one that never answers, and one that speaks otherwise are told apart") {
-  Client alone{"/nowhere/muster-ipset.sock"};
-  CHECK(alone.ask("rules", 5).error() == Errc::no_ipset_helper);
-  CHECK(alone.detail().find("/nowhere/muster-ipset.sock: No such file") != std::string::npos);
+TEST_CASE("a missing helper, a timeout and a malformed response produce different errors") {
+  Client unconnected{"/nowhere/muster-ipset.sock"};
+  CHECK(unconnected.request("rules", 5).error() == Errc::no_ipset_helper);
+  CHECK(unconnected.detail().find("/nowhere/muster-ipset.sock: No such file") != std::string::npos);
 
-  const FakeHelper strange{[](const std::string&) { return "220 smtp.example ready"; }};
-  Client puzzled{strange.path()};
-  CHECK(puzzled.ask("rules", 5).error().value() == EINVAL);
-  CHECK(puzzled.detail().find(strange.path()) != std::string::npos);
+  const FakeHelper malformed{[](const std::string&) { return "220 smtp.example ready"; }};
+  Client malformed_client{malformed.path()};
+  CHECK(malformed_client.request("rules", 5).error().value() == EINVAL);
+  CHECK(malformed_client.detail().find(malformed.path()) != std::string::npos);
 
   std::promise<void> timed_out;
   const FakeHelper slow{[release = timed_out.get_future().share()](const std::string&) {
     release.wait_for(std::chrono::seconds{60});
     return "ok";
   }};
-  Client patient{slow.path()};
-  CHECK(patient.ask("rules", 1).error().value() == ETIMEDOUT);
+  Client slow_client{slow.path()};
+  CHECK(slow_client.request("rules", 1).error().value() == ETIMEDOUT);
   timed_out.set_value();
 }
 
-TEST_CASE("who waits for an answer can be stopped") {
+TEST_CASE("cancel() interrupts a pending request") {
   std::promise<void> received;
   std::promise<void> finished;
   std::once_flag first_request;
@@ -124,12 +124,12 @@ TEST_CASE("who waits for an answer can be stopped") {
     return "ok";
   }};
   Client client{helper.path()};
-  std::thread stops{[&client, request = received.get_future()] {
+  std::thread canceller{[&client, request = received.get_future()] {
     request.wait_for(std::chrono::seconds{60});
     client.cancel();
   }};
-  const auto response = client.ask("rules", 20);
-  stops.join();
+  const auto response = client.request("rules", 20);
+  canceller.join();
   finished.set_value();
   REQUIRE_FALSE(response.has_value());
   CHECK(response.error().value() != ETIMEDOUT);

@@ -20,8 +20,8 @@ namespace {
 using std::chrono::milliseconds;
 using testing::Netns;
 
-/// How many rules look into each set of ours.
-std::map<std::string, std::uint32_t> looked_into() {
+/// Returns the number of rules that reference each of muster's sets.
+std::map<std::string, std::uint32_t> set_references() {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   REQUIRE(socket.has_value());
   std::map<std::string, std::uint32_t> all;
@@ -51,23 +51,23 @@ milliseconds check_rules_are_restored() {
   netns.run([&] {
     Rules rules{
         testing::ipset_helper(), {*Prefix::parse("11.0.0.0/8"), *Prefix::parse("fd01:c::/64")}, {}};
-    REQUIRE_MESSAGE(rules.begin(true).has_value(), rules.problem());
-    REQUIRE(rules.begin(false).has_value());
-    const auto whole = looked_into();
-    REQUIRE(whole.at("muster-addresses") == 4);
+    REQUIRE_MESSAGE(rules.install(true).has_value(), rules.problem());
+    REQUIRE(rules.install(false).has_value());
+    const auto expected = set_references();
+    REQUIRE(expected.at("muster-addresses") == 4);
     rules.watch([] {});
     int damaged = 0;
     for (const std::string program : {"iptables", "ip6tables"}) {
-      for (const std::string harm : {" -F", " -t nat -F", " -t nat -D POSTROUTING 1"}) {
-        CAPTURE(program + harm);
-        // Of the host's two kinds of iptables that one which has our rules.
-        netns.shell("p=" + program + "; $p -S | grep -q MUSTER || p=$p-legacy; $p" + harm);
+      for (const std::string damage : {" -F", " -t nat -F", " -t nat -D POSTROUTING 1"}) {
+        CAPTURE(program + damage);
+        // Use the iptables variant that contains muster's rules.
+        netns.shell("p=" + program + "; $p -S | grep -q MUSTER || p=$p-legacy; $p" + damage);
         const auto began = std::chrono::steady_clock::now();
         const auto elapsed = [began] {
           return std::chrono::duration_cast<milliseconds>(std::chrono::steady_clock::now() - began);
         };
-        if (looked_into() != whole) ++damaged;
-        while (looked_into() != whole) {
+        if (set_references() != expected) ++damaged;
+        while (set_references() != expected) {
           REQUIRE(elapsed() < std::chrono::seconds{30});
           std::this_thread::sleep_for(milliseconds{5});
         }
@@ -90,7 +90,7 @@ TEST_CASE("iptables rules for IPVS are restored after a flush") {
   check_rules_are_restored();
 }
 
-TEST_CASE("rules around IPVS that somebody flushes are back within 2 s") {
+TEST_CASE("flushed iptables rules for IPVS are restored within 2 s") {
   MUSTER_NEEDS_NETNS();
   if (const std::string missing = ipset_missing(); !missing.empty()) {
     testing::skip("requires ipset and iptables: " + missing);

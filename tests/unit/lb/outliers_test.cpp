@@ -268,9 +268,9 @@ TEST_CASE("a backend that leaves connections unanswered rests, unless its VIP fo
           std::vector<Backend>{{at("10.0.0.1:80"), static_cast<std::uint16_t>(eject ? 0 : 1)},
                                {at("10.0.0.2:80"), 1}});
     table.advance(kStart + Outliers::kFirstRest);
-    for (const auto& [vip, one] : table.take_trials(kStart)) {
-      CHECK(table.tried(vip, one, Answer::yes, kStart) ==
-            (eject ? Trials::Outcome::is_back : Trials::Outcome::no_news));
+    for (const auto& [vip, one] : table.take_due_probes(kStart)) {
+      CHECK(table.record_probe(vip, one, ProbeResult::accepted, kStart) ==
+            (eject ? ProbeSchedule::Outcome::restored : ProbeSchedule::Outcome::unchanged));
     }
     CHECK(table.desired(kVip)->backends ==
           std::vector<Backend>{{at("10.0.0.1:80"), 1}, {at("10.0.0.2:80"), 1}});

@@ -29,17 +29,17 @@ struct ProbedVip {
   std::vector<Endpoint> usable() const {
     std::vector<Endpoint> endpoints;
     endpoints.reserve(backends.size());
-    for (const auto& [endpoint, answer] : backends) endpoints.push_back(endpoint);
+    for (const auto& [endpoint, result] : backends) endpoints.push_back(endpoint);
     return endpoints;
   }
-  void set_backend(std::uint64_t port, Answer answer) {
-    backends[{testing::ip("10.0.0.1"), testing::port(port)}] = answer;
+  void set_backend(std::uint64_t port, ProbeResult result) {
+    backends[{testing::ip("10.0.0.1"), testing::port(port)}] = result;
   }
   void fail_client() { outages.record_client_failure(vip, now); }
   bool is_reported() const { return reported.contains(vip); }
 
   Vip vip = testing::tcp("11.0.0.1:80");
-  std::map<Endpoint, Answer> backends;
+  std::map<Endpoint, ProbeResult> backends;
   VipOutages outages;
   TimePoint now = TimePoint{} + std::chrono::hours{1};
   std::map<Vip, TimePoint> reported;
@@ -47,7 +47,8 @@ struct ProbedVip {
 };
 
 TEST_CASE("a VIP has an outage while all of its backends fail, however they fail") {
-  for (const Answer failure : {Answer::refused, Answer::unreachable, Answer::none}) {
+  for (const ProbeResult failure :
+       {ProbeResult::refused, ProbeResult::unreachable, ProbeResult::timed_out}) {
     for (const std::uint64_t count : {1U, 2U, 300U}) {
       CAPTURE(static_cast<int>(failure));
       CAPTURE(count);
@@ -58,7 +59,7 @@ TEST_CASE("a VIP has an outage while all of its backends fail, however they fail
       vip.fail_client();
       vip.run(15);
       CHECK(vip.is_reported());
-      vip.set_backend(count, Answer::yes);
+      vip.set_backend(count, ProbeResult::accepted);
       vip.run(8);
       CHECK_FALSE(vip.is_reported());
     }
@@ -67,9 +68,9 @@ TEST_CASE("a VIP has an outage while all of its backends fail, however they fail
 
 TEST_CASE("one working backend ends the investigation of a VIP") {
   ProbedVip vip;
-  vip.set_backend(1, Answer::refused);
-  vip.set_backend(2, Answer::yes);
-  vip.set_backend(3, Answer::none);
+  vip.set_backend(1, ProbeResult::refused);
+  vip.set_backend(2, ProbeResult::accepted);
+  vip.set_backend(3, ProbeResult::timed_out);
   vip.fail_client();
   vip.run(60);
   CHECK_FALSE(vip.is_reported());
@@ -78,31 +79,31 @@ TEST_CASE("one working backend ends the investigation of a VIP") {
 
 TEST_CASE("an outage continues through a restart loop, but not after the app is removed") {
   ProbedVip vip;
-  vip.set_backend(1, Answer::refused);
+  vip.set_backend(1, ProbeResult::refused);
   vip.fail_client();
   vip.run(3);
   const TimePoint start = vip.reported.at(vip.vip);
   vip.backends.clear();
   vip.run(10);
   CHECK_FALSE(vip.is_reported());
-  vip.set_backend(2, Answer::refused);
+  vip.set_backend(2, ProbeResult::refused);
   vip.run(3);
   CHECK(vip.reported.at(vip.vip) == start);
 
   vip.backends.clear();
   vip.run(121);
-  vip.set_backend(3, Answer::refused);
+  vip.set_backend(3, ProbeResult::refused);
   vip.run(10);
   CHECK_FALSE(vip.is_reported());
 }
 
 TEST_CASE("without client failures, refusals sustain an outage and timeouts do not") {
-  for (const Answer failure : {Answer::refused, Answer::none}) {
+  for (const ProbeResult failure : {ProbeResult::refused, ProbeResult::timed_out}) {
     ProbedVip vip;
     vip.set_backend(1, failure);
     vip.fail_client();
     vip.run(11 * 60);
-    CHECK(vip.is_reported() == (failure == Answer::refused));
+    CHECK(vip.is_reported() == (failure == ProbeResult::refused));
   }
 }
 

@@ -1,11 +1,11 @@
-#include "lb/core/ipset_text.hpp"
+#include "lb/core/ipset_protocol.hpp"
 
 #include "base/assert.hpp"
 
 namespace muster::lb::ipset {
 namespace {
 
-std::string_view ending(Kind kind) {
+std::string_view set_suffix(Kind kind) {
   switch (kind) {
     case Kind::vips:
       return "vips";
@@ -24,7 +24,7 @@ std::string_view ending(Kind kind) {
 }  // namespace
 
 std::string set_name(Family family, Kind kind) {
-  return std::string{family == Family::v4 ? "muster-" : "muster6-"} + std::string{ending(kind)};
+  return std::string{family == Family::v4 ? "muster-" : "muster6-"} + std::string{set_suffix(kind)};
 }
 
 void Edits::line(bool add, Family family, Kind kind, const std::string& element) {
@@ -58,41 +58,41 @@ void Edits::change(bool add, const Prefix& network, std::string_view bridge) {
 }
 
 std::string rules_request(const std::vector<Prefix>& ranges,
-                          std::span<const forward::Accepted> accepted, bool only_try) {
-  std::string text = only_try ? "try" : "rules";
+                          std::span<const forward::Accepted> accepted, bool dry_run) {
+  std::string text = dry_run ? "try" : "rules";
   for (const Prefix& range : ranges) {
     text += std::string{range.address.is_v4() ? "\n4 " : "\n6 "} + range.last().to_string();
   }
-  for (const forward::Accepted& one : accepted) {
-    // Containers' networks need nf_tables, and this stands where there is none.
-    if (one.way != forward::Way::to_vips) continue;
+  for (const forward::Accepted& rule : accepted) {
+    // The other rules serve overlay networks, which require nf_tables and so never use this guard.
+    if (rule.way != forward::Way::to_vips) continue;
     text += "\naccept ";
-    if (!one.service) {
-      text += one.to.to_string();
+    if (!rule.service) {
+      text += rule.to.to_string();
     } else {
-      text += one.to.address.to_string() + " " + std::string{to_string(one.service->first)} + " " +
-              std::to_string(one.service->second.number());
+      text += rule.to.address.to_string() + " " + std::string{to_string(rule.service->first)} +
+              " " + std::to_string(rule.service->second.number());
     }
   }
   return text;
 }
 
-std::optional<Answer> parse_answer(std::string_view text) {
-  Answer answer;
+std::optional<Response> parse_response(std::string_view text) {
+  Response response;
   if (text.starts_with("no ")) {
-    answer.reason = text.substr(3);
-    return answer;
+    response.reason = text.substr(3);
+    return response;
   }
   if (text != "ok" && !text.starts_with("ok\n")) return std::nullopt;
-  answer.good = true;
+  response.ok = true;
   text.remove_prefix(2);
   while (!text.empty()) {
     text.remove_prefix(1);
     const std::string_view line = text.substr(0, text.find('\n'));
-    answer.lines.emplace_back(line);
+    response.lines.emplace_back(line);
     text.remove_prefix(line.size());
   }
-  return answer;
+  return response;
 }
 
 }  // namespace muster::lb::ipset

@@ -1,4 +1,4 @@
-#include "lb/core/ipset_text.hpp"
+#include "lb/core/ipset_protocol.hpp"
 
 #include <doctest/doctest.h>
 
@@ -9,7 +9,7 @@ namespace {
 
 using namespace testing;
 
-TEST_CASE("each kind of element is written as ipset has it, in the set of its family") {
+TEST_CASE("each kind of element is encoded in ipset syntax, in the set of its family") {
   Edits edits;
   CHECK(edits.empty());
   edits.change(true, Kind::vips, tcp("11.0.0.1:80"));
@@ -29,7 +29,7 @@ TEST_CASE("each kind of element is written as ipset has it, in the set of its fa
         "del muster-bridges 172.17.0.0/16,docker0");
 }
 
-TEST_CASE("many changes go in several requests, in order, none too long") {
+TEST_CASE("a large edit is split into requests within the size limit") {
   Edits edits;
   for (int i = 0; i < 10'000; ++i) {
     edits.change(
@@ -46,7 +46,7 @@ TEST_CASE("many changes go in several requests, in order, none too long") {
   CHECK(lines == 10'000);
 }
 
-TEST_CASE("rules are asked for with the last address of each range, and what is to be accepted") {
+TEST_CASE("a rules request lists the last address of each range and the accept rules") {
   const std::vector<Prefix> ranges{*Prefix::parse("11.0.0.0/8"), *Prefix::parse("fd01:c::/64")};
   CHECK(rules_request(ranges, {}, true) == "try\n4 11.255.255.255\n6 fd01:c::ffff:ffff:ffff:ffff");
   const std::vector<forward::Accepted> accepted{
@@ -56,17 +56,17 @@ TEST_CASE("rules are asked for with the last address of each range, and what is 
         "rules\n4 11.255.255.255\naccept 11.0.0.0/8\naccept 10.99.0.1 tcp 80");
 }
 
-TEST_CASE("an answer is ok with lines, or no with a reason, and nothing else") {
-  CHECK_FALSE(parse_answer("").has_value());
-  CHECK_FALSE(parse_answer("okay").has_value());
-  CHECK_FALSE(parse_answer("no").has_value());
-  CHECK(parse_answer("ok")->good);
-  CHECK(parse_answer("ok")->lines.empty());
-  CHECK(parse_answer("ok\nchanged\nip filter INPUT")->lines ==
+TEST_CASE("only ok and no responses are parsed") {
+  CHECK_FALSE(parse_response("").has_value());
+  CHECK_FALSE(parse_response("okay").has_value());
+  CHECK_FALSE(parse_response("no").has_value());
+  CHECK(parse_response("ok")->ok);
+  CHECK(parse_response("ok")->lines.empty());
+  CHECK(parse_response("ok\nchanged\nip filter INPUT")->lines ==
         std::vector<std::string>{"changed", "ip filter INPUT"});
-  const auto refused = parse_answer("no there is no such set");
+  const auto refused = parse_response("no there is no such set");
   REQUIRE(refused.has_value());
-  CHECK_FALSE(refused->good);
+  CHECK_FALSE(refused->ok);
   CHECK(refused->reason == "there is no such set");
 }
 

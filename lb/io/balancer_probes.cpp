@@ -1,4 +1,4 @@
-// What the Balancer learns of backends from connections: clients' that failed, and its own.
+// The part of Balancer that handles failed client connections and probes backends.
 
 #include <spdlog/spdlog.h>
 #include <string>
@@ -17,11 +17,11 @@ void Balancer::Impl::note(const std::vector<Unanswered>& connections, bool bypas
   const TimePoint now = Clock::now();
   std::vector<Vip> changed;
   for (const Unanswered& connection : connections) {
-    // Others translate, too: Docker does for published ports.
+    // Other programs use DNAT too, such as Docker for published ports.
     if (!shared_.table.is_declared(connection.vip)) continue;
     shared_.metrics.unanswered.Increment();
     connections_->note_failed(connection.vip);
-    if (slice_passed(now)) continue;  // in a flood the first few say enough
+    if (slice_passed(now)) continue;  // a sample is enough during a flood
     if (shared_.table.failed(connection.vip, connection.backend, now, bypass)) {
       changed.push_back(connection.vip);
       ejected(connection.vip, connection.backend, "connection timed out");
@@ -29,12 +29,12 @@ void Balancer::Impl::note(const std::vector<Unanswered>& connections, bool bypas
   }
   if (!changed.empty()) {
     reselect(changed, now);
-    wake_.cancel();  // for the end of its rest
+    wake_.cancel();  // reschedules the timer for the end of the ejection
   }
-  try_backends();
+  start_due_probes();
 }
 
-/// `web.marathon:80/tcp`
+/// Returns a label such as `web.marathon:80/tcp`.
 std::string Balancer::Impl::text_of(const Vip& vip) const {
   std::string host = shared_.table.name_of(vip);
   const bool named = !host.empty() && !Endpoint::parse(host) && !IpAddress::parse(host);
@@ -43,15 +43,15 @@ std::string Balancer::Impl::text_of(const Vip& vip) const {
          std::string{to_string(vip.protocol)};
 }
 
-void Balancer::Impl::ejected(const Vip& vip, const Endpoint& backend, const char* why) {
+void Balancer::Impl::ejected(const Vip& vip, const Endpoint& backend, const char* reason) {
   shared_.metrics.ejections.Increment();
   const std::string name = text_of(vip);
-  spdlog::info("lb: backend {} ejected from {}: {}", to_string(backend), name, why);
+  spdlog::info("lb: backend {} ejected from {}: {}", to_string(backend), name, reason);
   if (!shared_.options.on_verdict) return;
-  shared_.options.on_verdict("ejected", name + ": " + to_string(backend) + " ejected: " + why);
+  shared_.options.on_verdict("ejected", name + ": " + to_string(backend) + " ejected: " + reason);
 }
 
-void Balancer::Impl::taken_back(const Vip& vip, const Endpoint& backend) {
+void Balancer::Impl::report_restored(const Vip& vip, const Endpoint& backend) {
   const std::string name = text_of(vip);
   spdlog::info("lb: backend {} restored to {}", to_string(backend), name);
   if (!shared_.options.on_verdict) return;
@@ -65,24 +65,25 @@ void Balancer::Impl::reselect(const std::vector<Vip>& vips, TimePoint now) {
   work(now);
 }
 
-void Balancer::Impl::try_backends() {
-  for (const auto& trial : shared_.table.take_trials(Clock::now())) {
-    trier_->start(trial.second,
-                  [this, trial](Answer answer) { tried(trial.first, trial.second, answer); });
+void Balancer::Impl::start_due_probes() {
+  for (const auto& probe : shared_.table.take_due_probes(Clock::now())) {
+    prober_->start(probe.second, [this, probe](ProbeResult result) {
+      record_probe(probe.first, probe.second, result);
+    });
   }
 }
 
-void Balancer::Impl::tried(const Vip& vip, const Endpoint& backend, Answer answer) {
+void Balancer::Impl::record_probe(const Vip& vip, const Endpoint& backend, ProbeResult result) {
   const TimePoint now = Clock::now();
-  const Trials::Outcome outcome = shared_.table.tried(vip, backend, answer, now);
-  if (outcome == Trials::Outcome::is_back) {
-    taken_back(vip, backend);
-  } else if (outcome == Trials::Outcome::refuses) {
+  const ProbeSchedule::Outcome outcome = shared_.table.record_probe(vip, backend, result, now);
+  if (outcome == ProbeSchedule::Outcome::restored) {
+    report_restored(vip, backend);
+  } else if (outcome == ProbeSchedule::Outcome::ejected) {
     ejected(vip, backend, "connection refused");
   }
-  if (outcome != Trials::Outcome::no_news) reselect({vip}, now);
-  try_backends();
-  wake_.cancel();  // for the next trial
+  if (outcome != ProbeSchedule::Outcome::unchanged) reselect({vip}, now);
+  start_due_probes();
+  wake_.cancel();  // reschedules the timer for the next probe
 }
 
 std::map<std::string, TimePoint> Balancer::Impl::check_outages() {
@@ -91,7 +92,7 @@ std::map<std::string, TimePoint> Balancer::Impl::check_outages() {
     const std::string label = text_of(vip);
     outages.emplace(label.substr(0, label.rfind('/')), start);
   }
-  try_backends();
+  start_due_probes();
   return outages;
 }
 

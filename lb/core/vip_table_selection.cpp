@@ -1,5 +1,5 @@
-// Which of a Vip's backends take new connections: by what is declared of them, and by what came of
-// earlier connections.
+// The part of VipTable that selects the backends for new connections, from their declared state and
+// from earlier connection failures.
 
 #include <algorithm>
 #include <chrono>
@@ -10,9 +10,9 @@
 
 namespace muster::lb {
 
-/// Not by hash: clients would move with every step, and nodes that learn of a backend at different
-/// times would not agree.
-void VipTable::note_starts(const std::set<Vip>& touched, TimePoint now) {
+/// Slow start is disabled for source hashing: clients would move at every step, and nodes that
+/// learn of a backend at different times would disagree.
+void VipTable::update_slow_start(const std::set<Vip>& touched, TimePoint now) {
   for (const Vip& vip : touched) {
     if (!owners_.contains(vip)) {
       slow_start_.forget(vip);
@@ -33,84 +33,85 @@ void VipTable::note_starts(const std::set<Vip>& touched, TimePoint now) {
   }
 }
 
-void VipTable::note_sizes(const std::set<Vip>& touched) {
+void VipTable::report_oversized_vips(const std::set<Vip>& touched) {
   for (const Vip& vip : touched) {
     if (!owners_.contains(vip)) continue;
     const Offered offers = offers_to(vip);
     if (offers.size() <= kMaxBackends) continue;
-    std::set<Endpoint> all;
+    std::set<Endpoint> endpoints;
     each_backend(offers, vip.endpoint.address.family(),
-                 [&all](const Offer&, const Endpoint& at) { all.insert(at); });
-    if (all.size() <= kMaxBackends) continue;
+                 [&endpoints](const Offer&, const Endpoint& at) { endpoints.insert(at); });
+    if (endpoints.size() <= kMaxBackends) continue;
     problem({"too_many_backends", "VIP " + name_of(vip),
              "the VIP exceeds the limit of " + std::to_string(kMaxBackends) +
                  " backends; the excess backends receive no connections"});
   }
 }
 
-/// Whoever polls Mesos sees a task go and the next one at its endpoint in one delta.
-void VipTable::forget_pasts(const std::set<Vip>& touched, const ClusterDelta& delta) {
-  std::set<TaskKey> arrived;
+/// A new task must not inherit the failures of an earlier task at the same endpoint. With polling,
+/// one delta can contain both the removal and the replacement.
+void VipTable::forget_replaced_backends(const std::set<Vip>& touched, const ClusterDelta& delta) {
+  std::set<TaskKey> new_tasks;
   for (const Vip& vip : touched) {
-    if (!outliers_.knows(vip) && !trials_.knows(vip)) continue;
-    if (arrived.empty()) {
+    if (!outliers_.knows(vip) && !probes_.knows(vip)) continue;
+    if (new_tasks.empty()) {
       for (const auto& change : delta.tasks) {
-        if (change.after && !change.before) arrived.insert(key_of(*change.after));
+        if (change.after && !change.before) new_tasks.insert(key_of(*change.after));
       }
     }
-    std::set<Endpoint> stay;
+    std::set<Endpoint> unchanged;
     if (owners_.contains(vip)) {
       each_backend(offers_to(vip), vip.endpoint.address.family(),
                    [&](const Offer& offer, const Endpoint& at) {
-                     if (!arrived.contains({offer.place->first.framework, offer.task})) {
-                       stay.insert(at);
+                     if (!new_tasks.contains({offer.place->first.framework, offer.task})) {
+                       unchanged.insert(at);
                      }
                    });
     }
-    const std::vector<Endpoint> backends{stay.begin(), stay.end()};
+    const std::vector<Endpoint> backends{unchanged.begin(), unchanged.end()};
     outliers_.retain(vip, backends);
-    trials_.retain(vip, backends);
+    probes_.retain(vip, backends);
   }
 }
 
 std::vector<Vip> VipTable::advance(TimePoint now) {
-  std::vector<Vip> all;
+  std::vector<Vip> changed;
   for (const auto& [vip, backend, since] : outliers_.advance(now)) {
-    if (!trials_.hold(vip, backend, since)) all.push_back(vip);
+    if (!probes_.keep_ejected(vip, backend, since)) changed.push_back(vip);
   }
-  const std::vector<Vip> warmer = slow_start_.advance(now);
-  all.insert(all.end(), warmer.begin(), warmer.end());
-  return all;
+  const std::vector<Vip> warming = slow_start_.advance(now);
+  changed.insert(changed.end(), warming.begin(), warming.end());
+  return changed;
 }
 
 std::optional<TimePoint> VipTable::next() const {
   std::optional<TimePoint> first;
-  for (const auto& next : {outliers_.next(), slow_start_.next(), trials_.next()}) {
+  for (const auto& next : {outliers_.next(), slow_start_.next(), probes_.next()}) {
     if (next && (!first || *next < *first)) first = next;
   }
   return first;
 }
 
-/// Of more than kMaxBackends those stay that could get connections.
+/// If there are more than kMaxBackends, healthy backends take precedence.
 Candidates VipTable::candidates_of(const Vip& vip, Offered offers) const {
   const Family family = vip.endpoint.address.family();
   Candidates merged;
-  // Of two tasks at one endpoint the one that is better off speaks.
-  const auto worth = [](const Candidate& c) { return std::pair{c.host_down ? 0 : 1, c.weight}; };
-  const auto merge = [&](bool fit, bool unfit) {
-    bool all = true;
+  // If two tasks share an endpoint, the healthier one counts.
+  const auto rank = [](const Candidate& c) { return std::pair{c.host_down ? 0 : 1, c.weight}; };
+  const auto merge = [&](bool include_healthy, bool include_unhealthy) {
+    bool all_fit = true;
     each_backend(offers, family, [&](const Offer& offer, const Endpoint& at) {
       if (at == vip.endpoint) return;
-      if (!(offer.weight > 0 && !offer.host_down ? fit : unfit)) return;
+      if (!(offer.weight > 0 && !offer.host_down ? include_healthy : include_unhealthy)) return;
       if (merged.size() >= kMaxBackends && !merged.contains(at)) {
-        all = false;
+        all_fit = false;
         return;
       }
-      const Candidate one{offer.weight, distance_of(offer), offer.host_down};
-      const auto [entry, fresh] = merged.try_emplace(at, one);
-      if (!fresh && worth(entry->second) < worth(one)) entry->second = one;
+      const Candidate candidate{offer.weight, distance_of(offer), offer.host_down};
+      const auto [entry, inserted] = merged.try_emplace(at, candidate);
+      if (!inserted && rank(entry->second) < rank(candidate)) entry->second = candidate;
     });
-    return all;
+    return all_fit;
   };
   if (!merge(true, true)) {
     merged.clear();
@@ -123,13 +124,13 @@ Candidates VipTable::candidates_of(const Vip& vip, Offered offers) const {
 std::vector<Backend> VipTable::select_from(const Vip& vip, Offered offers,
                                            VipPolicy::Locality locality) const {
   if (vip.protocol != Protocol::tcp) return select(candidates_of(vip, offers), locality, {});
-  std::map<Endpoint, TimePoint> resting = outliers_.resting(vip);
+  std::map<Endpoint, TimePoint> timing_out = outliers_.resting(vip);
   std::map<Endpoint, TimePoint> refusing;
-  for (const auto& [endpoint, out] : trials_.out(vip)) {
-    (out.refuses ? refusing : resting).emplace(endpoint, out.since);
+  for (const auto& [endpoint, ejection] : probes_.ejections(vip)) {
+    (ejection.refuses ? refusing : timing_out).emplace(endpoint, ejection.since);
   }
-  if (!policy_of(offers).eject) resting.clear();
-  return select(candidates_of(vip, offers), locality, resting, refusing);
+  if (!policy_of(offers).eject) timing_out.clear();
+  return select(candidates_of(vip, offers), locality, timing_out, refusing);
 }
 
 std::vector<Endpoint> VipTable::standby(const Vip& vip) const {
@@ -137,11 +138,11 @@ std::vector<Endpoint> VipTable::standby(const Vip& vip) const {
   const Offered offers = offers_to(vip);
   const VipPolicy::Locality locality = policy_of(offers).locality;
   if (locality == VipPolicy::Locality::none) return {};
-  const std::vector<Backend> taken = select_from(vip, offers, locality);
-  const std::vector<Backend> able = select_from(vip, offers, VipPolicy::Locality::none);
+  const std::vector<Backend> selected = select_from(vip, offers, locality);
+  const std::vector<Backend> eligible = select_from(vip, offers, VipPolicy::Locality::none);
   std::vector<Endpoint> found;
-  for (std::size_t i = 0; i < able.size(); ++i) {
-    if (able[i].weight > 0 && taken[i].weight == 0) found.push_back(able[i].endpoint);
+  for (std::size_t i = 0; i < eligible.size(); ++i) {
+    if (eligible[i].weight > 0 && selected[i].weight == 0) found.push_back(eligible[i].endpoint);
   }
   return found;
 }
@@ -150,8 +151,8 @@ std::vector<Endpoint> VipTable::usable_of(const Vip& vip, bool bypasses) const {
   std::vector<Endpoint> usable;
   if (vip.protocol != Protocol::tcp || !owners_.contains(vip)) return usable;
   for (const auto& [endpoint, candidate] : candidates_of(vip, offers_to(vip))) {
-    const bool reached = !bypasses || candidate.distance != Distance::node;
-    if (candidate.weight > 0 && !candidate.host_down && reached) usable.push_back(endpoint);
+    const bool reachable = !bypasses || candidate.distance != Distance::node;
+    if (candidate.weight > 0 && !candidate.host_down && reachable) usable.push_back(endpoint);
   }
   return usable;
 }
@@ -170,37 +171,37 @@ bool VipTable::failed(const Vip& vip, const Endpoint& backend, TimePoint now, bo
   const bool is_usable = std::binary_search(usable.begin(), usable.end(), backend);
   if (is_usable || (usable.empty() && !bypasses)) outages_.record_client_failure(vip, now);
   if (!is_usable) return false;
-  if (trials_.out(vip).contains(backend)) return false;  // known, and left as the last one
-  trials_.want(vip, backend);  // if it refused, that is no want of an answer
+  if (probes_.ejections(vip).contains(backend)) return false;  // ejected, but the last resort
+  probes_.request(vip, backend);  // the probe tells a refusal from a timeout
   return policy_of(offers_to(vip)).eject && outliers_.failed(vip, backend, usable, now);
 }
 
-/// Where one refuses, others may, too: a few of them are tried, and if they refuse, a few more. So
-/// no client has to find out for each.
-void VipTable::try_neighbours(const Vip& vip, const Endpoint& backend) {
+/// If one backend refuses connections, others may too. Probes a few of them, and each refusal
+/// probes a few more, so that clients do not have to discover every failure.
+void VipTable::probe_neighbours(const Vip& vip, const Endpoint& backend) {
   const std::vector<Endpoint> usable = usable_of(vip, false);
   const auto after = std::upper_bound(usable.begin(), usable.end(), backend) - usable.begin();
-  std::size_t wanted = 0;
-  for (std::size_t i = 0; i < usable.size() && wanted < kNeighbours; ++i) {
+  std::size_t requested = 0;
+  for (std::size_t i = 0; i < usable.size() && requested < kNeighbours; ++i) {
     const std::size_t at = (static_cast<std::size_t>(after) + i) % usable.size();
-    if (trials_.want(vip, usable[at])) ++wanted;
+    if (probes_.request(vip, usable[at])) ++requested;
   }
 }
 
-Trials::Outcome VipTable::tried(const Vip& vip, const Endpoint& backend, Answer answer,
-                                TimePoint now) {
-  outages_.record_probe(vip, backend, answer, now);
-  const Trials::Outcome outcome = trials_.tried(vip, backend, answer, now);
-  if (outcome == Trials::Outcome::refuses) {
+ProbeSchedule::Outcome VipTable::record_probe(const Vip& vip, const Endpoint& backend,
+                                              ProbeResult result, TimePoint now) {
+  outages_.record_probe(vip, backend, result, now);
+  const ProbeSchedule::Outcome outcome = probes_.record(vip, backend, result, now);
+  if (outcome == ProbeSchedule::Outcome::ejected) {
     outliers_.forget(vip, backend);
-    try_neighbours(vip, backend);
+    probe_neighbours(vip, backend);
   }
   return outcome;
 }
 
 std::map<Vip, TimePoint> VipTable::check_outages(TimePoint now) {
   auto result = outages_.check([this](const Vip& vip) { return serving_backends(vip); }, now);
-  for (const auto& [vip, backend] : result.probes) trials_.expedite(vip, backend);
+  for (const auto& [vip, backend] : result.probes) probes_.expedite(vip, backend);
   return std::move(result.outages);
 }
 

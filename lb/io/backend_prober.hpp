@@ -1,0 +1,37 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <set>
+
+#include <boost/asio/any_io_executor.hpp>
+
+#include "base/endpoint.hpp"
+#include "base/time.hpp"
+#include "lb/core/probe_schedule.hpp"
+
+namespace muster::lb {
+
+/// Probes backends with TCP connections that send no data. Control thread only.
+class BackendProber : public std::enable_shared_from_this<BackendProber> {
+ public:
+  /// The kernel needs 3 s to report that a host on the local subnet is unreachable.
+  static constexpr Duration kTimeout{4000};
+
+  explicit BackendProber(boost::asio::any_io_executor control) : control_{std::move(control)} {}
+  BackendProber(const BackendProber&) = delete;
+  BackendProber& operator=(const BackendProber&) = delete;
+  ~BackendProber() { stop(); }
+
+  /// Calls `done` once, asynchronously, unless stop() is called first.
+  void start(const Endpoint& backend, std::function<void(ProbeResult)> done);
+  void stop();
+
+ private:
+  struct Probe;
+
+  boost::asio::any_io_executor control_;
+  std::set<std::shared_ptr<Probe>> in_flight_;
+};
+
+}  // namespace muster::lb
