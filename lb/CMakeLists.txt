@@ -40,7 +40,7 @@ endif()
 muster_library(lb::netns
   HEADERS io/netns/opener.hpp
   SOURCES io/netns/opener.cpp
-  DEPENDS muster::lb::core Threads::Threads)
+  DEPENDS muster::lb::core muster::base::system Threads::Threads)
 
 add_executable(muster-netns io/netns/helper.cpp)
 target_include_directories(muster-netns PRIVATE ${PROJECT_SOURCE_DIR})

@@ -22,7 +22,7 @@ if(MUSTER_SANITIZE OR MUSTER_PORTABLE OR NOT MUSTER_JSON_ARCHIVE)
 else()
   set_target_properties(muster-cni PROPERTIES MUSTER_STATIC ON)
   target_link_options(muster-cni PRIVATE -Wl,--gc-sections)
-  foreach(part network_io network_core base_netlink base)  # as files, which bring no shared libraries along
+  foreach(part network_io network_core base_netlink base_system base)  # as files, which bring no shared libraries along
     target_link_libraries(muster-cni PRIVATE $<TARGET_FILE:muster_${part}>)
     add_dependencies(muster-cni muster_${part})
   endforeach()

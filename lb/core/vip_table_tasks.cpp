@@ -199,7 +199,7 @@ void VipTable::apply_task(const Change<Task>& change, std::set<Vip>& touched) {
     if (std::equal(first, last, offers.begin(), offers.end())) continue;
     replace(declared, key, std::move(offers));
     if (is_new) {
-      is_container_address(label, touched);
+      own(label, touched);
     } else {
       touch(label);
     }

@@ -6,6 +6,7 @@
 
 #include <boost/asio/post.hpp>
 
+#include "base/text.hpp"
 #include "lb/io/balancer_impl.hpp"
 
 namespace muster::lb {
@@ -16,12 +17,6 @@ namespace {
 constexpr Duration kFirewallPause{200};
 /// The same where nothing is mended but only told.
 constexpr Duration kFirewallGlance{2000};
-
-std::string joined(const std::vector<std::string>& names) {
-  std::string all;
-  for (const std::string& name : names) all += (all.empty() ? "" : ", ") + name;
-  return all;
-}
 
 }  // namespace
 
@@ -90,11 +85,11 @@ void Balancer::Impl::forward_kept(const Result<ForwardOutcome>& outcome) {
     spdlog::info("lb: removed the firewall rules that accepted VIP traffic");
   } else if (outcome->changed > 0) {
     spdlog::info("lb: added rules that accept VIP traffic to firewall chains {}",
-                 joined(outcome->standing));
+                 join(outcome->standing));
   }
   dropping_ = outcome->dropping;
   if (!dropping_.empty()) {
-    shared_.log.warn("lb: the firewall drops forwarded packets by default (" + joined(dropping_) +
+    shared_.log.warn("lb: the firewall drops forwarded packets by default (" + join(dropping_) +
                      "), so containers that have their own IP address cannot reach VIPs unless a "
                      "rule accepts traffic from their bridge; set lb.forward_accept = true to let "
                      "muster manage an accept rule (see docs/data-plane.md)");

@@ -58,7 +58,7 @@ Balancer::VipStatus Balancer::Impl::vip_status(const Vip& vip) const {
                    .connections = 0,
                    .quarantined = programmer.is_quarantined(vip)};
   const auto resting = table.outliers().resting(vip);
-  const auto out = table.probes().out(vip);
+  const auto out = table.probes().ejections(vip);
   const auto starting = table.slow_start().starting(vip);
   const auto standby = table.standby(vip);
   const auto service = table.warmed_up(vip);

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstring>
 #include <ctime>
-#include <fstream>
 #include <netinet/in.h>
 
 #include <linux/inet_diag.h>
@@ -13,6 +12,7 @@
 #include "base/io/netlink.hpp"
 #include "lb/io/kernel/conntrack.hpp"
 #include "lb/io/kernel/inet_sockets.hpp"
+#include "lb/io/kernel/sysctl.hpp"
 
 namespace muster::lb {
 namespace {
@@ -35,12 +35,6 @@ bool is_open(netlink::Bytes attributes) {
   const netlink::Bytes info = netlink::find(attributes, CTA_PROTOINFO).value;
   const netlink::Bytes tcp = netlink::find(info, CTA_PROTOINFO_TCP).value;
   return netlink::find(tcp, CTA_PROTOINFO_TCP_STATE).u8() == TCP_CONNTRACK_ESTABLISHED;
-}
-
-bool counts_bytes() {
-  std::ifstream file{"/proc/sys/net/netfilter/nf_conntrack_acct"};
-  int on = 0;
-  return file >> on && on != 0;
 }
 
 /// Returns the socket's minimum round-trip time in microseconds.
@@ -119,7 +113,7 @@ std::shared_ptr<const Traffic> TrafficReader::read(const IsVip& is_vip) {
   if (Clock::now() < due_) return nullptr;
   const auto cpu_start = thread_cpu_time();
   std::erase_if(traffic_.vips, [&](const auto& entry) { return !is_vip(entry.first); });
-  traffic_.counts_bytes = counts_bytes();
+  traffic_.counts_bytes = conntrack_sysctl("acct") != 0;
   for (auto& [vip, traffic] : traffic_.vips) {
     traffic = {.bytes = traffic_.counts_bytes ? traffic.bytes : ByteCounts{}};
   }

@@ -17,9 +17,9 @@
 namespace muster::lb {
 namespace {
 
-using Level = Finding::Level;
+using Level = PreflightResult::Level;
 
-void check_forwarding(const DriverConfig& config, std::vector<Finding>& findings) {
+void check_forwarding(const DriverConfig& config, std::vector<PreflightResult>& findings) {
   struct Forwarding {
     bool wanted;
     const char* path;
@@ -31,7 +31,7 @@ void check_forwarding(const DriverConfig& config, std::vector<Finding>& findings
         Forwarding{config.range_v6.has_value(), "/proc/sys/net/ipv6/conf/all/forwarding",
                    "net.ipv6.conf.all.forwarding"}}) {
     if (!wanted) continue;
-    if (is_on(path)) {
+    if (is_sysctl_on(path)) {
       findings.push_back({Level::good, std::string{key} + " is enabled"});
     } else {
       findings.push_back({Level::advice,
@@ -44,7 +44,7 @@ void check_forwarding(const DriverConfig& config, std::vector<Finding>& findings
 
 /// Bridged packets meet the rules, which send a container's call of its own VIP back to the port it
 /// came from.
-void check_ports(netlink::Socket& socket, std::vector<Finding>& findings) {
+void check_ports(netlink::Socket& socket, std::vector<PreflightResult>& findings) {
   const auto ports = routes::container_ports(socket);
   const auto one_way = std::ranges::find(ports, false, &routes::BridgePort::sends_back);
   if (!ports.empty() && one_way == ports.end()) {
@@ -63,12 +63,13 @@ void check_ports(netlink::Socket& socket, std::vector<Finding>& findings) {
                           port + " hairpin on"});
 }
 
-void check_bridges(std::vector<Finding>& findings) {
+void check_bridges(std::vector<PreflightResult>& findings) {
   auto socket = netlink::Socket::open(NETLINK_ROUTE);
   if (!socket) return;
   const auto bridges = routes::bridges(*socket);
   if (!bridges || bridges->empty()) return;
-  if (is_on("/proc/sys/net/bridge/bridge-nf-call-iptables")) return check_ports(*socket, findings);
+  if (is_sysctl_on("/proc/sys/net/bridge/bridge-nf-call-iptables"))
+    return check_ports(*socket, findings);
   findings.push_back({Level::advice,
                       "br_netfilter is disabled: a backend on the same bridge as its client sees "
                       "the bridge's address instead of the client's. If you enable it, a container "
@@ -96,7 +97,7 @@ std::string rule_by_hand(const DriverConfig& config, const forward::Table& table
 
 /// `ip filter FORWARD`, as Docker sets it up: what no rule accepts is dropped.
 void check_forward_chains(netlink::Socket& socket, const DriverConfig& config,
-                          const std::string& driver, std::vector<Finding>& findings) {
+                          const std::string& driver, std::vector<PreflightResult>& findings) {
   const auto tables = firewall::read(socket, config.table);
   if (!tables) return;
   const forward::Acceptance nothing{.all = {}, .beyond = 0, .translated = driver != "ipvs"};
@@ -120,7 +121,7 @@ void check_forward_chains(netlink::Socket& socket, const DriverConfig& config,
 }
 
 /// They are no tables of nf_tables, and out of our reach. Only root may see whether there are any.
-void check_legacy(const DriverConfig& config, std::vector<Finding>& findings) {
+void check_legacy(const DriverConfig& config, std::vector<PreflightResult>& findings) {
   for (const auto& [path, program, kind] :
        {std::tuple{"/proc/net/ip_tables_names", "iptables-legacy", forward::Kind::ip},
         std::tuple{"/proc/net/ip6_tables_names", "ip6tables-legacy", forward::Kind::ip6}}) {
@@ -140,7 +141,7 @@ void check_legacy(const DriverConfig& config, std::vector<Finding>& findings) {
 
 /// Driver ipvs takes forwarded packets in where the node takes its own.
 void check_input_chains(netlink::Socket& socket, const DriverConfig& config,
-                        std::vector<Finding>& findings) {
+                        std::vector<PreflightResult>& findings) {
   netlink::Writer out;
   nft::begin(out, NFT_MSG_GETCHAIN, NLM_F_DUMP, socket.next_sequence(), NFPROTO_UNSPEC);
   out.end();
@@ -164,7 +165,7 @@ void check_input_chains(netlink::Socket& socket, const DriverConfig& config,
 }
 
 /// The guard of iptables can tell, and put right, what no nf_tables shows.
-void check_guarded(const Capabilities& opened, std::vector<Finding>& findings) {
+void check_guarded(const Capabilities& opened, std::vector<PreflightResult>& findings) {
   findings.push_back({Level::advice,
                       "with lb.guard = \"iptables\", an unresponsive backend is detected after two "
                       "minutes instead of two seconds",
@@ -179,7 +180,7 @@ void check_guarded(const Capabilities& opened, std::vector<Finding>& findings) {
 }
 
 void check_firewalls(const DriverConfig& config, const Capabilities& opened,
-                     std::vector<Finding>& findings) {
+                     std::vector<PreflightResult>& findings) {
   if (opened.guard == "iptables") return check_guarded(opened, findings);
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) return;
@@ -190,8 +191,8 @@ void check_firewalls(const DriverConfig& config, const Capabilities& opened,
 
 }  // namespace
 
-std::vector<Finding> check_driver(std::string_view name, const DriverConfig& config,
-                                  const std::string& helper) {
+std::vector<PreflightResult> check_driver(std::string_view name, const DriverConfig& config,
+                                          const std::string& helper) {
   DriverConfig only = config;
   only.check_only = true;
   const auto driver = make_driver(name, config.table, helper);
@@ -202,7 +203,7 @@ std::vector<Finding> check_driver(std::string_view name, const DriverConfig& con
     return {{Level::missing, detail.empty() ? std::string{"the driver cannot start"} : detail,
              opened.error().message()}};
   }
-  std::vector<Finding> findings;
+  std::vector<PreflightResult> findings;
   findings.push_back(
       {Level::good, "driver " + opened->driver + " works on this kernel" +
                         (opened->guard.empty() ? "" : ", with guard " + opened->guard)});

@@ -29,12 +29,12 @@ using Finding = PreflightResult;
 /// What this kernel and namespace have for the driver of that name (auto: for the one it would
 /// take), and what would mend what they have not. Leaves nothing behind. A driver works if nothing
 /// is `missing`.
-std::vector<Finding> check_driver(std::string_view name, const DriverConfig& config,
-                                  const std::string& helper = std::string{kIpsetHelper});
+std::vector<PreflightResult> check_driver(std::string_view name, const DriverConfig& config,
+                                          const std::string& helper = std::string{kIpsetHelper});
 
 /// The same for serving the network namespaces that files in `folders` name, by the helper at
 /// `socket` unless this process may enter them itself.
-std::vector<Finding> check_namespaces(const std::vector<std::string>& folders,
-                                      const std::string& socket);
+std::vector<PreflightResult> check_namespaces(const std::vector<std::string>& folders,
+                                              const std::string& socket);
 
 }  // namespace muster::lb

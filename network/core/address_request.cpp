@@ -1,8 +1,8 @@
 #include "network/core/address_request.hpp"
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/text.hpp"
 #include "network/core/addresses.hpp"
 
 namespace muster::network {
@@ -27,12 +27,10 @@ std::string allocatable_ranges(const NodeNetwork& network, Family family) {
     const IpAddress v4 = v4_from_number(number);
     return (family == Family::v4 ? v4 : container_address6(*network.subnet6, v4)).to_string();
   };
-  std::string text;
-  for (const Prefix& subnet : network.subnets) {
+  return join(network.subnets, ", ", [&](const Prefix& subnet) {
     const AddressRange range = container_range(subnet, network.docker);
-    text += (text.empty() ? "" : ", ") + format(range.first) + " to " + format(range.last);
-  }
-  return text;
+    return format(range.first) + " to " + format(range.last);
+  });
 }
 
 }  // namespace
@@ -41,9 +39,10 @@ std::optional<MacAddress> parse_mac_address(std::string_view text) {
   MacAddress mac{};
   if (text.size() != 3 * mac.size() - 1) return std::nullopt;
   for (std::size_t i = 0; i < mac.size(); ++i) {
-    const char* const digits = text.data() + 3 * i;
-    if (i > 0 && digits[-1] != ':' && digits[-1] != '-') return std::nullopt;
-    if (std::from_chars(digits, digits + 2, mac[i], 16).ptr != digits + 2) return std::nullopt;
+    if (i > 0 && text[3 * i - 1] != ':' && text[3 * i - 1] != '-') return std::nullopt;
+    const auto byte = parse_number<std::uint8_t>(text.substr(3 * i, 2), 16);
+    if (!byte) return std::nullopt;
+    mac[i] = *byte;
   }
   const bool multicast = (mac[0] & 1) != 0;
   return multicast || mac == MacAddress{} ? std::nullopt : std::optional{mac};

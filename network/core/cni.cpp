@@ -6,6 +6,7 @@
 
 #include <boost/json/serialize.hpp>
 
+#include "base/text.hpp"
 #include "network/core/json_fields.hpp"
 #include "network/core/node_file.hpp"
 
@@ -33,14 +34,6 @@ constexpr PortKeys kRuntimeKeys{"hostPort", "containerPort", "hostIP"};
 
 bool is_supported(std::string_view version) {
   return std::find(std::begin(kVersions), std::end(kVersions), version) != std::end(kVersions);
-}
-
-std::string known_versions() {
-  std::string out;
-  for (const std::string_view version : kVersions) {
-    out.append(out.empty() ? "" : ", ").append(version);
-  }
-  return out;
 }
 
 /// Parses `tcp`, `UDP`, or Marathon's `udp,tcp`.
@@ -264,8 +257,8 @@ Result<Config, Error> decode_config(std::string_view text) {
     config.version = std::move(version);
   }
   if (problem.empty() && !is_supported(config.version)) {
-    return Error{Code::version, "cniVersion " + config.version + " is not supported; expected " +
-                                    known_versions()};
+    return Error{Code::version,
+                 "cniVersion " + config.version + " is not supported; expected " + join(kVersions)};
   }
   config.name = fields.text("name", kMaxName);
   if (auto directory = fields.optional_text("folder", kMaxPath); !directory.empty()) {

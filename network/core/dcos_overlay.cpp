@@ -1,8 +1,8 @@
 #include "network/core/dcos_overlay.hpp"
 
-#include <charconv>
 #include <optional>
 
+#include "base/text.hpp"
 #include "network/core/json_fields.hpp"
 #include "network/core/node_file.hpp"
 
@@ -45,10 +45,9 @@ std::optional<Mac> parse_mac(std::string_view text) noexcept {
   Mac mac{};
   if (text.size() != kMacText) return std::nullopt;
   for (std::size_t i = 0; i < mac.size(); ++i) {
-    const char* const at = text.data() + i * kStep;
-    const auto read = std::from_chars(at, at + 2, mac[i], 16);
-    if (read.ec != std::errc{} || read.ptr != at + 2) return std::nullopt;
-    if (i + 1 < mac.size() && *read.ptr != ':') return std::nullopt;
+    const auto byte = parse_number<std::uint8_t>(text.substr(i * kStep, 2), 16);
+    if (!byte || (i > 0 && text[i * kStep - 1] != ':')) return std::nullopt;
+    mac[i] = *byte;
   }
   return mac;
 }

@@ -10,12 +10,12 @@
 #include <string>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <linux/inet_diag.h>
 #include <linux/sock_diag.h>
 
 #include "base/io/netlink.hpp"
+#include "base/io/unique_fd.hpp"
 #include "network/io/state_directory.hpp"
 
 namespace muster::network {
@@ -27,17 +27,15 @@ constexpr std::uint32_t kUnconnected = 1U << 7;  // TCP_CLOSE, the state of unco
 /// The fast path: returns true if the port can be bound on all addresses.
 bool is_free(const HostPort& port) {
   const int type = port.protocol == Protocol::tcp ? SOCK_STREAM : SOCK_DGRAM;
-  const int fd = ::socket(AF_INET6, type | SOCK_CLOEXEC, 0);
-  if (fd < 0) return false;
+  const UniqueFd socket{::socket(AF_INET6, type | SOCK_CLOEXEC, 0)};
+  if (!socket.valid()) return false;
   // For TCP, SO_REUSEADDR ignores TIME_WAIT sockets. For UDP, it would share the port.
   const int on = port.protocol == Protocol::tcp ? 1 : 0;
-  (void)::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+  (void)::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   sockaddr_in6 any{};
   any.sin6_family = AF_INET6;
   any.sin6_port = htons(port.port.number());
-  const bool bound = ::bind(fd, reinterpret_cast<const sockaddr*>(&any), sizeof any) == 0;
-  ::close(fd);
-  return bound;
+  return ::bind(socket.get(), reinterpret_cast<const sockaddr*>(&any), sizeof any) == 0;
 }
 
 /// Returns true if the socket listens on `at`. An empty `at` means every address.

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/text.hpp"
 #include "network/core/addresses.hpp"
 #include "network/io/links.hpp"
 #include "network/io/removal.hpp"
@@ -54,10 +55,9 @@ std::string OverlayReconciler::route_conflict(const OverlaySpec& spec) {
   const auto foreign = foreign_routes(*reader_, spec.networks, spec.local_subnets);
   if (!foreign) return "cannot read this node's routes: " + foreign.error().message();
   if (foreign->empty()) return {};
-  std::string names;
-  for (const ContainerNetwork& network : spec.networks) {
-    names += (names.empty() ? "" : ", ") + network.name + " " + network.subnet.to_string();
-  }
+  const std::string names = join(spec.networks, ", ", [](const ContainerNetwork& network) {
+    return network.name + " " + network.subnet.to_string();
+  });
   return "another program's route to " + abbreviated_list(*foreign) +
          " overlaps an overlay network (" + names + ")";
 }

@@ -1,13 +1,14 @@
 #include "network/io/path_checks.hpp"
 
 #include <algorithm>
-#include <fstream>
 #include <net/if.h>
 #include <utility>
 
 #include <linux/fib_rules.h>
 #include <linux/rtnetlink.h>
 
+#include "base/io/state_file.hpp"
+#include "base/text.hpp"
 #include "network/io/removal.hpp"
 #include "network/io/tunnel.hpp"
 #include "network/io/tunnel_messages.hpp"
@@ -17,9 +18,8 @@ namespace {
 
 /// A setting that cannot be read is not reported.
 bool sysctl_equals(const std::string& path, int expected) {
-  std::ifstream file{"/proc/sys/" + path};
-  int value = 0;
-  return file >> value && value == expected;
+  const auto text = read_text("/proc/sys/" + path);
+  return text && parse_number<int>(trim(*text)) == expected;
 }
 
 bool is_sysctl_off(const std::string& path) {

@@ -6,13 +6,13 @@
 #include <cstring>
 #include <netinet/in.h>
 #include <sys/socket.h>
-#include <unistd.h>
 #include <vector>
 
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/this_coro.hpp>
 
 #include "base/io/token.hpp"
+#include "base/io/unique_fd.hpp"
 #include "base/time.hpp"
 
 namespace muster::network {
@@ -41,30 +41,25 @@ class ProbeSocket {
     const int discovery_mode = IP_PMTUDISC_PROBE;  // ignores the cached path MTU
     const sockaddr_in own = socket_address(from, 0);
     const sockaddr_in other = socket_address(to, kDiscard);
-    good_ = fd_ >= 0 &&
-            ::setsockopt(fd_, IPPROTO_IP, IP_MTU_DISCOVER, &discovery_mode,
+    good_ = fd_.valid() &&
+            ::setsockopt(fd_.get(), IPPROTO_IP, IP_MTU_DISCOVER, &discovery_mode,
                          sizeof discovery_mode) == 0 &&
-            ::bind(fd_, reinterpret_cast<const sockaddr*>(&own), sizeof own) == 0 &&
-            ::connect(fd_, reinterpret_cast<const sockaddr*>(&other), sizeof other) == 0;
-  }
-  ProbeSocket(const ProbeSocket&) = delete;
-  ProbeSocket& operator=(const ProbeSocket&) = delete;
-  ~ProbeSocket() {
-    if (fd_ >= 0) ::close(fd_);
+            ::bind(fd_.get(), reinterpret_cast<const sockaddr*>(&own), sizeof own) == 0 &&
+            ::connect(fd_.get(), reinterpret_cast<const sockaddr*>(&other), sizeof other) == 0;
   }
 
   bool good() const noexcept { return good_; }
   /// Both functions return 0 or errno.
   int send(const std::vector<char>& packet) const {
-    return ::send(fd_, packet.data(), packet.size(), 0) < 0 ? errno : 0;
+    return ::send(fd_.get(), packet.data(), packet.size(), 0) < 0 ? errno : 0;
   }
   int poll_error() const {
     char byte = 0;
-    return ::recv(fd_, &byte, 1, 0) < 0 ? errno : 0;
+    return ::recv(fd_.get(), &byte, 1, 0) < 0 ? errno : 0;
   }
 
  private:
-  int fd_;
+  UniqueFd fd_;
   bool good_ = false;
 };
 

@@ -13,6 +13,7 @@
 #include "base/io/netlink.hpp"
 #include "base/io/nft/fields.hpp"
 #include "base/prefix.hpp"
+#include "base/text.hpp"
 #include "network/core/addresses.hpp"
 #include "network/io/links.hpp"
 #include "network/io/rules.hpp"
@@ -78,12 +79,7 @@ Result<std::vector<std::string>> find_users(netlink::Socket& socket) {
 
 std::string abbreviated_list(const std::vector<std::string>& words) {
   constexpr std::size_t kShown = 3;
-  std::string text;
-  for (std::size_t i = 0; i < words.size() && i < kShown; ++i) {
-    text += (i == 0 ? "" : ", ") + words[i];
-  }
-  if (words.size() > kShown) text += " and " + std::to_string(words.size() - kShown) + " more";
-  return text;
+  return some_of(words, kShown);
 }
 
 Result<Removal> remove_from_kernel() {

@@ -18,24 +18,6 @@ namespace {
 
 constexpr int kReadFlags = O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
 
-ErrorCode last_error() {
-  return {errno, boost::system::system_category()};
-}
-
-class File {
- public:
-  explicit File(int fd) noexcept : fd_{fd} {}
-  File(const File&) = delete;
-  File& operator=(const File&) = delete;
-  ~File() {
-    if (fd_ >= 0) ::close(fd_);
-  }
-  int get() const noexcept { return fd_; }
-
- private:
-  int fd_;
-};
-
 /// Serializes the writing and removal of container files.
 class Lock {
  public:
@@ -51,17 +33,17 @@ class Lock {
 };
 
 Result<std::string> read_at(int directory, const std::string& name, std::size_t max_bytes) {
-  const File file{::openat(directory, name.c_str(), kReadFlags)};
-  if (file.get() < 0) return last_error();
+  const UniqueFd file{::openat(directory, name.c_str(), kReadFlags)};
+  if (!file.valid()) return errno_code();
   struct stat info {};
-  if (::fstat(file.get(), &info) != 0) return last_error();
+  if (::fstat(file.get(), &info) != 0) return errno_code();
   if (!S_ISREG(info.st_mode)) return ErrorCode{EINVAL, boost::system::system_category()};
   if (static_cast<std::uintmax_t>(info.st_size) > max_bytes) {
     return ErrorCode{EFBIG, boost::system::system_category()};
   }
   std::string text(static_cast<std::size_t>(info.st_size), '\0');
   const ssize_t got = ::read(file.get(), text.data(), text.size());
-  if (got < 0) return last_error();
+  if (got < 0) return errno_code();
   text.resize(static_cast<std::size_t>(got));
   return text;
 }
@@ -70,10 +52,10 @@ Result<std::string> read_at(int directory, const std::string& name, std::size_t 
 
 std::string read_system_file(const std::string& path) {
   constexpr std::size_t kMaxBytes = std::size_t{64} << 10;
-  const File file{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
+  const UniqueFd file{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
   std::string text;
   std::array<char, 4096> part{};
-  while (file.get() >= 0 && text.size() < kMaxBytes) {
+  while (file.valid() && text.size() < kMaxBytes) {
     const ssize_t got = ::read(file.get(), part.data(), part.size());
     if (got <= 0) break;
     text.append(part.data(), static_cast<std::size_t>(got));
@@ -84,8 +66,8 @@ std::string read_system_file(const std::string& path) {
 Result<StateDirectory> StateDirectory::open(const std::string& path) {
   constexpr int kFlags = O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW;
   const int fd = ::open(path.c_str(), kFlags);
-  if (fd < 0) return last_error();
-  StateDirectory directory{fd, -1};
+  if (fd < 0) return errno_code();
+  StateDirectory directory{fd};
   const std::string subdirectory{kContainersSubdirectory};
   // The plugin may run before the daemon has created the subdirectory.
   if (::mkdirat(fd, subdirectory.c_str(), 0750) == 0) {
@@ -94,25 +76,20 @@ Result<StateDirectory> StateDirectory::open(const std::string& path) {
       (void)::fchownat(fd, subdirectory.c_str(), info.st_uid, info.st_gid, AT_SYMLINK_NOFOLLOW);
     }
   }
-  directory.containers_ = ::openat(fd, subdirectory.c_str(), kFlags);
-  if (directory.containers_ < 0) return last_error();
+  directory.containers_ = UniqueFd{::openat(fd, subdirectory.c_str(), kFlags)};
+  if (!directory.containers_.valid()) return errno_code();
   return directory;
 }
 
-StateDirectory::~StateDirectory() {
-  if (containers_ >= 0) ::close(containers_);
-  if (fd_ >= 0) ::close(fd_);
-}
-
 Result<NodeFile, std::string> StateDirectory::read_node_file() const {
-  const auto text = read_at(fd_, std::string{kNodeFile}, kMaxNodeFileBytes);
+  const auto text = read_at(fd_.get(), std::string{kNodeFile}, kMaxNodeFileBytes);
   if (!text) return text.error().message();
   return decode_node_file(*text);
 }
 
 std::vector<std::string> StateDirectory::container_file_names() const {
   std::vector<std::string> names;
-  const int listing_fd = ::openat(containers_, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const int listing_fd = ::openat(containers_.get(), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   DIR* directory = listing_fd < 0 ? nullptr : ::fdopendir(listing_fd);
   if (directory == nullptr) return names;
   while (const dirent* entry = ::readdir(directory)) {  // NOLINT(concurrency-mt-unsafe): unshared
@@ -123,7 +100,7 @@ std::vector<std::string> StateDirectory::container_file_names() const {
 }
 
 Result<ContainerFile, std::string> StateDirectory::container(const std::string& name) const {
-  const auto text = read_at(containers_, name, kMaxContainerFileBytes);
+  const auto text = read_at(containers_.get(), name, kMaxContainerFileBytes);
   if (!text) return text.error().message();
   auto file = decode_container_file(*text);
   if (file && container_interface(file->address) != name)
@@ -143,16 +120,16 @@ Result<void> StateDirectory::write(const ContainerFile& file) const {
   const std::string name = container_interface(file.address);
   const std::string temporary = name + ".new";
   const std::string text = encode(file);
-  const Lock lock{containers_};
-  (void)::unlinkat(containers_, temporary.c_str(), 0);
-  const File out{::openat(containers_, temporary.c_str(),
-                          O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0644)};
-  if (out.get() < 0) return last_error();
+  const Lock lock{containers_.get()};
+  (void)::unlinkat(containers_.get(), temporary.c_str(), 0);
+  const UniqueFd out{::openat(containers_.get(), temporary.c_str(),
+                              O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0644)};
+  if (!out.valid()) return errno_code();
   (void)::fchmod(out.get(), 0644);  // the daemon is not root, whatever the runtime's umask is
   if (::write(out.get(), text.data(), text.size()) != static_cast<ssize_t>(text.size()) ||
-      ::renameat(containers_, temporary.c_str(), containers_, name.c_str()) != 0) {
-    const ErrorCode error = last_error();
-    (void)::unlinkat(containers_, temporary.c_str(), 0);
+      ::renameat(containers_.get(), temporary.c_str(), containers_.get(), name.c_str()) != 0) {
+    const ErrorCode error = errno_code();
+    (void)::unlinkat(containers_.get(), temporary.c_str(), 0);
     return error;
   }
   return {};
@@ -160,15 +137,15 @@ Result<void> StateDirectory::write(const ContainerFile& file) const {
 
 void StateDirectory::remove(const ContainerFile& file, const std::function<bool()>& confirm) const {
   const std::string name = container_interface(file.address);
-  const Lock lock{containers_};
+  const Lock lock{containers_.get()};
   const auto current = container(name);
   const bool same =
       current && current->container == file.container && current->interface == file.interface;
-  if (same && (!confirm || confirm())) (void)::unlinkat(containers_, name.c_str(), 0);
+  if (same && (!confirm || confirm())) (void)::unlinkat(containers_.get(), name.c_str(), 0);
 }
 
 std::uint32_t StateDirectory::last_allocated(const std::string& network) const {
-  const auto text = read_at(fd_, "last-" + network, sizeof(std::uint32_t));
+  const auto text = read_at(fd_.get(), "last-" + network, sizeof(std::uint32_t));
   std::uint32_t address = 0;
   if (text && text->size() == sizeof address) {
     std::memcpy(&address, text->data(), sizeof address);
@@ -177,10 +154,10 @@ std::uint32_t StateDirectory::last_allocated(const std::string& network) const {
 }
 
 void StateDirectory::set_last_allocated(const std::string& network, std::uint32_t address) const {
-  const File file{::openat(fd_, ("last-" + network).c_str(),
-                           O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0644)};
+  const UniqueFd file{::openat(fd_.get(), ("last-" + network).c_str(),
+                               O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0644)};
   // A failure only lengthens the next search.
-  if (file.get() >= 0) (void)!::pwrite(file.get(), &address, sizeof address, 0);
+  if (file.valid()) (void)!::pwrite(file.get(), &address, sizeof address, 0);
 }
 
 }  // namespace muster::network

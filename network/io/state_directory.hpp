@@ -3,10 +3,10 @@
 #include <functional>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "base/endpoint.hpp"
+#include "base/io/unique_fd.hpp"
 #include "base/result.hpp"
 #include "network/core/container_file.hpp"
 #include "network/core/node_file.hpp"
@@ -26,10 +26,6 @@ class StateDirectory {
  public:
   /// Fails with ELOOP or ENOTDIR if the path is a symbolic link or not a directory.
   static Result<StateDirectory> open(const std::string& path);
-  StateDirectory(StateDirectory&& other) noexcept
-      : fd_{std::exchange(other.fd_, -1)}, containers_{std::exchange(other.containers_, -1)} {}
-  StateDirectory& operator=(StateDirectory&&) = delete;
-  ~StateDirectory();
 
   /// The error is a message for the user.
   Result<NodeFile, std::string> read_node_file() const;
@@ -50,10 +46,10 @@ class StateDirectory {
   void set_last_allocated(const std::string& network, std::uint32_t address) const;
 
  private:
-  StateDirectory(int fd, int containers) noexcept : fd_{fd}, containers_{containers} {}
+  explicit StateDirectory(int fd) noexcept : fd_{fd} {}
 
-  int fd_;
-  int containers_;
+  UniqueFd fd_;
+  UniqueFd containers_;
 };
 
 }  // namespace muster::network

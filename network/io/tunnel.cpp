@@ -14,6 +14,7 @@
 
 #include <linux/rtnetlink.h>
 
+#include "base/io/unique_fd.hpp"
 #include "network/core/addresses.hpp"
 #include "network/io/links.hpp"
 #include "network/io/tunnel_messages.hpp"
@@ -296,12 +297,11 @@ std::string interface_with_address(const IpAddress& address) {
 std::uint32_t mtu_of_address(const IpAddress& address) {
   const std::string name = interface_with_address(address);
   if (name.empty() || name.size() >= IF_NAMESIZE) return 0;
-  const int socket = ::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (socket < 0) return 0;
+  const UniqueFd socket{::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+  if (!socket.valid()) return 0;
   ifreq request{};
   std::memcpy(request.ifr_name, name.c_str(), name.size() + 1);
-  const bool succeeded = ::ioctl(socket, SIOCGIFMTU, &request) == 0;
-  ::close(socket);
+  const bool succeeded = ::ioctl(socket.get(), SIOCGIFMTU, &request) == 0;
   return succeeded ? static_cast<std::uint32_t>(request.ifr_mtu) : 0;
 }
 

@@ -153,7 +153,7 @@ void check_closed_connection_is_forgotten(int protocol) {
   Node node{net.node, in_room(), "bpf"};
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
   const auto noted = [] {
-    const bpf::Fd dialled = bpf::dialled_before("muster");
+    const UniqueFd dialled = bpf::dialled_before("muster");
     int count = 0;
     std::uint64_t socket = 0;
     const void* before = nullptr;
@@ -418,7 +418,7 @@ TEST_CASE("what driver bpf lacks is said in plain words") {
   config.bpf_cgroup = "/nowhere/at/all";
   const auto findings = netns.run([&] { return check_driver("bpf", config); });
   REQUIRE_FALSE(findings.empty());
-  CHECK(findings[0].level == Finding::Level::missing);
+  CHECK(findings[0].level == PreflightResult::Level::missing);
   MESSAGE(findings[0].what << " -> " << findings[0].remedy);
   const bool known = findings[0].what.find("/nowhere/at/all") != std::string::npos ||
                      findings[0].remedy == make_error_code(Errc::no_bpf_fs).message() ||

@@ -100,7 +100,7 @@ TEST_CASE(
   const auto advised = [&] {
     return node_net.run([] {
       const auto findings = check_driver("nft", {});
-      return std::ranges::any_of(findings, [](const Finding& one) {
+      return std::ranges::any_of(findings, [](const PreflightResult& one) {
         return one.remedy.find("bridge link set dev v1 hairpin on") != std::string::npos;
       });
     });

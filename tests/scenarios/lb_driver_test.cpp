@@ -447,8 +447,8 @@ TEST_CASE("where ipvs's settings are wrong and cannot be written it says which t
     MESSAGE(opened.error().message() << ": " << driver->detail());
     CHECK(driver->detail().find(kSetting) != std::string::npos);
     CHECK(opened.error().message().find("/etc/sysctl.d") != std::string::npos);
-    const Finding told = check_driver("ipvs", ranges()).at(0);
-    CHECK(told.level == Finding::Level::missing);
+    const PreflightResult told = check_driver("ipvs", ranges()).at(0);
+    CHECK(told.level == PreflightResult::Level::missing);
     CHECK(told.what.find(kSetting) != std::string::npos);
     CHECK(told.remedy.find("/etc/sysctl.d") != std::string::npos);
   });
@@ -457,7 +457,7 @@ TEST_CASE("where ipvs's settings are wrong and cannot be written it says which t
       "expire_quiescent_template; do echo 1 >$f; done");
   with_fixed_settings(netns, [] {
     CHECK(new_driver("ipvs")->open(ranges()).has_value());
-    CHECK(check_driver("ipvs", ranges(), helper()).at(0).level == Finding::Level::good);
+    CHECK(check_driver("ipvs", ranges(), helper()).at(0).level == PreflightResult::Level::good);
   });
 }
 
@@ -474,13 +474,13 @@ TEST_CASE("the preflight names what is missing and what would mend it, and leave
     CAPTURE(name);
     const auto findings = netns.run([&] { return check_driver(name, ranges()); });
     std::string all;
-    for (const Finding& finding : findings) {
+    for (const PreflightResult& finding : findings) {
       all += finding.what + " -> " + finding.remedy + "\n";
-      CHECK(finding.remedy.empty() == (finding.level == Finding::Level::good));
+      CHECK(finding.remedy.empty() == (finding.level == PreflightResult::Level::good));
     }
     MESSAGE(name << ":\n" << all);
     const bool can = name == "auto" || name == "nft" || (name == "ipvs" && ipvs_missing().empty());
-    CHECK((findings.at(0).level != Finding::Level::missing) == can);
+    CHECK((findings.at(0).level != PreflightResult::Level::missing) == can);
     if (!can) continue;
     CHECK(all.find("net.ipv4.ip_forward=1") != std::string::npos);
     CHECK(all.find("filter FORWARD") != std::string::npos);

@@ -205,12 +205,12 @@ TEST_CASE("iptables guard: auto selects it without nf_tables, and check reports 
     CHECK(opened->passed_over.starts_with("nft: "));
     const auto findings = check_driver("auto", config, helper());
     REQUIRE_FALSE(findings.empty());
-    CHECK(findings[0].level == Finding::Level::good);
+    CHECK(findings[0].level == PreflightResult::Level::good);
     CHECK(findings[0].what.find("ipvs") != std::string::npos);
     CHECK(findings[0].what.find("iptables") != std::string::npos);
     const auto without = check_driver("auto", config, "/nowhere/muster-ipset.sock");
     REQUIRE(without.size() == 1);
-    CHECK(without[0].level == Finding::Level::missing);
+    CHECK(without[0].level == PreflightResult::Level::missing);
     CHECK(without[0].what.find("/nowhere/muster-ipset.sock: No such file") != std::string::npos);
     CHECK(without[0].remedy.find("systemctl enable --now muster-ipset.socket") !=
           std::string::npos);

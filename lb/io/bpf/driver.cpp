@@ -220,10 +220,10 @@ std::unique_ptr<Driver> make_bpf_driver(const std::string& table) {
 }
 
 Result<std::vector<std::string>> retire_bpf(const std::string& table) {
-  const bpf::Fd dialled = bpf::dialled_before(table);
+  const UniqueFd dialled = bpf::dialled_before(table);
   auto removed = bpf::unpin(table);
   // Where the kernel cannot end them they go on as they are.
-  if (removed && dialled) (void)bpf::destroy_all_sockets(dialled);
+  if (removed && dialled.valid()) (void)bpf::destroy_all_sockets(dialled);
   return removed;
 }
 

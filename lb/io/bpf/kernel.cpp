@@ -57,7 +57,7 @@ std::uint64_t fingerprint(std::uint64_t cookie) {
 
 struct Place {
   std::string folder;  // of the pins
-  Fd cgroup;
+  UniqueFd cgroup;
   std::uint64_t cgroup_id = 0;
   std::uint64_t cookie = 0;
 };
@@ -87,9 +87,9 @@ Result<Place> find_place(const std::string& table, const std::string& cgroup, st
     detail = "the cgroup2 hierarchy is not mounted, or its root is not visible to this process";
     return Errc::no_cgroup2;
   }
-  place.cgroup = Fd{::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+  place.cgroup = UniqueFd{::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
   struct stat about {};
-  if (!place.cgroup || ::fstat(place.cgroup.get(), &about) != 0) {
+  if (!place.cgroup.valid() || ::fstat(place.cgroup.get(), &about) != 0) {
     detail = path + ": " + std::strerror(errno);
     return Errc::no_cgroup2;
   }
@@ -102,10 +102,10 @@ Errc errc_of(int error) {
 }
 
 /// Has `object` go by that map of connected sockets; one of another shape means nothing to it.
-void take_over(const Fd& dialled, bpf_object* object) {
+void take_over(const UniqueFd& dialled, bpf_object* object) {
   bpf_map_info info{};
   std::uint32_t size = sizeof info;
-  if (!dialled || ::bpf_obj_get_info_by_fd(dialled.get(), &info, &size) != 0) return;
+  if (!dialled.valid() || ::bpf_obj_get_info_by_fd(dialled.get(), &info, &size) != 0) return;
   bpf_map* const map = bpf_object__find_map_by_name(object, "dialled");
   const bool same = info.type == bpf_map__type(map) && info.key_size == bpf_map__key_size(map) &&
                     info.value_size == bpf_map__value_size(map);
@@ -113,7 +113,7 @@ void take_over(const Fd& dialled, bpf_object* object) {
 }
 
 /// `dialled`: that of programs before these, if there were any.
-Result<Object> load(std::uint64_t cookie, const Fd& dialled, std::string& detail) {
+Result<Object> load(std::uint64_t cookie, const UniqueFd& dialled, std::string& detail) {
   last_words.clear();
   libbpf_set_print(keep_words);
   bpf_object_open_opts options{};
@@ -143,25 +143,25 @@ Result<Object> load(std::uint64_t cookie, const Fd& dialled, std::string& detail
   return object;
 }
 
-Fd open_pin(const Place& place, const std::string& name) {
-  return Fd{::bpf_obj_get((place.folder + "/" + name).c_str())};
+UniqueFd open_pin(const Place& place, const std::string& name) {
+  return UniqueFd{::bpf_obj_get((place.folder + "/" + name).c_str())};
 }
 
 bool attached(const Place& place, const std::string& program) {
-  const Fd link = open_pin(place, "link-" + program);
+  const UniqueFd link = open_pin(place, "link-" + program);
   bpf_link_info info{};
   std::uint32_t size = sizeof info;
   // When its cgroup was removed it is there, and of no cgroup.
-  return link && ::bpf_obj_get_info_by_fd(link.get(), &info, &size) == 0 &&
+  return link.valid() && ::bpf_obj_get_info_by_fd(link.get(), &info, &size) == 0 &&
          info.type == BPF_LINK_TYPE_CGROUP && info.cgroup.cgroup_id == place.cgroup_id;
 }
 
 /// What an earlier run has left, if it is whole and what we would attach.
 std::optional<Maps> adopt(const Place& place) {
-  const Fd about = open_pin(place, "about");
+  const UniqueFd about = open_pin(place, "about");
   const std::uint32_t zero = 0;
   muster_bpf_about found{};
-  if (!about || ::bpf_map_lookup_elem(about.get(), &zero, &found) != 0) return std::nullopt;
+  if (!about.valid() || ::bpf_map_lookup_elem(about.get(), &zero, &found) != 0) return std::nullopt;
   if (found.fingerprint != fingerprint(place.cookie) || found.cgroup != place.cgroup_id) {
     return std::nullopt;
   }
@@ -171,7 +171,7 @@ std::optional<Maps> adopt(const Place& place) {
   Maps maps{.vips = open_pin(place, "vips"),
             .slots = open_pin(place, "slots"),
             .dialled = open_pin(place, "dialled")};
-  if (!maps.vips || !maps.slots || !maps.dialled) return std::nullopt;
+  if (!maps.vips.valid() || !maps.slots.valid() || !maps.dialled.valid()) return std::nullopt;
   return maps;
 }
 
@@ -204,15 +204,11 @@ int pin_all(const Place& place, bpf_object* object) {
 
 }  // namespace
 
-Fd::~Fd() {
-  if (fd_ >= 0) ::close(fd_);
-}
-
 Result<Maps> attach(const std::string& table, const std::string& cgroup, std::string& detail) {
   const auto place = find_place(table, cgroup, detail);
   if (!place) return place.error();
   if (auto there = adopt(*place)) return std::move(*there);
-  const Fd dialled = dialled_before(table);
+  const UniqueFd dialled = dialled_before(table);
   const auto removed = unpin(table);
   if (!removed) {
     detail = place->folder + ": " + removed.error().message();
@@ -234,9 +230,9 @@ Result<Maps> attach(const std::string& table, const std::string& cgroup, std::st
   return std::move(*maps);
 }
 
-Fd dialled_before(const std::string& table) {
+UniqueFd dialled_before(const std::string& table) {
   const auto folder = pin_folder(table);
-  return folder ? Fd{::bpf_obj_get((*folder + "/dialled").c_str())} : Fd{};
+  return folder ? UniqueFd{::bpf_obj_get((*folder + "/dialled").c_str())} : UniqueFd{};
 }
 
 Result<void> probe(const std::string& cgroup, std::string& detail) {

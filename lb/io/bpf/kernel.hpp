@@ -2,37 +2,19 @@
 
 #include <cstdint>
 #include <string>
-#include <utility>
 
+#include "base/io/unique_fd.hpp"
 #include "base/result.hpp"
 #include "lb/io/kernel/driver.hpp"
 
 /// The bpf driver's programs in the kernel (lb/bpf/balance.bpf.c), by libbpf.
 namespace muster::lb::bpf {
 
-/// A descriptor of its own.
-class Fd {
- public:
-  Fd() = default;
-  explicit Fd(int fd) noexcept : fd_{fd} {}
-  Fd(Fd&& other) noexcept : fd_{std::exchange(other.fd_, -1)} {}
-  Fd& operator=(Fd&& other) noexcept {
-    std::swap(fd_, other.fd_);
-    return *this;
-  }
-  ~Fd();
-  int get() const noexcept { return fd_; }
-  explicit operator bool() const noexcept { return fd_ >= 0; }
-
- private:
-  int fd_ = -1;
-};
-
 /// The maps of programs that are attached. They stay when this object goes.
 struct Maps {
-  Fd vips;
-  Fd slots;
-  Fd dialled;
+  UniqueFd vips;
+  UniqueFd slots;
+  UniqueFd dialled;
 };
 
 /// Attaches the programs to `cgroup` (a folder of cgroup2) for the calling thread's network
@@ -44,7 +26,7 @@ Result<Maps> attach(const std::string& table, const std::string& cgroup, std::st
 
 /// The map of the sockets that were connected through programs which are pinned; it outlives them.
 /// Nothing if there are none, or CAP_BPF is missing.
-Fd dialled_before(const std::string& table);
+UniqueFd dialled_before(const std::string& table);
 
 /// Whether attach() would find what it needs, and the kernel accepts the programs. Attaches
 /// nothing.

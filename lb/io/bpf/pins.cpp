@@ -13,6 +13,7 @@
 #include <linux/magic.h>
 
 #include "base/io/netlink.hpp"
+#include "base/io/unique_fd.hpp"
 
 #ifndef SO_NETNS_COOKIE
 #define SO_NETNS_COOKIE 71
@@ -30,14 +31,13 @@ ErrorCode code_of(const std::error_code& error) {
 }  // namespace
 
 Result<std::uint64_t> namespace_cookie() {
-  const int fd = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return netlink::errno_code(errno);
+  const UniqueFd socket{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
   std::uint64_t cookie = 0;
   socklen_t size = sizeof cookie;
-  const int done = ::getsockopt(fd, SOL_SOCKET, SO_NETNS_COOKIE, &cookie, &size);
-  const int error = errno;
-  ::close(fd);
-  if (done != 0) return netlink::errno_code(error);
+  if (!socket.valid() ||
+      ::getsockopt(socket.get(), SOL_SOCKET, SO_NETNS_COOKIE, &cookie, &size) != 0) {
+    return errno_code();
+  }
   return cookie;
 }
 

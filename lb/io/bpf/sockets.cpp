@@ -28,7 +28,7 @@ inet_diag_req_v2 request(std::uint8_t family) {
 }
 
 /// What connecting() in balance.bpf.c has noted about the socket.
-std::optional<muster_bpf_peer> peer_of(const Fd& dialled, const inet_diag_msg& socket) {
+std::optional<muster_bpf_peer> peer_of(const UniqueFd& dialled, const inet_diag_msg& socket) {
   const std::uint64_t cookie =
       std::uint64_t{socket.id.idiag_cookie[1]} << 32 | socket.id.idiag_cookie[0];
   muster_bpf_peer peer{};
@@ -38,7 +38,7 @@ std::optional<muster_bpf_peer> peer_of(const Fd& dialled, const inet_diag_msg& s
 
 using Which = std::function<bool(const muster_bpf_peer&)>;
 
-Result<std::vector<inet_diag_msg>> find(netlink::Socket& socket, const Fd& dialled,
+Result<std::vector<inet_diag_msg>> find(netlink::Socket& socket, const UniqueFd& dialled,
                                         std::uint8_t family, const Which& which) {
   netlink::Writer out;
   out.begin(SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(),
@@ -64,7 +64,7 @@ Result<void> destroy(netlink::Socket& socket, const inet_diag_msg& one) {
   return socket.transact(out.bytes());
 }
 
-Result<std::size_t> destroy_sockets(const Fd& dialled, const Which& which) {
+Result<std::size_t> destroy_sockets(const UniqueFd& dialled, const Which& which) {
   std::size_t count = 0;
   auto socket = netlink::Socket::open(NETLINK_SOCK_DIAG);
   if (!socket) return socket.error();
@@ -94,7 +94,7 @@ Result<std::size_t> destroy_stale_sockets(const Maps& maps, const StaleJudge& ju
   });
 }
 
-Result<std::size_t> destroy_all_sockets(const Fd& dialled) {
+Result<std::size_t> destroy_all_sockets(const UniqueFd& dialled) {
   return destroy_sockets(dialled, [](const muster_bpf_peer&) { return true; });
 }
 

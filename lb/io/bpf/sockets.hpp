@@ -16,6 +16,6 @@ namespace muster::lb::bpf {
 Result<std::size_t> destroy_stale_sockets(const Maps& maps, const StaleJudge& judge);
 
 /// The same for all that `dialled` (Maps) names, whatever their backend.
-Result<std::size_t> destroy_all_sockets(const Fd& dialled);
+Result<std::size_t> destroy_all_sockets(const UniqueFd& dialled);
 
 }  // namespace muster::lb::bpf

@@ -35,7 +35,7 @@ std::uint32_t mark_of(const muster_bpf_endpoint& vip) noexcept {
 
 /// All elements of a hash map. Errors: the kernel's.
 template <class Key, class Value, class Each>
-Result<void> for_each(const Fd& map, Each each) {
+Result<void> for_each(const UniqueFd& map, Each each) {
   std::vector<Key> keys(kBatch);
   std::vector<Value> values(kBatch);
   std::uint32_t position = 0;
@@ -53,7 +53,7 @@ Result<void> for_each(const Fd& map, Each each) {
 
 /// Writes what it can; tells of each element that the kernel refuses.
 template <class Key, class Value, class Failed>
-void update(const Fd& map, const std::vector<Key>& keys, const std::vector<Value>& values,
+void update(const UniqueFd& map, const std::vector<Key>& keys, const std::vector<Value>& values,
             Failed failed) {
   for (std::size_t done = 0; done < keys.size();) {
     auto count = static_cast<std::uint32_t>(std::min<std::size_t>(kBatch, keys.size() - done));
@@ -66,7 +66,7 @@ void update(const Fd& map, const std::vector<Key>& keys, const std::vector<Value
 
 /// What is not there need not be taken away.
 template <class Key>
-void erase(const Fd& map, const std::vector<Key>& keys) {
+void erase(const UniqueFd& map, const std::vector<Key>& keys) {
   for (const Key& key : keys) ::bpf_map_delete_elem(map.get(), &key);
 }
 

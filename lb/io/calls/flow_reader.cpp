@@ -1,6 +1,5 @@
 #include "lb/io/calls/flow_reader.hpp"
 
-#include <fstream>
 #include <netinet/in.h>
 #include <string>
 
@@ -11,6 +10,7 @@
 
 #include "base/io/nft/tables.hpp"
 #include "lb/io/kernel/conntrack.hpp"
+#include "lb/io/kernel/sysctl.hpp"
 #include "lb/io/nft/schema.hpp"
 
 namespace muster::lb {
@@ -18,10 +18,9 @@ namespace {
 
 constexpr const char* kTable = "muster";
 
-double conntrack_setting(const std::string& name, double fallback) {
-  std::ifstream file{"/proc/sys/net/netfilter/nf_conntrack_" + name};
-  double seconds = 0;
-  return file >> seconds && seconds > 0 ? seconds : fallback;
+double conntrack_seconds(const std::string& name, double fallback) {
+  const std::uint32_t seconds = conntrack_sysctl(name);
+  return seconds > 0 ? seconds : fallback;
 }
 
 Flow::Stage stage_of(netlink::Bytes attributes, Protocol protocol) {
@@ -69,13 +68,13 @@ double udp_retention_seconds(netlink::Socket& socket) {
         socket, family, kTable, nft::timeouts_name(Protocol::udp), CTA_TIMEOUT_UDP_UNREPLIED);
     if (timeout) return *timeout;
   }
-  return conntrack_setting("udp_timeout", Flows{}.udp_retention_seconds);
+  return conntrack_seconds("udp_timeout", Flows{}.udp_retention_seconds);
 }
 
 Flows read_flows(const AddressBook& book) {
   Flows flows;
   flows.tcp_retention_seconds =
-      conntrack_setting("tcp_timeout_time_wait", flows.tcp_retention_seconds);
+      conntrack_seconds("tcp_timeout_time_wait", flows.tcp_retention_seconds);
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) return flows;
   flows.udp_retention_seconds = udp_retention_seconds(*socket);

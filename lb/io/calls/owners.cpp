@@ -2,16 +2,17 @@
 
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <dirent.h>
 #include <filesystem>
-#include <fstream>
 #include <memory>
 #include <optional>
 #include <string_view>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <vector>
+
+#include "base/io/state_file.hpp"
+#include "base/text.hpp"
 
 namespace muster::lb {
 namespace {
@@ -29,34 +30,22 @@ constexpr Duration kPermissionRetryDelay{600'000};
 
 /// A worker process may overwrite its environment (setproctitle), so its ancestors are checked too.
 constexpr int kMaxParents = 8;
-constexpr std::size_t kMaxEnvironment = std::size_t{1} << 20;
+/// Above the kernel's limit of 6 MiB for arguments and environment.
+constexpr std::size_t kMaxEnvironmentBytes = std::size_t{8} << 20;
 
 struct CloseDirectory {
   void operator()(DIR* directory) const noexcept { ::closedir(directory); }
 };
 using Directory = std::unique_ptr<DIR, CloseDirectory>;
 
-template <class Number>
-std::optional<Number> number_of(std::string_view text) {
-  Number number = 0;
-  const char* const end = text.data() + text.size();
-  const auto [at, error] = std::from_chars(text.data(), end, number);
-  if (error != std::errc{} || at != end) return std::nullopt;
-  return number;
-}
-
 std::string proc_path(int pid, const char* file) {
   return "/proc/" + std::to_string(pid) + '/' + file;
 }
 
-std::string text_of(const std::string& file) {
-  std::ifstream in{file, std::ios::binary};
-  std::string text;
-  std::array<char, 4096> part{};
-  while (text.size() < kMaxEnvironment && (in.read(part.data(), part.size()) || in.gcount() > 0)) {
-    text.append(part.data(), static_cast<std::size_t>(in.gcount()));
-  }
-  return text;
+/// Returns an empty string if the file is unreadable, for example because the process has exited.
+std::string read_proc_file(int pid, const char* file) {
+  auto text = read_text(proc_path(pid, file), kMaxEnvironmentBytes);
+  return text ? *std::move(text) : std::string{};
 }
 
 /// Returns MESOS_TASK_ID, which Marathon and other schedulers set, or else MESOS_EXECUTOR_ID, which
@@ -76,23 +65,22 @@ std::string task_id_in(std::string_view environment) {
 
 /// Reads the fourth field of /proc/PID/stat. The preceding command name may contain any character.
 int parent_of(int pid) {
-  const std::string stat = text_of(proc_path(pid, "stat"));
+  const std::string stat = read_proc_file(pid, "stat");
   const std::size_t name_end = stat.rfind(')');
   if (name_end == std::string::npos || name_end + 4 >= stat.size()) return 0;
   const std::string_view rest = std::string_view{stat}.substr(name_end + 4);
-  return number_of<int>(rest.substr(0, rest.find(' '))).value_or(0);
+  return parse_number<int>(rest.substr(0, rest.find(' '))).value_or(0);
 }
 
 std::string task_of_process(int pid) {
   for (int i = 0; i < kMaxParents && pid > 1; ++i, pid = parent_of(pid)) {
-    if (std::string task = task_id_in(text_of(proc_path(pid, "environ"))); !task.empty())
-      return task;
+    if (std::string task = task_id_in(read_proc_file(pid, "environ")); !task.empty()) return task;
   }
   return {};
 }
 
 std::string program_of(int pid) {
-  std::string name = text_of(proc_path(pid, "comm"));
+  std::string name = read_proc_file(pid, "comm");
   if (name.ends_with('\n')) name.pop_back();
   return name;
 }
@@ -140,7 +128,7 @@ bool OwnerFinder::scan_descriptors(int pid, std::set<std::uint64_t>& wanted) {
     const std::string_view text{target.data(), size < 0 ? 0 : static_cast<std::size_t>(size)};
     if (!text.starts_with(kSocket)) continue;
     const auto inode =
-        number_of<std::uint64_t>(text.substr(kSocket.size(), text.size() - kSocket.size() - 1));
+        parse_number<std::uint64_t>(text.substr(kSocket.size(), text.size() - kSocket.size() - 1));
     if (inode && wanted.erase(*inode) > 0) by_inode_[*inode] = process(pid);
   }
   return true;
@@ -168,7 +156,7 @@ void OwnerFinder::find(const std::set<std::uint64_t>& inodes) {
   while (!wanted.empty() && directory && seen < kMaxProcesses) {
     const dirent* const file = ::readdir(directory.get());
     if (file == nullptr) break;
-    const auto pid = number_of<int>(file->d_name);
+    const auto pid = parse_number<int>(file->d_name);
     if (!pid || processes_.contains(*pid)) continue;
     ++seen;
     if (scan_descriptors(*pid, wanted)) continue;

@@ -16,8 +16,9 @@ namespace {
 
 /// Whether this node forwards what such a table sees.
 bool forwards(forward::Kind kind) {
-  const bool v4 = kind != forward::Kind::ip6 && is_on("/proc/sys/net/ipv4/ip_forward");
-  return v4 || (kind != forward::Kind::ip && is_on("/proc/sys/net/ipv6/conf/all/forwarding"));
+  const bool v4 = kind != forward::Kind::ip6 && is_sysctl_on("/proc/sys/net/ipv4/ip_forward");
+  return v4 ||
+         (kind != forward::Kind::ip && is_sysctl_on("/proc/sys/net/ipv6/conf/all/forwarding"));
 }
 
 std::string name_of(const forward::Table& table, const std::string& chain) {

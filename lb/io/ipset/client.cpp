@@ -23,19 +23,15 @@ bool is_disconnect(const ErrorCode& error) {
 
 }  // namespace
 
-Client::~Client() {
-  disconnect();
-}
-
 void Client::disconnect() {
   const std::scoped_lock lock{mutex_};
-  if (fd_ >= 0) ::close(std::exchange(fd_, -1));
+  fd_ = {};
 }
 
 void Client::cancel() {
   const std::scoped_lock lock{mutex_};
   cancelled_ = true;
-  if (fd_ >= 0) ::shutdown(fd_, SHUT_RDWR);
+  if (fd_.valid()) ::shutdown(fd_.get(), SHUT_RDWR);
 }
 
 Result<void> Client::connect() {
@@ -43,32 +39,29 @@ Result<void> Client::connect() {
   address.sun_family = AF_UNIX;
   if (path_.size() >= sizeof address.sun_path) return netlink::errno_code(ENAMETOOLONG);
   std::memcpy(&address.sun_path[0], path_.data(), path_.size());
-  const int fd = ::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
-  if (fd < 0) return netlink::errno_code(errno);
-  const bool connected =
-      ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
-  const int error = errno;
-  const std::scoped_lock lock{mutex_};
-  if (connected && !cancelled_) {
-    fd_ = fd;
-    return {};
+  UniqueFd fd{::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0)};
+  if (!fd.valid() ||
+      ::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
+    return errno_code();
   }
-  ::close(fd);
-  return netlink::errno_code(connected ? ECANCELED : error);
+  const std::scoped_lock lock{mutex_};
+  if (cancelled_) return netlink::errno_code(ECANCELED);
+  fd_ = std::move(fd);
+  return {};
 }
 
 Result<std::string> Client::exchange(const std::string& message, int seconds) {
-  if (fd_ < 0) {
+  if (!fd_.valid()) {
     if (const auto connected = connect(); !connected) return connected.error();
   }
   const timeval timeout{.tv_sec = seconds, .tv_usec = 0};
-  ::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-  ::setsockopt(fd_, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
-  if (::send(fd_, message.data(), message.size(), MSG_NOSIGNAL) < 0) {
+  ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  ::setsockopt(fd_.get(), SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+  if (::send(fd_.get(), message.data(), message.size(), MSG_NOSIGNAL) < 0) {
     return netlink::errno_code(errno);
   }
   std::string reply(kMaxReply, '\0');
-  const auto size = ::recv(fd_, reply.data(), reply.size(), 0);
+  const auto size = ::recv(fd_.get(), reply.data(), reply.size(), 0);
   if (size < 0) return netlink::errno_code(errno == EAGAIN ? ETIMEDOUT : errno);
   if (size == 0) return netlink::errno_code(ECONNRESET);
   reply.resize(static_cast<std::size_t>(size));

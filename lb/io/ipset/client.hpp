@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "base/io/unique_fd.hpp"
 #include "base/result.hpp"
 #include "lb/core/ipset_protocol.hpp"
 
@@ -14,9 +15,6 @@ namespace muster::lb::ipset {
 class Client {
  public:
   explicit Client(std::string socket) : path_{std::move(socket)} {}
-  Client(const Client&) = delete;
-  Client& operator=(const Client&) = delete;
-  ~Client();
 
   /// Returns the lines that follow `ok`. Blocks for up to `seconds`. Fails with
   /// Errc::no_ipset_helper if the helper is unreachable, EINVAL if it rejects the request, or
@@ -36,7 +34,7 @@ class Client {
   std::string path_;
   std::string detail_;
   std::mutex mutex_;  // guards the members below
-  int fd_ = -1;
+  UniqueFd fd_;
   bool cancelled_ = false;
 };
 

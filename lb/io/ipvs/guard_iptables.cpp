@@ -244,8 +244,8 @@ void IptablesGuard::adopt(const GuardSets& sets) {
 Result<std::size_t> IptablesGuard::publish_bridges(netlink::Socket& routes, Family family) {
   using Bridge = std::pair<Prefix, std::string>;
   std::set<Bridge> wanted;
-  if (!is_on(family == Family::v4 ? "/proc/sys/net/bridge/bridge-nf-call-iptables"
-                                  : "/proc/sys/net/bridge/bridge-nf-call-ip6tables")) {
+  if (!is_sysctl_on(family == Family::v4 ? "/proc/sys/net/bridge/bridge-nf-call-iptables"
+                                         : "/proc/sys/net/bridge/bridge-nf-call-ip6tables")) {
     const auto found = routes::bridge_networks(routes, family);
     if (!found) return found.error();
     wanted.insert(found->begin(), found->end());
@@ -294,8 +294,9 @@ std::optional<Result<ForwardOutcome>> IptablesGuard::keep_forward(
   if (wanted.empty()) {
     std::copy_if(report->dropping.begin(), report->dropping.end(),
                  std::back_inserter(outcome.dropping), [](const std::string& chain) {
-                   return is_on(chain.starts_with("ip6") ? "/proc/sys/net/ipv6/conf/all/forwarding"
-                                                         : "/proc/sys/net/ipv4/ip_forward");
+                   return is_sysctl_on(chain.starts_with("ip6")
+                                           ? "/proc/sys/net/ipv6/conf/all/forwarding"
+                                           : "/proc/sys/net/ipv4/ip_forward");
                  });
   } else {
     outcome.standing = {"ip filter FORWARD", "ip6 filter FORWARD"};

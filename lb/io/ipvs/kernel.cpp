@@ -8,6 +8,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "base/text.hpp"
 #include "lb/io/ipvs/guards.hpp"
 
 namespace muster::lb::ipvs {
@@ -43,7 +44,7 @@ Result<std::size_t> put_sysctls(bool write, std::string& detail, const std::stri
   std::vector<Sysctl> wanted{kSysctls.begin(), kSysctls.end()};
   if (reuse_costs_a_packet()) wanted.push_back({"conn_reuse_mode", "0"});
   std::size_t changed = 0;
-  std::string refused;
+  std::vector<std::string> refused;
   for (const auto& [name, value] : wanted) {
     const std::string path = folder + "/" + name;
     // An older kernel behaves as it does, whatever is wanted.
@@ -55,11 +56,11 @@ Result<std::size_t> put_sysctls(bool write, std::string& detail, const std::stri
     if (file && (!write || file << value << std::flush)) {
       ++changed;
     } else {
-      refused += (refused.empty() ? "" : ", ") + std::string{"net.ipv4.vs."} + name + " = " + value;
+      refused.push_back(std::string{"net.ipv4.vs."} + name + " = " + value);
     }
   }
   if (refused.empty()) return changed;
-  detail = "IPVS requires " + refused;
+  detail = "IPVS requires " + join(refused);
   return Errc::ipvs_settings;
 }
 

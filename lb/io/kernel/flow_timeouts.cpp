@@ -1,10 +1,11 @@
 #include "lb/io/kernel/flow_timeouts.hpp"
 
 #include <algorithm>
-#include <fstream>
 #include <string>
 
 #include <linux/netfilter/nfnetlink_cttimeout.h>
+
+#include "lb/io/kernel/sysctl.hpp"
 
 namespace muster::lb {
 namespace {
@@ -19,10 +20,7 @@ constexpr std::uint32_t kUdpSeconds = 120;
 constexpr std::uint32_t kUdpStreamSeconds = 300;
 
 FlowTimeout at_least(std::uint16_t state, std::uint32_t seconds, const std::string& setting) {
-  std::ifstream file{"/proc/sys/net/netfilter/nf_conntrack_" + setting};
-  std::uint32_t own = 0;
-  file >> own;
-  return {state, std::max(seconds, own)};
+  return {state, std::max(seconds, conntrack_sysctl(setting))};
 }
 
 }  // namespace

@@ -6,18 +6,11 @@
 #include <sstream>
 
 #include "lb/io/kernel/inet_sockets.hpp"
+#include "lb/io/kernel/sysctl.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::lb {
 namespace {
-
-std::optional<std::uint64_t> number_in(const char* path, int position = 0) {
-  std::ifstream file{path};
-  std::uint64_t number = 0;
-  for (int i = 0; i <= position; ++i) {
-    if (!(file >> number)) return std::nullopt;
-  }
-  return number;
-}
 
 /// `TCP: inuse 5 orphan 0 tw 12 alloc 7 mem 1` by its words.
 std::map<std::string, std::uint64_t> tcp_counts() {
@@ -34,8 +27,8 @@ std::map<std::string, std::uint64_t> tcp_counts() {
 }
 
 std::optional<Limit> port_limit() {
-  const auto first = number_in("/proc/sys/net/ipv4/ip_local_port_range");
-  const auto last = number_in("/proc/sys/net/ipv4/ip_local_port_range", 1);
+  const auto first = read_sysctl("/proc/sys/net/ipv4/ip_local_port_range");
+  const auto last = read_sysctl("/proc/sys/net/ipv4/ip_local_port_range", 1);
   if (!first || !last || *first > 65535 || *last > 65535) return std::nullopt;
   PortUse use{static_cast<std::uint16_t>(*first), static_cast<std::uint16_t>(*last)};
   each_tcp_socket(~(1U << TCP_LISTEN), 0,
@@ -80,8 +73,8 @@ std::optional<std::pair<Endpoint, std::uint64_t>> PortUse::busiest() const {
 std::vector<Limit> read_limits() {
   std::vector<Limit> limits;
   if (auto ports = port_limit()) limits.push_back(std::move(*ports));
-  add(limits, "conntrack", number_in("/proc/sys/net/netfilter/nf_conntrack_count"),
-      number_in("/proc/sys/net/netfilter/nf_conntrack_max"),
+  add(limits, "conntrack", read_sysctl("/proc/sys/net/netfilter/nf_conntrack_count"),
+      read_sysctl("/proc/sys/net/netfilter/nf_conntrack_max"),
       "this node's connection tracking (conntrack) table",
       "raise net.netfilter.nf_conntrack_max; when the table is full, new connections are dropped");
   const auto tcp = tcp_counts();
@@ -89,23 +82,21 @@ std::vector<Limit> read_limits() {
     const auto found = tcp.find(word);
     return found == tcp.end() ? std::nullopt : std::optional{found->second};
   };
-  add(limits, "time_wait", of("tw"), number_in("/proc/sys/net/ipv4/tcp_max_tw_buckets"),
+  add(limits, "time_wait", of("tw"), read_sysctl("/proc/sys/net/ipv4/tcp_max_tw_buckets"),
       "this node's TIME_WAIT socket table",
       "reuse connections, or raise net.ipv4.tcp_max_tw_buckets");
-  add(limits, "orphans", of("orphan"), number_in("/proc/sys/net/ipv4/tcp_max_orphans"),
+  add(limits, "orphans", of("orphan"), read_sysctl("/proc/sys/net/ipv4/tcp_max_orphans"),
       "this node's orphaned TCP sockets",
       "raise net.ipv4.tcp_max_orphans; orphaned connections above the limit are reset");
-  add(limits, "tcp_memory", of("mem"), number_in("/proc/sys/net/ipv4/tcp_mem", 2),
+  add(limits, "tcp_memory", of("mem"), read_sysctl("/proc/sys/net/ipv4/tcp_mem", 2),
       "this node's TCP buffer memory",
       "raise net.ipv4.tcp_mem, or find the process that is not reading from its sockets");
   return limits;
 }
 
 LimitWatch::LimitWatch(prometheus::Registry& registry)
-    : ratios_{prometheus::BuildGauge()
-                  .Name("muster_lb_limit_used_ratio")
-                  .Help("Utilization of a kernel limit on this node, from 0 to 1")
-                  .Register(registry)} {}
+    : ratios_{metrics::gauge_family(registry, "muster_lb_limit_used_ratio",
+                                    "Utilization of a kernel limit on this node, from 0 to 1")} {}
 
 void LimitWatch::show(std::vector<Limit> limits, LogOnce& log) {
   last_ = std::move(limits);

@@ -73,21 +73,6 @@ bool WatchedRoutes::overlaps(const Prefix& destination) const {
   });
 }
 
-Monitor::Monitor(Monitor&& other) noexcept
-    : nft_{std::move(other.nft_)},
-      routes_{std::move(other.routes_)},
-      table_{std::move(other.table_)},
-      epoll_{std::exchange(other.epoll_, -1)},
-      suspicion_{std::exchange(other.suspicion_, -1)},
-      uplinks_{std::move(other.uplinks_)},
-      watched_{std::move(other.watched_)},
-      route_mark_{other.route_mark_} {}
-
-Monitor::~Monitor() {
-  if (epoll_ >= 0) ::close(epoll_);
-  if (suspicion_ >= 0) ::close(suspicion_);
-}
-
 Result<Monitor> Monitor::open(std::string table, const Own& own, std::uint8_t route_mark,
                               netlink::Source* source) {
   auto nft = netlink::open_from(source, NETLINK_NETFILTER);
@@ -103,14 +88,14 @@ Result<Monitor> Monitor::open(std::string table, const Own& own, std::uint8_t ro
   }
   Monitor monitor{std::move(*nft), std::move(*routes), std::move(table)};
   monitor.route_mark_ = route_mark;
-  monitor.epoll_ = ::epoll_create1(EPOLL_CLOEXEC);
-  monitor.suspicion_ = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-  if (monitor.epoll_ < 0 || monitor.suspicion_ < 0) return netlink::errno_code(errno);
-  for (const int fd : {monitor.nft_.fd(), monitor.routes_.fd(), monitor.suspicion_}) {
+  monitor.epoll_ = UniqueFd{::epoll_create1(EPOLL_CLOEXEC)};
+  monitor.suspicion_ = UniqueFd{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+  if (!monitor.epoll_.valid() || !monitor.suspicion_.valid()) return netlink::errno_code(errno);
+  for (const int fd : {monitor.nft_.fd(), monitor.routes_.fd(), monitor.suspicion_.get()}) {
     epoll_event interest{};
     interest.events = EPOLLIN;
     interest.data.fd = fd;
-    if (::epoll_ctl(monitor.epoll_, EPOLL_CTL_ADD, fd, &interest) < 0) {
+    if (::epoll_ctl(monitor.epoll_.get(), EPOLL_CTL_ADD, fd, &interest) < 0) {
       return netlink::errno_code(errno);
     }
   }
@@ -172,7 +157,7 @@ bool Monitor::drain() {
   const bool tables = drain_nft();
   const bool routes = drain_routes();
   eventfd_t suspicions = 0;
-  const bool suspected = ::eventfd_read(suspicion_, &suspicions) == 0;
+  const bool suspected = ::eventfd_read(suspicion_.get(), &suspicions) == 0;
   others_ = others_ || suspected;
   return tables || routes || suspected;
 }
@@ -186,7 +171,7 @@ void Monitor::resume() {
 }
 
 void Monitor::suspect() {
-  ::eventfd_write(suspicion_, 1);
+  ::eventfd_write(suspicion_.get(), 1);
 }
 
 }  // namespace muster::lb

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/io/netlink.hpp"
+#include "base/io/unique_fd.hpp"
 #include "base/prefix.hpp"
 #include "base/result.hpp"
 
@@ -36,12 +37,9 @@ class Monitor {
   /// Routes are ours that carry `route_mark` (routes.hpp).
   static Result<Monitor> open(std::string table, const Own& own, std::uint8_t route_mark,
                               netlink::Source* source = nullptr);
-  Monitor(Monitor&& other) noexcept;
-  Monitor& operator=(Monitor&&) = delete;
-  ~Monitor();
 
   /// Readable when drain() has something to do.
-  int fd() const noexcept { return epoll_; }
+  int fd() const noexcept { return epoll_.get(); }
   /// True if something of ours was changed, or notices were lost. Bounded: what it leaves makes
   /// fd() readable again.
   bool drain();
@@ -77,8 +75,8 @@ class Monitor {
   netlink::Socket nft_;
   netlink::Socket routes_;
   std::string table_;
-  int epoll_ = -1;
-  int suspicion_ = -1;  // an eventfd
+  UniqueFd epoll_;
+  UniqueFd suspicion_;  // an eventfd
   bool others_ = false;
   bool addresses_ = false;
   std::set<std::uint32_t> uplinks_;

@@ -70,19 +70,19 @@ class HelperGate final : public Gate {
   }
 
  private:
-  Result<Handle> ask(const Request& request) const;
-  static Result<Answer> receive(const Handle& from, std::vector<Handle>* sockets);
+  Result<UniqueFd> ask(const Request& request) const;
+  static Result<Answer> receive(const UniqueFd& from, std::vector<UniqueFd>* sockets);
 
   std::string path_;
 };
 
-Result<Handle> HelperGate::ask(const Request& request) const {
+Result<UniqueFd> HelperGate::ask(const Request& request) const {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path_.size() >= sizeof address.sun_path) return netlink::errno_code(ENAMETOOLONG);
   std::memcpy(&address.sun_path[0], path_.data(), path_.size());
-  Handle socket{::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0)};
-  if (!socket) return netlink::errno_code(errno);
+  UniqueFd socket{::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0)};
+  if (!socket.valid()) return netlink::errno_code(errno);
   const timeval patience{.tv_sec = kPatienceSeconds, .tv_usec = 0};
   ::setsockopt(socket.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
   ::setsockopt(socket.get(), SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
@@ -94,20 +94,20 @@ Result<Handle> HelperGate::ask(const Request& request) const {
   return socket;
 }
 
-void take_descriptors(msghdr& message, std::vector<Handle>* to) {
+void take_descriptors(msghdr& message, std::vector<UniqueFd>* to) {
   for (cmsghdr* part = CMSG_FIRSTHDR(&message); part != nullptr;
        part = CMSG_NXTHDR(&message, part)) {
     if (part->cmsg_level != SOL_SOCKET || part->cmsg_type != SCM_RIGHTS) continue;
     for (std::size_t at = 0; CMSG_LEN(at + sizeof(int)) <= part->cmsg_len; at += sizeof(int)) {
       int fd = -1;
       std::memcpy(&fd, CMSG_DATA(part) + at, sizeof fd);
-      Handle handle{fd};
+      UniqueFd handle{fd};
       if (to != nullptr) to->push_back(std::move(handle));
     }
   }
 }
 
-Result<Answer> HelperGate::receive(const Handle& from, std::vector<Handle>* sockets) {
+Result<Answer> HelperGate::receive(const UniqueFd& from, std::vector<UniqueFd>* sockets) {
   std::array<std::uint8_t, kMaxAnswer + 1> bytes{};
   alignas(cmsghdr) std::array<char, CMSG_SPACE(kSockets * sizeof(int))> control{};
   iovec part{.iov_base = bytes.data(), .iov_len = bytes.size()};
@@ -128,14 +128,15 @@ Result<Answer> HelperGate::receive(const Handle& from, std::vector<Handle>* sock
 
 class HandedSockets final : public netlink::Source {
  public:
-  explicit HandedSockets(std::vector<Handle> sockets) : sockets_{std::move(sockets)} {}
+  explicit HandedSockets(std::vector<UniqueFd> sockets) : sockets_{std::move(sockets)} {}
 
   Result<netlink::Socket> open(int protocol) override {
-    for (Handle& socket : sockets_) {
+    for (UniqueFd& socket : sockets_) {
       int domain = 0;
       int found = 0;
       socklen_t size = sizeof found;
-      if (!socket || ::getsockopt(socket.get(), SOL_SOCKET, SO_DOMAIN, &domain, &size) < 0 ||
+      if (!socket.valid() ||
+          ::getsockopt(socket.get(), SOL_SOCKET, SO_DOMAIN, &domain, &size) < 0 ||
           ::getsockopt(socket.get(), SOL_SOCKET, SO_PROTOCOL, &found, &size) < 0) {
         continue;
       }
@@ -147,7 +148,7 @@ class HandedSockets final : public netlink::Source {
   }
 
  private:
-  std::vector<Handle> sockets_;
+  std::vector<UniqueFd> sockets_;
 };
 
 }  // namespace
@@ -171,7 +172,7 @@ Result<std::vector<Answer>> ask_helper(const std::string& socket) {
   return HelperGate{socket}.look();
 }
 
-std::unique_ptr<netlink::Source> make_source(std::vector<Handle> sockets) {
+std::unique_ptr<netlink::Source> make_source(std::vector<UniqueFd> sockets) {
   return std::make_unique<HandedSockets>(std::move(sockets));
 }
 

@@ -30,6 +30,6 @@ std::unique_ptr<Gate> make_gate(std::vector<std::string> folders, std::string so
 Result<std::vector<Answer>> ask_helper(const std::string& socket);
 
 /// The sockets of a namespace, for a driver.
-std::unique_ptr<netlink::Source> make_source(std::vector<Handle> sockets);
+std::unique_ptr<netlink::Source> make_source(std::vector<UniqueFd> sockets);
 
 }  // namespace muster::lb::netns

@@ -43,7 +43,7 @@ void FolderWatch::arm(const std::string& folder) {
 }
 
 void FolderWatch::arm() {
-  if (!inotify_) return;
+  if (!inotify_.valid()) return;
   // Twice: one may have come between the look at it and the watch of its parent.
   for (int pass = 0; pass < 2; ++pass) {
     for (const std::string& folder : folders_) arm(folder);

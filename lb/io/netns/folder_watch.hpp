@@ -27,7 +27,7 @@ class FolderWatch {
   void arm(const std::string& folder);
 
   std::vector<std::string> folders_;
-  Handle inotify_;
+  UniqueFd inotify_;
   std::map<std::string, int> watched_;  // folder -> what watches it, or a parent of it
 };
 

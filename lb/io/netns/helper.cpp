@@ -5,7 +5,6 @@
 
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
@@ -17,6 +16,7 @@
 #include <unistd.h>
 #include <vector>
 
+#include "base/text.hpp"
 #include "lb/io/netns/opener.hpp"
 
 namespace muster::lb::netns {
@@ -27,7 +27,7 @@ constexpr int kIdleMilliseconds = 60'000;
 constexpr int kPatienceSeconds = 2;  // with one who asks, or does not read
 constexpr int kMaxRequests = 4096;   // of one connection
 
-bool send_message(int to, const Answer& answer, const std::vector<Handle>& sockets = {}) {
+bool send_message(int to, const Answer& answer, const std::vector<UniqueFd>& sockets = {}) {
   std::vector<std::uint8_t> bytes = encode(answer);
   iovec part{.iov_base = bytes.data(), .iov_len = bytes.size()};
   msghdr message{};
@@ -75,7 +75,7 @@ bool answer(int to, const std::vector<std::string>& folders,
   return sent;
 }
 
-void serve(const Handle& connection, const std::vector<std::string>& folders) {
+void serve(const UniqueFd& connection, const std::vector<std::string>& folders) {
   const timeval patience{.tv_sec = kPatienceSeconds, .tv_usec = 0};
   ::setsockopt(connection.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
   ::setsockopt(connection.get(), SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
@@ -94,9 +94,7 @@ void serve(const Handle& connection, const std::vector<std::string>& folders) {
 bool was_given_socket() {
   const auto number = [](const char* name) {
     const char* text = std::getenv(name);
-    long value = -1;
-    if (text != nullptr) std::from_chars(text, text + std::strlen(text), value);
-    return value;
+    return parse_number<long>(text == nullptr ? "" : text);
   };
   return number("LISTEN_PID") == ::getpid() && number("LISTEN_FDS") == 1;
 }
@@ -108,8 +106,8 @@ int run(const std::vector<std::string>& folders) {
     if (ready == 0) return 0;
     if (ready < 0 && errno != EINTR) return 1;
     if (ready < 0) continue;
-    const Handle connection{::accept4(kListenFd, nullptr, nullptr, SOCK_CLOEXEC)};
-    if (connection) {
+    const UniqueFd connection{::accept4(kListenFd, nullptr, nullptr, SOCK_CLOEXEC)};
+    if (connection.valid()) {
       serve(connection, folders);
     } else if (errno != EINTR && errno != ECONNABORTED) {
       return 1;

@@ -127,7 +127,7 @@ class Namespaces : public std::enable_shared_from_this<Namespaces> {
   std::vector<std::string> folders_;
   netns::FolderWatch folder_watch_;
   std::shared_ptr<netns::Gate> gate_;  // the looker's
-  netns::Handle epoll_;                // the folders, and what each namespace tells
+  UniqueFd epoll_;                     // the folders, and what each namespace tells
 
   std::map<netns::Identity, std::shared_ptr<Served>> served_;
   std::map<std::uint64_t, std::weak_ptr<Served>> by_key_;

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <thread>
+#include <unistd.h>
 
 #include <linux/magic.h>
 #include <linux/netlink.h>
@@ -32,12 +33,12 @@ bool is_roots(const struct stat& found) {
 }
 
 /// Opens what an O_PATH descriptor refers to, whatever its path leads to by now.
-Handle reopen(const Handle& path) {
+UniqueFd reopen(const UniqueFd& path) {
   const std::string link = "/proc/self/fd/" + std::to_string(path.get());
-  return Handle{::open(link.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)};
+  return UniqueFd{::open(link.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)};
 }
 
-bool is_namespace_file(const Handle& path) {
+bool is_namespace_file(const UniqueFd& path) {
   struct statfs found {};
   return ::fstatfs(path.get(), &found) == 0 && found.f_type == NSFS_MAGIC;
 }
@@ -52,12 +53,12 @@ std::optional<Identity> own_namespace() {
 struct Found {
   Verdict verdict = Verdict::failed;
   Identity id = {};
-  Handle ns = {};
+  UniqueFd ns = {};
 };
 
 /// Linux before 4.11 does not say of which kind a namespace is, but lets nobody into one of another
 /// kind. On a thread of its own, which is gone then.
-bool is_network(const Handle& ns) {
+bool is_network(const UniqueFd& ns) {
   const int kind = ::ioctl(ns.get(), NS_GET_NSTYPE);
   if (kind >= 0 || errno != ENOTTY) return kind == CLONE_NEWNET;
   bool entered = false;
@@ -65,10 +66,10 @@ bool is_network(const Handle& ns) {
   return entered;
 }
 
-Found check_namespace(const Handle& path) {
+Found check_namespace(const UniqueFd& path) {
   if (!is_namespace_file(path)) return {.verdict = Verdict::not_a_namespace};
-  Handle ns = reopen(path);
-  if (!ns) return {.verdict = unless_short(errno, Verdict::unreachable)};
+  UniqueFd ns = reopen(path);
+  if (!ns.valid()) return {.verdict = unless_short(errno, Verdict::unreachable)};
   if (!is_network(ns)) return {.verdict = Verdict::not_a_namespace};
   struct stat found {};
   const auto own = own_namespace();
@@ -78,9 +79,9 @@ Found check_namespace(const Handle& path) {
   return {.verdict = Verdict::good, .id = id, .ns = std::move(ns)};
 }
 
-Found follow(const Handle& file) {
-  const Handle readable = reopen(file);
-  if (!readable) return {.verdict = unless_short(errno, Verdict::gone)};
+Found follow(const UniqueFd& file) {
+  const UniqueFd readable = reopen(file);
+  if (!readable.valid()) return {.verdict = unless_short(errno, Verdict::gone)};
   std::string content(kMaxPath + 2, '\0');  // and a line's end
   const auto size = ::read(readable.get(), content.data(), content.size());
   if (size < 0) return {.verdict = Verdict::failed};
@@ -88,14 +89,14 @@ Found follow(const Handle& file) {
   const auto path = path_in(content);
   if (!path) return {.verdict = Verdict::bad_path};
   // Without opening it: who knows what a device does.
-  const Handle target{::open(path->c_str(), O_PATH | O_CLOEXEC)};
-  if (!target) return {.verdict = unless_short(errno, Verdict::unreachable)};
+  const UniqueFd target{::open(path->c_str(), O_PATH | O_CLOEXEC)};
+  if (!target.valid()) return {.verdict = unless_short(errno, Verdict::unreachable)};
   return check_namespace(target);
 }
 
-Found find(const Handle& folder, const std::string& name) {
-  const Handle file{::openat(folder.get(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC)};
-  if (!file) return {.verdict = unless_short(errno, Verdict::gone)};
+Found find(const UniqueFd& folder, const std::string& name) {
+  const UniqueFd file{::openat(folder.get(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC)};
+  if (!file.valid()) return {.verdict = unless_short(errno, Verdict::gone)};
   if (is_namespace_file(file)) return check_namespace(file);
   struct stat found {};
   if (::fstat(file.get(), &found) != 0) return {.verdict = Verdict::failed};
@@ -107,12 +108,12 @@ Found find(const Handle& folder, const std::string& name) {
 
 struct Folder {
   Verdict verdict = Verdict::failed;
-  Handle handle = {};
+  UniqueFd handle = {};
 };
 
 Folder open_folder(const std::string& path) {
-  Handle handle{::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)};
-  if (!handle) {
+  UniqueFd handle{::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)};
+  if (!handle.valid()) {
     const Verdict other = errno == ENOENT ? Verdict::no_folder : Verdict::bad_folder;
     return {.verdict = unless_short(errno, other)};
   }
@@ -129,7 +130,7 @@ struct Names {
   std::uint32_t beyond = 0;
 };
 
-Names list(const Handle& folder) {
+Names list(const UniqueFd& folder) {
   Names found;
   const int again = ::openat(folder.get(), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (again < 0) return found;
@@ -155,14 +156,14 @@ Names list(const Handle& folder) {
 }
 
 /// On a thread of its own: one that has been elsewhere is not to be trusted with anything more.
-std::vector<Handle> sockets_in(const Handle& ns) {
-  std::vector<Handle> sockets;
+std::vector<UniqueFd> sockets_in(const UniqueFd& ns) {
+  std::vector<UniqueFd> sockets;
   std::thread{[&] {
     if (::setns(ns.get(), CLONE_NEWNET) != 0) return;
     for (std::size_t i = 0; i < kSockets; ++i) {
       const int protocol = i < kNetfilterSockets ? NETLINK_NETFILTER : NETLINK_ROUTE;
-      Handle socket{::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, protocol)};
-      if (!socket) break;
+      UniqueFd socket{::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, protocol)};
+      if (!socket.valid()) break;
       sockets.push_back(std::move(socket));
     }
   }}.join();
@@ -204,7 +205,7 @@ Opened open(const std::vector<std::string>& folders, const Request& request) {
   if (folder.verdict != Verdict::good) return {.verdict = folder.verdict};
   const Found file = find(folder.handle, request.name);
   if (file.verdict != Verdict::good) return {.verdict = file.verdict};
-  std::vector<Handle> sockets = sockets_in(file.ns);
+  std::vector<UniqueFd> sockets = sockets_in(file.ns);
   const Verdict verdict = sockets.empty() ? Verdict::failed : Verdict::good;
   return {.verdict = verdict, .id = file.id, .sockets = std::move(sockets)};
 }

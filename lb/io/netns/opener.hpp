@@ -3,36 +3,14 @@
 #include <cstdint>
 #include <functional>
 #include <string>
-#include <unistd.h>
-#include <utility>
 #include <vector>
 
+#include "base/io/unique_fd.hpp"
 #include "lb/core/netns.hpp"
 
 /// The code that runs with CAP_SYS_ADMIN: in `muster-netns`, or in a daemon that has it itself.
 /// Nothing else of muster needs that capability.
 namespace muster::lb::netns {
-
-/// A descriptor that is closed with it.
-class Handle {
- public:
-  Handle() = default;
-  explicit Handle(int fd) noexcept : fd_{fd} {}
-  Handle(Handle&& other) noexcept : fd_{std::exchange(other.fd_, -1)} {}
-  Handle& operator=(Handle&& other) noexcept {
-    std::swap(fd_, other.fd_);
-    return *this;
-  }
-  ~Handle() {
-    if (fd_ >= 0) ::close(fd_);
-  }
-  int get() const noexcept { return fd_; }
-  int release() noexcept { return std::exchange(fd_, -1); }
-  explicit operator bool() const noexcept { return fd_ >= 0; }
-
- private:
-  int fd_ = -1;
-};
 
 /// The netlink sockets of one namespace: for tables from two threads, what is heard of tables and
 /// of connections, routes, and what is heard of those.
@@ -43,7 +21,7 @@ inline constexpr std::size_t kSockets = kNetfilterSockets + kRouteSockets;
 struct Opened {
   Verdict verdict = Verdict::failed;
   Identity id = {};
-  std::vector<Handle> sockets = {};  // kSockets of them if it is good, else none
+  std::vector<UniqueFd> sockets = {};  // kSockets of them if it is good, else none
 };
 
 /// Looks into `folders`, each an absolute path, and calls `each` with what it finds: for every

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <fstream>
 #include <iterator>
 #include <sys/socket.h>
 #include <vector>
@@ -11,6 +10,7 @@
 #include <linux/netfilter/nfnetlink.h>
 
 #include "lb/io/kernel/routes.hpp"
+#include "lb/io/kernel/sysctl.hpp"
 #include "lb/io/nft/elements.hpp"
 #include "lb/io/nft/final_counts.hpp"
 #include "lb/io/nft/schema.hpp"
@@ -20,10 +20,8 @@ namespace {
 
 /// Bridged packets already pass the rules: br_netfilter is on.
 bool bridges_call_us(Family family) {
-  std::ifstream file{family == Family::v4 ? "/proc/sys/net/bridge/bridge-nf-call-iptables"
-                                          : "/proc/sys/net/bridge/bridge-nf-call-ip6tables"};
-  int on = 0;
-  return file >> on && on == 1;
+  return is_sysctl_on(family == Family::v4 ? "/proc/sys/net/bridge/bridge-nf-call-iptables"
+                                           : "/proc/sys/net/bridge/bridge-nf-call-ip6tables");
 }
 
 }  // namespace

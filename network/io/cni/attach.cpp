@@ -6,6 +6,8 @@
 #include <unistd.h>
 #include <vector>
 
+#include "base/io/unique_fd.hpp"
+#include "base/text.hpp"
 #include "network/core/addresses.hpp"
 #include "network/io/cni/attachments.hpp"
 #include "network/io/cni/common.hpp"
@@ -25,11 +27,7 @@ struct NodeState {
 };
 
 std::string names_of(const NodeFile& node) {
-  std::string names;
-  for (const NodeNetwork& network : node.networks) {
-    names.append(names.empty() ? "" : ", ").append(network.name);
-  }
-  return names.empty() ? "none" : names;
+  return node.networks.empty() ? "none" : join(node.networks, ", ", &NodeNetwork::name);
 }
 
 Error node_file_error(const Config& config, const std::string& why) {
@@ -104,10 +102,8 @@ Result<void, Error> check_host_port(const HostPort& port, const AttachmentId& ca
 /// default. If this fails, adding the address reports the error.
 void enable_ipv6(const std::string& interface) {
   const std::string path = "/proc/sys/net/ipv6/conf/" + interface + "/disable_ipv6";
-  const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC);
-  if (fd < 0) return;
-  (void)!::write(fd, "0", 1);
-  ::close(fd);
+  const UniqueFd file{::open(path.c_str(), O_WRONLY | O_CLOEXEC)};
+  if (file.valid()) (void)write_all(file.get(), "0");
 }
 
 /// Attaches one container, and rolls back its changes if a step fails.

@@ -55,12 +55,8 @@ Result<Sandbox, std::string> Sandbox::open(const std::string& path) {
   return sandbox;
 }
 
-Sandbox::~Sandbox() {
-  if (fd_ >= 0) ::close(fd_);
-}
-
 Result<netlink::Socket> Sandbox::enter() const {
-  if (::setns(fd_, CLONE_NEWNET) != 0) return netlink::errno_code(errno);
+  if (::setns(fd(), CLONE_NEWNET) != 0) return netlink::errno_code(errno);
   return netlink::Socket::open(NETLINK_ROUTE);
 }
 

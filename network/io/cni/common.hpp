@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/io/netlink.hpp"
+#include "base/io/unique_fd.hpp"
 #include "base/result.hpp"
 #include "network/core/cni.hpp"
 #include "network/io/cni/attachments.hpp"
@@ -28,18 +29,15 @@ class Sandbox {
  public:
   /// The error is a message for the user.
   static Result<Sandbox, std::string> open(const std::string& path);
-  Sandbox(Sandbox&& other) noexcept : fd_{std::exchange(other.fd_, -1)} {}
-  Sandbox& operator=(Sandbox&&) = delete;
-  ~Sandbox();
 
-  int fd() const noexcept { return fd_; }
+  int fd() const noexcept { return fd_.get(); }
   /// Moves the process into the namespace and opens a socket there. Existing sockets are
   /// unaffected.
   Result<netlink::Socket> enter() const;
 
  private:
   explicit Sandbox(int fd) noexcept : fd_{fd} {}
-  int fd_;
+  UniqueFd fd_;
 };
 
 /// Returns the node's interface of an attachment, if any. Also looks inside the container, in case

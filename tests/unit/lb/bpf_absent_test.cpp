@@ -18,7 +18,7 @@ TEST_CASE("a muster that was built without driver bpf says so, and what would me
   SUBCASE("muster check") {
     const auto findings = check_driver("bpf", {});
     REQUIRE(findings.size() == 1);
-    CHECK(findings[0].level == Finding::Level::missing);
+    CHECK(findings[0].level == PreflightResult::Level::missing);
     CHECK(says(findings[0].what, "bpf"));
     CHECK(findings[0].remedy == make_error_code(Errc::no_bpf_build).message());
     CHECK(says(findings[0].remedy, "deploy/install-deps build bpf"));
