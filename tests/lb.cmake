@@ -3,7 +3,7 @@ muster_test(lb_core_test LABEL unit
     unit/lb/vip_outages_test.cpp
     unit/lb/superseded_test.cpp
   DEPENDS muster::lb::core)
-set_source_files_properties(unit/lb/netlink_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # its nft hides another
+set_source_files_properties(unit/lb/netlink_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # its `nft` name is ambiguous
 muster_test(lb_io_test LABEL unit
   SOURCES unit/lb/balancer_test.cpp unit/lb/connections_test.cpp unit/lb/fake_driver_test.cpp unit/lb/ipset_client_test.cpp unit/lb/ipvs_plan_test.cpp unit/lb/limits_test.cpp unit/lb/netlink_test.cpp unit/lb/programmer_test.cpp unit/lb/backend_prober_test.cpp
     unit/lb/removed_slots_test.cpp
@@ -11,8 +11,7 @@ muster_test(lb_io_test LABEL unit
 
 muster_fuzzer(netns_fuzz muster::lb::core)
 
-# What stands in for driver bpf where that cannot be compiled, in every build: its symbols come before
-# the library's. A whole build without is made by -DMUSTER_BPF_DRIVER=OFF.
+# Tests the bpf driver's stub in every build: its symbols take precedence over the library's.
 set(absent)
 if(MUSTER_BPF)
   set(absent ${PROJECT_SOURCE_DIR}/lb/io/bpf/absent.cpp)
@@ -34,8 +33,8 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
     COMMAND support/older_kernel.py 3.10 $<TARGET_FILE:lb_netns_test>)
 endif()
 
-# How rules are looked after is tried on kernels without IPVS, too: by muster-ipset without the match `ipvs`, and with
-# another type of set in the place of one that few but IPVS need.
+# A muster-ipset without the `ipvs` match and the rare set type hash:net,net, so that rule repair can be tested on
+# kernels without IPVS.
 if(TARGET muster-ipset)
   set(without_ipvs)
   foreach(file main.cpp rules.cpp rules.hpp run.cpp run.hpp sets.cpp sets.hpp)
@@ -86,7 +85,7 @@ set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,udp
 muster_vm_test("ipvs, main scenarios" "MUSTER_LB_DRIVER=ipvs MUSTER_CONNECTS=500"
   "-tc=${main_scenarios},*ipvs*,*IPVS*,from*one*driver*,auto*takes*,what*the*kernel*refuses*,the*preflight*" vm)
 muster_vm_test("ipvs with ipset and iptables, main scenarios" "${ipvs_iptables} MUSTER_CONNECTS=500"
-  "-tc=${main_scenarios},by*iptables*" vm -x nf_tables)
+  "-tc=${main_scenarios},iptables*guard*" vm -x nf_tables)
 
 set(all_scenarios "-tce=*ten*thousand*,from*a*file*,what*one*change*costs*,on*bpf*,bpf*and*nft*")
 muster_vm_test("ipvs, all scenarios" MUSTER_LB_DRIVER=ipvs "${all_scenarios}" "vm;long")
