@@ -6,6 +6,7 @@ Rows are measured by programs of their own, which make the nodes they need in ne
 import contextlib
 import importlib
 import json
+import os
 import pathlib
 import re
 import statistics
@@ -50,8 +51,9 @@ def plugins(bench: Any) -> list[Any]:
 
 
 def kills(bench: Any) -> list[Any]:
-    done = subprocess.run([sys.executable, "-B", HERE.parent / "tests/e2e/cni_test.py", bench.build_dir / "muster-cni", "kills", str(KILLED)],
-                          stdout=subprocess.PIPE, text=True, check=False)
+    environment = {**os.environ, "MUSTER_BUILD": str(bench.build_dir), "MUSTER_CNI_CONTAINERS": str(KILLED)}
+    done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-s", HERE.parent / "tests/e2e/cni_stress_test.py", "-k", "killed_plugins"],
+                          env=environment, stdout=subprocess.PIPE, text=True, check=False)
     killed = re.search(r"(\d+) plugins killed", done.stdout)
     good = done.returncode == 0 and killed is not None
     said = f"0 after {killed[1]} kills" if good and killed else "test failed"

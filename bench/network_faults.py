@@ -13,7 +13,7 @@ import threading
 import time
 from typing import Any, Callable
 
-from network_inside import PORT, Container, close, inside, nodes, settled
+from network_inside import PORT, Container, running_cluster, settled
 
 KILLS = 20
 UPGRADES = 3
@@ -50,7 +50,7 @@ class Load:
 
 def connect(ends: list[Container]) -> tuple[socket.socket, socket.socket]:
     """From the first to the second: both sockets."""
-    with inside(ends[0].made.path):
+    with ends[0].made.entered():
         client = socket.create_connection((ends[1].address, PORT), 1)
     return client, ends[1].server.accept()[0]
 
@@ -100,19 +100,19 @@ def daemons(cluster: Any) -> dict[str, Any]:
         node = random.choice(cluster.nodes)
         node.kill()
         time.sleep(random.random() * 0.3)
-        node.start()
+        node.start(sys.argv[1])
         time.sleep(random.random() * 0.5)
-    newer = f"{cluster.folder}/muster"
+    newer = f"{cluster.directory}/muster"
     shutil.copy(sys.argv[1], newer)
     for node in cluster.nodes[:UPGRADES]:
-        node.kill(15)
+        node.stop()
         node.start(newer)
         time.sleep(0.5)
     for node in cluster.nodes:
         node.kill()
     time.sleep(1)
     for node in cluster.nodes:
-        node.start()
+        node.start(sys.argv[1])
     settled(cluster)
     for load in running:
         load.end()
@@ -129,8 +129,8 @@ def mtu(cluster: Any) -> dict[str, Any]:
     client.settimeout(LIMIT)
     begun = time.monotonic()
     one.ip("link set eth0 gso_max_segs 1")  # as of a real interface: else several segments pass the bridge as one large packet
-    nodes.sh(f"ip netns exec {cluster.bridge} nft 'table bridge narrow {{ chain forward {{ type filter hook forward priority 0; "
-             f"ip saddr {one.address} ip daddr {two.address} meta length > {NARROW} drop; }}; }}'")
+    cluster.switch.sh("nft 'table bridge narrow { chain forward { type filter hook forward priority 0; "
+                      f"ip saddr {one.address} ip daddr {two.address} meta length > {NARROW} drop; }}; }}'")
     server.settimeout(LIMIT)
     whole: list[float] = []
 
@@ -162,12 +162,8 @@ def mtu(cluster: Any) -> dict[str, Any]:
 
 
 def main() -> None:
-    cluster = nodes.Cluster(3)
-    try:
-        settled(cluster)
+    with running_cluster(3) as cluster:
         print(json.dumps({"daemons": daemons, "mtu": mtu}[sys.argv[3]](cluster)))
-    finally:
-        close(cluster)
 
 
 if __name__ == "__main__":

@@ -11,8 +11,8 @@ import subprocess
 import sys
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests/support"))
-cni_node: Any = importlib.import_module("cni_node")
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests"))
+cni: Any = importlib.import_module("testkit.cni")
 MANY = 1000
 TAG = f"mp{os.getpid() % 100000}"
 
@@ -61,7 +61,7 @@ class Muster(Pair):
 
     def connect(self, node: int, other: int) -> None:
         sh(f"ip netns exec {self.name}n{node} {self.build}/tests/tunnel_bench program {node} {self.nodes} 1")
-        with cni_node.Node(self.build / "muster-cni", subnets=[f"9.0.{node}.0/24"]) as files:
+        with cni.Node(self.build / "muster-cni", subnets=[f"9.0.{node}.0/24"]) as files:
             command = ["nsenter", f"--net=/run/netns/{self.name}n{node}", str(files.plugin.program)]
             told = {"CNI_COMMAND": "ADD", "CNI_CONTAINERID": "c", "CNI_IFNAME": "eth0", "CNI_NETNS": f"/run/netns/{self.name}c{node}"}
             subprocess.run(command, env={**os.environ, **told}, input=files.plugin.input(), text=True, check=True,

@@ -11,7 +11,7 @@ import sys
 import time
 from typing import Any
 
-from network_inside import PORT, Container, close, inside, nodes, settled
+from network_inside import PORT, Container, running_cluster
 
 NODES = 60
 LIMIT = 10.0  # seconds for a connection
@@ -22,7 +22,7 @@ TOTAL_RETRANS = 100  # where tcp_info has it
 def sockets_of(all_nodes: list[Any]) -> list[socket.socket]:
     made = []
     for node in all_nodes:
-        with inside(f"/run/netns/{node.netns}"):
+        with node.entered():
             made.append(socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
     return made
 
@@ -66,10 +66,10 @@ def join(cluster: Any, count: int) -> dict[str, Any]:
     attached, reached = [], []
     for i in range(count):
         others = list(cluster.nodes)
-        node = cluster.add(started=False)
+        node = cluster.add_node(start=False)
         container = Container(node, f"j{i}")
         begun = time.monotonic()
-        node.start()
+        node.start(sys.argv[1])
         while not container.call("ADD"):
             pass
         attached.append(time.monotonic() - begun)
@@ -82,14 +82,8 @@ def join(cluster: Any, count: int) -> dict[str, Any]:
 
 
 def main() -> None:
-    cluster = nodes.Cluster(NODES, started=False)
-    try:
-        for node in cluster.nodes:
-            node.start()
-        settled(cluster)
+    with running_cluster(NODES) as cluster:
         print(json.dumps({"reach": reach, "join": join}[sys.argv[3]](cluster, int(sys.argv[4]))))
-    finally:
-        close(cluster)
 
 
 if __name__ == "__main__":

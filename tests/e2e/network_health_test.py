@@ -1,156 +1,184 @@
-#!/usr/bin/env python3
-"""The overlay repairs or reports whatever stops a container's packets: network_health_test.py MUSTER CASE"""
+"""The daemon repairs or reports whatever stops a container's packets."""
 
 import json
 import pathlib
-import signal
-import sys
 
-from harness import line_mentions, mentions, require_ipv6
-from network_cni_nodes import PLUGIN, Task, background, healthy, muster, node_file, reported, start_task, until
-from network_nodes import MUSTER, check, run, sh
+import pytest
 
-IPV4 = '[network.dcos]\nsubnet = "9.0.0.0/8"\n'
-DUAL_STACK = IPV4 + 'subnet6 = "fd01:b::/64"\n'
-AGENT = "import http.server as h; h.HTTPServer(('', 5051), h.SimpleHTTPRequestHandler).serve_forever()"
+from testkit import MUSTER, line_mentions, mentions, require_ipv6, wait_until
+from testkit.cni import PLUGIN
+from testkit.overlay import NETWORK_CONFIG, TUNNEL_PORT, Overlay, network_config
+from testkit.web import Handler, Server
 
-
-def sysctl(node, setting):
-    sh(f"ip netns exec {node.netns} sysctl -qw {setting}")
+DUAL_STACK_CONFIG = NETWORK_CONFIG + 'subnet6 = "fd01:b::/64"\n'
+SUCCESS, FAILURE, INVALID_CONFIG, PROBLEM = 0, 1, 2, 3
 
 
-def start_dual_stack(cluster):
-    for node in cluster.nodes:
-        sysctl(node, "net.ipv6.conf.all.forwarding=1")
-        node.start()
+def start_dual_stack(overlay):
+    for node in overlay.nodes:
+        node.sysctl("net.ipv6.conf.all.forwarding", 1)
+    overlay.start()
 
 
-def repairs(cluster):
-    start_dual_stack(cluster)
-    one, two = cluster.nodes
-    a, b = (start_task(cluster, node, "9.0.") for node in cluster.nodes)
-
-    def connected():
-        return b.reaches(a.address) and b.reaches(a.address6) and a.resolves()
-
-    until("the containers communicate", connected)
-    for commands in ([f"link set {a.link} down"], [f"link set {a.link} down", f"link set {a.link} up"],
-                     [f"route del {a.address}"], [f"addr flush dev {a.link}"]):
-        for command in commands:
-            one.ip(command)
-        until(f"the link is repaired after: {commands}", connected, lambda: one.ip("route") + one.ip("-6 route") + one.ip("addr"))
-    path = one.folder / "network/node.json"
-    for what, damage in (("truncated", lambda: path.write_text("")), ("deleted", path.unlink)):
-        damage()
-        until(f"a {what} node.json is restored", lambda: node_file(one).get("subnets") == ["9.0.1.0/24"])
-    check("a container starts again", Task(cluster, one).address)
-    sh(f"ip -n {b.netns} link set eth0 down")
-    reported("an interface that is down inside the container is reported", two, b.address)
+@pytest.fixture(scope="module")
+def dual_stack():
+    require_ipv6()
+    with Overlay(2, DUAL_STACK_CONFIG, start=False) as overlay:
+        start_dual_stack(overlay)
+        yield overlay
 
 
-def forwarding(cluster):
-    node = cluster.nodes[0]
-    task = start_task(cluster, node, "9.0.")
-    healthy("a working node has no problems", node)
-    check("muster check succeeds", muster(node, "check")[0] == 0, muster(node, "check")[1])
-    sysctl(node, "net.ipv4.ip_forward=0")
-    reported("disabled forwarding is reported", node, "net.ipv4.ip_forward")
-    check("muster networks fails", muster(node, "networks")[0] == 3)
-    check("muster check fails", muster(node, "check")[0] == 1)
-    until("muster status has the problem", lambda: any(one["kind"] == "networks" for one in node.get("/v1/status").get("problems", [])))
-    sysctl(node, "net.ipv4.ip_forward=1")
-    healthy("the problem clears", node)
-    sysctl(node, f"net.ipv4.conf.{task.link}.forwarding=0")
-    reported("so is forwarding that is disabled on one interface", node, task.link)
+@pytest.fixture(scope="module")
+def dual_stack_containers(dual_stack):
+    return [dual_stack.add_container(node) for node in dual_stack.nodes]
 
 
-def mtu(cluster):
-    for node in cluster.nodes:
-        node.ip("link set eth0 mtu 1280")
-    start_dual_stack(cluster)
-    one = cluster.nodes[0]
-    reported("the actual and the required MTU are reported", one, 1280, 1330)
-    a, b = (start_task(cluster, node, "9.0.") for node in cluster.nodes)
-    until("IPv4 works", lambda: a.reaches(b.address))
-    check("muster check fails", muster(one, "check")[0] == 1)
-    one.ip("link set eth0 mtu 1500")
-    healthy("the problem clears", one)
-    until("node.json has the IPv6 subnet", lambda: "subnet6" in node_file(one))
-    check("a new container is dual-stack", Task(cluster, one).address6)
+@pytest.fixture
+def single_node():
+    with Overlay(1, start=False) as overlay:
+        yield overlay
 
 
-def agent(cluster):
-    node = cluster.nodes[0]
-    directory = node.folder / "cni"
+LINK_DAMAGE = {
+    "down": ["link set {link} down"],
+    "down_and_up": ["link set {link} down", "link set {link} up"],
+    "route_deleted": ["route del {address}"],
+    "addresses_flushed": ["address flush dev {link}"],
+}
+
+
+@pytest.mark.parametrize("damage", LINK_DAMAGE)
+def test_link_to_a_container_is_repaired(dual_stack_containers, damage):
+    a, b = dual_stack_containers
+
+    def is_connected():
+        return b.reaches(a.address) and b.reaches(a.address6) and a.has_dns()
+
+    wait_until(is_connected, "the containers communicate")
+    a.node.ip(*(command.format(link=a.link, address=a.address) for command in LINK_DAMAGE[damage]))
+    wait_until(is_connected, "the link is repaired", detail=lambda: a.node.sh("ip -6 route; ip address"))
+
+
+@pytest.mark.parametrize("damage", [lambda path: path.write_text(""), pathlib.Path.unlink], ids=["truncated", "deleted"])
+def test_node_file_is_restored(dual_stack, damage):
+    node = dual_stack.nodes[0]
+    node.wait_for_subnet()
+    damage(node.node_file_path)
+    wait_until(lambda: node.node_file().get("subnets") == ["9.0.1.0/24"], "node.json is restored")
+    assert "ip4" in dual_stack.add_unattached_container(node).call_plugin("ADD")
+
+
+def test_interface_that_is_down_in_the_container_is_reported(dual_stack):
+    container = dual_stack.add_container(dual_stack.nodes[1])
+    container.ip("link set eth0 down")
+    container.node.wait_for_problem(container.address)
+    container.remove()
+
+
+def test_disabled_forwarding_is_reported(single_node):
+    node = single_node.nodes[0]
+    node.start()
+    container = single_node.add_container(node)
+    node.wait_for_no_problems()
+    done = node.muster("check")
+    assert done.returncode == SUCCESS, done
+
+    node.sysctl("net.ipv4.ip_forward", 0)
+    node.wait_for_problem("net.ipv4.ip_forward")
+    assert node.muster("networks").returncode == PROBLEM
+    assert node.muster("check").returncode == FAILURE
+    wait_until(lambda: any(one["kind"] == "networks" for one in node.get("/v1/status").get("problems", [])), "the status has the problem")
+
+    node.sysctl("net.ipv4.ip_forward", 1)
+    node.wait_for_no_problems()
+    node.sysctl(f"net.ipv4.conf.{container.link}.forwarding", 0)
+    node.wait_for_problem(container.link)
+
+
+def test_mtu_too_small_for_ipv6_is_reported_and_ipv4_works():
+    require_ipv6()
+    with Overlay(2, DUAL_STACK_CONFIG, start=False) as overlay:
+        for node in overlay.nodes:
+            node.ip("link set eth0 mtu 1280")
+        start_dual_stack(overlay)
+        one = overlay.nodes[0]
+        one.wait_for_problem(1280, 1330)
+        a, b = map(overlay.add_container, overlay.nodes)
+        wait_until(lambda: a.reaches(b.address), "IPv4 works")
+        assert one.muster("check").returncode == FAILURE
+
+        one.ip("link set eth0 mtu 1500")
+        one.wait_for_no_problems()
+        wait_until(lambda: "subnet6" in one.node_file(), "node.json has the IPv6 subnet")
+        assert overlay.add_container(one).address6
+
+
+def test_mesos_agent_without_the_cni_configuration_is_reported(single_node):
+    node = single_node.nodes[0]
+    directory = node.directory / "cni"
     directory.mkdir()
-    background(node.netns, AGENT, cwd=node.folder)
-    good = {"network_cni_config_dir": str(directory), "network_cni_plugins_dir": f"{directory}:{pathlib.Path(PLUGIN).parent}"}
+    correct = {"network_cni_config_dir": str(directory), "network_cni_plugins_dir": f"{directory}:{pathlib.Path(PLUGIN).parent}"}
+    flags = {}
 
-    def serve_flags(flags):
-        (node.folder / "flags.new").write_text(json.dumps({"flags": {"containerizers": "mesos,docker", **flags}}))
-        (node.folder / "flags.new").rename(node.folder / "flags")
+    class MesosAgent(Handler):
+        def do_GET(self):
+            self.respond(200 if self.path == "/flags" else 404, {"flags": {"containerizers": "mesos,docker", **flags}})
 
-    start_task(cluster, node, "9.0.")
-    for flags, identifiers in (({}, ["--network_cni_config_dir"]), (good, [directory, "dcos"]),
-                               ({**good, "network_cni_plugins_dir": str(directory)}, ["--network_cni_plugins_dir", directory])):
-        serve_flags(flags)
-        node.daemon.send_signal(signal.SIGHUP)  # checks at once
-        reported(f"the daemon reports {identifiers[0]}", node, *identifiers)
-    node.kill(15)
-    until("muster check reports it without a daemon", lambda: (result := muster(node, "check"))[0] == 1
-          and mentions(result[1], "--network_cni_plugins_dir"))
-    (directory / "overlay.conf").write_text('{"type":"muster-cni","name":"dcos"}')
-    serve_flags(good)
-    check("a correct agent passes", muster(node, "check")[0] == 0, muster(node, "check")[1])
+    with node.entered():
+        agent = Server(("", 5051), MesosAgent)
+    with agent:
+        node.start()
+        single_node.add_container(node)
+        for flags, identifiers in (({}, ["--network_cni_config_dir"]), (correct, [directory, "dcos"]),
+                                   ({**correct, "network_cni_plugins_dir": str(directory)}, ["--network_cni_plugins_dir", directory])):
+            node.reload()  # triggers the check
+            node.wait_for_problem(*identifiers)
+
+        node.stop()
+        wait_until(lambda: (done := node.muster("check")).returncode == FAILURE and mentions(done.stdout, "--network_cni_plugins_dir"),
+                   "`muster check` reports the flag without a daemon")
+        (directory / "overlay.conf").write_text(json.dumps({"type": "muster-cni", "name": "dcos"}))
+        flags = correct
+        done = node.muster("check")
+        assert done.returncode == SUCCESS, done
 
 
-def adopt(cluster):
-    node = cluster.nodes[0]
-    token = node.folder / "token"
+def test_missing_token_for_adoption_is_reported_after_a_reload(single_node):
+    node = single_node.nodes[0]
+    token = node.directory / "token"
     token.write_text("secret\n")
     token.chmod(0o600)
     mesos = f'[mesos]\nmasters = "http://127.0.0.1:5050"\ntoken_file = "{token}"\n'
-    node.configure(mesos + IPV4)
-    node.start()
-    start_task(cluster, node, "9.0.")
+    node.restart(mesos + NETWORK_CONFIG)
+    single_node.add_container(node)
     token.unlink()
-    node.configure(mesos + '[network]\nadopt = "http://127.0.0.1:5050/overlay-master/state"\n' + IPV4)
-    node.daemon.send_signal(signal.SIGHUP)
-    reported("a missing token for network.adopt is reported, and the daemon keeps running", node, "network.adopt", token)
+    node.reload(mesos + '[network]\nadopt = "http://127.0.0.1:5050/overlay-master/state"\n' + NETWORK_CONFIG)
+    node.wait_for_problem("network.adopt", token)
 
 
-def peers(cluster):
-    one, two, three = cluster.nodes
-    until("all nodes have subnets", cluster.agree)
-    sh(f"ip netns exec {cluster.bridge} nft 'table bridge test {{ chain forward {{ type filter hook forward priority 0; "
-       f"ip daddr {two.address} udp dport 64000 drop; }}; }}'")
-    three.ip("link set eth0 down")
-    three.kill()
+def test_dead_host_and_blocked_tunnel_port_are_told_apart():
+    with Overlay(3) as overlay:
+        one, blocked, dead = overlay.nodes
+        overlay.wait_for_convergence()
+        overlay.switch.sh("nft 'table bridge test { chain forward { type filter hook forward priority 0; "
+                          f"ip daddr {blocked.address} udp dport {TUNNEL_PORT} drop; }}; }}'")
+        dead.ip("link set eth0 down")
+        dead.kill()
 
-    def state(node):
-        return next(peer for peer in one.get()["networks"][0]["nodes"] if peer["address"] == node.address)
+        wait_until(lambda: one.members()[dead.address].get("host_down"), "the dead host is marked", interval=0.25)
+        one.wait_for_problem(dead.address)
+        done = one.muster("networks")
+        assert done.returncode == PROBLEM and line_mentions(done.stdout, dead.address, "9.0.3.0/24", "down"), done
+        assert one.muster("check").returncode == FAILURE
 
-    until("a dead host is marked", lambda: state(three).get("host_down"), lambda: json.dumps(one.get()))
-    reported("and reported", one, three.address)
-    status, text = muster(one, "networks")
-    check("muster networks shows it and fails", status == 3 and line_mentions(text, three.address, "9.0.3.0/24", "down"), text)
-    check("muster check fails", muster(one, "check")[0] == 1)
-    reported("a blocked tunnel port is reported", one, two.address, 64000)
-    check("and the node is marked", state(two)["unresponsive"] and not state(two)["host_down"])
-
-
-def names(cluster):
-    node = cluster.nodes[0]
-    for name, status in (("-h", 2), ("..", 2), (".hidden", 2), ("a-b.c", 0)):
-        node.configure(IPV4.replace("dcos", f'"{name}"'))
-        output = sh(f"ip netns exec {node.netns} {MUSTER} check-config {node.config} 2>&1; echo $?")
-        check(f"check-config exits with {status} for the name {name}", output.split()[-1] == str(status), output)
+        one.wait_for_problem(blocked.address, TUNNEL_PORT)
+        member = one.members()[blocked.address]
+        assert member["unresponsive"] and not member["host_down"]
 
 
-CASES = {"repairs": (repairs, 2, DUAL_STACK, False), "forwarding": (forwarding, 1, IPV4, True), "mtu": (mtu, 2, DUAL_STACK, False),
-         "agent": (agent, 1, IPV4, True), "adopt": (adopt, 1, IPV4, False), "peers": (peers, 3, IPV4, True),
-         "names": (names, 1, IPV4, False)}
-walk, count, extra, started = CASES[sys.argv[2]]
-if extra == DUAL_STACK:
-    require_ipv6()
-run(walk, count, extra=extra, started=started)
+@pytest.mark.parametrize("name, status", [("-h", INVALID_CONFIG), ("..", INVALID_CONFIG), (".hidden", INVALID_CONFIG), ("a-b.c", SUCCESS)])
+def test_network_name_is_validated(single_node, name, status):
+    node = single_node.nodes[0]
+    node.configure(network_config(name=f'"{name}"'))
+    done = node.run(MUSTER, "check-config", node.config_path)
+    assert done.returncode == status, done

@@ -1,58 +1,79 @@
-#!/usr/bin/env python3
-"""Containers' networks while only some nodes are new: network_older_test.py MUSTER
+"""The overlay in a cluster in which some nodes run a release without overlay support."""
 
-Needs $MUSTER_RELEASED/3a66c00/muster, the release without overlay networks.
-"""
+import contextlib
 
-import json
-import os
+import pytest
 
-from harness import mentions, skip
-from network_nodes import MUSTER, check, run, sh, until
+from testkit import mentions, wait_until
+from testkit.overlay import NETWORK_CONFIG, Overlay
+from testkit.skips import require_release
 
-if not os.environ.get("MUSTER_RELEASED"):
-    skip("MUSTER_RELEASED is not set to the directory of released binaries")
-OLDER = os.path.join(os.environ["MUSTER_RELEASED"], "3a66c00", "muster")
-if not os.path.exists(OLDER):
-    skip(f"{OLDER} does not exist")
-NETWORK = '[network.dcos]\nsubnet = "9.0.0.0/8"\n'
+OLD_NODE, UNCONFIGURED_NODE = "10.71.0.3", "10.71.0.4"
 
 
-def absent(node):
-    said = node.get()
-    return said.get("too_old"), said.get("without")
+def excluded_nodes(node):
+    """Returns the nodes that are too old for the overlay, and the nodes that have no network configured."""
+    state = node.get()
+    return state.get("too_old"), state.get("without")
 
 
-def walk(cluster):
-    one, two = cluster.nodes
-    older, plain = cluster.add("", OLDER), cluster.add("")
-    until("a node of an earlier release is named as such, and one without a network as that",
-          lambda: absent(one) == absent(two) == ([older.address], [plain.address]), lambda: json.dumps(one.get()))
-    said = sh(f"ip netns exec {one.netns} {MUSTER} networks", False)
-    check("muster networks lists the two nodes separately", sorted(
-        (mentions(line, older.address), mentions(line, plain.address)) for line in said.splitlines() if older.address in line or plain.address in line)
-        == [(False, True), (True, False)], said)
-    until("the others have their subnets", lambda: list(one.subnets()) == [one.address, two.address] and two.subnets() == one.subnets()
-          and one.get()["works"] and two.get()["works"], lambda: json.dumps(one.get()))
-    a, b = cluster.container(one, 5), cluster.container(two, 5)
-    check("and their containers reach each other", a.reaches(b.address) and b.reaches(a.address))
-    until("the earlier release knows all nodes, and serves on", lambda: sum(
-        node["status"] == "alive" for node in older.get("/v1/nodes").get("nodes", [])) == 4)
-
-    older.kill(15)
-    older.configure(NETWORK)
-    older.start()
-    until("once it is upgraded it takes part", lambda: absent(one) == ([], [plain.address]) and older.address in one.subnets() and older.get().get("works"),
-          lambda: json.dumps(one.get()))
-    c = cluster.container(older, 5)
-    until("and its containers are reached", lambda: a.reaches(c.address) and c.reaches(b.address))
-
-    older.kill(15)
-    older.configure("")
-    older.start(OLDER)
-    until("once it is taken back it is named again", lambda: absent(one) == ([older.address], [plain.address]))
-    check("and the others go on", a.reaches(b.address))
-    check("its subnet stays its own", one.subnets()[older.address] == ["9.0.3.0/24"], json.dumps(one.get()))
+@pytest.fixture(scope="module")
+def old_muster():
+    return require_release("3a66c00") / "muster"
 
 
-run(walk, 2)
+@contextlib.contextmanager
+def mixed_overlay(old_muster):
+    with Overlay(2) as overlay:
+        overlay.add_node(config="", muster=old_muster)
+        overlay.add_node(config="")
+        overlay.wait_for_convergence(overlay.nodes[:2])
+        yield overlay
+
+
+@pytest.fixture(scope="module")
+def overlay(old_muster):
+    with mixed_overlay(old_muster) as overlay:
+        yield overlay
+
+
+@pytest.fixture
+def fresh_overlay(old_muster):
+    with mixed_overlay(old_muster) as overlay:
+        yield overlay
+
+
+def test_old_and_unconfigured_nodes_are_reported_separately(overlay):
+    one, two = overlay.nodes[:2]
+    wait_until(lambda: excluded_nodes(one) == excluded_nodes(two) == ([OLD_NODE], [UNCONFIGURED_NODE]), "both nodes are listed")
+    output = one.muster("networks").stdout
+    lines = [line for line in output.splitlines() if OLD_NODE in line or UNCONFIGURED_NODE in line]
+    assert sorted((mentions(line, OLD_NODE), mentions(line, UNCONFIGURED_NODE)) for line in lines) == [(False, True), (True, False)], output
+
+
+def test_containers_of_the_other_nodes_reach_each_other(overlay):
+    a, b = map(overlay.add_static_container, overlay.nodes[:2])
+    assert a.delivers(b.address) and b.delivers(a.address)
+
+
+def test_old_release_sees_all_nodes(overlay):
+    wait_until(lambda: sum(node["status"] == "alive" for node in overlay.nodes[2].get("/v1/nodes").get("nodes", [])) == 4,
+               "the old node sees four live members")
+
+
+def test_upgraded_node_joins_and_keeps_its_subnet_after_a_rollback(fresh_overlay, old_muster):
+    one, two, old, _ = fresh_overlay.nodes
+    a, b = map(fresh_overlay.add_static_container, (one, two))
+    wait_until(lambda: excluded_nodes(one) == ([OLD_NODE], [UNCONFIGURED_NODE]), "the old node is listed")
+    assert list(one.subnets()) == [one.address, two.address]
+
+    old.restart(NETWORK_CONFIG)
+    wait_until(lambda: excluded_nodes(one) == ([], [UNCONFIGURED_NODE]) and OLD_NODE in one.subnets() and old.works(),
+               "the upgraded node is part of the overlay")
+    c = fresh_overlay.add_static_container(old)
+    wait_until(lambda: a.delivers(c.address) and c.delivers(b.address), "its container is reachable")
+
+    old.restart("", old_muster)
+    wait_until(lambda: excluded_nodes(one) == ([OLD_NODE], [UNCONFIGURED_NODE]), "the node is listed as too old again")
+    assert a.delivers(b.address)
+    assert one.subnets()[OLD_NODE] == ["9.0.3.0/24"]

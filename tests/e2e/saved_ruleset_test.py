@@ -1,46 +1,65 @@
-#!/usr/bin/env python3
-"""The output of `nft list ruleset` loads again, and the loaded rules carry traffic: saved_ruleset_test.py MUSTER-DEV MUSTER"""
+"""The output of `nft list ruleset` loads again, and the loaded rules carry traffic."""
 
-import json
-import tempfile
+import pytest
 
-from harness import require_ipv6
-from web_cluster import check, dev, on, run, until
+from testkit import require_ipv6, wait_until
+from testkit.cluster import WEB_APP, Cluster
 
 APP = {"id": "/own", "cmd": "exec muster-dev serve --http 80", "instances": 3, "networks": [{"mode": "container", "name": "dcos"}],
-       "container": {"type": "MESOS", "portMappings": [{"containerPort": 80, "labels": {"VIP_0": "10.99.0.1:80", "VIP_1": "/own:80"}},
-                                                       {"containerPort": 80, "hostPort": 31555, "protocol": "udp,tcp", "labels": {"VIP_2": "/own:81"}}]}}
-SETTINGS = '[lb]\ndriver = "nft"\n[network.dcos]\nallow_from = ["192.0.2.0/25", "2001:db8::1"]\nno_masquerade = ["198.51.100.7", "::/0"]\n'
-SAVED = "/run/muster-dev/saved.nft"
+       "container": {"type": "MESOS", "portMappings": [
+           {"containerPort": 80, "labels": {"VIP_0": "10.99.0.1:80", "VIP_1": "/own:80"}},
+           {"containerPort": 80, "hostPort": 31555, "protocol": "udp,tcp", "labels": {"VIP_2": "/own:81"}}]}}
+CONFIG = """
+[lb]
+driver = "nft"
+[network.dcos]
+allow_from = ["192.0.2.0/25", "2001:db8::1"]
+no_masquerade = ["198.51.100.7", "::/0"]
+"""
+PATHS = {  # the client's node, the URL, and options for `muster-dev exec`
+    "vip": (1, "http://10.99.0.1/", []),
+    "vip_from_a_container": (1, "http://10.99.0.1/", ["--container"]),
+    "tunnel_outbound": (1, "http://9.0.2.2/", []),
+    "tunnel_inbound": (2, "http://9.0.1.2/", []),
+    "host_port": (2, "http://10.66.0.1:31555/", []),
+    "ipv6_host_port": (2, "http://[fd66::1]:31555/", []),
+}
 
 
-def responds(node, url, *options):
-    return "task own." in dev("exec", node, *options, "--", "curl", "-s", "-m", "5", url).stdout
+def wait_for_path(cluster, path):
+    node, url, options = PATHS[path]
+    wait_until(lambda: "task own." in cluster.dev("exec", node, *options, "--", "curl", "-s", "-m", "5", url, check=False).stdout,
+               f"{path} works")
 
 
-def check_traffic(when):
-    for what, node, url, options in (("a VIP", 1, "http://10.99.0.1/", ()), ("a VIP from a container", 1, "http://10.99.0.1/", ("--container",)),
-                                     ("the tunnel outward", 1, "http://9.0.2.2/", ()), ("the tunnel inward", 2, "http://9.0.1.2/", ()),
-                                     ("a host port", 2, "http://10.66.0.1:31555/", ()), ("an IPv6 host port", 2, "http://[fd66::1]:31555/", ())):
-        until(f"{what} works {when}", lambda: responds(node, url, *options))
+@pytest.fixture(scope="module")
+def cluster():
+    """A cluster in which all paths work. Node 1's daemon is killed, so that it cannot repair the rules."""
+    require_ipv6()
+    with Cluster([APP, WEB_APP], config=CONFIG) as cluster:
+        for path in PATHS:
+            wait_for_path(cluster, path)
+        cluster.dev("kill-agent", 1)
+        yield cluster
 
 
-def walk():
-    check_traffic("before the reload")
-    dev("kill-agent", 1)  # so that the daemon cannot repair the rules
-    saved = on(1, "sh", "-c", f"nft list ruleset | tee {SAVED}")
-    check("the ruleset has all of muster's tables", all(f"table {name} {{" in saved for name in (
-        "ip muster", "ip6 muster", "ip muster_net", "ip6 muster_net", "ip muster_tunnel")), saved)
-    loaded = dev("exec", 1, "--", "sh", "-c", f"nft flush ruleset && nft -f {SAVED}")
-    check("nft loads the saved ruleset", loaded.returncode == 0, loaded.stdout + loaded.stderr)
-    if loaded.returncode == 0:
-        check_traffic("after the reload")
+@pytest.fixture(scope="module")
+def saved_ruleset(cluster):
+    return cluster.run(1, "nft", "list", "ruleset", check=True).stdout
 
 
-require_ipv6()
-with tempfile.NamedTemporaryFile("w", suffix=".json") as app, tempfile.NamedTemporaryFile("w", suffix=".toml") as extra:
-    json.dump(APP, app)
-    app.flush()
-    extra.write(SETTINGS)
-    extra.flush()
-    run(walk, "--extra-config", extra.name, app.name)
+@pytest.fixture(scope="module")
+def ruleset_reloaded(cluster, saved_ruleset):
+    path = cluster.directory / "saved.nft"
+    path.write_text(saved_ruleset)
+    cluster.run(1, "sh", "-c", f"nft flush ruleset && nft -f {path}", check=True)
+
+
+def test_saved_ruleset_has_all_tables(saved_ruleset):
+    for table in ("ip muster", "ip6 muster", "ip muster_net", "ip6 muster_net", "ip muster_tunnel"):
+        assert f"table {table} {{" in saved_ruleset
+
+
+@pytest.mark.parametrize("path", PATHS)
+def test_reloaded_ruleset_carries_traffic(cluster, ruleset_reloaded, path):
+    wait_for_path(cluster, path)

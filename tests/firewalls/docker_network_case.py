@@ -7,8 +7,8 @@ from docker_case import FAR, base_tasks
 from programs import Programs, unpacked
 from room import ID, NODE, NODE_IP, REMOTE, REMOTE_IP, Room, namespace, role, sh
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "support"))
-from cni_node import Plugin  # noqa: E402
+sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
+from testkit.cni import Plugin  # noqa: E402
 
 OTHER = f"{ID}m"
 NETWORK = f'[node]\naddress = "{NODE_IP}"\n[network.dcos]\nsubnet = "9.0.0.0/8"\ndocker = true\nallow_from = "{REMOTE_IP}"\n'

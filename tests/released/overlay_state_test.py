@@ -16,8 +16,8 @@ import time
 import urllib.request
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "support"))
-import cni_node  # noqa: E402
+sys.path.insert(0, str(HERE.parent))
+from testkit import cni  # noqa: E402
 
 TIMEOUT_SECONDS = 60
 # The recorded clusters have three nodes.
@@ -30,9 +30,9 @@ def check_plugin(plugin_binary, state):
     network, = json.loads((directory / "node.json").read_text())["networks"]
     record_file, = (directory / "containers").iterdir()
     record = json.loads(record_file.read_text())
-    plugin = cni_node.Plugin(plugin_binary, {"name": network["name"], "type": "muster-cni", "folder": str(directory)})
+    plugin = cni.Plugin(plugin_binary, {"name": network["name"], "type": "muster-cni", "folder": str(directory)})
 
-    old, new = cni_node.Container(state, record["container"]), cni_node.Container(state, "new")
+    old, new = cni.Container(state, record["container"]), cni.Container(state, "new")
     try:
         status, result, _ = plugin.call("DEL", old)
         assert status == 0 and not record_file.exists(), result
@@ -42,11 +42,11 @@ def check_plugin(plugin_binary, state):
         assert ipaddress.ip_interface(result["ip4"]["ip"]).ip == ipaddress.ip_address(record["address"]) + 1, result
         assert ipaddress.ip_interface(result["ip6"]["ip"]).ip in ipaddress.ip_network(network["subnet6"]), result
         assert network["name_server"] in result["dns"]["nameservers"], result
-        assert json.loads(new.run("ip -j link show eth0").stdout)[0]["mtu"] == network["mtu"]
+        assert json.loads(new.sh("ip -j link show eth0"))[0]["mtu"] == network["mtu"]
         assert plugin.call("DEL", new)[0] == 0
     finally:
-        old.end()
-        new.end()
+        old.remove()
+        new.remove()
 
 
 def served_subnets():
@@ -75,12 +75,7 @@ def check_daemon(muster, state):
             daemon.terminate()
 
 
-def main():
-    if os.geteuid() != 0:
-        print("SKIPPED: network namespaces need root")
-        sys.exit(77)
-    muster, plugin_binary = sys.argv[1:]
-    cni_node.enter_node()
+def check_recordings(muster, plugin_binary):
     subprocess.run("ip link add eth0 type veth peer name peer0 && ip address add 10.66.0.1/24 dev eth0 && "
                    "ip link set eth0 up && ip link set peer0 up", shell=True, check=True)
     recordings = sorted(path.parent for path in HERE.glob("*/state/networks"))
@@ -90,6 +85,15 @@ def main():
             with tempfile.TemporaryDirectory() as directory:
                 check(binary, shutil.copytree(recorded, pathlib.Path(directory, "state")))
             print(f"ok      {recorded.parent.name}: {check.__name__}")
+
+
+def main():
+    if os.geteuid() != 0:
+        print("SKIPPED: network namespaces need root")
+        sys.exit(77)
+    muster, plugin_binary = sys.argv[1:]
+    with cni.node_namespaces():
+        check_recordings(muster, plugin_binary)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """Skips for missing prerequisites, in pytest and in plain scripts."""
 
 import os
+import pathlib
 import sys
 from typing import NoReturn
 
@@ -34,3 +35,13 @@ def require_namespaces() -> None:
 def require_ipv6() -> None:
     if not os.path.exists("/proc/net/if_inet6"):
         skip("the kernel has no IPv6 support")
+
+
+def require_release(commit: str) -> pathlib.Path:
+    """Returns the directory with the programs of an earlier release."""
+    if not os.environ.get("MUSTER_RELEASED"):
+        skip("MUSTER_RELEASED is not set to the directory of released binaries")
+    directory = pathlib.Path(os.environ["MUSTER_RELEASED"], commit)
+    if not directory.exists():
+        skip(f"{directory} does not exist")
+    return directory
