@@ -26,13 +26,28 @@ constexpr std::string_view kTimeoutLines =
     "  timeout tunnel 1h\n"
     "  timeout queue 30s\n"
     "  option redispatch 1\n"
-    // HAProxy has one counter for all retries, so retrying unanswered requests would let a request
-    // that crashes an instance reach every instance. Only failed connections are retried.
-    "  retry-on conn-failure\n"
     // The default changed to `random` in HAProxy 3.3.
     "  balance roundrobin\n"
     // All instances but one may have terminated before muster notices; see backend_text().
     "  retries 10\n";
+
+/// A GET or HEAD request is repeated once if an instance closes the connection without responding.
+/// HAProxy counts these repeats and failed connections together in `retries`, so a request that
+/// crashes an instance could reach all of them. The `tcp-response` rules prevent that: they run
+/// for each established connection, before HAProxy decides to retry. The first connection passes
+/// here, and kRepeatLimitLine applies to the second.
+constexpr std::string_view kRepeatLines =
+    "  retry-on conn-failure empty-response\n"
+    "  http-request disable-l7-retry unless METH_GET\n"
+    "  tcp-response inspect-delay 1d\n"  // `timeout server` ends the wait
+    "  tcp-response content accept if !{ var(txn.sent) -m found }"
+    " { bool(1),set-var(txn.sent) -m found }\n";
+
+/// Waits for the response to a repeated request, and closes the client's connection if there is
+/// none. Each backend needs this rule, because HAProxy skips a waiting rule in `defaults` when it
+/// resumes.
+constexpr std::string_view kRepeatLimitLine =
+    "  tcp-response content reject unless { status -m found }\n";
 
 /// Without `maxconn`, HAProxy sizes its tables by the file descriptor limit, which is a billion in
 /// some containers. The cap is HAProxy 3.0's default.
@@ -78,11 +93,9 @@ std::string defaults(const MainSettings& settings) {
                : "") +
          "\ndefaults muster_http_backend\n"
          "  mode http\n" +
-         times +
+         std::string{kRepeatLines} + times +
          "  option forwardfor\n"
          "  http-request set-header X-Forwarded-Port %[dst_port]\n"
-         // Applies if the operator enables further retries in defaults.cfg.
-         "  http-request disable-l7-retry unless METH_GET\n"
          "  dynamic-cookie-key muster\n"
          "\ndefaults muster_tcp\n"
          "  mode tcp\n" +
@@ -274,6 +287,7 @@ std::string backend_text(const std::string& name, std::size_t slots,
   out += "backend " + name + (http ? " from muster_http_backend\n" : " from muster_tcp\n");
   if (pooled && kind.balance == Balance::least_connections) out += "  balance leastconn\n";
   if (http && kind.sticky) out += "  cookie mesosphere_server_id insert indirect nocache dynamic\n";
+  if (http) out += kRepeatLimitLine;
   out += own.backend;
   // A connection may be attempted to every instance before the request fails.
   if (slots > kSpareSlots) out += "  retries " + std::to_string(slots) + '\n';
