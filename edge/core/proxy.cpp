@@ -149,18 +149,36 @@ void Proxy::drain_unassigned_backends(std::vector<std::string>& commands) {
 }
 
 std::vector<std::string> Proxy::reconcile(Apps& apps, bool keep_ports) {
-  std::set<AppPort> changed = apps.consume_changed_ports();
-  changed.merge(std::exchange(ports_to_retry_, {}));
-  bool relayout = std::exchange(needs_layout_, false);
-  relayout = apply_exclusions() || relayout;
-  for (const AppPort& port : changed) relayout = update_demand(apps, port) || relayout;
+  queue_changes(apps, keep_ports);
+  update_demands(apps, queued_ports_.size());
+  return apply_changes(apps);
+}
+
+void Proxy::queue_changes(Apps& apps, bool keep_ports) {
+  queued_ports_ = apps.consume_changed_ports();
+  queued_ports_.merge(std::exchange(ports_to_retry_, {}));
+  if (apply_exclusions()) needs_layout_ = true;
+  if (!apps.routes().consume_changes().empty()) send_maps_ = true;
+  if (std::exchange(keep_ports_, keep_ports) != keep_ports) send_maps_ = true;
+}
+
+bool Proxy::update_demands(const Apps& apps, std::size_t limit) {
+  for (; limit > 0 && !queued_ports_.empty(); --limit) {
+    auto port = queued_ports_.extract(queued_ports_.begin());
+    if (update_demand(apps, port.value())) needs_layout_ = true;
+    changed_ports_.insert(changed_ports_.end(), std::move(port));
+  }
+  return !queued_ports_.empty();
+}
+
+std::vector<std::string> Proxy::apply_changes(const Apps& apps) {
+  std::set<AppPort> changed = std::exchange(changed_ports_, {});
   for (const AppPort& port : std::exchange(ports_to_place_, {})) {
     if (unplaced_instances_.contains(port)) changed.insert(port);
   }
   dirty_ports_.insert(changed.begin(), changed.end());
-  bool routes = !apps.routes().consume_changes().empty();
-  routes = std::exchange(keep_ports_, keep_ports) != keep_ports || relayout || routes;
-  routes = std::exchange(send_maps_, false) || routes;
+  const bool relayout = std::exchange(needs_layout_, false);
+  const bool routes = std::exchange(send_maps_, false) || relayout;
   std::vector<std::string> commands;
   if (relayout) {
     layout_ = plan_layout(state_.backends, owners_, demands_);

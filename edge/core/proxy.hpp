@@ -54,8 +54,24 @@ class Proxy {
   /// Returns the commands that bring HAProxy in line with `apps`, and assumes that they succeed.
   /// With `keep_ports`, no service port is removed, because Marathon has not reported them yet.
   std::vector<std::string> reconcile(Apps& apps, bool keep_ports);
+
+  // The steps of reconcile(), for a caller that must not block its thread. `apps` must not change
+  // between them.
+  /// Takes the changes from `apps`.
+  void queue_changes(Apps& apps, bool keep_ports);
+  /// Examines up to `limit` queued ports. Returns true if more remain.
+  bool update_demands(const Apps& apps, std::size_t limit);
+  /// Returns true if apply_changes() will visit all apps, not only the changed ones.
+  bool needs_full_pass() const noexcept { return needs_layout_ || send_maps_; }
+  /// Returns the result of reconcile().
+  std::vector<std::string> apply_changes(const Apps& apps);
+
   /// Returns the files that changed since the last call. Call it directly after reconcile().
   FileUpdates collect_file_updates(const Apps& apps);
+  /// The read-only step of collect_file_updates().
+  FileUpdates render_files(const Apps& apps) const;
+  /// Records that `files`, the latest result of render_files(), will be written.
+  void mark_written(const FileUpdates& files);
   /// Makes the next collect_file_updates() return all files.
   void mark_all_dirty() { write_all_ = true; }
 
@@ -142,7 +158,9 @@ class Proxy {
   std::map<AppPort, ExcludedPort> excluded_;
   std::set<AppPort> ports_to_retry_;
   Layout layout_;
-  std::string config_digest_;  // of the main file
+  std::string config_digest_;        // of the main file
+  std::set<AppPort> queued_ports_;   // for update_demands()
+  std::set<AppPort> changed_ports_;  // for apply_changes()
   std::set<AppPort> ports_to_place_;
   std::set<AppPort> dirty_ports_;
   bool needs_layout_ = true;

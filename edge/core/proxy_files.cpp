@@ -140,12 +140,25 @@ std::vector<ConfigFragment> Proxy::config_fragments(const Apps& apps) const {
 }
 
 FileUpdates Proxy::collect_file_updates(const Apps& apps) {
+  FileUpdates files = render_files(apps);
+  mark_written(files);
+  return files;
+}
+
+void Proxy::mark_written(const FileUpdates& files) {
+  write_all_ = write_maps_ = false;
+  dirty_ports_.clear();
+  const auto main = files.texts.find(std::string{kMainFile});
+  if (main != files.texts.end()) config_digest_ = config_digest_of(main->second);
+}
+
+FileUpdates Proxy::render_files(const Apps& apps) const {
   FileUpdates files;
   const auto put_backend = [&](const std::string& backend, const AppPort* port) {
     files.texts.emplace(std::string{kBackendsDirectory} + '/' + backend + ".cfg",
                         backend_file(apps, backend, port));
   };
-  files.all = std::exchange(write_all_, false);
+  files.all = write_all_;
   if (files.all) {
     std::map<std::string, const AppPort*> owners;
     for (const auto& [port, backend] : layout_.next) owners.emplace(backend, &port);
@@ -159,14 +172,11 @@ FileUpdates Proxy::collect_file_updates(const Apps& apps) {
       if (place != layout_.next.end()) put_backend(place->second, &port);
     }
   }
-  dirty_ports_.clear();
-  if (std::exchange(write_maps_, false) || files.all) {
+  if (write_maps_ || files.all) {
     for (const auto& [name, map] : maps_of(apps, layout_.next)) {
       files.texts.emplace(name, map_text(map));
     }
-    std::string& main = files.texts[std::string{kMainFile}];
-    main = main_file(apps);
-    config_digest_ = config_digest_of(main);
+    files.texts.emplace(kMainFile, main_file(apps));
   }
   return files;
 }

@@ -1,6 +1,7 @@
 #include "edge/core/routes.hpp"
 
 #include <algorithm>
+#include <limits>
 #include <tuple>
 
 #include "edge/core/host_patterns.hpp"
@@ -126,10 +127,19 @@ Routes::Changes Routes::consume_changes() {
 }
 
 void Routes::rebuild_stale_hosts() const {
-  if (stale_hosts_.empty()) return;
-  update_inheritance();
-  add_hosts_below_wildcards(stale_hosts_);
-  for (const std::string& host : std::exchange(stale_hosts_, {})) rebuild(host);
+  rebuild_hosts(std::numeric_limits<std::size_t>::max());
+}
+
+bool Routes::rebuild_hosts(std::size_t limit) const {
+  if (!stale_hosts_.empty()) {
+    update_inheritance();
+    add_hosts_below_wildcards(stale_hosts_);
+    rebuild_queue_.merge(std::exchange(stale_hosts_, {}));
+  }
+  for (; limit > 0 && !rebuild_queue_.empty(); --limit) {
+    rebuild(rebuild_queue_.extract(rebuild_queue_.begin()).value());
+  }
+  return !rebuild_queue_.empty();
 }
 
 /// Selects the inherited claims of each wildcard that is stale or has a stale host below it.

@@ -21,7 +21,7 @@
 // only the wildcard rules that restrict access (AUTH and redirects to HTTPS).
 //
 // Changes mark the affected hosts as stale, and the next read rebuilds each of them once. Reads
-// therefore modify the object, and are not thread-safe.
+// therefore modify the object, and are thread-safe only while no host is stale.
 
 #include <compare>
 #include <cstddef>
@@ -121,6 +121,8 @@ class Routes {
   const std::map<Bind, AppPort>& ports() const { return tables().ports; }
   /// Returns the changes since the last call.
   Changes consume_changes();
+  /// Rebuilds up to `limit` stale hosts ahead of the next read. Returns true if more remain.
+  bool rebuild_hosts(std::size_t limit) const;
 
   /// Returns the route for a request, or null if no rule matches. `host` may include a port.
   const Route* find(std::string_view host, std::string_view path) const;
@@ -149,6 +151,7 @@ class Routes {
   std::map<std::string, std::vector<PortRules>, std::less<>> apps_;
   mutable std::map<std::string, Host, std::less<>> hosts_;
   mutable std::set<std::string> stale_hosts_;
+  mutable std::set<std::string> rebuild_queue_;  // stale hosts whose inherited rules are current
   std::map<Bind, std::set<AppPort>> binds_;
 
   mutable Tables tables_;

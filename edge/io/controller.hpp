@@ -5,6 +5,7 @@
 #include <deque>
 #include <functional>
 #include <optional>
+#include <vector>
 
 #include <boost/asio/steady_timer.hpp>
 #include <prometheus/counter.h>
@@ -58,8 +59,13 @@ class Edge::Controller {
   boost::asio::awaitable<void> poll_haproxy();
   boost::asio::awaitable<void> read_haproxy_state();
   boost::asio::awaitable<void> find_idle_slots();
+  boost::asio::awaitable<std::vector<std::string>> reconcile();
   boost::asio::awaitable<void> update_running_process();
-  void write_files();
+  boost::asio::awaitable<void> write_files();
+  bool is_large() const;
+  boost::asio::awaitable<void> compute(std::function<void()> work);
+  void change_proxy(std::function<void()> change);
+  void unfreeze_proxy();
   void run_on_directory(std::function<Result<void>(ConfigDirectory&)> work);
   boost::asio::awaitable<void> wait();
 
@@ -73,7 +79,8 @@ class Edge::Controller {
   std::string unavailable_reason(const Bind& bind, bool haproxy_down, std::set<Bind>& busy) const;
 
   // edge_validation.cpp: validation before each write.
-  bool validate_changes();
+  boost::asio::awaitable<bool> validate_changes();
+  void record_written_items(ConfigItems sections);
   void validate_sections(std::vector<ConfigFragment> fragments);
   void apply_validation(const std::vector<ConfigFragment>& fragments, Rejections result);
 
@@ -97,11 +104,13 @@ class Edge::Controller {
 
   boost::asio::any_io_executor control_;
   boost::asio::thread_pool& disk_;
-  boost::asio::thread_pool sockets_{1};
+  boost::asio::thread_pool worker_{1};  // for HAProxy's sockets and for long computations
   EdgeOptions options_;
   std::deque<ClusterDelta> deltas_;  // not yet applied; run() empties this in every iteration
   Apps apps_;
   Proxy proxy_;
+  bool proxy_frozen_ = false;  // run() is suspended in a computation that depends on proxy_
+  std::vector<std::function<void()>> deferred_changes_;
   std::shared_ptr<StatsCollector> stats_collector_;
   ClusterKnowledge knowledge_ = ClusterKnowledge::nothing;
   boost::asio::steady_timer timer_;

@@ -27,6 +27,10 @@ constexpr Duration kBusyTick{100};  // while a write or reload is pending
 constexpr Duration kRepairInterval{2'000};
 constexpr Duration kStateTimeout{15'000};    // the state of 10,000 apps is 7 MB
 constexpr std::size_t kTasksPerSlice = 250;  // a few milliseconds of the control thread
+constexpr std::size_t kItemsPerSlice = 250;  // hosts or app ports, likewise
+/// Up to this many app ports, a pass over all of them is short enough for the control thread, where
+/// it needs no copy of the state.
+constexpr std::size_t kMaxInlinePorts = 1'000;
 
 /// Reads the servers and maps of the running HAProxy.
 Result<HaproxyState> read_haproxy(const MainSettings& settings) {
@@ -83,7 +87,7 @@ Edge::Controller::Controller(asio::any_io_executor control, asio::thread_pool& d
                    .Register(registry)} {}
 
 Edge::Controller::~Controller() {
-  sockets_.join();
+  worker_.join();
 }
 
 Edge::Edge(asio::any_io_executor control, asio::thread_pool& disk, EdgeOptions options,
@@ -136,9 +140,11 @@ void Edge::set_knowledge(ClusterKnowledge knowledge) {
 }
 
 void Edge::set_certificate_files(std::set<std::string> files) {
-  MainSettings settings = proxy().settings();
-  settings.certificate_files = std::move(files);
-  controller_->proxy_.set_settings(std::move(settings));
+  controller_->change_proxy([&proxy = controller_->proxy_, files = std::move(files)] {
+    MainSettings settings = proxy.settings();
+    settings.certificate_files = files;
+    proxy.set_settings(std::move(settings));
+  });
   controller_->timer_.cancel();
 }
 
@@ -165,7 +171,9 @@ asio::awaitable<void> Edge::Controller::run() {
       co_await update_running_process();
       if (proxy_.has_structural_changes()) co_await yield_to_others(control_);
       watch_starts();
-      write_files();
+      proxy_frozen_ = true;
+      co_await write_files();
+      unfreeze_proxy();
       if (status_.responsive) co_await reload_if_due();
     }
     co_await wait();
@@ -197,7 +205,7 @@ asio::awaitable<void> Edge::Controller::poll_haproxy() {
   auto work = [socket = options_.settings.stats_socket] {
     return query_socket(socket, "show info");
   };
-  auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
+  auto working = on_worker<Result<std::string>>(worker_, std::move(work));
   const auto response = co_await std::move(working);
   const auto info = response ? parse_process_info(*response) : std::nullopt;
   if (!info) {
@@ -216,7 +224,7 @@ asio::awaitable<void> Edge::Controller::poll_haproxy() {
 asio::awaitable<void> Edge::Controller::read_haproxy_state() {
   next_state_read_ = Clock::now() + kStateReadInterval;
   auto work = [settings = options_.settings] { return read_haproxy(settings); };
-  auto working = on_worker<Result<HaproxyState>>(sockets_, std::move(work));
+  auto working = on_worker<Result<HaproxyState>>(worker_, std::move(work));
   auto found = co_await std::move(working);
   if (!found) co_return co_await report_unreachable(found.error());
   if (!status_.responsive) {
@@ -243,22 +251,67 @@ asio::awaitable<void> Edge::Controller::find_idle_slots() {
     }
     return servers;
   };
-  auto working = on_worker<std::vector<StatsRow>>(sockets_, std::move(work));
+  auto working = on_worker<std::vector<StatsRow>>(worker_, std::move(work));
   const auto servers = co_await std::move(working);
   proxy_.release_idle_slots(servers);
 }
 
+bool Edge::Controller::is_large() const {
+  return std::max(apps_.ports().size(), proxy_.owners().size()) > kMaxInlinePorts;
+}
+
+/// Runs `work`, on the worker thread if there are many apps. The API reads apps_ and proxy_
+/// meanwhile, so `work` must not modify them, and proxy_ must be frozen.
+asio::awaitable<void> Edge::Controller::compute(std::function<void()> work) {
+  if (!is_large()) co_return work();
+  auto working = on_worker<void>(worker_, std::move(work));
+  co_await std::move(working);
+}
+
+/// Runs `change` as soon as proxy_ is not frozen. Callbacks that modify proxy_ must use this.
+void Edge::Controller::change_proxy(std::function<void()> change) {
+  if (!proxy_frozen_) return change();
+  deferred_changes_.push_back(std::move(change));
+}
+
+void Edge::Controller::unfreeze_proxy() {
+  proxy_frozen_ = false;
+  for (const auto& change : std::exchange(deferred_changes_, {})) change();
+}
+
+/// Performs Proxy::reconcile() without blocking the control thread. A full pass over many apps
+/// updates a copy of proxy_ on the worker thread, so that the API can keep reading the original.
+asio::awaitable<std::vector<std::string>> Edge::Controller::reconcile() {
+  while (apps_.routes().rebuild_hosts(kItemsPerSlice)) co_await yield_to_others(control_);
+  proxy_.queue_changes(apps_, knowledge_ == ClusterKnowledge::without_marathon);
+  while (proxy_.update_demands(apps_, kItemsPerSlice)) co_await yield_to_others(control_);
+  if (!is_large() || !proxy_.needs_full_pass()) co_return proxy_.apply_changes(apps_);
+
+  std::unique_ptr<Proxy> copy;
+  std::vector<std::string> commands;
+  auto updating = compute([&] {
+    copy = std::make_unique<Proxy>(proxy_);
+    commands = copy->apply_changes(apps_);
+    if (copy->consume_owners_changed()) stats_collector_->set_owners(copy->owners());
+  });
+  co_await std::move(updating);
+  std::swap(proxy_, *copy);
+  asio::post(worker_, [previous = std::move(copy)] {});  // freeing it is slow, too
+  co_return commands;
+}
+
 asio::awaitable<void> Edge::Controller::update_running_process() {
-  const std::vector<std::string> commands =
-      proxy_.reconcile(apps_, knowledge_ == ClusterKnowledge::without_marathon);
+  proxy_frozen_ = true;
+  std::vector<std::string> commands = co_await reconcile();
+  unfreeze_proxy();
   if (proxy_.consume_owners_changed()) stats_collector_->set_owners(proxy_.owners());
   if (commands.empty() || !status_.responsive) co_return;
   commands_.Increment(static_cast<double>(commands.size()));
-  for (const std::string& command : commands) spdlog::debug("edge: {}", command);
-  auto work = [socket = options_.settings.stats_socket, lines = batch_commands(commands)] {
-    return send_commands(socket, lines);
+  auto work = [socket = options_.settings.stats_socket, commands = std::move(commands)] {
+    for (const std::string& command : commands) spdlog::debug("edge: {}", command);
+    return send_commands(socket, batch_commands(commands));
   };
-  auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
+  auto working = on_worker<Result<std::string>>(worker_, std::move(work));
   const auto rejection = co_await std::move(working);
   if (!rejection) co_return co_await report_unreachable(rejection.error());
   if (rejection->empty()) co_return;
@@ -266,12 +319,19 @@ asio::awaitable<void> Edge::Controller::update_running_process() {
   next_poll_ = next_state_read_ = {};
 }
 
-void Edge::Controller::write_files() {
+asio::awaitable<void> Edge::Controller::write_files() {
   const TimePoint now = Clock::now();
   // HAProxy reads the files during a reload.
-  if (writing_ || reload_ || now < next_write_ || !validate_changes()) return;
+  if (writing_ || reload_ || now < next_write_) co_return;
+  const bool valid = co_await validate_changes();
+  if (!valid) co_return;
   files_as_of_ = now;
-  FileUpdates files = proxy_.collect_file_updates(apps_);
+  FileUpdates files;
+  if (proxy_.has_unwritten_changes()) {
+    auto rendering = compute([&] { files = proxy_.render_files(apps_); });
+    co_await std::move(rendering);
+    proxy_.mark_written(files);
+  }
   if (!files.texts.empty()) {
     next_write_ = now + kWriteInterval;
     run_on_directory([files = std::move(files)](ConfigDirectory& directory) mutable {

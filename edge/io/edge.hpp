@@ -43,7 +43,7 @@ enum class ClusterKnowledge : std::uint8_t {
 
 /// Controls one HAProxy, which runs independently of the daemon. It updates the running process
 /// through the runtime API, and maintains the files for the next one. Use it on the control thread
-/// only; socket I/O runs on a dedicated thread, and file I/O on `disk`.
+/// only; socket I/O and long computations run on a dedicated thread, and file I/O on `disk`.
 class Edge {
  public:
   Edge(boost::asio::any_io_executor control, boost::asio::thread_pool& disk, EdgeOptions options,

@@ -66,7 +66,7 @@ asio::awaitable<void> Edge::Controller::report_unreachable(ErrorCode error) {
                     options_.settings.stats_socket;
   } else if (was_up || Clock::now() >= next_version_check_) {
     next_version_check_ = Clock::now() + kVersionCheckInterval;
-    auto working = on_worker<ProgramResult>(sockets_, [] {
+    auto working = on_worker<ProgramResult>(worker_, [] {
       return run_program({"haproxy", "-v"}, kSocketTimeout);
     });
     const auto program = co_await std::move(working);
@@ -131,7 +131,7 @@ asio::awaitable<void> Edge::Controller::start_reload() {
     return ReloadRequest{parse_reload_counts(*before).value_or(ReloadCounts{}),
                          started ? ErrorCode{} : response.error()};
   };
-  auto working = on_worker<ReloadRequest>(sockets_, std::move(work));
+  auto working = on_worker<ReloadRequest>(worker_, std::move(work));
   const auto request = co_await std::move(working);
   if (request.error && request.error != errc::connection_reset) {
     co_return end_reload("cannot reach the HAProxy master process at " + options_.master_socket +
@@ -154,7 +154,7 @@ asio::awaitable<void> Edge::Controller::follow_reload() {
     co_return;
   }
   auto work = [socket = options_.master_socket] { return query_socket(socket, "show proc"); };
-  auto working = on_worker<Result<std::string>>(sockets_, std::move(work));
+  auto working = on_worker<Result<std::string>>(worker_, std::move(work));
   const auto response = co_await std::move(working);
   const auto reloads = response ? parse_reload_counts(*response) : std::nullopt;
   if (reloads && reloads->failed > reload_->failed) {

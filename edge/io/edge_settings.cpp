@@ -134,10 +134,13 @@ void Edge::Controller::check_settings() {
     }
     asio::post(control_, [this, tls, generation, versions = std::move(versions),
                           selection = std::move(selection)]() mutable {
-      checking_settings_ = false;
-      timer_.cancel();
-      if (generation != settings_generation_) return;
-      apply_settings(tls, std::move(versions), std::move(selection));
+      change_proxy([this, tls, generation, versions = std::move(versions),
+                    selection = std::move(selection)]() mutable {
+        checking_settings_ = false;
+        timer_.cancel();
+        if (generation != settings_generation_) return;
+        apply_settings(tls, std::move(versions), std::move(selection));
+      });
     });
   });
 }

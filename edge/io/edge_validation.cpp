@@ -22,17 +22,24 @@ ConfigItem section_item(const ConfigFragment& fragment) {
 
 /// Returns true if the files may be written now. Otherwise, validation is in progress, or it has
 /// excluded something and Proxy::reconcile() must run first.
-bool Edge::Controller::validate_changes() {
-  if (validating_ || settings_stale_ || proxy_.needs_reconcile()) return false;
+boost::asio::awaitable<bool> Edge::Controller::validate_changes() {
+  if (validating_ || settings_stale_ || proxy_.needs_reconcile()) co_return false;
   check_ports();
-  if (proxy_.needs_reconcile()) return false;
-  if (!proxy_.has_structural_changes()) return true;
+  if (proxy_.needs_reconcile()) co_return false;
+  if (!proxy_.has_structural_changes()) co_return true;
 
+  std::vector<std::pair<ConfigItem, ConfigFragment>> sections;
+  auto rendering = compute([&] {
+    for (ConfigFragment& fragment : proxy_.config_fragments(apps_)) {
+      ConfigItem item = section_item(fragment);
+      sections.emplace_back(std::move(item), std::move(fragment));
+    }
+  });
+  co_await std::move(rendering);
   ConfigItems items;
   std::vector<ConfigFragment> unvalidated;
   std::map<AppPort, ExcludedPort> excluded;
-  for (ConfigFragment& fragment : proxy_.config_fragments(apps_)) {
-    ConfigItem item = section_item(fragment);
+  for (auto& [item, fragment] : sections) {
     if (search_.is_culprit(item) || search_.is_withheld(item)) {
       const std::string_view reason = search_.is_culprit(item) ? kCulpritReason : kWithheldReason;
       excluded.emplace(fragment.port, ExcludedPort{fragment.backend, std::string{reason}});
@@ -43,18 +50,25 @@ bool Edge::Controller::validate_changes() {
   }
   if (!excluded.empty()) {
     proxy_.exclude_ports(std::move(excluded));
-    return false;
+    co_return false;
   }
   if (!unvalidated.empty()) {
     validate_sections(std::move(unvalidated));
-    return false;
+    co_return false;
   }
   if (failure_) {
     resolve_failure();
-    return false;
+    co_return false;
   }
 
-  valid_sections_ = items;
+  record_written_items(std::move(items));
+  co_return true;
+}
+
+/// Records the contents of the next write, as candidates for the last known good configuration.
+void Edge::Controller::record_written_items(ConfigItems sections) {
+  valid_sections_ = sections;
+  ConfigItems items = std::move(sections);
   for (const Port port : proxy_.service_ports(apps_).extra) {
     items.insert({ConfigItem::Kind::port, std::to_string(port.number()), {}});
   }
@@ -69,27 +83,28 @@ bool Edge::Controller::validate_changes() {
   if (!status_.responsive && has_no_listener(options_.settings.stats_socket)) {
     loaded_ports_ = configured_ports_;
   }
-  return true;
 }
 
 void Edge::Controller::validate_sections(std::vector<ConfigFragment> fragments) {
   validating_ = true;
-  boost::asio::post(
-      disk_, [this, fragments = std::move(fragments), settings = proxy_.settings()]() mutable {
-        Rejections result = find_rejected_fragments(
-            fragments, [&settings](std::span<const ConfigFragment> some) -> ValidationResult {
-              ValidationResult outcome = validate_config(settings, some);
-              // The daemon's sandbox prevents compiling regular expressions, but HAProxy's does
-              // not.
-              if (outcome && outcome->find("jit compilation failed") != std::string::npos)
-                outcome->clear();
-              return outcome;
-            });
-        boost::asio::post(control_, [this, fragments = std::move(fragments),
-                                     result = std::move(result)]() mutable {
-          apply_validation(fragments, std::move(result));
+  boost::asio::post(disk_, [this, fragments = std::move(fragments),
+                            settings = proxy_.settings()]() mutable {
+    Rejections result = find_rejected_fragments(
+        fragments, [&settings](std::span<const ConfigFragment> some) -> ValidationResult {
+          ValidationResult outcome = validate_config(settings, some);
+          // The daemon's sandbox prevents compiling regular expressions, but HAProxy's does
+          // not.
+          if (outcome && outcome->find("jit compilation failed") != std::string::npos)
+            outcome->clear();
+          return outcome;
         });
+    boost::asio::post(control_, [this, fragments = std::move(fragments),
+                                 result = std::move(result)]() mutable {
+      change_proxy([this, fragments = std::move(fragments), result = std::move(result)]() mutable {
+        apply_validation(fragments, std::move(result));
       });
+    });
+  });
 }
 
 /// Accepts the sections that could not be validated. If one is invalid, the reload fails and the
