@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "base/text.hpp"
 #include "config/readers.hpp"
 #include "edge/core/label_syntax.hpp"
 
@@ -33,7 +34,7 @@ void read_reserved_ports(Section& edge, edge::MainSettings& out) {
        "`\"22, 5050-5051, 31000-32000\"`"},
       [&](const std::string& text) {
         out.reserved_ports.clear();
-        for (const std::string_view item : muster::edge::split(text, ", ")) {
+        for (const std::string_view item : split(text, ", ")) {
           const auto range = parse_port_range(item);
           if (!range) return false;
           out.reserved_ports.push_back(*range);

@@ -6,6 +6,7 @@
 
 #include <boost/json.hpp>
 
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "edge/core/label_syntax.hpp"
 
@@ -33,7 +34,7 @@ edge::PortRules rules_of(const boost::json::value& app) {
   rules.weight = static_cast<std::int64_t>(number(app, "weight"));
   rules.redirect_to_https = is_true(app, "redirect_to_https");
   rules.root_redirect = text(app, "root_redirect");
-  rules.canary_percent = edge::parse_number<unsigned>(text(app, "canary_percent"));
+  rules.canary_percent = muster::parse_number<unsigned>(text(app, "canary_percent"));
   rules.dedicated.tls_passthrough = is_true(app, "tls_passthrough");
   rules.dedicated.bind_address = IpAddress::parse(text(app, "bind_address"));
   return rules;

@@ -6,6 +6,7 @@
 #include <boost/json.hpp>
 
 #include "base/nearest.hpp"
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/http_client.hpp"
 #include "cli/show/edge_response.hpp"
@@ -143,7 +144,7 @@ std::string rule_text(const value& app, const WebRequest& request, bool by_host)
     }
   };
   look("paths", request.path);
-  look("any_case_paths", edge::lower(request.path));
+  look("any_case_paths", ascii_lower(request.path));
   const std::string label = "HAPROXY_" + text(app, "port");
   if (host == edge::kAnyHost && !path.empty()) return path + " on any host (" + label + "_PATH)";
   return host + path + " (" + label + "_VHOST" + (path.empty() ? "" : ", " + label + "_PATH") + ")";
@@ -259,13 +260,13 @@ void check_scheme(const value& edge, const Target& target, const value& app,
 
 /// Returns the request as the app receives it, after HTTP_BACKEND_PROXYPASS_PATH.
 WebRequest rewrite_for_app(const value& app, WebRequest request) {
-  const std::string cut = edge::lower(text(app, "cut_path"));
+  const std::string cut = ascii_lower(text(app, "cut_path"));
   if (cut.empty()) return request;
   const boost::json::array& hosts = list(app, "hosts");
   if (hosts.size() == 1 && !hosts.front().get_string().starts_with('*')) {
     request.host = hosts.front().get_string();
   }
-  if (edge::lower(request.target).starts_with(cut)) {
+  if (ascii_lower(request.target).starts_with(cut)) {
     request.target.erase(0, cut.size());
     if (!request.target.starts_with('/')) request.target.insert(0, 1, '/');
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "edge/core/label_syntax.hpp"
 
@@ -28,13 +29,13 @@ std::string WebRequest::host_header() const {
 std::optional<WebRequest> read_url(const std::string& url) {
   const std::size_t scheme_end = url.find("://");
   if (scheme_end == std::string::npos) return std::nullopt;
-  const std::string scheme = edge::lower(url.substr(0, scheme_end));
+  const std::string scheme = ascii_lower(url.substr(0, scheme_end));
   if (scheme != "http" && scheme != "https") return std::nullopt;
   const std::string rest = url.substr(scheme_end + 3, url.find('#') - scheme_end - 3);
   const std::size_t host_end = std::min(rest.find_first_of("/?"), rest.size());
   const bool https = scheme == "https";
   WebRequest out{
-      https, edge::lower(rest.substr(0, host_end)), *Port::from(https ? kHttps : kHttp), {}, {}};
+      https, ascii_lower(rest.substr(0, host_end)), *Port::from(https ? kHttps : kHttp), {}, {}};
   const std::size_t colon = out.host.rfind(':');
   if (colon != std::string::npos && out.host.find(']', colon) == std::string::npos) {
     const auto port = Port::parse(out.host.substr(colon + 1));

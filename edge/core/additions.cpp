@@ -3,7 +3,7 @@
 #include <functional>
 #include <string_view>
 
-#include "edge/core/label_syntax.hpp"
+#include "base/text.hpp"
 
 namespace muster::edge {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
-#include "edge/core/label_syntax.hpp"
+#include "base/text.hpp"
 
 namespace muster::edge {
 namespace {
@@ -26,7 +26,8 @@ std::string_view container_of(const TaskId& task) {
 /// Marathon can run under any framework name. It names the tasks of /shop/web `web.shop`.
 bool is_marathon_task(const Task& task, std::string_view name, std::string_view prefix) {
   const bool has_marker = task.id.str().size() > prefix.size() + 1 + kUuidLength;
-  if (has_marker || lower(task.framework_name).find("marathon") != std::string::npos) return true;
+  if (has_marker || ascii_lower(task.framework_name).find("marathon") != std::string::npos)
+    return true;
   std::string reversed;
   for (const std::string_view part : split(prefix, "_")) {
     reversed.insert(0, std::string{part} + (reversed.empty() ? "" : "."));

@@ -1,9 +1,9 @@
 #include "edge/core/backends.hpp"
 
 #include <array>
-#include <charconv>
 
 #include "base/sha1.hpp"
+#include "base/text.hpp"
 #include "edge/core/sections.hpp"
 
 namespace muster::edge {
@@ -67,10 +67,8 @@ std::optional<PooledName> parse_pooled_name(std::string_view name) noexcept {
   if (end == std::string_view::npos) return std::nullopt;
   for (const SparePool& one : kSparePools) {
     if (name.substr(0, end) != one.name) continue;
-    PooledName found{one.kind, 0};
-    const char* const last = name.data() + name.size();
-    const auto [at, error] = std::from_chars(name.data() + end + 1, last, found.number);
-    if (error == std::errc{} && at == last && found.number > 0) return found;
+    const std::size_t number = parse_number<std::size_t>(name.substr(end + 1)).value_or(0);
+    if (number > 0) return PooledName{one.kind, number};
   }
   return std::nullopt;
 }
@@ -84,11 +82,9 @@ std::string slot_name(std::size_t index) {
 }
 
 std::optional<std::size_t> slot_index(std::string_view name) noexcept {
-  std::size_t number = 0;
-  const char* const end = name.data() + name.size();
   if (!name.starts_with('s')) return std::nullopt;
-  const auto [at, error] = std::from_chars(name.data() + 1, end, number);
-  if (error != std::errc{} || at != end || number == 0) return std::nullopt;
+  const std::size_t number = parse_number<std::size_t>(name.substr(1)).value_or(0);
+  if (number == 0) return std::nullopt;
   return number - 1;
 }
 

@@ -1,6 +1,6 @@
 #include "edge/core/canary_access.hpp"
 
-#include "edge/core/label_syntax.hpp"
+#include "base/text.hpp"
 
 namespace muster::edge {
 namespace {
@@ -21,7 +21,7 @@ std::set<CanaryAccess::HostAndPath> CanaryAccess::keys_of(const PortRules& port)
   if (!port.canary_percent && route_access_of(port) == AccessRules{}) return keys;
   for (const std::string& host : port.hosts) {
     if (port.paths.empty()) keys.emplace(host, "/");
-    for (const PathPrefix& path : port.paths) keys.emplace(host, lower(path.text));
+    for (const PathPrefix& path : port.paths) keys.emplace(host, ascii_lower(path.text));
   }
   return keys;
 }

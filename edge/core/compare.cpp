@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "edge/core/label_syntax.hpp"
+#include "base/text.hpp"
 
 namespace muster::edge {
 namespace {

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <utility>
 
+#include "base/text.hpp"
 #include "edge/core/host_patterns.hpp"
 #include "edge/core/label_syntax.hpp"
 #include "edge/core/templates.hpp"
@@ -150,11 +151,9 @@ std::string RuleCondition::within_frontend(std::string_view frontend) const {
   const std::string test = "{ fe_name -m str " + std::string{frontend} + " }";
   if (text.empty()) return " if " + test;
   if (text.starts_with(" unless ")) return text + " || !" + test;
-  std::string out;
-  for (const std::string_view alternative : split(text, "|")) {
-    out += (out.empty() ? " " : " || ") + std::string{trim(alternative)} + ' ' + test;
-  }
-  return out;
+  return ' ' + join(split(text, "|"), " || ", [&test](std::string_view alternative) {
+           return std::string{trim(alternative)} + ' ' + test;
+         });
 }
 
 std::optional<RuleCondition> translate_condition(std::span<const std::string> words,

@@ -1,9 +1,8 @@
 #include "edge/core/config_text.hpp"
 
 #include <algorithm>
-#include <charconv>
 
-#include "edge/core/label_syntax.hpp"
+#include "base/text.hpp"
 #include "edge/core/lookup.hpp"
 #include "edge/core/passthrough.hpp"
 #include "edge/core/sections.hpp"
@@ -344,28 +343,24 @@ std::string owner_text(const AppPort& port, bool hsts) {
 }
 
 std::string app_key(std::string_view app) {
-  return lower(escaped_id(app));
+  return ascii_lower(escaped_id(app));
 }
 
 std::optional<AppPort> parse_owner(std::string_view text) {
   text = text.substr(0, text.find('|'));
   const std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) return std::nullopt;
-  AppPort port;
-  const char* const end = text.data() + text.size();
-  const auto [last, error] = std::from_chars(text.data() + colon + 1, end, port.index);
-  if (error != std::errc{} || last != end) return std::nullopt;
+  const auto index = parse_number<std::size_t>(text.substr(colon + 1));
+  if (!index) return std::nullopt;
+  AppPort port{{}, *index};
   for (std::size_t i = 0; i < colon; ++i) {
     if (text[i] != '%') {
       port.app += text[i];
       continue;
     }
-    unsigned byte = 0;
-    const char* const digits = text.data() + i + 1;
-    if (colon - i < 3 || std::from_chars(digits, digits + 2, byte, 16).ptr != digits + 2) {
-      return std::nullopt;
-    }
-    port.app += static_cast<char>(static_cast<unsigned char>(byte));
+    const auto byte = parse_number<unsigned char>(text.substr(i + 1, 2), 16);
+    if (colon - i < 3 || !byte) return std::nullopt;
+    port.app += static_cast<char>(*byte);
     i += 2;
   }
   return port;

@@ -7,6 +7,7 @@
 #include <span>
 
 #include "base/shown_text.hpp"
+#include "base/text.hpp"
 #include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
@@ -40,7 +41,7 @@ bool is_password_hash(std::string_view text) {
   const std::size_t length = kind == "1" ? 22U : kind == "5" ? 43U : kind == "6" ? 86U : 0U;
   constexpr std::string_view kRounds = "rounds=";
   if (parts.size() == 4 && kind != "1" && parts[1].starts_with(kRounds)) {
-    const auto rounds = parse_number<std::uint32_t>(parts[1].substr(kRounds.size()));
+    const auto rounds = parse_label_number<std::uint32_t>(parts[1].substr(kRounds.size()));
     if (!rounds || *rounds > kMaxRounds) return false;
     parts.erase(parts.begin() + 1);
   }
@@ -50,7 +51,7 @@ bool is_password_hash(std::string_view text) {
 
 /// Parses a prefix length (`8`) or a netmask (`255.0.0.0`).
 std::optional<std::size_t> read_length(std::string_view text, std::size_t address_bits) {
-  if (const auto length = parse_number<std::size_t>(text)) {
+  if (const auto length = parse_label_number<std::size_t>(text)) {
     return *length <= address_bits ? length : std::nullopt;
   }
   const auto mask = IpAddress::parse(text);
@@ -85,12 +86,12 @@ constexpr auto kAlgorithms =
                                      "random", "rdp-cookie", "uri", "url_param", "hdr"});
 
 bool is_count(std::string_view text) {
-  return parse_number<std::uint16_t>(text).value_or(0) > 0;
+  return parse_label_number<std::uint16_t>(text).value_or(0) > 0;
 }
 
 /// Validates the parameter in parentheses after an algorithm.
 bool is_algorithm_parameter(std::string_view algorithm, std::string_view text) {
-  if (algorithm == "random") return parse_number<std::uint8_t>(text).value_or(0) > 0;
+  if (algorithm == "random") return parse_label_number<std::uint8_t>(text).value_or(0) > 0;
   return (algorithm == "hdr" || algorithm == "rdp-cookie") && consists_of(text, "-_");
 }
 
@@ -178,7 +179,7 @@ std::optional<std::string> read_balance(std::string_view value) {
   const auto words = split(value);
   if (words.empty()) return std::nullopt;
   const std::size_t bracket = words.front().find('(');
-  const std::string name = lower(words.front().substr(0, bracket));
+  const std::string name = ascii_lower(words.front().substr(0, bracket));
   if (std::ranges::find(kAlgorithms, name) == kAlgorithms.end()) return std::nullopt;
   std::string out = name;
   if (bracket != std::string_view::npos) {

@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "edge/core/label_syntax.hpp"
+#include "base/text.hpp"
 
 namespace muster::edge {
 namespace {
@@ -14,8 +14,8 @@ constexpr std::string_view kMarathonLbName = "marathon-lb.marathon";
 
 bool is_marathon_lb_task(const Task& task) {
   const std::string& name = task.discovery_name.empty() ? task.name : task.discovery_name;
-  return name.size() == kApp.size() && lower(name) == kApp &&
-         lower(task.framework_name) == kScheduler;
+  return name.size() == kApp.size() && ascii_lower(name) == kApp &&
+         ascii_lower(task.framework_name) == kScheduler;
 }
 
 }  // namespace
@@ -31,7 +31,7 @@ void DnsNames::apply(const ClusterDelta& delta) {
   }
   for (const Change<Framework>& change : delta.frameworks) {
     for (const std::string_view name : {kEdge, kMarathonLbName}) {
-      const auto has = [&](const auto& one) { return one && lower(one->name) == name; };
+      const auto has = [&](const auto& one) { return one && ascii_lower(one->name) == name; };
       count(std::string{name}, has(change.before), has(change.after));
     }
   }

@@ -4,6 +4,7 @@
 #include <array>
 #include <iterator>
 
+#include "base/text.hpp"
 #include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
@@ -45,7 +46,7 @@ constexpr auto kHostFetches = std::to_array<HostFetch>({{"hdr(host)", "str"},
                                                         {"ssl_fc_sni_reg", "reg"}});
 
 HostList expand_levels(std::string_view domain, HostLevels levels) {
-  const std::string name = lower(domain);
+  const std::string name = ascii_lower(domain);
   if (name != kHostPlaceholder && (!is_host(name) || name.starts_with('*'))) return std::nullopt;
   std::vector<std::string> hosts;
   if (levels.domain) hosts.push_back(name);
@@ -96,7 +97,7 @@ HostList hosts_of_regex(std::string_view regex) {
 
 HostList hosts_of_test(std::span<const std::string> test) {
   if (test.empty()) return std::nullopt;
-  const auto* const fetch = std::ranges::find(kHostFetches, lower(test[0]), &HostFetch::name);
+  const auto* const fetch = std::ranges::find(kHostFetches, ascii_lower(test[0]), &HostFetch::name);
   if (fetch == kHostFetches.end()) return std::nullopt;
   std::string_view match = fetch->match;
   std::vector<std::string> hosts;

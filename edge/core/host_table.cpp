@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <limits>
 
+#include "base/text.hpp"
 #include "edge/core/canaries.hpp"
-#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {
@@ -80,7 +80,7 @@ class HostTableBuilder {
   }
 
   Matches::const_iterator zone_of(std::string_view path) const {
-    return any_case_.empty() ? any_case_.end() : find_longest(any_case_, lower(path));
+    return any_case_.empty() ? any_case_.end() : find_longest(any_case_, ascii_lower(path));
   }
 
   /// Returns the key prefix for paths outside all zones. The `>` prevents a direct match that would
@@ -113,7 +113,7 @@ class HostTableBuilder {
     std::multimap<std::string, Matches::const_iterator> lowered;
     if (!any_case_.empty()) {
       for (auto at = exact_.cbegin(); at != exact_.cend(); ++at)
-        lowered.emplace(lower(at->first), at);
+        lowered.emplace(ascii_lower(at->first), at);
     }
     const auto root = exact_.find("/");
     for (auto zone = any_case_.cbegin(); zone != any_case_.cend(); ++zone) {

@@ -4,8 +4,8 @@
 #include <array>
 #include <optional>
 
+#include "base/text.hpp"
 #include "edge/core/additions.hpp"
-#include "edge/core/label_syntax.hpp"
 #include "edge/core/permissions.hpp"
 
 namespace muster::edge {

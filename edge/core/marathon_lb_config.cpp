@@ -8,8 +8,8 @@
 #include <set>
 #include <span>
 
+#include "base/text.hpp"
 #include "edge/core/host_patterns.hpp"
-#include "edge/core/label_syntax.hpp"
 #include "edge/core/templates.hpp"
 
 namespace muster::edge {
@@ -113,7 +113,7 @@ class MarathonLbConfigReader {
     const bool any_case = test.size() > 1 && test[1] == "-i";
     for (const std::string& value : test.subspan(any_case ? 2 : 1)) {
       out.known = out.known && !value.starts_with('-');
-      out.paths.push_back({any_case ? lower(value) : value, any_case});
+      out.paths.push_back({any_case ? ascii_lower(value) : value, any_case});
     }
     out.known = out.known && test[0] == "path_beg";
   }

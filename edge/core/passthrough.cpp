@@ -1,6 +1,6 @@
 #include "edge/core/passthrough.hpp"
 
-#include "edge/core/label_syntax.hpp"
+#include "base/text.hpp"
 #include "edge/core/lookup.hpp"
 #include "edge/core/sections.hpp"
 

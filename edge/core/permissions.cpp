@@ -2,11 +2,10 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <utility>
 
+#include "base/text.hpp"
 #include "edge/core/additions.hpp"
-#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {
@@ -20,11 +19,9 @@ char read_escaped(std::string_view& text) {
   constexpr std::string_view kEscapes = "nrt \\#\"'";
   constexpr std::string_view kCharacters = "\n\r\t \\#\"'";
   if (text.size() > 2 && text.front() == 'x') {
-    unsigned byte = 0;
-    const char* const end = text.data() + 3;
-    if (std::from_chars(text.data() + 1, end, byte, 16).ptr == end) {
+    if (const auto byte = parse_number<unsigned char>(text.substr(1, 2), 16)) {
       text.remove_prefix(3);
-      return static_cast<char>(byte);
+      return static_cast<char>(*byte);
     }
   }
   const std::size_t known = text.empty() ? std::string_view::npos : kEscapes.find(text.front());
@@ -105,7 +102,7 @@ std::string find_permission_error(std::string_view text, const HaproxyPermission
   for (const std::string_view line : split(without_bom(text), "\n")) {
     const std::vector<std::string> words = line_words(line);
     if (words.empty()) continue;
-    const std::string first = lower(words.front());
+    const std::string first = ascii_lower(words.front());
     if (std::ranges::find(kRootOnlyDirectives, first) == kRootOnlyDirectives.end()) {
       in_userlist = first == "userlist";
     } else if (!in_userlist && !permissions.can_change_user) {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/problems.hpp"
+#include "base/text.hpp"
 #include "edge/core/dedicated_values.hpp"
 #include "edge/core/host_patterns.hpp"
 #include "edge/core/label_names.hpp"
@@ -33,7 +34,7 @@ std::string normalize_host(std::string_view text) {
     text = text.substr(0, colon);
   }
   if (text.ends_with('.')) text.remove_suffix(1);
-  return lower(text);
+  return ascii_lower(text);
 }
 
 bool needs_http_mode(std::string_view directive) {
@@ -120,7 +121,7 @@ class PortReader {
   }
 
   bool flag(std::string_view name, bool fallback) {
-    const std::string value = lower(text(name));
+    const std::string value = ascii_lower(text(name));
     if (value.empty()) return fallback;
     if (is_true_label(value)) return true;
     if (value != "false" && value != "f" && value != "no" && value != "n" && value != "0") {
@@ -160,7 +161,7 @@ class PortReader {
 
   /// `-i /api /v2`: flags come first, as in HAProxy's `path_beg`.
   void read_paths() {
-    const auto words = items("PATH", kBlank);
+    const auto words = items("PATH", kWhitespace);
     bool any_case = false;
     bool flags = true;
     for (const std::string_view word : words) {
@@ -173,7 +174,7 @@ class PortReader {
         return disable(
             "PATH", "contains the unsupported flag " + in_quotes(word) + ": only -i is supported");
       } else if (is_path(word)) {
-        rules_.paths.push_back({any_case ? lower(word) : std::string{word}, any_case});
+        rules_.paths.push_back({any_case ? ascii_lower(word) : std::string{word}, any_case});
       } else {
         report("PATH", "contains the invalid path " + in_quotes(word) +
                            ", which is ignored: expected a URL-encoded path prefix, such as /api");
@@ -185,7 +186,7 @@ class PortReader {
   }
 
   void read_mode() {
-    const std::string mode = lower(text("MODE"));
+    const std::string mode = ascii_lower(text("MODE"));
     if (!mode.empty() && mode != "http" && mode != "tcp") {
       return reject_value("MODE", mode, "http or tcp");
     }
@@ -231,7 +232,7 @@ class PortReader {
   }
 
   void read_protocol() {
-    const std::string protocol = lower(text("BACKEND_PROTOCOL"));
+    const std::string protocol = ascii_lower(text("BACKEND_PROTOCOL"));
     if (protocol.empty()) return;
     auto options = options_of_protocol(protocol);
     if (!options)
@@ -245,7 +246,7 @@ class PortReader {
     std::string_view value = text("CANARY_PERCENT");
     if (value.empty()) return;
     if (value.ends_with('%')) value = trim(value.substr(0, value.size() - 1));
-    const auto percent = parse_number<unsigned>(value);
+    const auto percent = parse_label_number<unsigned>(value);
     if (!percent || *percent > 100)
       return reject_value("CANARY_PERCENT", value, "an integer from 0 to 100");
     // Without the share, the canary could take over the whole route.
@@ -264,7 +265,7 @@ class PortReader {
 
   void read_numbers() {
     if (const auto value = text("BACKEND_WEIGHT"); !value.empty()) {
-      const auto weight = parse_number<std::int64_t>(value);
+      const auto weight = parse_label_number<std::int64_t>(value);
       if (!weight) return reject_value("BACKEND_WEIGHT", value, "an integer");
       rules_.weight = *weight;
     }
@@ -356,7 +357,8 @@ class PortReader {
   bool is_template_active(std::string_view name) {
     for (const std::string_view label : labels_required_by(name)) {
       const bool is_flag = label == "USE_HSTS" || label == "STICKY" || label == "REDIRECT_TO_HTTPS";
-      if (is_flag ? is_true_label(lower(raw_value(label))) : !raw_value(label).empty()) continue;
+      if (is_flag ? is_true_label(ascii_lower(raw_value(label))) : !raw_value(label).empty())
+        continue;
       report(name, "has no effect without " + std::string{label} + (is_flag ? "=true" : ""));
       return false;
     }

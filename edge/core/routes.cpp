@@ -4,9 +4,9 @@
 #include <limits>
 #include <tuple>
 
+#include "base/text.hpp"
 #include "edge/core/host_patterns.hpp"
 #include "edge/core/host_table.hpp"
-#include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
 namespace {
@@ -104,13 +104,13 @@ void Routes::put(std::string app, std::vector<PortRules> ports) {
       binds.insert(bind_of(port));
     }
   };
-  const auto leave = [](auto& all, const auto& one) { all.erase(one); };
-  const auto join = [](auto& all, const auto& one) { all.insert(one); };
+  const auto remove = [](auto& all, const auto& one) { all.erase(one); };
+  const auto add = [](auto& all, const auto& one) { all.insert(one); };
   if (known != apps_.end()) {
-    each(known->second, leave, leave);
+    each(known->second, remove, remove);
     apps_.erase(known);
   }
-  if (!ports.empty()) each(apps_.emplace(app, std::move(ports)).first->second, join, join);
+  if (!ports.empty()) each(apps_.emplace(app, std::move(ports)).first->second, add, add);
 
   stale_hosts_.merge(hosts);
   for (const Bind& bind : binds) rebuild(bind);
@@ -266,10 +266,10 @@ const Route* Routes::find(std::string_view host, std::string_view path) const {
       if (route != paths().end()) return &route->second;
     }
   }
-  std::string name = lower(host.substr(0, host.find_first_of(":/>")));
+  std::string name = ascii_lower(host.substr(0, host.find_first_of(":/>")));
   while (name.ends_with('.')) name.pop_back();
   for (const std::string& candidate : matching_hosts(name)) {
-    const auto zone = find_longest(zones(), candidate + lower(path));
+    const auto zone = find_longest(zones(), candidate + ascii_lower(path));
     if (zone == zones().end()) continue;
     const auto route = find_longest(paths(), zone->second + std::string{path});
     if (route != paths().end()) return &route->second;

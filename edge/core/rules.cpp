@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/problems.hpp"
+#include "base/text.hpp"
 #include "edge/core/label_names.hpp"
 #include "edge/core/label_syntax.hpp"
 #include "edge/core/port_rules.hpp"
@@ -26,7 +27,7 @@ std::string_view value_of(const Labels& labels, const std::string& name) {
 bool is_served(const Scope& scope, std::string_view groups) {
   const auto has = [&scope](std::string_view group) {
     return std::ranges::any_of(scope.groups, [&group](const std::string& served) {
-      return lower(served) == lower(group);
+      return ascii_lower(served) == ascii_lower(group);
     });
   };
   return has("*") || std::ranges::any_of(split(groups, ", \t\r\n"), has);
@@ -55,7 +56,7 @@ void report_unknown_labels(const Labels& labels, std::size_t ports,
     const std::string_view name = std::string_view{label}.substr(kPrefix.size());
     if (std::ranges::find(kAppLabels, name) != kAppLabels.end()) continue;
     const std::size_t end = std::min(name.find('_'), name.size());
-    const auto index = parse_number<std::size_t>(name.substr(0, end));
+    const auto index = parse_label_number<std::size_t>(name.substr(0, end));
     if (!index || end == name.size() || std::to_string(*index) != name.substr(0, end)) {
       problems.push_back(
           {label,
@@ -92,7 +93,7 @@ void read_deployment(const Labels& labels, AppRules& out) {
   out.deployment->permanent = labels.contains("HAPROXY_DEPLOYMENT_NEW_INSTANCES");
   if (!out.deployment->permanent) return;
   const auto target = value_of(labels, "HAPROXY_DEPLOYMENT_TARGET_INSTANCES");
-  if (const auto number = parse_number<std::uint32_t>(target)) {
+  if (const auto number = parse_label_number<std::uint32_t>(target)) {
     out.deployment->target = *number;
   } else {
     out.problems.push_back({"HAPROXY_DEPLOYMENT_TARGET_INSTANCES",

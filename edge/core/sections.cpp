@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/text.hpp"
 #include "edge/core/passthrough.hpp"
 
 namespace muster::edge {
@@ -28,14 +29,11 @@ std::string escape_log_format(std::string_view text) {
 }
 
 std::string hosts_regex(const std::vector<std::string>& hosts) {
-  std::string out;
-  for (const std::string& host : hosts) {
-    if (!out.empty()) out += '|';
+  return join(hosts, "|", [](const std::string& host) {
     const std::size_t stars = std::min(host.find_first_not_of('*'), host.size());
     const std::string prefix = stars == 0 ? "" : stars == 1 ? "[^./:]*" : "[^/:]*";
-    out += prefix + escape_regex(std::string_view{host}.substr(stars));
-  }
-  return out;
+    return prefix + escape_regex(std::string_view{host}.substr(stars));
+  });
 }
 
 std::string balance_of(const PortRules& rules) {

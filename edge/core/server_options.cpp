@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 
+#include "base/text.hpp"
 #include "edge/core/label_syntax.hpp"
 
 namespace muster::edge {
@@ -33,7 +34,8 @@ bool is_sni_expression(std::string_view text) {
   if (text.starts_with("str(") && text.ends_with(')')) {
     return consists_of(text.substr(4, text.size() - 5), "-_.");
   }
-  return text == "ssl_fc_sni" || lower(text) == "req.hdr(host)" || lower(text) == "hdr(host)";
+  return text == "ssl_fc_sni" || ascii_lower(text) == "req.hdr(host)" ||
+         ascii_lower(text) == "hdr(host)";
 }
 
 /// A label must not make HAProxy open arbitrary files.
@@ -45,7 +47,7 @@ bool is_public_ca_file(std::string_view path) {
 
 bool is_server_setting(std::string_view name, std::string_view value) {
   if (name == "maxconn" || name == "maxqueue" || name == "minconn") {
-    return consists_of(value, "") && parse_number<std::uint32_t>(value);
+    return consists_of(value, "") && parse_label_number<std::uint32_t>(value);
   }
   if (name == "verify") return value == "none" || value == "required";
   if (name == "ssl-min-ver") return value == "TLSv1.2" || value == "TLSv1.3";
@@ -122,7 +124,7 @@ std::vector<std::string> merge_server_options(const std::vector<std::string>& op
 std::optional<VipTarget> read_vip_target(std::string_view address) {
   const std::size_t colon = address.rfind(':');
   if (colon == std::string_view::npos) return std::nullopt;
-  std::string name = lower(address.substr(0, colon));
+  std::string name = ascii_lower(address.substr(0, colon));
   if (name.ends_with('.')) name.pop_back();
   const auto port = Port::parse(address.substr(colon + 1));
   if (!port || !name.ends_with(kVipDomain) || !is_host(name) || name.starts_with('*')) {

@@ -7,6 +7,7 @@
 #include <span>
 #include <utility>
 
+#include "base/text.hpp"
 #include "edge/core/dedicated_values.hpp"
 #include "edge/core/host_patterns.hpp"
 #include "edge/core/label_syntax.hpp"
@@ -258,13 +259,13 @@ class TemplateReader {
     set(words[0] + ' ' + action + ' ' + words[2] + (writes ? ' ' + quoted_word(words[3]) : "") +
         condition->text);
     // muster appends this header after all rules.
-    return writes || !request || lower(words[2]) != "x-forwarded-for";
+    return writes || !request || ascii_lower(words[2]) != "x-forwarded-for";
   }
 
   /// Handles the headers that muster also sets, so that the app receives only one value. Returns
   /// false if the directive is to be translated like any other.
   bool translate_forwarding_header(Words words, const std::string& condition) {
-    const std::string header = lower(words[2]);
+    const std::string header = ascii_lower(words[2]);
     const std::string& value = words[3];
     if (header == "x-forwarded-for") {
       if (value != "%[src]" && value != "%ci") {

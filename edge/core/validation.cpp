@@ -1,6 +1,6 @@
 #include "edge/core/validation.hpp"
 
-#include "edge/core/label_syntax.hpp"
+#include "base/text.hpp"
 #include "edge/core/permissions.hpp"
 
 namespace muster::edge {

@@ -5,6 +5,7 @@
 #include <boost/asio/post.hpp>
 
 #include "base/io/state_file.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::edge {
 namespace {
@@ -20,11 +21,9 @@ CertificateWatch::CertificateWatch(boost::asio::any_io_executor control,
       disk_{disk},
       directory_{std::move(directory)},
       on_change_{std::move(on_change)},
-      expiry_{
-          prometheus::BuildGauge()
-              .Name("muster_edge_certificate_ends_timestamp_seconds")
-              .Help("Expiry time of an ingress TLS certificate, in seconds since the Unix epoch")
-              .Register(registry)} {}
+      expiry_{metrics::gauge_family(
+          registry, "muster_edge_certificate_ends_timestamp_seconds",
+          "Expiry time of an ingress TLS certificate, in seconds since the Unix epoch")} {}
 
 void CertificateWatch::refresh() {
   if (std::exchange(reading_, true)) return;

@@ -1,14 +1,14 @@
 #include "edge/io/config_directory.hpp"
 
 #include <algorithm>
-#include <cerrno>
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <utility>
 #include <vector>
 
 #include "base/io/state_file.hpp"
+#include "base/io/unique_fd.hpp"
+#include "base/io/unsynced_file.hpp"
 #include "base/sha1.hpp"
 #include "edge/core/listeners.hpp"
 
@@ -17,19 +17,16 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::size_t kMaxConfigFileBytes = std::size_t{64} << 20;
 constexpr std::string_view kLoadedAdditions = "edge.d-loaded";
 constexpr mode_t kFileMode = 0640;
 constexpr mode_t kDirectoryMode = 0750;
 
-ErrorCode file_error() {
-  return {errno, boost::system::system_category()};
-}
-
-std::string read_text(const fs::path& file) {
-  const auto bytes = read_file(file, kMaxConfigFileBytes);
-  if (!bytes) return {};
-  return {reinterpret_cast<const char*>(bytes->data()), bytes->size()};
+/// Returns an empty string if the file is missing, unreadable or not a regular file.
+std::string content_of(const fs::path& file) {
+  std::error_code error;
+  if (!fs::is_regular_file(file, error)) return {};
+  auto text = read_text(file);
+  return text ? *std::move(text) : std::string{};
 }
 
 std::vector<std::string> list_directory(const fs::path& directory) {
@@ -42,29 +39,10 @@ std::vector<std::string> list_directory(const fs::path& directory) {
   return names;
 }
 
-/// Does not sync the file: it changes often, and the daemon rewrites a damaged one when it starts.
-Result<void> write_text(const fs::path& file, std::string_view text) {
-  ::unlink(file.c_str());
-  const int fd =
-      ::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, kFileMode);
-  if (fd < 0) return file_error();
-  (void)::fchmod(fd, kFileMode);  // regardless of the umask
-  while (!text.empty()) {
-    const ssize_t written = ::write(fd, text.data(), text.size());
-    if (written < 0 && errno == EINTR) continue;
-    if (written <= 0) break;
-    text.remove_prefix(static_cast<std::size_t>(written));
-  }
-  const ErrorCode error = file_error();
-  ::close(fd);
-  if (!text.empty()) return error;
-  return {};
-}
-
 bool has_content(const fs::path& file, const std::string& text) {
   struct stat status {};
   return ::stat(file.c_str(), &status) == 0 && (status.st_mode & 0777) == kFileMode &&
-         std::cmp_equal(status.st_size, text.size()) && read_text(file) == text;
+         std::cmp_equal(status.st_size, text.size()) && content_of(file) == text;
 }
 
 /// Returns the file that stores one entry of Files::texts.
@@ -91,17 +69,17 @@ ConfigDirectory::Contents ConfigDirectory::read() {
     const std::string file = std::string{kBackendsDirectory} + '/' + name;
     files_.try_emplace(file);
     if (!name.ends_with(".cfg")) continue;
-    const std::string text = read_text(path_ / file);
+    const std::string text = content_of(path_ / file);
     contents.state.backends.merge(read_backends(text));
     contents.ports.merge(bound_ports(text));
   }
   for (const std::string_view name : all_maps()) {
-    contents.state.maps.emplace(name, read_map_text(read_text(path_ / name)));
+    contents.state.maps.emplace(name, read_map_text(content_of(path_ / name)));
   }
-  contents.ports.merge(bound_ports(read_text(path_ / kMainFile)));
+  contents.ports.merge(bound_ports(content_of(path_ / kMainFile)));
   for (const std::string& name : list_directory(path_ / kLoadedAdditions)) {
     const std::string file = std::string{kLoadedAdditions} + '/' + name;
-    const std::string text = read_text(path_ / file);
+    const std::string text = content_of(path_ / file);
     files_[file] = {{{name, text}}, stamp_of(path_ / file)};
     contents.loaded_additions.emplace(name, text);
   }
@@ -176,7 +154,8 @@ Result<void> ConfigDirectory::create_directories() const {
 }
 
 /// Stages all files before it renames any. They are staged in the top directory, where they
-/// inherit HAProxy's group.
+/// inherit HAProxy's group. They are not synced: they change often, and the daemon rewrites a
+/// damaged one when it starts.
 Result<void> ConfigDirectory::flush() {
   find_foreign_backends();
   if (dirty_.empty()) return {};
@@ -194,13 +173,14 @@ Result<void> ConfigDirectory::flush() {
     for (const auto& part : file.parts) text += part.second;
     if (file.parts.empty() || has_content(path_ / name, text)) continue;
     staged.push_back(name);
-    if (const auto written = write_text(staging_path(staged.size() - 1), text); !written) {
+    if (const auto written = write_unsynced(staging_path(staged.size() - 1), text, kFileMode);
+        !written) {
       for (std::size_t i = 0; i < staged.size(); ++i) ::unlink(staging_path(i).c_str());
       return written;
     }
   }
   for (std::size_t i = 0; i < staged.size(); ++i) {
-    if (::rename(staging_path(i).c_str(), (path_ / staged[i]).c_str()) != 0) return file_error();
+    if (::rename(staging_path(i).c_str(), (path_ / staged[i]).c_str()) != 0) return errno_code();
   }
   for (const std::string& name : names) {
     File& file = files_.at(name);
@@ -216,7 +196,7 @@ Result<void> ConfigDirectory::flush() {
 
 bool remove_main_file(const fs::path& directory) {
   const fs::path file = directory / kMainFile;
-  return is_generated_config(read_text(file)) && ::unlink(file.c_str()) == 0;
+  return is_generated_config(content_of(file)) && ::unlink(file.c_str()) == 0;
 }
 
 }  // namespace muster::edge

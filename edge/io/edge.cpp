@@ -13,6 +13,7 @@
 #include "base/io/worker.hpp"
 #include "edge/io/controller.hpp"
 #include "edge/io/haproxy_client.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::edge {
 namespace {
@@ -71,20 +72,11 @@ Edge::Controller::Controller(asio::any_io_executor control, asio::thread_pool& d
       timer_{control_},
       directory_{std::make_shared<ConfigDirectory>(options_.settings.directory)},
       start_watch_{options_.settings.directory},
-      up_{prometheus::BuildGauge()
-              .Name("muster_edge_up")
-              .Help("1 if HAProxy responds on its stats socket")
-              .Register(registry)
-              .Add({})},
-      commands_{prometheus::BuildCounter()
-                    .Name("muster_edge_commands_total")
-                    .Help("Runtime API commands sent to HAProxy")
-                    .Register(registry)
-                    .Add({})},
-      reloads_{prometheus::BuildCounter()
-                   .Name("muster_edge_reloads_total")
-                   .Help("HAProxy reloads, by reason")
-                   .Register(registry)} {}
+      up_{metrics::gauge(registry, "muster_edge_up", "1 if HAProxy responds on its stats socket")},
+      commands_{metrics::counter(registry, "muster_edge_commands_total",
+                                 "Runtime API commands sent to HAProxy")},
+      reloads_{metrics::counter_family(registry, "muster_edge_reloads_total",
+                                       "HAProxy reloads, by reason")} {}
 
 Edge::Controller::~Controller() {
   worker_.join();

@@ -7,6 +7,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "base/io/process.hpp"
 #include "base/io/worker.hpp"
 #include "edge/io/controller.hpp"
 #include "edge/io/haproxy_client.hpp"
@@ -66,11 +67,12 @@ asio::awaitable<void> Edge::Controller::report_unreachable(ErrorCode error) {
                     options_.settings.stats_socket;
   } else if (was_up || Clock::now() >= next_version_check_) {
     next_version_check_ = Clock::now() + kVersionCheckInterval;
-    auto working = on_worker<ProgramResult>(worker_, [] {
-      return run_program({"haproxy", "-v"}, kSocketTimeout);
+    auto working = on_worker<std::string>(worker_, [] {
+      const auto program =
+          run_program({"haproxy", "-v"}, {.timeout = kSocketTimeout, .capture_stderr = true});
+      return program ? version_in(program->text) : std::string{};
     });
-    const auto program = co_await std::move(working);
-    const std::string version = version_in(program.output);
+    const std::string version = co_await std::move(working);
     if (version.empty()) {
       status_.error = "HAProxy is not installed";
     } else if (is_too_old(version)) {

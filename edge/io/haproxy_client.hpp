@@ -2,7 +2,6 @@
 
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "base/result.hpp"
 #include "base/time.hpp"
@@ -19,12 +18,5 @@ Result<std::string> query_socket(const std::string& socket, std::string_view lin
 
 /// Returns true if no process, not even an unresponsive one, listens on the socket.
 bool has_no_listener(const std::string& socket);
-
-struct ProgramResult {
-  int status = -1;     // -1 if the program did not start, crashed or timed out
-  std::string output;  // the beginning of stdout and stderr
-};
-/// Runs a program without a shell, and kills it after `limit`. Blocks.
-ProgramResult run_program(const std::vector<std::string>& arguments, Duration limit);
 
 }  // namespace muster::edge

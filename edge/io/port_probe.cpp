@@ -4,7 +4,8 @@
 #include <cstring>
 #include <netinet/in.h>
 #include <sys/socket.h>
-#include <unistd.h>
+
+#include "base/io/unique_fd.hpp"
 
 namespace muster::edge {
 namespace {
@@ -22,19 +23,17 @@ int try_bind(const IpAddress& address, std::uint16_t port) {
     v6.sin6_port = htons(port);
     std::memcpy(&v6.sin6_addr, address.octets().data(), sizeof v6.sin6_addr);
   }
-  const int fd = ::socket(address.is_v4() ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return errno;
+  const UniqueFd fd{::socket(address.is_v4() ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+  if (!fd.valid()) return errno;
   const int on = 1;
-  (void)::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+  (void)::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   if (address.is_v6() && address.is_unspecified()) {
-    (void)::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
+    (void)::setsockopt(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
   }
   const int result = address.is_v4()
-                         ? ::bind(fd, reinterpret_cast<const sockaddr*>(&v4), sizeof v4)
-                         : ::bind(fd, reinterpret_cast<const sockaddr*>(&v6), sizeof v6);
-  const int error = result == 0 ? 0 : errno;
-  ::close(fd);
-  return error;
+                         ? ::bind(fd.get(), reinterpret_cast<const sockaddr*>(&v4), sizeof v4)
+                         : ::bind(fd.get(), reinterpret_cast<const sockaddr*>(&v6), sizeof v6);
+  return result == 0 ? 0 : errno;
 }
 
 }  // namespace

@@ -2,6 +2,8 @@
 
 #include <filesystem>
 
+#include "base/io/unique_fd.hpp"
+
 namespace muster::edge {
 
 /// Detects attempts to start HAProxy, which another program (usually systemd) makes. This
@@ -11,16 +13,13 @@ class StartWatch {
  public:
   /// `directory` contains HAProxy's configuration.
   explicit StartWatch(std::filesystem::path directory);
-  ~StartWatch();
-  StartWatch(const StartWatch&) = delete;
-  StartWatch& operator=(const StartWatch&) = delete;
 
   /// Returns true if there was an attempt since the last call. The first call starts watching.
   bool consume_attempts();
 
  private:
   std::filesystem::path directory_;
-  int inotify_ = -1;
+  UniqueFd inotify_;
 };
 
 }  // namespace muster::edge

@@ -1,13 +1,13 @@
 #include "edge/io/validate_config.hpp"
 
 #include <filesystem>
-#include <fstream>
 #include <system_error>
 
+#include "base/io/process.hpp"
+#include "base/io/unsynced_file.hpp"
 #include "edge/core/additions.hpp"
 #include "edge/core/proxy.hpp"
 #include "edge/io/certs/selection.hpp"
-#include "edge/io/haproxy_client.hpp"
 
 namespace muster::edge {
 namespace {
@@ -15,13 +15,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr Duration kValidationTimeout{60'000};  // 10,000 sections take about a second of CPU time
-
-bool write_validation_file(const fs::path& path, const std::string& text) {
-  std::ofstream file{path, std::ios::binary};
-  file << text;
-  file.close();
-  return !file.fail();
-}
+constexpr std::size_t kMaxOutputBytes = std::size_t{64} << 10;  // only the first alert matters
 
 ValidationResult validate_in(const fs::path& directory, const MainSettings& settings,
                              std::span<const ConfigFragment> fragments) {
@@ -29,19 +23,20 @@ ValidationResult validate_in(const fs::path& directory, const MainSettings& sett
   const fs::path certificate = directory / "placeholder.pem";
   const fs::path config = directory / "try.cfg";
   for (const std::string_view map : all_maps()) {
-    if (!write_validation_file(directory / map, {})) return std::nullopt;
+    if (!write_unsynced(directory / map, {})) return std::nullopt;
   }
-  if (!write_validation_file(certificate, placeholder) ||
-      !write_validation_file(config,
-                             validation_config_text(settings, fragments, certificate.string()))) {
+  if (!write_unsynced(certificate, placeholder) ||
+      !write_unsynced(config, validation_config_text(settings, fragments, certificate.string()))) {
     return std::nullopt;
   }
-  const ProgramResult result =
-      run_program({"haproxy", "-c", "-f", config.string()}, kValidationTimeout);
-  if (result.status < 0) return std::nullopt;
-  if (result.status == 0) return std::string{};
-  const std::string alert = first_alert(result.output);
-  return alert.empty() ? "`haproxy -c` exited with status " + std::to_string(result.status) : alert;
+  const auto result = run_program(
+      {"haproxy", "-c", "-f", config.string()},
+      {.timeout = kValidationTimeout, .capture_stderr = true, .max_output_bytes = kMaxOutputBytes});
+  if (!result || result->status < 0) return std::nullopt;
+  if (result->status == 0) return std::string{};
+  const std::string alert = first_alert(result->text);
+  return alert.empty() ? "`haproxy -c` exited with status " + std::to_string(result->status)
+                       : alert;
 }
 
 }  // namespace

@@ -133,7 +133,7 @@ Result<void> InstalledCopies::put(const fs::path& path, const std::string& text)
   const auto old = read_file(path, kMaxFileBytes * 4);
   if (old && text_of(*old) == text) return {};
   changed_ = true;
-  return replace_file(path, std::as_bytes(std::span{text}));
+  return replace_file(path, text);
 }
 
 InstalledCopies::InstalledCopies(fs::path directory, const Selection& selection)

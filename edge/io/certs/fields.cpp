@@ -8,16 +8,14 @@
 #include <openssl/x509v3.h>
 #include <set>
 
+#include "base/text.hpp"
+
 namespace muster::edge::certs {
 namespace {
 
 std::string lower_text(const ASN1_STRING* string) {
   const auto* const bytes = reinterpret_cast<const char*>(ASN1_STRING_get0_data(string));
-  std::string out(bytes, static_cast<std::size_t>(ASN1_STRING_length(string)));
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return out;
+  return ascii_lower(std::string_view{bytes, static_cast<std::size_t>(ASN1_STRING_length(string))});
 }
 
 }  // namespace

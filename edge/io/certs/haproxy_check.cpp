@@ -1,11 +1,11 @@
 #include "edge/io/certs/haproxy_check.hpp"
 
-#include <fstream>
 #include <set>
 #include <span>
 #include <system_error>
 
-#include "edge/io/haproxy_client.hpp"
+#include "base/io/process.hpp"
+#include "base/io/unsynced_file.hpp"
 
 namespace muster::edge::certs {
 namespace {
@@ -17,10 +17,7 @@ constexpr Duration kCheckTimeout{60'000};
 /// Returns true only if HAProxy ran and rejected the certificates.
 bool haproxy_rejects(std::span<const ValidCertificate> certificates, const fs::path& directory) {
   const auto write = [&](const std::string& name, const std::string& text) {
-    std::ofstream file{directory / name, std::ios::binary};
-    file << text;
-    file.close();
-    return !file.fail();
+    return write_unsynced(directory / name, text).has_value();
   };
   std::string list;
   for (std::size_t i = 0; i < certificates.size(); ++i) {
@@ -34,7 +31,8 @@ bool haproxy_rejects(std::span<const ValidCertificate> certificates, const fs::p
       (directory / "list").string() + '\n';
   if (!write("list", list) || !write("check.cfg", config)) return false;
   const std::string file = (directory / "check.cfg").string();
-  return run_program({"haproxy", "-c", "-f", file}, kCheckTimeout).status > 0;
+  const auto result = run_program({"haproxy", "-c", "-f", file}, {.timeout = kCheckTimeout});
+  return result && result->status > 0;
 }
 
 void find_rejected(std::span<const ValidCertificate> certificates, const fs::path& directory,

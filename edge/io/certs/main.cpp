@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "base/io/state_file.hpp"
+#include "base/io/unique_fd.hpp"
 #include "base/shown_text.hpp"
 #include "edge/io/certs/directories.hpp"
 #include "edge/io/certs/haproxy_check.hpp"
@@ -45,19 +46,18 @@ bool request_reload(const std::string& socket) {
   address.sun_family = AF_UNIX;
   if (socket.size() >= sizeof address.sun_path) return false;
   std::memcpy(address.sun_path, socket.data(), socket.size());
-  const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  const UniqueFd fd{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)};
   const timeval timeout{.tv_sec = kReloadTimeoutSeconds, .tv_usec = 0};
-  ::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   constexpr std::string_view kCommand = "reload\n";
   const bool sent =
-      ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
-      ::send(fd, kCommand.data(), kCommand.size(), MSG_NOSIGNAL) ==
+      ::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
+      ::send(fd.get(), kCommand.data(), kCommand.size(), MSG_NOSIGNAL) ==
           static_cast<ssize_t>(kCommand.size());
-  ::shutdown(fd, SHUT_WR);
+  ::shutdown(fd.get(), SHUT_WR);
   char response = 0;
-  while (sent && ::read(fd, &response, 1) > 0) {
+  while (sent && ::read(fd.get(), &response, 1) > 0) {
   }
-  ::close(fd);
   return sent;
 }
 
