@@ -1,7 +1,7 @@
-"""The way in from outside: what a change, a deploy and a request cost with 1,000 apps of four instances.
+"""Ingress benchmarks: the cost of changes, deployments and requests, with 1,000 apps of four instances each.
 
-In a network namespace of its own: a Mesos master whose apps have marathon-lb's labels, one daemon, and
-Debian's HAProxy. Changes are also made as marathon-lb makes them (edge_rival.py), in turns with muster.
+A mock Mesos master, one daemon and Debian's HAProxy run in a private network namespace. The baseline for changes is
+marathon-lb's method (edge_marathon_lb.py).
 """
 import os
 import pathlib
@@ -18,30 +18,30 @@ import edge_request
 import edge_scale
 import edge_ten
 from edge_cluster import EdgeCluster
-from edge_load import Load, answers, first_answer
+from edge_load import Load, receives_requests, time_to_first_response
+from edge_marathon_lb import MarathonLb, apps_document
 from edge_proxy import Proxy, cpu_seconds, memory_megabytes
-from edge_rival import Rival, apps_document
 from one_daemon import READY, Daemon, Namespace
 
-Row: Any = None  # bench/run puts its own here
-HERE = ["edge.change", "edge.first", "edge.deploys", "edge.reloads", "edge.request", "edge.latency", "edge.memory", "edge.muster"]
-ROWS = [*HERE, *edge_checked.ROWS, *edge_ten.ROWS, *edge_scale.ROWS]
+Row: Any = None  # set by bench/run
+SINGLE_NODE_ROWS = ["edge.change", "edge.first", "edge.deploys", "edge.reloads", "edge.request", "edge.latency", "edge.memory", "edge.muster"]
+ROWS = [*SINGLE_NODE_ROWS, *edge_checked.ROWS, *edge_ten.ROWS, *edge_scale.ROWS]
 APPS, LIVE = 1000, 50
 HTTP = 8080
-SETTLES = 5  # seconds
-CHANGES_A_SECOND = 20
+SETTLE_SECONDS = 5
+CHANGES_PER_SECOND = 20
 DEPLOY_CHANGES = 1000
-NEW_VERSIONS = 0.1  # of the deploys, blue and green
-RATE = 500
-FIRST_ANSWERS = 200
+BLUE_GREEN_SHARE = 0.1  # of all deployments
+REQUESTS_PER_SECOND = 500
+FIRST_RESPONSE_SAMPLES = 200
 
 
 class EdgeDaemon(Daemon):
-    """The footprint's, with an [edge] and its HAProxy."""
+    """A daemon with an [edge] section, and its HAProxy."""
 
-    def __init__(self, muster: str, folder: pathlib.Path) -> None:
-        self.edge = folder / "edge"
-        super().__init__(muster, folder, f'''[edge]
+    def __init__(self, muster: str, directory: pathlib.Path) -> None:
+        self.edge = directory / "edge"
+        super().__init__(muster, directory, f'''[edge]
 groups = ["external"]
 http_port = {HTTP}
 https_port = 0
@@ -49,95 +49,95 @@ health_port = 0
 app_id_port = 0
 ports = "20000-20010"
 directory = "{self.edge}"
-sockets = "{folder}"
+sockets = "{directory}"
 ''')
         self.until(READY)
         while not (self.edge / "haproxy.cfg").exists():
             time.sleep(0.05)
-        self.proxy = Proxy(folder, ["-f", str(self.edge / "haproxy.cfg"), "-f", str(self.edge / "backends")])
+        self.proxy = Proxy(directory, ["-f", str(self.edge / "haproxy.cfg"), "-f", str(self.edge / "backends")])
 
-    def cost(self) -> float:
-        return cpu_seconds(self.process.pid) + self.proxy.all_cpu()
+    def total_cpu_seconds(self) -> float:
+        return cpu_seconds(self.process.pid) + self.proxy.total_cpu_seconds()
 
     def close(self) -> None:
         self.end()
         self.proxy.close()
 
 
-def change_some(cluster: EdgeCluster, count: int) -> None:
-    """One instance more, one less, in turns; of apps that nobody asks."""
+def change_instances(cluster: EdgeCluster, count: int) -> None:
+    """Alternately adds and removes an instance, in apps that receive no requests."""
     for turn in range(count):
         app = LIVE + turn // 2 % (APPS - LIVE)
         if turn % 2 == 0:
-            cluster.add(app, answers=False)
+            cluster.add(app, listens=False)
         else:
             cluster.crash(app)
-        time.sleep(1 / CHANGES_A_SECOND)
+        time.sleep(1 / CHANGES_PER_SECOND)
     time.sleep(1)
 
 
-def changes(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, folder: pathlib.Path) -> tuple[float, float]:
-    """CPU seconds of one changed instance, ours and as marathon-lb does it: medians of rounds in turns."""
+def cpu_per_change(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pathlib.Path) -> tuple[float, float]:
+    """Returns the median CPU seconds per changed instance, for muster and for marathon-lb's method."""
     ours, theirs = [], []
-    rival = Rival(folder, cluster.running)
+    baseline = MarathonLb(directory, cluster.running)
     try:
         for round_ in range(bench.rounds):
             count = int(200 * bench.seconds)
-            begun = daemon.cost()
-            time.sleep(count / CHANGES_A_SECOND + 1)
-            idle = daemon.cost() - begun
-            begun = daemon.cost()
-            change_some(cluster, count)
-            ours.append((daemon.cost() - begun - idle) / count)
+            start = daemon.total_cpu_seconds()
+            time.sleep(count / CHANGES_PER_SECOND + 1)
+            idle = daemon.total_cpu_seconds() - start
+            start = daemon.total_cpu_seconds()
+            change_instances(cluster, count)
+            ours.append((daemon.total_cpu_seconds() - start - idle) / count)
             cluster.crash(APPS - 1)
-            cluster.add(APPS - 1, answers=False)
-            began, before = time.process_time(), rival.proxy.all_cpu()
+            cluster.add(APPS - 1, listens=False)
+            own_start, before = time.process_time(), baseline.proxy.total_cpu_seconds()
             children = sum(os.times()[2:4])
-            rival.change(apps_document(cluster.running))
+            baseline.change(apps_document(cluster.running))
             time.sleep(1)
-            theirs.append(time.process_time() - began + rival.proxy.all_cpu() - before + sum(os.times()[2:4]) - children)
+            theirs.append(time.process_time() - own_start + baseline.proxy.total_cpu_seconds() - before + sum(os.times()[2:4]) - children)
             bench.note(f"round {round_ + 1}: CPU per change {ours[-1] * 1e6:.0f} us, with a full reload as in marathon-lb {theirs[-1]:.2f} s")
     finally:
-        rival.close()
+        baseline.close()
     return statistics.median(ours), statistics.median(theirs)
 
 
-def first_answers(cluster: EdgeCluster) -> list[float]:
-    """From the event that a new instance is healthy to its first answer. It has run for a moment by then."""
+def first_response_times(cluster: EdgeCluster) -> list[float]:
+    """Returns the sorted delays from the health event of a running instance to its first response."""
     times = []
-    chance = random.Random(17)
-    for turn in range(FIRST_ANSWERS):
+    generator = random.Random(17)
+    for turn in range(FIRST_RESPONSE_SAMPLES):
         app = turn % LIVE
         number = cluster.add(app, checked=True)
-        time.sleep(chance.uniform(0.1, 0.3))
-        if answers(HTTP, app, number):
+        time.sleep(generator.uniform(0.1, 0.3))
+        if receives_requests(HTTP, app, number):
             raise RuntimeError("an instance received a request before it was healthy")
-        cluster.say_healthy(app, number)
-        times.append(first_answer(HTTP, app, number))
+        cluster.report_healthy(app, number)
+        times.append(time_to_first_response(HTTP, app, number))
         cluster.stop(app)
     time.sleep(2)
     return sorted(times)
 
 
 def deploy(cluster: EdgeCluster) -> tuple[int, list[str]]:
-    """Restarts, scaling, crashes and new versions under load: how many requests, and those that failed."""
-    load = Load(HTTP, LIVE, RATE)
+    """Restarts, crashes and replaces instances under load. Returns the number of requests, and the failures."""
+    load = Load(HTTP, LIVE, REQUESTS_PER_SECOND)
     time.sleep(1)
-    chance = random.Random(17)
+    generator = random.Random(17)
     done = 0
     while done < DEPLOY_CHANGES:
-        app = chance.randrange(LIVE)
-        if chance.random() < NEW_VERSIONS:
-            many = 2 * len(cluster.running[app])
+        app = generator.randrange(LIVE)
+        if generator.random() < BLUE_GREEN_SHARE:
+            changes = 2 * len(cluster.running[app])
             cluster.replace(app)
         else:
-            many = 2
+            changes = 2
             cluster.add(app)
-            chance.choice([cluster.stop, cluster.stop, cluster.crash])(app)
-        done += many
-        time.sleep(many / CHANGES_A_SECOND)
+            generator.choice([cluster.stop, cluster.stop, cluster.crash])(app)
+        done += changes
+        time.sleep(changes / CHANGES_PER_SECOND)
     time.sleep(2)
-    return load.end()
+    return load.stop()
 
 
 def run(bench: Any) -> list[Any]:
@@ -145,72 +145,72 @@ def run(bench: Any) -> list[Any]:
     if not shutil.which("haproxy"):
         bench.skip(ROWS, "haproxy is not installed")
         return []
-    rows = one_edge(bench) if any(bench.only in row for row in HERE) else []
-    for more in (edge_checked, edge_ten, edge_scale):
-        rows += more.run(bench, Row) if any(bench.only in row for row in more.ROWS) else []
+    rows = single_node_rows(bench) if any(bench.only in row for row in SINGLE_NODE_ROWS) else []
+    for module in (edge_checked, edge_ten, edge_scale):
+        rows += module.run(bench, Row) if any(bench.only in row for row in module.ROWS) else []
     return rows
 
 
-def one_edge(bench: Any) -> list[Any]:
+def single_node_rows(bench: Any) -> list[Any]:
     bench.build("muster")
     with tempfile.TemporaryDirectory(prefix="muster-edge.") as name, Namespace():
         subprocess.run(["ip", "route", "add", "local", "10.77.0.0/16", "dev", "lo"], check=True)
-        folders = [pathlib.Path(name, part) for part in ("muster", "rival", "plain")]
-        for folder in folders:
-            folder.mkdir()
+        directories = [pathlib.Path(name, part) for part in ("muster", "baseline", "without-edge")]
+        for directory in directories:
+            directory.mkdir()
         cluster = EdgeCluster(("127.0.0.1", 5050), APPS, LIVE)
         muster = str(bench.build_dir / "muster")
-        without = memory_without_edge(muster, folders[2]) if bench.only in "edge.muster" else 0.0
-        daemon = EdgeDaemon(muster, folders[0])
+        without = memory_without_edge(muster, directories[2]) if bench.only in "edge.muster" else 0.0
+        daemon = EdgeDaemon(muster, directories[0])
         try:
-            time.sleep(SETTLES)
-            more = daemon.memory_megabytes() - without
-            rows = measure(bench, cluster, daemon, folders[1])
+            time.sleep(SETTLE_SECONDS)
+            additional = daemon.memory_megabytes() - without
+            rows = measure(bench, cluster, daemon, directories[1])
             if bench.only in "edge.muster":
-                rows.append(Row("edge.muster", f"additional daemon memory for ingress ({without:.0f} MB without)", f"{more:.1f} MB", "10 MB", more, 10))
+                rows.append(Row("edge.muster", f"additional daemon memory for ingress ({without:.0f} MB without)", f"{additional:.1f} MB", "10 MB", additional, 10))
             return rows
         finally:
             daemon.close()
             cluster.close()
 
 
-def memory_without_edge(muster: str, folder: pathlib.Path) -> float:
-    daemon = Daemon(muster, folder)
+def memory_without_edge(muster: str, directory: pathlib.Path) -> float:
+    daemon = Daemon(muster, directory)
     daemon.until(READY)
-    time.sleep(SETTLES)
+    time.sleep(SETTLE_SECONDS)
     memory = daemon.memory_megabytes()
     daemon.end()
     return memory
 
 
-def measure(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, folder: pathlib.Path) -> list[Any]:
-    """The rows that are asked for, each for itself."""
+def measure(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pathlib.Path) -> list[Any]:
+    """Measures the selected rows."""
     rows = []
     worker = daemon.proxy.worker()
     if bench.only in "edge.change":
-        change, rival = changes(bench, cluster, daemon, folder)
-        rows.append(Row("edge.change", "CPU of muster and HAProxy per instance change, versus a full reload", f"{change * 1e6:.0f} us", f"{rival:.2f} s", change * 1000, 1))
+        change, baseline = cpu_per_change(bench, cluster, daemon, directory)
+        rows.append(Row("edge.change", "CPU of muster and HAProxy per instance change, versus a full reload", f"{change * 1e6:.0f} us", f"{baseline:.2f} s", change * 1000, 1))
     if bench.only in "edge.first":
-        first = first_answers(cluster)
+        first = first_response_times(cluster)
         p99 = first[int(len(first) * 0.99) - 1]
         rows.append(Row("edge.first", "healthy in Mesos to first response, p50 / p99", f"{statistics.median(first) * 1000:.0f} / {p99 * 1000:.0f} ms",
                         "200 ms", p99 * 1000, 200))
     if bench.only in "edge.deploys" or bench.only in "edge.reloads":
-        asked, failed = deploy(cluster)
+        sent, failed = deploy(cluster)
         bench.note(f"failed: {failed[:5]}")
         reloads = int(daemon.proxy.worker() != worker)
-        rows += [Row("edge.deploys", f"failed requests during {DEPLOY_CHANGES:,} changes, out of {asked:,}", str(len(failed)), "0", len(failed), 0),
+        rows += [Row("edge.deploys", f"failed requests during {DEPLOY_CHANGES:,} changes, out of {sent:,}", str(len(failed)), "0", len(failed), 0),
                  Row("edge.reloads", "HAProxy reloads during those changes", str(reloads), "0", reloads, 0)]
     if bench.only in "edge.request":
         app = APPS - 2
-        same, plain = edge_request.compare((daemon.proxy, HTTP), folder, app, cluster.running[app])
-        ratio, quarter = statistics.median(same), len(same) // 4
-        rows.append(Row("edge.request", f"CPU per request, relative to a static HAProxy configuration: median of {len(same)} pairs",
-                        f"{ratio:.3f} (interquartile range {same[quarter]:.3f} to {same[-quarter - 1]:.3f}; versus no retries {statistics.median(plain):.2f})",
+        with_retries, without_retries = edge_request.compare_cpu((daemon.proxy, HTTP), directory, app, cluster.running[app])
+        ratio, quarter = statistics.median(with_retries), len(with_retries) // 4
+        rows.append(Row("edge.request", f"CPU per request, relative to a static HAProxy configuration: median of {len(with_retries)} pairs",
+                        f"{ratio:.3f} (interquartile range {with_retries[quarter]:.3f} to {with_retries[-quarter - 1]:.3f}; versus no retries {statistics.median(without_retries):.2f})",
                         "1", ratio, 1.03))
     if bench.only in "edge.latency":
         app = APPS - 2
-        p50, p99 = edge_request.compare_latency((daemon.proxy, HTTP), folder, app, cluster.running[app])
+        p50, p99 = edge_request.compare_latency((daemon.proxy, HTTP), directory, app, cluster.running[app])
         rows.append(Row("edge.latency", "latency relative to a static HAProxy configuration, p50 / p99: medians of "
                         f"{edge_request.PAIRS} pairs", f"{p50:.3f} / {p99:.3f}", "1", max(p50, p99), 1.05))
     if bench.only in "edge.memory":

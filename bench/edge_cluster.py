@@ -1,4 +1,4 @@
-"""A cluster for bench/run edge: a master whose apps have marathon-lb's labels, and instances that answer."""
+"""A mock cluster for the ingress benchmarks: a Mesos master whose apps have marathon-lb labels, and their instances."""
 import asyncio
 import contextlib
 import threading
@@ -6,7 +6,7 @@ from typing import Any
 
 from streaming_master import CLUSTER, StreamingMaster, task, value
 
-GRACE_SECONDS = 1.0  # from SIGTERM to the end, as docs/vips.md advises
+GRACE_SECONDS = 1.0  # from SIGTERM to exit, as docs/vips.md advises
 
 
 def host_of(app: int) -> str:
@@ -14,9 +14,9 @@ def host_of(app: int) -> str:
 
 
 def edge_task(number: int, app: int, version: int = 0) -> dict[str, Any]:
-    """Instance `number` in the cluster, of an app that is reached by a host name.
+    """Returns task `number` of an app that has a virtual host.
 
-    Later versions are apps of their own, in one deployment group with the first.
+    Each later version is a separate app in the same deployment group.
     """
     out = task(number, 1)
     name = f"app{app}" + (f"-v{version}" if version else "")
@@ -30,12 +30,12 @@ def edge_task(number: int, app: int, version: int = 0) -> dict[str, Any]:
 
 
 def endpoint_of(number: int) -> tuple[str, int]:
-    """Where task() has it."""
+    """Returns the address and port that task() assigns."""
     return f"10.77.0.{number % 100 + 1}", 31000 + number // 100 % 1000
 
 
 class Instance:
-    """A small web server that says its number."""
+    """A small web server that responds with its number."""
 
     def __init__(self, number: int) -> None:
         self.number, self.open = number, set[asyncio.StreamWriter]()
@@ -47,27 +47,27 @@ class Instance:
         self.open.add(writer)
         with contextlib.suppress(OSError, asyncio.IncompleteReadError):
             while True:
-                head = (await reader.readuntil(b"\r\n\r\n")).lower()
-                if b"content-length: " in head:
-                    await reader.readexactly(int(head.split(b"content-length: ")[1].split(b"\r")[0]))
+                headers = (await reader.readuntil(b"\r\n\r\n")).lower()
+                if b"content-length: " in headers:
+                    await reader.readexactly(int(headers.split(b"content-length: ")[1].split(b"\r")[0]))
                 text = str(self.number).encode()
                 writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(text), text))
         self.open.discard(writer)
         writer.close()
 
-    def end(self) -> None:
+    def terminate(self) -> None:
         self.server.close()
         for writer in list(self.open):
             writer.close()
 
 
 class EdgeCluster:
-    """`apps` apps of four; those from 0 to `live` have instances that answer. A thread of its own runs them."""
+    """Has `apps` apps with four tasks each. The instances of the first `live` apps listen, on a separate thread."""
 
     def __init__(self, address: tuple[str, int], apps: int, live: int, tasks: list[dict[str, Any]] | None = None) -> None:
         """If given, `tasks` replaces the master's initial state."""
         self.next = apps * 4
-        self.version: dict[int, int] = {}  # of an instance; 0 if it is not there
+        self.version: dict[int, int] = {}  # by instance number; the default is 0
         self.running: dict[int, list[int]] = {app: [app + apps * i for i in range(4)] for app in range(apps)}
         self.master = StreamingMaster(address, tasks or [edge_task(number, app) for app, numbers in self.running.items() for number in numbers])
         self.instances: dict[int, Instance] = {}
@@ -81,22 +81,22 @@ class EdgeCluster:
         self.instances[number] = Instance(number)
         asyncio.run_coroutine_threadsafe(self.instances[number].start(), self.loop).result(10)
 
-    def _end(self, number: int) -> None:
+    def _terminate(self, number: int) -> None:
         if number in self.instances:
-            self.loop.call_soon_threadsafe(self.instances.pop(number).end)
+            self.loop.call_soon_threadsafe(self.instances.pop(number).terminate)
 
-    def _say_state(self, app: int, number: int, state: str, **more: object) -> None:
-        status = edge_task(number, app, self.version.get(number, 0))["statuses"][0] | {"state": state, "timestamp": 2e9 + self.next} | more
+    def _publish_state(self, app: int, number: int, state: str, **fields: object) -> None:
+        status = edge_task(number, app, self.version.get(number, 0))["statuses"][0] | {"state": state, "timestamp": 2e9 + self.next} | fields
         self.master.say({"type": "TASK_UPDATED", "task_updated": {"framework_id": value(f"{CLUSTER}-0000"), "status": status, "state": state}})
 
-    def add(self, app: int, answers: bool = True, version: int | None = None, checked: bool = False) -> int:
-        """A new instance, which runs at once; its number. It is of the version of the newest one, or of `version`.
+    def add(self, app: int, listens: bool = True, version: int | None = None, checked: bool = False) -> int:
+        """Starts an instance and returns its number. `version` defaults to that of the app's newest instance.
 
-        One that is `checked` has a health check of Mesos, which has not answered yet.
+        With `checked`, the task has a Mesos health check that has no result yet.
         """
         number, self.next = self.next, self.next + 1
         self.version[number] = self.version.get(self.running[app][-1], 0) if version is None else version
-        if answers:
+        if listens:
             self._start(number)
         self.running[app].append(number)
         new = edge_task(number, app, self.version[number])
@@ -104,15 +104,15 @@ class EdgeCluster:
         if checked:
             new["health_check"] = {"type": "HTTP", "http": {"port": endpoint_of(number)[1], "path": "/"}}
         self.master.say({"type": "TASK_ADDED", "task_added": {"task": new}})
-        self._say_state(app, number, "TASK_RUNNING")
+        self._publish_state(app, number, "TASK_RUNNING")
         return number
 
-    def say_healthy(self, app: int, number: int) -> None:
-        """As Mesos says what a task's first check has found."""
-        self._say_state(app, number, "TASK_RUNNING", healthy=True, reason="REASON_TASK_HEALTH_CHECK_STATUS_UPDATED", timestamp=2e9 + self.next + 0.5)
+    def report_healthy(self, app: int, number: int) -> None:
+        """Publishes the successful result of the task's first health check."""
+        self._publish_state(app, number, "TASK_RUNNING", healthy=True, reason="REASON_TASK_HEALTH_CHECK_STATUS_UPDATED", timestamp=2e9 + self.next + 0.5)
 
     def replace(self, app: int) -> None:
-        """Blue and green: the next version runs beside all instances of this one, and then these are told to end."""
+        """Performs a blue-green deployment: starts all instances of the next version, then stops the old ones."""
         old = len(self.running[app])
         version = self.version.get(self.running[app][-1], 0) + 1
         for _ in range(old):
@@ -121,26 +121,26 @@ class EdgeCluster:
             self.stop(app)
 
     def stop(self, app: int) -> None:
-        """The oldest instance is told to end, and does."""
+        """Stops the oldest instance gracefully."""
         number = self.running[app].pop(0)
-        self._say_state(app, number, "TASK_KILLING")
+        self._publish_state(app, number, "TASK_KILLING")
 
-        def end() -> None:
-            self._end(number)
-            self._say_state(app, number, "TASK_KILLED")
-        threading.Timer(GRACE_SECONDS, end).start()
+        def terminate() -> None:
+            self._terminate(number)
+            self._publish_state(app, number, "TASK_KILLED")
+        threading.Timer(GRACE_SECONDS, terminate).start()
 
     def crash(self, app: int) -> None:
-        """The oldest instance is gone, and Mesos says so a moment later."""
+        """Terminates the oldest instance immediately. Mesos reports the failure 50 ms later."""
         number = self.running[app].pop(0)
-        self._end(number)
-        threading.Timer(0.05, self._say_state, (app, number, "TASK_FAILED")).start()
+        self._terminate(number)
+        threading.Timer(0.05, self._publish_state, (app, number, "TASK_FAILED")).start()
 
-    async def _hang_up(self) -> None:
+    async def _cancel_connections(self) -> None:
         for connection in asyncio.all_tasks() - {asyncio.current_task()}:
             connection.cancel()
 
     def close(self) -> None:
-        asyncio.run_coroutine_threadsafe(self._hang_up(), self.loop).result(10)
+        asyncio.run_coroutine_threadsafe(self._cancel_connections(), self.loop).result(10)
         self.loop.call_soon_threadsafe(self.loop.stop)
         self.master.close()

@@ -1,4 +1,4 @@
-"""A HAProxy for bench/run edge, and what processes cost."""
+"""Runs HAProxy for the ingress benchmarks, and measures the CPU time and memory of processes."""
 import contextlib
 import pathlib
 import socket
@@ -7,7 +7,7 @@ import time
 
 
 def cpu_seconds(pid: int) -> float:
-    """Of all threads that live."""
+    """Returns the CPU time of the process's running threads."""
     total = 0
     for path in pathlib.Path(f"/proc/{pid}/task").glob("*/schedstat"):
         with contextlib.suppress(OSError):
@@ -23,18 +23,18 @@ def memory_megabytes(pid: int) -> float:
 
 
 class Proxy:
-    """A master process with its workers."""
+    """An HAProxy master process and its workers."""
 
-    def __init__(self, folder: pathlib.Path, files: list[str]) -> None:
-        self.socket = folder / "master.sock"
-        self.log = open(folder / "haproxy.log", "ab")
+    def __init__(self, directory: pathlib.Path, files: list[str]) -> None:
+        self.socket = directory / "master.sock"
+        self.log = open(directory / "haproxy.log", "ab")
         self.process = subprocess.Popen(["haproxy", "-W", "-S", f"{self.socket},mode,600", *files], stdout=self.log, stderr=self.log)
         while self.worker() is None:
             if self.process.poll() is not None:
-                raise RuntimeError((folder / "haproxy.log").read_text()[-2000:])
+                raise RuntimeError((directory / "haproxy.log").read_text()[-2000:])
             time.sleep(0.05)
 
-    def ask(self, command: str) -> str:
+    def query(self, command: str) -> str:
         with socket.socket(socket.AF_UNIX) as client:
             client.settimeout(30)
             client.connect(str(self.socket))
@@ -44,22 +44,22 @@ class Proxy:
 
     def reload(self) -> None:
         with contextlib.suppress(OSError):
-            self.ask("reload")
+            self.query("reload")
 
     def worker(self) -> int | None:
-        """The one that takes connections now."""
+        """Returns the PID of the worker that accepts connections."""
         with contextlib.suppress(OSError):
-            rows = self.ask("show proc").partition("# workers")[2].partition("#")[0].split("\n")
+            rows = self.query("show proc").partition("# workers")[2].partition("#")[0].split("\n")
             found = [int(row.split()[0]) for row in rows if " worker " in row]
             return found[0] if found else None
         return None
 
-    def all_cpu(self) -> float:
-        """Of the master and of every worker there has been."""
+    def total_cpu_seconds(self) -> float:
+        """Returns the CPU time of the master and of all current and former workers."""
         fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        ended = (int(fields[13]) + int(fields[14])) / 100
+        exited = (int(fields[13]) + int(fields[14])) / 100
         children = pathlib.Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split()
-        return ended + cpu_seconds(self.process.pid) + sum(cpu_seconds(int(child)) for child in children)
+        return exited + cpu_seconds(self.process.pid) + sum(cpu_seconds(int(child)) for child in children)
 
     def close(self) -> None:
         self.process.terminate()

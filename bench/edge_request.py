@@ -1,7 +1,6 @@
-"""What a request costs through muster's HAProxy, beside ones written by hand for one app.
+"""Compares the cost of a request through muster's HAProxy with static configurations for one app.
 
-Short turns: 16 clients ask one HAProxy some times, then the next one, and the order changes with each
-turn. So whatever else this machine does falls on all of them.
+The proxies are measured in short turns of alternating order, so that other load on the machine affects all of them equally.
 """
 import contextlib
 import pathlib
@@ -14,11 +13,11 @@ from edge_cluster import endpoint_of, host_of
 from edge_load import request_text
 from edge_proxy import Proxy, cpu_seconds
 
-CLIENTS, QUESTIONS, TURNS, PAIRS = 16, 8, 6, 21
-WAITS = 100  # of a turn, where time counts
+CLIENTS, REQUESTS_PER_TURN, TURNS, PAIRS = 16, 8, 6, 21
+LATENCY_SAMPLES_PER_TURN = 100
 
-# For one app by its host name, with the headers that apps are used to.
-PLAIN = """defaults
+# Routes one host, and sets the same headers as muster.
+BASELINE = """defaults
   mode http
   timeout connect 3s
   timeout client 30s
@@ -31,13 +30,16 @@ backend b
   http-request set-header X-Forwarded-Port %[dst_port]
   http-request set-header X-Forwarded-Proto https if {{ ssl_fc }}
 """
-# What an instance that ends has not answered goes to another one, as at an edge.
-SECOND_TRIES = """  option redispatch 1
+# muster's retry settings; see edge/core/config_text.cpp.
+RETRIES = """  option redispatch 1
   retries 10
   retry-on conn-failure empty-response
   http-request disable-l7-retry unless METH_GET
+  tcp-response inspect-delay 1d
+  tcp-response content accept if !{ var(txn.sent) -m found } { bool(1),set-var(txn.sent) -m found }
+  tcp-response content reject unless { status -m found }
 """
-ANSWERS = """defaults
+INSTANCES = """defaults
   mode http
   timeout client 30s
 frontend f
@@ -45,8 +47,8 @@ frontend f
 """
 
 
-class Crowd:
-    """Clients that ask at once, each on a connection that it keeps."""
+class ClientGroup:
+    """Concurrent clients, each with a keep-alive connection."""
 
     def __init__(self, proxy: Proxy, port: int, host: str) -> None:
         worker = proxy.worker()
@@ -57,10 +59,10 @@ class Crowd:
         for client in self.clients:
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
-    def ask(self, times: int) -> float:
-        """CPU seconds that HAProxy took."""
+    def cpu_for_requests(self, count: int) -> float:
+        """Sends `count` requests from each client. Returns HAProxy's CPU time in seconds."""
         before = cpu_seconds(self.worker)
-        for _ in range(times):
+        for _ in range(count):
             for client in self.clients:
                 client.sendall(self.text)
             for client in self.clients:
@@ -68,68 +70,67 @@ class Crowd:
                     raise RuntimeError("HAProxy did not respond with status 200")
         return cpu_seconds(self.worker) - before
 
-
-    def times(self, count: int) -> list[float]:
-        """Seconds that one client waits for each answer, while the others are quiet."""
+    def latencies(self, count: int) -> list[float]:
+        """Returns the latencies of one client's requests, in seconds, while the other clients are idle."""
         client, out = self.clients[0], []
         for _ in range(count):
-            begun = time.perf_counter()
+            start = time.perf_counter()
             client.sendall(self.text)
             if not client.recv(4096).startswith(b"HTTP/1.1 200"):
                 raise RuntimeError("HAProxy did not respond with status 200")
-            out.append(time.perf_counter() - begun)
+            out.append(time.perf_counter() - start)
         return out
 
 
 @contextlib.contextmanager
-def by_hand(folder: pathlib.Path, app: int, numbers: list[int]) -> Iterator[list[tuple[Proxy, int]]]:
-    """Instances that answer, and before them a HAProxy that does the same as an edge, and a plain one."""
-    places = [endpoint_of(number) for number in numbers]
-    servers = "".join(f"  server s{n} {address}:{port}\n" for n, (address, port) in enumerate(places))
-    texts = {0: ANSWERS.format(binds="".join(f"  bind {address}:{port}\n" for address, port in places))}
-    for port, more in {8082: SECOND_TRIES, 8083: ""}.items():
-        texts[port] = PLAIN.format(port=port, host=host_of(app)) + more + servers
+def baselines(directory: pathlib.Path, app: int, numbers: list[int]) -> Iterator[list[tuple[Proxy, int]]]:
+    """Starts the app's instances. Yields two static proxies and their ports: with muster's retry settings, and without."""
+    endpoints = [endpoint_of(number) for number in numbers]
+    servers = "".join(f"  server s{n} {address}:{port}\n" for n, (address, port) in enumerate(endpoints))
+    texts = {0: INSTANCES.format(binds="".join(f"  bind {address}:{port}\n" for address, port in endpoints))}
+    for port, retries in {8082: RETRIES, 8083: ""}.items():
+        texts[port] = BASELINE.format(port=port, host=host_of(app)) + retries + servers
     started = []
     try:
         for port, text in texts.items():
-            place = folder / f"by-hand-{port}"
-            place.mkdir(exist_ok=True)
-            (place / "cfg").write_text(text)
-            started.append((Proxy(place, ["-f", str(place / "cfg")]), port))
+            proxy_directory = directory / f"baseline-{port}"
+            proxy_directory.mkdir(exist_ok=True)
+            (proxy_directory / "cfg").write_text(text)
+            started.append((Proxy(proxy_directory, ["-f", str(proxy_directory / "cfg")]), port))
         yield started[1:]
     finally:
         for proxy, _ in started:
             proxy.close()
 
 
-def compare(edge: tuple[Proxy, int], folder: pathlib.Path, app: int, numbers: list[int]) -> tuple[list[float], list[float]]:
-    """The cost at the edge by that of the HAProxy that does the same, and by that of the plain one: of each pair, sorted."""
-    with by_hand(folder, app, numbers) as others:
-        crowds = [Crowd(proxy, port, host_of(app)) for proxy, port in (edge, *others)]
-        for crowd in crowds:
-            crowd.ask(50)
+def compare_cpu(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, numbers: list[int]) -> tuple[list[float], list[float]]:
+    """Returns the sorted ratios of the ingress's CPU time to that of the baseline with retries, and without."""
+    with baselines(directory, app, numbers) as static:
+        groups = [ClientGroup(proxy, port, host_of(app)) for proxy, port in (edge, *static)]
+        for group in groups:
+            group.cpu_for_requests(50)
         ratios: list[list[float]] = [[], []]
         for _ in range(PAIRS):
-            costs = dict.fromkeys(crowds, 0.0)
+            costs = dict.fromkeys(groups, 0.0)
             for turn in range(TURNS):
-                for crowd in crowds if turn % 2 else reversed(crowds):
-                    costs[crowd] += crowd.ask(QUESTIONS)
+                for group in groups if turn % 2 else reversed(groups):
+                    costs[group] += group.cpu_for_requests(REQUESTS_PER_TURN)
             ours, *theirs = costs.values()
-            for known, cost in zip(ratios, theirs):
-                known.append(ours / cost)
+            for series, cost in zip(ratios, theirs):
+                series.append(ours / cost)
     return sorted(ratios[0]), sorted(ratios[1])
 
 
-def compare_latency(edge: tuple[Proxy, int], folder: pathlib.Path, app: int, numbers: list[int]) -> tuple[float, float]:
-    """How p50 and p99 at the edge are to those of the HAProxy that does the same: medians of all pairs."""
-    with by_hand(folder, app, numbers) as others:
-        crowds = [Crowd(proxy, port, host_of(app)) for proxy, port in (edge, others[0])]
+def compare_latency(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, numbers: list[int]) -> tuple[float, float]:
+    """Returns the median ratios of the ingress's p50 and p99 latency to those of the baseline with retries."""
+    with baselines(directory, app, numbers) as static:
+        groups = [ClientGroup(proxy, port, host_of(app)) for proxy, port in (edge, static[0])]
         ratios: list[tuple[float, float]] = []
         for _ in range(PAIRS + 1):
-            waits: dict[Crowd, list[float]] = {crowd: [] for crowd in crowds}
+            samples: dict[ClientGroup, list[float]] = {group: [] for group in groups}
             for turn in range(TURNS):
-                for crowd in crowds if turn % 2 else reversed(crowds):
-                    waits[crowd] += crowd.times(WAITS)
-            ours, theirs = (sorted(waits[crowd]) for crowd in crowds)
+                for group in groups if turn % 2 else reversed(groups):
+                    samples[group] += group.latencies(LATENCY_SAMPLES_PER_TURN)
+            ours, theirs = (sorted(samples[group]) for group in groups)
             ratios.append((statistics.median(ours) / statistics.median(theirs), ours[len(ours) * 99 // 100] / theirs[len(theirs) * 99 // 100]))
-    return statistics.median(ratio[0] for ratio in ratios[1:]), statistics.median(ratio[1] for ratio in ratios[1:])  # the first is to warm up
+    return statistics.median(ratio[0] for ratio in ratios[1:]), statistics.median(ratio[1] for ratio in ratios[1:])  # the first pair is a warm-up

@@ -62,7 +62,7 @@ def measure_start(bench: Any, directory: pathlib.Path) -> tuple[float, float]:
         slowest = max(slowest, slowest_health_check(daemon, time.monotonic() + 5))
         if not serves_first_app():
             raise RuntimeError("HAProxy does not serve the apps")
-        bench.note(f"HAProxy: {proxy.all_cpu():.1f} s of CPU, {memory_megabytes(proxy.worker() or 0):.0f} MB")
+        bench.note(f"HAProxy: {proxy.total_cpu_seconds():.1f} s of CPU, {memory_megabytes(proxy.worker() or 0):.0f} MB")
         cpu = daemon.cpu_seconds()
     return cpu, slowest
 

@@ -1,7 +1,7 @@
-"""The peer of bench/run edge: what marathon-lb does for a change, with Debian's HAProxy.
+"""The baseline for edge.change: applies a change as marathon-lb does, with Debian's HAProxy.
 
 All apps are read, the whole configuration is written and compared, `haproxy -c` checks it, and HAProxy
-is reloaded. The form of the text is marathon-lb's: an ACL for each host, a frontend for each service
+is reloaded. The configuration has marathon-lb's structure: an ACL for each host, a frontend for each service
 port, a backend for each app.
 """
 import json
@@ -23,7 +23,7 @@ defaults
 
 
 def apps_document(running: dict[int, list[int]]) -> bytes:
-    """As much of GET /v2/apps?embed=apps.tasks as is read."""
+    """Returns the fields of GET /v2/apps?embed=apps.tasks that configuration() reads."""
     return json.dumps({"apps": [{"id": f"/app{app}", "labels": {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": host_of(app)},
                                  "portDefinitions": [{"port": 10000 + app}],
                                  "tasks": [{"host": endpoint_of(n)[0], "ports": [endpoint_of(n)[1]], "state": "TASK_RUNNING"} for n in numbers]}
@@ -43,13 +43,13 @@ def configuration(document: bytes) -> str:
     return HEAD + "\n".join([*hosts, *frontends, *backends]) + "\n"
 
 
-class Rival:
-    """Use within the namespace that it is to listen in."""
+class MarathonLb:
+    """Listens in the caller's network namespace."""
 
-    def __init__(self, folder: pathlib.Path, running: dict[int, list[int]]) -> None:
-        self.file = folder / "haproxy.cfg"
+    def __init__(self, directory: pathlib.Path, running: dict[int, list[int]]) -> None:
+        self.file = directory / "haproxy.cfg"
         self.file.write_text(configuration(apps_document(running)))
-        self.proxy = Proxy(folder, ["-f", str(self.file)])
+        self.proxy = Proxy(directory, ["-f", str(self.file)])
 
     def change(self, document: bytes) -> None:
         text = configuration(document)
