@@ -53,7 +53,9 @@ constexpr std::string_view kRepeatLimitLine =
 std::string descriptor_cap(const std::string& custom_global) {
   for (const std::string_view line : split(custom_global, "\n")) {
     const auto words = split(line);
-    if (!words.empty() && (words[0] == "maxconn" || words[0] == "ulimit-n")) return {};
+    if (words.empty()) continue;
+    // HAProxy ignores a second `fd-hard-limit`.
+    if (words[0] == "maxconn" || words[0] == "ulimit-n" || words[0] == "fd-hard-limit") return {};
   }
   return "  fd-hard-limit 1048576\n";
 }
