@@ -22,6 +22,7 @@ muster_script_test("edge: retries, marathon-lb recipes, gRPC, TLS passthrough an
   COMMAND e2e/edge_labels_test.py ${muster} ${edge_certs})
 muster_script_test("edge: valid certificates are served in every format, and invalid ones are reported" LABELS e2e asan TIMEOUT 120
   COMMAND e2e/certificates_test.py ${edge_certs})
+muster_pytest("edge: only a GET is repeated, and HAProxy's file descriptors are capped" e2e/edge_haproxy_test.py SELECT "not upgrade")
 muster_script_test("edge: hostile labels affect only their own app"
   COMMAND e2e/edge_hostile_labels_test.py ${muster})
 muster_script_test("edge: invalid, deleted and unwritable files do not interrupt the ingress"

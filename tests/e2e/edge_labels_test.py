@@ -168,7 +168,7 @@ def retries(_):
     statuses = [request("fragile.test", method=method)["status"] for method in ("GET", "POST") * 7]
     check("refused connections are retried on other instances", set(statuses) == {200}, statuses)
     statuses = [request("fragile.test", "/crash", method=method)["status"] for method in ("GET", "POST")]
-    check("a request that reached an instance is not repeated", statuses == [502, 502] and crashes == ["GET", "POST"], (statuses, crashes))
+    check("only a GET is repeated, and only once", statuses == [None, 502] and crashes == ["GET", "GET", "POST"], (statuses, crashes))
 
 
 def recipes(directory):

@@ -68,7 +68,7 @@ CLIENT = """
 import http.client, sys, threading, time
 ended = threading.Event()
 threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()
-asked, failed, interrupted = [0, 0], [], []
+asked, failed = [0, 0], []
 def ask(kept):
     server = None
     while not ended.is_set() or sum(asked) <= 100:
@@ -78,13 +78,8 @@ def ask(kept):
             server.request("GET", "/", headers={"Host": sys.argv[2]})
             answer = server.getresponse()
             body = answer.read()
-            if answer.status == 502:
-                interrupted.append(kept)
-            elif answer.status != 200:
+            if answer.status != 200:
                 failed.append((round(time.time() % 100, 2), kept, answer.status, dict(answer.headers)))
-        except ConnectionResetError:
-            interrupted.append(kept)
-            server = None
         except Exception as error:
             failed.append(repr(error))
             server = None
@@ -95,7 +90,7 @@ def ask(kept):
 threads = [threading.Thread(target=ask, args=(kept,)) for kept in (0, 1)]
 for thread in threads: thread.start()
 for thread in threads: thread.join()
-print(sum(asked), len(failed), len(interrupted), *failed[:5])
+print(sum(asked), len(failed), *failed[:5])
 """
 
 
@@ -107,10 +102,8 @@ def load():
         yield
     finally:
         text = client.communicate(timeout=60)[0]
-    asked, failed, interrupted = (int(word) for word in text.split()[:3])
+    asked, failed = (int(word) for word in text.split()[:2])
     check(f"{asked} requests meanwhile, none failed", asked > 100 and failed == 0, text)
-    # An instance can close its listener just after the kernel accepted a connection, and HAProxy never repeats a delivered request.
-    check("each of the 4 terminated instances interrupted at most one request per client", interrupted <= 4 * 2, text)
 
 
 def ask(url, *arguments):
@@ -230,10 +223,10 @@ def deploys():
 def asks_once(folder):
     """Of an app that is new, too: a spare backend of the HAProxy that runs is its own."""
     dev("scale", "/mute", 2)
-    until("a new app gets requests without a reload", lambda: code("/", "mute.example.org") == "502" and reloads() == 0)
+    until("a new app gets requests without a reload", lambda: code("/", "mute.example.org", "-d", "x=1") == "502" and reloads() == 0)
     heard = folder / "heard"
     heard.unlink()
-    check("a GET is sent once", code("/", "mute.example.org") == "502" and heard.read_text().count("GET") == 1, heard.read_text())
+    check("a GET is repeated once", code("/", "mute.example.org") == "000" and heard.read_text().count("GET") == 2, heard.read_text())
     check("a POST is sent once", code("/", "mute.example.org", "-d", "x=1") == "502" and heard.read_text().count("POST") == 1, heard.read_text())
     dev("scale", "/mute", 0)
 

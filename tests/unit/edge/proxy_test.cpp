@@ -100,6 +100,36 @@ Node started(Cluster& cluster, unsigned apps) {
   return node;
 }
 
+TEST_CASE("edge: reconciling in steps on a copy gives the same commands and files") {
+  Cluster cluster;
+  Node node = started(cluster, 5);
+  CHECK(!node.proxy.needs_full_pass());
+  Cluster same_cluster;
+  Node stepped = started(same_cluster, 5);
+  for (unsigned i = 10; i < 15; ++i) {
+    const std::string name = "new" + std::to_string(i);
+    cluster.put(task_of('/' + name, i * 10, labels_of(name + ".example.org")));
+  }
+  const ClusterDelta delta = cluster.take();
+  const std::vector<std::string> expected = node.reconcile(delta);
+
+  stepped.apps.apply(delta);
+  CHECK(stepped.apps.routes().rebuild_hosts(3));
+  CHECK(!stepped.apps.routes().rebuild_hosts(3));
+  stepped.proxy.queue_changes(stepped.apps, false);
+  CHECK(stepped.proxy.update_demands(stepped.apps, 3));
+  CHECK(!stepped.proxy.update_demands(stepped.apps, 3));
+  CHECK(stepped.proxy.needs_full_pass());
+  Proxy copy = stepped.proxy;
+  CHECK(copy.apply_changes(stepped.apps) == expected);
+  const FileUpdates files = copy.render_files(stepped.apps);
+  CHECK(files.texts == node.files);
+  CHECK(copy.has_unwritten_changes());
+  copy.mark_written(files);
+  CHECK(!copy.has_unwritten_changes());
+  CHECK(copy.config_digest() == node.proxy.config_digest());
+}
+
 TEST_CASE("edge: muster's unit can try the configuration, which has no regular expression") {
   MainSettings settings;
   settings.directory = "/edge";
