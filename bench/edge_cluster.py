@@ -1,10 +1,14 @@
 """A mock cluster for the ingress benchmarks: a Mesos master whose apps have marathon-lb labels, and their instances."""
 import asyncio
 import contextlib
+import pathlib
+import sys
 import threading
 from typing import Any
 
-from streaming_master import CLUSTER, StreamingMaster, task, value
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests"))
+from testkit.mesos import FRAMEWORK_ID  # noqa: E402
+from testkit.mesos_stream import StreamingMaster, task, value  # noqa: E402
 
 GRACE_SECONDS = 1.0  # from SIGTERM to exit, as docs/vips.md advises
 
@@ -87,7 +91,7 @@ class EdgeCluster:
 
     def _publish_state(self, app: int, number: int, state: str, **fields: object) -> None:
         status = edge_task(number, app, self.version.get(number, 0))["statuses"][0] | {"state": state, "timestamp": 2e9 + self.next} | fields
-        self.master.say({"type": "TASK_UPDATED", "task_updated": {"framework_id": value(f"{CLUSTER}-0000"), "status": status, "state": state}})
+        self.master.publish({"type": "TASK_UPDATED", "task_updated": {"framework_id": value(FRAMEWORK_ID), "status": status, "state": state}})
 
     def add(self, app: int, listens: bool = True, version: int | None = None, checked: bool = False) -> int:
         """Starts an instance and returns its number. `version` defaults to that of the app's newest instance.
@@ -103,7 +107,7 @@ class EdgeCluster:
         new["state"], new["statuses"] = "TASK_STAGING", []
         if checked:
             new["health_check"] = {"type": "HTTP", "http": {"port": endpoint_of(number)[1], "path": "/"}}
-        self.master.say({"type": "TASK_ADDED", "task_added": {"task": new}})
+        self.master.publish({"type": "TASK_ADDED", "task_added": {"task": new}})
         self._publish_state(app, number, "TASK_RUNNING")
         return number
 

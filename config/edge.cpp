@@ -3,7 +3,6 @@
 
 #include "base/text.hpp"
 #include "config/readers.hpp"
-#include "edge/core/label_syntax.hpp"
 
 namespace muster::config {
 namespace {

@@ -8,7 +8,6 @@
 
 #include "base/text.hpp"
 #include "cli/ask.hpp"
-#include "edge/core/label_syntax.hpp"
 
 namespace muster::cli {
 namespace {

@@ -16,7 +16,6 @@
 #include "cli/trace/trace_report.hpp"
 #include "cli/trace/web_request.hpp"
 #include "edge/core/host_patterns.hpp"
-#include "edge/core/label_syntax.hpp"
 
 namespace muster::cli {
 namespace {

@@ -4,7 +4,6 @@ import concurrent.futures
 import contextlib
 import http.client
 import os
-import pathlib
 import socket
 import struct
 import threading
@@ -12,11 +11,12 @@ import time
 
 import pytest
 
-from testkit import MUSTER, require_programs, run, skip, wait_until
+from testkit import MUSTER, require_programs, run, wait_until
 from testkit.daemon import Daemon
 from testkit.logs import watch_log
 from testkit.mesos_stream import StreamingMaster, task
 from testkit.programs import background
+from testkit.skips import require_release
 from testkit.web import Handler, Server, request
 
 pytestmark = pytest.mark.usefixtures("namespaces")
@@ -170,12 +170,11 @@ def request_until(stopped, apps):
 
 
 def test_upgrade_from_one_file_per_backend_fails_no_request(node):
-    if not os.environ.get("MUSTER_RELEASED"):
-        skip("MUSTER_RELEASED is not set to the directory of released binaries")
+    released = require_release("54002c6") / "muster"
     apps = 90
     tasks = [app_task(f"app{number}", number, **({"BALANCE": "source"} if number % 10 == 0 else {})) for number in range(apps)]
     tasks += [app_task(f"idle{number}", number) for number in range(100, 400)]
-    node.start(tasks, pathlib.Path(os.environ["MUSTER_RELEASED"], "54002c6", "muster"))
+    node.start(tasks, released)
     old_files, old_pid = set(os.listdir(node.files / "backends")), node.haproxy()["pid"]
     assert len(old_files) > BACKEND_FILES
 
