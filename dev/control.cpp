@@ -43,12 +43,12 @@ socklen_t abstract_address(const std::string& name, sockaddr_un& out) {
 }
 
 /// The first octet carries the descriptors, the rest follows as any stream does.
-bool send_first(int socket, const std::string& line, const std::vector<Fd>& descriptors) {
+bool send_first(int socket, const std::string& line, const std::vector<UniqueFd>& descriptors) {
   if (descriptors.empty()) return true;
   alignas(cmsghdr) char space[CMSG_SPACE(kMaxDescriptors * sizeof(int))] = {};
   std::vector<int> plain;
   plain.reserve(descriptors.size());
-  for (const Fd& fd : descriptors) plain.push_back(fd.get());
+  for (const UniqueFd& fd : descriptors) plain.push_back(fd.get());
   iovec octet{const_cast<char*>(line.data()), 1};
   msghdr message{};
   message.msg_iov = &octet;
@@ -71,11 +71,11 @@ bool peer_is_root(int socket) {
 
 }  // namespace
 
-Fd listen_control(const std::string& name) {
-  Fd fd{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
+UniqueFd listen_control(const std::string& name) {
+  UniqueFd fd{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
   sockaddr_un address;
   const socklen_t size = abstract_address(name, address);
-  if (!fd || ::bind(fd.get(), reinterpret_cast<const sockaddr*>(&address), size) != 0 ||
+  if (!fd.valid() || ::bind(fd.get(), reinterpret_cast<const sockaddr*>(&address), size) != 0 ||
       ::listen(fd.get(), 16) != 0) {
     throw std::system_error{errno, std::generic_category(), "@muster-dev-" + name};
   }
@@ -83,7 +83,7 @@ Fd listen_control(const std::string& name) {
 }
 
 struct ControlServer::Impl {
-  Impl(asio::any_io_executor executor, Fd listening, Handler answering)
+  Impl(asio::any_io_executor executor, UniqueFd listening, Handler answering)
       : acceptor{executor, local{}, listening.release()},
         handler{std::move(answering)},
         tasks{executor} {
@@ -128,7 +128,7 @@ struct ControlServer::Impl {
   TaskGroup tasks;
 };
 
-ControlServer::ControlServer(asio::any_io_executor executor, Fd listening, Handler handler)
+ControlServer::ControlServer(asio::any_io_executor executor, UniqueFd listening, Handler handler)
     : impl_{std::make_unique<Impl>(executor, std::move(listening), std::move(handler))} {}
 ControlServer::~ControlServer() = default;
 

@@ -9,7 +9,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/json/object.hpp>
 
-#include "dev/fd.hpp"
+#include "base/io/unique_fd.hpp"
 
 /// How subcommands talk to a running cluster: one JSON object a line, over a SOCK_STREAM abstract
 /// unix socket @muster-dev-NAME, root only. An answer may carry descriptors; lines with
@@ -17,11 +17,11 @@
 namespace muster::dev {
 
 /// Binds @muster-dev-NAME. Throws std::system_error; address_in_use means that NAME runs.
-Fd listen_control(const std::string& name);
+UniqueFd listen_control(const std::string& name);
 
 struct ControlAnswer {
   boost::json::object body;
-  std::vector<Fd> descriptors;
+  std::vector<UniqueFd> descriptors;
 };
 
 class ControlServer {
@@ -31,7 +31,7 @@ class ControlServer {
       std::function<boost::asio::awaitable<ControlAnswer>(boost::json::object, Progress)>;
 
   /// Takes over `listening`. Peers other than root are refused.
-  ControlServer(boost::asio::any_io_executor executor, Fd listening, Handler handler);
+  ControlServer(boost::asio::any_io_executor executor, UniqueFd listening, Handler handler);
   ~ControlServer();
   void close();
   boost::asio::awaitable<void> join();
@@ -50,7 +50,7 @@ class ControlClient {
                      const std::function<void(const std::string&)>& progress = {});
 
  private:
-  Fd socket_;
+  UniqueFd socket_;
   std::string pending_;
 };
 

@@ -6,7 +6,7 @@
 
 namespace muster::dev {
 
-/// Throws what the last system call left in errno.
+/// Throws a std::system_error for the current errno.
 [[noreturn]] inline void fail(const std::string& what) {
   throw std::system_error{errno, std::generic_category(), what};
 }

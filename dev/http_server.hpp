@@ -29,7 +29,7 @@ class HttpServer {
     /// Told of each stream that began (true) or ended; it may publish.
     std::function<void(bool began, const std::string& peer)> stream_changed =
         [](bool, const std::string&) {};
-    StreamForm form = mesos_stream();
+    StreamFormat form = mesos_stream();
     std::vector<std::string> heartbeat;  // records
     double heartbeat_seconds = 15;
     /// Mesos' --max_operator_event_stream_subscribers: the oldest leaves for a newcomer.

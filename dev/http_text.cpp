@@ -13,7 +13,7 @@ namespace http = boost::beast::http;
 
 namespace {
 
-constexpr std::size_t kGzipFrom = 1024;  // libprocess' GZIP_MINIMUM_BODY_LENGTH
+constexpr std::size_t kGzipMinBytes = 1024;  // libprocess' GZIP_MINIMUM_BODY_LENGTH
 
 std::string http_date() {
   const std::time_t now = std::time(nullptr);
@@ -41,7 +41,7 @@ std::string status_line(int status) {
 std::string render(ApiResponse response, bool may_gzip) {
   std::string head = status_line(response.status);
   for (const auto& [name, value] : response.headers) head += name + ": " + value + "\r\n";
-  if (may_gzip && response.body.size() >= kGzipFrom) {
+  if (may_gzip && response.body.size() >= kGzipMinBytes) {
     response.body = metrics::gzip(response.body);
     head += "Content-Encoding: gzip\r\n";
   }
@@ -50,13 +50,13 @@ std::string render(ApiResponse response, bool may_gzip) {
   return head + response.body;
 }
 
-StreamForm mesos_stream() {
+StreamFormat mesos_stream() {
   return {.head = "Transfer-Encoding: chunked\r\nContent-Type: application/json\r\n\r\n",
           .frame = chunk,
           .end = "0\r\n\r\n"};
 }
 
-StreamForm marathon_stream() {
+StreamFormat marathon_stream() {
   return {.head =
               "Expires: 0\r\nCache-Control: no-cache, no-store, must-revalidate\r\n"
               "Pragma: no-cache\r\nContent-Type: text/event-stream;charset=utf-8\r\n"

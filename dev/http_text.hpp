@@ -7,20 +7,20 @@
 
 namespace muster::dev {
 
-/// "HTTP/1.1 200 OK" and the date.
+/// Returns the status line and the Date header.
 std::string status_line(int status);
-/// A whole answer; its body packed if it `may` be and is worth it.
+/// Serializes a complete response. With `may_gzip`, a large body is compressed.
 std::string render(ApiResponse response, bool may_gzip);
 
-/// How the records of an event stream go over the wire.
-struct StreamForm {
-  std::string head;  // headers, and the empty line behind them
+/// The wire format of an event stream.
+struct StreamFormat {
+  std::string head;  // the headers, including the empty line that ends them
   std::string (*frame)(std::string_view record);
-  std::string end;
+  std::string end;  // sent when the stream is closed gracefully
 };
-/// Mesos': each record in RecordIO, as one chunk.
-StreamForm mesos_stream();
-/// Marathon's: Server-Sent Events, neither chunked nor packed, until the connection ends.
-StreamForm marathon_stream();
+/// Mesos sends each record as one HTTP chunk, framed with RecordIO.
+StreamFormat mesos_stream();
+/// Marathon sends Server-Sent Events without chunking or compression, until the connection closes.
+StreamFormat marathon_stream();
 
 }  // namespace muster::dev

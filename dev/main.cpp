@@ -138,7 +138,7 @@ class CommandLine {
         std::printf("%s", app_.help().c_str());
         return 2;
       }
-      run_named(name_, run_);
+      run_named_cluster(name_, run_);
     };
   }
 
@@ -348,7 +348,7 @@ int main(int argc, char** argv) {
   try {
     return CommandLine{}.run(argc, argv);
   } catch (const UsageError& error) {
-    complain(error);
+    print_usage_error(error);
     return 2;
   } catch (const std::exception& error) {
     std::fprintf(stderr, "muster-dev: %s\n", error.what());

@@ -5,9 +5,9 @@
 
 namespace muster::dev {
 
-/// `base` with `extra` over it, section by section: TOML lets none stand twice. What `extra` sets
-/// goes over the same key of `base`, whose values are on one line each. What is wrong in `extra`
-/// stays wrong, for the program that reads it to say.
+/// Merges `extra` into `base` section by section, because TOML forbids repeating a section. A key
+/// in `extra` replaces the same key in `base`, whose values must each be on one line. Errors in
+/// `extra` are preserved for the daemon to report.
 std::string merge_toml(std::string_view base, std::string_view extra);
 
 }  // namespace muster::dev

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/file_text.hpp"
+#include "base/text.hpp"
 #include "dev/apps/app_files.hpp"
 #include "dev/cluster/supervisor.hpp"
 
@@ -16,7 +17,7 @@ namespace fs = std::filesystem;
 
 namespace {
 
-std::string own_folder() {
+std::string program_directory() {
   return fs::read_symlink("/proc/self/exe").parent_path().string();
 }
 
@@ -25,18 +26,17 @@ std::string caller_path() {
   return path != nullptr ? path : "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 }
 
-/// The one asked for, or beside this program, in the build tree, or in PATH.
-std::string find_muster(const std::string& asked) {
+/// Returns `requested` if given. Otherwise searches muster-dev's directory, the build tree and
+/// PATH.
+std::string find_muster(const std::string& requested) {
   std::vector<std::string> candidates;
-  if (!asked.empty()) {
-    candidates.push_back(asked);
+  if (!requested.empty()) {
+    candidates.push_back(requested);
   } else {
-    candidates = {own_folder() + "/muster", own_folder() + "/../daemon/muster"};
-    std::string path = caller_path();
-    for (std::size_t from = 0; from <= path.size();) {
-      const std::size_t colon = std::min(path.find(':', from), path.size());
-      candidates.push_back(path.substr(from, colon - from) + "/muster");
-      from = colon + 1;
+    candidates = {program_directory() + "/muster", program_directory() + "/../daemon/muster"};
+    const std::string path = caller_path();
+    for (const std::string_view directory : split(path, ":")) {
+      candidates.push_back(std::string{directory} + "/muster");
     }
   }
   for (const std::string& candidate : candidates) {
@@ -50,14 +50,14 @@ std::string find_muster(const std::string& asked) {
     return found;
   }
   throw UsageError{
-      asked.empty()
+      requested.empty()
           ? "cannot find muster in the directory of muster-dev or in PATH; specify --muster PATH"
-          : asked + ": executable not found"};
+          : requested + ": executable not found"};
 }
 
 }  // namespace
 
-void run_named(const std::string& name, const RunOptions& options) {
+void run_named_cluster(const std::string& name, const RunOptions& options) {
   ClusterOptions cluster;
   cluster.name = name;
   cluster.nodes = options.nodes;
@@ -75,8 +75,8 @@ void run_named(const std::string& name, const RunOptions& options) {
   if (!options.extra_config.empty()) {
     cluster.extra_config = muster::text_of_file(read_file(options.extra_config));
   }
-  cluster.path =
-      own_folder() + ":" + fs::path{cluster.muster}.parent_path().string() + ":" + caller_path();
+  cluster.path = program_directory() + ":" + fs::path{cluster.muster}.parent_path().string() + ":" +
+                 caller_path();
   if (::geteuid() != 0) {
     throw std::runtime_error{"creating network namespaces requires root. Try: sudo " +
                              fs::read_symlink("/proc/self/exe").string() + " ..."};

@@ -5,7 +5,7 @@
 
 namespace muster::dev {
 
-/// What a cluster is started with, as it was typed.
+/// The command-line options for starting a cluster.
 struct RunOptions {
   std::vector<std::string> files;
   bool stand_ins = false;
@@ -18,8 +18,8 @@ struct RunOptions {
   std::string ready_file;
 };
 
-/// Starts the cluster `name` and stays until it ends. Throws UsageError, or std::runtime_error
-/// with a sentence for the user.
-[[noreturn]] void run_named(const std::string& name, const RunOptions& options);
+/// Runs the cluster `name` until it stops, then exits. Throws UsageError, or std::runtime_error
+/// with a message for the user.
+[[noreturn]] void run_named_cluster(const std::string& name, const RunOptions& options);
 
 }  // namespace muster::dev

@@ -147,7 +147,7 @@ struct AppFile {
 Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins = false);
 
 /// `notices` with one line for those that only differ in which item of a list they are about.
-std::vector<std::string> folded(const std::vector<std::string>& notices);
+std::vector<std::string> merge_similar_notices(const std::vector<std::string>& notices);
 
 /// Returns false for pods and for tasks of other schedulers, which /v2/apps does not list.
 inline bool is_marathon_app(const App& app) noexcept {

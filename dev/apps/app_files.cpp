@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 
+#include "base/io/state_file.hpp"
 #include "base/shown_text.hpp"
+#include "base/text.hpp"
 
 namespace muster::dev {
 
@@ -20,9 +20,9 @@ AppFile load_file(const std::string& file, bool stand_ins = false) {
   return std::move(*parsed);
 }
 
-/// Two files may not have the same app.
-void add_apps(std::vector<App> more, const std::string& file, std::vector<App>& apps) {
-  for (App& app : more) {
+/// Appends `more` to `apps`. Throws UsageError if an app ID is already in use.
+void add_apps(std::vector<App> new_apps, const std::string& file, std::vector<App>& apps) {
+  for (App& app : new_apps) {
     if (std::ranges::find(apps, app.id, &App::id) != apps.end()) {
       throw UsageError{file + ": app " + app.id + " is defined twice"};
     }
@@ -32,7 +32,7 @@ void add_apps(std::vector<App> more, const std::string& file, std::vector<App>& 
 
 }  // namespace
 
-void complain(const UsageError& error) {
+void print_usage_error(const UsageError& error) {
   std::fprintf(stderr, "muster-dev: %s\n", printable(error.what()).c_str());
 }
 
@@ -40,16 +40,16 @@ std::string read_file(const std::string& path) {
   std::error_code ignored;
   if (std::filesystem::is_directory(path, ignored))
     throw UsageError{path + ": expected a file, got a directory"};
-  std::ifstream in{path, std::ios::binary};
-  if (!in) throw UsageError{path + ": cannot read the file"};
-  return {std::istreambuf_iterator<char>{in}, {}};
+  auto text = read_text(path);
+  if (!text) throw UsageError{path + ": cannot read the file"};
+  return *std::move(text);
 }
 
 std::vector<App> load_apps(const std::vector<std::string>& files, bool stand_ins) {
   std::vector<App> apps;
   for (const std::string& file : files) {
     AppFile parsed = load_file(file, stand_ins);
-    for (const std::string& notice : folded(parsed.notices)) {
+    for (const std::string& notice : merge_similar_notices(parsed.notices)) {
       std::fprintf(stderr, "muster-dev: note: %s: %s\n", file.c_str(), printable(notice).c_str());
     }
     add_apps(std::move(parsed.apps), file, apps);
@@ -63,16 +63,15 @@ int check_files(const std::vector<std::string>& files) {
   for (const std::string& file : files) {
     try {
       AppFile parsed = load_file(file);
-      std::printf("%s: %zu %s\n", file.c_str(), parsed.apps.size(),
-                  parsed.apps.size() == 1 ? "app" : "apps");
+      std::printf("%s: %s\n", file.c_str(), plural(parsed.apps.size(), "app").c_str());
       for (const App& app : parsed.apps) std::fputs(describe(app).c_str(), stdout);
-      for (const std::string& notice : folded(parsed.notices)) {
+      for (const std::string& notice : merge_similar_notices(parsed.notices)) {
         std::printf("note: %s\n", printable(notice).c_str());
       }
       add_apps(std::move(parsed.apps), file, apps);
     } catch (const UsageError& error) {
       std::fflush(stdout);
-      complain(error);
+      print_usage_error(error);
       status = 2;
     }
   }

@@ -8,21 +8,21 @@
 
 namespace muster::dev {
 
-/// What the user wrote is wrong: exit status 2, as for every configuration error.
+/// An error in the user's arguments or files. It causes exit status 2.
 struct UsageError : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
-/// On stderr, and on one line whatever is quoted in it.
-void complain(const UsageError& error);
+/// Prints the error to stderr, with control characters replaced.
+void print_usage_error(const UsageError& error);
 
-/// Throws UsageError.
+/// Returns the file's content. Throws UsageError.
 std::string read_file(const std::string& path);
 
-/// The apps of all files; what has no effect in them is said on stderr. Throws UsageError.
+/// Loads the apps of all files, and reports ignored fields on stderr. Throws UsageError.
 std::vector<App> load_apps(const std::vector<std::string>& files, bool stand_ins);
 
-/// Prints what stands in each file. Returns the exit status: 2 if one is wrong.
+/// Prints a summary of each file. Returns the exit status, which is 2 if any file is invalid.
 int check_files(const std::vector<std::string>& files);
 
 }  // namespace muster::dev

@@ -44,7 +44,7 @@ void read_target(const JsonPlace& place, const std::vector<AppPort>& ports, AppH
   }
 }
 
-AppHealthCheck one_check(const JsonPlace& place, const std::vector<AppPort>& ports) {
+AppHealthCheck read_check(const JsonPlace& place, const std::vector<AppPort>& ports) {
   place.only(
       {"protocol", "path", "portIndex", "port", "command", "delaySeconds", "gracePeriodSeconds",
        "intervalSeconds", "timeoutSeconds", "maxConsecutiveFailures", "ipProtocol"},
@@ -66,10 +66,10 @@ AppHealthCheck one_check(const JsonPlace& place, const std::vector<AppPort>& por
 
 std::string health_path_field(const JsonPlace& place) {
   std::string path = place.text();
-  const bool clean = std::ranges::all_of(
+  const bool is_valid = std::ranges::all_of(
       path, [](char c) { return static_cast<unsigned char>(c) > ' ' && c != '\x7f'; });
-  if (!clean) place.expected("a path such as \"/health\"");
-  return path.starts_with('/') ? path : '/' + path;  // as Marathon asks for it
+  if (!is_valid) place.expected("a path such as \"/health\"");
+  return path.starts_with('/') ? path : '/' + path;  // Marathon adds the slash too
 }
 
 void read_health_times(const JsonPlace& place, AppHealthCheck& check) {
@@ -80,7 +80,7 @@ void read_health_times(const JsonPlace& place, AppHealthCheck& check) {
   seconds("gracePeriodSeconds", check.grace_period_seconds);
   seconds("intervalSeconds", check.interval_seconds);
   seconds("timeoutSeconds", check.timeout_seconds);
-  // Marathon takes whole seconds; tenths make a demonstration quick. 0 would never end.
+  // Marathon accepts only whole seconds; fractions speed up demos. Zero would cause a busy loop.
   check.interval_seconds = std::max(check.interval_seconds, 0.1);
   check.timeout_seconds = std::max(check.timeout_seconds, 0.1);
   if (const auto field = place.find("maxConsecutiveFailures")) {
@@ -91,12 +91,13 @@ void read_health_times(const JsonPlace& place, AppHealthCheck& check) {
 void read_health(const JsonPlace& app, App& into) {
   const auto list = app.find("healthChecks");
   if (!list) return;
-  bool probed = false;  // by Mesos, at a port
+  bool has_mesos_port_check = false;
   for (const JsonPlace& item : list->items()) {
-    const AppHealthCheck check = one_check(item, into.ports);
-    const bool at_port = check.by_mesos && check.kind != HealthKind::command;
-    if (at_port && probed) item.fail("a task can have only one Mesos health check");
-    probed = probed || at_port;
+    const AppHealthCheck check = read_check(item, into.ports);
+    const bool is_mesos_port_check = check.by_mesos && check.kind != HealthKind::command;
+    if (is_mesos_port_check && has_mesos_port_check)
+      item.fail("a task can have only one Mesos health check");
+    has_mesos_port_check = has_mesos_port_check || is_mesos_port_check;
     if (!check.by_mesos) {
       item.notice("Marathon runs this health check and does not report the result to Mesos");
     } else if (mesos_check(into) != nullptr) {
@@ -133,8 +134,8 @@ void read_readiness(const JsonPlace& app, App& into) {
   if (const auto path = place.find_filled("path")) check.path = health_path_field(*path);
   const auto given_port = place.find_filled("portName");
   const std::string port_name = given_port ? given_port->text() : "http-api";  // Marathon's default
-  const auto port =
-      std::ranges::find_if(into.ports, [&](const AppPort& one) { return one.name == port_name; });
+  const auto port = std::ranges::find_if(
+      into.ports, [&](const AppPort& entry) { return entry.name == port_name; });
   if (port == into.ports.end()) {
     place.fail("the app has no port named \"" + port_name +
                "\"; set portName to the name of a port");

@@ -4,6 +4,7 @@
 #include <boost/json/parser.hpp>
 
 #include "base/file_text.hpp"
+#include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "dev/apps/app.hpp"
 #include "dev/apps/app_fields.hpp"
@@ -230,14 +231,9 @@ Result<AppFile, AppError> parse_apps(std::string_view octets, bool stand_ins) {
 }
 
 std::string marathon_name(std::string_view id) {
-  std::string out;
-  while (!id.empty()) {
-    const std::size_t slash = id.rfind('/');
-    const std::string_view part = slash == std::string_view::npos ? id : id.substr(slash + 1);
-    if (!part.empty()) out += (out.empty() ? "" : ".") + std::string{part};
-    id = slash == std::string_view::npos ? std::string_view{} : id.substr(0, slash);
-  }
-  return out;
+  std::vector<std::string_view> parts = split(id, "/");
+  std::ranges::reverse(parts);
+  return join(parts, ".");
 }
 
 }  // namespace muster::dev

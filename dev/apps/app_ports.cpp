@@ -6,11 +6,12 @@ namespace muster::dev {
 
 namespace {
 
-constexpr std::size_t kMaxPorts = 100;  // of one app
+constexpr std::size_t kMaxPorts = 100;  // per app
 
-constexpr std::string_view kMesosBridge = "mesos-bridge";  // Marathon's default name for it
+constexpr std::string_view kMesosBridge = "mesos-bridge";  // Marathon's default name
 
-std::optional<JsonPlace> inner(const std::optional<JsonPlace>& outer, std::string_view key) {
+/// Returns the non-empty member `key` of `outer`, if both exist.
+std::optional<JsonPlace> member(const std::optional<JsonPlace>& outer, std::string_view key) {
   return outer ? outer->find_filled(key) : std::nullopt;
 }
 
@@ -21,7 +22,7 @@ void read_further_network(const JsonPlace& app, const JsonPlace& item, App& into
   if (into.network != NetworkMode::container || (mode && mode->text() != "container") || !name) {
     item.fail("several networks require the mode \"container\" and a name for each");
   }
-  const auto type = inner(app.find("container"), "type");
+  const auto type = member(app.find("container"), "type");
   if (type && type->text() == "DOCKER") item.fail("a Docker container can join only one network");
   const std::string text{name->text()};
   if (text == into.network_name || std::ranges::count(into.further_networks, text) > 0) {
@@ -30,25 +31,26 @@ void read_further_network(const JsonPlace& app, const JsonPlace& item, App& into
   into.further_networks.push_back(text);
 }
 
-/// The form since Marathon 1.5. True if there is one.
+/// Reads the `networks` field of Marathon 1.5 and later. Returns false if it is absent.
 bool read_networks(const JsonPlace& app, App& into) {
   const auto networks = app.find_filled("networks");
   if (!networks) return false;
   const std::vector<JsonPlace> items = networks->items();
   items[0].only({"mode", "name"}, {"labels"});
   const auto mode = items[0].find_filled("mode");
-  const std::string_view word =
+  const std::string_view keyword =
       mode ? mode->one_of({"host", "container/bridge", "container"}) : "container";
-  into.network = word == "host"        ? NetworkMode::host
-                 : word == "container" ? NetworkMode::container
-                                       : NetworkMode::bridge;
+  into.network = keyword == "host"        ? NetworkMode::host
+                 : keyword == "container" ? NetworkMode::container
+                                          : NetworkMode::bridge;
   if (const auto name = items[0].find_filled("name")) into.network_name = name->text();
   for (std::size_t i = 1; i < items.size(); ++i) read_further_network(app, items[i], into);
   return true;
 }
 
-/// Forms until Marathon 1.4: Docker's own network, and an address for each task.
-void read_old_network(const JsonPlace& app, App& into) {
+/// Reads the network fields of Marathon 1.4 and earlier: `ipAddress` and
+/// `container.docker.network`.
+void read_legacy_network(const JsonPlace& app, App& into) {
   const auto address = app.find("ipAddress");
   if (address) {
     address->only({"networkName", "discovery"}, {"groups", "labels"});
@@ -56,21 +58,21 @@ void read_old_network(const JsonPlace& app, App& into) {
     if (const auto name = address->find_filled("networkName")) into.network_name = name->text();
     if (into.network_name == kMesosBridge) into.network = NetworkMode::bridge;
   }
-  const auto docker = inner(inner(app.find("container"), "docker"), "network");
+  const auto docker = member(member(app.find("container"), "docker"), "network");
   if (!docker) return;
-  const std::string_view word = docker->one_of({"HOST", "BRIDGE", "USER", "NONE"});
-  if (word == "NONE") docker->fail("\"NONE\" is not supported by muster-dev");
-  into.network = word == "HOST"     ? NetworkMode::host
-                 : word == "BRIDGE" ? NetworkMode::bridge
-                                    : NetworkMode::container;
+  const std::string_view keyword = docker->one_of({"HOST", "BRIDGE", "USER", "NONE"});
+  if (keyword == "NONE") docker->fail("\"NONE\" is not supported by muster-dev");
+  into.network = keyword == "HOST"     ? NetworkMode::host
+                 : keyword == "BRIDGE" ? NetworkMode::bridge
+                                       : NetworkMode::container;
   if (into.network != NetworkMode::container) into.network_name.clear();
 }
 
 void read_port(const JsonPlace& place, AppPort& into) {
   if (const auto protocol = place.find_filled("protocol")) {
-    const std::string_view word = protocol->one_of({"tcp", "udp", "udp,tcp", "tcp,udp"});
-    into.protocols = {std::string{word.substr(0, 3)}};
-    if (word.size() > 3) into.protocols.emplace_back(word.substr(4));
+    const std::string_view keyword = protocol->one_of({"tcp", "udp", "udp,tcp", "tcp,udp"});
+    into.protocols = {std::string{keyword.substr(0, 3)}};
+    if (keyword.size() > 3) into.protocols.emplace_back(keyword.substr(4));
   }
   if (const auto name = place.find_filled("name")) into.name = name->text();
   if (const auto labels = place.find("labels")) into.labels = labels_field(*labels);
@@ -85,13 +87,13 @@ AppPort port_definition(const JsonPlace& place, bool require_ports) {
   return out;
 }
 
-/// `number` is the container port's key.
-AppPort port_mapping(const JsonPlace& place, NetworkMode network, std::string_view number) {
-  place.only({number, "hostPort", "servicePort", "protocol", "name", "labels", "networkNames"});
+/// `port_key` is the name of the field that holds the container port.
+AppPort port_mapping(const JsonPlace& place, NetworkMode network, std::string_view port_key) {
+  place.only({port_key, "hostPort", "servicePort", "protocol", "name", "labels", "networkNames"});
   AppPort out;
   out.container_port = std::uint16_t{0};
-  if (const auto port = place.find(number)) out.container_port = port->port();
-  // Marathon: bridge gives a host port unless told otherwise, container does not.
+  if (const auto port = place.find(port_key)) out.container_port = port->port();
+  // By default, Marathon assigns a host port on a bridge network, but not on a container network.
   out.wants_host_port = network == NetworkMode::bridge;
   if (const auto port = place.find("hostPort")) {
     out.wants_host_port = true;
@@ -105,7 +107,7 @@ AppPort port_mapping(const JsonPlace& place, NetworkMode network, std::string_vi
   return out;
 }
 
-/// `portDefinitions`, or `ports`, which is older; empty if there is neither.
+/// Reads `portDefinitions` or the older `ports`. Returns nothing if both are absent.
 std::optional<std::vector<AppPort>> host_ports(const JsonPlace& app) {
   const auto required = app.find("requirePorts");
   const bool require = required && required->boolean();
@@ -122,7 +124,7 @@ std::optional<std::vector<AppPort>> host_ports(const JsonPlace& app) {
   if (!definitions) return ports ? std::optional{std::move(numbers)} : std::nullopt;
   std::vector<AppPort> out;
   for (const JsonPlace& item : definitions->items()) out.push_back(port_definition(item, require));
-  // Marathon's answers have both, and there they say the same.
+  // Marathon's responses contain both fields, with equal values.
   if (!numbers.empty() &&
       !std::ranges::equal(numbers, out, {}, &AppPort::service_port, &AppPort::service_port)) {
     ports->notice("ignored because portDefinitions is set");
@@ -130,21 +132,21 @@ std::optional<std::vector<AppPort>> host_ports(const JsonPlace& app) {
   return out;
 }
 
-/// The mappings of a container, from the first of their forms that has any; nothing if there is no
-/// list. With the host's network they mean nothing.
+/// Reads the container's port mappings from the first non-empty list among the supported formats.
+/// Returns nothing if there is no list. Mappings are ignored with host networking.
 std::optional<std::vector<AppPort>> mapped_ports(const JsonPlace& app, NetworkMode network) {
-  struct Form {
-    std::optional<JsonPlace> holder;
+  struct Format {
+    std::optional<JsonPlace> parent;
     std::string_view list;
-    std::string_view number;
+    std::string_view port_key;
   };
   const auto container = app.find("container");
-  const Form forms[] = {{container, "portMappings", "containerPort"},
-                        {inner(container, "docker"), "portMappings", "containerPort"},
-                        {inner(app.find("ipAddress"), "discovery"), "ports", "number"}};
+  const Format formats[] = {{container, "portMappings", "containerPort"},
+                            {member(container, "docker"), "portMappings", "containerPort"},
+                            {member(app.find("ipAddress"), "discovery"), "ports", "number"}};
   std::optional<std::vector<AppPort>> out;
-  for (const Form& form : forms) {
-    const auto list = form.holder ? form.holder->find(form.list) : std::nullopt;
+  for (const Format& format : formats) {
+    const auto list = format.parent ? format.parent->find(format.list) : std::nullopt;
     if (!list) continue;
     if (!out) out.emplace();
     if (list->items().empty()) continue;
@@ -156,7 +158,7 @@ std::optional<std::vector<AppPort>> mapped_ports(const JsonPlace& app, NetworkMo
       list->notice("ignored because container/portMappings is set");
     } else {
       for (const JsonPlace& item : list->items()) {
-        out->push_back(port_mapping(item, network, form.number));
+        out->push_back(port_mapping(item, network, format.port_key));
       }
     }
   }
@@ -177,31 +179,31 @@ void read_network(const JsonPlace& app, App& into) {
   if (read_networks(app, into)) {
     if (const auto address = app.find("ipAddress"))
       address->notice("ignored because networks is set");
-    if (const auto network = inner(inner(app.find("container"), "docker"), "network")) {
+    if (const auto network = member(member(app.find("container"), "docker"), "network")) {
       network->notice("ignored because networks is set");
     }
   } else {
-    read_old_network(app, into);
+    read_legacy_network(app, into);
   }
   if (!into.network_name.empty()) return;
   if (into.network == NetworkMode::bridge) into.network_name = kMesosBridge;
-  if (into.network == NetworkMode::container) into.network_name = "dcos";  // as DC/OS sets it
+  if (into.network == NetworkMode::container) into.network_name = "dcos";  // DC/OS's default
 }
 
 void read_ports(const JsonPlace& app, App& into) {
   const auto definitions = host_ports(app);
   const auto mappings = mapped_ports(app, into.network);
-  const std::vector<AppPort> otherwise{default_port(into.network)};
+  const std::vector<AppPort> default_ports{default_port(into.network)};
   if (into.network == NetworkMode::host) {
-    into.ports = definitions.value_or(otherwise);
+    into.ports = definitions.value_or(default_ports);
   } else {
-    into.ports = mappings.value_or(otherwise);
+    into.ports = mappings.value_or(default_ports);
     for (const std::string_view key : {"portDefinitions", "ports"}) {
       if (const auto field = app.find_filled(key)) {
         field->notice("ignored on a container network; use portMappings");
       }
     }
-    // Marathon sees to it that a container has as many ports as it asked for in any form.
+    // Marathon pads the mappings to the number of port definitions.
     while (app.find("container") && definitions && into.ports.size() < definitions->size()) {
       into.ports.push_back(default_port(into.network));
       into.ports.back().name.reset();

@@ -2,6 +2,7 @@
 #include <map>
 
 #include "base/shown_text.hpp"
+#include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "dev/apps/app.hpp"
 
@@ -9,15 +10,15 @@ namespace muster::dev {
 
 namespace {
 
-// Of a command: enough to recognise it.
-constexpr std::size_t kCommandOctets = 100;
+// Enough to recognize a command.
+constexpr std::size_t kMaxCommandBytes = 100;
 
 std::string command_text(const App& app) {
   if (app.stand_in) return "a stand-in server";
   std::string text = app.cmd;
   for (const std::string& arg : app.args) text += (text.empty() ? "" : " ") + arg;
-  const std::string_view cut = cut_text(text, kCommandOctets);
-  return printable(cut) + (cut.size() < text.size() ? "..." : "");
+  const std::string_view shown = cut_text(text, kMaxCommandBytes);
+  return printable(shown) + (shown.size() < text.size() ? "..." : "");
 }
 
 std::string network_text(const App& app) {
@@ -29,16 +30,16 @@ std::string network_text(const App& app) {
 std::string port_text(const AppPort& port) {
   std::string out;
   if (port.name) out += printable(*port.name) + ": ";
-  const std::uint16_t inside = port.container_port.value_or(0);
-  if (inside != 0) out += "container port " + std::to_string(inside) + ", ";
+  const std::uint16_t container_port = port.container_port.value_or(0);
+  if (container_port != 0) out += "container port " + std::to_string(container_port) + ", ";
   if (port.fixed_host_port) {
     out += "host port " + std::to_string(*port.fixed_host_port);
   } else {
-    out += port.wants_host_port ? "any host port" : inside != 0 ? "no host port" : "any port";
+    out += port.wants_host_port  ? "any host port"
+           : container_port != 0 ? "no host port"
+                                 : "any port";
   }
-  for (const std::string& protocol : port.protocols) {
-    out += (&protocol == port.protocols.data() ? ", " : " and ") + protocol;
-  }
+  out += ", " + join(port.protocols, " and ");
   for (const Label& label : port.labels) out += ", " + printable(label.key + "=" + label.value);
   return out;
 }
@@ -56,8 +57,7 @@ std::string health_text(const AppHealthCheck& check) {
 }  // namespace
 
 std::string describe(const App& app) {
-  std::string out = app.id + ": " + std::to_string(app.instances) +
-                    (app.instances == 1 ? " instance" : " instances") + " on " + network_text(app) +
+  std::string out = app.id + ": " + plural(app.instances, "instance") + " on " + network_text(app) +
                     "\n  runs " + command_text(app) + "\n";
   for (std::size_t i = 0; i < app.ports.size(); ++i) {
     out += "  $PORT" + std::to_string(i) + " " + port_text(app.ports[i]) + "\n";
@@ -67,8 +67,8 @@ std::string describe(const App& app) {
   return out;
 }
 
-std::vector<std::string> folded(const std::vector<std::string>& notices) {
-  const auto kind = [](const std::string& notice) {  // without the numbers in its path
+std::vector<std::string> merge_similar_notices(const std::vector<std::string>& notices) {
+  const auto pattern = [](const std::string& notice) {  // the notice without array indices
     std::string out;
     bool in_path = true;
     for (const char c : notice) {
@@ -77,13 +77,13 @@ std::vector<std::string> folded(const std::vector<std::string>& notices) {
     }
     return out;
   };
-  std::map<std::string, std::size_t> more;
+  std::map<std::string, std::size_t> counts;
   std::vector<std::string> out;
   for (const std::string& notice : notices) {
-    if (more[kind(notice)]++ == 0) out.push_back(notice);
+    if (counts[pattern(notice)]++ == 0) out.push_back(notice);
   }
   for (std::string& notice : out) {
-    const std::size_t others = more[kind(notice)] - 1;
+    const std::size_t others = counts[pattern(notice)] - 1;
     if (others > 0) notice += " (and " + std::to_string(others) + " similar)";
   }
   return out;

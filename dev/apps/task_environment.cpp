@@ -1,30 +1,31 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "base/text.hpp"
 #include "dev/apps/task_plan.hpp"
 #include "dev/cluster/network_plan.hpp"
 #include "dev/json_writer.hpp"
 
-/// The variables are those of Marathon's TaskBuilder and EnvironmentHelper.
+/// The variables match those of Marathon's TaskBuilder and EnvironmentHelper.
 namespace muster::dev {
 
 namespace {
 
-// Marathon leaves out labels whose key or value is not shorter.
+// Marathon omits labels whose variable name or value has this many bytes or more.
 constexpr std::size_t kMaxValue = 512;
 constexpr std::string_view kLabelPrefix = "MARATHON_APP_LABEL_";
 
-/// A variable is there once: programs that look for themselves would find the first of two.
+/// An environment without duplicates, because programs use the first of two definitions.
 class Variables {
  public:
   void set(const std::string& name, const std::string& value) {
-    const std::string begin = name + "=";
-    const auto same = std::ranges::find_if(
-        all_, [&](const std::string& variable) { return variable.starts_with(begin); });
-    if (same != all_.end()) {
-      *same = begin + value;
+    const std::string prefix = name + "=";
+    const auto existing = std::ranges::find_if(
+        all_, [&](const std::string& variable) { return variable.starts_with(prefix); });
+    if (existing != all_.end()) {
+      *existing = prefix + value;
     } else {
-      all_.push_back(begin + value);
+      all_.push_back(prefix + value);
     }
   }
   std::vector<std::string> take() && { return std::move(all_); }
@@ -40,15 +41,15 @@ std::string upper(std::string text) {
   return text;
 }
 
-/// A label's key as a variable's name: each run of other characters is one underscore.
+/// Converts a label key to a variable name. Each run of invalid characters becomes one underscore.
 std::string variable_name(std::string_view key) {
   std::string out;
-  bool other = false;
+  bool after_invalid = false;
   for (const char c : key) {
-    const bool word =
+    const bool is_valid =
         (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_';
-    if (word || !other) out += word ? c : '_';
-    other = !word;
+    if (is_valid || !after_invalid) out += is_valid ? c : '_';
+    after_invalid = !is_valid;
   }
   return upper(out);
 }
@@ -57,24 +58,24 @@ void set_ports(Variables& out, const App& app, const Placement& at) {
   if (app.ports.empty()) return;
   const std::vector<std::uint16_t> inner = inner_ports(app, at);
   std::vector<std::string> ports;
-  std::string on_host;  // and behind them those that were chosen inside of a container
-  std::string chosen;
+  std::string host_list;  // $PORTS lists the host ports first, then the dynamic container ports
+  std::string container_list;
   for (std::size_t i = 0; i < app.ports.size(); ++i) {
     const AppPort& port = app.ports[i];
-    const std::uint16_t asked = port.container_port.value_or(port.service_port);
+    const std::uint16_t requested = port.container_port.value_or(port.service_port);
     ports.push_back(std::to_string(at.host_ports[i].value_or(inner[i])));
     if (at.host_ports[i]) {
-      on_host += "," + ports[i];
-    } else if (asked == 0) {
-      chosen += "," + ports[i];
+      host_list += "," + ports[i];
+    } else if (requested == 0) {
+      container_list += "," + ports[i];
     }
     out.set("PORT" + std::to_string(i), ports[i]);
-    out.set("PORT_" + (asked == 0 ? ports[i] : std::to_string(asked)), ports[i]);
+    out.set("PORT_" + (requested == 0 ? ports[i] : std::to_string(requested)), ports[i]);
   }
   for (std::size_t i = 0; i < app.ports.size(); ++i) {
     if (app.ports[i].name) out.set("PORT_" + upper(*app.ports[i].name), ports[i]);
   }
-  const std::string all = on_host + chosen;
+  const std::string all = host_list + container_list;
   if (!all.empty()) out.set("PORT", all.substr(1, all.find(',', 1) - 1));
   out.set("PORTS", all.substr(all.empty() ? 0 : 1));
 }
@@ -101,16 +102,16 @@ void set_app(Variables& out, const App& app) {
   out.set("MARATHON_APP_RESOURCE_DISK", json_number(app.disk));
   out.set("MARATHON_APP_RESOURCE_GPUS", std::to_string(app.gpus));
   out.set("MARATHON_APP_ENFORCE_GROUP_ROLE", "FALSE");
-  std::string names;
+  std::vector<std::string> names;
   for (const Label& label : app.labels) {
     if (label.key.size() >= kMaxValue - kLabelPrefix.size() || label.value.size() >= kMaxValue) {
       continue;
     }
     const std::string name = variable_name(label.key);
-    names += (names.empty() ? "" : " ") + name;
+    names.push_back(name);
     out.set(std::string{kLabelPrefix} + name, label.value);
   }
-  out.set("MARATHON_APP_LABELS", names);
+  out.set("MARATHON_APP_LABELS", join(names, " "));
 }
 
 }  // namespace
@@ -131,7 +132,7 @@ std::vector<std::string> task_environment(const App& app, const Placement& at,
   set_ports(out, app, at);
   if (!app.containers.empty()) set_endpoints(out, app, at);
   out.set("HOST", node);
-  // A stand-in has no use for the app's own, and a PATH or LD_PRELOAD could keep it from starting.
+  // A stand-in server ignores the app's variables, because PATH or LD_PRELOAD could break it.
   if (!app.stand_in) {
     for (const Label& variable : app.env) out.set(variable.key, variable.value);
   }

@@ -7,8 +7,8 @@
 
 #include <boost/asio/io_context.hpp>
 
+#include "base/io/unique_fd.hpp"
 #include "dev/apps/app.hpp"
-#include "dev/fd.hpp"
 
 namespace muster::dev {
 
@@ -28,9 +28,9 @@ struct ClusterOptions {
 
 /// What the cluster's own process (pid 1 of its namespace) inherits from the supervisor.
 struct ClusterHandles {
-  Fd control;    // listening
-  Fd life;       // closed when the supervisor is gone; "ready" is written to it once
-  Fd host_proc;  // the host's /proc, for the pids people see there
+  UniqueFd control;    // listening
+  UniqueFd life;       // closed when the supervisor is gone; "ready" is written to it once
+  UniqueFd host_proc;  // the host's /proc, for the pids people see there
   int host_pid = -1;
 };
 

@@ -36,8 +36,8 @@ ControlAnswer said(std::string_view what) {
   return out;
 }
 
-Fd copy_of(const Fd& fd) {
-  return Fd{::fcntl(fd.get(), F_DUPFD_CLOEXEC, 3)};
+UniqueFd copy_of(const UniqueFd& fd) {
+  return UniqueFd{::fcntl(fd.get(), F_DUPFD_CLOEXEC, 3)};
 }
 
 }  // namespace
@@ -206,7 +206,7 @@ ControlAnswer Cluster::logs(const std::string& which) {
   }
   ControlAnswer out;
   out.descriptors.emplace_back(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (!out.descriptors.back()) throw std::runtime_error{"there is no log output yet"};
+  if (!out.descriptors.back().valid()) throw std::runtime_error{"there is no log output yet"};
   return out;
 }
 

@@ -7,7 +7,7 @@ namespace muster::dev {
 
 namespace {
 
-constexpr double kRestartSeconds = 1;  // a real one takes ten times as long
+constexpr double kRestartSeconds = 1;  // a real Marathon takes about 10 s
 
 }  // namespace
 
@@ -38,7 +38,7 @@ std::string Cluster::marathon_command(const std::string& action, const std::stri
     return "Marathon is running normally";
   }
   const double seconds = action == "away" ? std::strtod(value.c_str(), nullptr) : kRestartSeconds;
-  marathon_server_->go_away(seconds);
+  marathon_server_->stop_for(seconds);
   return "stopped Marathon; it will restart without its health check results";
 }
 

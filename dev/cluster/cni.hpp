@@ -5,7 +5,7 @@
 
 #include "base/result.hpp"
 #include "dev/cluster/node.hpp"
-#include "dev/cluster/own_networks.hpp"
+#include "dev/cluster/overlay_networks.hpp"
 
 namespace muster::dev {
 
@@ -21,13 +21,13 @@ class Cni {
   /// If `program` is empty, there is no plugin and therefore no overlay network.
   Cni(std::string program, const std::vector<App>& apps)
       : program_{std::move(program)},
-        networks_{program_.empty() ? std::vector<std::string>{} : own_networks(apps)} {}
+        networks_{program_.empty() ? std::vector<std::string>{} : overlay_networks(apps)} {}
 
   const std::vector<std::string>& networks() const noexcept { return networks_; }
-  bool attaches(const App& app) const { return is_in(app, networks_); }
+  bool attaches(const App& app) const { return runs_on_networks(app, networks_); }
 
   /// Returns the result for each network, or the plugin's message after detaching all networks.
-  Result<std::vector<CniAnswer>, std::string> add(const Node& node,
+  Result<std::vector<CniResult>, std::string> add(const Node& node,
                                                   const Container& container) const;
   /// Returns an error message, or an empty string on success.
   std::string remove(const Node& node, const Container& container) const;

@@ -10,7 +10,7 @@
 #include <sstream>
 #include <sys/wait.h>
 
-#include "dev/cluster/own_networks.hpp"
+#include "dev/cluster/overlay_networks.hpp"
 #include "dev/json_writer.hpp"
 #include "dev/merge_toml.hpp"
 
@@ -92,7 +92,8 @@ bool Daemons::start(unsigned number) {
     if (daemon.note != "killed") return false;
     return daemon.restart = true;
   }
-  const Fd log{::open(log_of(number).c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644)};
+  const UniqueFd log{
+      ::open(log_of(number).c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644)};
   try {
     daemon.pid =
         spawn({.argv = {context_.muster, "agent", "--config", "/run/muster-dev/muster.toml"},

@@ -256,7 +256,7 @@ asio::awaitable<bool> Launcher::launch(Slot& slot) {
   try {
     prepare(slot, std::move(made));
     Task& task = *slot.task;
-    const Fd log{::open(slot.log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644)};
+    const UniqueFd log{::open(slot.log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644)};
     ::dprintf(log.get(), "--- %s\n", task.id.c_str());
     task.pid = spawn({.argv = task_argv(*slot.app, task.at),
                       .environment = task.environment,
@@ -373,13 +373,13 @@ void Launcher::update(Slot& slot, MesosState state, MesosStatus status) {
 }
 
 int Launcher::net_of(const Task& task) {
-  return task.container ? task.container.get() : node_of(task).spaces.net.get();
+  return task.container.valid() ? task.container.get() : node_of(task).spaces.net.get();
 }
 
 Entry Launcher::entry_of(const Task& task) {
   Entry entry = node_of(task).spaces.entry();
   entry.net = net_of(task);
-  if (task.mounts) entry.mount = task.mounts.get();
+  if (task.mounts.valid()) entry.mount = task.mounts.get();
   return entry;
 }
 

@@ -93,9 +93,9 @@ class Launcher {
     std::string sandbox;
     std::string container_id;
     std::vector<std::string> environment;
-    Fd container;             // its own network namespace, if any
+    UniqueFd container;       // its own network namespace, if any
     std::string resolv_conf;  // from the CNI results; empty: the node's
-    Fd mounts;                // its own mount namespace, if it has a resolv_conf
+    UniqueFd mounts;          // its own mount namespace, if it has a resolv_conf
     int pid = 0;
     MesosState state = MesosState::staging;
     std::optional<bool> healthy;  // by Mesos' own check
@@ -151,7 +151,6 @@ class Launcher {
   /// Ends in the master's terms; true if it counts as a failure.
   bool finish(Slot& slot);
   void update(Slot& slot, MesosState state, MesosStatus status = {});
-  void end_task(Slot& slot);
   std::optional<std::string> kill(Slot& slot, std::optional<int> signal);
   Slot* find(const std::string& task_id);
   Running* find_app(const std::string& app_id);

@@ -94,7 +94,7 @@ void ip_batch(const std::string& lines, const Entry& entry) {
 
 }  // namespace
 
-std::string path_of(const Fd& fd) {
+std::string path_of(const UniqueFd& fd) {
   return "/proc/1/fd/" + std::to_string(fd.get());
 }
 
@@ -103,14 +103,14 @@ bool has_ipv6() {
   return disabled.get() == '0';
 }
 
-Fd Node::add_container(unsigned host) const {
-  Fd net = make_network_namespace();
+UniqueFd Node::add_container(unsigned host) const {
+  UniqueFd net = make_network_namespace();
   ip_batch(container_cable_batch(host, path_of(net)), spaces.entry());
   ip_batch(container_batch(number, host), {.net = net.get()});
   return net;
 }
 
-Fd Node::mount_resolv_conf(const std::string& directory, const std::string& text) const {
+UniqueFd Node::mount_resolv_conf(const std::string& directory, const std::string& text) const {
   const auto prepare = [&] {
     if (::setns(spaces.mount.get(), CLONE_NEWNS) != 0 || ::unshare(CLONE_NEWNS) != 0) {
       throw std::system_error{errno, std::generic_category(), "cannot copy the node's mounts"};

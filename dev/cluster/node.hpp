@@ -12,7 +12,7 @@
 namespace muster::dev {
 
 /// By which the cluster's tools find a namespace.
-std::string path_of(const Fd& fd);
+std::string path_of(const UniqueFd& fd);
 /// False: the kernel has it off.
 bool has_ipv6();
 
@@ -22,7 +22,7 @@ struct Node {
   unsigned number = 0;
   std::string root;
   Namespaces spaces;
-  Fd neighbour;  // network namespace of the container that `exec --container` enters
+  UniqueFd neighbour;  // network namespace of the container that `exec --container` enters
   std::string agent_id;
   bool cut_off = false;  // from the network
   PortPool ports;
@@ -32,10 +32,10 @@ struct Node {
   std::string name() const { return "node" + std::to_string(number); }
 
   /// A network namespace behind this node, addressed and connected.
-  Fd add_container(unsigned host) const;
+  UniqueFd add_container(unsigned host) const;
   /// Returns a copy of the node's mount namespace in which /etc/resolv.conf contains `text`. The
   /// file is stored in `directory`, a path on the node.
-  Fd mount_resolv_conf(const std::string& directory, const std::string& text) const;
+  UniqueFd mount_resolv_conf(const std::string& directory, const std::string& text) const;
   /// The lowest free address for a container, or nothing.
   std::optional<unsigned> take_container();
   /// Makes the kernel's forwarding what host_ports says.
@@ -45,7 +45,7 @@ struct Node {
 /// The cables between all of them, from within the switch's namespace.
 struct Network {
   std::vector<Node> nodes;
-  Fd master;  // network namespace
+  UniqueFd master;  // network namespace
 
   /// Makes `count` nodes with their files under `directory`, a tmpfs nobody else sees.
   static Network build(unsigned count, const std::string& directory);

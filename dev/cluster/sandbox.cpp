@@ -25,11 +25,11 @@ struct Pipe {
   Pipe() {
     int ends[2];
     if (::pipe2(ends, O_CLOEXEC) != 0) fail("pipe");
-    read.reset(ends[0]);
-    write.reset(ends[1]);
+    read = UniqueFd{ends[0]};
+    write = UniqueFd{ends[1]};
   }
-  Fd read;
-  Fd write;
+  UniqueFd read;
+  UniqueFd write;
 };
 
 std::string read_all(int fd) {
@@ -45,16 +45,6 @@ std::string read_all(int fd) {
   }
 }
 
-bool write_all(int fd, std::string_view text) {
-  while (!text.empty()) {
-    const ssize_t put = ::write(fd, text.data(), text.size());
-    if (put < 0 && errno == EINTR) continue;
-    if (put <= 0) return false;
-    text.remove_prefix(static_cast<std::size_t>(put));
-  }
-  return true;
-}
-
 int wait_for(int pid) {
   int status = 0;
   while (::waitpid(pid, &status, 0) < 0) {
@@ -63,9 +53,9 @@ int wait_for(int pid) {
   return status;
 }
 
-Fd open_path(const std::string& path, int flags = O_RDONLY) {
-  Fd fd{::open(path.c_str(), flags | O_CLOEXEC)};
-  if (!fd) fail(path);
+UniqueFd open_path(const std::string& path, int flags = O_RDONLY) {
+  UniqueFd fd{::open(path.c_str(), flags | O_CLOEXEC)};
+  if (!fd.valid()) fail(path);
   return fd;
 }
 
@@ -92,7 +82,7 @@ class InNetwork {
   }
 
  private:
-  Fd before_;
+  UniqueFd before_;
 };
 
 /// Of the child between fork and exec: no allocation that could throw past it is of interest, as
@@ -100,7 +90,7 @@ class InNetwork {
 [[noreturn]] void exec_child(const Command& command, int report) {
   const auto give_up = [&](const char* what) {
     const int error = errno;
-    write_all(report, std::string{what} + ": " + std::strerror(error));
+    (void)write_all(report, std::string{what} + ": " + std::strerror(error));
     ::_exit(127);
   };
   if (command.entry.uts >= 0 && ::setns(command.entry.uts, CLONE_NEWUTS) != 0) give_up("setns uts");
@@ -131,10 +121,10 @@ class InNetwork {
 
 }  // namespace
 
-Fd make_network_namespace() {
-  const Fd before = open_path("/proc/thread-self/ns/net");
+UniqueFd make_network_namespace() {
+  const UniqueFd before = open_path("/proc/thread-self/ns/net");
   if (::unshare(CLONE_NEWNET) != 0) fail("cannot create a network namespace");
-  Fd made = open_path("/proc/thread-self/ns/net");
+  UniqueFd made = open_path("/proc/thread-self/ns/net");
   if (::setns(before.get(), CLONE_NEWNET) != 0) std::abort();
   return made;
 }
@@ -145,22 +135,22 @@ Namespaces make_namespaces(const std::function<void()>& prepare) {
   const int pid = ::fork();
   if (pid < 0) fail("fork");
   if (pid == 0) {
-    report.read.reset();
-    hold.write.reset();
+    report.read = {};
+    hold.write = {};
     try {
       if (::unshare(CLONE_NEWNET | CLONE_NEWNS | CLONE_NEWUTS) != 0)
         fail("cannot create namespaces");
       prepare();
     } catch (const std::exception& error) {
-      write_all(report.write.get(), error.what());
+      (void)write_all(report.write.get(), error.what());
       ::_exit(1);
     }
-    report.write.reset();
+    report.write = {};
     read_all(hold.read.get());  // until the parent has opened the namespaces
     ::_exit(0);
   }
-  report.write.reset();
-  hold.read.reset();
+  report.write = {};
+  hold.read = {};
   const std::string complaint = read_all(report.read.get());
   Namespaces out;
   if (complaint.empty()) {
@@ -169,7 +159,7 @@ Namespaces make_namespaces(const std::function<void()>& prepare) {
     out.mount = open_path(base + "mnt");
     out.uts = open_path(base + "uts");
   }
-  hold.write.reset();
+  hold.write = {};
   wait_for(pid);
   if (!complaint.empty()) throw std::runtime_error{complaint};
   return out;
@@ -180,7 +170,7 @@ int spawn(const Command& command) {
   const int pid = ::fork();
   if (pid < 0) fail("fork");
   if (pid == 0) exec_child(command, report.write.get());
-  report.write.reset();
+  report.write = {};
   const std::string complaint = read_all(report.read.get());  // exec closes the other end
   if (complaint.empty()) return pid;
   wait_for(pid);
@@ -201,13 +191,13 @@ Said ask_tool(const std::vector<std::string>& argv, const std::string& input, co
     std::vector<char*> words = as_words(argv);
     std::vector<char*> variables = as_words(environment);
     ::execvpe(words[0], words.data(), environment.empty() ? environ : variables.data());
-    write_all(2, argv[0] + ": " + std::strerror(errno) + "\n");
+    (void)write_all(2, argv[0] + ": " + std::strerror(errno) + "\n");
     ::_exit(127);
   }
-  in.read.reset();
-  errors.write.reset();
-  write_all(in.write.get(), input);  // a tool that died early says why below
-  in.write.reset();
+  in.read = {};
+  errors.write = {};
+  (void)write_all(in.write.get(), input);  // a tool that died early says why below
+  in.write = {};
   Said said;
   said.text = read_all(errors.read.get());
   said.status = wait_for(pid);
@@ -221,8 +211,8 @@ void run_tool(const std::vector<std::string>& argv, const std::string& input, co
                            " failed: " + (said.text.empty() ? "no error output" : said.text)};
 }
 
-Fd listen_in(int net, const std::string& address, std::uint16_t port) {
-  Fd fd = socket_in(net);
+UniqueFd listen_in(int net, const std::string& address, std::uint16_t port) {
+  UniqueFd fd = socket_in(net);
   const int on = 1;
   ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   sockaddr_in to{};
@@ -236,10 +226,10 @@ Fd listen_in(int net, const std::string& address, std::uint16_t port) {
   return fd;
 }
 
-Fd socket_in(int net) {
+UniqueFd socket_in(int net) {
   const InNetwork here{net};
-  Fd fd{::socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)};
-  if (!fd) fail("cannot create a TCP socket");
+  UniqueFd fd{::socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)};
+  if (!fd.valid()) fail("cannot create a TCP socket");
   return fd;
 }
 
@@ -256,14 +246,14 @@ void signal_session(int session, int signal) {
 }
 
 int host_pid(int host_proc, int own_host_pid, int pid) {
-  const Fd process{static_cast<int>(::syscall(SYS_pidfd_open, pid, 0))};
-  if (!process) return -1;
+  const UniqueFd process{static_cast<int>(::syscall(SYS_pidfd_open, pid, 0))};
+  if (!process.valid()) return -1;
   // A pidfd's fdinfo names the pid as the reader's /proc counts, which is how two pid namespaces
   // can be asked about one process.
   const std::string path =
       std::to_string(own_host_pid) + "/fdinfo/" + std::to_string(process.get());
-  const Fd info{::openat(host_proc, path.c_str(), O_RDONLY | O_CLOEXEC)};
-  if (!info) return -1;
+  const UniqueFd info{::openat(host_proc, path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (!info.valid()) return -1;
   const std::string text = read_all(info.get());
   const std::size_t at = text.find("Pid:");
   return at == std::string::npos ? -1 : std::atoi(text.c_str() + at + 4);

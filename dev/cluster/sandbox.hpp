@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "dev/fd.hpp"
+#include "base/io/unique_fd.hpp"
 
 /// Namespaces and processes in them. Linux only, root only; everything throws std::system_error
 /// or std::runtime_error with a sentence for the user. Call from one thread: namespaces are
@@ -19,16 +19,16 @@ struct Entry {
 };
 
 struct Namespaces {
-  Fd net;
-  Fd mount;
-  Fd uts;
+  UniqueFd net;
+  UniqueFd mount;
+  UniqueFd uts;
   Entry entry() const noexcept {
     return {.net = net.get(), .mount = mount.get(), .uts = uts.get()};
   }
 };
 
 /// A new network namespace, with nothing in it but a loopback that is down.
-Fd make_network_namespace();
+UniqueFd make_network_namespace();
 
 /// New network, mount and UTS namespaces. `prepare` runs in them, in a child process, and may
 /// mount and set what it likes; what it throws comes out here.
@@ -60,9 +60,9 @@ Said ask_tool(const std::vector<std::string>& argv, const std::string& input, co
 void run_tool(const std::vector<std::string>& argv, const std::string& input, const Entry& entry);
 
 /// A TCP socket that listens on `address`:`port` in the namespace `net`.
-Fd listen_in(int net, const std::string& address, std::uint16_t port);
+UniqueFd listen_in(int net, const std::string& address, std::uint16_t port);
 /// An unconnected, non-blocking TCP socket in the namespace `net`.
-Fd socket_in(int net);
+UniqueFd socket_in(int net);
 
 /// Sends `signal` to every process of the session `session`.
 void signal_session(int session, int signal);

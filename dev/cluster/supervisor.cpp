@@ -44,7 +44,7 @@ sigset_t endings() {
 
 struct Supervised {
   int pid = -1;
-  Fd life;
+  UniqueFd life;
 };
 
 Supervised start(ClusterOptions options) {
@@ -60,14 +60,14 @@ Supervised start(ClusterOptions options) {
   int ends[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) fail("socketpair");
   Supervised out;
-  out.life.reset(ends[0]);
-  handles.life.reset(ends[1]);
-  handles.host_proc.reset(::open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  out.life = UniqueFd{ends[0]};
+  handles.life = UniqueFd{ends[1]};
+  handles.host_proc = UniqueFd{::open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
   if (::unshare(CLONE_NEWPID) != 0) fail("cannot create a PID namespace");
   out.pid = ::fork();
   if (out.pid < 0) fail("fork");
   if (out.pid == 0) {
-    out.life.reset();  // or it would never see this process go
+    out.life = {};  // or it would never see this process go
     become_cluster(std::move(options), std::move(handles));
   }
   if (::write(out.life.get(), &out.pid, sizeof out.pid) != sizeof out.pid)
@@ -112,8 +112,8 @@ int watch(const Supervised& cluster, int signals, const std::string& ready_file)
 void supervise(ClusterOptions options, const std::string& ready_file) {
   const sigset_t set = endings();
   ::sigprocmask(SIG_BLOCK, &set, nullptr);
-  const Fd signals{::signalfd(-1, &set, SFD_CLOEXEC)};
-  if (!signals) fail("signalfd");
+  const UniqueFd signals{::signalfd(-1, &set, SFD_CLOEXEC)};
+  if (!signals.valid()) fail("signalfd");
   const Supervised cluster = start(std::move(options));
   const int status = watch(cluster, signals.get(), ready_file);
   if (!ready_file.empty()) ::unlink(ready_file.c_str());

@@ -1,8 +1,6 @@
 #include "dev/load/load.hpp"
 
 #include <cstdio>
-#include <fstream>
-#include <iterator>
 #include <random>
 #include <stdexcept>
 
@@ -17,6 +15,7 @@
 #include <boost/beast/http/string_body.hpp>
 
 #include "base/io/async.hpp"
+#include "base/io/state_file.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/to_asio.hpp"
 #include "base/io/token.hpp"
@@ -61,9 +60,7 @@ LoadFailure kind_of(const ErrorCode& error) {
 class Load {
  public:
   explicit Load(const LoadOptions& options) : options_{options}, tasks_{io_.get_executor()} {
-    std::ifstream file{"/etc/resolv.conf"};
-    const std::string text{std::istreambuf_iterator<char>{file}, {}};
-    for (const IpAddress& address : nameservers(text)) servers_.push_back(address);
+    if (const auto text = read_text("/etc/resolv.conf")) servers_ = nameservers(*text);
   }
 
   LoadReport run() {

@@ -5,8 +5,8 @@
 #include <boost/url/parse.hpp>
 #include <boost/url/url_view.hpp>
 
-#include "dev/base64.hpp"
 #include "dev/marathon/marathon_json.hpp"
+#include "dev/mesos/master_state.hpp"
 
 namespace muster::dev {
 
@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::string_view kApps = "/v2/apps";
 
-/// The values of every `name=` in the query, decoded.
+/// Returns the decoded values of all query parameters called `name`.
 std::vector<std::string> parameters(const std::string& target, std::string_view name) {
   std::vector<std::string> out;
   const auto url = boost::urls::parse_origin_form(target);
@@ -32,12 +32,12 @@ bool embeds(const std::string& target, const std::string& part) {
   });
 }
 
-bool admits(const MarathonIdentity& identity, const ApiRequest& request) {
+bool is_authorized(const MarathonIdentity& identity, const ApiRequest& request) {
   return identity.credentials.empty() ||
          request.authorization == "Basic " + base64(identity.credentials);
 }
 
-ApiResponse events(const ApiRequest& request) {
+ApiResponse event_stream_response(const ApiRequest& request) {
   if (request.accept != "text/event-stream") {
     return jetty_error(405, "/v2/events", "HTTP method GET is not supported by this URL");
   }
@@ -49,19 +49,20 @@ ApiResponse events(const ApiRequest& request) {
   return out;
 }
 
-ApiResponse message(int status, std::string_view text) {
+ApiResponse message_response(int status, std::string_view text) {
   ApiResponse out = json_answer(marathon_message(text));
   out.status = status;
   return out;
 }
 
-ApiResponse one_app(const std::string& path, const Marathon& marathon, bool with_readiness) {
+ApiResponse app_response(const std::string& path, const Marathon& marathon, bool with_readiness) {
   constexpr std::string_view kTasks = "/tasks";
   std::string id = path.substr(kApps.size());
   const bool tasks = id.ends_with(kTasks) && !marathon.apps().contains(id);
   if (tasks) id.resize(id.size() - kTasks.size());
   const auto found = marathon.apps().find(id);
-  if (found == marathon.apps().end()) return message(404, "App '" + id + "' does not exist");
+  if (found == marathon.apps().end())
+    return message_response(404, "App '" + id + "' does not exist");
   return json_answer(tasks ? marathon_tasks(marathon, id)
                            : marathon_app(found->second, with_readiness));
 }
@@ -75,18 +76,19 @@ ApiResponse route(const ApiRequest& request, const Marathon& marathon,
     return out;
   }
   if (request.method != "GET") {
-    return message(405, "muster-dev's Marathon is read-only; see muster-dev --help");
+    return message_response(405, "muster-dev's Marathon is read-only; see muster-dev --help");
   }
   if (path == "/v2/info") return json_answer(marathon_info(identity.framework_id, identity.leader));
   if (path == "/v2/leader") return json_answer("{\"leader\":\"" + identity.leader + "\"}");
-  if (path == "/v2/events") return events(request);
+  if (path == "/v2/events") return event_stream_response(request);
   if (path == "/v2/tasks") return json_answer(marathon_tasks(marathon, ""));
   const bool with_readiness = embeds(request.target, "readiness");
   if (path == kApps) {
     return json_answer(marathon_apps(marathon, embeds(request.target, "tasks"), with_readiness));
   }
-  if (path.starts_with(std::string{kApps} + "/")) return one_app(path, marathon, with_readiness);
-  return message(500, "HTTP 404 Not Found");  // so says Marathon since 1.6
+  if (path.starts_with(std::string{kApps} + "/"))
+    return app_response(path, marathon, with_readiness);
+  return message_response(500, "HTTP 404 Not Found");  // as in Marathon 1.6 and later
 }
 
 }  // namespace
@@ -116,21 +118,21 @@ ApiResponse unauthorized(const ApiRequest& request) {
   return out;
 }
 
-ApiResponse standby_answer(const ApiRequest& request, const Marathon& marathon,
-                           const MarathonIdentity& identity, const std::string& self) {
-  if (admits(identity, request) && path_of(request.target) == "/v2/events") {
+ApiResponse standby_response(const ApiRequest& request, const Marathon& marathon,
+                             const MarathonIdentity& identity, const std::string& self) {
+  if (is_authorized(identity, request) && path_of(request.target) == "/v2/events") {
     ApiResponse out{.status = 302};
     out.headers.emplace_back("Location", "http://" + identity.leader + request.target);
     return out;
   }
-  ApiResponse out = marathon_answer(request, marathon, identity);
+  ApiResponse out = marathon_response(request, marathon, identity);
   out.headers.emplace_back("X-Marathon-Via", "1.1 " + self);
   return out;
 }
 
-ApiResponse marathon_answer(const ApiRequest& request, const Marathon& marathon,
-                            const MarathonIdentity& identity) {
-  if (!admits(identity, request)) return unauthorized(request);
+ApiResponse marathon_response(const ApiRequest& request, const Marathon& marathon,
+                              const MarathonIdentity& identity) {
+  if (!is_authorized(identity, request)) return unauthorized(request);
   ApiResponse out = route(request, marathon, identity);
   out.headers.emplace_back("X-Marathon-Leader", "http://" + identity.leader);
   return out;

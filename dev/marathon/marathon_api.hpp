@@ -10,25 +10,25 @@ namespace muster::dev {
 struct MarathonIdentity {
   std::string framework_id;
   std::string leader;       // "host:port"
-  std::string credentials;  // "user:password" for Basic authentication; empty: nobody is asked
+  std::string credentials;  // "user:password" for Basic authentication; empty disables it
 };
 
-/// What Marathon answers, whatever the transport. Definitions are changed with muster-dev's own
-/// commands, so only GET is known.
-ApiResponse marathon_answer(const ApiRequest& request, const Marathon& marathon,
-                            const MarathonIdentity& identity);
+/// Returns the leader's response, independent of the transport. Only GET is supported, because apps
+/// are changed through muster-dev's commands.
+ApiResponse marathon_response(const ApiRequest& request, const Marathon& marathon,
+                              const MarathonIdentity& identity);
 
-/// What one that does not lead answers, at `self`: it asks the leader, but for events, to which it
-/// sends the client.
-ApiResponse standby_answer(const ApiRequest& request, const Marathon& marathon,
-                           const MarathonIdentity& identity, const std::string& self);
-/// To a client without credentials, or with wrong ones.
+/// Returns the response of the standby at address `self`. It proxies requests to the leader, but
+/// redirects the event stream.
+ApiResponse standby_response(const ApiRequest& request, const Marathon& marathon,
+                             const MarathonIdentity& identity, const std::string& self);
+/// Returns the 401 response for missing or wrong credentials.
 ApiResponse unauthorized(const ApiRequest& request);
 
-/// A page of the web server itself, which speaks HTML where the API has no say.
+/// Returns an HTML error page like those of Jetty, Marathon's web server.
 ApiResponse jetty_error(int status, const std::string& target, const std::string& reason);
 
-/// Whether a stream that asked for `target` gets this event.
+/// Returns true if the `event_type` filters in the request target select this event.
 bool wants_event(const std::string& target, std::string_view event);
 
 }  // namespace muster::dev

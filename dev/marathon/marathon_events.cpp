@@ -7,13 +7,13 @@ namespace muster::dev {
 
 namespace {
 
-/// As the stream sends it. Nearly all end with their type and their time.
+/// Formats a Server-Sent Event. Most events end with `eventType` and `timestamp`.
 std::string event(JsonWriter&& data, std::string_view type, WallTime now) {
   data.text("eventType", type).text("timestamp", marathon_time(now)).end_object();
   return "event: " + std::string{type} + "\r\ndata: " + data.str() + "\r\n\r\n";
 }
 
-/// Those of instances have both the other way round.
+/// Instance events have these two fields in the opposite order.
 std::string instance_event(JsonWriter&& data, std::string_view type, WallTime now) {
   data.text("timestamp", marathon_time(now)).text("eventType", type).end_object();
   return "event: " + std::string{type} + "\r\ndata: " + data.str() + "\r\n\r\n";
@@ -58,10 +58,10 @@ std::string event_deployment(std::string_view type, const std::string& app_id,
                              WallTime now) {
   JsonWriter out;
   out.begin_object();
-  const bool whole = type == "deployment_success" || type == "deployment_failed";
-  if (whole) out.text("id", deployment.id);
+  const bool is_final = type == "deployment_success" || type == "deployment_failed";
+  if (is_final) out.text("id", deployment.id);
   out.raw("plan", plan_json(app_id, deployment));
-  if (!whole) out.raw("currentStep", actions_json(deployment.steps[step], app_id));
+  if (!is_final) out.raw("currentStep", actions_json(deployment.steps[step], app_id));
   return event(std::move(out), type, now);
 }
 
@@ -76,7 +76,8 @@ std::string event_check_failed(const Marathon::Instance& instance, const App& ap
                                const AppHealthCheck& check, WallTime now) {
   JsonWriter out;
   out.begin_object().text("appId", app.id);
-  out.text("taskId", instance_id(instance.task_id));  // an instance's, whatever the key says
+  out.text("taskId",
+           instance_id(instance.task_id));  // despite the key, Marathon sends the instance ID
   out.raw("healthCheck", check_json(check));
   return event(std::move(out), "failed_health_check_event", now);
 }

@@ -6,7 +6,7 @@
 #include "dev/cluster/launcher.hpp"
 #include "dev/marathon/marathon_server.hpp"
 
-// What happens to the emulated Marathon on command.
+// The faults that `muster-dev marathon` and /dev/faults inject into the emulated Marathon.
 
 namespace muster::dev {
 
@@ -14,77 +14,77 @@ namespace asio = boost::asio;
 
 namespace {
 
-// Until a standby has the leadership, and the process that lost it, which exits, runs again.
+// The time until the standby is elected and the former leader has restarted.
 constexpr double kElectionSeconds = 0.5;
 
 }  // namespace
 
-void MarathonServer::lose_leader(Mood mood) {
+void MarathonServer::reset_leader(Mode mode) {
   ++term_;
-  mood_ = mood;
+  mode_ = mode;
   for (const auto& http : http_) http->freeze(false);
-  context_.marathon.lose_results(wall_now());
+  context_.marathon.discard_results(wall_now());
 }
 
 void MarathonServer::fail_over() {
-  lose_leader(Mood::leaderless);
-  http_[leads_]->close();
-  listening_[leads_] = false;
-  leads_ = 1 - leads_;
+  reset_leader(Mode::leaderless);
+  http_[leader_]->close();
+  listening_[leader_] = false;
+  leader_ = 1 - leader_;
   tasks_.spawn(recover_after(kElectionSeconds, term_));
 }
 
-void MarathonServer::go_away(double seconds) {
-  lose_leader(Mood::gone);
+void MarathonServer::stop_for(double seconds) {
+  reset_leader(Mode::gone);
   for (const auto& http : http_) http->close();
   listening_ = {};
   tasks_.spawn(recover_after(seconds, term_));
 }
 
 void MarathonServer::refuse(const std::string& how) {
-  if (how == "silent") {  // a process that hangs: it forgets nothing
+  if (how == "silent") {  // a hung process keeps its state
     ++term_;
-    mood_ = Mood::silent;
+    mode_ = Mode::silent;
     listen();
     for (const auto& http : http_) http->freeze(true);
     return;
   }
-  lose_leader(how == "401" ? Mood::unauthorized : Mood::leaderless);
+  reset_leader(how == "401" ? Mode::unauthorized : Mode::leaderless);
   listen();
   for (const auto& http : http_) http->hang_up();
 }
 
 void MarathonServer::recover() {
-  if (mood_ != Mood::silent) lose_leader(Mood::well);
-  mood_ = Mood::well;
+  if (mode_ != Mode::silent) reset_leader(Mode::normal);
+  mode_ = Mode::normal;
   for (const auto& http : http_) http->freeze(false);
-  identity_.leader = context_.addresses[leads_] + ":" + std::to_string(kMarathonPort);
+  identity_.leader = context_.addresses[leader_] + ":" + std::to_string(kMarathonPort);
   listen();
 }
 
 asio::awaitable<void> MarathonServer::recover_after(double seconds, std::uint64_t term) {
   asio::steady_timer wait{context_.executor, in_clock(seconds)};
   co_await wait.async_wait(asio::use_awaitable);
-  if (term == term_) recover();  // else something else has happened meanwhile
+  if (term == term_) recover();  // unless a later fault took over
 }
 
 MasterFaults::Acts MarathonServer::acts() {
-  const auto not_here = [](std::string_view) {
+  const auto unsupported = [](std::string_view) {
     return std::string{"this fault does not apply to Marathon"};
   };
   return {
       .say =
           [this](std::string record) {
-            http_[leads_]->publish({std::move(record)});
+            http_[leader_]->publish({std::move(record)});
             return std::string{};
           },
       .hang_up =
           [this] {
-            http_[leads_]->hang_up();
+            http_[leader_]->hang_up();
             return std::string{};
           },
-      .agent = [not_here](std::string_view act, std::int64_t) { return not_here(act); },
-      .framework = not_here,
+      .agent = [unsupported](std::string_view act, std::int64_t) { return unsupported(act); },
+      .framework = unsupported,
       .fail_over =
           [this] {
             fail_over();
@@ -94,16 +94,16 @@ MasterFaults::Acts MarathonServer::acts() {
 }
 
 std::string MarathonServer::state() const {
-  switch (mood_) {
-    case Mood::well:
+  switch (mode_) {
+    case Mode::normal:
       return "leading";
-    case Mood::gone:
+    case Mode::gone:
       return "gone";
-    case Mood::leaderless:
+    case Mode::leaderless:
       return "answering 503";
-    case Mood::unauthorized:
+    case Mode::unauthorized:
       return "answering 401";
-    case Mood::silent:
+    case Mode::silent:
       return "silent";
   }
   return "";

@@ -8,7 +8,7 @@ namespace muster::dev {
 
 namespace {
 
-// Marathon's defaults. What is not a default is added where it is written.
+// Marathon's default settings. marathon_info() adds the cluster-specific ones.
 constexpr std::string_view kConfiguration =
     R"("checkpoint":true,"decline_offer_duration":120000,"default_network_name":"dcos",)"
     R"("env_vars_prefix":null,"executor":"//cmd","failover_timeout":604800,)"

@@ -44,10 +44,10 @@ void app_mappings(JsonWriter& out, const App& app) {
 void app_container(JsonWriter& out, const App& app) {
   const bool own_network = app.network != NetworkMode::host;
   if (!app.container && !own_network) return;
-  const AppContainer box = app.container.value_or(AppContainer{});
-  out.begin_object("container").text("type", box.docker ? "DOCKER" : "MESOS");
-  if (!box.image.empty()) {
-    out.begin_object("docker").boolean("forcePullImage", false).text("image", box.image);
+  const AppContainer container = app.container.value_or(AppContainer{});
+  out.begin_object("container").text("type", container.docker ? "DOCKER" : "MESOS");
+  if (!container.image.empty()) {
+    out.begin_object("docker").boolean("forcePullImage", false).text("image", container.image);
     out.begin_array("parameters").end_array().boolean("privileged", false).end_object();
   }
   out.begin_array("volumes").end_array();
@@ -89,7 +89,7 @@ void readiness_results(JsonWriter& out, const Marathon::AppRecord& record) {
   out.end_array();
 }
 
-/// What its definition holds, with Marathon's defaults for what muster-dev does not know.
+/// Writes the app definition, with Marathon's defaults for the fields that muster-dev ignores.
 void definition(JsonWriter& out, const App& app, const std::string& configured) {
   out.text("id", app.id);
   if (!app.args.empty()) {
@@ -134,7 +134,7 @@ void check_result(JsonWriter& out, const std::string& instance, const CheckResul
   out.begin_object().boolean("alive", result.alive());
   out.integer("consecutiveFailures", result.consecutive_failures);
   if (result.first_success) out.text("firstSuccess", marathon_time(*result.first_success));
-  out.text("instanceId", "instance [" + instance + "]");  // Scala's own words for it
+  out.text("instanceId", "instance [" + instance + "]");  // Scala's toString() format
   if (result.last_success) out.text("lastSuccess", marathon_time(*result.last_success));
   if (result.last_failure) {
     out.text("lastFailure", marathon_time(*result.last_failure));
@@ -147,8 +147,8 @@ void app_task(JsonWriter& out, const App& app, const Marathon::Instance& instanc
               bool service_ports) {
   const bool active = !is_terminal(instance.state);
   out.begin_object().text("appId", app.id).begin_array("healthCheckResults");
-  for (const auto& [check, one] : instance.results)
-    check_result(out, instance_id(instance.task_id), one);
+  for (const auto& [check, result] : instance.results)
+    check_result(out, instance_id(instance.task_id), result);
   out.end_array().text("host", node_address(instance.at.node)).text("id", instance.task_id);
   ip_addresses(out, instance.addresses);
   out.begin_array("ports");
@@ -171,13 +171,13 @@ void task_counts(JsonWriter& out, const Marathon::AppRecord& record) {
   unsigned running = 0;
   unsigned healthy = 0;
   unsigned unhealthy = 0;
-  for (const auto& [id, one] : record.instances) {
-    if (one.state == MesosState::staging || one.state == MesosState::starting) ++staged;
-    if (one.state == MesosState::running) ++running;
-    if (one.results.empty()) continue;  // it counts as neither
-    const bool good =
-        std::ranges::all_of(one.results, [](const auto& entry) { return entry.second.alive(); });
-    ++(good ? healthy : unhealthy);
+  for (const auto& [id, instance] : record.instances) {
+    if (instance.state == MesosState::staging || instance.state == MesosState::starting) ++staged;
+    if (instance.state == MesosState::running) ++running;
+    if (instance.results.empty()) continue;  // neither healthy nor unhealthy
+    const bool all_pass = std::ranges::all_of(
+        instance.results, [](const auto& entry) { return entry.second.alive(); });
+    ++(all_pass ? healthy : unhealthy);
   }
   out.integer("tasksStaged", staged).integer("tasksRunning", running);
   out.integer("tasksHealthy", healthy).integer("tasksUnhealthy", unhealthy);

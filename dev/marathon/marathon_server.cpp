@@ -4,10 +4,9 @@
 #include <utility>
 
 #include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/steady_timer.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <boost/beast/http/status.hpp>
 
+#include "base/io/periodic.hpp"
 #include "dev/cluster/health.hpp"
 #include "dev/cluster/launcher.hpp"
 #include "dev/cluster/network_plan.hpp"
@@ -23,35 +22,36 @@ using asio::ip::tcp;
 namespace {
 
 constexpr double kMarathonHeartbeat = 10;  // Jetty's EventSourceServlet
-constexpr auto kLookForChecks = std::chrono::milliseconds{50};
+constexpr auto kCheckPollInterval = std::chrono::milliseconds{50};
 
-std::string place_of(const std::string& address) {
+std::string marathon_endpoint(const std::string& address) {
   return address + ":" + std::to_string(kMarathonPort);
 }
 
-/// What Marathon says of a check that failed; nothing if it did not.
-std::optional<std::string> why_failed(const Result<unsigned>& answer, Probe what,
-                                      const tcp::endpoint& to, double timeout) {
-  const std::string place = to.address().to_string() + ":" + std::to_string(to.port());
-  if (answer.has_value()) {
-    if (*answer >= 200 && *answer < 400) return std::nullopt;
-    const auto status = static_cast<boost::beast::http::status>(*answer);
-    return std::to_string(*answer) + " " + std::string{boost::beast::http::obsolete_reason(status)};
+/// Returns Marathon's message for a failed check, or nothing if the check passed.
+std::optional<std::string> failure_cause(const Result<unsigned>& response, Probe kind,
+                                         const tcp::endpoint& to, double timeout) {
+  const std::string endpoint = to.address().to_string() + ":" + std::to_string(to.port());
+  if (response.has_value()) {
+    if (*response >= 200 && *response < 400) return std::nullopt;
+    const auto status = static_cast<boost::beast::http::status>(*response);
+    return std::to_string(*response) + " " +
+           std::string{boost::beast::http::obsolete_reason(status)};
   }
-  const bool late = answer.error() == asio::error::timed_out;
-  const bool refused = answer.error() == asio::error::connection_refused;
-  if (what == Probe::connect) {
-    return late      ? "SocketTimeoutException: connect timed out"
+  const bool timed_out = response.error() == asio::error::timed_out;
+  const bool refused = response.error() == asio::error::connection_refused;
+  if (kind == Probe::connect) {
+    return timed_out ? "SocketTimeoutException: connect timed out"
            : refused ? "ConnectException: Connection refused (Connection refused)"
-                     : "ConnectException: " + answer.error().message();
+                     : "ConnectException: " + response.error().message();
   }
-  if (late) {
-    return "TCP idle-timeout on connection to [" + place + "], no bytes passed in the last " +
+  if (timed_out) {
+    return "TCP idle-timeout on connection to [" + endpoint + "], no bytes passed in the last " +
            marathon_number(timeout) + " seconds";
   }
-  return "Tcp command [Connect(" + place +
+  return "Tcp command [Connect(" + endpoint +
          ",None,List(),Some(10 seconds),true)] failed because of java.net.ConnectException: " +
-         answer.error().message();
+         response.error().message();
 }
 
 }  // namespace
@@ -60,11 +60,11 @@ MarathonServer::MarathonServer(Context context)
     : context_{std::move(context)}, faults_{acts()}, tasks_{context_.executor} {
   identity_.framework_id = context_.framework_id;
   identity_.credentials = context_.credentials;
-  identity_.leader = place_of(context_.addresses[leads_]);
+  identity_.leader = marathon_endpoint(context_.addresses[leader_]);
   for (std::size_t process = 0; process < http_.size(); ++process) {
     HttpServer::Options options;
     options.handler = [this, process](const ApiRequest& request) {
-      return answer(process, request);
+      return respond(process, request);
     };
     options.stream_changed = [this, process](bool began, const std::string& peer) {
       http_[process]->publish({event_stream_change(began, peer, wall_now())});
@@ -78,7 +78,8 @@ MarathonServer::MarathonServer(Context context)
 
 void MarathonServer::start() {
   listen();
-  tasks_.spawn(check_all());
+  tasks_.spawn(every(
+      kCheckPollInterval, [this] { start_due_checks(); }, FirstRun::immediately));
 }
 
 void MarathonServer::listen() {
@@ -90,72 +91,66 @@ void MarathonServer::listen() {
 }
 
 void MarathonServer::publish() {
-  http_[leads_]->publish(context_.marathon.take_events());
+  http_[leader_]->publish(context_.marathon.take_events());
 }
 
-ApiResponse MarathonServer::answer(std::size_t process, const ApiRequest& request) {
+ApiResponse MarathonServer::respond(std::size_t process, const ApiRequest& request) {
   if (auto done = faults_.control(request)) return std::move(*done);
-  switch (mood_) {
-    case Mood::silent:
+  switch (mode_) {
+    case Mode::silent:
       return {.delivery = {.octets = 0, .stalls = true}};
-    case Mood::leaderless:
+    case Mode::leaderless:
       return jetty_error(503, path_of(request.target), "Could not determine the current leader");
-    case Mood::unauthorized:
+    case Mode::unauthorized:
       return unauthorized(request);
-    case Mood::well:
-    case Mood::gone:
+    case Mode::normal:
+    case Mode::gone:
       break;
   }
-  ApiResponse response = well_answer(process, request);
+  ApiResponse response = normal_response(process, request);
   faults_.spoil(request, response);
   return response;
 }
 
-ApiResponse MarathonServer::well_answer(std::size_t process, const ApiRequest& request) {
-  if (process == leads_) return marathon_answer(request, context_.marathon, identity_);
-  return standby_answer(request, context_.marathon, identity_,
-                        place_of(context_.addresses[process]));
+ApiResponse MarathonServer::normal_response(std::size_t process, const ApiRequest& request) {
+  if (process == leader_) return marathon_response(request, context_.marathon, identity_);
+  return standby_response(request, context_.marathon, identity_,
+                          marathon_endpoint(context_.addresses[process]));
 }
 
-asio::awaitable<void> MarathonServer::check_all() {
-  asio::steady_timer nap{context_.executor};
-  for (;;) {
-    if (checks()) {
-      for (Marathon::Job& job : context_.marathon.due(wall_now())) {
-        tasks_.spawn(check(std::move(job)));
-      }
-      for (Marathon::Job& job : context_.marathon.due_readiness_checks(wall_now())) {
-        tasks_.spawn(check_readiness(std::move(job)));
-      }
-    }
-    nap.expires_after(kLookForChecks);
-    co_await nap.async_wait(asio::use_awaitable);
+void MarathonServer::start_due_checks() {
+  if (!runs_checks()) return;
+  for (Marathon::Job& job : context_.marathon.due_checks(wall_now())) {
+    tasks_.spawn(check(std::move(job)));
+  }
+  for (Marathon::Job& job : context_.marathon.due_readiness_checks(wall_now())) {
+    tasks_.spawn(check_readiness(std::move(job)));
   }
 }
 
 asio::awaitable<void> MarathonServer::check(Marathon::Job job) {
   const Marathon::AppRecord& record = context_.marathon.apps().at(job.app_id);
   const auto instance = record.instances.find(instance_id(job.task_id));
-  if (instance == record.instances.end()) co_return;  // scaled away before this began
+  if (instance == record.instances.end()) co_return;  // the instance was removed meanwhile
   const AppHealthCheck check = record.app.checks[job.check];
   const bool tls = check.tls && !record.app.stand_in;
   const CheckTarget target = outer_target(record.app, check, instance->second.at);
   const tcp::endpoint to{asio::ip::make_address(target.address), target.port};
-  const Probe what = check.kind == HealthKind::tcp ? Probe::connect
+  const Probe kind = check.kind == HealthKind::tcp ? Probe::connect
                      : tls                         ? Probe::https
                                                    : Probe::http;
   int socket = -1;
   try {
     socket = socket_in(context_.net).release();
-  } catch (const std::exception&) {  // out of descriptors: this round says nothing
+  } catch (const std::exception&) {  // out of descriptors: the next round retries
     co_return;
   }
   const std::uint64_t term = term_;
-  const Result<unsigned> answer =
-      co_await probe(socket, to, what, check.path, check.timeout_seconds);
-  if (term != term_ || !checks()) co_return;
-  const auto failure = why_failed(answer, what, to, check.timeout_seconds);
-  const bool kill = context_.marathon.result(job, failure, wall_now());
+  const Result<unsigned> response =
+      co_await probe(socket, to, kind, check.path, check.timeout_seconds);
+  if (term != term_ || !runs_checks()) co_return;
+  const auto failure = failure_cause(response, kind, to, check.timeout_seconds);
+  const bool kill = context_.marathon.record_result(job, failure, wall_now());
   publish();
   if (kill) context_.kill(job.task_id);
 }
@@ -181,7 +176,7 @@ asio::awaitable<void> MarathonServer::check_readiness(Marathon::Job job) {
   const std::uint64_t term = term_;
   const Result<unsigned> status =
       co_await probe(socket, to, kind, check.path, check.timeout_seconds);
-  if (term != term_ || !checks()) co_return;
+  if (term != term_ || !runs_checks()) co_return;
   context_.marathon.readiness_result(job, status ? *status : 0, wall_now());
   publish();
 }

@@ -18,19 +18,18 @@
 
 namespace muster::dev {
 
-/// The processes of the emulated Marathon, one leading and one standing by: answers, event streams,
-/// and the questions of its own health checks, which it asks over the network as any other machine
-/// would.
-/// On the executor's thread only, and never destroyed while that runs.
+/// Runs the emulated Marathon's leader and standby: their HTTP servers, event streams and health
+/// check probes. Probes use the network, as they would from a separate host.
+/// Use it only on the executor's thread, and destroy it only after the executor has stopped.
 class MarathonServer {
  public:
   struct Context {
     boost::asio::any_io_executor executor;
     Marathon& marathon;
-    int net;                               // the network namespace it is in
-    std::array<std::string, 2> addresses;  // there; the first leads
+    int net;                               // the descriptor of its network namespace
+    std::array<std::string, 2> addresses;  // the first one is the initial leader
     std::string framework_id;
-    std::string credentials;  // "user:password"; empty: nobody is asked
+    std::string credentials;  // "user:password"; empty disables authentication
     std::function<void(const std::string& task_id)> kill;
   };
 
@@ -39,29 +38,29 @@ class MarathonServer {
   /// Sends Marathon's new events.
   void publish();
 
-  // What happens to it on command, in marathon_faults.cpp.
-  /// The other process leads, a moment later.
+  // Fault injection, in marathon_faults.cpp.
+  /// Makes the standby the leader after a short election.
   void fail_over();
-  /// Neither takes connections for `seconds`.
-  void go_away(double seconds);
-  /// Every request is answered with "503" or "401", or not at all ("silent"), until recover().
+  /// Makes both processes refuse connections for `seconds`.
+  void stop_for(double seconds);
+  /// Responds to every request with "503" or "401", or not at all ("silent"), until recover().
   void refuse(const std::string& how);
   void recover();
-  /// For people: "leading", "gone", "answering 503".
+  /// Returns a description such as "leading", "gone" or "answering 503".
   std::string state() const;
 
  private:
-  enum class Mood : std::uint8_t { well, gone, leaderless, unauthorized, silent };
+  enum class Mode : std::uint8_t { normal, gone, leaderless, unauthorized, silent };
 
-  ApiResponse answer(std::size_t process, const ApiRequest& request);
-  ApiResponse well_answer(std::size_t process, const ApiRequest& request);
+  ApiResponse respond(std::size_t process, const ApiRequest& request);
+  ApiResponse normal_response(std::size_t process, const ApiRequest& request);
   MasterFaults::Acts acts();
   void listen();
-  /// Whoever leads next knows what is stored, and nothing else.
-  void lose_leader(Mood mood);
+  /// Discards the state that a leader keeps only in memory.
+  void reset_leader(Mode mode);
   boost::asio::awaitable<void> recover_after(double seconds, std::uint64_t term);
-  bool checks() const noexcept { return mood_ == Mood::well || mood_ == Mood::unauthorized; }
-  boost::asio::awaitable<void> check_all();
+  bool runs_checks() const noexcept { return mode_ == Mode::normal || mode_ == Mode::unauthorized; }
+  void start_due_checks();
   boost::asio::awaitable<void> check(Marathon::Job job);
   boost::asio::awaitable<void> check_readiness(Marathon::Job job);
 
@@ -70,9 +69,9 @@ class MarathonServer {
   MasterFaults faults_;
   std::array<std::unique_ptr<HttpServer>, 2> http_;
   std::array<bool, 2> listening_{};
-  std::size_t leads_ = 0;
-  Mood mood_ = Mood::well;
-  std::uint64_t term_ = 0;  // counts leaders: answers to a former one's checks are nobody's
+  std::size_t leader_ = 0;
+  Mode mode_ = Mode::normal;
+  std::uint64_t term_ = 0;  // incremented by each fault; results from earlier terms are discarded
   TaskGroup tasks_;
 };
 

@@ -105,7 +105,7 @@ std::string Marathon::scale(const std::string& app_id, unsigned instances, WallT
 
 void Marathon::deploy(AppRecord& record, std::vector<std::string> steps, WallTime now) {
   const App& app = record.app;
-  if (record.deployment) {  // forced, as with ?force=true
+  if (record.deployment) {  // a forced deployment cancels the current one
     events_.push_back(event_deployment("deployment_failed", app.id, *record.deployment, 0, now));
   }
   const Deployment& deployment = record.deployment.emplace(
@@ -115,9 +115,9 @@ void Marathon::deploy(AppRecord& record, std::vector<std::string> steps, WallTim
     for (std::size_t i = 0; i < app.checks.size(); ++i) {
       events_.push_back(event_of_app("remove_health_check_event", app.id, now));
     }
-    record.rounds.clear();
+    record.schedules.clear();
   } else {
-    begin_rounds(record, now);
+    schedule_checks(record, now);
   }
   events_.push_back(event_group_changed(app.version, now));
   for (std::size_t step = 1; step < deployment.steps.size(); ++step) {
@@ -152,7 +152,7 @@ void Marathon::launch(const std::string& app_id, const std::string& task_id,
   if (!apps_.contains(app_id)) return;
   AppRecord& record = apps_.at(app_id);
   Instance& instance = record.instances[instance_id(task_id)];
-  // Results are by instance: until the next round they are still those of the task before.
+  // Results belong to the instance, so the new task inherits them until the next check.
   instance = {.task_id = task_id,
               .agent_id = agent_id,
               .version = record.app.version,
@@ -180,9 +180,9 @@ void Marathon::update(const std::string& task_id, const MesosStatus& status) {
   }
   const AppHealthCheck* check = mesos_check(app);
   if (status.healthy && check != nullptr) {
-    const auto place = static_cast<std::size_t>(check - app.checks.data());
-    result({.app_id = app.id, .task_id = task_id, .check = place},
-           *status.healthy ? std::nullopt : std::optional<std::string>{""}, status.time);
+    const auto check_index = static_cast<std::size_t>(check - app.checks.data());
+    record_result({.app_id = app.id, .task_id = task_id, .check = check_index},
+                  *status.healthy ? std::nullopt : std::optional<std::string>{""}, status.time);
   }
   end_deployment_if_done(*record, status.time);
 }

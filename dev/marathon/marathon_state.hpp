@@ -11,18 +11,19 @@
 #include "dev/apps/task_plan.hpp"
 #include "dev/mesos/master_model.hpp"
 
-/// The emulated Marathon: what it knows of apps, and what it finds out by its own checks. Like the
-/// emulated master it shares nothing with the parser that reads it.
+/// The state of the emulated Marathon: apps, instances and health check results. Like the emulated
+/// master, it shares no code with muster's parser.
 namespace muster::dev {
 
 /// "2015-04-02T09:37:00.596Z"
 std::string marathon_time(WallTime time);
-/// Of `web.instance-UUID._app.2` that without `._app.2`: a replacement has the same.
+/// Returns `web.instance-UUID` for `web.instance-UUID._app.2`. A replacement task has the same
+/// instance ID.
 std::string instance_id(const std::string& task_id);
-/// Gives each port that has none a service port of its own, as Marathon does when it stores apps.
+/// Assigns a unique service port to each port without one, as Marathon does when it stores an app.
 void assign_service_ports(std::vector<App>& apps);
 
-/// What one check has found of one instance. It is in the leader's memory, and nowhere else.
+/// The history of one health check on one instance. Marathon keeps it only in the leader's memory.
 struct CheckResult {
   std::optional<WallTime> first_success;
   std::optional<WallTime> last_success;
@@ -35,20 +36,20 @@ struct CheckResult {
   }
 };
 
-/// Deterministic and sans-io: times come in as arguments, ids from the seed. Events are kept until
-/// take_events(), each as the stream sends it.
+/// Deterministic and without I/O: times are passed in, and IDs derive from the seed. Formatted
+/// events accumulate until take_events().
 class Marathon {
  public:
   struct Instance {
     std::string task_id;
     std::string agent_id;
-    std::string version;  // of the app when this task was launched
+    std::string version;  // the app version at launch
     Placement at;
     MesosState state = MesosState::staging;
     std::vector<std::string> addresses;
     WallTime staged = 0;
-    std::optional<WallTime> running;             // since then
-    std::map<std::size_t, CheckResult> results;  // by the check's place in the app
+    std::optional<WallTime> running;             // when the task started running
+    std::map<std::size_t, CheckResult> results;  // by index in App::checks
     std::optional<bool> ready = {};              // the readiness result in the current deployment
     WallTime next_readiness_check = 0;
   };
@@ -57,19 +58,19 @@ class Marathon {
     std::string version;
     std::vector<std::string> steps;  // "StartApplication", "ScaleApplication"
   };
-  /// The checks of one version of an app, which begin together.
-  struct Rounds {
-    std::vector<WallTime> next;  // parallel to App::checks
+  /// The health check schedule of one app version.
+  struct CheckSchedule {
+    std::vector<WallTime> next;  // due times, parallel to App::checks
   };
   struct AppRecord {
-    App app;  // `version` is that of its last change, `instances` what is wanted
-    std::string configured;
-    std::map<std::string, Instance> instances;  // by instance id
-    std::map<std::string, Rounds> rounds;       // by version
+    App app;                 // the current version and the target number of instances
+    std::string configured;  // the version of the last change other than scaling
+    std::map<std::string, Instance> instances;       // by instance id
+    std::map<std::string, CheckSchedule> schedules;  // by version
     std::optional<Deployment> deployment;
-    bool removed = false;  // its last instances are ending
+    bool removed = false;  // deleted, but instances are still stopping
   };
-  /// A check to do now.
+  /// A check that is due.
   struct Job {
     std::string app_id;
     std::string task_id;
@@ -78,27 +79,27 @@ class Marathon {
 
   explicit Marathon(std::uint64_t seed) : rng_{seed} {}
 
-  // What the launcher does.
+  // Called by the launcher.
   void add_app(App app, WallTime now);
   /// Returns the app's new version.
   std::string scale(const std::string& app_id, unsigned instances, WallTime now);
-  /// It goes once its last instance has.
+  /// Deletes the app once its last instance has been expunged.
   void remove(const std::string& app_id, WallTime now);
   void launch(const std::string& app_id, const std::string& task_id, const std::string& agent_id,
               Placement at, WallTime now);
-  /// Mesos tells it of a task; `healthy` only if Mesos checks that.
+  /// Applies a Mesos status update. `status.healthy` is set only for Mesos health checks.
   void update(const std::string& task_id, const MesosStatus& status);
-  /// The instance is not wanted any more, and its task is over.
+  /// Removes an instance that will not be restarted.
   void expunge(const std::string& task_id, WallTime now);
 
-  // Its own checks, in marathon_checks.cpp.
-  std::vector<Job> due(WallTime now);
-  /// A result, `failure` saying why it is bad. True: the task has failed too often and is to be
-  /// killed.
-  bool result(const Job& job, const std::optional<std::string>& failure, WallTime now);
-  /// Another leader: it knows of no result, and begins its checks anew.
-  void lose_results(WallTime now);
-  /// All checks have found this very task good; nothing while one has not asked it.
+  // Health checks, in marathon_checks.cpp.
+  std::vector<Job> due_checks(WallTime now);
+  /// Records a check's result; `failure` holds the cause if it failed. Returns true if the task has
+  /// failed too often and must be killed.
+  bool record_result(const Job& job, const std::optional<std::string>& failure, WallTime now);
+  /// Emulates a leader change: discards Marathon's check results and restarts the schedule.
+  void discard_results(WallTime now);
+  /// Like health_of(), but ignores results inherited from the instance's previous task.
   std::optional<bool> healthy(const std::string& task_id) const;
 
   // Readiness checks, in marathon_readiness.cpp.
@@ -112,23 +113,21 @@ class Marathon {
  private:
   struct Found {
     AppRecord* app;
-    Instance* instance;  // null if it has another task by now
+    Instance* instance;  // null if the instance now has another task
   };
   Found find(const std::string& task_id);
-  void begin_rounds(AppRecord& record, WallTime now);
+  void schedule_checks(AppRecord& record, WallTime now);
   void deploy(AppRecord& record, std::vector<std::string> steps, WallTime now);
   void end_deployment_if_done(AppRecord& record, WallTime now);
   void end_deployment(AppRecord& record, WallTime now);
   void drop_if_gone(AppRecord& record, WallTime now);
-  void note(AppRecord& record, Instance& instance, std::size_t check, const CheckResult& before,
-            WallTime now);
 
   Rng rng_;
   std::map<std::string, AppRecord> apps_;
   std::vector<std::string> events_;
 };
 
-/// Whether all checks that are run have a result and all are good; nothing while one has none.
+/// Returns whether all active checks pass, or nothing while any of them has no result.
 std::optional<bool> health_of(const App& app, const Marathon::Instance& instance);
 
 /// Returns true if the current deployment checks this instance's readiness.

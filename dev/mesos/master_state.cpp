@@ -1,8 +1,8 @@
 #include "dev/mesos/master_state.hpp"
 
 #include <array>
+#include <openssl/evp.h>
 
-#include "dev/base64.hpp"
 #include "dev/mesos/master_json.hpp"
 
 namespace muster::dev {
@@ -54,6 +54,14 @@ std::string uuid_base64(Rng& rng) {
 }
 
 }  // namespace
+
+std::string base64(std::string_view bytes) {
+  std::string text((bytes.size() + 2) / 3 * 4, '\0');  // the final NUL lands on the terminator
+  EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
+                  reinterpret_cast<const unsigned char*>(bytes.data()),
+                  static_cast<int>(bytes.size()));
+  return text;
+}
 
 std::string make_uuid(Rng& rng) {
   constexpr std::string_view kHex = "0123456789abcdef";

@@ -133,5 +133,7 @@ class Master {
 
 /// A random (version 4) UUID, `b60db76d-2ef6-4f23-be10-ee93d1c97fc1`.
 std::string make_uuid(Rng& rng);
+/// Encodes with padding (RFC 4648, section 4).
+std::string base64(std::string_view bytes);
 
 }  // namespace muster::dev

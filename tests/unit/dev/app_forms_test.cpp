@@ -18,7 +18,7 @@ AppFile read(const std::string& text) {
   return std::move(*result);
 }
 
-/// The app whose further members are `members`.
+/// Parses a minimal app with these additional JSON members.
 AppFile app(const std::string& members) {
   return read(R"({"id": "/a", "cmd": "x")" + (members.empty() ? "" : ", " + members) + "}");
 }
@@ -45,18 +45,18 @@ std::string utf16(std::string_view ascii, bool big_endian) {
 
 }  // namespace
 
-TEST_CASE("an app file reads the same however it was saved") {
+TEST_CASE("an app file may have a byte order mark, CR LF line endings or UTF-16 encoding") {
   const std::string clean = "{\"id\": \"/a\",\n \"cmd\": \"x\"}\n";
-  const std::vector<App> wanted = read(clean).apps;
-  CHECK(read("\xEF\xBB\xBF" + clean).apps == wanted);
-  CHECK(read("{\"id\": \"/a\",\r\n \"cmd\": \"x\"}\r\n").apps == wanted);
-  CHECK(read("\xFF\xFE" + utf16(clean, false)).apps == wanted);
-  CHECK(read("\xFE\xFF" + utf16(clean, true)).apps == wanted);
-  CHECK(read(utf16(clean, false)).apps == wanted);
+  const std::vector<App> expected = read(clean).apps;
+  CHECK(read("\xEF\xBB\xBF" + clean).apps == expected);
+  CHECK(read("{\"id\": \"/a\",\r\n \"cmd\": \"x\"}\r\n").apps == expected);
+  CHECK(read("\xFF\xFE" + utf16(clean, false)).apps == expected);
+  CHECK(read("\xFE\xFF" + utf16(clean, true)).apps == expected);
+  CHECK(read(utf16(clean, false)).apps == expected);
 }
 
-TEST_CASE("what is null or empty is as if it were not there") {
-  const App wanted = app("").apps[0];
+TEST_CASE("null and empty fields are treated as absent") {
+  const App expected = app("").apps[0];
   for (const char* members :
        {R"("volumes": null, "instances": null, "networks": null, "labels": null, "env": null)",
         R"("networks": [], "constraints": [], "fetch": [], "executor": "", "healthChecks": [])",
@@ -64,32 +64,33 @@ TEST_CASE("what is null or empty is as if it were not there") {
         R"("gpus": 0, "tty": false, "secrets": {}, "zookeeper": null)"}) {
     CAPTURE(members);
     const AppFile file = app(members);
-    CHECK(file.apps[0] == wanted);
+    CHECK(file.apps[0] == expected);
     CHECK(file.notices.empty());
   }
-  const AppFile boxed = app(R"("container": {"type": "DOCKER", "volumes": null, "portMappings": [],
+  const AppFile with_container =
+      app(R"("container": {"type": "DOCKER", "volumes": null, "portMappings": [],
     "docker": {"image": null, "network": null, "portMappings": [], "privileged": false}})");
-  CHECK(boxed.apps[0].network == NetworkMode::host);
-  CHECK(boxed.apps[0].ports == wanted.ports);
-  CHECK(boxed.notices.empty());
+  CHECK(with_container.apps[0].network == NetworkMode::host);
+  CHECK(with_container.apps[0].ports == expected.ports);
+  CHECK(with_container.notices.empty());
 }
 
-TEST_CASE("an app is found in each of Marathon's answers") {
+TEST_CASE("an app is parsed from each kind of Marathon response") {
   const std::string one = R"({"id": "/g/a", "cmd": "x", "tasksStaged": 1, "tasksRunning": 0,
     "tasksHealthy": 0, "tasksUnhealthy": 0, "deployments": [{"id": "5b"}], "tasks": [{"id": "t"}],
     "lastTaskFailure": {"appId": "/g/a"}, "taskStats": {}, "readinessCheckResults": [{}],
     "version": "2015-04-02T09:37:00.596Z", "versionInfo": {"lastScalingAt": "2015"}})";
-  const std::vector<App> wanted = read(one).apps;
-  CHECK(wanted[0].version == "2015-04-02T09:37:00.596Z");
-  for (const std::string& answer :
+  const std::vector<App> expected = read(one).apps;
+  CHECK(expected[0].version == "2015-04-02T09:37:00.596Z");
+  for (const std::string& response :
        {R"({"app": )" + one + "}", R"({"apps": [)" + one + "]}", "[" + one + "]",
         R"({"id": "/", "dependencies": [], "pods": [], "apps": [], "groups": [{"id": "/g",
             "version": "2015", "enforceRole": false, "apps": [)" +
             one + "]}]}",
         R"({"queue": [{"count": 1, "delay": {"overdue": true}, "app": )" + one + "}]}"}) {
-    CAPTURE(answer);
-    const AppFile file = read(answer);
-    CHECK(file.apps == wanted);
+    CAPTURE(response);
+    const AppFile file = read(response);
+    CHECK(file.apps == expected);
     CHECK(file.notices.empty());
   }
 }
@@ -101,7 +102,7 @@ TEST_CASE("a group contains apps and pods") {
   CHECK(file.notices.empty());
 }
 
-TEST_CASE("ids are paths as Marathon reads them") {
+TEST_CASE("app IDs are resolved as paths, as in Marathon") {
   const auto ids = [](const std::string& id) {
     return read(R"({"id": "/g/", "apps": [{"cmd": "x", "id": ")" + id + R"("}]})").apps[0].id;
   };
@@ -113,7 +114,7 @@ TEST_CASE("ids are paths as Marathon reads them") {
   CHECK(ids("../../web") == "/web");
 }
 
-TEST_CASE("words are read in any letter case") {
+TEST_CASE("enumerated values are case-insensitive") {
   const App read = app(R"("networks": [{"mode": "Container/Bridge"}],
     "container": {"type": "mesos", "portMappings": [{"protocol": "UDP,TCP"}]},
     "healthChecks": [{"protocol": "mesos_https", "ipProtocol": "ipv4"}])")
@@ -124,29 +125,29 @@ TEST_CASE("words are read in any letter case") {
   CHECK(read.checks.at(0).tls);
 }
 
-TEST_CASE("networks in the forms before Marathon 1.5") {
+TEST_CASE("the network fields of Marathon 1.4 are parsed") {
   const auto network = [](const std::string& members) {
     const App read = app(members).apps[0];
     return std::pair{read.network, read.network_name};
   };
-  using Wanted = std::pair<NetworkMode, std::string>;
-  CHECK(network(R"("ipAddress": {})") == Wanted{NetworkMode::container, "dcos"});
+  using Expected = std::pair<NetworkMode, std::string>;
+  CHECK(network(R"("ipAddress": {})") == Expected{NetworkMode::container, "dcos"});
   CHECK(network(R"("ipAddress": {"networkName": "blue"})") ==
-        Wanted{NetworkMode::container, "blue"});
+        Expected{NetworkMode::container, "blue"});
   CHECK(network(R"("ipAddress": {"networkName": "mesos-bridge"})") ==
-        Wanted{NetworkMode::bridge, "mesos-bridge"});
+        Expected{NetworkMode::bridge, "mesos-bridge"});
   const std::string docker = R"(, "container": {"docker": {"image": "i", "network": ")";
   CHECK(network(R"("ipAddress": {"networkName": "blue"})" + docker + R"(USER"}})") ==
-        Wanted{NetworkMode::container, "blue"});
+        Expected{NetworkMode::container, "blue"});
   CHECK(network(R"("ipAddress": {"networkName": "blue"})" + docker + R"(BRIDGE"}})") ==
-        Wanted{NetworkMode::bridge, "mesos-bridge"});
-  CHECK(network(R"("ipAddress": {})" + docker + R"(HOST"}})") == Wanted{NetworkMode::host, ""});
+        Expected{NetworkMode::bridge, "mesos-bridge"});
+  CHECK(network(R"("ipAddress": {})" + docker + R"(HOST"}})") == Expected{NetworkMode::host, ""});
 }
 
-TEST_CASE("a container has the ports that Marathon gives it") {
+TEST_CASE("a container gets the ports that Marathon would assign") {
   const std::string bridge = R"("networks": [{"mode": "container/bridge"}])";
   const auto ports = [](const std::string& members) { return app(members).apps[0].ports; };
-  SUBCASE("without mappings, one that is called default") {
+  SUBCASE("without mappings, it gets one port named default") {
     const auto all = ports(bridge);
     REQUIRE(all.size() == 1);
     CHECK(all[0].name == "default");
@@ -154,13 +155,13 @@ TEST_CASE("a container has the ports that Marathon gives it") {
     CHECK(all[0].wants_host_port);
     CHECK_FALSE(ports(R"("networks": [{"name": "dcos"}])")[0].wants_host_port);
   }
-  SUBCASE("no mappings, if it says so") {
+  SUBCASE("an empty list of mappings gives no ports") {
     CHECK(ports(bridge + R"(, "container": {"portMappings": []})").empty());
   }
-  SUBCASE("portDefinitions and ports beside mappings count, and mean no more") {
-    const std::string box = R"(, "container": {"portMappings": [{"containerPort": 80}]})";
-    CHECK(ports(bridge + box + R"(, "portDefinitions": [])").size() == 1);
-    const AppFile both = app(bridge + box + R"(, "ports": [7, 8],
+  SUBCASE("portDefinitions and ports only set the minimum number of mappings") {
+    const std::string container = R"(, "container": {"portMappings": [{"containerPort": 80}]})";
+    CHECK(ports(bridge + container + R"(, "portDefinitions": [])").size() == 1);
+    const AppFile both = app(bridge + container + R"(, "ports": [7, 8],
       "portDefinitions": [{"port": 7, "labels": {"VIP_0": "/a:1"}}, {"port": 8}])");
     REQUIRE(both.apps[0].ports.size() == 2);
     CHECK(both.apps[0].ports[0].container_port == 80);
@@ -168,7 +169,7 @@ TEST_CASE("a container has the ports that Marathon gives it") {
     CHECK(both.apps[0].ports[1].container_port == 0);
     CHECK(notice_paths(both) == Notices{"/portDefinitions", "/ports"});
   }
-  SUBCASE("those of ipAddress/discovery") {
+  SUBCASE("ipAddress.discovery defines ports") {
     const auto all = ports(R"("ipAddress": {"discovery": {"ports": [
       {"number": 80, "name": "http", "protocol": "tcp", "labels": {"VIP_0": "/a:80"}}]}})");
     REQUIRE(all.size() == 1);
@@ -177,7 +178,7 @@ TEST_CASE("a container has the ports that Marathon gives it") {
     CHECK(all[0].labels == std::vector<Label>{{"VIP_0", "/a:80"}});
     CHECK_FALSE(all[0].wants_host_port);
   }
-  SUBCASE("with the host's network, mappings mean nothing") {
+  SUBCASE("mappings are ignored with host networking") {
     const AppFile file = app(R"("container": {"docker": {"image": "i", "network": "HOST",
       "portMappings": [{"containerPort": 80}]}}, "ports": [0, 0])");
     CHECK(file.apps[0].ports.size() == 2);
@@ -186,7 +187,7 @@ TEST_CASE("a container has the ports that Marathon gives it") {
   }
 }
 
-TEST_CASE("every field without effect is named") {
+TEST_CASE("every ignored field produces a notice") {
   const AppFile file = app(R"("executorResources": {"cpus": 1}, "comment": "mine", "url": "x",
     "ports": [80], "portDefinitions": [{"port": 81}],
     "container": {"type": "DOCKER", "docker": {"image": "i", "privileged": true,
@@ -201,17 +202,17 @@ TEST_CASE("every field without effect is named") {
   CHECK(notice_paths(bridged) == Notices{"/networks/0/labels"});
 }
 
-TEST_CASE("notices of many apps that say the same are one") {
+TEST_CASE("similar notices of several apps are merged") {
   const Notices notices =
-      folded({"/apps/0/fetch: no", "/apps/0/uris: no", "/apps/1/fetch: no", "/apps/12/fetch: no",
-              "/apps/1/fetch: not 5", "/apps/1/fetch: not 6"});
+      merge_similar_notices({"/apps/0/fetch: no", "/apps/0/uris: no", "/apps/1/fetch: no",
+                             "/apps/12/fetch: no", "/apps/1/fetch: not 5", "/apps/1/fetch: not 6"});
   REQUIRE(notices.size() == 4);
   CHECK(has_in_order(notices[0], {"/apps/0/fetch: no", " 2 "}));
   CHECK(Notices(notices.begin() + 1, notices.end()) ==
         Notices{"/apps/0/uris: no", "/apps/1/fetch: not 5", "/apps/1/fetch: not 6"});
 }
 
-TEST_CASE("health checks as Marathon takes them") {
+TEST_CASE("health checks are parsed with Marathon's defaults") {
   const auto health = [](const std::string& checks) {
     return app(R"("healthChecks": [)" + checks + "]").apps[0].checks.at(0);
   };
@@ -221,7 +222,7 @@ TEST_CASE("health checks as Marathon takes them") {
   CHECK(health(R"({"path": "health", "port": 0})").path == "/health");
   CHECK_FALSE(health(R"({"path": "", "port": 0})").port);
   CHECK(health(R"({"intervalSeconds": 0})").interval_seconds > 0);
-  // Mesos runs its first, wherever that stands; Marathon allows several commands.
+  // Mesos runs the first Mesos check in the list, although Marathon accepts several commands.
   const App read = app(R"("healthChecks": [{"protocol": "TCP"},
     {"protocol": "COMMAND", "command": {"value": "a"}, "portIndex": 7},
     {"protocol": "COMMAND", "command": {"value": "b"}}])")
@@ -238,14 +239,14 @@ TEST_CASE("an app without a command gets a stand-in") {
   const AppFile bare = read(R"({"id": "/a", "env": {"A": {"secret": "s"}}, )" + image + "}");
   CHECK(bare.apps[0].stand_in);
   CHECK(notice_paths(bare) == Notices{"/container/docker/image", "/env/A"});
-  // The image's own command would get them.
+  // With an image, `args` are arguments of its entry point, which muster-dev cannot run.
   CHECK(read(R"({"id": "/a", "args": ["--port", "80"], )" + image + "}").apps[0].stand_in);
   CHECK_FALSE(read(R"({"id": "/a", "args": ["sleep", "9"]})").apps[0].stand_in);
   CHECK_FALSE(app(image).apps[0].stand_in);
   CHECK(parse_apps(R"({"id": "/a", "cmd": "x"})", true)->apps[0].stand_in);
 }
 
-TEST_CASE("what an app will do, in words") {
+TEST_CASE("the description of an app lists its command, ports and health checks") {
   const std::string on_host = describe(app(R"("instances": 2, "portDefinitions": [{"name": "http",
     "labels": {"VIP_0": "/web:80"}}, {"protocol": "udp,tcp"}],
     "healthChecks": [{"protocol": "MESOS_HTTP", "path": "/ok"}])")

@@ -22,17 +22,17 @@ using namespace muster::dev;
 
 namespace {
 
-/// Answers one HTTPS request with `status`, under a certificate that nobody has signed.
-asio::awaitable<void> serve_sealed(tcp::acceptor& acceptor, std::string status) {
+/// Responds to one HTTPS request with `status`, using a self-signed certificate.
+asio::awaitable<void> serve_https(tcp::acceptor& acceptor, std::string status) {
   const auto certificate = muster::testing::TestCertificate::make("nobody", nullptr, "");
   asio::ssl::context context{asio::ssl::context::tls_server};
   SSL_CTX_use_certificate(context.native_handle(), certificate.certificate.get());
   SSL_CTX_use_PrivateKey(context.native_handle(), certificate.key.get());
   auto [error, socket] = co_await acceptor.async_accept(muster::kToken);
   asio::ssl::stream<tcp::socket> stream{std::move(socket), context};
-  const auto [refused] =
+  const auto [handshake_error] =
       co_await stream.async_handshake(asio::ssl::stream_base::server, muster::kToken);
-  if (refused) co_return;
+  if (handshake_error) co_return;
   std::string request;
   co_await asio::async_read_until(stream, asio::dynamic_buffer(request), "\r\n\r\n",
                                   muster::kToken);
@@ -45,7 +45,7 @@ bool passes(Probe probe, const std::string& status) {
   asio::io_context io;
   tcp::acceptor acceptor{io, {asio::ip::address_v4::loopback(), 0}};
   const std::uint16_t port = acceptor.local_endpoint().port();
-  asio::co_spawn(io, serve_sealed(acceptor, status), asio::detached);
+  asio::co_spawn(io, serve_https(acceptor, status), asio::detached);
   std::optional<bool> passed;
   const int socket = ::socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   asio::co_spawn(io, probe_port(socket, port, probe, "/ok", 10),
@@ -60,7 +60,7 @@ bool passes(Probe probe, const std::string& status) {
 
 }  // namespace
 
-TEST_CASE("an HTTPS check takes any certificate, and looks at the status") {
+TEST_CASE("an HTTPS check accepts any certificate and evaluates the status code") {
   CHECK(passes(Probe::https, "200 OK"));
   CHECK(passes(Probe::https, "302 Found"));
   CHECK_FALSE(passes(Probe::https, "503 Service Unavailable"));

@@ -7,7 +7,7 @@
 
 #include "dev/marathon/marathon_api.hpp"
 #include "dev/marathon/marathon_json.hpp"
-#include "tests/unit/dev/marathon_life.hpp"
+#include "tests/unit/dev/marathon_driver.hpp"
 
 namespace json = boost::json;
 using namespace muster::dev;
@@ -21,79 +21,82 @@ constexpr const char* kChecked = R"({"id": "/shop/web", "cmd": "x", "instances":
 
 using Types = std::vector<std::string>;
 
-json::object first_result(const MarathonLife& life) {
-  const json::value apps = json::parse(marathon_apps(life.marathon, true));
+json::object first_result(const MarathonDriver& driver) {
+  const json::value apps = json::parse(marathon_apps(driver.marathon, true));
   return apps.at("apps").at(0).at("tasks").at(0).at("healthCheckResults").at(0).as_object();
 }
 
 }  // namespace
 
 TEST_CASE("a new app is deployed once its task runs and its check has passed") {
-  MarathonLife life;
-  life.add(kChecked);
-  CHECK(life.types() == Types{"deployment_info", "add_health_check_event", "group_change_success",
-                              "deployment_step_success", "deployment_info"});
-  const std::string task = life.run("/shop/web", 1);
-  CHECK(life.types() == Types{"instance_changed_event", "instance_changed_event",
-                              "status_update_event", "instance_changed_event",
-                              "status_update_event", "instance_changed_event"});
-  CHECK_FALSE(life.marathon.healthy(task));
-  CHECK(life.marathon.due(life.now).empty());
-  life.pass(5);  // its first round, however long the interval
-  const auto jobs = life.marathon.due(life.now);
+  MarathonDriver driver;
+  driver.add(kChecked);
+  CHECK(driver.event_types() == Types{"deployment_info", "add_health_check_event",
+                                      "group_change_success", "deployment_step_success",
+                                      "deployment_info"});
+  const std::string task = driver.run("/shop/web", 1);
+  CHECK(driver.event_types() == Types{"instance_changed_event", "instance_changed_event",
+                                      "status_update_event", "instance_changed_event",
+                                      "status_update_event", "instance_changed_event"});
+  CHECK_FALSE(driver.marathon.healthy(task));
+  CHECK(driver.marathon.due_checks(driver.now).empty());
+  driver.advance(5);  // the first check runs within 5 s, regardless of the interval
+  const auto jobs = driver.marathon.due_checks(driver.now);
   REQUIRE(jobs.size() == 1);
   CHECK(jobs[0].task_id == task);
-  CHECK(life.marathon.due(life.now).empty());
-  CHECK_FALSE(life.marathon.result(jobs[0], std::nullopt, life.now));
-  CHECK(life.types() == Types{"instance_health_changed_event", "health_status_changed_event",
-                              "deployment_step_success", "deployment_success"});
-  CHECK(life.marathon.healthy(task) == true);
-  life.pass(19);
-  CHECK(life.marathon.due(life.now).empty());
-  life.pass(1);
-  CHECK(life.marathon.due(life.now).size() == 1);
+  CHECK(driver.marathon.due_checks(driver.now).empty());
+  CHECK_FALSE(driver.marathon.record_result(jobs[0], std::nullopt, driver.now));
+  CHECK(driver.event_types() == Types{"instance_health_changed_event",
+                                      "health_status_changed_event", "deployment_step_success",
+                                      "deployment_success"});
+  CHECK(driver.marathon.healthy(task) == true);
+  driver.advance(19);
+  CHECK(driver.marathon.due_checks(driver.now).empty());
+  driver.advance(1);
+  CHECK(driver.marathon.due_checks(driver.now).size() == 1);
 }
 
-TEST_CASE("failures of the grace period leave an empty result, later ones lead to a kill") {
-  MarathonLife life;
-  life.add(kChecked);
-  const std::string task = life.run("/shop/web", 1);
+TEST_CASE("failures in the grace period leave an empty result, and later ones kill the task") {
+  MarathonDriver driver;
+  driver.add(kChecked);
+  const std::string task = driver.run("/shop/web", 1);
   const Marathon::Job job{.app_id = "/shop/web", .task_id = task, .check = 0};
-  life.types();
-  life.pass(5);
-  CHECK_FALSE(life.marathon.result(job, "503 Service Unavailable", life.now));
-  // Marathon says "not healthy" here, though no check has counted as failed.
-  CHECK(life.types() == Types{"instance_health_changed_event"});
-  json::object result = first_result(life);
+  driver.event_types();
+  driver.advance(5);
+  CHECK_FALSE(driver.marathon.record_result(job, "503 Service Unavailable", driver.now));
+  // Marathon reports the instance as unhealthy here, although no failure has been counted.
+  CHECK(driver.event_types() == Types{"instance_health_changed_event"});
+  json::object result = first_result(driver);
   CHECK(result.at("alive") == false);
   CHECK(result.at("consecutiveFailures") == 0);
   CHECK_FALSE(result.contains("lastFailure"));
 
-  life.pass(10);
-  CHECK_FALSE(life.marathon.result(job, "503 Service Unavailable", life.now));
-  CHECK(life.types() == Types{"failed_health_check_event"});
-  CHECK_FALSE(life.marathon.result(job, "503 Service Unavailable", life.now));
-  life.types();
-  CHECK(life.marathon.result(job, "no answer", life.now));  // maxConsecutiveFailures + 1
-  CHECK(life.types() == Types{"failed_health_check_event", "unhealthy_instance_kill_event"});
-  CHECK(life.last.find(R"("reason":"503 Service Unavailable")") != std::string::npos);
-  result = first_result(life);
+  driver.advance(10);
+  CHECK_FALSE(driver.marathon.record_result(job, "503 Service Unavailable", driver.now));
+  CHECK(driver.event_types() == Types{"failed_health_check_event"});
+  CHECK_FALSE(driver.marathon.record_result(job, "503 Service Unavailable", driver.now));
+  driver.event_types();
+  CHECK(driver.marathon.record_result(job, "no answer", driver.now));  // maxConsecutiveFailures + 1
+  CHECK(driver.event_types() ==
+        Types{"failed_health_check_event", "unhealthy_instance_kill_event"});
+  CHECK(driver.last_event.find(R"("reason":"503 Service Unavailable")") != std::string::npos);
+  result = first_result(driver);
   CHECK(result.at("consecutiveFailures") == 3);
   CHECK(result.at("lastFailureCause") == "no answer");
   CHECK_FALSE(result.contains("firstSuccess"));
 }
 
-TEST_CASE("another leader knows no result, asks within 5 s, and forgives nothing") {
-  MarathonLife life;
-  life.add(kChecked);
-  const std::string task = life.run("/shop/web", 1);
+TEST_CASE("a new leader discards results, checks within 5 s, and grants no new grace period") {
+  MarathonDriver driver;
+  driver.add(kChecked);
+  const std::string task = driver.run("/shop/web", 1);
   const Marathon::Job job{.app_id = "/shop/web", .task_id = task, .check = 0};
-  life.marathon.result(job, std::nullopt, life.now);
-  life.pass(100);
-  life.marathon.due(life.now);
-  life.marathon.lose_results(life.now);
-  CHECK_FALSE(life.marathon.healthy(task));
-  CHECK(json::parse(marathon_apps(life.marathon, true))
+  driver.marathon.record_result(job, std::nullopt, driver.now);
+  driver.advance(100);
+  driver.marathon.due_checks(driver.now);
+  driver.marathon.discard_results(driver.now);
+  CHECK_FALSE(driver.marathon.healthy(task));
+  CHECK(json::parse(marathon_apps(driver.marathon, true))
             .at("apps")
             .at(0)
             .at("tasks")
@@ -101,76 +104,76 @@ TEST_CASE("another leader knows no result, asks within 5 s, and forgives nothing
             .at("healthCheckResults")
             .as_array()
             .empty());
-  life.pass(5);
-  CHECK(life.marathon.due(life.now).size() == 1);
-  life.marathon.result(job, "gone", life.now);
-  CHECK(first_result(life).at("consecutiveFailures") == 1);
+  driver.advance(5);
+  CHECK(driver.marathon.due_checks(driver.now).size() == 1);
+  driver.marathon.record_result(job, "gone", driver.now);
+  CHECK(first_result(driver).at("consecutiveFailures") == 1);
 }
 
-TEST_CASE("a replacement has its instance's id, and its results until the next round") {
-  MarathonLife life;
-  life.add(kChecked);
-  const std::string first = life.run("/shop/web", 1);
-  life.marathon.result({.app_id = "/shop/web", .task_id = first, .check = 0}, std::nullopt,
-                       life.now);
-  life.pass(1);
-  life.update(first, MesosState::failed);
-  const json::value over = json::parse(marathon_apps(life.marathon, true));
-  const json::object& task = over.at("apps").at(0).at("tasks").at(0).as_object();
+TEST_CASE("a replacement task inherits its instance's ID and check results") {
+  MarathonDriver driver;
+  driver.add(kChecked);
+  const std::string first = driver.run("/shop/web", 1);
+  driver.marathon.record_result({.app_id = "/shop/web", .task_id = first, .check = 0}, std::nullopt,
+                                driver.now);
+  driver.advance(1);
+  driver.update(first, MesosState::failed);
+  const json::value after_failure = json::parse(marathon_apps(driver.marathon, true));
+  const json::object& task = after_failure.at("apps").at(0).at("tasks").at(0).as_object();
   CHECK(task.at("state") == "TASK_FAILED");
   CHECK(task.at("ports").as_array().empty());
   CHECK_FALSE(task.contains("startedAt"));
   CHECK_FALSE(task.contains("version"));
-  const std::string second = life.run("/shop/web", 2);
+  const std::string second = driver.run("/shop/web", 2);
   CHECK(instance_id(second) == instance_id(first));
-  CHECK(first_result(life).at("alive") == true);  // the former task's
-  CHECK_FALSE(life.marathon.healthy(second));     // who knows better
-  // What comes late of the former task is nobody's.
-  CHECK_FALSE(life.marathon.result({.app_id = "/shop/web", .task_id = first, .check = 0}, "late",
-                                   life.now));
-  CHECK(first_result(life).at("consecutiveFailures") == 0);
+  CHECK(first_result(driver).at("alive") == true);  // inherited
+  CHECK_FALSE(driver.marathon.healthy(second));     // ignores inherited results
+  // A late result for the previous task is ignored.
+  CHECK_FALSE(driver.marathon.record_result({.app_id = "/shop/web", .task_id = first, .check = 0},
+                                            "late", driver.now));
+  CHECK(first_result(driver).at("consecutiveFailures") == 0);
 }
 
-TEST_CASE("a scaled app has a new version, checked from its own beginning") {
-  MarathonLife life;
-  life.add(kChecked);
-  life.run("/shop/web", 1);
-  life.pass(7);
-  CHECK(life.marathon.due(life.now).size() == 1);
-  const std::string version = life.marathon.scale("/shop/web", 2, life.now);
-  CHECK(version == marathon_time(life.now));
-  CHECK(life.marathon.scale("/shop/web", 2, life.now) == version);
-  const std::string second = life.run("/shop/web", 1, "5a8baa1c-e5f3-41f1-a6b8-02fc00000002");
-  life.pass(5);
-  const auto jobs = life.marathon.due(life.now);
+TEST_CASE("scaling creates an app version with its own check schedule") {
+  MarathonDriver driver;
+  driver.add(kChecked);
+  driver.run("/shop/web", 1);
+  driver.advance(7);
+  CHECK(driver.marathon.due_checks(driver.now).size() == 1);
+  const std::string version = driver.marathon.scale("/shop/web", 2, driver.now);
+  CHECK(version == marathon_time(driver.now));
+  CHECK(driver.marathon.scale("/shop/web", 2, driver.now) == version);
+  const std::string second = driver.run("/shop/web", 1, "5a8baa1c-e5f3-41f1-a6b8-02fc00000002");
+  driver.advance(5);
+  const auto jobs = driver.marathon.due_checks(driver.now);
   REQUIRE(jobs.size() == 1);
   CHECK(jobs[0].task_id == second);
 }
 
-TEST_CASE("a removed app is there until its last instance has ended") {
-  MarathonLife life;
-  life.add(kChecked);
-  const std::string task = life.run("/shop/web", 1);
-  life.types();
-  life.marathon.remove("/shop/web", life.now);
-  CHECK(life.types() == Types{"deployment_failed", "deployment_info", "remove_health_check_event",
-                              "group_change_success"});
-  life.pass(60);
-  CHECK(life.marathon.due(life.now).empty());
-  life.update(task, MesosState::killed);
-  life.types();
-  CHECK(life.marathon.apps().size() == 1);
-  life.marathon.expunge(task, life.now);
-  CHECK(life.types() ==
+TEST_CASE("a removed app remains until its last instance is expunged") {
+  MarathonDriver driver;
+  driver.add(kChecked);
+  const std::string task = driver.run("/shop/web", 1);
+  driver.event_types();
+  driver.marathon.remove("/shop/web", driver.now);
+  CHECK(driver.event_types() == Types{"deployment_failed", "deployment_info",
+                                      "remove_health_check_event", "group_change_success"});
+  driver.advance(60);
+  CHECK(driver.marathon.due_checks(driver.now).empty());
+  driver.update(task, MesosState::killed);
+  driver.event_types();
+  CHECK(driver.marathon.apps().size() == 1);
+  driver.marathon.expunge(task, driver.now);
+  CHECK(driver.event_types() ==
         Types{"app_terminated_event", "deployment_step_success", "deployment_success"});
-  CHECK(life.marathon.apps().empty());
-  life.update(task, MesosState::killed);  // nobody's
-  life.add(kChecked);
-  life.marathon.remove("/shop/web", life.now);  // without instances it goes at once
-  CHECK(life.marathon.apps().empty());
+  CHECK(driver.marathon.apps().empty());
+  driver.update(task, MesosState::killed);  // ignored
+  driver.add(kChecked);
+  driver.marathon.remove("/shop/web", driver.now);  // removed immediately, as it has no instances
+  CHECK(driver.marathon.apps().empty());
 }
 
-TEST_CASE("service ports are given out from 10000 on, each once") {
+TEST_CASE("unique service ports are assigned starting at 10000") {
   std::vector<App> apps = parse_apps(R"([
     {"id": "/a", "cmd": "x", "ports": [0, 10001, 0]},
     {"id": "/b", "cmd": "x", "networks": [{"mode": "container/bridge"}], "container": {
@@ -184,20 +187,20 @@ TEST_CASE("service ports are given out from 10000 on, each once") {
   CHECK(apps[1].ports[1].service_port == 10002);
 }
 
-TEST_CASE("Marathon answers as its API does") {
-  MarathonLife life;
-  life.add(kChecked);
-  life.run("/shop/web", 1);
+TEST_CASE("the emulator serves Marathon's API routes, event filters and authentication") {
+  MarathonDriver driver;
+  driver.add(kChecked);
+  driver.run("/shop/web", 1);
   MarathonIdentity identity{.framework_id = "F-0000", .leader = "h:8080", .credentials = ""};
   const auto get = [&](const std::string& target, std::optional<std::string> accept = {},
                        std::optional<std::string> authorization = {}) {
-    return marathon_answer({.method = "GET",
-                            .target = target,
-                            .content_type = {},
-                            .accept = std::move(accept),
-                            .body = "",
-                            .authorization = std::move(authorization)},
-                           life.marathon, identity);
+    return marathon_response({.method = "GET",
+                              .target = target,
+                              .content_type = {},
+                              .accept = std::move(accept),
+                              .body = "",
+                              .authorization = std::move(authorization)},
+                             driver.marathon, identity);
   };
   CHECK(get("/ping").body == "pong\n");
   CHECK(json::parse(get("/v2/leader").body).at("leader") == "h:8080");
@@ -219,7 +222,8 @@ TEST_CASE("Marathon answers as its API does") {
   CHECK(json::parse(get("/v2/apps/shop").body).at("message") == "App '/shop' does not exist");
 
   CHECK(get("/v2/events").status == 405);
-  CHECK(get("/v2/events", "text/event-stream, */*").status == 405);  // exactly
+  CHECK(get("/v2/events", "text/event-stream, */*").status ==
+        405);  // the Accept header must match exactly
   const ApiResponse all = get("/v2/events", "text/event-stream");
   REQUIRE(all.stream);
   CHECK(all.wants("event: a\r\ndata: {}\r\n\r\n"));

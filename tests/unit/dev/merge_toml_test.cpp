@@ -4,7 +4,7 @@
 
 using muster::dev::merge_toml;
 
-TEST_CASE("a configuration is laid over another, section by section") {
+TEST_CASE("a configuration is merged into another section by section") {
   const char* const base = "[dns]\nlisten = \"a\"\nupstreams = []\n[gossip]\n";
   CHECK(merge_toml(base, "") == base);
   CHECK(merge_toml(base, "[lb]\nenabled = false\n") ==

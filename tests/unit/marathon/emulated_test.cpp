@@ -12,7 +12,7 @@
 #include "marathon/core/health_tracker.hpp"
 #include "marathon/core/hints.hpp"
 #include "tests/support/seeds.hpp"
-#include "tests/unit/dev/marathon_life.hpp"
+#include "tests/unit/dev/marathon_driver.hpp"
 
 // The emulated Marathon shares nothing with what reads it, and is held to recordings of real ones.
 

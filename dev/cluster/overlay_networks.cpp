@@ -1,4 +1,4 @@
-#include "dev/cluster/own_networks.hpp"
+#include "dev/cluster/overlay_networks.hpp"
 
 #include <algorithm>
 
@@ -22,9 +22,9 @@ bool is_in_container_network(const App& app) {
 
 /// Accepts names that are bare TOML keys and are not reserved.
 bool is_valid_name(std::string_view name) {
-  const bool taken =
+  const bool reserved =
       name == "host" || name == "bridge" || name == "default" || name == "none" || name == "port";
-  return !name.empty() && name.size() <= kMaxName && !taken &&
+  return !name.empty() && name.size() <= kMaxName && !reserved &&
          std::ranges::all_of(name, [](char c) {
            return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
                   c == '-' || c == '_';
@@ -37,9 +37,9 @@ std::string text_at(const json::value& object, std::string_view key) {
   return found != nullptr && found->is_string() ? std::string{found->get_string()} : std::string{};
 }
 
-std::string address_at(const json::value& answer, std::string_view key) {
+std::string address_at(const json::value& result, std::string_view key) {
   const json::value* const family =
-      answer.is_object() ? answer.get_object().if_contains(key) : nullptr;
+      result.is_object() ? result.get_object().if_contains(key) : nullptr;
   return family == nullptr ? std::string{} : text_at(*family, "ip");
 }
 
@@ -70,7 +70,7 @@ std::vector<std::string> networks_of(const App& app) {
 
 }  // namespace
 
-std::vector<std::string> own_networks(const std::vector<App>& apps) {
+std::vector<std::string> overlay_networks(const std::vector<App>& apps) {
   std::vector<std::string> names;
   for (const App& app : apps) {
     if (!is_in_container_network(app)) continue;
@@ -82,7 +82,7 @@ std::vector<std::string> own_networks(const std::vector<App>& apps) {
   return names;
 }
 
-bool is_in(const App& app, const std::vector<std::string>& networks) {
+bool runs_on_networks(const App& app, const std::vector<std::string>& networks) {
   return is_in_container_network(app) &&
          std::ranges::all_of(networks_of(app), [&networks](const std::string& name) {
            return std::ranges::find(networks, name) != networks.end();
@@ -91,7 +91,8 @@ bool is_in(const App& app, const std::vector<std::string>& networks) {
 
 bool has_marathon_checks(const std::vector<App>& apps, const std::vector<std::string>& networks) {
   return std::ranges::any_of(apps, [&networks](const App& app) {
-    return is_in(app, networks) && !std::ranges::all_of(app.checks, &AppHealthCheck::by_mesos);
+    return runs_on_networks(app, networks) &&
+           !std::ranges::all_of(app.checks, &AppHealthCheck::by_mesos);
   });
 }
 
@@ -107,10 +108,10 @@ std::string network_sections(const std::vector<std::string>& networks, bool ipv6
   return out;
 }
 
-std::string cni_input(const std::string& network, const std::string& folder,
+std::string cni_input(const std::string& network, const std::string& directory,
                       const std::vector<PortForward>& forwards) {
   JsonWriter out;
-  out.begin_object().text("name", network).text("type", "muster-cni").text("folder", folder);
+  out.begin_object().text("name", network).text("type", "muster-cni").text("folder", directory);
   out.begin_object("args").begin_object("org.apache.mesos").begin_object("network_info");
   out.text("name", network).begin_array("port_mappings");
   for (const PortForward& forward : forwards) {
@@ -124,32 +125,32 @@ std::string cni_input(const std::string& network, const std::string& folder,
   return std::move(out).str();
 }
 
-CniAnswer read_cni_answer(std::string_view text) {
-  CniAnswer out;
+CniResult parse_cni_result(std::string_view text) {
+  CniResult out;
   json::error_code error;
-  const json::value answer = json::parse({text.data(), text.size()}, error);
-  const std::string v4 = error ? std::string{} : address_at(answer, "ip4");
+  const json::value result = json::parse({text.data(), text.size()}, error);
+  const std::string v4 = error ? std::string{} : address_at(result, "ip4");
   out.v4 = v4.substr(0, v4.find('/'));
   if (!out.v4.empty()) {
-    out.v6 = address_at(answer, "ip6");
-    out.dns = read_dns(answer.get_object());
+    out.v6 = address_at(result, "ip6");
+    out.dns = read_dns(result.get_object());
     return out;
   }
-  out.error = error ? std::string{} : text_at(answer, "msg");
+  out.error = error ? std::string{} : text_at(result, "msg");
   if (out.error.empty()) out.error = "the CNI result contains no address: " + std::string{text};
   return out;
 }
 
-std::string container_resolv_conf(const std::vector<CniAnswer>& results) {
+std::string container_resolv_conf(const std::vector<CniResult>& results) {
   std::string domain;
   std::string search;
   std::string options;
   std::string servers;
-  for (const CniAnswer& result : results) {
+  for (const CniResult& result : results) {
     if (!result.dns.domain.empty()) domain = "domain " + result.dns.domain + '\n';
-    for (const std::string& one : result.dns.search) search += ' ' + one;
-    for (const std::string& one : result.dns.options) options += ' ' + one;
-    for (const std::string& one : result.dns.nameservers) servers += "nameserver " + one + '\n';
+    for (const std::string& entry : result.dns.search) search += ' ' + entry;
+    for (const std::string& entry : result.dns.options) options += ' ' + entry;
+    for (const std::string& entry : result.dns.nameservers) servers += "nameserver " + entry + '\n';
   }
   if (servers.empty()) return {};
   return domain + (search.empty() ? "" : "search" + search + '\n') +

@@ -1,4 +1,4 @@
-#include "dev/cluster/own_networks.hpp"
+#include "dev/cluster/overlay_networks.hpp"
 
 #include <doctest/doctest.h>
 
@@ -6,7 +6,7 @@
 
 using namespace muster::dev;
 
-TEST_CASE("muster makes the networks that Mesos' containers name, as many as a node can have") {
+TEST_CASE("overlay networks are created for Mesos containers, up to the limit per node") {
   const auto apps = parse_apps(R"([
     {"id": "/host", "cmd": "x"},
     {"id": "/bridge", "cmd": "x", "networks": [{"mode": "container/bridge"}]},
@@ -21,10 +21,10 @@ TEST_CASE("muster makes the networks that Mesos' containers name, as many as a n
     {"id": "/3", "cmd": "x", "networks": [{"mode": "container", "name": "three"}]},
     {"id": "/4", "cmd": "x", "networks": [{"mode": "container", "name": "four"}]}])");
   REQUIRE(apps.has_value());
-  const std::vector<std::string> networks = own_networks(apps->apps);
+  const std::vector<std::string> networks = overlay_networks(apps->apps);
   CHECK(networks == std::vector<std::string>{"dcos", "one", "two", "three"});
   std::string in;
-  for (const App& app : apps->apps) in += is_in(app, networks) ? app.id : "";
+  for (const App& app : apps->apps) in += runs_on_networks(app, networks) ? app.id : "";
   CHECK(in == "/a/b/1/2/3");
   CHECK(network_sections({"dcos", "one"}, true) ==
         "[network.dcos]\nsubnet = \"9.0.0.0/16\"\nsubnet6 = \"fd09:0:0:0::/64\"\n"
@@ -32,23 +32,23 @@ TEST_CASE("muster makes the networks that Mesos' containers name, as many as a n
   CHECK(network_sections({}, true).empty());
 }
 
-TEST_CASE("a plugin is told what Mesos tells it, and read as Mesos reads it") {
+TEST_CASE("the CNI plugin's input and result are handled as in Mesos") {
   CHECK(cni_input("dcos", "/f", {{31000, 80, "tcp"}}) ==
         R"({"name":"dcos","type":"muster-cni","folder":"/f","args":{"org.apache.mesos":)"
         R"({"network_info":{"name":"dcos","port_mappings":[{"host_port":31000,)"
         R"("container_port":80,"protocol":"tcp"}]}}}})");
-  const CniAnswer both = read_cni_answer(
+  const CniResult both = parse_cni_result(
       R"({"cniVersion":"0.1.0","ip4":{"ip":"9.0.1.2/32"},"ip6":{"ip":"fd09::2/128"},"dns":{}})");
   CHECK(both.v4 == "9.0.1.2");
   CHECK(both.v6 == "fd09::2/128");
   CHECK(both.error.empty());
-  CHECK(read_cni_answer(R"({"code":11,"msg":"try again"})").error == "try again");
-  CHECK(read_cni_answer("Segmentation fault").error.ends_with(": Segmentation fault"));
+  CHECK(parse_cni_result(R"({"code":11,"msg":"try again"})").error == "try again");
+  CHECK(parse_cni_result("Segmentation fault").error.ends_with(": Segmentation fault"));
   const std::string without_address = R"({"cniVersion":"0.3.1","ips":[]})";
-  CHECK(read_cni_answer(without_address).error.ends_with(without_address));
+  CHECK(parse_cni_result(without_address).error.ends_with(without_address));
 }
 
-TEST_CASE("a task has the address that a plugin gave it") {
+TEST_CASE("a task uses the address that the CNI plugin assigned") {
   const auto apps = parse_apps(R"({"id": "/c", "cmd": "x", "networks": [{"mode": "container",
     "name": "dcos"}], "container": {"portMappings": [{"containerPort": 80}]},
     "healthChecks": [{"protocol": "HTTP"}]})");

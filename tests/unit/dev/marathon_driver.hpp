@@ -7,10 +7,10 @@
 
 namespace muster::testing {
 
-/// A Marathon whose tasks live through what the launcher makes them live.
-class MarathonLife {
+/// Drives an emulated Marathon through task lifecycles, as the launcher does.
+class MarathonDriver {
  public:
-  explicit MarathonLife(dev::WallTime start = 1795296850554000000) : now{start}, marathon{17} {}
+  explicit MarathonDriver(dev::WallTime start = 1795296850554000000) : now{start}, marathon{17} {}
 
   void add(const std::string& definition) {
     std::vector<dev::App> read = dev::parse_apps(definition)->apps;
@@ -21,7 +21,7 @@ class MarathonLife {
     }
   }
 
-  /// Launches an instance's nth task and returns its id.
+  /// Launches the given incarnation of an instance, and returns its task ID.
   std::string run(const std::string& app_id, unsigned incarnation,
                   const std::string& uuid = "4a8baa1c-e5f3-41f1-a6b8-02fc00000001") {
     std::string id = dev::task_id(app_id, uuid, incarnation);
@@ -45,15 +45,15 @@ class MarathonLife {
     }
   }
 
-  void pass(int seconds) { now += seconds * dev::WallTime{1'000'000'000}; }
+  void advance(int seconds) { now += seconds * dev::WallTime{1'000'000'000}; }
 
-  /// Of the events since the last call.
-  std::vector<std::string> types() {
+  /// Returns the types of the events since the last call.
+  std::vector<std::string> event_types() {
     std::vector<std::string> out;
     for (const std::string& event : marathon.take_events()) {
       const std::size_t from = std::string{"event: "}.size();
       out.push_back(event.substr(from, event.find('\r') - from));
-      last = event;
+      last_event = event;
     }
     return out;
   }
@@ -63,7 +63,7 @@ class MarathonLife {
   dev::PortPool pool;
   dev::Placement at;
   std::vector<dev::App> apps;
-  std::string last;  // event
+  std::string last_event;
 };
 
 }  // namespace muster::testing
