@@ -1,7 +1,7 @@
-"""What it costs to see who calls whom, at 1,000 connections a second.
+"""Measures the CPU cost of the service map at 1,000 connections per second.
 
-One daemon in a network namespace of its own, the backends in another. All connections come from the node's own network, where it takes
-most to find out whose they are. Turns with somebody who looks and without follow each other; the first ones are from before anybody has.
+The daemon and the backends run in separate network namespaces. All connections come from host processes, whose owners are the most
+expensive to identify. After a baseline without any viewer, periods with and without a viewer alternate.
 """
 import importlib
 import json
@@ -18,16 +18,16 @@ one_daemon: Any = importlib.import_module("one_daemon")
 masters: Any = importlib.import_module("streaming_master")
 page: Any = importlib.import_module("page_area")
 
-Row: Any = None  # bench/run puts its own here
+Row: Any = None  # set by bench/run
 ROWS = ["calls.watched", "calls.unwatched"]
 VIPS, TASKS, RATE = 20, 80, 1_000
-REMEMBERED = 125  # seconds; conntrack has all that there will be by then
-PAUSE = 4  # seconds, as metrics/page/page.js has it
-NOTHING = 0.1  # percent of a core; a tick of the clock in a turn is half of that
+WARM_UP_SECONDS = 125  # seconds until the conntrack table reaches its steady-state size
+REFRESH_SECONDS = 4  # seconds between refreshes, as in metrics/page/page.js
+NOISE_FLOOR = 0.1  # percent of a core; twice the measurement resolution
 
 CLIENT = f"""
 import json, socket, time, urllib.request
-# Not /v1/vips: whoever asks for that has connections counted.
+# Avoid /v1/vips, because requesting it enables connection counting.
 with urllib.request.urlopen("{one_daemon.HTTP}/v1/records?contains=l4lb") as reply:
     places = sorted({{(one["data"], 80) for one in json.load(reply)["records"] if one["data"].startswith("11.")}})
 due = time.monotonic()
@@ -51,43 +51,43 @@ class Viewer(threading.Thread):
         self.seen: list = []
 
     def run(self) -> None:
-        while not self.ended.wait(PAUSE):
+        while not self.ended.wait(REFRESH_SECONDS):
             with urllib.request.urlopen(one_daemon.HTTP + "/v1/calls", timeout=20) as reply:
                 self.seen = json.load(reply)["calls"]
 
 
-def cpu(daemon: Any, seconds: float) -> float:
-    """Percent of a core."""
+def cpu_percent(daemon: Any, seconds: float) -> float:
+    """Returns the daemon's CPU usage over the next `seconds`, in percent of a core."""
     before, began = daemon.cpu_seconds(), time.monotonic()
     time.sleep(seconds)
     return (daemon.cpu_seconds() - before) / (time.monotonic() - began) * 100
 
 
-def median(figures: list[float]) -> float:
-    return sorted(figures)[len(figures) // 2]
+def median(values: list[float]) -> float:
+    return sorted(values)[len(values) // 2]
 
 
 def run(bench: Any) -> list:
     bench.build("muster")
     seconds = bench.seconds * 20
     with tempfile.TemporaryDirectory(prefix="muster-calls.") as folder, one_daemon.Namespace():
-        backends = page.backends_apart()
+        backends = page.start_backends()
         master = masters.StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS)
         daemon = one_daemon.Daemon(str(bench.build_dir / "muster"), folder)
         client = None
         try:
             daemon.until(one_daemon.READY)
             client = subprocess.Popen([sys.executable, "-c", CLIENT])
-            time.sleep(REMEMBERED)
-            before = [cpu(daemon, seconds) for _ in range(bench.rounds)]
+            time.sleep(WARM_UP_SECONDS)
+            before = [cpu_percent(daemon, seconds) for _ in range(bench.rounds)]
             without, watched = [], []
             for _ in range(bench.rounds):
                 viewer = Viewer()
                 viewer.start()
-                watched.append(cpu(daemon, seconds))
+                watched.append(cpu_percent(daemon, seconds))
                 viewer.ended.set()
                 viewer.join()
-                without.append(cpu(daemon, seconds))
+                without.append(cpu_percent(daemon, seconds))
             seen = sum(call["per_second"] for call in viewer.seen)
         finally:
             if client is not None:
@@ -101,6 +101,6 @@ def run(bench: Any) -> list:
         bench.skip(ROWS, f"the load reached only {seen:.0f} of {RATE} connections/s")
         return []
     bench.note(f"CPU % before the first viewer {before}, after a viewer left {without}, with a viewer {watched}; the service map shows {seen:.0f} connections/s")
-    cost, rest = median(watched) - median(without), median(without) - median(before)
+    cost, residual = median(watched) - median(without), median(without) - median(before)
     return [Row("calls.watched", "service map CPU at 1,000 connections/s", f"{cost:.2f} %", "1 %", cost, 1),
-            Row("calls.unwatched", "additional CPU after the last viewer leaves", f"{rest:.2f} %", "0", rest, NOTHING)]
+            Row("calls.unwatched", "additional CPU after the last viewer leaves", f"{residual:.2f} %", "0", residual, NOISE_FLOOR)]

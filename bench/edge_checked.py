@@ -64,7 +64,7 @@ print(json.dumps(times))
 def run(bench: Any, row: Any) -> list[Any]:
     bench.build("muster", "muster-dev")
     with tempfile.TemporaryDirectory(prefix="muster-health.") as files:
-        app = marathon_sixty.checked(files) | {"instances": INSTANCES, "labels": edge_ten.web()["labels"]}
+        app = marathon_sixty.checked_app(files) | {"instances": INSTANCES, "labels": edge_ten.web()["labels"]}
         with sixty.Cluster(bench.build_dir, [app], nodes=NODES, config=edge_ten.CONFIG) as cluster:
             cluster.settle()
             directory, sockets = edge_ten.FILES, edge_ten.SOCKETS

@@ -118,11 +118,11 @@ def await_response(cluster: Any) -> None:
 
 def marathon_requests(cluster: Any, changes: int) -> tuple[int, float]:
     """Returns the number of nodes that queried Marathon, and the requests per change."""
-    before = marathon_sixty.questions(cluster)
+    before = marathon_sixty.request_counts(cluster)
     for turn in range(changes):
         cluster("scale", "/web", EDGES - 1 if turn % 2 == 0 else EDGES)
         time.sleep(3)
-    after = marathon_sixty.questions(cluster)
+    after = marathon_sixty.request_counts(cluster)
     counts = [after[node] - before[node] for node in after if after[node] > before[node]]
     return len(counts), sum(counts) / changes
 

@@ -1,5 +1,5 @@
-// Takes in the apps of a synthetic Marathon, then one of them again, then a burst of events, and
-// prints one JSON object of CPU times.
+// Measures the CPU time to load all apps of a synthetic Marathon, to update one app, and to process
+// a burst of events. Prints one JSON object.
 // Usage: marathon_apps_bench [apps]
 #include <cstdio>
 #include <cstdlib>
@@ -43,8 +43,8 @@ double cpu_seconds() {
   return static_cast<double>(std::clock()) / static_cast<double>(CLOCKS_PER_SEC);
 }
 
-/// Of a burst of events of one app each, decoded and noted.
-double burst(std::size_t apps) {
+/// Returns the CPU time to decode kEvents events and queue their apps for a refresh.
+double burst_cpu_seconds(std::size_t apps) {
   std::string stream;
   for (int i = 0; i < kEvents; ++i) {
     stream +=
@@ -71,7 +71,7 @@ int main(int argc, char** argv) {
   std::string all = "{\"apps\":[";
   for (std::size_t i = 0; i < apps; ++i) all += (i > 0 ? "," : "") + app_text(i, true);
   all += "]}";
-  const std::string one = "{\"app\":" + app_text(0, false) + "}";
+  const std::string changed_app = "{\"app\":" + app_text(0, false) + "}";
 
   HealthTracker tracker{FrameworkId{"28b00233-9022-4f32-a250-02bd9c669185-0001"}, {}};
   double before = cpu_seconds();
@@ -81,19 +81,19 @@ int main(int argc, char** argv) {
     return 1;
   }
   const double parse = cpu_seconds() - before;
-  const std::size_t told = tracker.apply_all(std::move(read->list), true).tasks.size();
-  const double whole = cpu_seconds() - before;
+  const std::size_t task_count = tracker.apply_all(std::move(read->list), true).tasks.size();
+  const double total = cpu_seconds() - before;
 
-  constexpr int kTimes = 1000;
+  constexpr int kUpdates = 1000;
   before = cpu_seconds();
-  for (int i = 0; i < kTimes; ++i) {
-    auto again = parse_app(one);
+  for (int i = 0; i < kUpdates; ++i) {
+    auto again = parse_app(changed_app);
     static_cast<void>(tracker.apply(std::move(again->list.front())));
   }
-  const double each = (cpu_seconds() - before) / kTimes;
+  const double per_update = (cpu_seconds() - before) / kUpdates;
   std::printf(
       R"({"apps":%zu,"octets":%zu,"tasks":%zu,"parse_cpu_s":%.5f,"cpu_s":%.5f,"one_app_us":%.1f,"burst_cpu_s":%.4f})"
       "\n",
-      apps, all.size(), told, parse, whole, each * 1e6, burst(apps));
+      apps, all.size(), task_count, parse, total, per_update * 1e6, burst_cpu_seconds(apps));
   return 0;
 }

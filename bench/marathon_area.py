@@ -1,4 +1,4 @@
-"""What following a Marathon costs: taking in all its apps, one that changed, and a burst of events."""
+"""Measures the cost of following Marathon: loading all apps, updating one app, and processing a burst of events."""
 import json
 import statistics
 import subprocess
@@ -6,7 +6,7 @@ from typing import Any
 
 import marathon_sixty
 
-Row: Any = None  # bench/run puts its own here
+Row: Any = None  # set by bench/run
 ROWS = ["marathon.apps", "marathon.app", "marathon.burst", "marathon.verdict", "marathon.asks", "marathon.faults"]
 
 
@@ -15,13 +15,13 @@ def run(bench: Any) -> list[Any]:
     program = bench.build_dir / "marathon" / "marathon_apps_bench"
     rounds = [json.loads(subprocess.run([str(program), "1000"], check=True, capture_output=True, text=True).stdout)
               for _ in range(bench.rounds)]
-    one = {key: statistics.median(each[key] for each in rounds) for key in rounds[0]}
+    medians = {key: statistics.median(result[key] for result in rounds) for key in rounds[0]}
     return [
-        Row("marathon.apps", f"CPU to load 1,000 four-instance apps ({one['octets'] / 1e6:.1f} MB)",
-            f"{one['cpu_s'] * 1000:.1f} ms", "100 ms", one["cpu_s"], 0.1),
-        Row("marathon.app", "CPU per changed app", f"{one['one_app_us']:.0f} us", "1 ms",
-            one["one_app_us"], 1000),
-        Row("marathon.burst", "CPU for a burst of 100,000 events", f"{one['burst_cpu_s'] * 1000:.0f} ms", "1 s",
-            one["burst_cpu_s"], 1),
+        Row("marathon.apps", f"CPU to load 1,000 four-instance apps ({medians['octets'] / 1e6:.1f} MB)",
+            f"{medians['cpu_s'] * 1000:.1f} ms", "100 ms", medians["cpu_s"], 0.1),
+        Row("marathon.app", "CPU per changed app", f"{medians['one_app_us']:.0f} us", "1 ms",
+            medians["one_app_us"], 1000),
+        Row("marathon.burst", "CPU for a burst of 100,000 events", f"{medians['burst_cpu_s'] * 1000:.0f} ms", "1 s",
+            medians["burst_cpu_s"], 1),
         *marathon_sixty.run(bench, Row),
     ]

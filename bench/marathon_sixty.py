@@ -1,4 +1,4 @@
-"""What sixty daemons make of a Marathon: how soon its verdicts count, what it is asked, and what clients notice of its faults."""
+"""Measures Marathon support on 60 nodes: health propagation latency, request load, and client failures during Marathon faults."""
 import json
 import pathlib
 import statistics
@@ -14,8 +14,8 @@ FAULTS: tuple[tuple[str, ...], ...] = (("restart",), ("failover",), ("away", "6"
                                        ("refuse", "silent"), ("start",))
 
 
-def checked(files: str) -> dict[str, Any]:
-    """An app with a check of Marathon's own; a task is well while its file is there."""
+def checked_app(files: str) -> dict[str, Any]:
+    """Returns an app with a Marathon HTTP health check. A task is healthy while its file in `files` exists."""
     app: dict[str, Any] = sixty.web(4)
     app["cmd"] = f"touch {files}/$MESOS_TASK_ID; exec muster-dev serve --http $PORT0 --health-file {files}/$MESOS_TASK_ID"
     app["healthChecks"] = [{"protocol": "HTTP", "path": "/health", "gracePeriodSeconds": 60, "intervalSeconds": 1, "timeoutSeconds": 20,
@@ -23,8 +23,8 @@ def checked(files: str) -> dict[str, Any]:
     return app
 
 
-def verdict_times(events: pathlib.Path) -> list[float]:
-    """When Marathon said that a task's health had changed."""
+def health_change_times(events: pathlib.Path) -> list[float]:
+    """Returns the timestamps of Marathon's health change events."""
     found = []
     for line in events.read_text().splitlines():
         if line.startswith("data:"):
@@ -34,25 +34,25 @@ def verdict_times(events: pathlib.Path) -> list[float]:
     return found
 
 
-def questions(cluster: Any) -> dict[int, float]:
-    """How many questions each node has asked Marathon."""
-    asked = {}
+def request_counts(cluster: Any) -> dict[int, float]:
+    """Returns the number of requests that each node has sent to Marathon."""
+    requests = {}
     for node in range(1, cluster.nodes + 1):
         text = cluster.on(node, "curl", "-s", "http://localhost:61421/metrics")
-        asked[node] = sum(float(line.split()[-1]) for line in text.splitlines() if line.startswith("muster_marathon_requests_total"))
-    return asked
+        requests[node] = sum(float(line.split()[-1]) for line in text.splitlines() if line.startswith("muster_marathon_requests_total"))
+    return requests
 
 
-def lasting(cluster: Any, events: pathlib.Path, task: pathlib.Path, well: bool) -> list[float]:
-    """One task changes; for each node, how long after Marathon's verdict its kernel had it."""
-    known = len(verdict_times(events))
-    if well:
+def propagation_delays(cluster: Any, events: pathlib.Path, task: pathlib.Path, healthy: bool) -> list[float]:
+    """Changes one task's health. Returns, for each node, the seconds from Marathon's event to the kernel update."""
+    known = len(health_change_times(events))
+    if healthy:
         task.touch()
     else:
         task.unlink()
-    while len(verdict_times(events)) == known:
+    while len(health_change_times(events)) == known:
         time.sleep(0.05)
-    at = verdict_times(events)[known]
+    at = health_change_times(events)[known]
     time.sleep(2)
     seen = cluster.when(sixty.KERNEL_UPDATED, at)
     return list(seen.values()) + [9.9] * (cluster.nodes - len(seen))
@@ -61,7 +61,7 @@ def lasting(cluster: Any, events: pathlib.Path, task: pathlib.Path, well: bool) 
 def run(bench: Any, row: Any) -> list[Any]:
     bench.build("muster", "muster-dev")
     with tempfile.TemporaryDirectory(prefix="muster-health.") as files, tempfile.TemporaryDirectory() as folder, \
-            sixty.Cluster(bench.build_dir, [checked(files)], config=f'[marathon]\nurls = ["{MARATHON}"]\n') as cluster:
+            sixty.Cluster(bench.build_dir, [checked_app(files)], config=f'[marathon]\nurls = ["{MARATHON}"]\n') as cluster:
         cluster.settle()
         time.sleep(5)
         events = pathlib.Path(folder) / "events"
@@ -70,9 +70,9 @@ def run(bench: Any, row: Any) -> list[Any]:
                                        MARATHON + "/v2/events"], stdout=out)
         time.sleep(1)
         task = min(pathlib.Path(files).iterdir())
-        before = questions(cluster)
-        times = [one for well in (False, True) * bench.rounds for one in lasting(cluster, events, task, well)]
-        after = questions(cluster)
+        before = request_counts(cluster)
+        times = [delay for healthy in (False, True) * bench.rounds for delay in propagation_delays(cluster, events, task, healthy)]
+        after = request_counts(cluster)
         stream.terminate()
         stream.wait()
         clients = [subprocess.Popen([cluster.dev, "exec", "--name", cluster.name, str(node), "--", cluster.dev, "load", "--json", "--rate", "100",
@@ -84,14 +84,14 @@ def run(bench: Any, row: Any) -> list[Any]:
         reports = [json.loads(client.communicate()[0]) for client in clients]
     times.sort()
     p99 = times[min(len(times) - 1, int(len(times) * 0.99))]
-    asked = {node: after[node] - before[node] for node in after if after[node] > before[node]}
+    requests = {node: after[node] - before[node] for node in after if after[node] > before[node]}
     changes = 2 * bench.rounds
     failed, sent = (sum(report[key] for report in reports) for key in ("failed", "sent"))
     return [
         row("marathon.verdict", "Marathon health check result to the kernels of 60 nodes, p50 / p99 / max",
             f"{statistics.median(times):.3f} / {p99:.3f} / {times[-1]:.3f} s", "0.3 s", p99, 0.3),
         row("marathon.asks", f"nodes querying Marathon, requests per changed app ({changes} changes)",
-            f"{len(asked)}, {sum(asked.values()) / changes:.1f}", "1", len(asked), 1),
+            f"{len(requests)}, {sum(requests.values()) / changes:.1f}", "1", len(requests), 1),
         row("marathon.faults", f"failed connections during a minute of Marathon restarts, failovers, errors and timeouts, out of {sent}",
             str(failed), "0", failed, 0),
     ]

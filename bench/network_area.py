@@ -1,7 +1,8 @@
-"""Containers' networks: how long a container waits for muster-cni, beside Debian's plugins `bridge` with `host-local`; what its
-packets cost, beside the kernel state that flannel makes; and what is lost when nodes join and daemons or plugins are killed.
+"""Benchmarks of the overlay network.
 
-Rows are measured by programs of their own, which make the nodes they need in network namespaces: network_*.py, cni_calls.py.
+Compares the latency of muster-cni with Debian's `bridge` and `host-local` plugins, and the packet cost with flannel's kernel
+configuration. Also counts failures while nodes join and while daemons or plugins are killed. The measurements run in separate programs
+(network_*.py, cni_calls.py), which create their nodes in network namespaces.
 """
 import contextlib
 import importlib
@@ -18,32 +19,32 @@ from typing import Any, Callable
 
 one_daemon: Any = importlib.import_module("one_daemon")
 
-Row: Any = None  # bench/run puts its own here
+Row: Any = None  # set by bench/run
 HERE = pathlib.Path(__file__).resolve().parent
-TURNS = 10  # of each round, for a plugin
-PAIRS = 21  # of turns on two paths
+TURNS = 10  # calls of each plugin per round
+PAIRS = 21  # paired measurements for each comparison of two paths
 TURN_MS = 60
-KILLED = 10_000
-REACHED = 100  # containers, each from sixty nodes
-JOINING = 5
-MANY = 1000
+KILL_TEST_CONTAINERS = 10_000
+NEW_CONTAINERS = 100  # new containers, each contacted from 60 nodes
+JOINING_NODES = 5
+MANY_NODES = 1000
 SETTLE = 5  # seconds after a start
-IDLE = 60  # seconds: the daemon looks at all entries every 30
+IDLE = 60  # seconds; covers two of the daemon's reconciliations
 
 
-def call(bench: Any, script: str, *words: Any) -> Any:
-    done = subprocess.run([sys.executable, "-B", HERE / script, *map(str, words)], check=True, stdout=subprocess.PIPE, text=True)
-    said = json.loads(done.stdout)
-    bench.note(f"{script} {' '.join(map(str, words[1:]))}: {done.stdout.strip()[:300]}")
-    return said
+def call(bench: Any, script: str, *arguments: Any) -> Any:
+    done = subprocess.run([sys.executable, "-B", HERE / script, *map(str, arguments)], check=True, stdout=subprocess.PIPE, text=True)
+    output = json.loads(done.stdout)
+    bench.note(f"{script} {' '.join(map(str, arguments[1:]))}: {done.stdout.strip()[:300]}")
+    return output
 
 
 def plugins(bench: Any) -> list[Any]:
     took = call(bench, "cni_calls.py", bench.build_dir / "muster-cni", TURNS * bench.rounds)
 
-    def row(name: str, figure: str, command: str, bar: float) -> Any:
+    def row(name: str, figure: str, command: str, target: float) -> Any:
         own, peer = took[f"muster {command}"], took[f"peer {command}"]
-        return Row(f"network.{name}", figure, f"{own:.1f} ms", f"{peer:.1f} ms", own / peer, bar)
+        return Row(f"network.{name}", figure, f"{own:.1f} ms", f"{peer:.1f} ms", own / peer, target)
 
     seconds = took["at once"]
     return [row("add", "attaching a container, p50", "ADD", 0.2), row("del", "detaching a container, p50", "DEL", 0.45),
@@ -51,40 +52,40 @@ def plugins(bench: Any) -> list[Any]:
 
 
 def kills(bench: Any) -> list[Any]:
-    environment = {**os.environ, "MUSTER_BUILD": str(bench.build_dir), "MUSTER_CNI_CONTAINERS": str(KILLED)}
+    environment = {**os.environ, "MUSTER_BUILD": str(bench.build_dir), "MUSTER_CNI_CONTAINERS": str(KILL_TEST_CONTAINERS)}
     done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-s", HERE.parent / "tests/e2e/cni_stress_test.py", "-k", "killed_plugins"],
                           env=environment, stdout=subprocess.PIPE, text=True, check=False)
     killed = re.search(r"(\d+) plugins killed", done.stdout)
     good = done.returncode == 0 and killed is not None
-    said = f"0 after {killed[1]} kills" if good and killed else "test failed"
-    return [Row("network.kills", f"leaked or duplicate addresses, {KILLED} containers", said, "-", 0 if good else 1, 0)]
+    output = f"0 after {killed[1]} kills" if good and killed else "test failed"
+    return [Row("network.kills", f"leaked or duplicate addresses, {KILL_TEST_CONTAINERS} containers", output, "-", 0 if good else 1, 0)]
 
 
 def paths(bench: Any) -> list[Any]:
     took = call(bench, "network_pairs.py", bench.build_dir, PAIRS, TURN_MS)
 
-    def row(name: str, figure: str, key: str, unit: str, kinds: tuple[str, str], bar: float) -> Any:
-        ours, theirs = ([turn[key] for turn in took[kind]] for kind in kinds)
-        ratios = [one / other for one, other in zip(ours, theirs)]
+    def row(name: str, figure: str, key: str, unit: str, kinds: tuple[str, str], target: float) -> Any:
+        measured, baseline = ([turn[key] for turn in took[kind]] for kind in kinds)
+        ratios = [one / other for one, other in zip(measured, baseline)]
         low, middle, high = statistics.quantiles(ratios, n=4)
-        return Row(f"network.{name}", f"{figure}; interquartile range {low:.3f} to {high:.3f}", f"{statistics.median(ours):.2f} {unit}",
-                   f"{statistics.median(theirs):.2f} {unit}", middle, bar)
+        return Row(f"network.{name}", f"{figure}; interquartile range {low:.3f} to {high:.3f}", f"{statistics.median(measured):.2f} {unit}",
+                   f"{statistics.median(baseline):.2f} {unit}", middle, target)
 
-    kilobyte, asked, woken = "cpu_ns_per_kb", "p50_us", "woken_us"
+    kilobyte, polling, blocking = "cpu_ns_per_kb", "p50_us", "woken_us"
     return [row("cpu", "CPU per kB between containers of two nodes, versus flannel", kilobyte, "ns", ("muster", "flannel"), 1.05),
-            row("latency", "round trip, p50, versus flannel", asked, "µs", ("muster", "flannel"), 1.05),
+            row("latency", "round trip, p50, versus flannel", polling, "µs", ("muster", "flannel"), 1.05),
             row("cpu-many", "CPU per kB with 1,000 nodes, versus two nodes", kilobyte, "ns", ("many", "muster"), 1.05),
-            row("latency-many", "round trip with 1,000 nodes, p50, versus two nodes", asked, "µs", ("many", "muster"), 1.05),
-            row("latency-routed", "round trip between blocking processes, versus plain routing", woken, "µs", ("muster", "routed"), 1.35)]
+            row("latency-many", "round trip with 1,000 nodes, p50, versus two nodes", polling, "µs", ("many", "muster"), 1.05),
+            row("latency-routed", "round trip between blocking processes, versus plain routing", blocking, "µs", ("muster", "routed"), 1.35)]
 
 
 def programmed(bench: Any) -> list[Any]:
     with one_daemon.Namespace():
-        done = subprocess.run([bench.build_dir / "tests/tunnel_bench", "program", "1", str(MANY), str(max(bench.rounds, 5))], check=True,
+        done = subprocess.run([bench.build_dir / "tests/tunnel_bench", "program", "1", str(MANY_NODES), str(max(bench.rounds, 5))], check=True,
                               stdout=subprocess.PIPE, text=True)
     took = json.loads(done.stdout)
     bench.note(done.stdout.strip())
-    return [Row("network.install", f"installing routes for {MANY} nodes, elapsed (CPU)", f"{took['ms']:.1f} ms ({took['cpu_ms']:.1f})", "60 ms",
+    return [Row("network.install", f"installing routes for {MANY_NODES} nodes, elapsed (CPU)", f"{took['ms']:.1f} ms ({took['cpu_ms']:.1f})", "60 ms",
                 took["ms"] / 60, 1),
             Row("network.change", f"updating one node, {took['entries']} entries: p50, p99 CPU",
                 f"{took['change_p50_ms']:.2f}, {took['change_cpu_p99_ms']:.2f} ms", "1 ms", max(took["change_p50_ms"], took["change_cpu_p99_ms"]), 1)]
@@ -95,13 +96,13 @@ def sixty(bench: Any, what: str, count: int) -> Any:
 
 
 def reach(bench: Any) -> list[Any]:
-    seen = sixty(bench, "reach", REACHED)
+    seen = sixty(bench, "reach", NEW_CONTAINERS)
     return [Row("network.reach", f"failed or retried first connections from 60 nodes to new containers, out of {seen['connects']}", str(seen["failed"]), "0",
                 seen["failed"], 0)]
 
 
 def join(bench: Any) -> list[Any]:
-    seen = sixty(bench, "join", JOINING)
+    seen = sixty(bench, "join", JOINING_NODES)
     worst = max(seen["reached"])
     return [Row("network.join", "node start until 60 nodes reach its first container, median / max",
                 f"{statistics.median(seen['reached']):.2f} / {worst:.2f} s", "1 s", worst, 1)]
@@ -126,30 +127,30 @@ def mtu(bench: Any) -> list[Any]:
 
 
 def resident_megabytes(daemon: Any) -> float:
-    """All that it has in memory. Its share (PSS) is another one whenever some other program uses the same libraries."""
-    said = pathlib.Path(f"/proc/{daemon.process.pid}/smaps_rollup").read_text()
-    return int(re.findall(r"^Rss:\s+(\d+)", said, re.M)[0]) / 1000
+    """Returns the RSS. The PSS would vary with the other processes that share the daemon's libraries."""
+    output = pathlib.Path(f"/proc/{daemon.process.pid}/smaps_rollup").read_text()
+    return int(re.findall(r"^Rss:\s+(\d+)", output, re.M)[0]) / 1000
 
 
 def memory(bench: Any) -> list[Any]:
-    """A daemon without a network, and one that knows 1,000 nodes with subnets, side by side."""
-    with contextlib.ExitStack() as made:
+    """Compares a daemon without an overlay network to one that knows the subnets of 1,000 nodes."""
+    with contextlib.ExitStack() as stack:
         pair = []
         for section in ("", '[network.dcos]\nsubnet = "9.0.0.0/8"\n'):
-            folder = made.enter_context(tempfile.TemporaryDirectory(prefix="muster-network."))
-            made.enter_context(one_daemon.Namespace())
+            folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="muster-network."))
+            stack.enter_context(one_daemon.Namespace())
             (pathlib.Path(folder) / "state").mkdir()
-            subprocess.run([bench.build_dir / "tests/tunnel_bench", "save", f"{folder}/state/networks", str(MANY)], check=True)
+            subprocess.run([bench.build_dir / "tests/tunnel_bench", "save", f"{folder}/state/networks", str(MANY_NODES)], check=True)
             pair.append(one_daemon.Daemon(bench.build_dir / "muster", folder, section))
-            made.callback(pair[-1].end)
+            stack.callback(pair[-1].end)
             pair[-1].until("/healthz")
         time.sleep(SETTLE)
         before = [daemon.cpu_seconds() for daemon in pair]
         time.sleep(IDLE)
         idle, busy = ((daemon.cpu_seconds() - used) / IDLE * 100 for daemon, used in zip(pair, before))
         without, known = map(resident_megabytes, pair)
-    bench.note(f"without a network {without:.2f} MB, {idle:.2f} % of a core; with {MANY} nodes {known:.2f} MB, {busy:.2f} %")
-    return [Row("network.memory", f"additional daemon memory for {MANY} nodes", f"{known - without:.1f} MB", "2 MB", (known - without) / 2, 1),
+    bench.note(f"without a network {without:.2f} MB, {idle:.2f} % of a core; with {MANY_NODES} nodes {known:.2f} MB, {busy:.2f} %")
+    return [Row("network.memory", f"additional daemon memory for {MANY_NODES} nodes", f"{known - without:.1f} MB", "2 MB", (known - without) / 2, 1),
             Row("network.idle", "idle CPU with an overlay network", f"{busy:.2f} %", f"{idle:.2f} % without", busy - idle, 0.1)]
 
 
@@ -173,6 +174,6 @@ def run(bench: Any) -> list[Any]:
     rows = []
     for names, measure in MEASURES:
         if any(bench.only in f"network.{name}" for name in names):
-            bench.note(f"network: measuring {', '.join(names)}")  # some take minutes, and the table comes last
+            bench.note(f"network: measuring {', '.join(names)}")  # progress report: some take minutes
             rows += measure(bench)
     return rows

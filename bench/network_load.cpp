@@ -1,12 +1,11 @@
-// What a path between two network namespaces costs: network_load SERVER CLIENT ADDRESS MILLISECONDS
+// Measures the latency and CPU cost of the path between two network namespaces.
+// Usage: network_load SERVER-NETNS CLIENT-NETNS ADDRESS MILLISECONDS
 //
-// One thread has both ends of a connection. Where packets go by veths alone, the kernel carries
-// each of them all the way before send() returns, in the time of the thread that has sent it. So
-// the times have no waiting for a processor in them, and CPU time is that of both ends and of all
-// that lies between them, whatever else the machine does.
+// One thread owns both ends of the connection. On a path of veth devices, the kernel delivers each
+// packet before send() returns, in the sending thread. The results therefore exclude scheduling
+// delays, and the CPU time covers both ends and the path between them.
 //
-// `woken_us` is what programs feel: there each end is a thread that sleeps until its octet is
-// there.
+// `woken_us` is the latency that applications see: each end is a thread that blocks in recv().
 
 #include <algorithm>
 #include <arpa/inet.h>
@@ -35,7 +34,7 @@ using Micros = std::chrono::duration<double, std::micro>;
 
 constexpr std::uint16_t kPort = 7;
 constexpr int kWarmUp = 500;
-constexpr int kPatience = 1000;  // ms
+constexpr int kTimeoutMs = 1000;  // ms
 
 [[noreturn]] void die(const std::string& what) {
   std::fprintf(stderr, "network_load: %s: %s\n", what.c_str(), std::strerror(errno));
@@ -55,8 +54,8 @@ double cpu_micros() {
 }
 
 void wait(int fd, short event) {
-  pollfd one{.fd = fd, .events = event, .revents = 0};
-  if (::poll(&one, 1, kPatience) <= 0) die("timed out waiting for data");
+  pollfd request{.fd = fd, .events = event, .revents = 0};
+  if (::poll(&request, 1, kTimeoutMs) <= 0) die("timed out waiting for data");
 }
 
 struct Connection {
@@ -95,72 +94,72 @@ double median(std::vector<double>& times) {
   return *middle;
 }
 
-/// One octet there and one back, while both ends wait for it.
-void ask_waiting(const Connection& both, Steady::duration duration) {
-  std::thread answering{[&both] {
-    for (char octet = 0; ::recv(both.server, &octet, 1, 0) == 1 && octet != '.';) {
-      if (::send(both.server, &octet, 1, MSG_NOSIGNAL) != 1) die("send");
+/// Measures the round trip of one byte between two blocking threads.
+void measure_blocking_latency(const Connection& connection, Steady::duration duration) {
+  std::thread echo{[&connection] {
+    for (char byte = 0; ::recv(connection.server, &byte, 1, 0) == 1 && byte != '.';) {
+      if (::send(connection.server, &byte, 1, MSG_NOSIGNAL) != 1) die("send");
     }
   }};
   std::vector<double> times;
-  char octet = '!';
+  char byte = '!';
   const auto end = Steady::now() + duration;
   for (auto began = Steady::now(); began < end;) {
-    if (::send(both.client, &octet, 1, MSG_NOSIGNAL) != 1) die("send");
-    if (::recv(both.client, &octet, 1, 0) != 1) die("recv");
+    if (::send(connection.client, &byte, 1, MSG_NOSIGNAL) != 1) die("send");
+    if (::recv(connection.client, &byte, 1, 0) != 1) die("recv");
     const auto now = Steady::now();
     times.push_back(Micros{now - began}.count());
     began = now;
   }
-  octet = '.';
-  if (::send(both.client, &octet, 1, MSG_NOSIGNAL) != 1) die("send");
-  answering.join();
+  byte = '.';
+  if (::send(connection.client, &byte, 1, MSG_NOSIGNAL) != 1) die("send");
+  echo.join();
   std::printf("{\"woken_us\": %.3f, ", median(times));
 }
 
-void pass(int from, int to) {
-  char octet = '!';
-  if (::send(from, &octet, 1, MSG_NOSIGNAL) != 1) die("send");
-  while (::recv(to, &octet, 1, 0) != 1) {
+void transfer_byte(int from, int to) {
+  char byte = '!';
+  if (::send(from, &byte, 1, MSG_NOSIGNAL) != 1) die("send");
+  while (::recv(to, &byte, 1, 0) != 1) {
     if (errno != EAGAIN) die("recv");
     wait(to, POLLIN);
   }
 }
 
-/// One octet there and one back.
-void ask(const Connection& both, Steady::duration duration) {
+/// Measures the round trip of one byte within one thread.
+void measure_latency(const Connection& connection, Steady::duration duration) {
   for (int i = 0; i < kWarmUp; ++i) {
-    pass(both.client, both.server);
-    pass(both.server, both.client);
+    transfer_byte(connection.client, connection.server);
+    transfer_byte(connection.server, connection.client);
   }
   std::vector<double> times;
   const double cpu = cpu_micros();
   const auto end = Steady::now() + duration;
   for (auto began = Steady::now(); began < end;) {
-    pass(both.client, both.server);
-    pass(both.server, both.client);
+    transfer_byte(connection.client, connection.server);
+    transfer_byte(connection.server, connection.client);
     const auto now = Steady::now();
     times.push_back(Micros{now - began}.count());
     began = now;
   }
-  const double each = (cpu_micros() - cpu) / static_cast<double>(times.size());
-  std::printf("\"p50_us\": %.3f, \"cpu_us\": %.3f, ", median(times), each);
+  const double cpu_per_round_trip = (cpu_micros() - cpu) / static_cast<double>(times.size());
+  std::printf("\"p50_us\": %.3f, \"cpu_us\": %.3f, ", median(times), cpu_per_round_trip);
 }
 
-void stream(const Connection& both, Steady::duration duration) {
+void measure_stream_cpu(const Connection& connection, Steady::duration duration) {
   const std::vector<char> out(std::size_t{64} << 10);
   std::vector<char> in(std::size_t{256} << 10);
-  double octets = 0;
+  double bytes = 0;
   const double cpu = cpu_micros();
   for (const auto end = Steady::now() + duration; Steady::now() < end;) {
-    const ssize_t sent = ::send(both.client, out.data(), out.size(), MSG_NOSIGNAL);
+    const ssize_t sent = ::send(connection.client, out.data(), out.size(), MSG_NOSIGNAL);
     if (sent < 0 && errno != EAGAIN) die("send");
-    const ssize_t got = ::recv(both.server, in.data(), in.size(), 0);
+    const ssize_t got = ::recv(connection.server, in.data(), in.size(), 0);
     if (got == 0 || (got < 0 && errno != EAGAIN)) die("recv");
-    if (got > 0) octets += static_cast<double>(got);
-    if (sent < 0 && got < 0) wait(both.server, POLLIN);
+    if (got > 0) bytes += static_cast<double>(got);
+    if (sent < 0 && got < 0) wait(connection.server, POLLIN);
   }
-  std::printf("\"cpu_ns_per_kb\": %.3f}\n", (cpu_micros() - cpu) * 1e6 / octets);
+  std::printf("\"cpu_ns_per_kb\": %.3f}\n", (cpu_micros() - cpu) * 1e6 / bytes);
 }
 
 }  // namespace
@@ -170,13 +169,13 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "usage: network_load SERVER-NETNS CLIENT-NETNS ADDRESS MILLISECONDS\n");
     return 2;
   }
-  const Connection both = connect_both(argv[1], argv[2], argv[3]);
+  const Connection connection = connect_both(argv[1], argv[2], argv[3]);
   const std::chrono::milliseconds duration{std::atol(argv[4])};
-  ask_waiting(both, duration);
-  for (const int fd : {both.client, both.server}) {
+  measure_blocking_latency(connection, duration);
+  for (const int fd : {connection.client, connection.server}) {
     if (::fcntl(fd, F_SETFL, O_NONBLOCK) != 0) die("fcntl");
   }
-  ask(both, duration);
-  stream(both, duration);
+  measure_latency(connection, duration);
+  measure_stream_cpu(connection, duration);
   return 0;
 }

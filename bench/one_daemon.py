@@ -1,4 +1,4 @@
-"""One daemon in a network namespace of its own, for benches that measure what it costs."""
+"""Runs one daemon in a private network namespace, for benchmarks of its resource usage."""
 import contextlib
 import ctypes
 import os
@@ -14,7 +14,7 @@ CLONE_NEWNET = 0x40000000
 
 
 class Namespace:
-    """Puts this thread, and what it starts, into a network namespace that only it has."""
+    """Moves this thread, and the processes that it starts, into a new network namespace."""
 
     def __enter__(self) -> "Namespace":
         self.home = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
@@ -32,7 +32,7 @@ class Namespace:
 
 
 class Daemon:
-    """muster with one master, on 127.0.0.1:5050, and its files in `folder`; `mesos` adds to that section."""
+    """A daemon that follows the master at 127.0.0.1:5050 and keeps its files in `folder`. `mesos` holds extra keys for [mesos]."""
 
     def __init__(self, muster: str | pathlib.Path, folder: str | pathlib.Path, sections: str = "", mesos: str = "") -> None:
         self.folder = pathlib.Path(folder)
@@ -63,7 +63,7 @@ class Daemon:
         raise RuntimeError("no Pss")
 
     def cpu_seconds(self) -> float:
-        """By the process's own clock: the ticks of /proc are a twentieth of a small start."""
+        """Uses the process's CPU clock, because the 10 ms ticks in /proc are too coarse for a short startup."""
         clock = ctypes.c_int()
         if error := ctypes.CDLL(None).clock_getcpuclockid(self.process.pid, ctypes.byref(clock)):
             raise OSError(error, "the daemon's CPU clock")

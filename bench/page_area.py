@@ -1,6 +1,6 @@
-"""What the status page costs in a large cluster: on a slow line, for each refresh, and for a daemon with five viewers.
+"""Measures the status page in a large cluster: load time on a slow link, refresh size, and daemon CPU with five viewers.
 
-One daemon in a network namespace of its own, 3,000 VIPs with 20,000 backends in another. A viewer asks what the page asks.
+The daemon runs in one network namespace, and the 20,000 backends of 3,000 VIPs in another. A viewer sends the same requests as the page.
 """
 import gzip
 import http.client
@@ -19,15 +19,15 @@ from typing import Any
 footprint: Any = importlib.import_module("footprint_area")
 masters: Any = importlib.import_module("streaming_master")
 
-Row: Any = None  # bench/run puts its own here
+Row: Any = None  # set by bench/run
 ROWS = ["page.first", "page.refresh", "page.quiet", "page.busy"]
 VIPS, TASKS, VIEWERS = 3_000, 20_000, 5
 HERE = pathlib.Path(__file__).resolve().parent
 
-# Takes connections to every backend of streaming_master's tasks.
+# Accepts connections for all backends of the emulated master's tasks.
 BACKENDS = """
 import selectors, socket, subprocess, sys
-sys.stdin.readline()  # the link is here
+sys.stdin.readline()  # wait until v1 has moved into this namespace
 for command in ["link set lo up", "link set v1 up", *(f"addr add 10.77.0.{n}/8 dev v1" for n in range(2, 101))]:
     subprocess.run(["ip", *command.split()], check=True)
 ready = selectors.DefaultSelector()
@@ -38,7 +38,7 @@ while True:
     for key, _ in ready.select():
         key.fileobj.accept()[0].close()
 """
-# Connects to most VIPs, other ones each time, every other second.
+# Connects to a random two thirds of the VIPs every two seconds.
 CLIENTS = """
 import json, random, socket, time, urllib.request
 with urllib.request.urlopen("http://127.0.0.1:61421/v1/vips") as reply:
@@ -60,41 +60,41 @@ while True:
 
 
 class Viewer(threading.Thread):
-    """Asks every two seconds, as metrics/page/page.js does, over one connection."""
+    """Polls every two seconds over one connection, as metrics/page/page.js does."""
 
     def __init__(self) -> None:
         super().__init__(daemon=True)
         self.ended = threading.Event()
-        self.octets: list[int] = []  # of each refresh after the first one
-        self.tags: dict[str, str] = {}
+        self.refresh_sizes: list[int] = []  # excludes the initial load
+        self.etags: dict[str, str] = {}
         self.since = 0
 
-    def ask(self, line: http.client.HTTPConnection, path: str) -> tuple[bytes, int]:
+    def fetch(self, connection: http.client.HTTPConnection, path: str) -> tuple[bytes, int]:
         headers = {"Accept-Encoding": "gzip"}
-        if path in self.tags:
-            headers["If-None-Match"] = self.tags[path]
-        line.request("GET", path, headers=headers)
-        reply = line.getresponse()
+        if path in self.etags:
+            headers["If-None-Match"] = self.etags[path]
+        connection.request("GET", path, headers=headers)
+        reply = connection.getresponse()
         body = reply.read()
         if reply.headers.get("ETag"):
-            self.tags[path] = reply.headers["ETag"]
+            self.etags[path] = reply.headers["ETag"]
         text = gzip.decompress(body) if reply.headers.get("Content-Encoding") == "gzip" else body
         return text, len(body)
 
     def run(self) -> None:
-        line = http.client.HTTPConnection("127.0.0.1", 61421, timeout=20)
+        connection = http.client.HTTPConnection("127.0.0.1", 61421, timeout=20)
         while not self.ended.is_set():
-            text, octets = self.ask(line, f"/v1/vips?since={self.since}")
-            octets += sum(self.ask(line, path)[1] for path in ("/v1/status", "/v1/nodes", "/v1/changes"))
+            text, byte_count = self.fetch(connection, f"/v1/vips?since={self.since}")
+            byte_count += sum(self.fetch(connection, path)[1] for path in ("/v1/status", "/v1/nodes", "/v1/changes"))
             if self.since > 0:
-                self.octets.append(octets)
+                self.refresh_sizes.append(byte_count)
             self.since = json.loads(text)["since"]
             self.ended.wait(2)
-        line.close()
+        connection.close()
 
 
-def backends_apart() -> Any:
-    """The peer of v0, with all backends, in a namespace of a process."""
+def start_backends() -> Any:
+    """Starts the backends in a new network namespace, and moves v0's peer there."""
     process: Any = subprocess.Popen(["unshare", "-n", sys.executable, "-c", BACKENDS], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     own = os.readlink("/proc/thread-self/ns/net")
     while os.readlink(f"/proc/{process.pid}/ns/net") == own:
@@ -105,30 +105,30 @@ def backends_apart() -> Any:
     return process
 
 
-def watched(bench: Any, daemon: Any) -> tuple[float, int]:
-    """Percent of a core that viewers cost beside what the daemon does anyway, and octets of a refresh."""
+def viewer_cost(bench: Any, daemon: Any) -> tuple[float, int]:
+    """Returns the additional CPU that viewers cause, in percent of a core, and the median refresh size in bytes."""
     seconds = bench.seconds * 10
     before = daemon.cpu_seconds()
     time.sleep(seconds)
-    alone = daemon.cpu_seconds() - before
+    baseline = daemon.cpu_seconds() - before
     viewers = [Viewer() for _ in range(VIEWERS)]
     for viewer in viewers:
         viewer.start()
         time.sleep(0.3)
-    time.sleep(4)  # each has everything
+    time.sleep(4)  # let the initial loads finish
     before = daemon.cpu_seconds()
     time.sleep(seconds)
-    cost = daemon.cpu_seconds() - before - alone
+    cost = daemon.cpu_seconds() - before - baseline
     for viewer in viewers:
         viewer.ended.set()
         viewer.join()
-    octets = sorted(size for viewer in viewers for size in viewer.octets)
-    bench.note(f"without viewers {alone / seconds * 100:.2f} %, with {VIEWERS} viewers {(cost + alone) / seconds * 100:.2f} %; largest refresh {octets[-1]} bytes")
-    return cost / seconds * 100, octets[len(octets) // 2]
+    sizes = sorted(size for viewer in viewers for size in viewer.refresh_sizes)
+    bench.note(f"without viewers {baseline / seconds * 100:.2f} %, with {VIEWERS} viewers {(cost + baseline) / seconds * 100:.2f} %; largest refresh {sizes[-1]} bytes")
+    return cost / seconds * 100, sizes[len(sizes) // 2]
 
 
-def first_shown(bench: Any) -> float | None:
-    """Seconds until the page shows a VIP at 1 Mbit/s; None: there is no browser."""
+def time_to_first_vip(bench: Any) -> float | None:
+    """Returns the seconds until the page shows a VIP at 1 Mbit/s, or None if no browser is installed."""
     modules = HERE.parent / "build/page/node_modules"
     if not (modules / "playwright-core").is_dir():
         bench.note("cannot measure page.first: playwright-core is not installed; tests/page/run installs it")
@@ -139,23 +139,23 @@ def first_shown(bench: Any) -> float | None:
                               env={**os.environ, "MUSTER_PAGE_MODULES": str(modules)}, capture_output=True, text=True, check=True)
         times.append(json.loads(done.stdout))
     bench.note(f"first VIP and all VIPs, ms: {times}")
-    return sorted(one["first"] for one in times)[len(times) // 2] / 1000
+    return sorted(result["first"] for result in times)[len(times) // 2] / 1000
 
 
 def run(bench: Any) -> list:
     bench.build("muster")
     with tempfile.TemporaryDirectory(prefix="muster-page.") as folder, footprint.Namespace():
-        backends = backends_apart()
+        backends = start_backends()
         master = masters.StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS)
         daemon = footprint.Daemon(str(bench.build_dir / "muster"), folder)
         try:
             daemon.until(footprint.READY)
             time.sleep(10)
-            first = first_shown(bench)
-            quiet, _ = watched(bench, daemon)
+            first = time_to_first_vip(bench)
+            quiet, _ = viewer_cost(bench, daemon)
             clients = subprocess.Popen([sys.executable, "-c", CLIENTS])
             time.sleep(10)
-            busy, octets = watched(bench, daemon)
+            busy, byte_count = viewer_cost(bench, daemon)
             clients.kill()
             clients.wait()
         finally:
@@ -164,7 +164,7 @@ def run(bench: Any) -> list:
             backends.kill()
             backends.wait()
     rows = [
-        Row("page.refresh", "refresh size with 3,000 busy VIPs", f"{octets / 1000:.1f} kB", "20 kB", octets / 1000, 20),
+        Row("page.refresh", "refresh size with 3,000 busy VIPs", f"{byte_count / 1000:.1f} kB", "20 kB", byte_count / 1000, 20),
         Row("page.quiet", "CPU with five viewers and no traffic", f"{quiet:.2f} %", "2 %", quiet, 2),
         Row("page.busy", "CPU with five viewers and all VIPs busy", f"{busy:.2f} %", "2 %", busy, 2),
     ]

@@ -1,7 +1,6 @@
-"""A Mesos master for benches that answers /state: `python3 bench/polled_master.py PORT TASKS VIPS`.
+"""A Mesos master for benchmarks that serves only /state: `python3 bench/polled_master.py PORT TASKS VIPS`.
 
-The answer is made once, before the port opens, and is the same for every question. It is a process
-of its own, so that its work is not that of the program which measures.
+It builds one response before it opens the port. It runs as a separate process, so that its CPU time is not measured.
 """
 import http.server
 import json

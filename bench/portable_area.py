@@ -1,6 +1,6 @@
-"""The static program beside the dynamic one of the same sources: size, start, and CPU for a DNS question.
+"""Compares the static and dynamic builds of the same source: size, startup CPU, and CPU per DNS query.
 
-Both run beside each other and are asked in short turns, so that what else the machine does meets both.
+Both daemons run at the same time and receive short, alternating bursts of queries, so background load affects them equally.
 """
 import contextlib
 import importlib
@@ -17,9 +17,9 @@ Namespace = importlib.import_module("footprint_area").Namespace
 StreamingMaster = importlib.import_module("streaming_master").StreamingMaster
 
 ROWS = ["portable.size", "portable.start", "portable.dns"]
-Row: Any = None  # bench/run puts its own here
+Row: Any = None  # set by bench/run
 SERVER_CPU, LOAD_CPU = 0, 1
-TURNS = 6  # of each round
+BURSTS = 6  # bursts per round
 
 
 def stripped_megabytes(program: pathlib.Path, folder: str) -> float:
@@ -29,7 +29,7 @@ def stripped_megabytes(program: pathlib.Path, folder: str) -> float:
 
 
 def start_milliseconds(program: pathlib.Path) -> float:
-    """CPU, of 50 starts."""
+    """Returns the mean CPU time of 50 starts."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     for _ in range(50):
         subprocess.run([program, "--version"], check=True, capture_output=True)
@@ -38,13 +38,13 @@ def start_milliseconds(program: pathlib.Path) -> float:
 
 
 class Server:
-    """A daemon that only answers names, on ports of its own."""
+    """A daemon that serves only DNS, on the given port."""
 
     def __init__(self, program: pathlib.Path, port: int, config: pathlib.Path) -> None:
         self.at, self.http = f"127.0.0.1:{port}", f"127.0.0.1:{port + 1000}"
         off = ["gossip.enabled=false", "lb.enabled=false", 'control.socket=""', 'state.directory=""']
-        given = [f"dns.listen={self.at}", f"metrics.listen={self.http}", *off]
-        self.process = subprocess.Popen(["taskset", "-c", str(SERVER_CPU), program, "agent", "--config", config, *(word for one in given for word in ("--set", one))],
+        settings = [f"dns.listen={self.at}", f"metrics.listen={self.http}", *off]
+        self.process = subprocess.Popen(["taskset", "-c", str(SERVER_CPU), program, "agent", "--config", config, *(word for setting in settings for word in ("--set", setting))],
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.costs: list[float] = []
 
@@ -57,14 +57,14 @@ class Server:
         raise RuntimeError(f"{self.at} did not become ready")
 
     def cpu_seconds(self) -> float:
-        """Of all threads, in nanoseconds by the scheduler: a turn is short."""
+        """Sums the scheduler's nanosecond counters of all threads, because a burst is too short for clock ticks."""
         tasks = pathlib.Path(f"/proc/{self.process.pid}/task")
         return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks.iterdir()) / 1e9
 
-    def ask(self, load: pathlib.Path, queries: pathlib.Path, seconds: float) -> None:
+    def measure(self, load: pathlib.Path, queries: pathlib.Path, seconds: float) -> None:
         before = self.cpu_seconds()
-        said = subprocess.run(["taskset", "-c", str(LOAD_CPU), load, "udp", self.at, queries, str(seconds)], check=True, capture_output=True, text=True).stdout.split()
-        self.costs.append((self.cpu_seconds() - before) / int(said[1]) * 1e6)
+        output = subprocess.run(["taskset", "-c", str(LOAD_CPU), load, "udp", self.at, queries, str(seconds)], check=True, capture_output=True, text=True).stdout.split()
+        self.costs.append((self.cpu_seconds() - before) / int(output[1]) * 1e6)
 
     def end(self) -> None:
         self.process.terminate()
@@ -88,17 +88,17 @@ def run(bench: Any) -> list[Any]:
         try:
             for server in servers:
                 server.wait()
-            for turn in range(bench.rounds * TURNS):
+            for turn in range(bench.rounds * BURSTS):
                 for server in servers if turn % 2 else reversed(servers):
-                    server.ask(bench.build_dir / "tests/dns_bench_load", queries, bench.seconds / 4)
+                    server.measure(bench.build_dir / "tests/dns_bench_load", queries, bench.seconds / 4)
         finally:
             for server in servers:
                 server.end()
             master.close()
-    theirs, ours = (statistics.median(server.costs) for server in servers)
+    dynamic_cost, static_cost = (statistics.median(server.costs) for server in servers)
     bench.note(f"lowest CPU per query in {len(servers[0].costs)} runs: dynamic {min(servers[0].costs):.2f}, static {min(servers[1].costs):.2f} µs")
     return [
         Row("portable.size", "size of the stripped static binary", f"{size:.1f} MB", "20 MB", size / 20, 1),
         Row("portable.start", "startup CPU (--version), static versus dynamic", f"{starts[static]:.1f} ms", f"{starts[dynamic]:.1f} ms", starts[static] / starts[dynamic]),
-        Row("portable.dns", "CPU per DNS query, static versus dynamic", f"{ours:.2f} µs", f"{theirs:.2f} µs", ours / theirs, 1.1),
+        Row("portable.dns", "CPU per DNS query, static versus dynamic", f"{static_cost:.2f} µs", f"{dynamic_cost:.2f} µs", static_cost / dynamic_cost, 1.1),
     ]

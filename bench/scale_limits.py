@@ -1,7 +1,7 @@
-"""What more costs than muster takes: above 1,000,000 tasks, and above 1 GiB of a master's state.
+"""Measures peak memory beyond muster's limits: more than 1,000,000 tasks, and a master state over 1 GiB.
 
-One daemon is at the limit. Then its master answers with too much, and another daemon gets too many tasks. Takes some five
-minutes and 6 GB of memory, so only `bench/run scale --only scale.limit` does it.
+A daemon starts at the task limit and then receives an oversized state; a second daemon receives too many tasks. This takes about five
+minutes and 6 GB of memory, so it runs only with `bench/run scale --only scale.limit`.
 """
 import contextlib
 import pathlib
@@ -15,12 +15,12 @@ from typing import Any
 
 from one_daemon import READY, Daemon, Namespace
 
-LIMIT, MORE_TASKS, MORE_OCTETS = 1_000_000, 1_100_000, 1_600_000
+LIMIT, EXCESS_TASKS, OVERSIZED_STATE_TASKS = 1_000_000, 1_100_000, 1_600_000
 MAX_STATE_BYTES = 1 << 30
 BACKENDS = 10
 ROWS = ["scale.limit.tasks", "scale.limit.octets"]
-BAR = 1.1
-PATIENCE = 900  # seconds
+TARGET = 1.1
+TIMEOUT = 900  # seconds
 
 
 @contextlib.contextmanager
@@ -37,21 +37,21 @@ def master(tasks: int) -> Iterator[None]:
 
 
 def peak(daemon: Daemon) -> float:
-    """The most memory that it has had since it started, or since forget_peak(): in megabytes."""
+    """Returns the peak memory in megabytes since the daemon started, or since reset_peak()."""
     for line in pathlib.Path(f"/proc/{daemon.process.pid}/status").read_text().splitlines():
         if line.startswith("VmHWM:"):
             return int(line.split()[1]) / 1000
     raise RuntimeError("no VmHWM")
 
 
-def forget_peak(daemon: Daemon) -> None:
+def reset_peak(daemon: Daemon) -> None:
     pathlib.Path(f"/proc/{daemon.process.pid}/clear_refs").write_text("5")
 
 
 def await_log(daemon: Daemon, text: str) -> None:
     begun = time.monotonic()
     while text not in (daemon.folder / "log").read_text():
-        if time.monotonic() - begun > PATIENCE:
+        if time.monotonic() - begun > TIMEOUT:
             raise RuntimeError((daemon.folder / "log").read_text()[-2000:])
         time.sleep(0.5)
 
@@ -62,25 +62,25 @@ def run(bench: Any, row: Any) -> list[Any]:
         program = bench.build_dir / "muster"
         with master(LIMIT):
             daemon = Daemon(program, folder, mesos='mode = "poll"\npoll_interval = "30s"')
-            daemon.until(READY, PATIENCE)
+            daemon.until(READY, TIMEOUT)
             at_limit = peak(daemon)
         bench.note(f"{LIMIT:,} tasks: peak memory {at_limit:.0f} MB, ready after {time.monotonic() - daemon.begun:.0f} s")
-        with master(MORE_OCTETS):
-            forget_peak(daemon)
+        with master(OVERSIZED_STATE_TASKS):
+            reset_peak(daemon)
             await_log(daemon, str(MAX_STATE_BYTES))  # the error cites the limit
             time.sleep(5)
-            octets = peak(daemon)
-        bench.note(f"state over 1 GiB: peak memory {octets:.0f} MB")
+            oversized_peak = peak(daemon)
+        bench.note(f"state over 1 GiB: peak memory {oversized_peak:.0f} MB")
         daemon.get(READY)  # the last good state is served
         daemon.end(signal.SIGKILL)
-        subprocess.run([program, "cleanup"], check=True, stdout=subprocess.DEVNULL)  # the next one starts as the first did
-        rows.append(row(ROWS[1], "peak memory while rejecting a state over 1 GiB, versus 1,000,000 tasks", f"{octets:.0f} MB",
-                        f"{at_limit:.0f} MB", octets / at_limit, BAR))
-        with master(MORE_TASKS), tempfile.TemporaryDirectory(prefix="muster-limits.") as another:
+        subprocess.run([program, "cleanup"], check=True, stdout=subprocess.DEVNULL)  # so that the next daemon also starts with an empty kernel
+        rows.append(row(ROWS[1], "peak memory while rejecting a state over 1 GiB, versus 1,000,000 tasks", f"{oversized_peak:.0f} MB",
+                        f"{at_limit:.0f} MB", oversized_peak / at_limit, TARGET))
+        with master(EXCESS_TASKS), tempfile.TemporaryDirectory(prefix="muster-limits.") as another:
             daemon = Daemon(program, another, mesos='mode = "poll"\npoll_interval = "1h"')
-            daemon.until(READY, PATIENCE)
+            daemon.until(READY, TIMEOUT)
             tasks = peak(daemon)
             daemon.end(signal.SIGKILL)
-        rows.append(row(ROWS[0], f"peak startup memory with {MORE_TASKS:,} tasks, versus 1,000,000", f"{tasks:.0f} MB",
-                        f"{at_limit:.0f} MB", tasks / at_limit, BAR))
+        rows.append(row(ROWS[0], f"peak startup memory with {EXCESS_TASKS:,} tasks, versus 1,000,000", f"{tasks:.0f} MB",
+                        f"{at_limit:.0f} MB", tasks / at_limit, TARGET))
     return rows

@@ -1,12 +1,12 @@
-// What muster's own side of containers' networks does with many nodes, for bench/run network:
+// Measures the overlay network's kernel programming with many nodes, for `bench/run network`.
 //
-//   tunnel_bench program NODE NODES ROUNDS  this network namespace becomes NODE, by what the daemon
-//                                           has the kernel do: from nothing so many times, and with
-//                                           one node changed; it stays in the kernel
-//   tunnel_bench save FILE NODES            subnets of so many nodes, as a daemon keeps them on
-//   disk
+//   tunnel_bench program NODE NODES ROUNDS
+//       Configures this network namespace as node NODE, as the daemon would. Times ROUNDS full
+//       installations and then updates of one node. The kernel state remains afterwards.
+//   tunnel_bench save FILE NODES
+//       Writes the subnets of NODES nodes in the daemon's state file format.
 //
-// Node 203 is 10.71.1.3 and has 9.0.1.3's subnet, 9.1.3.0/24; its interface is eth0.
+// Node 203, for example, has the address 10.71.1.3 on eth0 and the subnet 9.1.3.0/24.
 
 #include <algorithm>
 #include <chrono>
@@ -28,14 +28,14 @@ namespace {
 using Steady = std::chrono::steady_clock;
 using Micros = std::chrono::duration<double, std::micro>;
 
-constexpr unsigned kInRow = 200;
+constexpr unsigned kNodesPerBlock = 200;
 constexpr std::uint32_t kLinkMtu = 1500;
 constexpr std::uint16_t kPort = 64000;
 constexpr int kChanges = 500;
 
 IpAddress address_of(unsigned node) {
-  return IpAddress{IpAddress::V4{10, 71, static_cast<std::uint8_t>((node - 1) / kInRow),
-                                 static_cast<std::uint8_t>((node - 1) % kInRow + 1)}};
+  return IpAddress{IpAddress::V4{10, 71, static_cast<std::uint8_t>((node - 1) / kNodesPerBlock),
+                                 static_cast<std::uint8_t>((node - 1) % kNodesPerBlock + 1)}};
 }
 
 Prefix subnet_of(unsigned node) {
@@ -47,7 +47,7 @@ ContainerNetwork network() {
   return {.name = "dcos", .subnet = *Prefix::parse("9.0.0.0/8"), .subnet6 = {}, .docker = false};
 }
 
-/// `changed` has its subnet one row further on.
+/// Node `changed` gets a different subnet; 0 changes no node.
 OverlaySpec make_spec(unsigned self, unsigned nodes, unsigned changed) {
   TunnelInput input{.self = address_of(self),
                     .port = kPort,
@@ -57,8 +57,8 @@ OverlaySpec make_spec(unsigned self, unsigned nodes, unsigned changed) {
                     .announced_mtus = {},
                     .measured_mtus = {}};
   for (unsigned node = 1; node <= nodes; ++node) {
-    const unsigned place = node == changed ? node + 40 * kInRow : node;
-    input.subnets.push_back({network().name, subnet_of(place), address_of(node)});
+    const unsigned subnet_number = node == changed ? node + 40 * kNodesPerBlock : node;
+    input.subnets.push_back({network().name, subnet_of(subnet_number), address_of(node)});
   }
   OverlaySpec spec{.plan = plan_tunnel(input),
                    .networks = input.networks,
@@ -87,14 +87,14 @@ double cpu_micros() {
   return static_cast<double>(now.tv_sec) * 1e6 + static_cast<double>(now.tv_nsec) / 1e3;
 }
 
-/// As before the daemon's first start.
-void clean() {
+/// Removes all overlay state from the kernel.
+void remove_overlay() {
   auto tunnel = Tunnel::open();
   auto guard = TunnelGuard::open();
   auto rules = Rules::open();
-  const bool gone =
+  const bool removed =
       tunnel && tunnel->remove() && guard && guard->remove() && rules && rules->remove_all();
-  if (!gone) throw std::runtime_error{"the tunnel cannot be removed"};
+  if (!removed) throw std::runtime_error{"the tunnel cannot be removed"};
 }
 
 std::size_t reconcile(OverlayReconciler& kernel, const OverlaySpec& spec, bool verify) {
@@ -108,7 +108,7 @@ void program(unsigned self, unsigned nodes, int rounds) {
   std::vector<double> times;
   std::vector<double> cpu;
   for (int i = 0; i < rounds; ++i) {
-    clean();
+    remove_overlay();
     OverlayReconciler kernel;
     const double before = cpu_micros();
     const auto began = Steady::now();
@@ -121,11 +121,11 @@ void program(unsigned self, unsigned nodes, int rounds) {
   const OverlaySpec other = make_spec(self, nodes, nodes);
   std::vector<double> changes;
   std::vector<double> change_cpu;
-  std::size_t most = 0;
+  std::size_t max_entries = 0;
   for (int i = 0; i < (nodes > 2 ? kChanges : 0); ++i) {
     const double before = cpu_micros();
     const auto began = Steady::now();
-    most = std::max(most, reconcile(kernel, i % 2 == 0 ? other : spec, false));
+    max_entries = std::max(max_entries, reconcile(kernel, i % 2 == 0 ? other : spec, false));
     changes.push_back(Micros{Steady::now() - began}.count());
     change_cpu.push_back(cpu_micros() - before);
   }
@@ -133,7 +133,7 @@ void program(unsigned self, unsigned nodes, int rounds) {
               percentile(cpu, 50) / 1e3);
   if (!changes.empty()) {
     std::printf(", \"change_p50_ms\": %.3f, \"change_cpu_p99_ms\": %.3f, \"entries\": %zu",
-                percentile(changes, 50) / 1e3, percentile(change_cpu, 99) / 1e3, most);
+                percentile(changes, 50) / 1e3, percentile(change_cpu, 99) / 1e3, max_entries);
   }
   std::puts("}");
 }
@@ -148,13 +148,15 @@ void save(const std::string& file, unsigned nodes) {
   if (!replace_file(file, cluster::save_subnets(subnets))) throw std::runtime_error{file};
 }
 
-int run(std::span<char*> words) {
-  const std::string verb = words.size() > 1 ? words[1] : "";
-  const auto number = [&](std::size_t at) { return static_cast<unsigned>(std::stoul(words[at])); };
-  if (verb == "program" && words.size() == 5) {
+int run(std::span<char*> arguments) {
+  const std::string verb = arguments.size() > 1 ? arguments[1] : "";
+  const auto number = [&](std::size_t at) {
+    return static_cast<unsigned>(std::stoul(arguments[at]));
+  };
+  if (verb == "program" && arguments.size() == 5) {
     program(number(2), number(3), static_cast<int>(number(4)));
-  } else if (verb == "save" && words.size() == 4) {
-    save(words[2], number(3));
+  } else if (verb == "save" && arguments.size() == 4) {
+    save(arguments[2], number(3));
   } else {
     std::fprintf(stderr, "usage: see bench/tunnel_bench.cpp\n");
     return 2;
