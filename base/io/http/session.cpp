@@ -6,15 +6,14 @@
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/ssl/host_name_verification.hpp>
+#include <boost/asio/ssl/stream.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <boost/asio/write.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/core/tcp_stream.hpp>
 #include <boost/beast/http/buffer_body.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/read.hpp>
-#include <boost/beast/http/string_body.hpp>
-#include <boost/beast/http/write.hpp>
-#include <boost/beast/ssl/ssl_stream.hpp>
 
 #include "base/assert.hpp"
 #include "base/io/http/certificates.hpp"
@@ -36,6 +35,27 @@ std::string host_header(const Url& url) {
   return whole.substr(whole.find("//") + 2);
 }
 
+/// Beast's serializer is not used because it doubles the compile time of this file.
+std::string serialize(const HttpRequest& request, const Url& url) {
+  std::string text = (request.post ? "POST " : "GET ") + request.target + " HTTP/1.1\r\n";
+  const auto add_header = [&text](const std::string& name, const std::string& value) {
+    text += name + ": " + value + "\r\n";
+  };
+  add_header("Host", host_header(url));
+  add_header("User-Agent", "muster");
+  // Mesos compares media types as text: it rejects a charset parameter with 415, and
+  // application/recordio with 406.
+  add_header("Accept", request.accept);
+  if (request.post) {
+    add_header("Content-Type", "application/json");
+    add_header("Content-Length", std::to_string(request.body.size()));
+  } else {
+    add_header("Connection", "close");
+  }
+  if (!request.authorization.empty()) add_header("Authorization", request.authorization);
+  return text + "\r\n" + (request.post ? request.body : "");
+}
+
 std::string value_of(const beast::http::response_header<>& head, beast::http::field field) {
   const auto value = head[field];
   return std::string{value.substr(0, kMaxHeaderValue)};
@@ -45,7 +65,7 @@ std::string value_of(const beast::http::response_header<>& head, beast::http::fi
 
 class HttpSession::Impl {
  public:
-  using Tls = beast::ssl_stream<beast::tcp_stream>;
+  using Tls = asio::ssl::stream<beast::tcp_stream>;
 
   Impl(const asio::any_io_executor& executor, Url url, asio::ssl::context* tls)
       : url_{std::move(url)} {
@@ -114,23 +134,10 @@ class HttpSession::Impl {
  private:
   template <class Stream>
   asio::awaitable<Result<HttpHead>> ask_on(Stream& stream, HttpRequest request, Duration limit) {
-    beast::http::request<beast::http::string_body> message;
-    message.version(11);
-    message.method(request.post ? beast::http::verb::post : beast::http::verb::get);
-    message.target(request.target);
-    message.set(beast::http::field::host, host_header(url_));
-    message.set(beast::http::field::user_agent, "muster");
-    // Mesos compares these as text: a charset parameter is 415, application/recordio 406.
-    message.set(beast::http::field::accept, request.accept);
-    if (request.post) message.set(beast::http::field::content_type, "application/json");
-    if (!request.post) message.set(beast::http::field::connection, "close");
-    if (!request.authorization.empty()) {
-      message.set(beast::http::field::authorization, request.authorization);
-    }
-    message.body() = std::move(request.body);
-    message.prepare_payload();
+    const std::string message = serialize(request, url_);
     lowest().expires_after(limit);
-    const auto [write_error, written] = co_await beast::http::async_write(stream, message, kToken);
+    const auto [write_error, written] =
+        co_await asio::async_write(stream, asio::buffer(message), kToken);
     if (write_error) co_return write_error;
     const auto [error, size] =
         co_await beast::http::async_read_header(stream, buffer_, parser_, kToken);
