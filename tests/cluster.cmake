@@ -10,7 +10,7 @@ muster_test(cluster_test LABEL unit
 muster_test(cluster_exclusions_test LABEL unit
   SOURCES unit/cluster/drain_test.cpp unit/cluster/succession_test.cpp
   DEPENDS muster::cluster::core)
-muster_script_test("stateful apps: a replaced instance does not come back" TIMED COMMAND e2e/stateful_test.py ${dev_and_muster})
+muster_pytest("stateful apps: a replaced instance does not come back" e2e/stateful_test.py TIMED)
 muster_pytest("drain: a drained task gets no connections on any node" e2e/drain_test.py)
 
 muster_test(cluster_sim_test LABEL sim
@@ -19,12 +19,12 @@ muster_test(cluster_sim_test LABEL sim
 
 muster_fuzzer(record_fuzz muster::cluster::core)
 
-muster_script_test("static VIPs: services outside Mesos are balanced" TIMEOUT 600 COMMAND e2e/external_test.py ${dev_and_muster})
-muster_script_test("static VIPs: conflicting and unauthorized declarations are reported" COMMAND e2e/declared_test.py ${dev_and_muster})
-muster_script_test("static VIPs: reloads, host names and validation" COMMAND e2e/static_reload_test.py ${muster})
-muster_script_test("static VIPs: changes apply while nodes and the master are down" COMMAND e2e/static_failover_test.py ${dev_and_muster})
-muster_script_test("static VIPs: 20,000 idle backends use under 1 % of a core" LABELS long COMMAND e2e/static_idle_test.py ${muster})
-muster_script_test("VIP labels cannot claim the cluster's own addresses" COMMAND e2e/reserved_addresses_test.py ${muster})
+muster_pytest("static VIPs: services outside Mesos are balanced" e2e/external_test.py TIMEOUT 600)
+muster_pytest("static VIPs: conflicting and unauthorized declarations are reported" e2e/declared_test.py)
+muster_pytest("static VIPs: reloads, host names and validation" e2e/static_reload_test.py)
+muster_pytest("static VIPs: changes apply while nodes and the master are down" e2e/static_failover_test.py)
+muster_pytest("static VIPs: 20,000 idle backends use under 1 % of a core" e2e/static_idle_test.py LABELS long)
+muster_pytest("VIP labels cannot claim the cluster's own addresses" e2e/reserved_addresses_test.py)
 
 add_executable(cluster_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/cluster_bench.cpp)
 target_link_libraries(cluster_bench PRIVATE muster_options muster::allocator muster::cluster::core)

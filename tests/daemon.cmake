@@ -25,10 +25,9 @@ muster_test(limits_page_test LABEL unit
   SOURCES unit/daemon/limits_page_test.cpp
   DEPENDS muster::daemon muster::lb::io muster::marathon::io muster::mesos::io muster::metrics)
 
-muster_script_test("daemon: missing state, reloads and check-config" LABELS e2e asan COMMAND e2e/daemon_test.py ${muster})
-muster_script_test("daemon: the startup log reports version, driver, addresses and readiness" TIMEOUT 120
-  COMMAND e2e/startup_log_test.py ${muster})
-muster_script_test("api: blocking queries, deployments and the example programs" TIMED COMMAND e2e/programs_test.py ${dev_and_muster})
-muster_script_test("api: 200 blocking queries return together" TIMED COMMAND e2e/many_waiters_test.py ${muster})
-muster_script_test("api: responses match openapi.yaml" COMMAND e2e/openapi_test.py ${dev_and_muster} ${PROJECT_SOURCE_DIR})
-muster_script_test("migration: the documented steps work on a former DC/OS node" COMMAND e2e/migration_test.py ${muster})
+muster_pytest("daemon: missing state, reloads and check-config" e2e/daemon_test.py LABELS e2e asan)
+muster_pytest("daemon: the startup log reports version, driver, addresses and readiness" e2e/startup_log_test.py TIMEOUT 120)
+muster_pytest("api: blocking queries, deployments and the example programs" e2e/programs_test.py TIMED)
+muster_pytest("api: 200 blocking queries return together" e2e/many_waiters_test.py TIMED)
+muster_pytest("api: responses match openapi.yaml" e2e/openapi_test.py)
+muster_pytest("migration: the documented steps work on a former DC/OS node" e2e/migration_test.py)

@@ -37,7 +37,5 @@ muster_script_test("edge: an unsupported HAProxy version is reported" TIMEOUT 12
   COMMAND e2e/edge_old_test.py ${muster} ${PROJECT_SOURCE_DIR})
 muster_script_test("edge: an occupied health port is retried, and a removed ingress does not start HAProxy" TIMEOUT 200
   COMMAND e2e/edge_end_test.py ${muster} ${PROJECT_SOURCE_DIR})
-muster_script_test("external proxy: the documented HAProxy configuration exposes a VIP"
-  COMMAND e2e/proxy_test.py ${dev_and_muster} haproxy)
-muster_script_test("external proxy: the documented nginx configuration exposes a VIP" LABELS long
-  COMMAND e2e/proxy_test.py ${dev_and_muster} nginx)
+muster_pytest("external proxy: the documented HAProxy configuration exposes a VIP" e2e/proxy_test.py SELECT haproxy)
+muster_pytest("external proxy: the documented nginx configuration exposes a VIP" e2e/proxy_test.py SELECT nginx LABELS long)

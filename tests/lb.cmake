@@ -95,12 +95,9 @@ muster_vm_test("ipvs with ipset and iptables, all scenarios" "${ipvs_iptables} M
 
 muster_script_test("namespaces: a daemon without CAP_SYS_ADMIN serves a container that bypasses the node" TIMED
   COMMAND e2e/namespace_test.py ${muster} $<TARGET_FILE:muster-netns>)
-muster_script_test("lb: without a usable driver, DNS serves all names except those of VIPs" TIMEOUT 120
-  COMMAND e2e/unbalanced_test.py ${muster} ${PROJECT_SOURCE_DIR})
-muster_script_test("lb: a VIP whose backends all fail is a problem until one recovers"
-  COMMAND e2e/vip_outage_test.py ${dev_and_muster})
-muster_script_test("service map: callers on the host network and in containers are identified"
-  COMMAND e2e/calls_test.py ${dev_and_muster})
+muster_pytest("lb: without a usable driver, DNS serves all names except those of VIPs" e2e/unbalanced_test.py TIMEOUT 120)
+muster_pytest("lb: a VIP whose backends all fail is a problem until one recovers" e2e/vip_outage_test.py)
+muster_pytest("service map: callers on the host network and in containers are identified" e2e/calls_test.py)
 if(TARGET muster-ipset)
   muster_script_test("muster-ipset: accepts only numeric input for muster's sets" LABELS unit asan TIMEOUT 60
     COMMAND e2e/ipset_test.py $<TARGET_FILE:muster-ipset>)

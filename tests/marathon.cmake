@@ -10,11 +10,6 @@ muster_test(marathon_recordings_test LABEL unit SOURCES unit/marathon/recordings
 muster_fuzzer(marathon_events_fuzz muster::marathon::core)
 muster_fuzzer(marathon_apps_fuzz muster::marathon::core)
 
-muster_script_test("marathon: health check results apply on every node" TIMEOUT 600
-  COMMAND e2e/marathon_test.py ${dev_and_muster})
-muster_script_test("marathon: a node without gossip reports an unreachable Marathon"
-  COMMAND e2e/marathon_test.py ${dev_and_muster} alone)
-muster_script_test("marathon: new tasks wait for readiness checks on every node"
-  COMMAND e2e/marathon_readiness_test.py ${dev_and_muster})
-muster_script_test("marathon: muster wait, filters and a slow Marathon behind a proxy" TIMED
-  COMMAND e2e/marathon_wait_test.py ${muster})
+muster_pytest("marathon: health check results apply on every node" e2e/marathon_test.py TIMEOUT 600)
+muster_pytest("marathon: new tasks wait for readiness checks on every node" e2e/marathon_readiness_test.py)
+muster_pytest("marathon: muster wait, filters and a slow Marathon behind a proxy" e2e/marathon_wait_test.py TIMED)

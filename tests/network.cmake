@@ -22,8 +22,7 @@ muster_pytest("network: nodes of a release without the overlay are excluded and 
 muster_pytest("network: nodes migrate from the DC/OS overlay one at a time" e2e/network_adopt_test.py)
 muster_pytest("network: containers with two networks resolve names while their daemon is stopped" e2e/container_dns_test.py)
 muster_pytest("network: a saved nftables ruleset loads and carries traffic" e2e/saved_ruleset_test.py)
-muster_script_test("network: each container gets an IP address, and faults are reported"
-  COMMAND e2e/own_address_test.py ${dev_and_muster})
+muster_pytest("network: each container gets an IP address, and faults are reported" e2e/own_address_test.py)
 
 # For bench/run network.
 add_executable(network_load EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/network_load.cpp)

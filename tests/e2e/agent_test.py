@@ -1,97 +1,103 @@
-#!/usr/bin/env python3
-"""Daemons that ask the Mesos agent beside them: what runs reaches all, with a master or without.
-
-agent_test.py MUSTER-DEV MUSTER: one cluster of three; prints what failed.
-"""
+"""Daemons that poll their local Mesos agent publish its tasks to all nodes, with or without a master."""
 
 import time
 
-from harness import mentions
-from web_cluster import MUSTER, NODES, URL, backends, check, dev, fault, get, on, publisher, run, until
+import pytest
+
+from testkit import mentions, wait_until
+from testkit.cluster import WEB_URL, Cluster
+
+HANDOVER_SECONDS = 12  # longer than Publisher::kHandOver
 
 
-def answers(node):
-    return on(node, "curl", "-s", "-m", "10", "-o", "/dev/null", "-w", "%{http_code}", URL) == "200"
+@pytest.fixture(scope="module")
+def cluster():
+    """A cluster whose publisher has handed the tasks over to their nodes, without the loss of a backend."""
+    with Cluster(options=["--source", "agent"]) as cluster:
+        wait_until(lambda: all(reporting_agents(cluster, node) == 3 for node in cluster.nodes), "every node reports its own tasks")
+        cluster.wait_for_backends(3)
+        deadline = time.monotonic() + HANDOVER_SECONDS
+        cluster.wait_keeping_backends(3, lambda: time.monotonic() > deadline, "the handover ends")
+        yield cluster
 
 
-def agent(node):
-    return get("/v1/status", node).get("agent", {})
+@pytest.fixture
+def inject(cluster):
+    """Runs two tasks on each node. Returns a function that sets the faults of node 2's Mesos agent."""
+    def inject(*steps):
+        cluster.inject_faults("10.66.0.2:5051", *steps)
+
+    cluster.scale_web(6)
+    yield inject
+    inject({"fault": "clear"}, {"fault": "agent", "act": "remember"})
 
 
-def agent_line(node):
-    """What `muster status` prints of it."""
-    return next((line for line in on(node, MUSTER, "status").splitlines() if line.startswith("agent ")), "")
+def agent_status(cluster, node):
+    return cluster.get(node, "/v1/status").get("agent", {})
 
 
-def speaking(node):
-    return get("/v1/status", node).get("cluster", {}).get("speaking_agents")
+def agent_line(cluster, node):
+    """Returns the line of `muster status` about the Mesos agent."""
+    return next((line for line in cluster.muster(node, "status").stdout.splitlines() if line.startswith("agent ")), "")
 
 
-def agent_fault(node, *steps):
-    fault(f"10.66.0.{node}:5051", *steps)
+def reporting_agents(cluster, node):
+    return cluster.get(node, "/v1/status").get("cluster", {}).get("speaking_agents")
 
 
-def never_less(what, least, condition, nodes=NODES):
-    """Until the condition holds, none of the nodes may have fewer backends."""
-    fewest = 99
-
-    def look():
-        nonlocal fewest
-        fewest = min([fewest, *(backends(node) for node in nodes)])
-        return condition()
-
-    until(what, look)
-    look()
-    check(f"{what}: and no backend was lost meanwhile", fewest >= least, f"  {fewest} were left")
+def test_each_node_serves_the_tasks_of_its_local_agent(cluster):
+    cluster.scale_web(3)
+    for node in cluster.nodes:
+        address = f"10.66.0.{node}:5051"
+        assert {"source": "agent", "agent": address, "tasks": 1}.items() <= agent_status(cluster, node).items()
+        assert mentions(agent_line(cluster, node), address)
+        wait_until(lambda: cluster.output(node, "curl", "-s", "-m", "10", "-o", "/dev/null", "-w", "%{http_code}", WEB_URL) == "200",
+                   f"the VIP responds on node {node}")
 
 
-def everywhere(count):
-    return lambda: all(backends(node) == count for node in NODES)
+def test_task_changes_reach_all_nodes_without_a_master_or_the_publisher(cluster):
+    cluster.scale_web(3)
+    with cluster.master_stopped():
+        cluster.scale_web(6)
+        cluster.scale_web(3)
+        publisher = cluster.publisher()
+        with cluster.daemon_killed(publisher):
+            cluster.dev("scale", "/web", 6)
+            wait_until(lambda: all(cluster.backends(node) >= 5 for node in cluster.nodes if node != publisher),
+                       "the other nodes exchange their new tasks")
+        cluster.wait_for_backends(6)
+    cluster.wait_keeping_backends(
+        6, lambda: any(cluster.get(node, "/v1/status").get("observation", {}).get("state") == "subscribed" for node in cluster.nodes),
+        "a node subscribes to the master again")
 
 
-def walk():
-    until("every agent speaks for itself", lambda: all(speaking(node) == 3 for node in NODES))
-    until("tasks of three agents are three backends everywhere", everywhere(3))
-    for node in NODES:
-        check(f"node {node}: says where it has its tasks from",
-              agent(node).get("source") == "agent" and agent(node).get("agent") == f"10.66.0.{node}:5051" and agent(node).get("tasks") == 1, agent(node))
-        check(f"node {node}: muster status shows the Mesos agent", mentions(agent_line(node), f"10.66.0.{node}:5051"), on(node, MUSTER, "status"))
-        until(f"node {node}: the VIP answers", lambda: answers(node))
-    handed_over = time.monotonic() + 12  # Publisher::kHandOver
-    never_less("who publishes leaves these tasks to their nodes", 3, lambda: time.monotonic() > handed_over)
-
-    dev("master", "kill")
-    dev("scale", "/web", 6)
-    until("without a master, tasks that start reach all", everywhere(6))
-    dev("scale", "/web", 3)
-    until("and so do ends", everywhere(3))
-    seat = publisher()
-    dev("kill-agent", seat)
-    others = [node for node in NODES if node != seat]
-    dev("scale", "/web", 6)
-    until("also without the daemon that published", lambda: all(backends(node) >= 5 for node in others))
-    dev("start-agent", seat)
-    until("which, back, tells of its own", everywhere(6))
-    dev("master", "start")
-    never_less("the master comes back", 6, lambda: any(get("/v1/status", n).get("observation", {}).get("state") == "subscribed" for n in NODES))
-
-    agent_fault(2, {"fault": "status", "on": "/state", "status": 503, "times": 1000, "body": "Agent has not finished recovery"})
-    never_less("an agent that recovers is seen to", 6, lambda: "503" in agent(2).get("last_error", ""))
-    check("muster status shows the error and the two retained tasks", agent(2)["state"] != "polling" and mentions(agent_line(2), 2, 503), on(2, MUSTER, "status"))
-    agent_fault(2, {"fault": "clear"}, {"fault": "agent", "act": "forget"})
-    never_less("an agent that suddenly knows of nothing is not believed", 6, lambda: agent(2).get("held_tasks") == 2)
-    agent_fault(2, {"fault": "agent", "act": "remember"})
-    never_less("it remembers", 6, lambda: agent(2).get("held_tasks") == 0)
-    agent_fault(2, {"fault": "truncate", "on": "/state", "after": 900, "times": 3}, {"fault": "trickle", "on": "/state", "ms": 2, "times": 2},
-                {"fault": "status", "on": "/state", "status": 403, "times": 1000})
-    never_less("where its state is refused, its operator API is asked", 6,
-               lambda: agent(2).get("state") == "polling" and agent(2).get("last_error") == "" and agent(2).get("last_answer_seconds", 9) < 3)
-    agent_fault(2, {"fault": "clear"})
-
-    dev("kill-agent", 2)
-    until("a daemon that was killed starts again", lambda: dev("start-agent", 2).returncode == 0)
-    never_less("a daemon killed and started again keeps its tasks", 6, lambda: speaking(2) == 3 and agent(2).get("tasks") == 2, (1, 3))
-    until("and all have them", everywhere(6))
+def test_tasks_are_retained_while_the_agent_recovers(cluster, inject):
+    inject({"fault": "status", "on": "/state", "status": 503, "times": 1000, "body": "Agent has not finished recovery"})
+    cluster.wait_keeping_backends(6, lambda: "503" in agent_status(cluster, 2).get("last_error", ""), "the error is reported")
+    assert agent_status(cluster, 2)["state"] != "polling"
+    assert mentions(agent_line(cluster, 2), 2, 503)
 
 
-run(walk, "--source", "agent")
+def test_tasks_are_retained_if_the_agent_suddenly_reports_none(cluster, inject):
+    inject({"fault": "agent", "act": "forget"})
+    cluster.wait_keeping_backends(6, lambda: agent_status(cluster, 2).get("held_tasks") == 2, "both tasks are retained")
+    inject({"fault": "agent", "act": "remember"})
+    cluster.wait_keeping_backends(6, lambda: agent_status(cluster, 2).get("held_tasks") == 0, "the agent reports the tasks again")
+
+
+def test_operator_api_is_used_if_the_state_endpoint_fails(cluster, inject):
+    def polls_without_error():
+        status = agent_status(cluster, 2)
+        return status.get("state") == "polling" and status.get("last_error") == "" and status.get("last_answer_seconds", 9) < 3
+
+    inject({"fault": "truncate", "on": "/state", "after": 900, "times": 3}, {"fault": "trickle", "on": "/state", "ms": 2, "times": 2},
+           {"fault": "status", "on": "/state", "status": 403, "times": 1000})
+    cluster.wait_keeping_backends(6, polls_without_error, "polling succeeds")
+
+
+def test_restarted_daemon_keeps_its_tasks(cluster):
+    cluster.scale_web(6)
+    cluster.restart_daemons(2)
+    cluster.wait_keeping_backends(6, lambda: reporting_agents(cluster, 2) == 3 and agent_status(cluster, 2).get("tasks") == 2,
+                                  "the daemon reports its tasks again", nodes=(1, 3))
+    cluster.wait_for_backends(6)

@@ -1,322 +1,314 @@
-#!/usr/bin/env python3
-"""The alert rules and the dashboard's queries by a real Prometheus, over a real cluster with real faults.
+"""The alert rules and the dashboard's queries, evaluated by a real Prometheus on a cluster with real faults.
 
-alerts_test.py MUSTER-DEV MUSTER SOURCE [--nodes N] [--real-time] [--deploys SECONDS] [--only FAULT,FAULT]
+The rules wait for minutes, so the test shortens each minute to two seconds. The daemon's own delays are unchanged.
+The selected faults are injected together. Run pytest with -s to see when each alert fired. For manual runs:
 
-Rules wait for minutes: here a minute lasts two seconds, but with --real-time, which takes as long as the rules say. What a
-daemon judges itself takes its time either way. Prints for each fault what fired, after how long, and how often.
+  MUSTER_ALERTS_NODES=N           sets the number of nodes (default 3)
+  MUSTER_ALERTS_REAL_TIME=1       uses the rules' real durations
+  MUSTER_ALERTS_DEPLOY_SECONDS=N  sets the duration of the deployments before the faults (default 20)
+  MUSTER_ALERTS_MANUAL_FAULTS=1   adds MANUAL_FAULTS, which interfere with each other; select one with -k
 """
 
-import argparse
 import concurrent.futures
+import dataclasses
 import json
 import os
-import pathlib
 import re
-import shutil
 import subprocess
 import sys
-import tempfile
 import time
 import urllib.parse
+from collections.abc import Callable
 
-from harness import require_namespaces, require_programs
+import pytest
 
-parser = argparse.ArgumentParser()
-parser.add_argument("dev")
-parser.add_argument("muster")
-parser.add_argument("source", type=pathlib.Path)
-parser.add_argument("--nodes", type=int, default=3)
-parser.add_argument("--real-time", action="store_true")
-parser.add_argument("--deploys", type=int, default=20, help="seconds of them, before the faults")
-parser.add_argument("--only", default="", help="words of faults; those by hand are made only if asked for")
-asked = parser.parse_args()
-NAME = f"alerts{os.getpid()}"
-FASTER = 1 if asked.real_time else 30
-SCRAPE = 15 if asked.real_time else 1
-POLL = 5 if asked.real_time else 1
-LAST = asked.nodes
+from testkit import SOURCE, find_program, poll, require_programs, wait_until
+from testkit.cluster import Cluster, app
+
+NODE_COUNT = int(os.environ.get("MUSTER_ALERTS_NODES", 3))
+REAL_TIME = os.environ.get("MUSTER_ALERTS_REAL_TIME") == "1"
+DEPLOY_SECONDS = int(os.environ.get("MUSTER_ALERTS_DEPLOY_SECONDS", 20))
+SPEEDUP, SCRAPE_SECONDS, POLL_SECONDS, DEPLOY_PAUSE_SECONDS = (1, 15, 5, 60) if REAL_TIME else (30, 1, 1, 3)
+ALERT_TIMEOUT = 150 + 600 / SPEEDUP
+UPPER_HALF = range(NODE_COUNT // 2 + 1, NODE_COUNT + 1)
+
 # IDs of the dashboard panels that may be empty in a healthy cluster: they show failures or features that this test does not enable.
 OPTIONAL_PANELS = {10, 12, 16, 20, 27, 31, 32, 33, 34, 38, 41, 42, 43, 48, 52, 54, 58, 60, 61, 62, 64, 65, 66}
-failures = []
+LINGERING_ALERTS = {"MusterForeignChanges", "MusterBackendsGone"}  # these fire for half an hour or more after the fault
+
+UPSTREAM_PORTS = (5301, 5302, 5303)
+UPSTREAM = """
+import os, socket, sys
+server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+server.bind(("10.66.0.1", int(sys.argv[1])))
+while True:
+    query, client = server.recvfrom(1500)
+    if os.path.exists(sys.argv[2]):  # NXDOMAIN, without EDNS
+        end = query.index(0, 12) + 5
+        server.sendto(query[:2] + bytes([0x81, 0x83, 0, 1, 0, 0, 0, 0, 0, 0]) + query[12:end], client)
+"""
+WEB = "web.marathon.l4lb.thisdcos.directory"
+TRAFFIC = f"exec 3<>/dev/tcp/{WEB}/80; while sleep 1; do curl -s -m 3 http://{WEB}/; dig +tries=1 +time=1 @127.0.0.1 $RANDOM.example.com; done"
 
 
-def check(what, holds, detail=""):
-    print(("ok      " if holds else "FAILED  ") + what + ("" if holds else f"\n  {detail}"), flush=True)
-    if not holds:
-        failures.append(what)
+class MonitoredCluster(Cluster):
+    """A cluster with Prometheus, upstream name servers and some traffic on node 1."""
+
+    def __init__(self, directory):
+        self.files = directory
+        # While these files exist, the tasks of /frail are healthy and the upstream name servers respond.
+        self.health_file, self.upstream_file = directory / "healthy", directory / "upstream"
+        self.health_file.touch()
+        self.upstream_file.touch()
+        upstreams = json.dumps([f"10.66.0.1:{port}" for port in UPSTREAM_PORTS])
+        super().__init__([checked_app("/web", max_failures=3), checked_app("/frail", f"--health-file {self.health_file}", max_failures=0)],
+                         nodes=NODE_COUNT, config=f'[metrics]\nlisten = "0.0.0.0:61421"\n[dns]\nupstreams = {upstreams}\n', start_timeout=150)
+
+    def spawn(self, *command):
+        """Runs a command on node 1 until the cluster stops."""
+        self._cleanup.enter_context(self.background(1, *command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL))
+
+    def start_prometheus(self):
+        seconds = {"m": 60, "h": 3600, "d": 86400}
+        rules = re.sub(r"(\[|for: )(\d+)([mhd])", lambda found: f"{found[1]}{max(1, int(found[2]) * seconds[found[3]] // SPEEDUP)}s",
+                       (SOURCE / "deploy/alerts.yml").read_text())
+        (self.files / "alerts.yml").write_text(rules)
+        (self.files / "prometheus.yml").write_text(json.dumps({
+            "global": {"scrape_interval": f"{SCRAPE_SECONDS}s", "evaluation_interval": f"{SCRAPE_SECONDS}s",
+                       "scrape_timeout": f"{min(SCRAPE_SECONDS, 10)}s"},
+            "rule_files": [str(self.files / "alerts.yml")],
+            "scrape_configs": [{"job_name": "some name", "static_configs": [{"targets": [f"10.66.0.{node}:61421" for node in self.nodes]}]}]}))
+        self.spawn(find_program("prometheus"), f"--config.file={self.files}/prometheus.yml", f"--storage.tsdb.path={self.files}/data",
+                   "--web.listen-address=127.0.0.1:9090", "--log.level=error")
+        wait_until(lambda: self.run(1, "curl", "-sf", "-m", "20", "http://127.0.0.1:9090/-/ready").returncode == 0, "Prometheus is ready")
+        wait_until(lambda: len(self.query_rows("up == 1")) == NODE_COUNT, "every node is scraped", interval=POLL_SECONDS)
+
+    def query(self, expression):
+        """Raises if Prometheus does not respond, which must not count as "no alerts"."""
+        return json.loads(self.output(1, "curl", "-s", "-m", "20", f"http://127.0.0.1:9090/api/v1/query?{urllib.parse.urlencode({'query': expression})}"))
+
+    def query_rows(self, expression):
+        return self.query(expression)["data"]["result"]
+
+    def firing(self):
+        """Returns the subjects of each firing alert."""
+        alerts = {}
+        for row in self.query_rows('ALERTS{alertstate="firing"}'):
+            alerts.setdefault(row["metric"]["alertname"], set()).add(subject(row))
+        return alerts
+
+    def alert_history(self, since, state="firing"):
+        """Returns the name, subject and duration in seconds of each alert that had this state since a monotonic time."""
+        rows = self.query_rows(f'count_over_time(ALERTS{{alertstate="{state}"}}[{time.monotonic() - since + 1:.0f}s])')
+        return sorted((row["metric"]["alertname"], subject(row), int(row["value"][1]) * SCRAPE_SECONDS) for row in rows)
+
+    def query_panel(self, panel):
+        variables = {"$job": "some name", "$instance": ".*", "$__rate_interval": "60s", "$__range": "10m"}
+        for target in panel["targets"]:
+            yield self.query(re.sub(r"\$\w+", lambda found: variables.get(found[0], found[0]), target["expr"]))
 
 
-def dev(command, *arguments, timeout=200):
-    return subprocess.run([asked.dev, command, "--name", NAME, *map(str, arguments)], capture_output=True, text=True, timeout=timeout).stdout
+def checked_app(app_id, options="", *, max_failures):
+    return app(app_id, cmd=f"exec muster-dev serve --http $PORT0 {options}",
+               portDefinitions=[{"name": "http", "protocol": "tcp", "labels": {"VIP_0": f"{app_id}:80"}}],
+               healthChecks=[{"protocol": "MESOS_HTTP", "path": "/health", "portIndex": 0, "gracePeriodSeconds": 5, "intervalSeconds": 1,
+                              "timeoutSeconds": 2, "maxConsecutiveFailures": max_failures}])
 
 
-def on(node, command):
-    return dev("exec", node, "--", "sh", "-c", command)
-
-
-def query(expression, starting=False):
-    """Raises if Prometheus does not respond, unless it is still starting: silence must not count as "no alerts"."""
-    url = f"http://127.0.0.1:9090/api/v1/query?{urllib.parse.urlencode({'query': expression})}"
-    text = dev("exec", 1, "--", "curl", "-s", "-m", "20", url)
-    if starting and not text.startswith("{"):
-        return {"data": {"result": []}}
-    return json.loads(text)
-
-
-def whom(row):
+def subject(row):
+    """Returns the node or the VIP that an alert is about, or "all"."""
     labels = row["metric"]
     return labels.get("instance", labels.get("name", "all")).removesuffix(":61421")
 
 
-def firing():
-    """Of each alert, whom it names."""
-    found = {}
-    for row in query('ALERTS{alertstate="firing"}')["data"]["result"]:
-        found.setdefault(row["metric"]["alertname"], set()).add(whom(row))
-    return found
+def dashboard_panels():
+    return [panel for panel in json.loads((SOURCE / "deploy/grafana-dashboard.json").read_text())["panels"] if panel["type"] != "row"]
 
 
-def raised(seconds):
-    """What was pending or fired within so many seconds, and for how long."""
-    rows = query(f"count_over_time(ALERTS[{seconds + 1:.0f}s])")["data"]["result"]
-    words = {state: [] for state in ("pending", "firing")}
-    for row in rows:
-        labels = row["metric"]
-        words[labels["alertstate"]].append(f"{labels['alertname']} of {whom(row)} for {int(row['value'][1]) * SCRAPE} s")
-    return sorted(words["pending"]), sorted(words["firing"])
+@dataclasses.dataclass
+class Fault:
+    alert: str
+    subject: str
+    inject: Callable
+    repair: Callable = lambda cluster: None
+    after: str | None = None  # the alert that must have fired and cleared before this fault is injected
 
 
-def faster(rules):
-    """The same rules, whose minutes are seconds."""
-    seconds = {"m": 60, "h": 3600, "d": 86400}
-    return re.sub(r"(\[|for: )(\d+)([mhd])", lambda m: f"{m[1]}{max(1, int(m[2]) * seconds[m[3]] // FASTER)}s", rules)
+def dev(*arguments):
+    return lambda cluster: cluster.dev(*arguments)
 
 
-def start_prometheus(folder):
-    (folder / "alerts.yml").write_text(faster((asked.source / "deploy/alerts.yml").read_text()))
-    targets = [f"10.66.0.{n}:61421" for n in range(1, LAST + 1)]
-    (folder / "prometheus.yml").write_text(json.dumps({
-        "global": {"scrape_interval": f"{SCRAPE}s", "evaluation_interval": f"{SCRAPE}s", "scrape_timeout": f"{min(SCRAPE, 10)}s"},
-        "rule_files": [str(folder / "alerts.yml")],
-        "scrape_configs": [{"job_name": "some name", "static_configs": [{"targets": targets}]}]}))
-    return subprocess.Popen([asked.dev, "exec", "--name", NAME, "1", "--", shutil.which("prometheus"), f"--config.file={folder}/prometheus.yml",
-                             f"--storage.tsdb.path={folder}/data", "--web.listen-address=127.0.0.1:9090", "--log.level=error"])
+def shell(node, script):
+    return lambda cluster: cluster.sh(node, script)
 
 
-def until(condition, limit):
-    began = time.monotonic()
-    while time.monotonic() - began < limit:
-        if condition():
-            return time.monotonic() - began
-        time.sleep(POLL)
-    return None
+def on_upper_half(make_action):
+    """Returns an action that runs `make_action(node)` concurrently for the upper half of the nodes."""
+    def action(cluster):
+        with concurrent.futures.ThreadPoolExecutor(len(UPPER_HALF)) as pool:
+            list(pool.map(lambda node: make_action(node)(cluster), UPPER_HALF))
+    return action
 
 
-CLOSE = "nft 'table inet fault { chain in { type filter hook input priority -300; udp dport 61420 drop; tcp dport 61420 drop; tcp sport 61420 drop; }; }'"
-OPEN = "nft delete table inet fault"
-FOLDER = pathlib.Path(tempfile.mkdtemp(prefix="muster-alerts."))
-WELL = FOLDER / "well"  # while it is there, the instances of /frail are healthy
-HEARD = FOLDER / "heard"  # while it is there, the upstream name servers answer
-UPSTREAMS = [f"10.66.0.1:{port}" for port in (5301, 5302, 5303)]
-UPSTREAM = """
-import os, socket, sys
-here = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-here.bind(("10.66.0.1", int(sys.argv[1])))
-while True:
-    question, client = here.recvfrom(1500)
-    if os.path.exists(sys.argv[2]):  # NXDOMAIN, as to a question without EDNS
-        end = question.index(0, 12) + 5
-        here.sendto(question[:2] + bytes([0x81, 0x83, 0, 1, 0, 0, 0, 0, 0, 0]) + question[12:end], client)
-"""
+def drop(*matches):
+    return f"nft 'table inet fault {{ chain in {{ type filter hook input priority -300; {' drop; '.join(matches)} drop; }}; }}'"
 
 
-def host_of(node):
-    return f"10.66.0.{node}"
+def remove_most_backends(cluster):
+    cluster.dev("scale", "/web", 20)
+    time.sleep(5 * SCRAPE_SECONDS)
+    cluster.dev("scale", "/web", 3)
 
 
-def beside(node, command):
-    """Runs on until the cluster ends."""
-    return subprocess.Popen([asked.dev, "exec", "--name", NAME, str(node), "--", "bash", "-c", command], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-
-
-def each(nodes, do):
-    """On all of them at once."""
-    def on_all():
-        with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
-            list(pool.map(do, nodes))
-    return on_all
-
-
-def shrink():
-    dev("scale", "/web", 20)
-    time.sleep(5 * SCRAPE)
-    dev("scale", "/web", 3)
-
-
-def lose_half():
-    """Hosts without tasks are nobody's loss."""
-    dev("scale", "/web", 2 * LAST)
+def disconnect_upper_half(cluster):
+    cluster.dev("scale", "/web", 2 * NODE_COUNT)  # only the loss of hosts with tasks is reported
     time.sleep(10)
-    each(HALF, lambda n: dev("cut", n))()
+    on_upper_half(lambda node: dev("cut", node))(cluster)
 
 
-HALF = range(LAST // 2 + 1, LAST + 1)
-REMEMBERED = {"MusterForeignChanges", "MusterBackendsGone"}  # for half an hour and more
-STARTED = []  # processes that end with the test
-# Each: what is done, how it is undone, the alert it must raise, whom that names, and after which alert is over it is done.
-FAULTS = {
-    "gossip's port is closed on a node": (lambda: on(2, CLOSE), lambda: on(2, OPEN), "MusterIsolated", {host_of(2)}),
-    "an app has no instance that is healthy": (WELL.unlink, WELL.touch, "MusterVipWithoutBackends", {"frail.marathon:80"}),
-    "all upstream name servers are silent": (HEARD.unlink, HEARD.touch, "MusterUpstreamsFail", {host_of(1)}),
-    "another program flushes the rules again and again":  # what follows within 10 s is of the same change
-        (lambda: STARTED.append(beside(1, "for i in 1 2 3; do nft flush ruleset; sleep 11; done")), lambda: None, "MusterForeignChanges", {host_of(1)}),
-    "a daemon is killed":  # with another one cut off, the third of three would hear nobody
-        (lambda: dev("kill-agent", LAST), lambda: dev("start-agent", LAST), "MusterDown", {host_of(LAST)}, "MusterIsolated"),
+STOP_DROPPING = "nft delete table inet fault"
+FROM_LOWER_HALF = f"ip saddr {{ {', '.join(f'10.66.0.{node}' for node in range(1, UPPER_HALF.start))} }} meta l4proto {{ tcp, udp }}"
+DEFAULT_FAULTS = {
+    "closed_gossip_port": Fault("MusterIsolated", "10.66.0.2", shell(2, drop("udp dport 61420", "tcp dport 61420", "tcp sport 61420")),
+                                shell(2, STOP_DROPPING)),
+    "no_healthy_task": Fault("MusterVipWithoutBackends", "frail.marathon:80",
+                             lambda cluster: cluster.health_file.unlink(), lambda cluster: cluster.health_file.touch()),
+    "unresponsive_upstreams": Fault("MusterUpstreamsFail", "10.66.0.1",
+                                    lambda cluster: cluster.upstream_file.unlink(), lambda cluster: cluster.upstream_file.touch()),
+    # Flushes within 10 seconds of each other count as one change.
+    "repeatedly_flushed_rules": Fault("MusterForeignChanges", "10.66.0.1",
+                                      lambda cluster: cluster.spawn("sh", "-c", "for i in 1 2 3; do nft flush ruleset; sleep 11; done")),
+    # While node 2 is isolated, killing another of three daemons would isolate node 1, too.
+    "killed_daemon": Fault("MusterDown", f"10.66.0.{NODE_COUNT}", dev("kill-agent", NODE_COUNT), dev("start-agent", NODE_COUNT),
+                           after="MusterIsolated"),
 }
-BY_HAND = {
-    "the master is gone": (lambda: dev("master", "kill"), lambda: dev("master", "start"), "MusterStateOld", {"all"}),
-    "most daemons are killed": (each(HALF, lambda n: dev("kill-agent", n)), each(HALF, lambda n: dev("start-agent", n)), "MusterManyDown", {"all"}),
-    "most of the backends go": (shrink, lambda: None, "MusterBackendsGone", {"all"}),
-    "the state cannot be written": (lambda: on(1, "mount -t tmpfs -o ro none /run/muster-dev/state"), lambda: on(1, "umount /run/muster-dev/state"), "MusterStateUnsaved", {host_of(1)}),
-    "source ports run out": (lambda: on(1, "sysctl -qw net.ipv4.ip_local_port_range='40000 40009'"), lambda: on(1, "sysctl -qw net.ipv4.ip_local_port_range='32768 60999'"),
-                             "MusterNodeLimit", {host_of(1)}),
-    "the cluster is split": (each(HALF, lambda n: on(n, CLOSE_HALF)), each(HALF, lambda n: on(n, OPEN)), "MusterNodesDisagree", {"all"}),
-    "many hosts die at once": (lose_half, each(HALF, lambda n: dev("heal", n)), "MusterHostDeathsHeld", {"all"}),
+MANUAL_FAULTS = {
+    "stopped_master": Fault("MusterStateOld", "all", dev("master", "kill"), dev("master", "start")),
+    "most_daemons_killed": Fault("MusterManyDown", "all", on_upper_half(lambda node: dev("kill-agent", node)),
+                                 on_upper_half(lambda node: dev("start-agent", node))),
+    "most_backends_removed": Fault("MusterBackendsGone", "all", remove_most_backends),
+    "read_only_state": Fault("MusterStateUnsaved", "10.66.0.1", shell(1, "mount -t tmpfs -o ro none /run/muster-dev/state"),
+                             shell(1, "umount /run/muster-dev/state")),
+    "exhausted_source_ports": Fault("MusterNodeLimit", "10.66.0.1", shell(1, "sysctl -qw net.ipv4.ip_local_port_range='40000 40009'"),
+                                    shell(1, "sysctl -qw net.ipv4.ip_local_port_range='32768 60999'")),
+    "network_partition": Fault(
+        "MusterNodesDisagree", "all",
+        on_upper_half(lambda node: shell(node, drop(f"{FROM_LOWER_HALF} th dport 61420", f"{FROM_LOWER_HALF} th sport 61420"))),
+        on_upper_half(lambda node: shell(node, STOP_DROPPING))),
+    "many_dead_hosts": Fault("MusterHostDeathsHeld", "all", disconnect_upper_half, on_upper_half(lambda node: dev("heal", node))),
 }
-CLOSE_HALF = ("nft 'table inet fault { chain in { type filter hook input priority -300; "
-              f"ip saddr {{ {', '.join(host_of(n) for n in range(1, LAST + 1) if n not in HALF)} }} meta l4proto {{ tcp, udp }} th dport 61420 drop; "
-              f"ip saddr {{ {', '.join(host_of(n) for n in range(1, LAST + 1) if n not in HALF)} }} meta l4proto {{ tcp, udp }} th sport 61420 drop; }}; }}'")
+FAULTS = DEFAULT_FAULTS | (MANUAL_FAULTS if os.environ.get("MUSTER_ALERTS_MANUAL_FAULTS") == "1" else {})
 
 
-def healthy():
-    """Apps grow, shrink and lose instances, daemons are upgraded: nothing of it is anybody's business."""
+@pytest.fixture(scope="module")
+def cluster(module_directory):
+    require_programs("prometheus", "dig")
+    with MonitoredCluster(module_directory) as cluster:
+        cluster.sh(1, "sysctl -qw net.netfilter.nf_conntrack_acct=1")
+        for port in UPSTREAM_PORTS:
+            cluster.spawn(sys.executable, "-c", UPSTREAM, port, cluster.upstream_file)
+        cluster.spawn("bash", "-c", TRAFFIC)
+        cluster.start_prometheus()
+        yield cluster
+
+
+def run_deployments(cluster):
+    """Scales an app, kills tasks and restarts daemons. Returns the alerts that fired meanwhile."""
     rounds, began = 0, time.monotonic()
-    pause = 60 if asked.real_time else 3
-    while time.monotonic() - began < asked.deploys:
+    while time.monotonic() - began < DEPLOY_SECONDS:
         rounds += 1
-        dev("scale", "/web", 5)
-        dev("kill", "--app", "/web", "--instance", 1)
-        if not asked.real_time or rounds <= LAST:  # an upgrade a day would be much
-            dev("kill-agent", 1 + rounds % LAST, "--restart")
-        time.sleep(pause)
-        dev("scale", "/web", 3)
-        time.sleep(pause)
-    took = time.monotonic() - began
-    pending, fired = raised(took)
-    check(f"{rounds} deploys and upgrades in {took:.0f} s raise no alert", not fired, fired)
-    print("".join(f"        pending: {one}\n" for one in pending), end="", flush=True)
+        cluster.dev("scale", "/web", 5)
+        cluster.dev("kill", "--app", "/web", "--instance", 1, check=False)
+        if not REAL_TIME or rounds <= NODE_COUNT:  # in real time, each daemon is upgraded once
+            cluster.dev("kill-agent", 1 + rounds % NODE_COUNT, "--restart", check=False)
+        time.sleep(DEPLOY_PAUSE_SECONDS)
+        cluster.dev("scale", "/web", 3)
+        time.sleep(DEPLOY_PAUSE_SECONDS)
+    print(f"{rounds} deployments; pending alerts: {cluster.alert_history(began, 'pending')}")
+    return cluster.alert_history(began)
 
 
-def faults(wanted):
-    """Makes them at once, but for those that come after others, and ends each when its alert fires."""
-    began, waiting, lasting = time.monotonic(), dict(wanted), {}
-    while (waiting or lasting) and time.monotonic() - began < 150 + 600 / FASTER:
-        now = firing()
-        unseen = {wanted[name][2] for name in [*waiting, *lasting]}
-        for name, (do, _, _, _, *after) in list(waiting.items()):
-            if not unseen.union(now) & set(after):
-                lasting[name] = time.monotonic()
-                do()
-                del waiting[name]
-        for name, since in list(lasting.items()):
-            _, undo, alert, expected, *_ = wanted[name]
-            if alert in now:
-                check(f"{name}: {alert} after {time.monotonic() - since:.0f} s, {len(now[alert])} time(s)", now[alert] == expected, now)
-                undo()
-                del lasting[name]
-        time.sleep(POLL)
-    for name in [*waiting, *lasting]:
-        check(f"{name}: an alert", False, firing())
-        wanted[name][1]()
-    check("they end with the faults", until(lambda: not firing().keys() - REMEMBERED, 150 + 600 / FASTER) is not None, firing())
-    expected = {fault[2] for fault in wanted.values()} | REMEMBERED
-    if "MusterHostDeathsHeld" in expected:  # Prometheus does not reach them either
+def find_empty_panels(cluster):
+    """Returns the titles of the required panels that get no data."""
+    empty = [panel for panel in dashboard_panels() if panel["id"] not in OPTIONAL_PANELS]
+    assert empty
+
+    def all_have_data():  # the daemon reads the kernel's counters every 30 seconds
+        empty[:] = [panel for panel in empty if not any(response["data"]["result"] for response in cluster.query_panel(panel))]
+        return not empty
+
+    poll(all_have_data, interval=POLL_SECONDS)
+    return [panel["title"] for panel in empty]
+
+
+@pytest.fixture(scope="module")
+def healthy_period(cluster):
+    """The observations from the period before the faults."""
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        empty_panels = pool.submit(find_empty_panels, cluster)
+        return {"alerts": run_deployments(cluster), "empty_panels": empty_panels.result()}
+
+
+@pytest.fixture(scope="module")
+def selected_faults(request):
+    """The faults of the selected cases, or the default faults if no such case is selected."""
+    names = {item.callspec.params.get("fault_name") for item in request.session.items if hasattr(item, "callspec")}
+    return {name: fault for name, fault in FAULTS.items() if name in names} or DEFAULT_FAULTS
+
+
+@pytest.fixture(scope="module")
+def fault_period(cluster, healthy_period, selected_faults):
+    """Injects the faults, and repairs each when its alert fires. Returns the start time and the alerts' subjects by fault."""
+    began, waiting, injected_at, subjects = time.monotonic(), dict(selected_faults), {}, {}
+
+    def advance():
+        firing = cluster.firing()
+        unfinished = {selected_faults[name].alert for name in [*waiting, *injected_at]} | firing.keys()
+        for name in [name for name, fault in waiting.items() if fault.after not in unfinished]:
+            injected_at[name] = time.monotonic()
+            waiting.pop(name).inject(cluster)
+        for name in [name for name in injected_at if selected_faults[name].alert in firing]:
+            print(f"{name}: {selected_faults[name].alert} fired after {time.monotonic() - injected_at.pop(name):.0f} s")
+            subjects[name] = firing[selected_faults[name].alert]
+            selected_faults[name].repair(cluster)
+        return not waiting and not injected_at
+
+    poll(advance, ALERT_TIMEOUT, POLL_SECONDS)
+    for name in injected_at:
+        selected_faults[name].repair(cluster)
+    return {"began": began, "subjects": subjects}
+
+
+def test_deployments_and_daemon_restarts_fire_no_alert(healthy_period):
+    assert healthy_period["alerts"] == []
+
+
+def test_required_panels_have_data_in_a_healthy_cluster(healthy_period):
+    assert healthy_period["empty_panels"] == []
+
+
+def test_prometheus_accepts_the_queries_of_every_panel(cluster):
+    for panel in dashboard_panels():
+        for response in cluster.query_panel(panel):
+            assert response["status"] == "success", (panel["title"], response)
+
+
+def test_daemon_serves_the_runbook_sections_that_alerts_link_to(cluster):
+    runbook = cluster.output(1, "curl", "-s", "http://localhost:61421/runbook")
+    anchors = set(re.findall(r"/runbook#([a-z-]+)", (SOURCE / "deploy/alerts.yml").read_text()))
+    assert anchors
+    assert [anchor for anchor in anchors if f'id="{anchor}"' not in runbook] == []
+
+
+@pytest.mark.parametrize("fault_name", FAULTS)
+def test_fault_fires_its_alert(fault_period, fault_name):
+    assert fault_period["subjects"].get(fault_name) == {FAULTS[fault_name].subject}
+
+
+def test_alerts_clear_after_the_faults_and_no_other_alert_fires(cluster, fault_period, selected_faults):
+    wait_until(lambda: cluster.firing().keys() <= LINGERING_ALERTS, "the alerts clear", detail=cluster.firing,
+               timeout=ALERT_TIMEOUT, interval=POLL_SECONDS)
+    expected = {fault.alert for fault in selected_faults.values()} | LINGERING_ALERTS
+    if "MusterHostDeathsHeld" in expected:  # Prometheus cannot reach the dead hosts either
         expected.add("MusterManyDown")
-    others = [one for one in raised(time.monotonic() - began)[1] if one.split()[0] not in expected]
-    check("no other alert fires with them", not others, others)
-
-
-def answers(panel):
-    words = {"$job": "some name", "$instance": ".*", "$__rate_interval": "60s", "$__range": "10m"}
-    for target in panel["targets"]:
-        expression = target["expr"]
-        for word, value in words.items():
-            expression = expression.replace(word, value)
-        yield query(expression)
-
-
-def panels():
-    """Every panel has data in a healthy cluster, except for OPTIONAL_PANELS."""
-    board = json.loads((asked.source / "deploy/grafana-dashboard.json").read_text())
-    all_panels = [panel for panel in board["panels"] if panel["type"] != "row"]
-    wrong = [panel["title"] for panel in all_panels if any(answer["status"] != "success" for answer in answers(panel))]
-    check(f"{len(all_panels)} panels: Prometheus takes each query", not wrong, wrong)
-    silent = [panel for panel in all_panels if panel["id"] not in OPTIONAL_PANELS]
-
-    def all_speak():  # the kernel's counters are read each half minute
-        silent[:] = [panel for panel in silent if not any(answer["data"]["result"] for answer in answers(panel))]
-        return not silent
-
-    check(f"{len(silent)} panels have data in a healthy cluster", bool(silent) and until(all_speak, 90) is not None, [panel["title"] for panel in silent])
-
-
-def runbook():
-    book = on(1, "curl -s http://localhost:61421/runbook")
-    wanted = set(re.findall(r"/runbook#([a-z-]+)", (asked.source / "deploy/alerts.yml").read_text()))
-    check(f"the daemon serves the {len(wanted)} sections that alerts link to", wanted and all(f'id="{one}"' in book for one in wanted), book[:300])
-
-
-def app(name, command, **more):
-    check_health = {"protocol": "MESOS_HTTP", "path": "/health", "portIndex": 0, "gracePeriodSeconds": 5, "intervalSeconds": 1, "timeoutSeconds": 2, **more}
-    return {"id": f"/{name}", "cmd": command, "instances": 3, "cpus": 0.1, "mem": 32, "healthChecks": [check_health],
-            "portDefinitions": [{"name": "http", "protocol": "tcp", "labels": {"VIP_0": f"/{name}:80"}}]}
-
-
-def run(prometheus):
-    """`prometheus` ends with the cluster."""
-    subprocess.run([asked.dev, "wait", "--name", NAME, "--seconds", "150"], check=True, timeout=200)
-    on(1, "sysctl -qw net.netfilter.nf_conntrack_acct=1")
-    (FOLDER / "upstream.py").write_text(UPSTREAM)
-    STARTED.extend(beside(1, f"exec {sys.executable} {FOLDER}/upstream.py {at.split(':')[1]} {HEARD}") for at in UPSTREAMS)
-    web = "web.marathon.l4lb.thisdcos.directory"
-    STARTED.append(beside(1, f"exec 3<>/dev/tcp/{web}/80; while sleep 1; do curl -s -m 3 http://{web}/; dig +tries=1 +time=1 @127.0.0.1 $RANDOM.example.com; done"))
-    STARTED.append(prometheus())
-    check("every node is scraped", until(lambda: len(query("up == 1", starting=True)["data"]["result"]) == LAST, 60))
-    with concurrent.futures.ThreadPoolExecutor(1) as meanwhile:
-        shown = meanwhile.submit(panels)
-        healthy()
-        shown.result()
-    runbook()
-    words = asked.only.split(",")
-    faults({name: fault for name, fault in (FAULTS | BY_HAND).items() if any(word in name for word in words)} if asked.only else FAULTS)
-    for process in STARTED:
-        process.terminate()
-        process.wait()
-
-
-def main():
-    require_namespaces()
-    require_programs("prometheus", "curl", "dig", "nft")
-    WELL.touch()
-    HEARD.touch()
-    apps = [app("web", "exec muster-dev serve --http $PORT0", maxConsecutiveFailures=3),
-            app("frail", f"exec muster-dev serve --http $PORT0 --health-file {WELL}", maxConsecutiveFailures=0)]
-    (FOLDER / "apps.json").write_text(json.dumps(apps))
-    (FOLDER / "more.toml").write_text(f'[metrics]\nlisten = "0.0.0.0:61421"\n[dns]\nupstreams = {json.dumps(UPSTREAMS)}\n')
-    with open(FOLDER / "log", "w") as log:
-        cluster = subprocess.Popen([asked.dev, "--name", NAME, "--nodes", str(asked.nodes), "--muster", asked.muster, "--extra-config", FOLDER / "more.toml",
-                                    FOLDER / "apps.json"], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        try:
-            run(lambda: start_prometheus(FOLDER))
-        finally:
-            if failures or sys.exc_info()[0]:
-                for node in range(1, LAST + 1):
-                    print(f"--- node {node}\n" + dev("logs", node)[-3000:])
-            cluster.terminate()
-            cluster.wait(60)
-            shutil.rmtree(FOLDER)
-
-
-main()
-sys.exit(bool(failures))
+    assert [alert for alert in cluster.alert_history(fault_period["began"]) if alert[0] not in expected] == []

@@ -1,15 +1,12 @@
-#!/usr/bin/env python3
-"""Who calls whom, in a cluster of three: calls_test.py MUSTER-DEV MUSTER
+"""The service map on a cluster of three nodes.
 
-/web runs on one node; /shop calls it from the network of another node, and /cart from a container of its own.
+/web runs on one node. /shop calls it from the host network of another node, and /team/cart from a bridge container.
 """
 
-import json
-import tempfile
+import pytest
 
-import web_cluster
-from harness import mentions
-from web_cluster import MUSTER, check, dev, get, muster_json, on, run, until
+from testkit import mentions, wait_until
+from testkit.cluster import WEB_APP, Cluster
 
 HOST = "web.marathon.l4lb.thisdcos.directory"
 # Keeps each connection for a moment, as clients with a pool do.
@@ -22,52 +19,73 @@ while True:
     except OSError:
         time.sleep(0.1)
 '"""
-CALLERS = [{"id": "/shop", "cmd": CLIENT, "instances": 1},
-           {"id": "/team/cart", "cmd": CLIENT, "instances": 1, "networks": [{"mode": "container/bridge"}]}]
-NAMES = ["web", "/web", "WEB.marathon", f"{HOST}:80", f"http://{HOST}/"]
+APPS = [{**WEB_APP, "instances": 1},
+        {"id": "/shop", "cmd": CLIENT, "instances": 1},
+        {"id": "/team/cart", "cmd": CLIENT, "instances": 1, "networks": [{"mode": "container/bridge"}]}]
 
 
-def node_of(app):
-    """Its number, of the first task's address."""
-    tasks = get(f"/v1/tasks?app={app}", 1)
-    return int(tasks[0]["agent_addresses"][0].rsplit(".", 1)[1]) if tasks else None
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(APPS) as cluster:
+        wait_for_callers(cluster, 1)
+        yield cluster
 
 
-def callers(node):
-    answer = get("/v1/calls?app=web", node)
-    return {call["from"]: call for call in answer.get("calls", []) if "web" in call["apps"]}
+def node_of(cluster, app):
+    return int(cluster.get(1, f"/v1/tasks?app={app}")[0]["agent_addresses"][0].rsplit(".", 1)[1])
 
 
-def walk():
-    shop, cart = node_of("shop"), node_of("cart.team")
-    check("they run elsewhere", node_of("web") not in (shop, cart), f"{shop} {cart}")
-    for node in web_cluster.NODES:
-        until(f"node {node} knows a process on a node's network by its task, and a container by its address",
-              lambda node=node: callers(node).keys() == {"shop", "cart.team"})
-    check("and where they are", [callers(1)[name]["nodes"] for name in ("shop", "cart.team")] == [[f"10.66.0.{node}"] for node in (shop, cart)])
-    until("new connections are counted", lambda: callers(1)["shop"]["per_second"] > 0.2)
-    call = callers(1)["shop"]
-    check("with what it calls, and how much", call["to"] == "web.marathon:80/tcp" and call["kind"] == "app" and call["open"] <= 2, json.dumps(call))
-
-    for name in NAMES:
-        said = on(1, MUSTER, "calls", name)
-        check(f"muster calls {name}", "\nshop " in said and mentions(said, "web.marathon:80/tcp"), said)
-    said = on(1, MUSTER, "calls", "/team/cart")
-    check("muster calls of a caller lists the app that it calls", "\nweb " in said and "\nshop " not in said and mentions(said, "cart.team"), said)
-    said = dev("exec", 1, "--", MUSTER, "calls", "wbe")
-    check("an unknown name fails with a suggestion", said.returncode == 1 and mentions(said.stderr, "wbe", "web"), said.stderr)
-
-    other = next(node for node in web_cluster.NODES if node not in (1, shop))
-    dev("kill-agent", other)
-
-    def reports_missing_node():
-        missing = muster_json(1, "calls")[1].get("unheard", [])
-        return [one["node"] for one in missing] == [f"10.66.0.{other}"] and missing[0]["why"] in on(1, MUSTER, "calls")
-    until("muster calls reports the node that is down", reports_missing_node)
+def callers(cluster, node):
+    return {call["from"]: call for call in cluster.get(node, "/v1/calls?app=web").get("calls", []) if "web" in call["apps"]}
 
 
-web_cluster.APP["instances"] = 1
-with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
-    json.dump(CALLERS, file)
-    file.flush()
-    run(walk, file.name)
+def wait_for_callers(cluster, node):
+    wait_until(lambda: callers(cluster, node).keys() == {"shop", "cart.team"}, f"node {node} lists both callers",
+               detail=lambda: callers(cluster, node))
+
+
+def test_every_node_identifies_host_and_container_callers(cluster):
+    caller_nodes = {name: node_of(cluster, name) for name in ("shop", "cart.team")}
+    assert node_of(cluster, "web") not in caller_nodes.values()
+    for node in cluster.nodes:
+        wait_for_callers(cluster, node)
+    for name, node in caller_nodes.items():
+        assert callers(cluster, 1)[name]["nodes"] == [f"10.66.0.{node}"]
+
+
+def test_call_has_its_target_and_connection_counts(cluster):
+    wait_until(lambda: callers(cluster, 1)["shop"]["per_second"] > 0.2, "new connections are counted")
+    call = callers(cluster, 1)["shop"]
+    assert (call["to"], call["kind"]) == ("web.marathon:80/tcp", "app")
+    assert call["open"] <= 2
+
+
+@pytest.mark.parametrize("name", ["web", "/web", "WEB.marathon", f"{HOST}:80", f"http://{HOST}/"])
+def test_calls_command_accepts_each_form_of_a_name(cluster, name):
+    output = cluster.muster(1, "calls", name).stdout
+    assert "\nshop " in output
+    assert mentions(output, "web.marathon:80/tcp")
+
+
+def test_calls_command_lists_the_apps_that_a_caller_uses(cluster):
+    output = cluster.muster(1, "calls", "/team/cart").stdout
+    assert "\nweb " in output and "\nshop " not in output
+    assert mentions(output, "cart.team")
+
+
+def test_unknown_name_fails_with_a_suggestion(cluster):
+    done = cluster.muster(1, "calls", "wbe")
+    assert done.returncode == 1
+    assert mentions(done.stderr, "wbe", "web")
+
+
+def test_calls_command_reports_a_node_that_is_down(cluster):
+    down = next(node for node in cluster.nodes if node not in (1, node_of(cluster, "shop")))
+
+    def is_reported():
+        missing = cluster.muster_json(1, "calls")[1].get("unheard", [])
+        return [one["node"] for one in missing] == [f"10.66.0.{down}"] and missing[0]["why"] in cluster.muster(1, "calls").stdout
+
+    with cluster.daemon_killed(down):
+        wait_until(is_reported)
+    wait_for_callers(cluster, 1)

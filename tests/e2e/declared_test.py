@@ -1,56 +1,52 @@
-#!/usr/bin/env python3
-"""Nodes that declare one `[[vip]]` differently, and one that may not declare any: declared_test.py MUSTER-DEV MUSTER"""
+"""Static VIPs that nodes declare differently, or that a node is not authorized to publish."""
 
 import json
-import subprocess
 
-from web_cluster import MUSTER, NODES, check, dev, get, has_problem, on, run, until
+import pytest
 
-FILE = "/run/muster-dev/muster.toml"
+from testkit import MUSTER, run, wait_until
+from testkit.cluster import NODE_CONFIG, Cluster
 
-
-def keys(*arguments, text=None):
-    return subprocess.run([MUSTER, "keys", *arguments], input=text, capture_output=True, text=True, check=True).stdout.strip()
+SIGNING_KEY = "/run/muster-dev/signing.key"
 
 
-def declare(node, name):
-    """In a node's configuration, with itself as the only backend."""
+@pytest.fixture
+def cluster():
+    with Cluster() as cluster:
+        yield cluster
+
+
+def declare(cluster, node, name):
+    """Adds a static VIP to a node's configuration, with that node as the only backend."""
     port = name.partition(":")[2]
-    on(node, "sh", "-c", f"""printf '[[vip]]\\nname = "{name}"\\nbackends = ["10.66.0.{node}:{port}"]\\n' >>{FILE}""")
+    cluster.sh(node, f"""printf '[[vip]]\\nname = "{name}"\\nbackends = ["10.66.0.{node}:{port}"]\\n' >>{NODE_CONFIG}""")
 
 
-def restart(*nodes):
-    for node in nodes:
-        dev("kill-agent", node)
-    for node in nodes:
-        dev("start-agent", node)
+def backends(cluster, name):
+    """Returns the backends of a static VIP on each node."""
+    return [[backend["endpoint"] for vip in cluster.get(node, "/v1/vips") if vip["vip"].startswith(f"{name}.external.")
+             for backend in vip["backend"]] for node in cluster.nodes]
 
 
-def served(node, name):
-    """Where the VIP leads."""
-    return [backend["endpoint"] for vip in get("/v1/vips", node) or [] if vip["vip"].startswith(name + ".external.") for backend in vip["backend"]]
+def test_conflict_is_reported_and_the_older_declaration_applies(cluster):
+    declare(cluster, 1, "db:5432")
+    cluster.restart_daemons(1)
+    wait_until(lambda: backends(cluster, "db") == [["10.66.0.1:5432"]] * 3, "all nodes serve the VIP")
+    declare(cluster, 2, "db:5432")
+    cluster.restart_daemons(2)
+    wait_until(lambda: all(cluster.has_problem(node, "vips_declared", "db.external:5432", "10.66.0.1", "10.66.0.2") for node in cluster.nodes),
+               "every node reports both conflicting nodes")
+    wait_until(lambda: backends(cluster, "db") == [["10.66.0.1:5432"]] * 3, "the older declaration applies")
 
 
-def walk():
-    declare(1, "db:5432")
-    restart(1)
-    until("all serve what one node declares", lambda: all(served(node, "db") == ["10.66.0.1:5432"] for node in NODES))
-    declare(2, "db:5432")
-    restart(2)
-    until("muster status names both conflicting nodes, on every node",
-          lambda: all(has_problem(node, "vips_declared", "db.external:5432", "10.66.0.1", "10.66.0.2") for node in NODES))
-    until("the older declaration holds", lambda: all(served(node, "db") == ["10.66.0.1:5432"] for node in NODES))
-
-    secrets = {node: keys("new") for node in (1, 2)}
-    listed = json.dumps([keys("public", text=secret + "\n") for secret in secrets.values()])
-    declare(3, "cache:6379")
-    for node in NODES:
-        lines = f"publishers = {listed}" + ('\\nsigning_key_file = "/run/muster-dev/signing.key"' if node in secrets else "")
-        on(node, "sh", "-c", f"umask 077; echo {secrets.get(node, '')} >/run/muster-dev/signing.key; sed -i '/^.gossip]/a {lines}' {FILE}")
-    restart(*NODES)
-    until("a node that may not publish reports that its static VIP is ignored", lambda: has_problem(3, "vips_declared", "gossip.publishers"))
-    until("what listed ones declare is served", lambda: [served(node, "db") for node in NODES] in ([[f"10.66.0.{node}:5432"]] * len(NODES) for node in secrets))
-    check("and nothing else", not any(served(node, "cache") for node in NODES))
-
-
-run(walk)
+def test_declaration_of_a_node_outside_gossip_publishers_is_ignored(cluster):
+    secrets = {node: run(MUSTER, "keys", "new", check=True).stdout.strip() for node in (1, 2)}
+    publishers = json.dumps([run(MUSTER, "keys", "public", input=secret + "\n", check=True).stdout.strip() for secret in secrets.values()])
+    for node in cluster.nodes:
+        declare(cluster, node, "db:5432" if node in secrets else "cache:6379")
+        settings = f"publishers = {publishers}" + (f'\\nsigning_key_file = "{SIGNING_KEY}"' if node in secrets else "")
+        cluster.sh(node, f"umask 077; echo {secrets.get(node, '')} >{SIGNING_KEY}; sed -i '/^.gossip]/a {settings}' {NODE_CONFIG}")
+    cluster.restart_daemons(*cluster.nodes)
+    wait_until(lambda: cluster.has_problem(3, "vips_declared", "gossip.publishers"), "node 3 reports that its VIP is ignored")
+    wait_until(lambda: backends(cluster, "db") in ([[f"10.66.0.{node}:5432"]] * 3 for node in secrets), "all nodes serve an authorized VIP")
+    assert backends(cluster, "cache") == [[], [], []]

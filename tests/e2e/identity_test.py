@@ -1,160 +1,161 @@
-#!/usr/bin/env python3
-"""Who a node is, and where: machines of one image, addresses that nobody has configured, join addresses that are gone,
-keys of nodes that are away, a port that is closed.
+"""Node identity and addresses: cloned machines, unset addresses, stale join addresses, key rotation and a closed port."""
 
-identity_test.py MUSTER-DEV MUSTER: one cluster of three; prints what failed.
-"""
+import pytest
 
-import json
+from testkit import line_mentions, mentions, wait_until
+from testkit.cluster import NODE_CONFIG, Cluster
 
-from harness import line_mentions, mentions
-from web_cluster import MUSTER, NODES, backends, check, dev, get, metric, muster_json, on, publisher, run, until
-
-CONFIG = "/run/muster-dev/muster.toml"
-ID = "/run/muster-dev/state/node"
+STATE = "/run/muster-dev/state"
+CONFIG_OPTION = ("--config", NODE_CONFIG)
 
 
-def shell(node, script):
-    return on(node, "sh", "-c", script)
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster() as cluster:
+        yield cluster
 
 
-def stop_all():
-    for node in NODES:
-        dev("kill-agent", node)
+@pytest.fixture(autouse=True)
+def original_configuration(cluster):
+    """Restores the configuration files after each case. They take effect when a later case restarts the daemons."""
+    wait_for_one_cluster(cluster)
+    for node in cluster.nodes:
+        cluster.run(node, "cp", NODE_CONFIG, f"{NODE_CONFIG}.saved", check=True)
+    yield
+    for node in cluster.nodes:
+        cluster.run(node, "cp", f"{NODE_CONFIG}.saved", NODE_CONFIG, check=True)
 
 
-def start(node):
-    """Its sockets are free only once the killed one is gone."""
-    def responds():
-        dev("start-agent", node)  # has no effect if the daemon is running
-        return get("/v1/status", node)
-    until(f"the daemon of node {node} starts", responds)
+@pytest.fixture
+def unset_addresses(cluster):
+    """Removes node.address from nodes 2 and 3. Node 2 has no default route, and that of node 3 leads into a VPN."""
+    default_routes = {node: cluster.sh(node, "ip route show default") for node in (2, 3)}
+    for node in default_routes:
+        cluster.sh(node, f"ip route del default; sed -i '/^address/d' {NODE_CONFIG}")
+    cluster.sh(3, "ip link add vpn type bridge; ip address add 172.31.0.3/16 dev vpn; ip link set vpn up; ip route add default dev vpn")
+    yield
+    cluster.sh(3, "ip link del vpn")
+    for node, route in default_routes.items():
+        cluster.sh(node, f"ip route add {route}")
 
 
-def start_all():
-    for node in NODES:
-        dev("start-agent", node)
-    for node in NODES:
-        start(node)
+@pytest.fixture
+def node_3_does_not_publish(cluster):
+    """For cases that kill node 3. A new publisher would rewrite all records, and those changes would spread by UDP."""
+    cluster.sh(3, f"sed -i 's/^masters/observer = \"no\"\\nmasters/' {NODE_CONFIG}")
+    if cluster.publisher() == 3:
+        cluster.restart_daemons(3)
+        wait_for_one_cluster(cluster)
 
 
-def members(node):
-    """Ids of those that the node believes alive."""
-    return {m["id"] for m in get("/v1/nodes", node).get("nodes", []) if m["status"] == "alive"}
+def alive_members(cluster, node):
+    return {member["id"] for member in cluster.get(node, "/v1/nodes").get("nodes", []) if member["status"] == "alive"}
 
 
-def one_cluster():
-    return all(len(members(node)) == len(NODES) for node in NODES) and publisher() is not None and all(backends(node) == 3 for node in NODES)
+def wait_for_one_cluster(cluster):
+    wait_until(lambda: all(len(alive_members(cluster, node)) == 3 for node in cluster.nodes) and cluster.publisher()
+               and all(cluster.backends(node) == 3 for node in cluster.nodes), "the three nodes form one cluster")
 
 
-def muster(node, *arguments, text=""):
-    return shell(node, f"printf '%s\\n' '{text}' | {MUSTER} {' '.join(arguments)} 2>&1")
+def kill_daemons(cluster, *nodes):
+    for node in nodes:
+        cluster.dev("kill-agent", node)
 
 
-def clones():
-    stop_all()
-    identity = on(1, "cat", ID)
-    for node in NODES[1:]:
-        shell(node, f"printf '%s\\n' '{identity.strip()}' >{ID}")
-    start_all()
-    until("nodes of one image, alone with each other, become nodes of their own and one cluster", one_cluster)
-    ids = {node: get("/v1/status", node)["gossip"]["id"] for node in NODES}
-    check("a clone logs its new ID and the node that had the same one", any(
-        line_mentions(dev("logs", node).stdout, ids[node], f"10.66.0.{other}:61420") for node in NODES for other in NODES if other != node))
-
-    dev("kill-agent", 3)
-    identity = on(1, "cat", ID)
-    shell(3, f"printf '%s\\n' '{identity.strip()}' >{ID}")
-    start(3)
-    until("so does one clone among healthy nodes", one_cluster)
-    dev("scale", "/web", 0)
-    until("it follows what changes then", lambda: all(backends(node) == 0 for node in NODES))
-    dev("scale", "/web", 3)
-    until("and what comes back", one_cluster)
+def copy_identity_of_node_1(cluster, *nodes):
+    identity = cluster.output(1, "cat", f"{STATE}/node")
+    for node in nodes:
+        cluster.run(node, "tee", f"{STATE}/node", input=identity, check=True)
 
 
-def addresses():
-    # A VPN has the default route of one, another has none.
-    shell(3, "ip route del default; ip link add vpn type bridge; ip address add 172.31.0.3/16 dev vpn; ip link set vpn up; ip route add default dev vpn")
-    shell(2, "ip route del default")
+def muster_output(cluster, node, *arguments, stdin=""):
+    done = cluster.run(node, cluster.muster_path, *arguments, input=stdin + "\n")
+    return done.stdout + done.stderr
+
+
+def test_clones_of_one_image_get_new_ids_and_form_a_cluster(cluster):
+    kill_daemons(cluster, *cluster.nodes)
+    copy_identity_of_node_1(cluster, 2, 3)
+    cluster.start_daemons(*cluster.nodes)
+    wait_for_one_cluster(cluster)
+    ids = {node: cluster.get(node, "/v1/status")["gossip"]["id"] for node in cluster.nodes}
+    assert any(line_mentions(cluster.log(node), ids[node], f"10.66.0.{other}:61420")
+               for node in cluster.nodes for other in cluster.nodes if other != node), "no clone logs its new ID and its twin"
+
+
+def test_clone_joins_a_healthy_cluster_and_receives_changes(cluster):
+    kill_daemons(cluster, 3)
+    copy_identity_of_node_1(cluster, 3)
+    cluster.start_daemons(3)
+    wait_for_one_cluster(cluster)
+    cluster.scale_web(0)
+    cluster.scale_web(3)
+    wait_for_one_cluster(cluster)
+
+
+def test_nodes_without_node_address_choose_a_reachable_one(cluster, unset_addresses):
     for node in (2, 3):
-        dev("kill-agent", node)
-        shell(node, f"sed -i '/^address/d' {CONFIG}")
-        start(node)
-    until("nodes without node.address listen where the others reach them", one_cluster)
+        cluster.restart_daemons(node)
+    wait_for_one_cluster(cluster)
     for node in (2, 3):
-        own = f"10.66.0.{node}"
-        status = get("/v1/status", node)
-        check(f"node {node}: status has its address", status.get("node", {}).get("addresses") == [own], status.get("node"))
-        name = muster(node, "resolve", "thisnode.thisdcos.directory")
-        check(f"node {node}: so has thisnode", f"A\t{own}\n" in name and "A\t127.0.0.1" not in name, name)
-        shown = muster(node, "check", "--config", CONFIG)
-        check(f"node {node}: muster check shows the address and its origin", line_mentions(shown, own, "10.66.0.1", "gossip.join"), shown)
+        address = f"10.66.0.{node}"
+        assert cluster.get(node, "/v1/status")["node"]["addresses"] == [address]
+        records = muster_output(cluster, node, "resolve", "thisnode.thisdcos.directory")
+        assert f"A\t{address}\n" in records and "A\t127.0.0.1" not in records
+        assert line_mentions(muster_output(cluster, node, "check", *CONFIG_OPTION), address, "10.66.0.1", "gossip.join")
 
 
-def join_is_gone():
-    stop_all()
-    for node in NODES:
-        shell(node, f"sed -i 's/^join.*/join = [\"10.66.0.99\"]/' {CONFIG}; rm -rf /run/muster-dev/state/*")
-    # The steps below kill node 3. Were it the publisher, its successor would write all anew, and changes travel by UDP.
-    shell(3, f"sed -i 's/^masters/observer = \"no\"\\nmasters/' {CONFIG}")
-    log_start = {node: len(dev("logs", node).stdout) for node in NODES}
-    start_all()
-    until("where no address of join answers, the master's agents are asked", one_cluster)
-    check("the log points to gossip.join", any(line_mentions(dev("logs", node).stdout[log_start[node]:], "gossip.join", "master") for node in NODES))
-    dev("cut", 3)
-    until("a partitioned node reports that it is isolated", lambda: metric(3, "muster_gossip_isolated") == 1)
-    dev("heal", 3)
-    until("and is one of them again", one_cluster)
+def test_nodes_join_through_the_masters_agents_if_no_join_address_responds(cluster, node_3_does_not_publish, unset_addresses):
+    kill_daemons(cluster, *cluster.nodes)
+    for node in cluster.nodes:
+        cluster.sh(node, f"sed -i 's/^join.*/join = [\"10.66.0.99\"]/' {NODE_CONFIG}; rm -rf {STATE}/*")
+    log_start = {node: len(cluster.log(node)) for node in cluster.nodes}
+    cluster.start_daemons(*cluster.nodes)
+    wait_for_one_cluster(cluster)
+    assert any(line_mentions(cluster.log(node)[log_start[node]:], "gossip.join", "master") for node in cluster.nodes)
+
+    with cluster.disconnected(3):
+        wait_until(lambda: cluster.metric(3, "muster_gossip_isolated") == 1, "the partitioned node reports that it is isolated")
+    wait_for_one_cluster(cluster)
 
 
-def keys():
-    ring = ["--config", CONFIG]
-    old, = (key["id"] for key in json.loads(muster(1, "keys", "--json"))["keys"])
-    dev("kill-agent", 3)
-    until("the others know that one is away", lambda: len(members(1)) == 2 and len(members(2)) == 2)
-    new = muster(1, "keys", "new").strip()
-    for node in (1, 2):
-        muster(node, "keys", "add", *ring, text=new)
-    fresh = next(key["id"] for key in json.loads(muster(1, "keys", "--json"))["keys"] if key["id"] != old)
-    until("both running nodes have the new key", lambda: [key["have"] for key in muster_json(1, "keys")[1]["keys"]] == [2, 2])
-    said = muster(1, "keys", "use", fresh, *ring)
-    check("a key that a stopped node lacks is not used", "10.66.0.3:61420" in said and "--force" in said, said)
-    check("and `muster keys` names that node", "10.66.0.3:61420" in muster(1, "keys"), muster(1, "keys"))
-    start(3)
-    until("it comes back to the others", one_cluster)
-    muster(3, "keys", "add", *ring, text=new)
+def test_new_key_is_not_used_until_a_stopped_node_has_it(cluster, node_3_does_not_publish):
+    def keys():
+        return cluster.muster_json(1, "keys")[1]["keys"]
 
     def switches_key():
-        muster(1, "keys", "use", fresh, *ring)
-        return [key["id"] for key in muster_json(1, "keys")[1]["keys"] if key["seals"]] == [fresh]
-    until("the key can be used once every node has it", switches_key)
+        cluster.muster(1, "keys", "use", new_id, *CONFIG_OPTION)
+        return [key["id"] for key in keys() if key["seals"]] == [new_id]
+
+    old_id, = (key["id"] for key in keys())
+    new_key = muster_output(cluster, 1, "keys", "new").strip()
+    with cluster.daemon_killed(3):
+        wait_until(lambda: all(len(alive_members(cluster, node)) == 2 for node in (1, 2)), "the other nodes notice the stopped node")
+        for node in (1, 2):
+            muster_output(cluster, node, "keys", "add", *CONFIG_OPTION, stdin=new_key)
+        new_id = next(key["id"] for key in keys() if key["id"] != old_id)
+        wait_until(lambda: [key["have"] for key in keys()] == [2, 2], "both running nodes have the new key")
+        refusal = muster_output(cluster, 1, "keys", "use", new_id, *CONFIG_OPTION)
+        assert "10.66.0.3:61420" in refusal and "--force" in refusal
+        assert "10.66.0.3:61420" in muster_output(cluster, 1, "keys")
+    wait_for_one_cluster(cluster)
+    muster_output(cluster, 3, "keys", "add", *CONFIG_OPTION, stdin=new_key)
+    wait_until(switches_key, "the new key is in use")
 
 
-def closed_port():
-    dev("kill-agent", 3)
-    shell(3, "rm -rf /run/muster-dev/state/*; nft 'add table inet closed; add chain inet closed out { type filter hook output priority 0; }; "
-             "add rule inet closed out tcp dport 61420 drop'")
-    log_start = len(dev("logs", 3).stdout)
-    start(3)
+def test_node_that_is_reachable_only_by_udp_reports_the_closed_tcp_port(cluster, node_3_does_not_publish):
+    def reports_port():
+        error = cluster.get(3, "/v1/status")["gossip"]["last_error"]
+        return mentions(error, "TCP", 61420) and "10.66.0." in error and error in muster_output(cluster, 3, "status")
 
-    def named():
-        error = get("/v1/status", 3)["gossip"]["last_error"]
-        return mentions(error, "TCP", 61420) and "10.66.0." in error and error in muster(3, "status")
-
-    until("a node that is reachable only by UDP reports the closed TCP port", named)
-    check("the log reports the closed TCP port", line_mentions(dev("logs", 3).stdout[log_start:], "TCP", 61420))
-    shell(3, "nft delete table inet closed")
-    until("and has the state once the port is open", one_cluster)
-
-
-def walk():
-    until("three nodes are one cluster", one_cluster)
-    clones()
-    addresses()
-    join_is_gone()
-    keys()
-    closed_port()
-
-
-run(walk)
+    kill_daemons(cluster, 3)
+    cluster.sh(3, f"rm -rf {STATE}/*; nft 'add table inet closed; add chain inet closed out {{ type filter hook output priority 0; }}; "
+                  "add rule inet closed out tcp dport 61420 drop'")
+    try:
+        log_start = len(cluster.log(3))
+        cluster.start_daemons(3)
+        wait_until(reports_port)
+        assert line_mentions(cluster.log(3)[log_start:], "TCP", 61420)
+    finally:
+        cluster.sh(3, "nft delete table inet closed")
+    wait_for_one_cluster(cluster)

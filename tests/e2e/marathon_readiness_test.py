@@ -1,46 +1,48 @@
-#!/usr/bin/env python3
-"""Marathon's readiness checks apply on every node, and `muster wait` follows them.
+"""Marathon's readiness checks apply on every node, and `muster wait` follows them."""
 
-Usage: marathon_readiness_test.py MUSTER-DEV MUSTER
-"""
+import pytest
 
-import pathlib
-import tempfile
-
-import web_cluster
-from web_cluster import NODES, backends, check, dev, get, muster_json, run, until
-
-FILES = tempfile.TemporaryDirectory(prefix="muster-ready")  # a task is ready once its file exists
-web_cluster.APP.update(
-    instances=1, healthChecks=[],
-    cmd=f"exec muster-dev serve --http $PORT0 --health-file {FILES.name}/$MESOS_TASK_ID",
-    portDefinitions=[{"port": 0, "name": "http", "labels": {"VIP_0": "/web:80"}}],
-    readinessChecks=[{"path": "/health", "portName": "http", "intervalSeconds": 0.5, "timeoutSeconds": 20}])
+from testkit import wait_until
+from testkit.cluster import Cluster, app
 
 
-def running(node, health):
-    return [task["id"] for task in get("/v1/tasks?app=/web", node) if task["state"] == "TASK_RUNNING" and task["health"] == health]
+@pytest.fixture(scope="module")
+def cluster(module_directory):
+    """A task is ready once `module_directory` has a file with its ID."""
+    web = app(instances=1, cmd=f"exec muster-dev serve --http $PORT0 --health-file {module_directory}/$MESOS_TASK_ID",
+              portDefinitions=[{"port": 0, "name": "http", "labels": {"VIP_0": "/web:80"}}],
+              readinessChecks=[{"path": "/health", "portName": "http", "intervalSeconds": 0.5, "timeoutSeconds": 20}])
+    with Cluster([web], options=["--marathon"]) as cluster:
+        yield cluster
 
 
-def everywhere(active, pending):
-    return lambda: all(len(running(node, "pending")) == pending and backends(node) == active for node in NODES)
+def pending_tasks(cluster, node):
+    return [task["id"] for task in cluster.get(node, "/v1/tasks?app=/web") if task["state"] == "TASK_RUNNING" and task["health"] == "pending"]
 
 
-def make_ready():
-    pathlib.Path(FILES.name, running(1, "pending")[0]).touch()
+def wait_for_tasks(cluster, ready, pending):
+    wait_until(lambda: all(len(pending_tasks(cluster, node)) == pending and cluster.backends(node) == ready for node in cluster.nodes),
+               f"every node has {ready} backends and {pending} pending tasks")
 
 
-def walk():
-    until("a task that is not ready is no backend", everywhere(0, 1))
-    make_ready()
-    until("a ready task is a backend", everywhere(1, 0))
-    dev("scale", "/web", 2)
-    until("a new task waits while the old one serves", everywhere(1, 1))
-    until("muster wait fails while an instance is not ready", lambda: muster_json(2, "wait", "web", "--timeout", "0")[0] == 3)
-    make_ready()
-    status, result = muster_json(2, "wait", "/web", "--timeout", "60")
-    check("muster wait succeeds once the task is ready", status == 0 and result["tasks"] == 2, result)
-    until("both tasks are backends", everywhere(2, 0))
+def test_first_task_is_no_backend_until_it_is_ready(cluster, module_directory):
+    if any(module_directory.iterdir()):  # another case has completed the initial deployment
+        cluster.scale_web(0)
+        cluster.dev("scale", "/web", 1)
+    wait_for_tasks(cluster, ready=0, pending=1)
+    (module_directory / pending_tasks(cluster, 1)[0]).touch()
+    wait_for_tasks(cluster, ready=1, pending=0)
 
 
-run(walk, "--marathon")
+def test_wait_command_follows_the_readiness_of_a_new_task(cluster, module_directory):
+    first, = wait_until(lambda: cluster.tasks("/web"))
+    (module_directory / first["task"]).touch()
+    wait_for_tasks(cluster, ready=1, pending=0)
+
+    cluster.dev("scale", "/web", 2)
+    wait_for_tasks(cluster, ready=1, pending=1)
+    wait_until(lambda: cluster.muster_json(2, "wait", "web", "--timeout", "0")[0] == 3, "`muster wait` fails")
+    (module_directory / pending_tasks(cluster, 1)[0]).touch()
+    status, result = cluster.muster_json(2, "wait", "/web", "--timeout", "60")
+    assert (status, result["tasks"]) == (0, 2), result
+    wait_for_tasks(cluster, ready=2, pending=0)

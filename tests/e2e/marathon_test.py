@@ -1,124 +1,147 @@
-#!/usr/bin/env python3
-"""Marathon's own health checks: one node asks for them, and they count on all.
+"""One node polls the results of Marathon's health checks, and they apply on every node."""
 
-marathon_test.py MUSTER-DEV MUSTER [alone]: one cluster of three; prints what failed. `alone`: without gossip, so that each
-node asks for itself, and only what they say of a Marathon that does not answer.
-"""
-
-import pathlib
+import contextlib
 import subprocess
 import sys
-import tempfile
+import urllib.parse
 
-import web_cluster
-from harness import line_mentions, mentions
-from web_cluster import DEV, MUSTER, NAME, NODES, URL, backends, check, dev, get, has_problem, lacks_problem, on, publisher, run, until
+import pytest
 
-FILES = tempfile.TemporaryDirectory(prefix="muster-health")  # a task is well while its file is there
-web_cluster.APP.update(
-    cmd=f"touch {FILES.name}/$MESOS_TASK_ID; exec muster-dev serve --http $PORT0 --health-file {FILES.name}/$MESOS_TASK_ID",
-    healthChecks=[{"protocol": "HTTP", "path": "/health", "gracePeriodSeconds": 60, "intervalSeconds": 1, "timeoutSeconds": 20,
-                   "maxConsecutiveFailures": 0}])
-
-
-def everywhere(count):
-    return lambda: all(backends(node) == count for node in NODES)
-
-
-def asked_by():
-    """The nodes that ask Marathon."""
-    return [node for node in NODES if get("/v1/status", node).get("marathon", {}).get("asks")]
-
+from testkit import line_mentions, mentions, wait_until
+from testkit.cluster import WEB_URL, Cluster, app
 
 # Sends requests until its standard input ends, and at least 101 of them. Prints the numbers of requests and failures.
 CLIENT = """
 import http.client, sys, threading, time
 ended = threading.Event()
 threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()
-asked, failed = 0, []
-while not ended.is_set() or asked <= 100:
+requests, failures = 0, []
+while not ended.is_set() or requests <= 100:
     server = http.client.HTTPConnection(sys.argv[1], timeout=20)
-    asked += 1
+    requests += 1
     try:
         server.request("GET", "/")
         server.getresponse().read()
     except Exception as error:
-        failed.append(repr(error))
+        failures.append(repr(error))
     server.close()
     time.sleep(0.005)
-print(asked, len(failed), *failed[:3])
+print(requests, len(failures), *failures[:3])
 """
 
 
-class Load:
-    """Connections to the VIP from node 1, one after another, while the block runs."""
-
-    def __enter__(self):
-        self.client = subprocess.Popen([DEV, "exec", "--name", NAME, "1", "--", sys.executable, "-c", CLIENT, URL.split("/")[2]],
-                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-
-    def __exit__(self, *_):
-        text = self.client.communicate(timeout=60)[0]
-        asked, failed = (int(word) for word in text.split()[:2])
-        check("no connection failed meanwhile", asked > 100 and failed == 0, text)
+def web_app(directory):
+    """Returns an app whose tasks are healthy while `directory` has a file with their ID."""
+    health_file = f"{directory}/$MESOS_TASK_ID"
+    return app(cmd=f"touch {health_file}; exec muster-dev serve --http $PORT0 --health-file {health_file}",
+               healthChecks=[{"protocol": "HTTP", "path": "/health", "gracePeriodSeconds": 60, "intervalSeconds": 1,
+                              "timeoutSeconds": 20, "maxConsecutiveFailures": 0}])
 
 
-def silence():
-    """Marathon refuses already: a node that asks it names the cause, and the others know, too."""
-    def all_say():
-        return all(has_problem(node, "marathon") for node in NODES) and any(has_problem(node, "marathon", 503) for node in NODES)
-
-    until("every node says that no Marathon answers, and one that asks says why", all_say)
-    dev("marathon", "start")
-    until("the problem clears on every node", lambda: all(lacks_problem(node, "marathon") for node in NODES))
+@pytest.fixture(scope="module")
+def cluster(module_directory):
+    with Cluster([web_app(module_directory)], options=["--marathon"]) as cluster:
+        cluster.wait_for_backends(3)
+        yield cluster
 
 
-def alone():
-    until("each node asks Marathon itself", lambda: asked_by() == list(NODES))
-    until("and has an answer", everywhere(3))
-    dev("marathon", "refuse", "503")
-    silence()
+@pytest.fixture
+def health_file(cluster, module_directory):
+    """The file that keeps the oldest of three tasks healthy."""
+    cluster.dev("scale", "/web", 3)
+    wait_until(lambda: len(cluster.tasks("/web")) == 3)
+    return module_directory / cluster.tasks("/web")[0]["task"]
 
 
-def walk():
-    until("instances that Marathon finds well are backends everywhere", everywhere(3))
-    until("one node asks Marathon, the publisher", lambda: asked_by() == [publisher()])
-    tasks = sorted(pathlib.Path(FILES.name).iterdir())
-    with Load():
-        tasks[0].unlink()
-        until("an instance that fails Marathon's check is left out everywhere", everywhere(2))
-        shown = on(2, MUSTER, "vip", "web:80")
-        reasons = [task["health_reason"] for task in get("/v1/tasks?app=web", 2) if task["health"] == "unhealthy"]
-        # The reason includes the age of the result, which differs between the two queries.
-        check("muster vip shows that Marathon's check failed",
-              len(reasons) == 1 and mentions(reasons[0], "Marathon", 503) and line_mentions(shown, "Marathon", 503), f"{reasons}\n{shown}")
-        dev("marathon", "failover")
-        until("the new leader is followed", lambda: asked_by() != [])
-        check("which has forgotten its results: what was ill stays out, the others serve on", everywhere(2)())
-
-        first = publisher()
-        dev("marathon", "restart")
-        dev("kill-agent", first)
-        rest = [node for node in NODES if node != first]
-        until("another node asks", lambda: any(node in asked_by() for node in rest))
-        until("and all that are left agree", lambda: all(backends(node) == 2 for node in rest))
-        until("the first one is back", lambda: dev("start-agent", first).returncode == 0)
-        tasks[0].touch()
-        until("an instance that is well again takes connections", everywhere(3))
-
-    dev("marathon", "refuse", "503")
-    dev("scale", "/web", 4)
-    until("while no Marathon answers, a new instance serves once it runs", everywhere(4))
-    silence()
-    until("Marathon is followed again", lambda: len(asked_by()) == 1)
-    check("and nothing has changed", everywhere(4)())
+@pytest.fixture
+def healthy_tasks(cluster, health_file):
+    health_file.touch()
+    cluster.wait_for_backends(3)
 
 
-if sys.argv[3:] == ["alone"]:
-    apart = pathlib.Path(FILES.name + ".toml")
-    apart.write_text("[gossip]\nenabled = false\n")
+@pytest.fixture
+def unhealthy_task(cluster, health_file):
+    health_file.unlink(missing_ok=True)
+    cluster.wait_for_backends(2)
+
+
+@contextlib.contextmanager
+def no_failed_requests(cluster):
+    """Sends requests to the VIP from node 1 while the block runs."""
+    with cluster.background(1, sys.executable, "-c", CLIENT, urllib.parse.urlsplit(WEB_URL).hostname,
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as client:
+        yield
+        output = client.communicate(timeout=60)[0]
+    requests, failures = map(int, output.split()[:2])
+    assert requests > 100 and failures == 0, output
+
+
+@contextlib.contextmanager
+def reported_marathon_outage(cluster):
+    """Marathon responds with 503 while the block runs. Every node must report the outage, and then its end."""
+    cluster.dev("marathon", "refuse", "503")
     try:
-        run(alone, "--marathon", "--extra-config", apart)
+        yield
+        wait_until(lambda: all(cluster.has_problem(node, "marathon") for node in cluster.nodes)
+                   and any(cluster.has_problem(node, "marathon", 503) for node in cluster.nodes),
+                   "every node reports the outage, and a polling node reports its cause")
     finally:
-        apart.unlink()
-run(walk, "--marathon")
+        cluster.dev("marathon", "start")
+    wait_until(lambda: all(cluster.lacks_problem(node, "marathon") for node in cluster.nodes), "the problem clears on every node")
+
+
+def polling_nodes(cluster):
+    return [node for node in cluster.nodes if cluster.get(node, "/v1/status").get("marathon", {}).get("asks")]
+
+
+def backend_counts(cluster):
+    return [cluster.backends(node) for node in cluster.nodes]
+
+
+def test_only_the_publisher_polls_marathon(cluster):
+    wait_until(lambda: polling_nodes(cluster) == [cluster.publisher()])
+
+
+def test_unhealthy_task_is_excluded_on_every_node(cluster, healthy_tasks, health_file):
+    with no_failed_requests(cluster):
+        health_file.unlink()
+        cluster.wait_for_backends(2)
+    # The reason includes the age of the result, so it differs between the API and the command.
+    reason, = (task["health_reason"] for task in cluster.get(2, "/v1/tasks?app=web") if task["health"] == "unhealthy")
+    assert mentions(reason, "Marathon", 503)
+    assert line_mentions(cluster.muster(2, "vip", "web:80").stdout, "Marathon", 503)
+
+
+def test_results_survive_a_marathon_failover_that_discards_them(cluster, unhealthy_task):
+    with no_failed_requests(cluster):
+        cluster.dev("marathon", "failover")
+        wait_until(lambda: polling_nodes(cluster), "a node polls the new leader")
+        assert backend_counts(cluster) == [2, 2, 2]
+
+
+def test_results_survive_a_publisher_change_until_the_task_recovers(cluster, unhealthy_task, health_file):
+    former = wait_until(cluster.publisher)
+    others = [node for node in cluster.nodes if node != former]
+    with no_failed_requests(cluster):
+        cluster.dev("marathon", "restart")
+        with cluster.daemon_killed(former):
+            wait_until(lambda: set(others) & set(polling_nodes(cluster)), "another node polls Marathon")
+            cluster.wait_for_backends(2, nodes=others)
+        health_file.touch()
+        cluster.wait_for_backends(3)
+
+
+def test_new_task_is_served_during_a_marathon_outage(cluster, healthy_tasks):
+    with reported_marathon_outage(cluster):
+        cluster.dev("scale", "/web", 4)
+        cluster.wait_for_backends(4)
+    wait_until(lambda: len(polling_nodes(cluster)) == 1, "one node polls Marathon")
+    assert backend_counts(cluster) == [4, 4, 4]
+
+
+def test_nodes_without_gossip_each_poll_marathon_and_report_its_outage(directory):
+    with Cluster([web_app(directory)], options=["--marathon"], config="[gossip]\nenabled = false\n") as cluster:
+        wait_until(lambda: polling_nodes(cluster) == [1, 2, 3], "every node polls Marathon")
+        cluster.wait_for_backends(3)
+        with reported_marathon_outage(cluster):
+            pass

@@ -1,211 +1,191 @@
-#!/usr/bin/env python3
 """One daemon with a scripted Mesos master and Marathon: `muster wait`, the API's filters, and a slow Marathon.
 
 The Marathon is behind a buffering proxy with a path prefix, and its account cannot read /v2/info.
-
-Usage: marathon_wait_test.py MUSTER
 """
 
-import http.server
-import json
-import os
-import pathlib
 import signal
-import subprocess
-import sys
-import tempfile
 import threading
 import time
-import urllib.request
 import uuid
 
-from harness import LIMIT, check_duration, mentions, require_namespaces, require_programs
+import pytest
 
-MUSTER = os.path.abspath(sys.argv[1])
+from testkit import MUSTER, check_duration, mentions, mesos, run
+from testkit.daemon import Daemon
+from testkit.web import Handler, Server
+
 PREFIX = "/service/marathon"
 OLD_UUID = "01cffedd-61b2-11e6-9ba0-70b3d5800001"  # from 2016
-tasks = {"marathon": [], "team": []}  # by framework
-apps = {}
-marathon_responds = threading.Event()
-failures = []
+AN_HOUR_AGO = int(time.time()) - 3600
+CONFIG = f"""
+mesos.masters = "http://127.0.0.1:5050"
+mesos.mode = "poll"
+mesos.poll_interval = "1s"
+marathon.urls = ["http://127.0.0.1{PREFIX}/"]
+state.directory = ""
+control.socket = ""
+lb.enabled = false
+"""
 
 
-def check(what, holds, detail=""):
-    print(("ok      " if holds else "FAILED  ") + what, flush=True)
-    if not holds:
-        failures.append(what)
-        print(detail, flush=True)
-
-
-def until(what, condition):
-    end = time.monotonic() + LIMIT
-    while not condition():
-        if time.monotonic() > end:
-            sys.exit(f"FAILED  {what}")
-        time.sleep(0.1)
-    check(what, True)
-
-
-def launch(task_id, name, *vips, framework="marathon"):
-    """Adds a running task with one port for each VIP label."""
-    first = 31000 + 10 * sum(map(len, tasks.values()))
-    ports = [{"number": first + i, "protocol": "tcp", "labels": {"labels": [{"key": f"VIP_{i}", "value": vip}]}} for i, vip in enumerate(vips)]
-    tasks[framework].append({"id": task_id, "name": name, "framework_id": f"id-{framework}", "slave_id": "S0", "state": "TASK_RUNNING",
-                             "resources": {"ports": f"[{first}-{first + 1}]"}, "statuses": [{"state": "TASK_RUNNING", "timestamp": time.time()}],
-                             "discovery": {"name": name, "visibility": "FRAMEWORK", "ports": {"ports": ports}}})
-    return task_id
-
-
-def new_id(app, container="_app"):
-    return f"{app}.instance-{uuid.uuid1()}.{container}.1"
-
-
-def marathon_task(task_id, *results):
-    return {"id": task_id, "state": "TASK_RUNNING", "healthCheckResults": list(results)}
-
-
-class Servers(http.server.BaseHTTPRequestHandler):
+class MarathonHandler(Handler):
     def do_GET(self):
-        path = self.path.split("?")[0]
-        if self.server.server_port == 5050:
-            master = {"id": "M", "pid": "master@127.0.0.1:5050", "port": 5050, "hostname": "127.0.0.1"}
-            agent = {"id": "S0", "hostname": "10.2.0.1", "port": 5051, "pid": "slave(1)@10.2.0.1:5051", "active": True}
-            frameworks = [{"id": f"id-{name}", "name": name, "active": True, "tasks": running} for name, running in tasks.items()]
-            self.respond(200, {**master, "version": "1.11.0", "leader": master["pid"], "leader_info": master, "slaves": [agent], "frameworks": frameworks})
-        elif path == PREFIX + "/v2/events":
+        path, apps = self.path.split("?")[0], self.server.apps
+        app_id = path.removeprefix(PREFIX + "/v2/apps")
+        if path == PREFIX + "/v2/events":
             self.send_response(200)
             self.end_headers()
             self.rfile.read(1)  # the proxy forwards nothing until the client disconnects
-        elif path == PREFIX + "/v2/apps":
-            marathon_responds.wait()
-            self.respond(200, {"apps": [{"id": name, **app} for name, app in list(apps.items())]})
-        elif path.removeprefix(PREFIX + "/v2/apps") in apps:
-            marathon_responds.wait()
-            name = path.removeprefix(PREFIX + "/v2/apps")
-            self.respond(200, {"app": {"id": name, **apps[name]}})
+        elif app_id == "":
+            self.server.responds.wait()
+            self.respond(200, {"apps": [{"id": name, **app} for name, app in apps.items()]})
+        elif app_id in apps:
+            self.server.responds.wait()
+            self.respond(200, {"app": {"id": app_id, **apps[app_id]}})
         else:
             self.respond(403, {"message": "Not Authorized to perform this action!"})
 
-    def respond(self, status, document):
-        body = json.dumps(document).encode()
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
 
-    def log_message(self, *_):
-        pass
+class Schedulers(Server):
+    """A stub Marathon, and the Mesos tasks of the frameworks marathon and team. Responses wait until `responds` is set."""
+
+    def __init__(self):
+        self.apps, self.tasks = {}, {"marathon": [], "team": []}
+        self.responds = threading.Event()
+        self.responds.set()
+        super().__init__(("127.0.0.1", 80), MarathonHandler)
+
+    def launch(self, task_id, name, *vips, framework="marathon"):
+        """Adds a running task with one port for each VIP label, and returns it."""
+        first = 31000 + 10 * sum(map(len, self.tasks.values()))
+        ports = [mesos.port(first + index, name=f"port{index}", labels={"labels": mesos.labels({f"VIP_{index}": vip})})
+                 for index, vip in enumerate(vips)]
+        task = mesos.task(task_id, ports, name=name, framework_id=f"id-{framework}", resources={"ports": f"[{first}-{first + 1}]"},
+                          statuses=[mesos.status(timestamp=time.time())])
+        self.tasks[framework].append(task)
+        return task
+
+    def master_state(self):
+        frameworks = [mesos.framework(tasks, id=f"id-{name}", name=name) for name, tasks in self.tasks.items()]
+        return {**mesos.state([mesos.agent("10.2.0.1")]), "frameworks": frameworks}
 
 
-def get(path):
-    try:
-        with urllib.request.urlopen("http://127.0.0.1:61421" + path, timeout=30) as response:
-            return json.load(response)
-    except OSError:
-        return {}
+def new_id(app):
+    return f"{app}.instance-{uuid.uuid1()}._app.1"
+
+
+def marathon_task(task, *health_results):
+    return {"id": task["id"], "state": "TASK_RUNNING", "healthCheckResults": list(health_results)}
+
+
+@pytest.fixture(scope="module")
+def schedulers(module_namespaces):
+    with Schedulers() as schedulers:
+        web = schedulers.launch(new_id("web"), "web", "/web:80", "/admin:81")
+        passed = {"alive": True, "firstSuccess": "2020-01-01T00:00:00Z", "lastSuccess": "2020-01-01T00:00:00Z"}
+        schedulers.apps["/web"] = {"instances": 3, "healthChecks": [{"protocol": "HTTP"}], "tasks": [marathon_task(web, passed)]}
+        schedulers.apps["/db"] = {"instances": 1}
+        schedulers.launch(f"db.instance-{OLD_UUID}._app.1", "db")
+        schedulers.launch(f"data_redis.{OLD_UUID}.4", "redis.data")
+        schedulers.launch(new_id("typo"), "typo", "/typo")
+        schedulers.launch(new_id("api"), "api")
+        schedulers.launch(f"shop.instance-{OLD_UUID}.api.1", "api")
+        schedulers.launch(new_id("cart"), "cart")
+        schedulers.launch(f"cart.instance-{OLD_UUID}._app.1", "cart", framework="team")
+        yield schedulers
+
+
+@pytest.fixture(scope="module")
+def daemon(schedulers, module_directory):
+    with mesos.StubMaster(schedulers.master_state), Daemon(module_directory) as daemon:
+        daemon.start(CONFIG)
+        daemon.wait_until(lambda: any(one["polling_reason"] for one in daemon.get("/v1/status").get("marathon", {}).get("marathons", [])),
+                          "the daemon polls Marathon")
+        yield daemon
 
 
 def muster(*arguments):
-    done = subprocess.run([MUSTER, *arguments, "--address", "127.0.0.1:61421"], capture_output=True, text=True, timeout=LIMIT, check=False)
+    done = run(MUSTER, *arguments, "--address", "127.0.0.1:61421")
     return done.returncode, done.stdout + done.stderr
 
 
-def expect_wait(what, expected, *arguments, identifiers=()):
+def expect_wait(arguments, expected_status, *identifiers):
     for _ in range(5):  # on a busy machine, the daemon can miss a short timeout
-        status, output = muster("wait", *arguments, "--timeout", "30" if expected == 0 else "2")
-        if status == 0 or (status == expected and mentions(output, *identifiers)):
+        status, output = muster("wait", *arguments, "--timeout", 30 if expected_status == 0 else 2)
+        if status == 0 or (status == expected_status and mentions(output, *identifiers)):
             break
-    check(f"muster wait: {what}", status == expected and mentions(output, *identifiers), f"  {status} {output}")
+    assert status == expected_status and mentions(output, *identifiers), output
 
 
-def health(task_id):
-    return next((task["health"] for task in get(f"/v1/tasks?id={task_id}")), None)
+def test_status_command_reports_the_fallback_to_polling(daemon):
+    assert mentions(muster("status")[1], "/v2/events")
 
 
-def populate():
-    web = launch(new_id("web"), "web", "/web:80", "/admin:81")
-    passed = {"alive": True, "firstSuccess": "2020-01-01T00:00:00Z", "lastSuccess": "2020-01-01T00:00:00Z"}
-    apps["/web"] = {"instances": 3, "healthChecks": [{"protocol": "HTTP"}], "tasks": [marathon_task(web, passed)]}
-    apps["/db"] = {"instances": 1}
-    launch(f"db.instance-{OLD_UUID}._app.1", "db")
-    launch(f"data_redis.{OLD_UUID}.4", "redis.data")
-    launch(new_id("typo"), "typo", "/typo")
-    launch(new_id("api"), "api")
-    launch(f"shop.instance-{OLD_UUID}.api.1", "api")
-    launch(new_id("cart"), "cart")
-    launch(f"cart.instance-{OLD_UUID}._app.1", "cart", framework="team")
+# The arguments of `muster wait`, its exit status, and identifiers in its output.
+WAITS = {
+    "marathon_expects_three_instances": (["web"], 3, 3),
+    "instances_option_takes_precedence": (["web", "--instances", 1], 0),
+    "task_id_from_before_marathon_1_8": (["/data/redis"], 0),
+    "invalid_label": (["typo"], 3, "/typo"),
+    "pod_container_has_the_apps_name": (["api", "--since", AN_HOUR_AGO], 0),
+    "two_frameworks_have_the_app": (["cart", "--since", AN_HOUR_AGO], 3, "--framework"),
+    "one_framework_is_selected": (["cart", "--since", AN_HOUR_AGO, "--framework", "marathon"], 0),
+}
 
 
-def deployments():
-    recently = str(int(time.time()) - 3600)
-    expect_wait("Marathon expects three instances", 3, "web", identifiers=[3])
-    expect_wait("--instances takes precedence", 0, "web", "--instances", "1")
-    expect_wait("an instance with a volume is old", 3, "db", "--since", recently)
-    next(task for task in tasks["marathon"] if task["name"] == "db")["id"] = f"db.instance-{OLD_UUID}._app.2"
-    expect_wait("its next task is new", 0, "db", "--since", recently)
-    expect_wait("a task ID from before Marathon 1.8", 0, "/data/redis")
-    expect_wait("an invalid label", 3, "typo", identifiers=["/typo"])
-    expect_wait("a pod's container has the app's name", 0, "api", "--since", recently)
-    expect_wait("two frameworks have the app", 3, "cart", "--since", recently, identifiers=["--framework"])
-    expect_wait("one framework is selected", 0, "cart", "--since", recently, "--framework", "marathon")
+@pytest.mark.parametrize("name", WAITS)
+def test_wait_command(daemon, name):
+    expect_wait(*WAITS[name])
 
 
-def filters():
-    for app in ("/web", "Web", "web/"):
-        check(f"app={app}", len(get(f"/v1/tasks?app={app}")) == 1 and len(get(f"/v1/connections?app={app}")["backends"]) == 2)
-    address = get("/v1/vips?vip=web.marathon:80")[0]["address"]
-    for vip in ("Web.marathon:80", "web", "/web:80/tcp", address):
-        found = [get(f"/v1/vips?vip={vip}"), get(f"/v1/vips?since=0&vip={vip}")["vips"], get(f"/v1/tasks?vip={vip}"), get(f"/v1/connections?vip={vip}")["backends"]]
-        check(f"vip={vip} selects one VIP, task and port", [len(one) for one in found] == [1, 1, 1, 1], found)
+def test_next_task_of_an_old_instance_with_a_volume_counts_as_new(daemon, schedulers):
+    expect_wait(["db", "--since", AN_HOUR_AGO], 3)
+    next(task for task in schedulers.tasks["marathon"] if task["name"] == "db")["id"] = f"db.instance-{OLD_UUID}._app.2"
+    expect_wait(["db", "--since", AN_HOUR_AGO], 0)
 
 
-def slow_marathon():
-    marathon_responds.clear()
-    task = launch(new_id("web"), "web", "/web:80")
-    apps["/web"]["tasks"].append(marathon_task(task))
-    until("Mesos reports a new task", lambda: health(task))
-    check("it waits although Marathon has not responded", health(task) == "pending", health(task))
-    apps["/web"]["tasks"][-1] = marathon_task(task, {"alive": True, "lastSuccess": "2020-01-01T00:01:00Z"})
-    marathon_responds.set()
-    until("it is healthy after its first check", lambda: health(task) == "healthy")
+@pytest.mark.parametrize("app", ["/web", "Web", "web/"])
+def test_app_filter_accepts_each_form_of_a_name(daemon, app):
+    assert len(daemon.get(f"/v1/tasks?app={app}")) == 1
+    assert len(daemon.get(f"/v1/connections?app={app}")["backends"]) == 2
 
 
-def silent_daemon(daemon):
-    daemon.send_signal(signal.SIGSTOP)
-    began = time.monotonic()
-    status, output = muster("wait", "web", "--timeout", "1")
-    check_duration(check, "muster wait keeps its timeout", time.monotonic() - began, 2.5)
-    check("muster wait: a silent daemon is a failure", status == 1, output)
+@pytest.mark.parametrize("vip", ["Web.marathon:80", "web", "/web:80/tcp", "address"])
+def test_vip_filter_selects_one_vip_task_and_port(daemon, vip):
+    if vip == "address":
+        vip = daemon.get("/v1/vips?vip=web.marathon:80")[0]["address"]
+    assert len(daemon.get(f"/v1/vips?vip={vip}")) == 1
+    assert len(daemon.get(f"/v1/vips?since=0&vip={vip}")["vips"]) == 1
+    assert len(daemon.get(f"/v1/tasks?vip={vip}")) == 1
+    assert len(daemon.get(f"/v1/connections?vip={vip}")["backends"]) == 1
 
 
-def main():
-    require_namespaces()
-    require_programs("ip")
-    if len(sys.argv) == 2:
-        os.execvp("unshare", ["unshare", "--net", sys.executable, "-B", *sys.argv, "inside"])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    populate()
-    marathon_responds.set()
-    for port in (5050, 80):
-        threading.Thread(target=http.server.ThreadingHTTPServer(("127.0.0.1", port), Servers).serve_forever, daemon=True).start()
-    with tempfile.TemporaryDirectory() as directory:
-        config = pathlib.Path(directory, "muster.toml")
-        config.write_text('mesos.masters = "http://127.0.0.1:5050"\nmesos.mode = "poll"\nmesos.poll_interval = "1s"\nstate.directory = ""\n'
-                          f'control.socket = ""\nlb.enabled = false\nmarathon.urls = ["http://127.0.0.1{PREFIX}/"]\n')
-        daemon = subprocess.Popen([MUSTER, "agent", "--config", config])
-        try:
-            until("the daemon polls Marathon", lambda: any(one["polling_reason"] for one in get("/v1/status").get("marathon", {}).get("marathons", [])))
-            check("muster status reports the fallback", mentions(muster("status")[1], "/v2/events"), muster("status"))
-            deployments()
-            filters()
-            slow_marathon()
-            silent_daemon(daemon)
-        finally:
-            daemon.kill()
-            daemon.wait(LIMIT)
-    print(f"{len(failures)} failed")
-    return 1 if failures else 0
+def test_new_task_is_pending_until_a_slow_marathon_reports_its_health(daemon, schedulers):
+    def health():
+        return next((one["health"] for one in daemon.get(f"/v1/tasks?id={task['id']}")), None)
+
+    marathon_tasks = schedulers.apps["/web"]["tasks"]
+    schedulers.responds.clear()
+    task = schedulers.launch(new_id("web"), "web", "/web:80")
+    marathon_tasks.append(marathon_task(task))
+    try:
+        assert daemon.wait_until(health, "Mesos reports the task") == "pending"
+        marathon_tasks[-1] = marathon_task(task, {"alive": True, "lastSuccess": "2020-01-01T00:01:00Z"})
+        schedulers.responds.set()
+        daemon.wait_until(lambda: health() == "healthy", "the task is healthy")
+    finally:
+        schedulers.responds.set()
+        marathon_tasks.pop()
+        task["state"] = "TASK_KILLED"
+        daemon.wait_until(lambda: health() is None, "the task is removed")
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def test_wait_command_fails_in_time_if_the_daemon_does_not_respond(daemon):
+    daemon.process.send_signal(signal.SIGSTOP)
+    try:
+        began = time.monotonic()
+        status, output = muster("wait", "web", "--timeout", 1)
+        check_duration("muster wait keeps its timeout", time.monotonic() - began, 2.5)
+    finally:
+        daemon.process.send_signal(signal.SIGCONT)
+    assert status == 1, output

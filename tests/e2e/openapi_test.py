@@ -1,31 +1,22 @@
-#!/usr/bin/env python3
-"""Checks docs/openapi.yaml against the daemon's source and against the responses of a running cluster.
+"""Checks docs/openapi.yaml against the daemon's source and against the responses of a running cluster."""
 
-Usage: openapi_test.py MUSTER-DEV MUSTER SOURCE. Uses the muster-edge-certs in MUSTER's directory.
-"""
-
+import contextlib
 import copy
 import dataclasses
 import json
-import pathlib
 import re
-import subprocess
-import sys
-import tempfile
 import urllib.parse
 
-import web_cluster
-from edge_haproxy import FILES, SOCKETS, haproxy
-from harness import LIMIT, require_ipv6, require_programs, skip
-from web_cluster import MUSTER, URL, check, dev, get, on, problems, run, until
+import pytest
 
-try:
-    import jsonschema
-    import yaml
-except ImportError as error:
-    skip(f"python3-jsonschema and python3-yaml are required: {error}")
+from testkit import LIMIT, SOURCE, program, require_ipv6, require_programs, run, wait_until
+from testkit.cluster import NODE_CONFIG, WEB_APP, WEB_URL, Cluster
+from testkit.haproxy import FILES, SOCKETS, haproxy
 
-SOURCE = pathlib.Path(sys.argv[3])
+jsonschema = pytest.importorskip("jsonschema", reason="not installed: python3-jsonschema")
+yaml = pytest.importorskip("yaml", reason="not installed: python3-yaml")
+
+DOCUMENT = yaml.safe_load((SOURCE / "docs/openapi.yaml").read_text())
 API, EDGE = "http://localhost:61421", "http://10.66.0.1"
 HEALTH_PORT, MESOS_DNS_PORT = f"{EDGE}:9090", f"{EDGE}:8123"
 HOST = "www.example.org"
@@ -170,199 +161,238 @@ class Specification:
         return schema_errors(value, schema)
 
 
-DOCUMENT = yaml.safe_load((SOURCE / "docs/openapi.yaml").read_text())
-SPEC = Specification(DOCUMENT)
+class Api:
+    """Sends requests to a cluster and validates the responses. Also sets up the parts that differ between scenarios."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.specification = Specification(DOCUMENT)
+        self.completed_scenarios = set()
+        self.full_config = self.node_3_config = cluster.output(3, "cat", NODE_CONFIG)
+        self.haproxy = None
+
+    def fetch(self, target, *options, node=1, server=API):
+        """Returns the response to a request from a node. The status is 0 if the server is unreachable."""
+        head, _, body = self.cluster.output(node, "curl", "-si", "-m", LIMIT, *options, server + target).partition("\n\n")
+        lines = head.splitlines()
+        return Response(int(lines[0].split()[1]) if lines else 0, dict(line.split(": ", 1) for line in lines[1:]), body)
+
+    def expect(self, status, target, *options, **source):
+        """Checks that a request has this status and that the response matches the specification."""
+        response = self.fetch(target, *options, **source)
+        assert response.status == status, f"{target}: {response.body[:500]}"
+        assert self.specification.errors(target, response) == [], f"{target}: {response.body[:500]}"
+        return response
+
+    def start_haproxy(self):
+        """Starts HAProxy on node 1 with one valid and one invalid certificate, unless it is running."""
+        if self.haproxy:
+            return
+        self.haproxy = contextlib.ExitStack()
+        self.haproxy.enter_context(haproxy(self.cluster))
+        directory = self.cluster.directory / "certificates"
+        directory.mkdir(exist_ok=True)
+        (directory / "invalid.pem").write_text("not a certificate\n")
+        (directory / "valid.pem").write_text(run(
+            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", 90,
+            "-subj", f"/CN={HOST}", "-addext", f"subjectAltName=DNS:{HOST}", "-keyout", "-", check=True).stdout)
+        self.cluster.run(1, program("muster-edge-certs"), directory, CERTIFICATES, f"{SOCKETS}/master.sock")
+        wait_until(lambda: all(self.cluster.get(1, "/v1/edge")["certificates"].values()), "the daemon lists both certificates")
+        wait_until(lambda: self.fetch("/", "-H", f"Host: {HOST}", node=2, server=EDGE).status == 200, "the ingress routes a request")
+
+    def stop_haproxy(self):
+        if self.haproxy:
+            self.haproxy.close()
+            self.haproxy = None
+
+    def configure_node_3(self, config):
+        """Runs the daemon of node 3 with this configuration, or stops it if `config` is None."""
+        if config == self.node_3_config:
+            return
+        if self.node_3_config is not None:
+            self.cluster.dev("kill-agent", 3)
+            wait_until(lambda: self.fetch("/healthz", node=3).status == 0, "the daemon has exited")
+        if config is not None:
+            self.cluster.run(3, "tee", NODE_CONFIG, input=config, check=True)
+            self.cluster.start_daemons(3)
+        self.node_3_config = config
+
+    def start_all(self):
+        self.configure_node_3(self.full_config)
+        self.cluster.wait_for_members()
+        self.start_haproxy()
+
+    def run_scenario(self, scenario):
+        scenario(self)
+        self.completed_scenarios.add(scenario)
 
 
-def fetch(target, *options, node=1, server=API):
-    """Returns the response to a request from a node. The status is 0 if the server is unreachable."""
-    head, _, body = on(node, "curl", "-si", "-m", LIMIT, *options, server + target).partition("\n\n")
-    lines = head.splitlines()
-    return Response(int(lines[0].split()[1]) if lines else 0, dict(line.split(": ", 1) for line in lines[1:]), body)
-
-
-def expect(status, target, *options, node=1, server=API):
-    """Checks that a request has this status and that the response matches the file."""
-    response = fetch(target, *options, node=node, server=server)
-    errors = SPEC.errors(target, response) if response.status == status else [f"status {response.status}"]
-    check(f"node {node}: {target} returns a documented {status}", not errors, "\n".join([*errors[:10], response.body[:500]]))
-    return response
-
-
-def check_equal(what, actual, expected):
-    check(what, bool(expected) and actual == expected, f"missing: {sorted(expected - actual)}\nunexpected: {sorted(actual - expected)}")
-
-
-def check_source():
-    source = "".join(file.read_text() for file in sorted((SOURCE / "daemon").rglob("api*.cpp")))
-    routes = set(re.findall(r'"(/v1/[^"]+)"', source))
-    check_equal("the file lists exactly the /v1 routes in the source",
-                {route.partition("{")[0] for route in SPEC.operations if route.startswith("/v1/")}, routes)
-    kinds = set(re.findall(r'Kind\{"(\w+)"', (SOURCE / "daemon/health/health.hpp").read_text()))
-    check_equal("the file lists exactly the problem kinds in the source", set(SPEC.keys["Problem.kind"]["enum"]), kinds)
-    undescribed = [name for name, schema in SPEC.keys.items() if not schema.get("description")]
-    check("every key has a description", not undescribed, undescribed)
-    for schema in DOCUMENT["components"]["schemas"].values():
-        jsonschema.Draft202012Validator.check_schema(schema)
-
-
-def install_certificates(directory):
-    """Installs one valid and one invalid certificate on node 1."""
-    directory.mkdir()
-    pem = subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "90",
-                          "-subj", f"/CN={HOST}", "-addext", f"subjectAltName=DNS:{HOST}", "-keyout", "-"], check=True, capture_output=True).stdout
-    (directory / "valid.pem").write_bytes(pem)
-    (directory / "invalid.pem").write_text("not a certificate\n")
-    on(1, pathlib.Path(MUSTER).with_name("muster-edge-certs"), directory, CERTIFICATES, f"{SOCKETS}/master.sock")
-    until("the daemon lists both certificates", lambda: all(get("/v1/edge", 1)["certificates"].values()))
-
-
-def check_successes():
-    until("the ingress routes a request", lambda: fetch("/", "-H", f"Host: {HOST}", node=2, server=EDGE).status == 200)
-    until("the ingress counts the response", lambda: any(app["responses"] for app in get("/v1/edge", 1)["apps"]))
-    until("the second app is shadowed", lambda: get("/v1/edge", 1)["shadowed"])
-    until("Marathon's health checks are known", lambda: get("/v1/status", 1)["marathon"]["marathons"])
-    until("the service map shows a client of the VIP", lambda: on(2, "curl", "-sf", "-m", "10", URL) and get("/v1/calls?app=web", 1).get("calls"))
-    until("the invalid certificate is reported as a problem", lambda: "certificates" in problems(1))
-    until("the invalid namespace file is reported", lambda: get("/v1/status", 1)["lb"]["namespaces"]["not_served"])
-    task = get("/v1/tasks?app=web", 1)[0]
-    for target in ("/healthz", "/readyz", "/metrics", "/v1/vips?vip=web.marathon:80", "/v1/vips?since=0&open=1", "/v1/vips?since=0&first=1",
-                   f"/v1/tasks?app=web&vip=web.marathon:80/tcp&node={task['agent_id']}&id={task['id']}", "/v1/records?contains=web&limit=1",
-                   "/v1/arrived?app=web&instances=3&since=1&framework=marathon", "/v1/arrived?app=unknown", "/v1/connections?app=web&vip=web.marathon:80",
-                   f"/v1/connections?task={task['id']}", "/v1/calls", "/v1/calls?app=web", "/v1/connectivity", "/v1/hosts/unknown.mesos"):
-        expect(200, target)
-    for node in web_cluster.NODES:
-        expect(200, "/v1/status", node=node)
-    for target in ("/v1/version", "/v1/config", "/v1/enumerate", "/v1/axfr", *LOOKUPS):
-        expect(200, target, server=MESOS_DNS_PORT)
-    expect(200, "/_haproxy_health_check", server=HEALTH_PORT)
-    expect(200, "/haproxy?stats;csv", server=HEALTH_PORT)
-
-
-def check_blocking_queries():
-    for route in SPEC.operations:
-        if "index" in SPEC.parameters(route):
-            path = next((lookup for lookup in LOOKUPS if SPEC.route_of(lookup) == route), route)
-            index = expect(200, path).headers["Muster-Index"]
-            expect(200, f"{path}?index={index}&wait=10ms")
-            expect(400, f"{path}?index=x")
-
-
-def check_conditional_requests():
-    for path in ("/", "/runbook", "/page/page.css", "/v1/nodes", "/v1/tasks", "/v1/changes"):
-        def is_not_modified():  # The state can change between the two requests.
-            response = fetch(path, "-H", f"If-None-Match: {expect(200, path).headers['ETag']}")
-            return response.status == 304 and not SPEC.errors(path, response)
-
-        until(f"{path} returns a documented 304", is_not_modified)
-
-
-def check_errors():
-    for target in ("/v1/vips?since=x", "/v1/records?limit=x", "/v1/arrived", "/v1/connections"):
-        expect(400, target, *JSON)
-    for target in ("/v1/connections?task=unknown", "/v1/calls?app=unknown", "/page/unknown"):
-        expect(404, target, *JSON)
-    expect(404, "/haproxy", server=HEALTH_PORT)
-    expect(501, f"{LOOKUPS[0]}/ports")
-    expect(400, "/v1/status", "-H", "Host:")
-    expect(405, "/v1/status", "-X", "POST")
-    expect(413, "/v1/status", "-X", "GET", "-d", "body")
-    expect(421, "/v1/status", "-H", "Host: other.example.org")
-    expect(431, "/v1/status", "-H", "X-Padding: " + "x" * 9000)
-
-
-def check_validator():
-    """Checks that a real response fails validation against a file with a mistake."""
-    response = fetch("/v1/status")
-    mistakes = {"a missing key": lambda schema: schema["properties"].pop("held_tasks"),
-                "a wrong type": lambda schema: schema["properties"]["tasks"].update(type="string"),
-                "a required key that the daemon does not send": lambda schema: schema["required"].append("unknown")}
-    for name, apply in mistakes.items():
-        document = copy.deepcopy(DOCUMENT)
-        apply(document["components"]["schemas"]["ClusterStatus"])
-        check(f"validation detects {name}", bool(Specification(document).errors("/v1/status", response)))
-
-
-def check_unreachable_daemon():
-    dev("kill-agent", 3)
-    until("the service map lists the unreachable daemon", lambda: get("/v1/calls", 1).get("unheard"))
-    until("the connectivity test fails", lambda: get("/v1/connectivity", 1).get("failed"))
-    for target in ("/v1/calls", "/v1/connections?app=web", "/v1/connectivity", "/v1/arrived?app=web", "/v1/nodes", "/v1/status"):
-        expect(200, target)
-
-
-def start_minimal_daemon(directory, master, dns):
-    """Starts the stopped daemon of node 3 with the minimal configuration."""
-    config = directory / "minimal.toml"
-    config.write_text(MINIMAL_CONFIG.format(master=master, dns=str(dns).lower()))
-    on(3, "cp", config, "/run/muster-dev/muster.toml")
-    dev("start-agent", 3)
-    until("the daemon responds", lambda: fetch("/healthz", node=3).status == 200, lambda: dev("logs", 3).stdout[-2000:])
-
-
-def check_disabled_features(directory):
-    start_minimal_daemon(directory, "10.66.0.250:5050", dns=False)
-    until("the daemon is ready", lambda: fetch("/readyz", node=3).status == 200)
-    for target in ("/v1/status", "/v1/vips", "/v1/nodes", "/v1/networks"):
-        expect(200, target, node=3)
-    for target in ("/v1/edge", "/v1/records", "/v1/config", "/v1/enumerate", "/v1/axfr", f"{LOOKUPS[0]}/ports", *LOOKUPS):
-        expect(404, target, node=3)
-    dev("kill-agent", 3)
-    until("the daemon has exited", lambda: fetch("/healthz", node=3).status == 0)
-
-
-def check_missing_state(directory):
-    start_minimal_daemon(directory, "127.0.0.1:5050", dns=True)  # Nothing listens on this port of node 3.
-    expect(200, "/v1/status", node=3)
-    for target in ("/readyz", "/v1/vips", "/v1/tasks", "/v1/records", "/v1/edge", "/v1/arrived?app=web", "/v1/connections?app=web",
-                   "/v1/calls", "/v1/enumerate", "/v1/axfr", *LOOKUPS):
-        expect(503, target, *JSON, node=3)
-
-
-def check_coverage():
-    statuses = {(route, status) for route, operation in SPEC.operations.items() for status in operation["responses"] if status != "default"}
-    check("every documented status of every route was returned", statuses <= SPEC.seen_statuses, sorted(statuses - SPEC.seen_statuses))
-    check_equal("every documented query parameter was sent", SPEC.seen_parameters,
-                {(route, name) for route in SPEC.operations for name in SPEC.parameters(route)})
-    check_equal("every documented key appeared in a response", SPEC.seen_keys | RARE_KEYS, set(SPEC.keys))
-
-
-def walk(directory):
-    check_source()
-    expect(503, "/_haproxy_health_check", server=HEALTH_PORT)
-    expect(503, "/haproxy?stats;csv", server=HEALTH_PORT)
-    expect(200, "/v1/edge")
-    with haproxy():
-        install_certificates(directory / "certificates")
-        check_successes()
-        check_blocking_queries()
-        check_conditional_requests()
-        check_errors()
-        check_validator()
-    check_unreachable_daemon()
-    check_disabled_features(directory)
-    check_missing_state(directory)
-    check_coverage()
-
-
-def main():
+@pytest.fixture(scope="module")
+def api(module_directory):
     require_programs("haproxy", "openssl")
     require_ipv6()
     labels = {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": HOST}
-    web_cluster.APP.update(labels=labels, portDefinitions=[{"port": 10001, "labels": {"VIP_0": "/web:80"}}])
+    web = {**WEB_APP, "labels": labels, "portDefinitions": [{"port": 10001, "labels": {"VIP_0": "/web:80"}}]}
     # This app has a Marathon health check, an unknown label, and the same virtual host as /web.
     shadowed = {"id": "/www", "cmd": "exec muster-dev serve --http $PORT0", "labels": {**labels, "HAPROXY_0_UNKNOWN": "true"},
                 "portDefinitions": [{"port": 10002}],
                 "healthChecks": [{"protocol": "HTTP", "path": "/health", "gracePeriodSeconds": 60, "intervalSeconds": 1, "timeoutSeconds": 20}]}
     overlay = {"id": "/overlay", "cmd": "exec muster-dev serve --http 80", "networks": [{"mode": "container", "name": "dcos"}],
                "container": {"type": "MESOS", "portMappings": [{"containerPort": 80, "labels": {"VIP_0": "/overlay:80"}}]}}
-    with tempfile.TemporaryDirectory() as name:
-        directory = pathlib.Path(name)
-        (directory / "namespaces").mkdir()
-        (directory / "namespaces/invalid").touch()
-        (directory / "extra.toml").write_text(f'{CONFIG}[lb]\nnamespace_folders = ["{directory}/namespaces"]\n')
-        (directory / "apps.json").write_text(json.dumps({"apps": [shadowed, overlay]}))
-        run(lambda: walk(directory), "--marathon", "--source", "agent", "--extra-config", str(directory / "extra.toml"), str(directory / "apps.json"))
+    (module_directory / "invalid").touch()  # not a network namespace
+    with Cluster([shadowed, overlay, web], options=["--marathon", "--source", "agent"],
+                 config=f'{CONFIG}[lb]\nnamespace_folders = ["{module_directory}"]\n') as cluster:
+        api = Api(cluster)
+        yield api
+        api.stop_haproxy()
 
 
-main()
+def ingress_without_haproxy(api):
+    api.stop_haproxy()
+    wait_until(lambda: api.fetch("/_haproxy_health_check", server=HEALTH_PORT).status == 503, "the health check fails")
+    api.expect(503, "/_haproxy_health_check", server=HEALTH_PORT)
+    api.expect(503, "/haproxy?stats;csv", server=HEALTH_PORT)
+    api.expect(200, "/v1/edge")
+
+
+def wait_for_optional_keys(api):
+    """Waits until the responses contain the keys that only traffic or problems produce."""
+    cluster = api.cluster
+    api.start_all()
+    wait_until(lambda: any(app["responses"] for app in cluster.get(1, "/v1/edge")["apps"]), "the ingress counts a response")
+    wait_until(lambda: cluster.get(1, "/v1/edge")["shadowed"], "the second app is shadowed")
+    wait_until(lambda: cluster.get(1, "/v1/status")["marathon"]["marathons"], "Marathon's health checks are known")
+    wait_until(lambda: cluster.output(2, "curl", "-sf", "-m", "10", WEB_URL) and cluster.get(1, "/v1/calls?app=web").get("calls"),
+               "the service map shows a client of the VIP")
+    wait_until(lambda: "certificates" in cluster.problems(1), "the invalid certificate is reported")
+    wait_until(lambda: cluster.get(1, "/v1/status")["lb"]["namespaces"]["not_served"], "the invalid namespace file is reported")
+
+
+def successful_requests(api):
+    wait_for_optional_keys(api)
+    task = api.cluster.get(1, "/v1/tasks?app=web")[0]
+    for target in ("/healthz", "/readyz", "/metrics", "/v1/vips?vip=web.marathon:80", "/v1/vips?since=0&open=1", "/v1/vips?since=0&first=1",
+                   f"/v1/tasks?app=web&vip=web.marathon:80/tcp&node={task['agent_id']}&id={task['id']}", "/v1/records?contains=web&limit=1",
+                   "/v1/arrived?app=web&instances=3&since=1&framework=marathon", "/v1/arrived?app=unknown", "/v1/connections?app=web&vip=web.marathon:80",
+                   f"/v1/connections?task={task['id']}", "/v1/calls", "/v1/calls?app=web", "/v1/connectivity", "/v1/hosts/unknown.mesos"):
+        api.expect(200, target)
+    for node in api.cluster.nodes:
+        api.expect(200, "/v1/status", node=node)
+    for target in ("/v1/version", "/v1/config", "/v1/enumerate", "/v1/axfr", *LOOKUPS):
+        api.expect(200, target, server=MESOS_DNS_PORT)
+    api.expect(200, "/_haproxy_health_check", server=HEALTH_PORT)
+    api.expect(200, "/haproxy?stats;csv", server=HEALTH_PORT)
+
+
+def blocking_queries(api):
+    wait_for_optional_keys(api)
+    for route in api.specification.operations:
+        if "index" in api.specification.parameters(route):
+            path = next((lookup for lookup in LOOKUPS if api.specification.route_of(lookup) == route), route)
+            index = api.expect(200, path).headers["Muster-Index"]
+            api.expect(200, f"{path}?index={index}&wait=10ms")
+            api.expect(400, f"{path}?index=x")
+
+
+def conditional_requests(api):
+    def is_not_modified(path):  # the state can change between the two requests
+        response = api.fetch(path, "-H", f"If-None-Match: {api.expect(200, path).headers['ETag']}")
+        return response.status == 304 and not api.specification.errors(path, response)
+
+    for path in ("/", "/runbook", "/page/page.css", "/v1/nodes", "/v1/tasks", "/v1/changes"):
+        wait_until(lambda: is_not_modified(path), f"{path} returns a documented 304")
+
+
+def invalid_requests(api):
+    api.start_all()
+    for target in ("/v1/vips?since=x", "/v1/records?limit=x", "/v1/arrived", "/v1/connections"):
+        api.expect(400, target, *JSON)
+    for target in ("/v1/connections?task=unknown", "/v1/calls?app=unknown", "/page/unknown"):
+        api.expect(404, target, *JSON)
+    api.expect(404, "/haproxy", server=HEALTH_PORT)
+    api.expect(501, f"{LOOKUPS[0]}/ports")
+    api.expect(400, "/v1/status", "-H", "Host:")
+    api.expect(405, "/v1/status", "-X", "POST")
+    api.expect(413, "/v1/status", "-X", "GET", "-d", "body")
+    api.expect(421, "/v1/status", "-H", "Host: other.example.org")
+    api.expect(431, "/v1/status", "-H", "X-Padding: " + "x" * 9000)
+
+
+def unreachable_daemon(api):
+    api.stop_haproxy()
+    api.configure_node_3(None)
+    wait_until(lambda: api.cluster.get(1, "/v1/calls").get("unheard"), "the service map lists the unreachable daemon")
+    wait_until(lambda: api.cluster.get(1, "/v1/connectivity").get("failed"), "the connectivity test fails")
+    for target in ("/v1/calls", "/v1/connections?app=web", "/v1/connectivity", "/v1/arrived?app=web", "/v1/nodes", "/v1/status"):
+        api.expect(200, target)
+
+
+def disabled_features(api):
+    api.configure_node_3(MINIMAL_CONFIG.format(master="10.66.0.250:5050", dns="false"))
+    wait_until(lambda: api.fetch("/readyz", node=3).status == 200, "the daemon is ready")
+    for target in ("/v1/status", "/v1/vips", "/v1/nodes", "/v1/networks"):
+        api.expect(200, target, node=3)
+    for target in ("/v1/edge", "/v1/records", "/v1/config", "/v1/enumerate", "/v1/axfr", f"{LOOKUPS[0]}/ports", *LOOKUPS):
+        api.expect(404, target, node=3)
+
+
+def missing_state(api):
+    api.configure_node_3(MINIMAL_CONFIG.format(master="127.0.0.1:5050", dns="true"))  # nothing listens on this port of node 3
+    for target in ("/healthz", "/v1/status"):
+        api.expect(200, target, node=3)
+    for target in ("/readyz", "/v1/vips", "/v1/tasks", "/v1/records", "/v1/edge", "/v1/arrived?app=web", "/v1/connections?app=web",
+                   "/v1/calls", "/v1/enumerate", "/v1/axfr", *LOOKUPS):
+        api.expect(503, target, *JSON, node=3)
+
+
+# These are functions instead of cases, so that the coverage case can run those that were not selected.
+SCENARIOS = [ingress_without_haproxy, successful_requests, blocking_queries, conditional_requests, invalid_requests,
+             unreachable_daemon, disabled_features, missing_state]
+
+
+def test_specification_lists_exactly_the_routes_in_the_source():
+    source = "".join(file.read_text() for file in sorted((SOURCE / "daemon").rglob("api*.cpp")))
+    routes = set(re.findall(r'"(/v1/[^"]+)"', source))
+    assert routes
+    assert {route.partition("{")[0] for route in DOCUMENT["paths"] if route.startswith("/v1/")} == routes
+
+
+def test_specification_lists_exactly_the_problem_kinds_in_the_source():
+    kinds = set(re.findall(r'Kind\{"(\w+)"', (SOURCE / "daemon/health/health.hpp").read_text()))
+    assert kinds
+    assert set(Specification(DOCUMENT).keys["Problem.kind"]["enum"]) == kinds
+
+
+def test_schemas_are_valid_and_describe_every_key():
+    for schema in DOCUMENT["components"]["schemas"].values():
+        jsonschema.Draft202012Validator.check_schema(schema)
+    assert [name for name, schema in Specification(DOCUMENT).keys.items() if not schema.get("description")] == []
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_responses_match_the_specification(api, scenario):
+    api.run_scenario(scenario)
+
+
+MISTAKES = {"missing_key": lambda schema: schema["properties"].pop("held_tasks"),
+            "wrong_type": lambda schema: schema["properties"]["tasks"].update(type="string"),
+            "required_key_that_is_never_sent": lambda schema: schema["required"].append("unknown")}
+
+
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_validation_detects_a_mistake_in_the_specification(api, mistake):
+    document = copy.deepcopy(DOCUMENT)
+    MISTAKES[mistake](document["components"]["schemas"]["ClusterStatus"])
+    assert Specification(document).errors("/v1/status", api.expect(200, "/v1/status"))
+
+
+def test_scenarios_cover_every_documented_status_parameter_and_key(api):
+    for scenario in SCENARIOS:
+        if scenario not in api.completed_scenarios:
+            api.run_scenario(scenario)
+    specification = api.specification
+    operations = specification.operations
+    statuses = {(route, status) for route, operation in operations.items() for status in operation["responses"] if status != "default"}
+    assert statuses - specification.seen_statuses == set()
+    assert specification.seen_parameters == {(route, name) for route in operations for name in specification.parameters(route)}
+    assert specification.seen_keys | RARE_KEYS == set(specification.keys)

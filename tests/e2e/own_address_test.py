@@ -1,116 +1,147 @@
-#!/usr/bin/env python3
-"""Containers with addresses of their own, as an operator sees them: own_address_test.py MUSTER-DEV MUSTER
+"""Containers with their own IP addresses on a cluster of three nodes, attached by the real muster-cni."""
 
-The apps of a cluster of three name a network, and the real muster-cni attaches their containers.
-"""
-
-import json
 import re
-import tempfile
 
-from harness import has_step, line_mentions, require_ipv6
-from web_cluster import MUSTER, NODES, check, dev, get, has_problem, metric, muster_json, on, run, until
+import pytest
 
-CONFIG = "/run/muster-dev/muster.toml"
-OWN = {"id": "/own", "cmd": "exec muster-dev serve --http 80 --http 81", "instances": 2, "networks": [{"mode": "container", "name": "dcos"}],
-       "container": {"type": "MESOS", "portMappings": [{"containerPort": 80, "labels": {"VIP_0": "/own:80"}}, {"containerPort": 81, "hostPort": 0}]},
-       "healthChecks": [{"protocol": "MESOS_HTTP", "path": "/health", "delaySeconds": 0, "gracePeriodSeconds": 60, "intervalSeconds": 1}]}
+from testkit import has_step, line_mentions, require_ipv6, wait_until
+from testkit.cluster import NODE_CONFIG, WEB_APP, Cluster
+
+OWN_APP = {
+    "id": "/own", "cmd": "exec muster-dev serve --http 80 --http 81", "instances": 2, "networks": [{"mode": "container", "name": "dcos"}],
+    "container": {"type": "MESOS", "portMappings": [{"containerPort": 80, "labels": {"VIP_0": "/own:80"}}, {"containerPort": 81, "hostPort": 0}]},
+    "healthChecks": [{"protocol": "MESOS_HTTP", "path": "/health", "delaySeconds": 0, "gracePeriodSeconds": 60, "intervalSeconds": 1}]}
 VIP = "own.marathon.l4lb.thisdcos.directory"
+CLIENTS = pytest.mark.parametrize("client_options", [(), ("--container",)], ids=["host", "container"])
 
 
-def containers():
-    """Node and own address of each."""
-    tasks = [task for task in json.loads(dev("ps", "--json").stdout)["tasks"] if task["app"] == "/own" and task["state"] == "RUNNING"]
-    return {int(task["node"][4:]): re.search(r"9\.0\.[0-9.]+", task["address"])[0] for task in tasks}
+@pytest.fixture(scope="module")
+def cluster():
+    require_ipv6()
+    # The bpf driver would connect a node's processes directly to the backend.
+    with Cluster([OWN_APP, WEB_APP], config='[lb]\ndriver = "nft"\n') as cluster:
+        for node in cluster.nodes:  # many distributions filter reverse paths, so a reply must take the path of its request
+            cluster.run(node, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=1", check=True)
+        yield cluster
 
 
-def answers(node, url, *options, family="-4"):
-    return "task own." in dev("exec", node, *options, "--", "curl", family, "-sS", "-m", "5", url).stdout
+@pytest.fixture
+def containers(cluster):
+    """The addresses of two running containers, by node."""
+    if not cluster.tasks("/own"):
+        cluster.dev("scale", "/own", 2)
+        cluster.wait_for_backends(2, "own")
+    return container_addresses(cluster)
 
 
-def said(node, *command):
-    done = dev("exec", node, "--", MUSTER, *command)
-    return done.returncode, done.stdout + done.stderr
+@pytest.fixture
+def verified_paths(cluster):
+    def count(node):
+        return sum(peer["full_sized"] is True for network in cluster.muster_json(node, "networks")[1].get("networks", []) for peer in network["nodes"])
+
+    wait_until(lambda: all(count(node) == 2 for node in cluster.nodes), "every node has verified the paths to the other two")
 
 
-def links(node):
-    return re.findall(r"mu09[0-9a-f]{6}", on(node, "ip", "-o", "link"))
+def container_addresses(cluster):
+    return {int(task["node"].removeprefix("node")): re.search(r"9\.0\.[0-9.]+", task["address"])[0]
+            for task in cluster.tasks("/own") if task["state"] == "RUNNING"}
 
 
-def reached():
-    there = containers()
-    check("each has an address of its node's part of the network", len(there) == 2 and all(
-        address.startswith(f"9.0.{node}.") for node, address in there.items()), there)
-    for node in NODES:
-        check(f"node {node} reaches them", all(answers(node, f"http://{address}/") for address in there.values()))
-        check(f"so does a container on node {node}", all(answers(node, f"http://{address}/", "--container") for address in there.values()))
-        for options in ((), ("--container",)):
-            check(f"and by the VIP{', from a container' * bool(options)}", all(
-                answers(node, f"http://{VIP}/", *options, family=family) for family in ("-4", "-6") for _ in range(4)))
-    check("each container has an interface on its node", all(links(node) for node in there))
-    host_ports = [task["address"].split(",")[0] for task in json.loads(dev("ps", "--json").stdout)["tasks"] if task["app"] == "/own"]
-    check("a host port leads into its container", all(answers(node, f"http://{port}/") for port in host_ports for node in NODES), host_ports)
-    return there
+def responds(cluster, node, host, client_options=(), family="-4"):
+    return "task own." in cluster.dev("exec", node, *client_options, "--", "curl", family, "-sS", "-m", "5", f"http://{host}/", check=False).stdout
 
 
-def shown(there):
-    """What an operator is told."""
-    def verified_paths(node):
-        return sum(peer["full_sized"] is True for network in muster_json(node, "networks")[1].get("networks", []) for peer in network["nodes"])
-    until("every node has verified the paths to the other two", lambda: all(verified_paths(node) == 2 for node in NODES))
-    check("and nothing is wrong", said(1, "networks")[0] == 0, said(1, "networks")[1])
-    own = next(iter(there))
-    other = next(node for node in NODES if node != own)
-    status, trace = muster_json(other, "trace", f"{there[own]}:80")
-    check("a trace follows the tunnel to the container", status == 0 and has_step(trace, "network", True, f"10.66.0.{own}")
-          and has_step(trace, "tunnel", True, f"10.66.0.{own}", 1450) and has_step(trace, "connect", True), trace)
-    status, trace = muster_json(other, "trace", "own:80")
-    check("a trace of the VIP follows the tunnel", status == 0 and has_step(trace, "tunnel", True, f"10.66.0.{own}"), trace)
-    status, trace = muster_json(own, "trace", f"9.0.{own}.200:80")
-    check("a trace reports an address that no container has", status == 3 and has_step(trace, "link", False), trace)
-    status, trace = muster_json(own, "trace", "9.0.77.2:80")
-    check("a trace reports a subnet that no node has", status == 3 and has_step(trace, "network", False, "9.0.77.2"), trace)
-    until("used addresses are counted", lambda: metric(own, 'muster_network_addresses_used{network="dcos"}') == 1)
-    check("available addresses are counted", metric(own, 'muster_network_addresses{network="dcos"}') == 253)
+def container_interfaces(cluster, node):
+    return re.findall(r"mu09[0-9a-f]{6}", cluster.output(node, "ip", "-o", "link"))
 
 
-def checked():
-    """`muster check` names what keeps containers from working."""
-    _, text = said(3, "check", "--config", CONFIG)
-    check("muster check reports the missing CNI directory", "/etc/muster/cni" in text, text)
-    before = text
-    on(3, "sysctl", "-qw", "net.ipv4.ip_forward=0")
-    on(3, "ip", "route", "add", "9.0.200.0/24", "dev", "eth0")
-    _, text = said(3, "check", "--config", CONFIG)
-    check("muster check reports that IP forwarding is off", text.count("forward") > before.count("forward"), text)
-    check("muster check reports a route that overlaps the network", line_mentions(text, "9.0.200.0/24", "eth0"), text)
-    until("muster status reports the route", lambda: has_problem(3, "networks", "9.0.200.0/24"))
-    on(3, "sysctl", "-qw", "net.ipv4.ip_forward=1")
-    on(3, "ip", "route", "del", "9.0.200.0/24", "dev", "eth0")
-    until("the problem clears when the route is removed", lambda: get("/v1/networks", 3).get("problems") == [])
+def check_output(cluster, node):
+    done = cluster.muster(node, "check", "--config", NODE_CONFIG)
+    return done.stdout + done.stderr
 
 
-def walk():
-    for node in NODES:  # as many distributions have it: an answer has to come by the way that the call went
-        on(node, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=1")
-    shown(reached())
-    checked()
-    for node in NODES:
-        dev("kill-agent", node)
-    dev("scale", "/own", 3)
-    until("a container starts while no muster runs", lambda: len(containers()) == 3)
-    check("and is reached", all(answers(node, f"http://{address}/") for node in NODES for address in containers().values()), containers())
-    dev("scale", "/own", 0)
-    until("containers that end leave nothing", lambda: not any(links(node) for node in NODES))
-    for node in NODES:
-        dev("start-agent", node)
-    until("muster takes over what is there", lambda: all(get("/v1/networks", node).get("works") for node in NODES))
+def test_each_container_has_an_interface_and_an_address_in_its_nodes_subnet(cluster, containers):
+    assert len(containers) == 2
+    for node, address in containers.items():
+        assert address.startswith(f"9.0.{node}.")
+        assert container_interfaces(cluster, node)
 
 
-require_ipv6()
-with tempfile.NamedTemporaryFile("w", suffix=".json") as file, tempfile.NamedTemporaryFile("w", suffix=".toml") as extra:
-    json.dump(OWN, file)
-    file.flush()
-    extra.write('[lb]\ndriver = "nft"\n')  # bpf sends a node's own processes to the backend itself
-    extra.flush()
-    run(walk, "--extra-config", extra.name, file.name)
+@CLIENTS
+def test_containers_are_reachable_by_address(cluster, containers, client_options):
+    for node in cluster.nodes:
+        for address in containers.values():
+            assert responds(cluster, node, address, client_options)
+
+
+@CLIENTS
+def test_containers_are_reachable_by_vip_over_ipv4_and_ipv6(cluster, containers, client_options):
+    for node in cluster.nodes:
+        for family in ["-4", "-6"] * 4:
+            assert responds(cluster, node, VIP, client_options, family)
+
+
+def test_containers_are_reachable_by_host_port(cluster, containers):
+    for task in cluster.tasks("/own"):
+        for node in cluster.nodes:
+            assert responds(cluster, node, task["address"].split(",")[0])
+
+
+def test_networks_command_succeeds(cluster, verified_paths):
+    done = cluster.muster(1, "networks")
+    assert done.returncode == 0, done
+
+
+def test_trace_follows_the_tunnel(cluster, containers, verified_paths):
+    host = next(iter(containers))
+    other = next(node for node in cluster.nodes if node != host)
+    status, trace = cluster.muster_json(other, "trace", f"{containers[host]}:80")
+    assert status == 0, trace
+    assert has_step(trace, "network", True, f"10.66.0.{host}"), trace
+    assert has_step(trace, "tunnel", True, f"10.66.0.{host}", 1450), trace
+    assert has_step(trace, "connect", True), trace
+    status, trace = cluster.muster_json(other, "trace", "own:80")
+    assert status == 0 and has_step(trace, "tunnel", True, f"10.66.0.{host}"), trace
+
+
+def test_trace_reports_an_unused_address_and_an_unassigned_subnet(cluster, containers):
+    host = next(iter(containers))
+    status, trace = cluster.muster_json(host, "trace", f"9.0.{host}.200:80")
+    assert status == 3 and has_step(trace, "link", False), trace
+    status, trace = cluster.muster_json(host, "trace", "9.0.77.2:80")
+    assert status == 3 and has_step(trace, "network", False, "9.0.77.2"), trace
+
+
+def test_metrics_count_used_and_available_addresses(cluster, containers):
+    host = next(iter(containers))
+    wait_until(lambda: cluster.metric(host, 'muster_network_addresses_used{network="dcos"}') == 1)
+    assert cluster.metric(host, 'muster_network_addresses{network="dcos"}') == 253
+
+
+def test_check_reports_the_missing_cni_directory(cluster):
+    assert "/etc/muster/cni" in check_output(cluster, 3)
+
+
+def test_disabled_forwarding_and_an_overlapping_route_are_reported(cluster):
+    before = check_output(cluster, 3)
+    cluster.sh(3, "sysctl -qw net.ipv4.ip_forward=0; ip route add 9.0.200.0/24 dev eth0")
+    try:
+        output = check_output(cluster, 3)
+        assert output.count("forward") > before.count("forward"), output
+        assert line_mentions(output, "9.0.200.0/24", "eth0")
+        wait_until(lambda: cluster.has_problem(3, "networks", "9.0.200.0/24"), "`muster status` reports the route")
+    finally:
+        cluster.sh(3, "sysctl -qw net.ipv4.ip_forward=1; ip route del 9.0.200.0/24 dev eth0")
+    wait_until(lambda: cluster.get(3, "/v1/networks").get("problems") == [], "the problem clears")
+
+
+def test_containers_start_and_stop_while_no_daemon_runs(cluster, containers):
+    with cluster.daemon_killed(*cluster.nodes):
+        cluster.dev("scale", "/own", 3)
+        wait_until(lambda: len(container_addresses(cluster)) == 3, "a third container runs")
+        for address in container_addresses(cluster).values():
+            for node in cluster.nodes:
+                assert responds(cluster, node, address)
+        cluster.dev("scale", "/own", 0)
+        wait_until(lambda: not any(container_interfaces(cluster, node) for node in cluster.nodes), "all container interfaces are removed")
+    wait_until(lambda: all(cluster.get(node, "/v1/networks").get("works") for node in cluster.nodes), "the daemons adopt the network")

@@ -1,40 +1,76 @@
-#!/usr/bin/env python3
-"""Programs against the API, and commands for deploy scripts: programs_test.py MUSTER-DEV MUSTER
+"""Blocking queries, the commands for deployment scripts, and the unmodified programs of examples/."""
 
-One cluster of three with /web, and an app with two ports and no VIP. examples/ has three of the programs; they run here as they stand there.
-"""
-
+import contextlib
 import json
 import os
-import pathlib
 import re
 import select
 import subprocess
 import sys
-import tempfile
 import time
 
-from harness import LIMIT, check_duration, mentions
-from web_cluster import DEV, MUSTER, NAME, check, dev, get, muster_json, on, run, until
+import pytest
 
-EXAMPLES = pathlib.Path(__file__).parents[2] / "examples"
-GOOD, FAILED, TROUBLE = 0, 1, 3
-PAIR = {"id": "/shop/pair", "cmd": "exec muster-dev serve --http $PORT0 --http $PORT1", "instances": 2,
-        "portDefinitions": [{"port": 0}, {"port": 0}], "labels": {"VIP_0": "/pair:80"}}
+from testkit import BUILD, LIMIT, MUSTER, SOURCE, check_duration, mentions, wait_until
+from testkit.cluster import WEB_APP, Cluster
+
+EXAMPLES = SOURCE / "examples"
+SUCCESS, FAILURE, PROBLEM = 0, 1, 3
+# The VIP label is on the app instead of a port, so this app has no VIP.
+TWO_PORT_APP = {"id": "/shop/pair", "cmd": "exec muster-dev serve --http $PORT0 --http $PORT1", "instances": 2,
+                "portDefinitions": [{"port": 0}, {"port": 0}], "labels": {"VIP_0": "/pair:80"}}
+MARATHON_URL, CLOSED_URL = "http://127.0.0.1:18080", "http://127.0.0.1:1"
+# Appends the path and the body of each PUT request to the file in its argument.
+MARATHON = """
+import http.server, sys
+class Marathon(http.server.BaseHTTPRequestHandler):
+    def do_PUT(self):
+        body = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        print(self.path, body, file=open(sys.argv[1], "a"), flush=True)
+        self.send_response(200)
+        self.end_headers()
+server = http.server.HTTPServer(("127.0.0.1", 18080), Marathon)
+print("listening", flush=True)
+server.serve_forever()
+"""
+IDLE_CLIENT = """
+import socket, sys, time
+connections = [socket.create_connection((sys.argv[1], int(sys.argv[2]))) for _ in range(int(sys.argv[3]))]
+print("open", flush=True)
+time.sleep(600)
+"""
 
 
-def expect(what, arguments, status, *parts, node=1):
-    done = dev("exec", node, "--", MUSTER, *arguments)
-    said = done.stdout + done.stderr
-    missing = [part for part in parts if not re.search(part, said)]
-    check(what, done.returncode == status and not missing, f"  exit {done.returncode}, not found: {missing}\n{said}")
-    return said
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster([TWO_PORT_APP, WEB_APP]) as cluster:
+        wait_until(lambda: "muster-age" in fetch(cluster, "/v1/vips")[1], "the age of the state is known")
+        yield cluster
 
 
-def start(node, *command, **variables):
-    words = [f"{name}={value}" for name, value in variables.items()]
-    return subprocess.Popen([DEV, "exec", "--name", NAME, str(node), "--", "env", *words, *map(str, command)],
-                            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+@pytest.fixture
+def marathon_requests(cluster, directory):
+    """Runs a stub Marathon on node 1. Returns the file that records its requests."""
+    path = directory / "requests"
+    path.touch()
+    with start(cluster, 1, sys.executable, "-c", MARATHON, path) as server:
+        assert first_line(server) == "listening\n"
+        yield path
+
+
+def expect(cluster, arguments, status, *patterns):
+    """Runs muster on node 1, checks its exit status and output, and returns the output."""
+    done = cluster.muster(1, *arguments)
+    output = done.stdout + done.stderr
+    assert done.returncode == status, output
+    for pattern in patterns:
+        assert re.search(pattern, output), output
+    return output
+
+
+def start(cluster, node, *command, **variables):
+    return cluster.background(node, "env", *(f"{name}={value}" for name, value in variables.items()), *command,
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
 def first_line(process):
@@ -42,200 +78,196 @@ def first_line(process):
     return process.stdout.readline() if select.select([process.stdout], [], [], LIMIT)[0] else ""
 
 
-def numbers(text):
-    return [int(number) for number in re.findall(r"\d+", text)]
+@contextlib.contextmanager
+def open_connections(cluster, host, port, count):
+    """Keeps connections from node 2 open while the block runs."""
+    with start(cluster, 2, sys.executable, "-c", IDLE_CLIENT, host, port, count) as client:
+        assert first_line(client) == "open\n"
+        yield
 
 
-def end(process):
-    process.terminate()
-    return process.communicate(timeout=30)[0]
+def fetch(cluster, path, *options):
+    """Returns the status, the headers in lower case, and the body of a response from node 1."""
+    head, _, body = cluster.output(1, "curl", "-si", "-m", "60", *options, f"http://localhost:61421{path}").partition("\n\n")
+    status_line, *header_lines = head.split("\n")
+    return int(status_line.split()[1]) if head else 0, dict(line.lower().split(": ", 1) for line in header_lines if ": " in line), body
 
 
-def fetch(path, *options, node=1):
-    """Status, headers in small letters, and body."""
-    text = on(node, "curl", "-si", "-m", "60", *options, "http://localhost:61421" + path)
-    head, _, body = text.replace("\r\n", "\n").partition("\n\n")
-    lines = head.split("\n")
-    return int((lines[0].split() + ["0", "0"])[1]), dict(line.lower().split(": ", 1) for line in lines[1:] if ": " in line), body
+class TestBlockingQueries:
+    @pytest.mark.parametrize("path", ["/v1/vips", "/v1/tasks", "/v1/nodes", "/v1/changes", "/v1/networks", "/v1/records",
+                                      "/v1/hosts/web.marathon.mesos", "/v1/enumerate"])
+    def test_list_has_index_start_and_age_headers(self, cluster, path):
+        status, headers, _ = fetch(cluster, path)
+        assert status == 200 and "date" in headers
+        for name in ("muster-index", "muster-start", "muster-age"):
+            assert headers[name].isdigit()
+
+    def test_query_times_out_with_the_same_index(self, cluster):
+        cluster.scale_web(3)
+        index = fetch(cluster, "/v1/tasks?app=web")[1]["muster-index"]
+        began = time.monotonic()
+        headers = fetch(cluster, f"/v1/tasks?app=web&index={index}&wait=2s")[1]
+        seconds = time.monotonic() - began
+        assert seconds >= 2 and headers["muster-index"] == index
+        check_duration("the request returns soon after its wait time", seconds, 10)
+
+    def test_change_ends_the_query_with_a_higher_index(self, cluster):
+        cluster.scale_web(3)
+        index = int(fetch(cluster, "/v1/tasks?app=web")[1]["muster-index"])
+        with start(cluster, 1, "curl", "-si", "-m", "60", f"http://localhost:61421/v1/tasks?app=web&index={index}&wait=50s") as query:
+            time.sleep(1)  # the query must block for this long
+            assert query.poll() is None
+            cluster.dev("scale", "/web", 2)
+            response = query.communicate(timeout=70)[0]
+        assert int(re.search(r"(?i)muster-index: (\d+)", response)[1]) > index
+        wait_until(lambda: len(cluster.get(1, "/v1/vips?vip=web.marathon:80")[0]["backend"]) == 2, "the VIP has two backends")
+
+    @pytest.mark.parametrize("query, parameter", [("index=soon", "index"), ("index=1&wait=soon", "wait")])
+    def test_invalid_parameter_is_named(self, cluster, query, parameter):
+        status, _, body = fetch(cluster, f"/v1/vips?{query}")
+        assert status == 400 and mentions(body, parameter)
+
+    def test_error_is_json_if_the_client_accepts_it(self, cluster):
+        status, _, body = fetch(cluster, "/v1/vips?index=soon", "-H", "Accept: application/json")
+        assert status == 400 and mentions(json.loads(body)["error"], "index")
 
 
-def lists():
-    """Each list is waited on as Consul's are."""
-    until("the state's age is known", lambda: "muster-age" in fetch("/v1/vips")[1])
-    for path in ["/v1/vips", "/v1/tasks", "/v1/nodes", "/v1/changes", "/v1/networks", "/v1/records", "/v1/hosts/web.marathon.mesos", "/v1/enumerate"]:
-        status, headers, _ = fetch(path)
-        good = status == 200 and all(headers.get(name, "").isdigit() for name in ("muster-index", "muster-start", "muster-age")) and "date" in headers
-        check(f"{path} says its index, its age and its start", good, str((status, headers)))
-    _, headers, _ = fetch("/v1/tasks?app=web")
-    index = headers["muster-index"]
-    began = time.monotonic()
-    _, again, _ = fetch(f"/v1/tasks?app=web&index={index}&wait=2s")
-    took = time.monotonic() - began
-    check("without a change, a blocking query times out with the same index", took >= 2 and again["muster-index"] == index, f"{took} {again}")
-    check_duration(check, "the request returns soon after its wait time", took, 10)
-    waiting = start(1, "curl", "-si", "-m", "60", f"http://localhost:61421/v1/tasks?app=web&index={index}&wait=50s")
-    time.sleep(1)
-    check("it waits", waiting.poll() is None)
-    dev("scale", "/web", 2)
-    text = waiting.communicate(timeout=70)[0]
-    told = int(re.search(r"(?i)muster-index: (\d+)", text)[1])
-    check("a change ends the wait, with a higher index", told > int(index), text[:500])
-    for query, why in [("index=soon", "index"), (f"index={told}&wait=soon", "wait")]:
-        status, _, body = fetch("/v1/vips?" + query)
-        check(f"{query} is refused with the cause", status == 400 and mentions(body, why), body)
-    status, headers, body = fetch("/v1/vips?index=soon", "-H", "Accept: application/json")
-    check("an error is JSON for a client that wants it", status == 400 and mentions(json.loads(body)["error"], "index"), body)
-    until("the VIP has two backends", lambda: len(get("/v1/vips?vip=web.marathon:80", 1)[0]["backend"]) == 2)
+class TestWait:
+    @pytest.fixture(autouse=True)
+    def two_tasks(self, cluster):
+        cluster.scale_web(2)
+
+    def test_succeeds_when_all_nodes_have_the_deployment(self, cluster):
+        expect(cluster, ["wait", "web", "--time", "60s"], SUCCESS, r"\bweb\b.*\b2\b.*\b3\b")
+
+    def test_fails_for_an_unknown_app(self, cluster):
+        expect(cluster, ["wait", "nope", "--time", "1s"], FAILURE, "nope")
+
+    def test_reports_missing_instances(self, cluster):
+        expect(cluster, ["wait", "web", "--instances", "5", "--time", "1s"], PROBLEM, r"\bweb\b", r"\b2\b", r"\b5\b")
+
+    def test_tasks_that_started_before_since_do_not_count(self, cluster):
+        status, result = cluster.muster_json(1, "wait", "web", "--since", int(time.time()) + 3, "--time", "1s")
+        assert status == PROBLEM and not result["arrived"] and result["tasks"] == 2 and result["why"], result
+
+    def test_names_a_node_whose_daemon_is_down(self, cluster):
+        with cluster.daemon_killed(3):
+            wait_until(lambda: any(node["status"] == "daemon_down" for node in cluster.get(1, "/v1/nodes").get("nodes", [])))
+            expect(cluster, ["wait", "web", "--time", "2s"], PROBLEM, r"10\.66\.0\.3\b")
+        expect(cluster, ["wait", "web", "--time", "60s"], SUCCESS, r"\bweb\b.*\b2\b.*\b3\b")
 
 
-def waits():
-    """`muster wait` and `muster drained`."""
-    expect("wait: succeeds when all nodes have the deployment", ["wait", "web", "--time", "60s"], GOOD, r"\bweb\b.*\b2\b.*\b3\b")
-    expect("wait: fails for an unknown app", ["wait", "nope", "--time", "1s"], FAILED, "nope")
-    expect("wait: fewer instances than wanted", ["wait", "web", "--instances", "5", "--time", "1s"], TROUBLE, r"\bweb\b", r"\b2\b", r"\b5\b")
-    begin = int(time.time()) + 3
-    status, result = muster_json(1, "wait", "web", "--since", begin, "--time", "1s")
-    check("wait: tasks that started before --since do not count", status == TROUBLE and not result["arrived"] and result["tasks"] == 2 and result["why"], result)
-    dev("kill-agent", 3)
-    until("a daemon is down", lambda: any(node["status"] == "daemon_down" for node in get("/v1/nodes", 1).get("nodes", [])))
-    expect("wait: names the node that has not received the deployment", ["wait", "web", "--time", "2s"], TROUBLE, r"10\.66\.0\.3\b")
-    dev("start-agent", 3)
-    expect("wait: succeeds once the daemon is back", ["wait", "web", "--time", "60s"], GOOD, r"\bweb\b.*\b2\b.*\b3\b")
+class TestDrained:
+    def test_waits_until_the_last_connection_closes(self, cluster):
+        cluster.scale_web(2)
+        task = cluster.get(1, "/v1/tasks?app=web")[0]
+        with contextlib.ExitStack() as connection:
+            connection.enter_context(open_connections(cluster, *task["ports"][0]["endpoints"][0].rsplit(":", 1), count=1))
+            wait_until(lambda: all({"open": 1, "complete": True}.items() <= cluster.get(node, "/v1/connections?app=web").items()
+                                   for node in cluster.nodes), "every node counts the connection")
+            expect(cluster, ["drained", task["id"], "--time", "2s"], PROBLEM, r"10\.66\.0\.2\b")
+            with start(cluster, 1, MUSTER, "drained", task["id"], "--time", "60s") as command:
+                time.sleep(1)  # the command must block for this long
+                assert command.poll() is None
+                connection.close()
+                output = command.communicate(timeout=70)[0]
+        assert command.returncode == SUCCESS, output
 
-    task = get("/v1/tasks?app=web", 1)[0]
-    at, port = task["ports"][0]["endpoints"][0].rsplit(":", 1)
-    hold = f"import socket, time; s = socket.create_connection(('{at}', {port})); print('open', flush=True); time.sleep(600)"
-    client = start(2, sys.executable, "-c", hold)
-    check("a client connects to the task", first_line(client) == "open\n")
-    until("every node sees the open connection", lambda: all(
-        {"open": 1, "complete": True}.items() <= get("/v1/connections?app=web", node).items() for node in (1, 2, 3)))
-    expect("drained: names the node that has a connection", ["drained", task["id"], "--time", "2s"], TROUBLE, r"10\.66\.0\.2\b")
-    waiting = start(1, MUSTER, "drained", task["id"], "--time", "60s")
-    time.sleep(1)  # the observation period for the next check
-    check("drained: waits while the connection is open", waiting.poll() is None)
-    end(client)
-    said = waiting.communicate(timeout=70)[0]
-    check("drained: exits when the last connection closes", waiting.returncode == GOOD, said)
-    expect("drained: fails for an unknown task", ["drained", "web.no-such-task"], FAILED, "web.no-such-task")
+    def test_fails_for_an_unknown_task(self, cluster):
+        expect(cluster, ["drained", "web.no-such-task"], FAILURE, "web.no-such-task")
 
 
-def hints():
-    """An app in a group has its path from the end for a name: people know the path."""
-    unknown = expect("vip: an unknown name", ["vip", "zzz"], FAILED, "zzz")
-    for name in ("/shop/pair", "pair.shop"):
-        said = expect(f"vip: {name} is a task whose port has no VIP label", ["vip", name], FAILED, r"pair\.shop", "label")
-        check(f"vip: the error for {name} differs from that for an unknown name", said != unknown.replace("zzz", name), said)
+@pytest.mark.parametrize("name", ["/shop/pair", "pair.shop"])
+def test_vip_command_explains_that_an_app_has_no_vip_label(cluster, name):
+    unknown_name_error = expect(cluster, ["vip", "zzz"], FAILURE, "zzz")
+    assert expect(cluster, ["vip", name], FAILURE, r"pair\.shop", "label") != unknown_name_error.replace("zzz", name)
 
 
-def paths():
-    """`muster connectivity`, with a port that a firewall drops."""
-    until("connectivity: all paths work", lambda: muster_json(1, "connectivity")[0] == GOOD)
-    expect("connectivity: the summary names the node count and the VIP", ["connectivity"], GOOD, r"\b3\b", r"web\.marathon:80")
-    on(2, "nft", "add table ip fault; add chain ip fault in { type filter hook input priority -300; }; add rule ip fault in ip saddr 10.66.0.1 tcp dport 61420 drop")
+class TestConnectivity:
+    def test_summary_has_the_node_count_and_the_vip(self, cluster):
+        wait_until(lambda: cluster.muster_json(1, "connectivity")[0] == SUCCESS, "all paths work")
+        expect(cluster, ["connectivity"], SUCCESS, r"\b3\b", r"web\.marathon:80")
 
-    def failed_paths():
-        return [(one["from"], one["to"], one["what"]) for one in muster_json(1, "connectivity")[1].get("failed", [])]
-    until("connectivity: finds the blocked path", lambda: failed_paths() == [("10.66.0.1", "10.66.0.2:61420", "tcp")], failed_paths)
-    expect("connectivity: the table shows the path and the port to open", ["connectivity"], TROUBLE,
-           r"10\.66\.0\.1 +10\.66\.0\.2:61420 +tcp +\S.*61420")
-    on(2, "nft", "delete", "table", "ip", "fault")
+    def test_blocked_path_is_shown_with_the_port_to_open(self, cluster):
+        def failed_paths():
+            return [(one["from"], one["to"], one["what"]) for one in cluster.muster_json(1, "connectivity")[1].get("failed", [])]
+
+        cluster.run(2, "nft", "add table ip fault; add chain ip fault in { type filter hook input priority -300; }; "
+                              "add rule ip fault in ip saddr 10.66.0.1 tcp dport 61420 drop", check=True)
+        try:
+            wait_until(lambda: failed_paths() == [("10.66.0.1", "10.66.0.2:61420", "tcp")], detail=failed_paths)
+            expect(cluster, ["connectivity"], PROBLEM, r"10\.66\.0\.1 +10\.66\.0\.2:61420 +tcp +\S.*61420")
+        finally:
+            cluster.run(2, "nft", "delete table ip fault")
 
 
-def report(folder):
-    """`muster debug` has what is needed, and no secret."""
-    secrets = {"password": "hunter2-of-mesos", "token": "tok-3n-of-marathon", "key": "5e" * 32}
-    for name, secret in secrets.items():
-        pathlib.Path(folder, name).write_text(secret + "\n")
-        pathlib.Path(folder, name).chmod(0o600)
-    config = pathlib.Path(folder, "muster.toml")
-    config.write_text(f"""
+class TestDebugReport:
+    def test_has_status_metrics_and_log_but_no_secrets(self, cluster, directory):
+        secrets = {"password": "hunter2-of-mesos", "token": "tok-3n-of-marathon", "key": "5e" * 32}
+        for name, secret in secrets.items():
+            (directory / name).write_text(secret + "\n")
+            (directory / name).chmod(0o600)
+        (directory / "muster.toml").write_text(f"""
 mesos.zookeeper = "zk://reader:zk-s3cret@10.66.0.1:2181/mesos"
 mesos.username = "muster"
-mesos.password_file = "{folder}/password"
-marathon.token_file = "{folder}/token"
-gossip.key_file = "{folder}/key"
+mesos.password_file = "{directory}/password"
+marathon.token_file = "{directory}/token"
+gossip.key_file = "{directory}/key"
 """)
-    said = expect("debug: a report", ["debug", "--config", str(config), "--output", "-"], GOOD, "==== status ====", "muster_lb_vips", "web.marathon", "==== log ====")
-    found = [secret for secret in [*secrets.values(), "zk-s3cret"] if secret in said]
-    check("debug: without secrets", not found and "password_file" in said, str(found))
-    output = pathlib.Path(folder, "report.txt")
-    expect("debug: into a file", ["debug", "--output", str(output)], GOOD, re.escape(str(output)))
-    check("debug: that its owner alone reads", output.stat().st_mode & 0o777 == 0o600)
-    expect("debug: never over another file", ["debug", "--output", str(output)], FAILED, re.escape(str(output)), "exists")
+        report = expect(cluster, ["debug", "--config", directory / "muster.toml", "--output", "-"], SUCCESS,
+                        "==== status ====", "muster_lb_vips", "web.marathon", "==== log ====", "password_file")
+        assert [secret for secret in [*secrets.values(), "zk-s3cret"] if secret in report] == []
+
+    def test_file_is_private_and_never_overwritten(self, cluster, directory):
+        path = directory / "report.txt"
+        expect(cluster, ["debug", "--output", path], SUCCESS, re.escape(str(path)))
+        assert path.stat().st_mode & 0o777 == 0o600
+        expect(cluster, ["debug", "--output", path], FAILURE, re.escape(str(path)), "exists")
 
 
-def marathon(folder):
-    """On node 1: what it is told stands in a file, a line each."""
-    script = pathlib.Path(folder, "marathon.py")
-    script.write_text(f"""
-import http.server
-class Marathon(http.server.BaseHTTPRequestHandler):
-    def do_PUT(self):
-        body = self.rfile.read(int(self.headers["Content-Length"])).decode()
-        print(self.path, body, file=open("{folder}/told", "a"), flush=True)
-        self.send_response(200)
-        self.end_headers()
-http.server.HTTPServer(("127.0.0.1", 18080), Marathon).serve_forever()
-""")
-    return start(1, sys.executable, script)
+class TestExamples:
+    @staticmethod
+    def autoscale_decision(cluster, node, *arguments):
+        """Returns the numbers in the first line of examples/autoscale: connections, instances and desired instances."""
+        with start(cluster, node, EXAMPLES / "autoscale", *arguments, PAUSE=1, MARATHON=CLOSED_URL) as scaler:
+            return [int(number) for number in re.findall(r"\d+", first_line(scaler))]
 
+    def test_nginx_upstream_follows_the_backends(self, cluster, directory):
+        def count(path, text):
+            return path.read_text().count(text) if path.exists() else 0
 
-def examples(folder):
-    conf, told, reloads = (pathlib.Path(folder, name) for name in ("web.conf", "told", "reloads"))
-    servers = lambda: conf.read_text().count("server 10.66.0.") if conf.exists() else 0
-    follower = start(1, EXAMPLES / "nginx-upstream", "web.marathon:80", conf, RELOAD=f"echo reload >>{reloads}")
-    until("nginx-upstream: the file has the backends", lambda: servers() == 2)
-    dev("scale", "/web", 3)
-    until("nginx-upstream: and follows them", lambda: servers() == 3)
-    until("nginx-upstream: nginx is reloaded when the backends change", lambda: reloads.exists() and reloads.read_text().count("reload") >= 2)
-    check("nginx-upstream: nginx is not reloaded needlessly", reloads.read_text().count("reload") <= 8, reloads.read_text())
-    end(follower)
+        config, reloads = directory / "web.conf", directory / "reloads"
+        cluster.scale_web(2)
+        with start(cluster, 1, EXAMPLES / "nginx-upstream", "web.marathon:80", config, RELOAD=f"echo reload >>{reloads}"):
+            wait_until(lambda: count(config, "server 10.66.0.") == 2, "the file has two backends")
+            cluster.dev("scale", "/web", 3)
+            wait_until(lambda: count(config, "server 10.66.0.") == 3, "the file has three backends")
+            wait_until(lambda: count(reloads, "reload") >= 2, "nginx is reloaded")
+            assert count(reloads, "reload") <= 8
 
-    api = marathon(folder)
-    hold = "import socket, time; s = [socket.create_connection(('web.marathon.l4lb.thisdcos.directory', 80)) for _ in range(8)]; print('open', flush=True); time.sleep(600)"
-    clients = start(2, sys.executable, "-c", hold)
-    check("clients connect to the VIP", first_line(clients) == "open\n")
-    until("all nodes count the connections", lambda: get("/v1/connections?app=web", 3).get("open") == 8)
-    scaler = start(3, EXAMPLES / "autoscale", "web", "2", "1", "10", PAUSE="1", MARATHON="http://127.0.0.1:1")
-    line = first_line(scaler)
-    check("autoscale: connections of all nodes count", numbers(line) == [8, 3, 4], line)
-    end(scaler)
-    scaler = start(1, EXAMPLES / "autoscale", "web", "2", "1", "10", PAUSE="1", MARATHON="http://127.0.0.1:18080")
-    until("autoscale: Marathon is told", lambda: told.exists() and '/v2/apps/web {"instances": 4}' in told.read_text())
-    end(scaler)
-    end(clients)
-    scaler = start(1, EXAMPLES / "autoscale", "shop/pair", "2", "3", "10", PAUSE="1", MARATHON="http://127.0.0.1:1")
-    line = first_line(scaler)
-    check("autoscale: an instance with two ports is one", numbers(line) == [0, 2, 3], line)
-    end(scaler)
+    def test_autoscale_counts_the_connections_of_all_nodes(self, cluster, marathon_requests):
+        cluster.scale_web(3)
+        with open_connections(cluster, "web.marathon.l4lb.thisdcos.directory", 80, count=8):
+            wait_until(lambda: cluster.get(3, "/v1/connections?app=web").get("open") == 8, "node 3 counts the connections")
+            assert self.autoscale_decision(cluster, 3, "web", 2, 1, 10) == [8, 3, 4]
+            with start(cluster, 1, EXAMPLES / "autoscale", "web", 2, 1, 10, PAUSE=1, MARATHON=MARATHON_URL):
+                wait_until(lambda: '/v2/apps/web {"instances": 4}' in marathon_requests.read_text(), "Marathon receives the new count")
 
-    definition = pathlib.Path(folder, "app.json")
-    definition.write_text('{"cmd": "new"}')
-    time.sleep(3)  # so that no task of before looks new
-    deploy = start(1, EXAMPLES / "deploy", "web", definition, MARATHON="http://127.0.0.1:18080", TIME="90s",
-                   PATH=f"{pathlib.Path(MUSTER).parent}:{os.environ['PATH']}")
-    until("deploy: Marathon has the definition", lambda: '{"cmd": "new"}' in told.read_text())
-    time.sleep(1)
-    check("deploy: it waits while old tasks run", deploy.poll() is None)
-    dev("scale", "/web", 0)  # as Marathon replaces them
-    until("deploy: the old tasks are gone", lambda: on(1, "curl", "-sf", "http://localhost:61421/v1/tasks?app=web").strip() == "[]")
-    dev("scale", "/web", 2)
-    said = deploy.communicate(timeout=120)[0]
-    check("deploy: exits when all nodes have the new tasks", deploy.returncode == GOOD and mentions(said, "web", 2, 3), said)
-    end(api)
+    def test_autoscale_counts_an_instance_with_two_ports_once(self, cluster):
+        assert self.autoscale_decision(cluster, 1, "shop/pair", 2, 3, 10) == [0, 2, 3]
 
-
-def walk():
-    with tempfile.TemporaryDirectory() as folder:
-        lists()
-        waits()
-        hints()
-        paths()
-        report(folder)
-        examples(folder)
-
-
-with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
-    json.dump(PAIR, file)
-    file.flush()
-    run(walk, file.name)
+    def test_deploy_waits_until_all_nodes_have_the_new_tasks(self, cluster, directory, marathon_requests):
+        cluster.scale_web(3)
+        definition = directory / "app.json"
+        definition.write_text('{"cmd": "new"}')
+        time.sleep(3)  # the existing tasks must be clearly older than the deployment
+        with start(cluster, 1, EXAMPLES / "deploy", "web", definition, MARATHON=MARATHON_URL, TIME="90s",
+                   PATH=f"{BUILD}:{os.environ['PATH']}") as deploy:
+            wait_until(lambda: '{"cmd": "new"}' in marathon_requests.read_text(), "Marathon receives the definition")
+            time.sleep(1)  # the script must block while the old tasks run
+            assert deploy.poll() is None
+            cluster.dev("scale", "/web", 0)  # replaces the tasks, as Marathon would
+            wait_until(lambda: cluster.get(1, "/v1/tasks?app=web") == [], "the old tasks are gone")
+            cluster.dev("scale", "/web", 2)
+            output = deploy.communicate(timeout=120)[0]
+        assert deploy.returncode == SUCCESS and mentions(output, "web", 2, 3), output

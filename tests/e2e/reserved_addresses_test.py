@@ -1,8 +1,9 @@
-#!/usr/bin/env python3
-"""VIP labels cannot claim addresses that the cluster uses. Usage: reserved_addresses_test.py MUSTER"""
+"""VIP labels cannot claim addresses that the cluster uses."""
 
-from harness import line_mentions, mentions
-from single_node import SERVER_A, SingleNodeTest, api, run
+import pytest
+
+from testkit import line_mentions, mentions
+from testkit.single_node import SCHEDULER, SERVER_A, single_node
 
 SECOND_NAME_SERVER = "10.9.0.53"
 CONFIG = """
@@ -14,39 +15,41 @@ network.dcos.subnet = "9.0.0.0/8"
 name = "db:5432"
 backends = ["10.9.0.5:5432"]
 """
-RESERVED = ["10.9.0.1:53", "10.9.0.2:8600", "10.9.0.3:8080", "10.9.0.3:22", "10.9.0.4:8080", "10.9.0.5:5432", "10.9.0.8:15101",
+RESERVED = ["10.9.0.1:53", "10.9.0.2:8600", "10.9.0.3:8080", "10.9.0.3:22", "10.9.0.4:8080", "10.9.0.5:5432", SCHEDULER,
             "10.9.0.6:80", f"{SECOND_NAME_SERVER}:53", f"{SERVER_A}:80", "9.0.7.7:80"]
 FREE = "10.9.0.99:80"
 
 
-def address_vips():
-    return {vip["vip"] for vip in api("/v1/vips") or [] if vip["vip"][0].isdigit()}
+@pytest.fixture
+def node(directory):
+    with single_node(directory, SECOND_NAME_SERVER) as node:
+        yield node
 
 
-def arrival():
-    return api("/v1/arrived?app=web") or {}
+def address_vips(node):
+    return {vip["vip"] for vip in node.get("/v1/vips") if vip["vip"][0].isdigit()}
 
 
-class ReservedAddressesTest(SingleNodeTest):
-    def test_only_unused_addresses_become_vips(self):
-        self.name_server.addresses["marathon.example.org"] = "10.9.0.4"
-        self.start_master([*RESERVED, FREE])
-        self.start_daemon(CONFIG)
-        self.wait_until(lambda: address_vips() == {FREE})
-        for label in RESERVED:
-            self.assertTrue(line_mentions(self.log.read_text(), "lb", label), label)
+def test_only_unused_addresses_become_vips(node):
+    node.name_server.addresses["marathon.example.org"] = "10.9.0.4"
+    node.start_master([*RESERVED, FREE])
+    node.start(CONFIG)
+    node.wait_until(lambda: address_vips(node) == {FREE})
+    for label in RESERVED:
+        assert line_mentions(node.log(), "lb", label), label
 
-        self.reload(CONFIG.replace('["10.9.0.1"]', '["10.9.0.99"]'))
-        self.wait_until(lambda: address_vips() == {"10.9.0.1:53"})
-
-    def test_a_deployment_with_a_rejected_address_does_not_arrive(self):
-        self.start_master(["10.9.0.1:53", FREE])
-        self.start_daemon('dns.upstreams = ["10.9.0.1"]\n')
-        self.wait_until(lambda: any(mentions(node["why"], "10.9.0.1:53") for node in arrival().get("nodes", [])))
-        self.assertFalse(arrival().get("arrived"))
-
-        self.reload('dns.upstreams = ["10.9.0.2"]\n')
-        self.wait_until(lambda: arrival().get("arrived"))
+    node.reload(CONFIG.replace('["10.9.0.1"]', '["10.9.0.99"]'))
+    node.wait_until(lambda: address_vips(node) == {"10.9.0.1:53"})
 
 
-run(SECOND_NAME_SERVER)
+def test_deployment_with_a_rejected_address_does_not_arrive(node):
+    def arrival():
+        return node.get("/v1/arrived?app=web")
+
+    node.start_master(["10.9.0.1:53", FREE])
+    node.start('dns.upstreams = ["10.9.0.1"]\n')
+    node.wait_until(lambda: any(mentions(one["why"], "10.9.0.1:53") for one in arrival().get("nodes", [])))
+    assert not arrival()["arrived"]
+
+    node.reload('dns.upstreams = ["10.9.0.2"]\n')
+    node.wait_until(lambda: arrival().get("arrived"))

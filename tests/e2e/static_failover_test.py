@@ -1,62 +1,67 @@
-#!/usr/bin/env python3
-"""A static VIP can be changed while nodes and the Mesos master are down. Usage: static_failover_test.py MUSTER-DEV MUSTER"""
+"""Static VIPs can be changed while nodes and the Mesos master are down."""
 
 import re
 
-from web_cluster import NODES, dev, get, has_problem, on, run, until
+import pytest
 
-FILE = "/run/muster-dev/muster.toml"
+from testkit import wait_until
+from testkit.cluster import NODE_CONFIG, Cluster
+
 A, B, C = (f"10.66.0.{host}:5432" for host in (101, 102, 103))
 
 
-def declare(node, **backends):
-    """Replaces the node's [[vip]] entries."""
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster() as cluster:
+        yield cluster
+
+
+def declare(cluster, node, **backends):
+    """Replaces the [[vip]] entries in the node's configuration file."""
     entries = "".join(f'[[vip]]\nname = "{name}:5432"\nbackends = ["{backend}"]\n' for name, backend in backends.items())
-    on(node, "sh", "-c", f"sed -i '/^..vip]]/,$d' {FILE}; printf %s \"$0\" >>{FILE}", entries)
+    cluster.run(node, "sh", "-c", f"sed -i '/^..vip]]/,$d' {NODE_CONFIG}; cat >>{NODE_CONFIG}", input=entries, check=True)
 
 
-def reload(node):
-    daemon = re.search(r"pid=(\d+)", on(node, "ss", "-Hltnp", "sport = :61421"))[1]
-    on(node, "kill", "-HUP", daemon)
+def declare_and_reload(cluster, node, **backends):
+    declare(cluster, node, **backends)
+    pid = re.search(r"pid=(\d+)", cluster.output(node, "ss", "-Hltnp", "sport = :61421"))[1]
+    cluster.run(node, "kill", "-HUP", pid)
 
 
-def served(node):
+def served(cluster, node):
     return {vip["vip"].partition(".")[0]: [backend["endpoint"] for backend in vip["backend"]]
-            for vip in get("/v1/vips", node) or [] if ".external." in vip["vip"] and vip["backend"]}
+            for vip in cluster.get(node, "/v1/vips") if ".external." in vip["vip"] and vip["backend"]}
 
 
-def until_served(what, nodes, **backends):
-    wanted = {name: [backend] for name, backend in backends.items()}
-    until(what, lambda: all(served(node) == wanted for node in nodes), lambda: [served(node) for node in nodes])
+def wait_until_served(cluster, nodes, **backends):
+    expected = {name: [backend] for name, backend in backends.items()}
+    wait_until(lambda: all(served(cluster, node) == expected for node in nodes), f"nodes {nodes} serve {expected}",
+               detail=lambda: [served(cluster, node) for node in nodes])
 
 
-def walk():
+def declare_on_two_nodes(cluster):
     for node in (1, 2):
-        declare(node, pg=A)
-        reload(node)
-    until_served("a reload declares the VIP on all nodes", NODES, pg=A)
-
-    dev("kill-agent", 2)
-    declare(1, pg=B)
-    reload(1)
-    until_served("a living node outvotes a dead one", (1, 3), pg=B)
-    until("the changed node reports the conflict", lambda: has_problem(1, "vips_declared", "pg.external:5432", "10.66.0.2"))
-
-    dev("master", "kill")
-    declare(1, pg=C, cache=A)
-    for node in (1, 3):
-        dev("kill-agent", node)
-    for node in (1, 3):
-        dev("start-agent", node)
-    until_served("restarted nodes apply changes and new VIPs without a master", (1, 3), pg=C, cache=A)
-    declare(1, pg=B)
-    reload(1)
-    until_served("a reload changes and removes VIPs without a master", (1, 3), pg=B)
-
-    dev("master", "start")
-    declare(2)
-    dev("start-agent", 2)
-    until_served("the publisher replicates the changes once the master is back", NODES, pg=B)
+        declare_and_reload(cluster, node, pg=A)
+    wait_until_served(cluster, cluster.nodes, pg=A)
 
 
-run(walk)
+def test_reload_publishes_a_vip_to_all_nodes(cluster):
+    declare_on_two_nodes(cluster)
+
+
+def test_changes_apply_while_a_declaring_node_and_the_master_are_down(cluster):
+    declare_on_two_nodes(cluster)
+    with cluster.daemon_killed(2):
+        # A running node's declaration takes precedence over that of a node that is down.
+        declare_and_reload(cluster, 1, pg=B)
+        wait_until_served(cluster, (1, 3), pg=B)
+        wait_until(lambda: cluster.has_problem(1, "vips_declared", "pg.external:5432", "10.66.0.2"), "node 1 reports the conflict")
+
+        with cluster.master_stopped():
+            declare(cluster, 1, pg=C, cache=A)
+            cluster.restart_daemons(1, 3)
+            wait_until_served(cluster, (1, 3), pg=C, cache=A)
+            declare_and_reload(cluster, 1, pg=B)
+            wait_until_served(cluster, (1, 3), pg=B)
+        declare(cluster, 2)
+    wait_until_served(cluster, cluster.nodes, pg=B)

@@ -1,13 +1,10 @@
-#!/usr/bin/env python3
-"""Pods and tasks without DiscoveryInfo are served by VIPs and the ingress. Usage: task_forms_test.py MUSTER-DEV MUSTER"""
+"""Pods and tasks without DiscoveryInfo are served by VIPs and the ingress."""
 
-import json
-import pathlib
-import tempfile
+import pytest
 
-from edge_haproxy import FILES, SOCKETS, haproxy
-from harness import require_programs
-from web_cluster import NODES, check, dev, get, metric, on, run, until
+from testkit import require_programs, wait_until
+from testkit.cluster import WEB_APP, Cluster
+from testkit.haproxy import FILES, SOCKETS, haproxy
 
 SECONDARY_ADDRESS, UNUSED_ADDRESS = "10.66.0.77", "10.66.0.78"
 CONFIG = f'[edge]\ngroups = ["external"]\ndirectory = "{FILES}"\nsockets = "{SOCKETS}"\nadditions = "/run/muster-dev/edge.d"\n'
@@ -32,37 +29,41 @@ DEFINITIONS = [
      "portDefinitions": [{"port": 0, "labels": {"VIP_0": f"{SECONDARY_ADDRESS}:80", "VIP_1": f"{UNUSED_ADDRESS}:80"}}]}]
 
 
-def responds_everywhere(name):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster([*DEFINITIONS, WEB_APP], config=CONFIG) as cluster:
+        yield cluster
+
+
+def responds_everywhere(cluster, name):
     url = f"http://{name}.marathon.l4lb.thisdcos.directory/"
-    return all(name in on(node, "curl", "-s", "-m", "5", url) for node in NODES)
+    return all(name in cluster.output(node, "curl", "-s", "-m", "5", url) for node in cluster.nodes)
 
 
-def address_vips(node):
-    return {vip["vip"] for vip in get("/v1/vips", node) or [] if vip["vip"][0].isdigit()}
+def address_vips(cluster):
+    return [{vip["vip"] for vip in cluster.get(node, "/v1/vips") if vip["vip"][0].isdigit()} for node in cluster.nodes]
 
 
-def walk():
-    until("vip_port_8080 selects the container's own address", lambda: responds_everywhere("own"))
+def test_vip_port_label_selects_the_containers_own_address(cluster):
+    wait_until(lambda: responds_everywhere(cluster, "own"))
 
-    dev("scale", "/shop", 1)
-    until("each container of a pod has its VIP", lambda: responds_everywhere("api") and responds_everywhere("admin"))
-    counts = [metric(node, 'muster_mesos_problems_total{kind="vip_label"}') for node in NODES]
-    check("the pod's labels cause no warning before its mappings are known", not any(counts), counts)
 
-    with haproxy():
-        until("the ingress uses the port in a task's resources",
-              lambda: "plain" in on(2, "curl", "-s", "-m", "5", "-H", "Host: plain.example.org", "http://10.66.0.1/"))
+def test_each_container_of_a_pod_has_its_vip(cluster):
+    cluster.dev("scale", "/shop", 1)
+    wait_until(lambda: responds_everywhere(cluster, "api") and responds_everywhere(cluster, "admin"))
+    # The labels arrive before the pod's port mappings, which must not cause a warning.
+    for node in cluster.nodes:
+        assert not cluster.metric(node, 'muster_mesos_problems_total{kind="vip_label"}')
 
+
+def test_ingress_uses_the_port_in_a_tasks_resources(cluster):
+    require_programs("haproxy")
+    with haproxy(cluster):
+        wait_until(lambda: "plain" in cluster.output(2, "curl", "-s", "-m", "5", "-H", "Host: plain.example.org", "http://10.66.0.1/"))
+
+
+def test_secondary_address_of_a_node_is_rejected_as_a_vip(cluster):
     # A VIP that DC/OS's load balancer still holds during a migration is not a node's address.
-    on(2, "sh", "-c", f"ip link add minuteman type bridge && ip address add {UNUSED_ADDRESS}/32 dev minuteman")
-    on(2, "ip", "address", "add", f"{SECONDARY_ADDRESS}/32", "dev", "lo")
-    until("all nodes refuse a node's secondary address as a VIP",
-          lambda: all(address_vips(node) == {f"{UNUSED_ADDRESS}:80"} for node in NODES), lambda: [address_vips(node) for node in NODES])
-
-
-require_programs("haproxy")
-with tempfile.TemporaryDirectory() as directory:
-    config, definitions = pathlib.Path(directory, "edge.toml"), pathlib.Path(directory, "apps.json")
-    config.write_text(CONFIG)
-    definitions.write_text(json.dumps(DEFINITIONS))
-    run(walk, "--extra-config", str(config), str(definitions))
+    cluster.sh(2, f"ip link add minuteman type bridge && ip address add {UNUSED_ADDRESS}/32 dev minuteman")
+    cluster.sh(2, f"ip address add {SECONDARY_ADDRESS}/32 dev lo")
+    wait_until(lambda: address_vips(cluster) == [{f"{UNUSED_ADDRESS}:80"}] * 3, detail=lambda: address_vips(cluster))

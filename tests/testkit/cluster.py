@@ -7,7 +7,7 @@ import os
 import pathlib
 import subprocess
 import tempfile
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 from .logs import watch_log
@@ -17,6 +17,7 @@ from .text import mentions, metric_value
 from .waiting import LIMIT, wait_until
 
 WEB_URL = "http://web.marathon.l4lb.thisdcos.directory/"
+NODE_CONFIG = "/run/muster-dev/muster.toml"  # each node has a private /run
 
 Json = dict[str, Any]
 
@@ -103,6 +104,9 @@ class Cluster:
         """Returns the standard output of a command on a node, whatever its exit status."""
         return self.run(node, *command).stdout
 
+    def sh(self, node: int, script: str) -> str:
+        return self.output(node, "sh", "-c", script)
+
     def background(self, node: int, *command: object, **options: Any) -> contextlib.AbstractContextManager[subprocess.Popen[Any]]:
         """Runs a command on a node until the context closes. `options` are those of Popen."""
         return background(*self.command(node, *command), **options)
@@ -114,6 +118,28 @@ class Cluster:
         """Returns the exit status and the output of `muster ARGUMENTS --json`. The output is {} if the command printed none."""
         done = self.muster(node, *arguments, "--json")
         return done.returncode, json.loads(done.stdout or "{}")
+
+    def start_daemons(self, *nodes: int) -> None:
+        """Starts the daemons that are not running, and waits until they respond."""
+        def responds(node: int) -> bool:
+            # A start fails while the sockets of a killed daemon are still open, and has no effect on a running daemon.
+            self.dev("start-agent", node, check=False)
+            return bool(self.get(node, "/v1/status"))
+
+        wait_until(lambda: all([responds(node) for node in nodes]), f"the daemons of nodes {nodes} respond")
+
+    def restart_daemons(self, *nodes: int) -> None:
+        """Kills all of these daemons before it starts them again."""
+        for node in nodes:
+            self.dev("kill-agent", node)
+        self.start_daemons(*nodes)
+
+    def scale_web(self, count: int) -> None:
+        """Scales /web, and waits until every node has exactly these tasks and uses them as backends."""
+        __tracebackhide__ = True
+        self.dev("scale", "/web", count)
+        wait_until(lambda: all(len(self.get(node, "/v1/tasks?app=web")) == count for node in self.nodes), f"/web has {count} tasks")
+        self.wait_for_backends(count)
 
     # Observations
 
@@ -169,6 +195,16 @@ class Cluster:
         nodes = nodes or self.nodes
         wait_until(lambda: all(self.backends(node, name) == count for node in nodes), f"{name} has {count} backends on nodes {nodes}",
                    detail=lambda: {node: self.backends(node, name) for node in nodes})
+
+    def wait_keeping_backends(self, count: int, condition: Callable[[], object], what: str, nodes: Sequence[int] = ()) -> None:
+        """Waits for the condition, and fails if a node has fewer than `count` backends of /web in the meantime."""
+        def has_backends() -> bool:
+            for node in nodes or self.nodes:
+                assert self.backends(node) >= count, f"node {node} lost a backend before {what}"
+            return True
+
+        wait_until(lambda: has_backends() and condition(), what)
+        has_backends()
 
     def wait_for_members(self) -> None:
         """Waits until every node sees all nodes alive, and one of them is the publisher."""

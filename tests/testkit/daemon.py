@@ -41,12 +41,12 @@ class Daemon:
     def __exit__(self, *error: Any) -> None:
         self._cleanup.__exit__(*error)
 
-    def start(self, config: str | None = None, **options: Any) -> None:
+    def start(self, config: str | None = None, *arguments: str, **options: Any) -> None:
         """Starts the daemon without waiting for it. `config` replaces the configuration file; `options` are for Popen."""
         if config is not None:
             self.config_path.write_text(config)
         with self.log_path.open("ab") as log:
-            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, **options)
+            self.process = subprocess.Popen([*self.command, *arguments], stdin=subprocess.DEVNULL, stdout=log, stderr=log, **options)
 
     def reload(self, config: str) -> None:
         self.config_path.write_text(config)

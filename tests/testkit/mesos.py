@@ -46,15 +46,18 @@ def task(task_id: str, ports: Iterable[Json] = (), address: str | None = None, a
             "statuses": [status(address)], "discovery": {"visibility": "FRAMEWORK", "name": name, "ports": {"ports": ports}}, **fields}
 
 
+def framework(tasks: Iterable[Json] = (), **fields: Any) -> Json:
+    return {"id": FRAMEWORK_ID, "name": "marathon", "hostname": "marathon.mesos", "active": True, "connected": True,
+            "recovered": False, "tasks": list(tasks), "unreachable_tasks": [], "completed_tasks": [], **fields}
+
+
 def state(agents: Iterable[Json] = (), tasks: Iterable[Json] = (), master: str = "127.0.0.1:5050", **framework_fields: Any) -> Json:
     """Returns the state of a leading master with one framework, named marathon unless `framework_fields` override it."""
     host, _, master_port = master.partition(":")
     leader = {"id": CLUSTER_ID, "pid": f"master@{master}", "port": int(master_port), "hostname": host}
-    framework = {"id": FRAMEWORK_ID, "name": "marathon", "hostname": "marathon.mesos", "active": True, "connected": True,
-                 "recovered": False, "tasks": list(tasks), "unreachable_tasks": [], "completed_tasks": [], **framework_fields}
     return {**leader, "version": "1.11.0", "leader": leader["pid"], "leader_info": leader, "slaves": list(agents),
-            "recovered_slaves": [], "orphan_tasks": [], "unregistered_frameworks": [], "frameworks": [framework],
-            "completed_frameworks": []}
+            "recovered_slaves": [], "orphan_tasks": [], "unregistered_frameworks": [],
+            "frameworks": [framework(tasks, **framework_fields)], "completed_frameworks": []}
 
 
 class StubMaster(Server):
