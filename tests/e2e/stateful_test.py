@@ -10,12 +10,11 @@ import pytest
 
 from testkit import LIMIT, check_duration, require_programs, wait_until
 from testkit.cluster import WEB_APP, Cluster
-from testkit.haproxy import FILES, SOCKETS, haproxy
+from testkit.haproxy import EDGE_CONFIG, haproxy
 from testkit.programs import background
 
 MASTER, INGRESS = "10.66.0.250:5050", "10.66.0.1"
 SERVICE_PORTS = {"db": 10001, "cache": 10002, "disk": 10003}
-CONFIG = f'[edge]\ngroups = ["external"]\ndirectory = "{FILES}"\nsockets = "{SOCKETS}"\n'
 
 # Responds to each line with its task ID, for as long as the client keeps the connection open.
 SERVER = """
@@ -62,7 +61,7 @@ def cluster(module_directory):
     apps = [database("db", server_path, labels={"MUSTER_SINGLE": "true"}, **slow_restart),
             database("cache", server_path, **slow_restart),
             database("disk", server_path, container=volume, unreachableStrategy="disabled")]
-    with Cluster([*apps, WEB_APP], config=CONFIG) as cluster, haproxy(cluster):
+    with Cluster([*apps, WEB_APP], config=EDGE_CONFIG) as cluster, haproxy(cluster):
         yield cluster
 
 
