@@ -15,7 +15,7 @@ import urllib.request
 from typing import Any
 
 one_daemon: Any = importlib.import_module("one_daemon")
-masters: Any = importlib.import_module("streaming_master")
+masters: Any = importlib.import_module("testkit.mesos_stream")
 page: Any = importlib.import_module("page_area")
 
 Row: Any = None  # set by bench/run

@@ -1,23 +1,24 @@
 """From a task's start to its VIP in the kernel of every one of sixty nodes."""
 import time
 
-import sixty
+from testkit.cluster import app as make_app
+from testkit.debug_cluster import KERNEL_UPDATED, DebugCluster
 
 ROWS = ["e2e.vip"]
 
 
 def run(bench):
     bench.build("muster", "muster-dev")
-    app = sixty.web(0, "/fresh")
+    app = make_app("/fresh", 0)
     times = []
-    with sixty.Cluster(bench.build_dir, [sixty.web(3), app]) as cluster:
+    with DebugCluster(bench.build_dir, [make_app("/web", 3), app]) as cluster:
         cluster.settle()
         time.sleep(3)
         for round_ in range(bench.rounds):
             begun = time.time()
             cluster("scale", "/fresh", 1)
             time.sleep(2)
-            seen = cluster.when(sixty.KERNEL_UPDATED, begun)
+            seen = cluster.when(KERNEL_UPDATED, begun)
             bench.note(f"round {round_ + 1}: {len(seen)} nodes, last after {max(seen.values()):.3f} s")
             times += list(seen.values()) + [9.9] * (cluster.nodes - len(seen))
             answered = cluster.on(7, "curl", "-s", "-m", "5", "-o", "/dev/null", "-w", "%{http_code}",

@@ -8,7 +8,7 @@ from typing import Any
 
 import edge_ten
 import marathon_sixty
-import sixty
+from testkit.debug_cluster import DebugCluster
 
 ROWS = ["edge.first-marathon"]
 NODES, INSTANCES, TURNS = 3, 4, 35
@@ -65,7 +65,7 @@ def run(bench: Any, row: Any) -> list[Any]:
     bench.build("muster", "muster-dev")
     with tempfile.TemporaryDirectory(prefix="muster-health.") as files:
         app = marathon_sixty.checked_app(files) | {"instances": INSTANCES, "labels": edge_ten.web()["labels"]}
-        with sixty.Cluster(bench.build_dir, [app], nodes=NODES, config=edge_ten.CONFIG) as cluster:
+        with DebugCluster(bench.build_dir, [app], nodes=NODES, config=edge_ten.CONFIG) as cluster:
             cluster.settle()
             directory, sockets = edge_ten.FILES, edge_ten.SOCKETS
             cluster.on(1, "sh", "-c", f"mkdir -p {sockets}; until [ -e {directory}/haproxy.cfg ]; do sleep 0.1; done")

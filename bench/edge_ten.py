@@ -8,7 +8,9 @@ import time
 from typing import Any
 
 import marathon_sixty
-import sixty
+from testkit import wait_until
+from testkit.cluster import app as make_app
+from testkit.debug_cluster import DebugCluster
 
 ROWS = ["edge.asks", "edge.dead-host", "edge.away", "edge.dead-host-failed"]
 EDGES, PARTITIONED_NODE, OUTAGE_SECONDS = 10, 5, 60
@@ -70,7 +72,7 @@ print(len(sent), len(failed), *failed[:5])
 
 
 def web() -> dict[str, Any]:
-    app = sixty.web(EDGES)
+    app = make_app("/web", EDGES)
     app["labels"] = {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": HOST}
     return app
 
@@ -98,22 +100,15 @@ def app_state(cluster: Any) -> dict[str, Any]:
 
 def await_instances(cluster: Any, count: int) -> float:
     start = time.monotonic()
-    while time.monotonic() - start < 60:
-        if sum(one["state"] == "in" for one in app_state(cluster)["instances"]) == count:
-            return time.monotonic() - start
-        time.sleep(0.1)
-    raise RuntimeError(f"the edge node did not report {count} instances within 60 s")
+    wait_until(lambda: sum(one["state"] == "in" for one in app_state(cluster)["instances"]) == count,
+               f"the edge node reports {count} instances", timeout=60)
+    return time.monotonic() - start
 
 
 def await_response(cluster: Any) -> None:
     """Waits until the app is served, which requires the daemon to have read Marathon's apps."""
-    start = time.monotonic()
-    while time.monotonic() - start < 120:
-        code = cluster.on(2, "sh", "-c", f"curl -s -m 5 -o /dev/null -w '%{{http_code}}' -H 'Host: {HOST}' http://{cluster.address(1)}/ || true")
-        if code == "200" and app_state(cluster)["backend"]:
-            return
-        time.sleep(0.2)
-    raise RuntimeError("the edge node did not respond within 120 s")
+    curl = f"curl -s -m 5 -o /dev/null -w '%{{http_code}}' -H 'Host: {HOST}' http://{cluster.address(1)}/ || true"
+    wait_until(lambda: cluster.on(2, "sh", "-c", curl) == "200" and app_state(cluster)["backend"], "the edge node responds", timeout=120, interval=0.2)
 
 
 def marathon_requests(cluster: Any, changes: int) -> tuple[int, float]:
@@ -163,7 +158,7 @@ def daemon_outage(cluster: Any, bench: Any) -> tuple[int, int, float]:
 def run(bench: Any, row: Any) -> list[Any]:
     bench.build("muster", "muster-dev")
     rows = []
-    with sixty.Cluster(bench.build_dir, [web()], nodes=EDGES, config=CONFIG) as cluster:
+    with DebugCluster(bench.build_dir, [web()], nodes=EDGES, config=CONFIG) as cluster:
         cluster.settle()
         cluster.on(1, "sh", "-c", f"mkdir -p {SOCKETS}; until [ -e {FILES}/haproxy.cfg ]; do sleep 0.1; done")
         haproxy = cluster.spawn(1, "haproxy", "-W", "-S", f"{SOCKETS}/master.sock", "-f", f"{FILES}/haproxy.cfg", "-f", f"{FILES}/backends")

@@ -14,7 +14,7 @@ import tempfile
 import time
 
 from one_daemon import READY, Daemon, Namespace
-from streaming_master import StreamingMaster
+from testkit.mesos_stream import StreamingMaster
 
 ROWS = ["footprint.memory", "footprint.cpu", "footprint.restart", "footprint.pause"]
 HEALTH = "/healthz"
@@ -105,7 +105,7 @@ def pause(bench, muster, folder):
         time.sleep(8)  # the kernel is programmed, the state file written
         wait, asked = watcher.end()
         longest.append(wait)
-        bench.note(f"100,000 tasks, {master.state_octets / 1e6:.0f} MB of JSON: longest wait {wait * 1000:.1f} ms in "
+        bench.note(f"100,000 tasks, {master.state_bytes / 1e6:.0f} MB of JSON: longest wait {wait * 1000:.1f} ms in "
                    f"{asked} requests, {daemon.memory_megabytes():.0f} MB; startup took {up:.2f} s")
         master.close()
         daemon.end()

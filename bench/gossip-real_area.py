@@ -11,7 +11,8 @@ import subprocess
 import tempfile
 import time
 
-import sixty
+from testkit.cluster import app as make_app
+from testkit.debug_cluster import BENCHMARK_NODES, DEBUG_LINE, KERNEL_UPDATED, DebugCluster, parse_timestamp
 
 ROWS = ["death.daemon", "death.host", "death.serf", "stall.false", "loss.false", "split.heal",
         "rolling.false", "rolling.connects", "restart.views", "idle.cpu", "idle.memory"]
@@ -134,7 +135,7 @@ def deaths(bench, cluster, rng, rows):
         begun = time.time()
         cluster("cut", node)
         time.sleep(3)
-        told = cluster.when(sixty.KERNEL_UPDATED, begun, but=[node])
+        told = cluster.when(KERNEL_UPDATED, begun, but=[node])
         out.append(max(told.values()) if len(told) == cluster.nodes - 1 else 9.9)
         cluster("heal", node)
         cluster.settle()
@@ -189,12 +190,12 @@ def false_deaths(cluster, since, unwell=()):
     false = status_lines = 0
     for node in well.values():
         for line in cluster("logs", node).splitlines():
-            match = sixty.LINE.match(line)
+            match = DEBUG_LINE.match(line)
             status = STATUS_LINE.search(match[2]) if match else None
             if not status:
                 continue
             status_lines += 1
-            false += sixty.stamp(match[1]) >= since and status[2] != "alive" and status[1] in well
+            false += parse_timestamp(match[1]) >= since and status[2] != "alive" and status[1] in well
     if not status_lines:
         raise RuntimeError("cannot count false positives: no log line matches STATUS_LINE")
     return false
@@ -334,7 +335,7 @@ def run(bench):
     rng = random.Random(1)
     rows = []
     wants = lambda *ids: any(bench.only in row for row in ids)
-    with sixty.Cluster(bench.build_dir, [sixty.web(sixty.NODES)]) as cluster:
+    with DebugCluster(bench.build_dir, [make_app("/web", BENCHMARK_NODES)]) as cluster:
         cluster.settle()
         if wants("idle.cpu", "idle.memory"):
             idle(bench, cluster, rows)

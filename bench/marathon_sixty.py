@@ -7,7 +7,8 @@ import tempfile
 import time
 from typing import Any
 
-import sixty
+from testkit.cluster import app as make_app
+from testkit.debug_cluster import KERNEL_UPDATED, DebugCluster, parse_timestamp
 
 MARATHON = "http://10.66.0.250:8080"
 FAULTS: tuple[tuple[str, ...], ...] = (("restart",), ("failover",), ("away", "6"), ("refuse", "503"), ("start",), ("refuse", "401"), ("start",),
@@ -16,7 +17,7 @@ FAULTS: tuple[tuple[str, ...], ...] = (("restart",), ("failover",), ("away", "6"
 
 def checked_app(files: str) -> dict[str, Any]:
     """Returns an app with a Marathon HTTP health check. A task is healthy while its file in `files` exists."""
-    app: dict[str, Any] = sixty.web(4)
+    app: dict[str, Any] = make_app("/web", 4)
     app["cmd"] = f"touch {files}/$MESOS_TASK_ID; exec muster-dev serve --http $PORT0 --health-file {files}/$MESOS_TASK_ID"
     app["healthChecks"] = [{"protocol": "HTTP", "path": "/health", "gracePeriodSeconds": 60, "intervalSeconds": 1, "timeoutSeconds": 20,
                             "maxConsecutiveFailures": 0}]
@@ -30,7 +31,7 @@ def health_change_times(events: pathlib.Path) -> list[float]:
         if line.startswith("data:"):
             event = json.loads(line[5:])
             if event["eventType"] == "health_status_changed_event":
-                found.append(sixty.stamp(event["timestamp"]))
+                found.append(parse_timestamp(event["timestamp"]))
     return found
 
 
@@ -54,14 +55,14 @@ def propagation_delays(cluster: Any, events: pathlib.Path, task: pathlib.Path, h
         time.sleep(0.05)
     at = health_change_times(events)[known]
     time.sleep(2)
-    seen = cluster.when(sixty.KERNEL_UPDATED, at)
+    seen = cluster.when(KERNEL_UPDATED, at)
     return list(seen.values()) + [9.9] * (cluster.nodes - len(seen))
 
 
 def run(bench: Any, row: Any) -> list[Any]:
     bench.build("muster", "muster-dev")
     with tempfile.TemporaryDirectory(prefix="muster-health.") as files, tempfile.TemporaryDirectory() as folder, \
-            sixty.Cluster(bench.build_dir, [checked_app(files)], config=f'[marathon]\nurls = ["{MARATHON}"]\n') as cluster:
+            DebugCluster(bench.build_dir, [checked_app(files)], config=f'[marathon]\nurls = ["{MARATHON}"]\n') as cluster:
         cluster.settle()
         time.sleep(5)
         events = pathlib.Path(folder) / "events"

@@ -1,34 +1,30 @@
 """Runs one daemon in a private network namespace, for benchmarks of its resource usage."""
-import contextlib
 import ctypes
-import os
 import pathlib
 import signal
 import subprocess
 import time
 import urllib.request
 
+from testkit import wait_until
+from testkit.namespaces import ip, private_namespaces
+from testkit.web import fetch
+
 HTTP = "http://127.0.0.1:61421"
 READY = "/readyz"
-CLONE_NEWNET = 0x40000000
 
 
 class Namespace:
     """Moves this thread, and the processes that it starts, into a new network namespace."""
 
     def __enter__(self) -> "Namespace":
-        self.home = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-        self.libc = ctypes.CDLL(None, use_errno=True)
-        if self.libc.unshare(CLONE_NEWNET) != 0:
-            raise OSError("cannot create a network namespace; run the benchmark as root")
-        for command in (["link", "set", "lo", "up"], ["link", "add", "v0", "type", "veth", "peer", "name", "v1"],
-                        ["addr", "add", "10.77.0.1/8", "dev", "v0"], ["link", "set", "v0", "up"], ["link", "set", "v1", "up"]):
-            subprocess.run(["ip", *command], check=True)
+        self.namespace = private_namespaces("net")
+        self.namespace.__enter__()
+        ip("link add v0 type veth peer name v1", "address add 10.77.0.1/8 dev v0", "link set v0 up", "link set v1 up")
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.libc.setns(self.home, CLONE_NEWNET)
-        os.close(self.home)
+        self.namespace.__exit__(None, None, None)
 
 
 class Daemon:
@@ -49,12 +45,9 @@ class Daemon:
             return bytes(reply.read())
 
     def until(self, path: str, seconds: float = 60, every: float = 0.05) -> None:
-        while time.monotonic() - self.begun < seconds:
-            with contextlib.suppress(OSError):
-                self.get(path)
-                return
-            time.sleep(every)
-        raise RuntimeError((self.folder / "log").read_text()[-2000:])
+        """Waits until `path` responds, for at most `seconds` after the daemon's start."""
+        wait_until(lambda: fetch(HTTP + path, timeout=5) is not None, f"{path} responds", timeout=self.begun + seconds - time.monotonic(),
+                   interval=every, detail=lambda: (self.folder / "log").read_text()[-2000:])
 
     def memory_megabytes(self) -> float:
         for line in pathlib.Path(f"/proc/{self.process.pid}/smaps_rollup").read_text().splitlines():

@@ -17,7 +17,7 @@ import time
 from typing import Any
 
 footprint: Any = importlib.import_module("footprint_area")
-masters: Any = importlib.import_module("streaming_master")
+masters: Any = importlib.import_module("testkit.mesos_stream")
 
 Row: Any = None  # set by bench/run
 ROWS = ["page.first", "page.refresh", "page.quiet", "page.busy"]

@@ -2,19 +2,17 @@
 
 Both daemons run at the same time and receive short, alternating bursts of queries, so background load affects them equally.
 """
-import contextlib
-import importlib
 import pathlib
 import resource
 import statistics
 import subprocess
 import tempfile
-import time
-import urllib.request
 from typing import Any
 
-Namespace = importlib.import_module("footprint_area").Namespace
-StreamingMaster = importlib.import_module("streaming_master").StreamingMaster
+from one_daemon import Namespace
+from testkit import wait_until
+from testkit.mesos_stream import StreamingMaster
+from testkit.web import fetch
 
 ROWS = ["portable.size", "portable.start", "portable.dns"]
 Row: Any = None  # set by bench/run
@@ -49,12 +47,7 @@ class Server:
         self.costs: list[float] = []
 
     def wait(self) -> None:
-        for _ in range(600):
-            with contextlib.suppress(OSError):
-                urllib.request.urlopen(f"http://{self.http}/readyz", timeout=5).close()
-                return
-            time.sleep(0.1)
-        raise RuntimeError(f"{self.at} did not become ready")
+        wait_until(lambda: fetch(f"http://{self.http}/readyz") is not None, f"{self.at} is ready")
 
     def cpu_seconds(self) -> float:
         """Sums the scheduler's nanosecond counters of all threads, because a burst is too short for clock ticks."""

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from one_daemon import READY, Daemon, Namespace
+from testkit import wait_until
 
 LIMIT, EXCESS_TASKS, OVERSIZED_STATE_TASKS = 1_000_000, 1_100_000, 1_600_000
 MAX_STATE_BYTES = 1 << 30
@@ -49,11 +50,8 @@ def reset_peak(daemon: Daemon) -> None:
 
 
 def await_log(daemon: Daemon, text: str) -> None:
-    begun = time.monotonic()
-    while text not in (daemon.folder / "log").read_text():
-        if time.monotonic() - begun > TIMEOUT:
-            raise RuntimeError((daemon.folder / "log").read_text()[-2000:])
-        time.sleep(0.5)
+    log = daemon.folder / "log"
+    wait_until(lambda: text in log.read_text(), f"the log has {text!r}", timeout=TIMEOUT, interval=0.5, detail=lambda: log.read_text()[-2000:])
 
 
 def run(bench: Any, row: Any) -> list[Any]:

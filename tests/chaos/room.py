@@ -17,12 +17,13 @@ import sys
 import time
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCE / "bench"))
-import sixty  # noqa: E402
+sys.path.insert(0, str(SOURCE / "tests"))
+from testkit import LIMIT, cluster  # noqa: E402
+from testkit.debug_cluster import DebugCluster  # noqa: E402
+from testkit.waiting import seconds_until  # noqa: E402
 
 NODES = 4
 BACKENDS = 6
-LIMIT = 90  # seconds for a cluster to be as it should, on a busy machine; what it took is printed
 NAME = "web.marathon.l4lb.thisdcos.directory"
 # A sanitizer's report, or the end that MUSTER_ASSERT makes.
 REPORTS = re.compile(r"ERROR: \w+Sanitizer|runtime error:|assertion failed|terminate called", re.I)
@@ -35,12 +36,12 @@ exec $through "$muster" "$@"
 
 
 def app(name="/web", instances=BACKENDS, checks="MESOS_HTTP", **more):
-    return {**sixty.web(instances, name),
+    return {**cluster.app(name, instances),
             "healthChecks": [{"protocol": checks, "path": "/health", "delaySeconds": 0, "gracePeriodSeconds": 60,
                               "intervalSeconds": 1, "timeoutSeconds": 5, "maxConsecutiveFailures": 2}], **more}
 
 
-class Room(sixty.Cluster):
+class Room(DebugCluster):
     def __init__(self, build, apps=None, nodes=NODES, config=""):
         self.build = build.resolve()
         wrapper = pathlib.Path(f"/var/tmp/muster-chaos.{os.getpid()}")
@@ -165,12 +166,7 @@ class Room(sixty.Cluster):
 
     def until(self, condition, seconds=LIMIT):
         """Seconds until `condition()` holds; None if it does not within the limit."""
-        begun = time.monotonic()
-        while time.monotonic() - begun < seconds:
-            if condition():
-                return time.monotonic() - begun
-            time.sleep(0.1)
-        return None
+        return seconds_until(condition, seconds)
 
     def sound(self, seconds=LIMIT):
         """(seconds it took, what is still wrong)"""

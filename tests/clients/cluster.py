@@ -2,15 +2,15 @@
 
 import contextlib
 import json
-import os
 import pathlib
 import re
-import shutil
 import subprocess
 import tempfile
 import time
 
-LIMIT = 90  # seconds for anything to happen, on a machine that is busy with other tests
+from testkit import LIMIT, checks, find_program, poll, require_programs
+from testkit.cluster import Cluster as DevCluster
+
 ZONE = "marathon.l4lb.thisdcos.directory"
 # A task told to end goes on answering for a moment, as docs/vips.md advises: the nodes learn of its
 # end at the same time as it does. Longer than advised: a server may need a second for a connection
@@ -22,8 +22,8 @@ class Cluster:
     """Nodes 1 to `nodes` under `apps`; `failures` are the names of checks that did not hold."""
 
     def __init__(self, dev, muster, apps, nodes=2):
-        self.dev, self.name, self.failures = dev, f"clients{os.getpid()}", []
-        self.nodes = nodes
+        self.dev, self.nodes = dev, nodes
+        self.check, self.failures = checks.check, checks.failures
         self._stack = contextlib.ExitStack()
         self.folder = pathlib.Path(self._stack.enter_context(tempfile.TemporaryDirectory(prefix="muster-clients.")))
         self.folder.chmod(0o755)  # PostgreSQL runs as a user of its own
@@ -31,31 +31,18 @@ class Cluster:
 
     def __enter__(self):
         with self._stack:
-            definition = self.folder / "apps.json"
-            definition.write_text(json.dumps(self._apps(self.folder) if callable(self._apps) else self._apps))
-            log = self._stack.enter_context(open(self.folder / "log", "w+"))
-            process = subprocess.Popen([self.dev, "--name", self.name, "--nodes", str(self.nodes), "--muster", self._muster, str(definition)],
-                                       stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-            self._stack.callback(process.wait, 60)
-            self._stack.callback(process.terminate)
-            time.sleep(0.5)
-            if self._dev("wait", "--seconds", LIMIT).returncode != 0:
-                raise RuntimeError("the cluster did not become ready\n" + pathlib.Path(log.name).read_text())
+            apps = self._apps(self.folder) if callable(self._apps) else self._apps
+            self._cluster = self._stack.enter_context(DevCluster(apps, nodes=self.nodes, build=pathlib.Path(self.dev).parent, daemon=self._muster))
+            self.name = self._cluster.name
             self._stack = self._stack.pop_all()
         return self
 
-    def __exit__(self, *_):
-        self._stack.close()
-
-    def _dev(self, command, *arguments):
-        return subprocess.run([self.dev, command, "--name", self.name, *map(str, arguments)], capture_output=True, text=True, timeout=LIMIT + 10)
+    def __exit__(self, *error):
+        self._stack.__exit__(*error)
 
     def __call__(self, command, *arguments):
         """A command of muster-dev, such as ("scale", "/web", 3)."""
-        done = self._dev(command, *arguments)
-        if done.returncode != 0:
-            raise RuntimeError(f"muster-dev {command} {arguments}: {done.stdout}{done.stderr}")
-        return done.stdout
+        return self._cluster.dev(command, *arguments).stdout
 
     def _exec(self, where, command):
         node, container = where
@@ -92,20 +79,8 @@ class Cluster:
         lines = process.out.splitlines()
         process.runs, process.failed = len(lines), [line for line in lines if line != "good"]
 
-    def check(self, what, holds, detail=""):
-        print(("ok      " if holds else "FAILED  ") + what, flush=True)
-        if not holds:
-            self.failures.append(what)
-            print(f"  {str(detail)[-2000:]}", flush=True)
-        return holds
-
     def until(self, what, condition):
-        end = time.monotonic() + LIMIT
-        while time.monotonic() < end:
-            if condition():
-                return True
-            time.sleep(0.1)
-        return self.check(what, False, f"not within {LIMIT} s")
+        return poll(condition) or self.check(what, False, f"not within {LIMIT} s")
 
     def get(self, path, node=1):
         text = self.on((node, False), "curl", "-s", "-m", "10", f"http://localhost:61421{path}").stdout
@@ -161,16 +136,8 @@ def web(instances=3):
 
 def needs(*programs):
     """What the shell would run for each; ends the test, with the reason, where one is not installed."""
-    found = [shutil.which(p, path=os.environ["PATH"] + ":/usr/sbin:/sbin") for p in programs]
-    missing = [p for p, path in zip(programs, found) if not path]
-    if missing:
-        skip(f"{', '.join(missing)}: not installed (deploy/install-deps clients)")
-    return found
-
-
-def skip(reason):
-    print(f"SKIPPED: {reason}")
-    raise SystemExit(77)
+    require_programs(*programs)
+    return [find_program(name) for name in programs]
 
 
 def numbers(pattern, text):

@@ -7,7 +7,8 @@ import re
 import shutil
 import subprocess
 
-from cluster import CONTAINER, HOST, LINGER, PLACES, ZONE, Cluster, app, needs, numbers, skip
+from cluster import CONTAINER, HOST, LINGER, PLACES, ZONE, Cluster, app, needs, numbers
+from testkit import skip
 
 NAME = f"db.{ZONE}"
 WHO = "select inet_server_addr() || ':' || inet_server_port()"

@@ -27,8 +27,12 @@ APPS = [{**WEB_APP, "instances": 1},
 @pytest.fixture(scope="module")
 def cluster():
     with Cluster(APPS) as cluster:
-        wait_for_callers(cluster, 1)
         yield cluster
+
+
+@pytest.fixture(autouse=True)
+def both_callers(cluster):
+    wait_for_callers(cluster, 1)
 
 
 def node_of(cluster, app):
@@ -88,4 +92,3 @@ def test_calls_command_reports_a_node_that_is_down(cluster):
 
     with cluster.daemon_killed(down):
         wait_until(is_reported)
-    wait_for_callers(cluster, 1)

@@ -71,9 +71,9 @@ def code_block(language, keyword):
 
 
 def rules_and_routes():
-    """Omits the link-local routes, which the kernel adds some time after an interface comes up."""
+    """Omits the link-local and multicast routes, which the kernel adds some time after an interface comes up."""
     text = run("nft", "list", "ruleset", check=True).stdout + run("ip", "route", "show", "table", "all", check=True).stdout
-    return [line for line in text.splitlines() if "fe80::" not in line]
+    return [line for line in text.splitlines() if "fe80::" not in line and not line.startswith("multicast ff00::/8 ")]
 
 
 def test_rehearsal_matches_dcos_net_and_leaves_the_kernel_unchanged(daemon, directory):

@@ -1,14 +1,11 @@
 """Docker's containers in one of muster's networks, beside those that muster-cni attaches."""
 
 import pathlib
-import sys
 
 from docker_case import FAR, base_tasks
 from programs import Programs, unpacked
 from room import ID, NODE, NODE_IP, REMOTE, REMOTE_IP, Room, namespace, role, sh
-
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
-from testkit.cni import Plugin  # noqa: E402
+from testkit.cni import Plugin
 
 OTHER = f"{ID}m"
 NETWORK = f'[node]\naddress = "{NODE_IP}"\n[network.dcos]\nsubnet = "9.0.0.0/8"\ndocker = true\nallow_from = "{REMOTE_IP}"\n'

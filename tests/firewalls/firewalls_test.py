@@ -5,16 +5,18 @@ The programs themselves, as Debian has them, in namespaces: UNPACKED is where `d
 whose program is not there says SKIPPED.
 """
 
-import os
 import pathlib
 import signal
 import sys
 
-import docker_case
-import docker_ipv6_case
-import docker_network_case
-import firewalld_case
-from room import Stop, skip
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import docker_case  # noqa: E402
+import docker_ipv6_case  # noqa: E402
+import docker_network_case  # noqa: E402
+import firewalld_case  # noqa: E402
+from room import Stop  # noqa: E402
+from testkit import require_namespaces  # noqa: E402
+from testkit.checks import failures, finish  # noqa: E402
 
 CASES = {"docker": docker_case.run, "docker-ipv6": docker_ipv6_case.run, "docker-legacy": docker_case.run_legacy,
          "docker-network": docker_network_case.run,
@@ -22,12 +24,10 @@ CASES = {"docker": docker_case.run, "docker-ipv6": docker_ipv6_case.run, "docker
 
 if __name__ == "__main__":
     muster, unpacked, case = sys.argv[1:]
-    if os.geteuid() != 0:
-        skip(f"{case}: root is required to create network namespaces")
+    require_namespaces()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))  # and so all is taken down
     try:
-        failures = CASES[case](str(pathlib.Path(muster).resolve()), pathlib.Path(unpacked).resolve())
+        CASES[case](str(pathlib.Path(muster).resolve()), pathlib.Path(unpacked).resolve())
     except Stop:
-        failures = ["what came after"]
-    print(f"{len(failures)} failed" if failures else "all checks passed")
-    sys.exit(1 if failures else 0)
+        failures.append("the remaining checks did not run")
+    finish()

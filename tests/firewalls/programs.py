@@ -7,7 +7,8 @@ import shutil
 import subprocess
 import time
 
-from room import LIMIT, NODE, Stop, namespace, sh, skip
+from room import LIMIT, NODE, Stop, namespace, sh
+from testkit import poll, skip
 
 CGROUP = f"/muster-firewalls-{os.getpid()}"
 # What starts everything else there. That a child has ended interests nobody: the kernel buries it.
@@ -95,15 +96,13 @@ class Programs:
 
     def await_daemon(self, name, *question):
         """Until `question` is answered without an error."""
-        end = time.monotonic() + LIMIT
-        while True:
-            done = subprocess.run(self.command(*question), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=LIMIT)
-            if done.returncode == 0:
-                return
-            if self.daemons[name][0].poll() is not None or time.monotonic() > end:
-                self.room.check(f"{name} starts", False, done.stderr + self.log_of(name))
-                raise Stop
-            time.sleep(0.1)
+        def ask():
+            return subprocess.run(self.command(*question), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=LIMIT)
+
+        poll(lambda: ask().returncode == 0 or self.daemons[name][0].poll() is not None, LIMIT)
+        if (done := ask()).returncode != 0:
+            self.room.check(f"{name} starts", False, done.stderr + self.log_of(name))
+            raise Stop
 
     # --- Docker
 

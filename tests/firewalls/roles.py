@@ -2,7 +2,6 @@
 """What runs in a namespace of its own beside the test: a server, a master, and clients."""
 
 import contextlib
-import http.server
 import json
 import pathlib
 import signal
@@ -11,7 +10,10 @@ import sys
 import threading
 import time
 
-CLUSTER = "5c1b4e7e-0000-4000-8000-000000000001"
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from testkit import mesos  # noqa: E402
+
+AGENTS = ["10.2.0.1", "10.2.0.254"]
 
 
 def serve(name, port):
@@ -36,14 +38,9 @@ def serve(name, port):
 
 def task_of(name, task):
     """`agent`: whose; `port`: the agent's, or the container's at `address`; `published`: the port of the agent that leads to it."""
-    agent, address = task["agent"], task.get("address", task["agent"])
-    ports = [{"number": task.get("published", task["port"]), "name": "p", "protocol": vip.split("/")[0],
-              "labels": {"labels": [{"key": "VIP_0", "value": vip.split("/")[1]}]}} for vip in task["vips"]]
-    out = {"id": f"{name}.1", "name": name, "framework_id": f"{CLUSTER}-0000", "executor_id": "", "slave_id": f"{CLUSTER}-{agent}",
-           "state": "TASK_RUNNING", "role": "*", "resources": {"ports": f"[{task.get('published', task['port'])}-{task.get('published', task['port'])}]"},
-           "statuses": [{"state": "TASK_RUNNING", "timestamp": 1.0,
-                         "container_status": {"network_infos": [{"ip_addresses": [{"ip_address": address}]}]}}],
-           "discovery": {"visibility": "FRAMEWORK", "name": name, "ports": {"ports": ports}}}
+    port = task.get("published", task["port"])
+    ports = [mesos.port(port, vip.split("/")[1], name="p", protocol=vip.split("/")[0]) for vip in task["vips"]]
+    out = mesos.task(f"{name}.1", ports, task.get("address", task["agent"]), AGENTS.index(task["agent"]), resources={"ports": f"[{port}-{port}]"})
     if "address" in task:
         mappings = [{"host_port": task["published"], "container_port": task["port"], "protocol": "tcp"}] if "published" in task else []
         out["container"] = {"type": "DOCKER", "docker": {"image": "x", "network": "BRIDGE" if mappings else "USER", "port_mappings": mappings}}
@@ -54,30 +51,10 @@ def master(path):
     """A Mesos master that is polled; the file says which tasks there are."""
     def state():
         tasks = [task_of(name, task) for name, task in json.loads(pathlib.Path(path).read_text()).items()]
-        agents = ["10.2.0.1", "10.2.0.254"]
-        return {"version": "1.11.0", "id": CLUSTER, "pid": "master@127.0.0.1:5050", "hostname": "127.0.0.1", "leader": "master@127.0.0.1:5050",
-                "leader_info": {"id": CLUSTER, "pid": "master@127.0.0.1:5050", "port": 5050, "hostname": "127.0.0.1"},
-                "slaves": [{"id": f"{CLUSTER}-{ip}", "hostname": ip, "port": 5051, "pid": f"slave(1)@{ip}:5051", "active": True, "attributes": {}, "resources": {}}
-                           for ip in agents],
-                "recovered_slaves": [], "orphan_tasks": [], "unregistered_frameworks": [], "completed_frameworks": [],
-                "frameworks": [{"id": f"{CLUSTER}-0000", "name": "marathon", "hostname": "10.2.0.1", "active": True, "connected": True, "recovered": False,
-                                "tasks": tasks, "unreachable_tasks": [], "completed_tasks": []}]}
+        return mesos.state([mesos.agent(address, number) for number, address in enumerate(AGENTS)], tasks, hostname=AGENTS[0])
 
-    class Handler(http.server.BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-
-        def do_GET(self):
-            body = json.dumps(state()).encode()
-            self.send_response(200)
-            self.send_header("Content-Type", "application/json")
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-        def log_message(self, *_):
-            pass
-
-    http.server.ThreadingHTTPServer(("127.0.0.1", 5050), Handler).serve_forever()
+    with mesos.StubMaster(state):
+        signal.pause()
 
 
 def dial(endpoint, seconds):

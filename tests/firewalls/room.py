@@ -15,7 +15,8 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
+
+from testkit import checks, poll
 
 ID = f"mfw{os.getpid()}"
 NODE, REMOTE, PLAIN = f"{ID}n", f"{ID}r", f"{ID}p"
@@ -46,7 +47,8 @@ def role(where, *arguments, **options):
 
 class Room:
     def __init__(self, muster):
-        self.muster, self.failures, self.daemon, self.processes = muster, [], None, []
+        self.muster, self.daemon, self.processes = muster, None, []
+        self.check, self.failures = checks.check, checks.failures
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="muster-fw."))
         self.folder.chmod(0o755)
         self.tasks = {}
@@ -144,19 +146,9 @@ class Room:
 
     # --- checks
 
-    def check(self, what, holds, detail=""):
-        print(("ok      " if holds else "FAILED  ") + what, flush=True)
-        if not holds:
-            self.failures.append(what)
-            print(f"  {str(detail)[-4000:]}", flush=True)
-        return holds
-
     def until(self, what, condition, seconds=LIMIT, detail=None):
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
-            if condition():
-                return self.check(what, True)
-            time.sleep(0.05)
+        if poll(condition, seconds, interval=0.05):
+            return self.check(what, True)
         self.check(what, False, detail() if detail else self.status() + self.log())
         raise Stop
 
@@ -172,12 +164,14 @@ class Room:
     def expect(self, what, where, answers, seconds=15):
         """`answers` by endpoint; None: nobody does, whichever way one is told. What is not so at once may come to be: routes and rules follow
         a change."""
-        end = time.monotonic() + seconds
-        while True:
+        wrong = {}
+
+        def all_match():
+            nonlocal wrong
             found = self.ask(where, answers)
             wrong = {at: found[at] for at, answer in answers.items() if (None if found[at].startswith("error") else found[at]) != answer}
-            if not wrong or time.monotonic() > end:
-                return self.check(what, not wrong, wrong)
+            return not wrong
+        return self.check(what, poll(all_match, seconds, interval=0), wrong)
 
     @contextlib.contextmanager
     def load(self, what, clients):
@@ -193,8 +187,3 @@ class Room:
             few = [at for at, good in result["good"].items() if good == 0]
             self.check(f"{what}: no connection from {name} failed ({sum(result['good'].values())} made, the longest took {result['longest']:.2f} s)",
                        not result["bad"] and not few, result)
-
-
-def skip(reason):
-    print(f"SKIPPED: {reason}")
-    raise SystemExit(77)

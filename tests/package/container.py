@@ -8,11 +8,13 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from testkit import poll  # noqa: E402
+from testkit.checks import check  # noqa: E402
 
 HERE = pathlib.Path(__file__).resolve().parent
 CLEAN = pathlib.Path(os.environ.get("MUSTER_CLEAN_BUILD", HERE.parents[1] / "build/clean"))
-failures = 0
 
 
 class Stop(Exception):
@@ -21,12 +23,6 @@ class Stop(Exception):
 
 class Skip(Exception):
     """This machine cannot do it."""
-
-
-def check(what, holds, detail=""):
-    global failures
-    print(("ok      " if holds else "FAILED  ") + what + ("" if holds else f"\n  {detail}"), flush=True)
-    failures += not holds
 
 
 def clean_root(suite):
@@ -111,13 +107,9 @@ class Container:
         return done.stdout + done.stderr
 
     def until(self, what, condition, seconds=30):
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
-            if condition():
-                return
-            time.sleep(0.1)
-        check(what, False, self.ask("journalctl", "-u", "muster", "-n", "20", "--no-pager") if self.leader else "")
-        raise Stop
+        if not poll(condition, seconds):
+            check(what, False, self.ask("journalctl", "-u", "muster", "-n", "20", "--no-pager") if self.leader else "")
+            raise Stop
 
     def ready(self):
         return self.do("muster", "status", "--ready").returncode == 0

@@ -6,14 +6,14 @@ import pathlib
 import re
 import sys
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from testkit.checks import check, finish  # noqa: E402
+
 SOURCE = pathlib.Path(sys.argv[1])
-failures = 0
 
 
-def check(what, wrong):
-    global failures
-    print(("FAILED  " if wrong else "ok      ") + what + "".join(f"\n  {one}" for one in wrong))
-    failures += bool(wrong)
+def check_none(what, violations):
+    check(what, not violations, "\n  ".join(violations))
 
 
 def metrics_of(text):
@@ -30,7 +30,7 @@ def anchors(text):
 def alerts(panels):
     sections = anchors((SOURCE / "docs/runbook.md").read_text())
     released = re.findall(r"^[a-z].*", (SOURCE / "tests/page/runbook_anchors.txt").read_text(), re.M)
-    check(f"the runbook keeps its {len(released)} released anchors", sorted(set(released) - sections))
+    check_none(f"the runbook keeps its {len(released)} released anchors", sorted(set(released) - sections))
     rules = re.split(r"^ +- alert: ", (SOURCE / "deploy/alerts.yml").read_text(), flags=re.M)[1:]
     lost, strangers, jobs = [], [], []
     for rule in rules:
@@ -46,9 +46,9 @@ def alerts(panels):
             strangers.append(name)
         if re.search(r"job(=|=~|!=)\"", expression):
             jobs.append(name)
-    check(f"{len(rules)} alerts: each links to a runbook section", lost)
-    check("each alert links to a panel that shows its metrics", strangers)
-    check("no alert depends on the job name", jobs)
+    check_none(f"{len(rules)} alerts: each links to a runbook section", lost)
+    check_none("each alert links to a panel that shows its metrics", strangers)
+    check_none("no alert depends on the job name", jobs)
 
 
 def cells(panel):
@@ -64,7 +64,7 @@ def layout(panels):
             wrong.append(f"{panel['title']} is wider than the page")
         wrong += sorted({f"{panel['title']} overlaps {taken[cell]}" for cell in cells(panel) if cell in taken})
         taken.update(dict.fromkeys(cells(panel), panel["title"]))
-    check(f"dashboard: {len(panels)} panels do not overlap", wrong)
+    check_none(f"dashboard: {len(panels)} panels do not overlap", wrong)
 
 
 def shape(panels):
@@ -80,13 +80,13 @@ def shape(panels):
                 wrong.append(f"{panel['title']}: no job filter: {target['expr']}")
             if re.search(r"\[\d+[smh]\]", target["expr"]):
                 wrong.append(f"{panel['title']}: a fixed range may be shorter than two scrapes: {target['expr']}")
-    check("dashboard: each panel has thresholds, a unit, noValue and a job filter", wrong)
+    check_none("dashboard: each panel has thresholds, a unit, noValue and a job filter", wrong)
 
 
 board = json.loads((SOURCE / "deploy/grafana-dashboard.json").read_text())
 by_id = {panel["id"]: panel for panel in board["panels"]}
-check("dashboard: panel ids are unique", [] if len(by_id) == len(board["panels"]) else ["duplicate id"])
+check_none("dashboard: panel ids are unique", [] if len(by_id) == len(board["panels"]) else ["duplicate id"])
 alerts(by_id)
 layout(board["panels"])
 shape([panel for panel in board["panels"] if panel["type"] != "row"])
-sys.exit(failures > 0)
+finish()

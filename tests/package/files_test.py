@@ -6,24 +6,18 @@ With `units`, checks the systemd unit files instead.
 
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
 
 MUSTER, SOURCE = sys.argv[1], pathlib.Path(sys.argv[2])
 PACKAGE = SOURCE / "deploy/package"
-failures = 0
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(PACKAGE))
+sys.path[:0] = [str(PACKAGE), str(SOURCE / "tests")]
 import cli_reference  # noqa: E402
-
-
-def check(what, holds, detail=""):
-    global failures
-    print(("ok      " if holds else "FAILED  ") + what + ("" if holds else f"\n  {detail}"))
-    failures += not holds
+from testkit import require_programs  # noqa: E402
+from testkit.checks import check, finish  # noqa: E402
 
 
 def run(*command):
@@ -181,9 +175,7 @@ def edge_units():
 
 
 if sys.argv[3:] == ["units"]:
-    if shutil.which("systemd-analyze") is None:
-        print("SKIPPED: systemd-analyze is not installed")
-        sys.exit(77)
+    require_programs("systemd-analyze")
     unit()
     helper_unit()
     ipset_unit()
@@ -194,4 +186,4 @@ else:
     cli_page()
     links()
     alerts()
-sys.exit(1 if failures else 0)
+finish()

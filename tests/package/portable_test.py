@@ -14,8 +14,11 @@ import subprocess
 import sys
 import tempfile
 
-import container
-from container import Container, Skip, Stop, check, clean_root
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import container  # noqa: E402
+from container import Container, Skip, Stop, clean_root  # noqa: E402
+from testkit import skip  # noqa: E402
+from testkit.checks import check, failures, finish  # noqa: E402
 
 CASE, FOLDER = sys.argv[1], pathlib.Path(sys.argv[2]).resolve()
 VERSION = re.search(r"project\(muster VERSION (\S+)", (container.HERE.parents[1] / "CMakeLists.txt").read_text())[1]
@@ -216,8 +219,9 @@ def main():
 try:
     main()
 except Skip as reason:
-    print(f"SKIPPED: portable packages, {CASE}: {reason}")
-    sys.exit(1 if container.failures else 77)
+    if not failures:
+        skip(f"portable packages, {CASE}: {reason}")
+    print(f"stopped early: {reason}")
 except Stop:
     pass
-sys.exit(1 if container.failures else 0)
+finish()

@@ -9,23 +9,18 @@ import contextlib
 import json
 import pathlib
 import re
-import shutil
 import socket
 import subprocess
 import sys
 import tempfile
 import threading
-import time
 import urllib.request
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from testkit import poll, require_programs  # noqa: E402
+from testkit.checks import check, finish  # noqa: E402
+
 MUSTER, SOURCE, CASE = sys.argv[1], pathlib.Path(sys.argv[2]), sys.argv[3]
-failures = 0
-
-
-def check(what, holds, detail=""):
-    global failures
-    print(("ok      " if holds else "FAILED  ") + what + ("" if holds else f"\n  {detail}"))
-    failures += not holds
 
 
 def run(*command, **options):
@@ -74,9 +69,7 @@ def agent(folder, mesos, ask):
     with open(folder / "log", "w+") as log:
         process = subprocess.Popen([MUSTER, "agent", "--config", str(path)], stdout=log, stderr=log)
         try:
-            end = time.monotonic() + 60
-            while time.monotonic() < end and not ask() and process.poll() is None:
-                time.sleep(0.1)
+            poll(lambda: ask() or process.poll() is not None)
             check("secrets: the agent runs", process.poll() is None, (folder / "log").read_text())
             for what in ("/metrics", "/v1/status", "/v1/nodes", "/v1/changes", "/v1/config", "/v1/records"):
                 with contextlib.suppress(OSError):
@@ -131,9 +124,7 @@ def secrets():
 
 
 def sbom():
-    if not shutil.which("dpkg-query"):
-        print("SKIPPED: sbom: this is not Debian")
-        sys.exit(77)
+    require_programs("dpkg-query")
     done = run(str(SOURCE / "deploy/sbom"), MUSTER)
     check("sbom: made", done.returncode == 0, done.stderr)
     bom = json.loads(done.stdout)
@@ -150,9 +141,7 @@ def sbom():
 
 
 def hardening():
-    if not shutil.which("hardening-check"):
-        print("SKIPPED: hardening: hardening-check is not installed (deploy/install-deps package)")
-        sys.exit(77)
+    require_programs("hardening-check")
     said = run("hardening-check", MUSTER).stdout
     # The rest costs time where it is compiled in: with -DMUSTER_HARDEN=ON.
     wanted = ["Position Independent Executable", "Read-only relocations", "Immediate binding"]
@@ -164,4 +153,4 @@ def hardening():
 
 CASES = {"model": model, "secrets": secrets, "sbom": sbom, "hardening": hardening}
 CASES[CASE]()
-sys.exit(1 if failures else 0)
+finish()

@@ -19,7 +19,12 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from testkit import poll, require_namespaces  # noqa: E402
+from testkit.checks import check, finish  # noqa: E402
+from testkit.namespaces import ip, private_namespaces  # noqa: E402
+from testkit.waiting import seconds_until  # noqa: E402
 
 MUSTER, SOURCE, CASE = os.path.abspath(sys.argv[1]), pathlib.Path(sys.argv[2]).resolve(), sys.argv[3]
 SECONDS = 2 if os.environ.get("MUSTER_TIMING") == "1" else 60
@@ -36,23 +41,6 @@ upstreams = []
 [state]
 directory = ""
 """
-failures = 0
-
-
-def check(what, holds, detail=""):
-    global failures
-    print(("ok      " if holds else "FAILED  ") + what + ("" if holds else f"\n  {detail}"), flush=True)
-    failures += not holds
-
-
-def until(condition, seconds):
-    """The seconds that it took, or nothing."""
-    began = time.monotonic()
-    while time.monotonic() < began + seconds:
-        if condition():
-            return time.monotonic() - began
-        time.sleep(0.02)
-    return None
 
 
 def address_of(name):
@@ -110,10 +98,10 @@ def agent(folder, *before, master="http://127.0.0.1:5050", mesos=""):
 def kernels(folder):
     threading.Thread(target=serve_backend, daemon=True).start()
     with process(sys.executable, "-B", str(SOURCE / "tests/package/fake_master.py")):
-        until(lambda: socket.socket().connect_ex(("127.0.0.1", 5050)) == 0, 10)
+        poll(lambda: socket.socket().connect_ex(("127.0.0.1", 5050)) == 0, 10)
         for version in ("3.10", "4.18"):
             with agent(folder, sys.executable, "-B", str(SOURCE / "tests/support/older_kernel.py"), version) as daemon:
-                served = until(lambda: address_of("web.marathon.mesos") == BACKEND and vip_answers(), 60)
+                served = seconds_until(lambda: address_of("web.marathon.mesos") == BACKEND and vip_answers(), 60, interval=0.02)
                 check(f"with no call newer than Linux {version}: names and VIPs are served within {SECONDS} s ({served and round(served, 2)} s)",
                       served is not None and served <= SECONDS and daemon.poll() is None, (folder / "log").read_text()[-2000:])
 
@@ -150,7 +138,7 @@ def certificates(folder):
             pathlib.Path(place).write_bytes(authority)
         server.asked = threading.Event()
         with agent(folder, master="https://127.0.0.1:5443"):
-            until(lambda: server.asked.is_set() or "certificate verify failed" in (folder / "log").read_text(), 20)
+            poll(lambda: server.asked.is_set() or "certificate verify failed" in (folder / "log").read_text(), 20)
         believed, log = server.asked.is_set(), (folder / "log").read_text()
         if place:
             check(f"a master is believed by the certificates in {place}", believed, log[-2000:])
@@ -171,7 +159,7 @@ def names(folder):
     with process(sys.executable, "-B", str(SOURCE / "tests/package/fake_master.py")):
         secret = f'username = "muster"\npassword_file = "{folder}/password"'
         with agent(folder, mesos=secret):
-            until(vip_answers, 10)
+            poll(vip_answers, 10)
             for line in ("files", "sss files systemd", "compat winbind ldap"):
                 conf = folder / "nsswitch.conf"
                 conf.write_text(f"passwd: {line}\ngroup: {line}\nhosts: files mymachines myhostname resolve [!UNAVAIL=return] dns\n")
@@ -181,16 +169,8 @@ def names(folder):
                 subprocess.run(["umount", "/etc/nsswitch.conf"], check=True)
 
 
-def main():
-    if "MUSTER_TEST_INSIDE" not in os.environ:
-        if os.geteuid() != 0 or subprocess.run(["unshare", "-n", "-m", "true"], check=False).returncode != 0:
-            print("SKIPPED: no namespace can be made here")
-            return 77
-        return subprocess.run(["unshare", "-n", "-m", sys.executable, "-B", __file__, *sys.argv[1:]], env={**os.environ, "MUSTER_TEST_INSIDE": "1"}, check=False).returncode
-    subprocess.run(f"ip link set lo up && ip addr add {BACKEND}/32 dev lo", shell=True, check=True)
-    with tempfile.TemporaryDirectory(dir="/run") as folder:
-        {"kernels": kernels, "certificates": certificates, "names": names}[CASE](pathlib.Path(folder))
-    return 1 if failures else 0
-
-
-sys.exit(main())
+require_namespaces()
+with private_namespaces("net", "mnt"), tempfile.TemporaryDirectory(dir="/run") as directory:
+    ip(f"address add {BACKEND}/32 dev lo")
+    {"kernels": kernels, "certificates": certificates, "names": names}[CASE](pathlib.Path(directory))
+finish()

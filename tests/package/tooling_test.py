@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests deploy/install-deps, tools/run-ctest and the skip statuses of C++ tests: tooling_test.py SKIP-SAMPLES"""
+"""Tests deploy/install-deps, tools/run-ctest and the skip statuses of C++ and pytest tests: tooling_test.py SKIP-SAMPLES"""
 import os
 import pathlib
 import subprocess
@@ -76,6 +76,48 @@ class SkipStatus(unittest.TestCase):
         for cases, status in (("passes", 0), ("skips", 77), ("passes,skips", 0), ("fails,skips", 1), ("skips after a check", 1)):
             with self.subTest(cases):
                 self.assertEqual(run(SKIP_SAMPLES, f"--test-case={cases}").returncode, status)
+
+
+class PytestReport(unittest.TestCase):
+    SAMPLES = """
+import pytest
+from testkit import skip
+from testkit.logs import watch_log
+
+@pytest.fixture
+def daemon():
+    with watch_log("sample log", lambda: "line from " + "the daemon"):
+        yield
+
+def test_passes(daemon):
+    pass
+
+def test_fails(daemon):
+    assert False
+
+def test_skips():
+    skip("sample reason")
+"""
+
+    def pytest(self, source, *arguments):
+        with tempfile.TemporaryDirectory() as directory:
+            path = pathlib.Path(directory, "sample_test.py")
+            path.write_text(source)
+            return run(sys.executable, "-B", "-m", "pytest", "-c", ROOT / "tests/pytest.ini", "-p", "conftest", path, *arguments,
+                       PYTHONPATH=str(ROOT / "tests"), PYTEST_DISABLE_PLUGIN_AUTOLOAD="1")
+
+    def test_skip_is_reported_and_never_hides_a_failure(self):
+        for cases, status in (("skips", 77), ("passes or skips", 0), ("fails or skips", 1)):
+            with self.subTest(cases):
+                result = self.pytest(self.SAMPLES, "-k", cases)
+                self.assertEqual(result.returncode, status, result.stdout)
+                self.assertIn("SKIPPED: sample reason", result.stdout.splitlines())
+                self.assertEqual("line from the daemon" in result.stdout, status == 1)
+
+    def test_skipped_module(self):
+        result = self.pytest(self.SAMPLES + "skip('sample reason')")
+        self.assertEqual(result.returncode, 77, result.stdout)
+        self.assertIn("SKIPPED: sample reason", result.stdout.splitlines())
 
 
 class Lint(unittest.TestCase):

@@ -6,20 +6,17 @@ container records and the address cursor that the daemon shares with the CNI plu
 """
 import ipaddress
 import json
-import os
 import pathlib
 import shutil
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
-from testkit import cni  # noqa: E402
+from testkit import cni, require_namespaces, wait_until  # noqa: E402
 
-TIMEOUT_SECONDS = 60
 # The recorded clusters have three nodes.
 RECORDED_SUBNETS = {"10.66.0.1": ["9.0.1.0/24"], "10.66.0.2": ["9.0.2.0/24"], "10.66.0.3": ["9.0.3.0/24"]}
 
@@ -67,10 +64,8 @@ def check_daemon(muster, state):
                       '[network.dcos]\nsubnet = "9.0.0.0/16"\nsubnet6 = "fd09::/64"\n')
     with subprocess.Popen([muster, "agent", "--config", config]) as daemon:
         try:
-            deadline = time.monotonic() + TIMEOUT_SECONDS
-            while (subnets := served_subnets()) != RECORDED_SUBNETS:
-                assert daemon.poll() is None and time.monotonic() < deadline, subnets
-                time.sleep(0.1)
+            wait_until(lambda: daemon.poll() is not None or served_subnets() == RECORDED_SUBNETS, detail=served_subnets)
+            assert daemon.poll() is None
         finally:
             daemon.terminate()
 
@@ -88,9 +83,7 @@ def check_recordings(muster, plugin_binary):
 
 
 def main():
-    if os.geteuid() != 0:
-        print("SKIPPED: network namespaces need root")
-        sys.exit(77)
+    require_namespaces()
     muster, plugin_binary = sys.argv[1:]
     with cni.node_namespaces():
         check_recordings(muster, plugin_binary)

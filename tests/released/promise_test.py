@@ -19,7 +19,10 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from testkit import poll, require_namespaces  # noqa: E402
+from testkit.cluster import Cluster  # noqa: E402
 
 HERE = pathlib.Path(__file__).resolve().parent
 LIMIT = 60  # seconds for a cluster to say all that it has to say, on a busy machine
@@ -131,18 +134,19 @@ def daemon(build, state):
 
 def served(build, state, wanted=()):
     """The records that a daemon serves from `state`; waits for those that are `wanted`."""
+    found = []
+
+    def has_wanted_records():
+        nonlocal found
+        with contextlib.suppress(ValueError, KeyError):
+            records = json.loads(run("curl", "-s", "-m", "5", "http://localhost:61421/v1/records?limit=100000").stdout)["records"]
+            # The node's own names follow the configuration.
+            found = sorted({f"{r['name']} {r['type']} {r['data']}" for r in records if "10.66.0.1" not in str(r["data"])})
+        return found and set(wanted) <= set(found)
+
     with daemon(build, state) as run:
-        end = time.monotonic() + LIMIT
-        while True:
-            with contextlib.suppress(ValueError, KeyError):
-                records = json.loads(run("curl", "-s", "-m", "5", "http://localhost:61421/v1/records?limit=100000").stdout)["records"]
-                # The node's own names follow the configuration.
-                found = sorted({f"{r['name']} {r['type']} {r['data']}" for r in records if "10.66.0.1" not in str(r["data"])})
-                if found and not set(wanted) - set(found) or time.monotonic() > end:
-                    return found
-            if time.monotonic() > end:
-                return []
-            time.sleep(0.2)
+        poll(has_wanted_records, LIMIT, interval=0.2)
+    return found
 
 
 def statuses(run, muster, commands, **files):
@@ -159,30 +163,16 @@ def lonely(build):
 
 def answers(build, wanted):
     """What a cluster's first node says: of each route the status and the JSON's shape, and the metrics."""
-    name = f"promise{os.getpid()}"
-    with tempfile.TemporaryDirectory() as folder:
-        files = []
-        for app in APPS:
-            files.append(pathlib.Path(folder, app["id"][1:] + ".json"))
-            files[-1].write_text(json.dumps(app))
-        cluster = subprocess.Popen([build / "muster-dev", "--nodes", "2", "--name", name, "--muster", build / "muster", *files],
-                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        try:
-            time.sleep(0.5)
-            out(build / "muster-dev", "wait", "--name", name, "--seconds", LIMIT)
-            end, found = time.monotonic() + LIMIT, {}
-            while True:
-                found = look(build, name, found)
-                if wanted and not missing_answers(wanted, found) or time.monotonic() > end or not wanted and time.monotonic() > end - LIMIT + 15:
-                    break
-                time.sleep(0.5)
+    found = {}
 
-            def run(*command):
-                return out(build / "muster-dev", "exec", "--name", name, "1", "--", *command)
-            return {**found, "statuses": statuses(run, build / "muster", SERVED)}
-        finally:
-            cluster.terminate()
-            cluster.wait(60)
+    def has_wanted_answers():
+        nonlocal found
+        found = look(build, cluster.name, found)
+        return wanted and not missing_answers(wanted, found)
+
+    with Cluster(APPS, nodes=2, build=build) as cluster:
+        poll(has_wanted_answers, LIMIT if wanted else 15, interval=0.5)  # a new recording observes the cluster for 15 s
+        return {**found, "statuses": statuses(lambda *command: cluster.run(1, *command), build / "muster", SERVED)}
 
 
 def look(build, name, before):
@@ -241,9 +231,7 @@ def record(build, released, state):
 
 
 def main():
-    if os.geteuid() != 0:
-        print("SKIPPED: needs root, for network namespaces")
-        return 77
+    require_namespaces()
     build = pathlib.Path(sys.argv[1]).resolve()
     if len(sys.argv) == 5 and sys.argv[2] == "--record":
         record(build, HERE / sys.argv[3], pathlib.Path(sys.argv[4]))

@@ -9,7 +9,7 @@ failures: list[str] = []
 
 def check(what: str, holds: object, detail: object = "") -> bool:
     """Prints and records the result of a check, and returns it. In pytest, use `assert` instead."""
-    print(f"ok      {what}" if holds else f"FAILED  {what}\n  {detail}", flush=True)
+    print(f"ok      {what}" if holds else f"FAILED  {what}\n  {str(detail)[-4000:]}", flush=True)
     if not holds:
         failures.append(what)
     return bool(holds)

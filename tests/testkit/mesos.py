@@ -32,7 +32,8 @@ def port(number: int, *vips: str, **fields: Any) -> Json:
 
 def status(address: str | None = None, **fields: Any) -> Json:
     """Returns the status of a running task whose container has this address."""
-    container = {"container_status": {"network_infos": [{"ip_addresses": [{"protocol": "IPv4", "ip_address": address}]}]}}
+    protocol = "IPv6" if address and ":" in address else "IPv4"
+    container = {"container_status": {"network_infos": [{"ip_addresses": [{"protocol": protocol, "ip_address": address}]}]}}
     return {"state": "TASK_RUNNING", "timestamp": 1.0, **(container if address else {}), **fields}
 
 

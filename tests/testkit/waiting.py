@@ -21,6 +21,12 @@ def poll(condition: Callable[[], T], timeout: float = LIMIT, interval: float = 0
     return result
 
 
+def seconds_until(condition: Callable[[], object], timeout: float = LIMIT, interval: float = 0.1) -> float | None:
+    """Returns the time until `condition` was true, or None after the timeout."""
+    began = time.monotonic()
+    return time.monotonic() - began if poll(condition, timeout, interval) else None
+
+
 def wait_until(condition: Callable[[], T], what: str = "", *, detail: Callable[[], object] | None = None,
                timeout: float = LIMIT, interval: float = 0.1) -> T:
     """Returns the first true result of `condition`, or raises WaitTimeout with `what` and the result of `detail`."""

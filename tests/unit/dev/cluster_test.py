@@ -17,11 +17,12 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
+from testkit import LIMIT, skip, wait_until  # noqa: E402
 
 MUSTER_DEV = sys.argv[1]
 FIXTURES = pathlib.Path(__file__).resolve().parents[2] / "fixtures" / "dev"
-LIMIT = 90  # seconds for anything to happen, on a machine that is busy with other tests
 
 WEB = {
     "id": "/web",
@@ -35,11 +36,6 @@ WEB = {
 }
 
 
-def skip(reason):
-    print(f"SKIPPED: {reason}")
-    sys.exit(77)
-
-
 def run(*words, check=True):
     done = subprocess.run([MUSTER_DEV, *map(str, words)], capture_output=True, text=True,
                           timeout=LIMIT)
@@ -49,13 +45,7 @@ def run(*words, check=True):
 
 
 def until(what, condition):
-    end = time.monotonic() + LIMIT
-    while time.monotonic() < end:
-        value = condition()
-        if value:
-            return value
-        time.sleep(0.05)
-    raise AssertionError(f"not within {LIMIT} s: {what}")
+    return wait_until(condition, what, interval=0.05)
 
 
 def equal(got, wanted, what):

@@ -10,8 +10,10 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
+from testkit import poll, skip  # noqa: E402
 
 PROGRAM = sys.argv.pop(1)
 PATIENCE = 60  # seconds
@@ -48,16 +50,15 @@ addAction(AllRule(), SpoofAction("192.0.2.7"))
 """)
         self.process = subprocess.Popen(["dnsdist", "-C", config, "--supervised", "--disable-syslog"],
                                         stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-        end = time.monotonic() + PATIENCE
-        while True:
-            try:
-                socket.create_connection((UPSTREAM, port), 1).close()
-                return
-            except OSError:
-                if self.process.poll() is not None or time.monotonic() > end:
-                    self.process.kill()
-                    raise RuntimeError("dnsdist does not start: " + self.process.stderr.read()) from None
-                time.sleep(0.05)
+        poll(lambda: self.is_listening() or self.process.poll() is not None, PATIENCE, interval=0.05)
+        if not self.is_listening():
+            self.process.kill()
+            raise RuntimeError("dnsdist does not start: " + self.process.stderr.read())
+
+    def is_listening(self):
+        with socket.socket() as client:
+            client.settimeout(1)
+            return client.connect_ex((UPSTREAM, self.port)) == 0
 
     def stop(self):
         self.process.kill()
@@ -134,6 +135,5 @@ class RealUpstream(unittest.TestCase):
 if __name__ == "__main__":
     reason = missing()
     if reason:
-        print(f"SKIPPED: {reason}")
-        sys.exit(77)
+        skip(reason)
     unittest.main(verbosity=2)
