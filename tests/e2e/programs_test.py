@@ -165,7 +165,9 @@ class TestDrained:
             connection.enter_context(open_connections(cluster, *task["ports"][0]["endpoints"][0].rsplit(":", 1), count=1))
             wait_until(lambda: all({"open": 1, "complete": True}.items() <= cluster.get(node, "/v1/connections?app=web").items()
                                    for node in cluster.nodes), "every node counts the connection")
-            expect(cluster, ["drained", task["id"], "--time", "2s"], PROBLEM, r"10\.66\.0\.2\b")
+            # On a busy machine, the command can time out before the first response, and then names no node.
+            wait_until(lambda: mentions(expect(cluster, ["drained", task["id"], "--time", "2s"], PROBLEM), "10.66.0.2"),
+                       "`muster drained` names the node that has the connection")
             with start(cluster, 1, MUSTER, "drained", task["id"], "--time", "60s") as command:
                 time.sleep(1)  # the command must block for this long
                 assert command.poll() is None

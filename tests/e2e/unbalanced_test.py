@@ -51,18 +51,18 @@ def resolve(name):
     return response[3] & 15, socket.inet_ntoa(response[len(query) + 12:][:4]) if answers else ""
 
 
-def test_vip_names_fail_until_a_driver_can_run(daemon):
+def test_vip_names_get_servfail(daemon):
     assert resolve(VIP_NAME) == (SERVFAIL, "")
     assert resolve("web.marathon.dclb.thisdcos.global")[0] == SERVFAIL
-    ip(f"address del {ADDRESS_IN_VIP_RANGE}/32 dev lo")
-    daemon.wait_until(lambda: resolve(VIP_NAME)[1].startswith("11."), "the VIP's name resolves")
-    assert daemon.process.poll() is None
 
 
-def test_status_command_starts_with_the_overlapping_address(daemon):
+def test_status_names_the_overlapping_address_and_its_removal_enables_vips(daemon):
     def reports_overlap_first():
         problems = json.loads(run(MUSTER, "status", "--json").stdout or "{}").get("problems")
         return (problems and problems[0]["kind"] == "kernel" and mentions(problems[0]["text"], ADDRESS_IN_VIP_RANGE, "lo")
                 and run(MUSTER, "status").stdout.startswith("✗ " + problems[0]["text"]))
 
     daemon.wait_until(reports_overlap_first, detail=lambda: run(MUSTER, "status").stdout)
+    ip(f"address del {ADDRESS_IN_VIP_RANGE}/32 dev lo")
+    daemon.wait_until(lambda: resolve(VIP_NAME)[1].startswith("11."), "the VIP's name resolves")
+    assert daemon.process.poll() is None
