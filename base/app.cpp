@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "base/task_label.hpp"
+#include "base/text.hpp"
 #include "base/utf8.hpp"
 
 namespace muster {
@@ -53,7 +54,7 @@ std::string_view task_prefix(const TaskId& task) noexcept {
 bool is_edge_label(std::string_view name) noexcept {
   name = strip_aurora_prefix(name);
   return name.size() > kPrefix.size() &&
-         std::ranges::equal(name.substr(0, kPrefix.size()), kPrefix, {}, upper);
+         equals_ignoring_case(name.substr(0, kPrefix.size()), kPrefix);
 }
 
 void keep_edge_label(std::string_view name, std::string_view value, Labels& kept) {

@@ -4,6 +4,7 @@
 #include <charconv>
 
 #include "base/assert.hpp"
+#include "base/text.hpp"
 
 namespace muster {
 namespace {
@@ -47,10 +48,9 @@ std::optional<std::size_t> parse_groups(std::string_view text, bool v4_tail_allo
       return count;
     }
     if (part.empty() || part.size() > 4 || count == kGroups) return std::nullopt;
-    std::uint16_t value = 0;
-    const auto [next, error] = std::from_chars(part.data(), part.data() + part.size(), value, 16);
-    if (error != std::errc{} || next != part.data() + part.size()) return std::nullopt;
-    groups[count++] = value;
+    const auto value = parse_number<std::uint16_t>(part, 16);
+    if (!value) return std::nullopt;
+    groups[count++] = *value;
     if (last) return count;
     text.remove_prefix(colon + 1);
   }
@@ -121,11 +121,7 @@ std::string_view to_string(Protocol protocol) noexcept {
 }
 
 std::optional<Port> Port::parse(std::string_view text) noexcept {
-  std::uint32_t number = 0;
-  const char* const end = text.data() + text.size();
-  const auto [next, error] = std::from_chars(text.data(), end, number);
-  if (error != std::errc{} || next != end) return std::nullopt;
-  return from(number);
+  return from(parse_number<std::uint32_t>(text).value_or(0));
 }
 
 std::optional<IpAddress> IpAddress::parse(std::string_view text) noexcept {

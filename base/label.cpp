@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstddef>
 
+#include "base/text.hpp"
+
 namespace muster {
 namespace {
 
@@ -13,10 +15,8 @@ std::string mapped(std::string_view text) {
   std::string out(text.size(), '\0');
   std::size_t size = 0;
   for (const char c : text) {
-    if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')) {
-      out[size++] = c;
-    } else if (c >= 'A' && c <= 'Z') {
-      out[size++] = static_cast<char>(c - 'A' + 'a');
+    if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')) {
+      out[size++] = ascii_lower(c);
     } else if (c == '-' || c == '_' || c == '.') {
       out[size++] = '-';
     }

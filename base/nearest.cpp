@@ -4,6 +4,8 @@
 #include <numeric>
 #include <utility>
 
+#include "base/text.hpp"
+
 namespace muster {
 namespace {
 
@@ -28,10 +30,7 @@ std::size_t distance(std::string_view a, std::string_view b) {
 
 std::optional<std::string> nearest(std::string_view word, const std::vector<std::string>& known) {
   std::optional<std::string> best;
-  std::string lower{word};
-  std::ranges::transform(lower, lower.begin(), [](char c) {
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  });
+  const std::string lower = ascii_lower(word);
   std::size_t least = std::max<std::size_t>(2, word.size() / 3) + 1;
   for (const std::string& candidate : known) {
     const bool begun = word.size() >= kBeginning && candidate.starts_with(lower);

@@ -117,7 +117,7 @@ class Changes {
 
 // Asks for one name until `wanted` is among the answers; how long that took, in ms.
 double seen_after(const Endpoint& server, int app, const IpAddress& wanted, TimePoint start) {
-  const FileDescriptor fd{socket(AF_INET, SOCK_DGRAM, 0)};
+  const UniqueFd fd{socket(AF_INET, SOCK_DGRAM, 0)};
   const SocketAddress to = to_socket_address(server.address, server.port);
   if (connect(fd.get(), to.get(), to.size) != 0) std::abort();
   const auto query = make_query(*Name::parse("app" + std::to_string(app) + ".marathon.mesos"),

@@ -86,8 +86,8 @@ void keep_sockets(std::span<const int> sockets) {
   }
 }
 
-std::vector<dns::FileDescriptor> take_kept_sockets() {
-  std::vector<dns::FileDescriptor> out;
+std::vector<UniqueFd> take_kept_sockets() {
+  std::vector<UniqueFd> out;
   const int count = number_of<int>("LISTEN_FDS");
   if (count <= 0 || number_of<pid_t>("LISTEN_PID") != getpid()) return out;
   for (int fd = kFirstKept; fd < kFirstKept + count; ++fd) {

@@ -23,7 +23,7 @@ void keep_sockets(std::span<const int> sockets);
 
 /// What it kept of the run before, ours from now on; it has none any more when this returns. Once,
 /// at the start of the process: these are descriptors from 3 on (sd_listen_fds(3)).
-std::vector<dns::FileDescriptor> take_kept_sockets();
+std::vector<UniqueFd> take_kept_sockets();
 
 /// Has it keep none: this process could not begin to serve, and the next one may not either. Who
 /// asks is refused then, and another server is asked at once.

@@ -1,7 +1,8 @@
 #include "metrics/http_request.hpp"
 
 #include <algorithm>
-#include <charconv>
+
+#include "base/text.hpp"
 
 namespace muster::metrics {
 namespace {
@@ -14,12 +15,10 @@ std::optional<std::string> percent_decode(std::string_view text, bool plus_is_sp
   for (std::size_t i = 0; i < text.size(); ++i) {
     char c = text[i];
     if (c == '%') {
-      unsigned value = 0;
-      const char* const digits = text.data() + i + 1;
       if (text.size() - i < 3) return std::nullopt;
-      const auto [end, error] = std::from_chars(digits, digits + 2, value, 16);
-      if (error != std::errc{} || end != digits + 2) return std::nullopt;
-      c = static_cast<char>(static_cast<unsigned char>(value));
+      const auto value = parse_number<std::uint8_t>(text.substr(i + 1, 2), 16);
+      if (!value) return std::nullopt;
+      c = static_cast<char>(*value);
       i += 2;
     } else if (c == '+' && plus_is_space) {
       c = ' ';
@@ -68,14 +67,10 @@ bool parse_query(std::string_view text, std::map<std::string, std::string>& quer
   return true;
 }
 
-char lower(char c) {
-  return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
-
 bool starts_with_scheme(std::string_view target) {
   return target.size() > kScheme.size() &&
          std::equal(kScheme.begin(), kScheme.end(), target.begin(),
-                    [](char a, char b) { return a == lower(b); });
+                    [](char a, char b) { return a == ascii_lower(b); });
 }
 
 }  // namespace
@@ -122,7 +117,7 @@ std::string host_of(std::string_view header) {
   if (!host.empty() && host.back() == '.') host.remove_suffix(1);
   std::string lowered;
   for (const char c : host) {
-    const char l = lower(c);
+    const char l = ascii_lower(c);
     const bool fine =
         (l >= 'a' && l <= 'z') || (l >= '0' && l <= '9') || l == '-' || l == '.' || l == '_';
     if (!fine) return {};

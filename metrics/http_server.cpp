@@ -13,6 +13,7 @@
 #include "base/io/to_asio.hpp"
 #include "base/io/token.hpp"
 #include "metrics/http_server_impl.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::metrics {
 namespace {
@@ -44,34 +45,17 @@ HttpServer::Impl::Impl(asio::any_io_executor executor, asio::thread_pool& pool,
       rendering{executor, std::max<std::size_t>(options.max_rendering, 1)},
       listing{executor, 1},
       waited{executor, 1},
-      requests{prometheus::BuildCounter()
-                   .Name("muster_http_requests_total")
-                   .Help("HTTP responses sent, by status code.")
-                   .Register(registry)},
-      closed{prometheus::BuildCounter()
-                 .Name("muster_http_connections_closed_total")
-                 .Help("HTTP connections closed by the server, by reason.")
-                 .Register(registry)},
-      malformed{prometheus::BuildCounter()
-                    .Name("muster_http_malformed_requests_total")
-                    .Help("Malformed HTTP requests.")
-                    .Register(registry)
-                    .Add({})},
-      open{prometheus::BuildGauge()
-               .Name("muster_http_connections")
-               .Help("Open HTTP connections.")
-               .Register(registry)
-               .Add({})},
-      unsent_bytes{prometheus::BuildGauge()
-                       .Name("muster_http_unsent_bytes")
-                       .Help("Bytes of HTTP responses waiting to be sent.")
-                       .Register(registry)
-                       .Add({})},
-      waiting{prometheus::BuildGauge()
-                  .Name("muster_http_waiting")
-                  .Help("HTTP requests waiting for a change or for other nodes.")
-                  .Register(registry)
-                  .Add({})} {}
+      requests{counter_family(registry, "muster_http_requests_total",
+                              "HTTP responses sent, by status code.")},
+      closed{counter_family(registry, "muster_http_connections_closed_total",
+                            "HTTP connections closed by the server, by reason.")},
+      malformed{
+          counter(registry, "muster_http_malformed_requests_total", "Malformed HTTP requests.")},
+      open{gauge(registry, "muster_http_connections", "Open HTTP connections.")},
+      unsent_bytes{gauge(registry, "muster_http_unsent_bytes",
+                         "Bytes of HTTP responses waiting to be sent.")},
+      waiting{gauge(registry, "muster_http_waiting",
+                    "HTTP requests waiting for a change or for other nodes.")} {}
 
 HttpServer::HttpServer(asio::any_io_executor control, asio::thread_pool& workers,
                        HttpOptions options, prometheus::Registry& registry, Handler handler)

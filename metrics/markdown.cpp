@@ -5,6 +5,8 @@
 #include <span>
 #include <vector>
 
+#include "base/text.hpp"
+
 namespace muster::metrics {
 namespace {
 
@@ -48,10 +50,8 @@ std::string escape_html(std::string_view text) {
 /// Returns the id that GitHub gives a heading: "Stale state" becomes "stale-state".
 std::string heading_id(std::string_view title) {
   std::string id;
-  for (const char c : title) {
-    if (c >= 'A' && c <= 'Z') {
-      id += static_cast<char>(c - 'A' + 'a');
-    } else if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_') {
+  for (const char c : ascii_lower(title)) {
+    if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_') {
       id += c;
     } else if (c == ' ') {
       id += '-';

@@ -1,7 +1,7 @@
 muster_test(cluster_test LABEL unit
   SOURCES unit/cluster/agents_test.cpp unit/cluster/checks_test.cpp unit/cluster/records_test.cpp unit/cluster/vip_address_test.cpp
     unit/cluster/vip_allocator_test.cpp unit/cluster/hold_down_test.cpp
-    unit/cluster/static_vips_test.cpp unit/cluster/table_test.cpp unit/cluster/word_test.cpp unit/cluster/cluster_test.cpp
+    unit/cluster/static_vips_test.cpp unit/cluster/table_test.cpp unit/cluster/precedence_test.cpp unit/cluster/cluster_test.cpp
     unit/cluster/cluster_property_test.cpp unit/cluster/election_test.cpp unit/cluster/external_test.cpp
     unit/cluster/liveness_test.cpp unit/cluster/replication_test.cpp unit/cluster/unseen_test.cpp
     unit/cluster/subnets_test.cpp unit/cluster/watch_test.cpp

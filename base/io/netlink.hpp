@@ -13,6 +13,7 @@
 
 #include <linux/netlink.h>
 
+#include "base/io/unique_fd.hpp"
 #include "base/result.hpp"
 
 /// Netlink without a library: messages are written and read here, byte by byte (RFC 3549,
@@ -142,11 +143,8 @@ class Socket {
   static Result<Socket> open(int protocol);
   /// The same of a socket that was made elsewhere, which it owns from then on.
   static Result<Socket> adopt(int fd);
-  Socket(Socket&& other) noexcept : fd_{std::exchange(other.fd_, -1)}, port_{other.port_} {}
-  Socket& operator=(Socket&& other) noexcept;
-  ~Socket();
 
-  int fd() const noexcept { return fd_; }
+  int fd() const noexcept { return fd_.get(); }
   /// What the kernel calls us: nlmsg_pid of the notifications we cause.
   std::uint32_t port() const noexcept { return port_; }
   std::uint32_t next_sequence() noexcept { return ++sequence_; }
@@ -184,7 +182,7 @@ class Socket {
   Result<Bytes> receive(int flags);
   ErrorCode error_of(const Message& message);
 
-  int fd_;
+  UniqueFd fd_;
   std::uint32_t port_;
   std::uint32_t sequence_ = 0;
   std::string detail_;

@@ -15,6 +15,7 @@
 
 #include "base/assert.hpp"
 #include "base/io/bulk.hpp"
+#include "base/text.hpp"
 
 namespace muster {
 namespace asio = boost::asio;
@@ -156,10 +157,8 @@ class Resolver::Impl {
       channel_ = nullptr;
       return false;
     }
-    std::string servers;
-    for (const Endpoint& server : options_.servers) {
-      servers += (servers.empty() ? "" : ",") + to_string(server);
-    }
+    const std::string servers =
+        join(options_.servers, ",", [](const Endpoint& at) { return to_string(at); });
     if (!servers.empty()) ares_set_servers_ports_csv(channel_, servers.c_str());
     return true;
   }

@@ -7,10 +7,10 @@
 namespace muster::cluster {
 namespace {
 
-constexpr std::size_t kMostProblems = 64;  // kept until somebody takes them
+constexpr std::size_t kMaxCheckProblems = 64;  // between calls of take_problems()
 
-/// With the labels that say how an app is reached from outside; others have no reader here.
-MarathonApp kept(MarathonApp app) {
+/// Drops all labels except the edge labels, which are the only ones that muster uses.
+MarathonApp with_edge_labels_only(MarathonApp app) {
   const Labels all = std::exchange(app.labels, {});
   for (const auto& [name, value] : all) keep_edge_label(name, value, app.labels);
   return app;
@@ -18,33 +18,33 @@ MarathonApp kept(MarathonApp app) {
 
 }  // namespace
 
-// ---- what others write -----------------------------------------------------------------------
+// ---- records from other nodes ----
 
 Checks::Changes Checks::hear(std::span<const RecordWrite> writes, TimePoint now) {
   Changes changes;
-  std::set<FrameworkId> heard;
+  std::set<FrameworkId> updated;
   for (const RecordWrite& write : writes) {
     if (write.shard.kind != ShardKind::marathon) continue;
     const FrameworkId framework{write.shard.agent.str()};
     if (!marathons_.contains(framework) && marathons_.size() >= kMaxMarathons) {
-      refuse("framework " + framework.str(), "health checks ignored: the limit of " +
-                                                 std::to_string(kMaxMarathons) +
-                                                 " Marathon frameworks is reached");
+      report_problem("framework " + framework.str(), "health checks ignored: the limit of " +
+                                                         std::to_string(kMaxMarathons) +
+                                                         " Marathon frameworks is reached");
       continue;
     }
     Entry& entry = *marathons_.try_emplace(framework).first;
     if (entry.second.own) {
-      // It stood there before this node took over.
-      RecordWrite ours = read(entry, write.key);
-      if (ours.value != write.value) own_out_.writes.push_back(std::move(ours));
+      // This record predates this node's takeover of the shard, so overwrite it.
+      RecordWrite own_record = read(entry, write.key);
+      if (own_record.value != write.value) pending_writes_.writes.push_back(std::move(own_record));
       continue;
     }
     apply(entry, write, changes);
-    heard.insert(framework);
+    updated.insert(framework);
   }
-  for (const FrameworkId& framework : heard) {
+  for (const FrameworkId& framework : updated) {
     const auto entry = marathons_.find(framework);
-    weigh(*entry, now, changes);
+    update_validity(*entry, now, changes);
     const Marathon& marathon = entry->second;
     if (marathon.tasks.empty() && marathon.apps.empty() && marathon.watcher == WatcherRecord{} &&
         marathon.app_statuses.empty() && marathon.connection == ConnectionRecord{}) {
@@ -55,8 +55,8 @@ Checks::Changes Checks::hear(std::span<const RecordWrite> writes, TimePoint now)
 }
 
 void Checks::apply(Entry& entry, const RecordWrite& write, Changes& changes) {
-  const auto refuse_it = [&](DecodeError error) {
-    refuse("record of Marathon " + entry.first.str(), std::string{to_string(error)});
+  const auto reject = [&](DecodeError error) {
+    report_problem("record of Marathon " + entry.first.str(), std::string{to_string(error)});
   };
   Marathon& marathon = entry.second;
   if (write.key.kind == RecordKind::watcher) {
@@ -65,12 +65,12 @@ void Checks::apply(Entry& entry, const RecordWrite& write, Changes& changes) {
     } else if (auto watcher = decode_watcher(write.key, *write.value)) {
       marathon.watcher = std::move(*watcher);
     } else {
-      refuse_it(watcher.error());
+      reject(watcher.error());
     }
   } else if (write.key.kind == RecordKind::checked_task) {
     if (!write.value) return put_task(entry, TaskId{write.key.id}, std::nullopt, changes);
     auto task = decode_checked(write.shard, write.key, *write.value);
-    if (!task) return refuse_it(task.error());
+    if (!task) return reject(task.error());
     const TaskId id = task->key.task;
     put_task(entry, id, std::move(*task), changes);
   } else if (write.key.kind == RecordKind::marathon_app) {
@@ -81,7 +81,7 @@ void Checks::apply(Entry& entry, const RecordWrite& write, Changes& changes) {
         put_app(entry, write.key.id, std::move(*app));
       }
     } else {
-      refuse_it(app.error());
+      reject(app.error());
     }
   } else {
     apply_status(entry, write);
@@ -90,7 +90,7 @@ void Checks::apply(Entry& entry, const RecordWrite& write, Changes& changes) {
 
 void Checks::apply_status(Entry& entry, const RecordWrite& write) {
   const auto reject = [&](DecodeError error) {
-    refuse("record of Marathon " + entry.first.str(), std::string{to_string(error)});
+    report_problem("record of Marathon " + entry.first.str(), std::string{to_string(error)});
   };
   Marathon& marathon = entry.second;
   if (write.key.kind == RecordKind::marathon_connection) {
@@ -117,7 +117,7 @@ const MarathonAppStatus* Checks::Marathon::find_app_status(std::string_view pref
 }
 
 void Checks::put_app(Entry& entry, const std::string& id, std::optional<MarathonApp> app) {
-  apps_out_.push_back({entry.first, id, app ? Shared{*app} : Shared<MarathonApp>{}});
+  app_changes_.push_back({entry.first, id, app ? Shared{*app} : Shared<MarathonApp>{}});
   if (app) {
     entry.second.apps.insert_or_assign(id, std::move(*app));
   } else {
@@ -137,23 +137,24 @@ void Checks::put_task(Entry& entry, const TaskId& id, std::optional<CheckedTask>
     known->second = std::move(*task);
   } else {
     if (tasks.size() >= kMaxTasks) {
-      return refuse("Marathon " + entry.first.str(),
-                    "more than " + std::to_string(kMaxTasks) +
-                        " tasks have Marathon health checks; the remaining tasks receive traffic "
-                        "regardless of their results");
+      return report_problem(
+          "Marathon " + entry.first.str(),
+          "more than " + std::to_string(kMaxTasks) +
+              " tasks have Marathon health checks; the remaining tasks receive traffic "
+              "regardless of their results");
     }
     tasks.emplace(id, std::move(*task));
   }
-  if (before != after) note(entry, id, changes);
+  if (before != after) add_change(entry, id, changes);
 }
 
-void Checks::note(const Entry& entry, const TaskId& id, Changes& changes) const {
+void Checks::add_change(const Entry& entry, const TaskId& id, Changes& changes) const {
   const TaskKey key{entry.first, id};
-  const CheckedTask* const verdict = find(key);
-  changes.emplace_back(key, verdict == nullptr ? Health::unchecked : verdict->health);
+  const CheckedTask* const result = find(key);
+  changes.emplace_back(key, result == nullptr ? Health::unchecked : result->health);
 }
 
-// ---- whose verdicts count --------------------------------------------------------------------
+// ---- validity of results ----
 
 Checks::Changes Checks::set_members(std::span<const Member> members, TimePoint now) {
   for (const Member& member : members) {
@@ -168,32 +169,32 @@ Checks::Changes Checks::set_members(std::span<const Member> members, TimePoint n
 
 Checks::Changes Checks::on_timer(TimePoint now) {
   Changes changes;
-  for (Entry& entry : marathons_) weigh(entry, now, changes);
+  for (Entry& entry : marathons_) update_validity(entry, now, changes);
   return changes;
 }
 
-bool Checks::lives(const WatcherRecord& watcher) const {
+bool Checks::is_alive(const WatcherRecord& watcher) const {
   const auto node = alive_.find(watcher.node);
   return node != alive_.end() && node->second == watcher.epoch;
 }
 
-void Checks::weigh(Entry& entry, TimePoint now, Changes& changes) {
+void Checks::update_validity(Entry& entry, TimePoint now, Changes& changes) {
   Marathon& marathon = entry.second;
-  if (marathon.own || lives(marathon.watcher)) {
+  if (marathon.own || is_alive(marathon.watcher)) {
     marathon.gone_since.reset();
   } else if (!marathon.gone_since) {
     marathon.gone_since = now;
   }
-  const bool counts = !marathon.gone_since || now < *marathon.gone_since + kGrace;
-  if (counts == marathon.counts) return;
-  marathon.counts = counts;
-  for (const auto& [id, task] : marathon.tasks) note(entry, id, changes);
+  const bool results_valid = !marathon.gone_since || now < *marathon.gone_since + kGrace;
+  if (results_valid == marathon.results_valid) return;
+  marathon.results_valid = results_valid;
+  for (const auto& [id, task] : marathon.tasks) add_change(entry, id, changes);
 }
 
 std::optional<TimePoint> Checks::next_deadline() const {
   std::optional<TimePoint> first = take_back_at_;
   for (const auto& [framework, marathon] : marathons_) {
-    if (!marathon.counts || !marathon.gone_since) continue;
+    if (!marathon.results_valid || !marathon.gone_since) continue;
     const TimePoint end = *marathon.gone_since + kGrace;
     if (!first || end < *first) first = end;
   }
@@ -202,7 +203,7 @@ std::optional<TimePoint> Checks::next_deadline() const {
 
 const CheckedTask* Checks::find(const TaskKey& key) const {
   const auto entry = marathons_.find(key.framework);
-  if (entry == marathons_.end() || !entry->second.counts) return nullptr;
+  if (entry == marathons_.end() || !entry->second.results_valid) return nullptr;
   const auto task = entry->second.tasks.find(key.task);
   return task == entry->second.tasks.end() ? nullptr : &task->second;
 }
@@ -210,12 +211,12 @@ const CheckedTask* Checks::find(const TaskKey& key) const {
 std::vector<CheckedTask> Checks::known(const FrameworkId& framework) const {
   std::vector<CheckedTask> out;
   const auto entry = marathons_.find(framework);
-  if (entry == marathons_.end() || !entry->second.counts) return out;
+  if (entry == marathons_.end() || !entry->second.results_valid) return out;
   for (const auto& [id, task] : entry->second.tasks) out.push_back(task);
   return out;
 }
 
-// ---- what this node writes -------------------------------------------------------------------
+// ---- this node as the watcher ----
 
 bool Checks::is_watching() const {
   return elected_ || std::ranges::any_of(marathons_, [](const Entry& e) { return e.second.own; });
@@ -233,28 +234,28 @@ void Checks::set_self(NodeId self, std::uint32_t epoch) {
   }
 }
 
-/// False: this news is not for this node to write.
-bool Checks::take(Entry& entry, bool snapshot) {
+/// Takes over the shard if necessary. Returns false if this node must not write the update.
+bool Checks::take_over(Entry& entry, bool snapshot) {
   Marathon& marathon = entry.second;
   if (marathon.own) return true;
   if (!elected_ || !snapshot || take_back_at_) return false;
   marathon.own = true;
   marathon.watcher = {self_.str(), epoch_};
-  if (!self_.empty()) own_out_.take.push_back(marathon_shard(entry.first));
+  if (!self_.empty()) pending_writes_.take.push_back(marathon_shard(entry.first));
   write(entry, watcher_key(), marathon.watcher);
   return true;
 }
 
-Checks::Changes Checks::observe(const MarathonUpdate& news, TimePoint now) {
+Checks::Changes Checks::observe(const MarathonUpdate& update, TimePoint now) {
   Changes changes;
-  if (!marathons_.contains(news.framework) && marathons_.size() >= kMaxMarathons) return changes;
-  Entry& entry = *marathons_.try_emplace(news.framework).first;
-  if (!take(entry, news.snapshot)) return changes;
-  weigh(entry, now, changes);
-  put_tasks(entry, news, changes);
-  put_apps(entry, news);
-  put_app_statuses(entry, news);
-  if (news.connection) put_connection(entry, *news.connection);
+  if (!marathons_.contains(update.framework) && marathons_.size() >= kMaxMarathons) return changes;
+  Entry& entry = *marathons_.try_emplace(update.framework).first;
+  if (!take_over(entry, update.snapshot)) return changes;
+  update_validity(entry, now, changes);
+  put_tasks(entry, update, changes);
+  put_apps(entry, update);
+  put_app_statuses(entry, update);
+  if (update.connection) put_connection(entry, *update.connection);
   return changes;
 }
 
@@ -272,7 +273,7 @@ void Checks::put_tasks(Entry& entry, const MarathonUpdate& update, Changes& chan
   for (const TaskId& id : gone) {
     if (!tasks.contains(id)) continue;
     put_task(entry, id, std::nullopt, changes);
-    write_end(entry, checked_key(id));
+    write_deletion(entry, checked_key(id));
   }
   for (const CheckedTask& task : listed) {
     const auto known = tasks.find(task.key.task);
@@ -290,7 +291,8 @@ void Checks::put_app_statuses(Entry& entry, const MarathonUpdate& update) {
   }
   for (const MarathonAppStatus& status : update.app_statuses) gone.erase(status.id);
   for (const std::string& id : gone) {
-    if (statuses.erase(task_prefix(std::string_view{id})) > 0) write_end(entry, app_status_key(id));
+    if (statuses.erase(task_prefix(std::string_view{id})) > 0)
+      write_deletion(entry, app_status_key(id));
   }
   for (const MarathonAppStatus& status : update.app_statuses) {
     const std::string prefix = task_prefix(std::string_view{status.id});
@@ -307,29 +309,29 @@ void Checks::put_connection(Entry& entry, MarathonConnection connection) {
   write(entry, connection_key(), marathon.connection);
 }
 
-void Checks::put_apps(Entry& entry, const MarathonUpdate& news) {
+void Checks::put_apps(Entry& entry, const MarathonUpdate& update) {
   auto& apps = entry.second.apps;
-  std::vector<std::string> gone = news.apps_gone;
-  if (news.snapshot) {
-    std::set<std::string_view> named;
-    for (const MarathonApp& app : news.apps) named.insert(app.id);
+  std::vector<std::string> gone = update.apps_gone;
+  if (update.snapshot) {
+    std::set<std::string_view> listed;
+    for (const MarathonApp& app : update.apps) listed.insert(app.id);
     for (const auto& [id, app] : apps) {
-      if (!named.contains(id)) gone.push_back(id);
+      if (!listed.contains(id)) gone.push_back(id);
     }
   }
   for (const std::string& id : gone) {
     const auto known = apps.find(id);
     if (known == apps.end()) continue;
-    write_end(entry, app_key(known->second));
+    write_deletion(entry, app_key(known->second));
     put_app(entry, id, std::nullopt);
   }
-  for (const MarathonApp& whole : news.apps) {
-    const MarathonApp app = kept(whole);
+  for (const MarathonApp& unfiltered : update.apps) {
+    const MarathonApp app = with_edge_labels_only(unfiltered);
     const auto known = apps.find(app.id);
     if (known != apps.end() && known->second == app) continue;
     if (known == apps.end() && apps.size() >= kMaxApps) {
-      refuse("Marathon " + entry.first.str(),
-             "app ignored: the limit of " + std::to_string(kMaxApps) + " apps is reached");
+      report_problem("Marathon " + entry.first.str(),
+                     "app ignored: the limit of " + std::to_string(kMaxApps) + " apps is reached");
       return;
     }
     put_app(entry, app.id, app);
@@ -365,15 +367,16 @@ void Checks::write(const Entry& entry, RecordKey key, const Record& record) {
   if (self_.empty()) return;
   auto encoded = encode(record);
   if (!encoded) {
-    return refuse("Marathon " + entry.first.str() + ", " + key.id,
-                  std::string{to_string(encoded.error())});
+    return report_problem("Marathon " + entry.first.str() + ", " + key.id,
+                          std::string{to_string(encoded.error())});
   }
-  own_out_.writes.push_back({marathon_shard(entry.first), std::move(key), std::move(*encoded)});
+  pending_writes_.writes.push_back(
+      {marathon_shard(entry.first), std::move(key), std::move(*encoded)});
 }
 
-void Checks::write_end(const Entry& entry, RecordKey key) {
+void Checks::write_deletion(const Entry& entry, RecordKey key) {
   if (self_.empty()) return;
-  own_out_.writes.push_back({marathon_shard(entry.first), std::move(key), std::nullopt});
+  pending_writes_.writes.push_back({marathon_shard(entry.first), std::move(key), std::nullopt});
 }
 
 void Checks::lost(const ShardId& shard, TimePoint now) {
@@ -389,8 +392,8 @@ bool Checks::take_wants_snapshot(TimePoint now) {
   return elected_;
 }
 
-void Checks::refuse(std::string where, std::string what) {
-  if (problems_.size() >= kMostProblems) return;
+void Checks::report_problem(std::string where, std::string what) {
+  if (problems_.size() >= kMaxCheckProblems) return;
   problems_.push_back({"marathon", std::move(where), std::move(what)});
 }
 

@@ -155,15 +155,15 @@ std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now
   auto task = adoption_->from ? table_.rows().lower_bound(*adoption_->from) : table_.rows().begin();
   for (; task != table_.rows().end() && records > 0; ++task, --records) {
     const auto& [key, row] = *task;
-    const auto* word = row.of_publisher();
-    if (word != nullptr && !row.is_told() && word->has_ended()) {
+    const auto* word = row.publisher_record();
+    if (word != nullptr && !row.is_local() && word->has_ended()) {
       // The end of a told task whose own record has gone.
       ends_over_.push_back({row.shard_of(*word), record_key(key), std::nullopt});
     } else if (word != nullptr && table_.is_confirmed(row)) {
       take(row.shard_of(*word), record_key(key));
     }
     note_end(key, row);
-    if (row.is_told() && row.visible) {
+    if (row.is_local() && row.visible) {
       const Task told = row.value->task();
       editor_->told(key, &told);
     }

@@ -18,8 +18,8 @@
 //    others. Each shard has one writer, under a term: the higher term wins, and the former writer
 //    stops.
 // 4. `Table` is made from records alone, in whatever order they come. A task is visible as soon as
-//    its own record, its agent's and its framework's are there. `weigh()` says whether another
-//    node's record is believed.
+//    its own record, its agent's and its framework's are there. `resolve_conflict()` says whether
+//    another node's record is believed.
 // 5. `Liveness` adds what gossip knows of hosts: tasks on a dead host are marked, not removed.
 // 6. What changed leaves as a `ClusterDelta`, with each thing before and after.
 //
@@ -55,12 +55,12 @@
 #include "cluster/core/hold_down.hpp"
 #include "cluster/core/liveness.hpp"
 #include "cluster/core/own_shards.hpp"
+#include "cluster/core/precedence.hpp"
 #include "cluster/core/records.hpp"
 #include "cluster/core/speaker.hpp"
 #include "cluster/core/succession.hpp"
 #include "cluster/core/table.hpp"
 #include "cluster/core/vip_allocator.hpp"
-#include "cluster/core/word.hpp"
 
 namespace muster::cluster {
 
@@ -294,7 +294,7 @@ class Cluster {
   void make_claims(std::span<const RecordWrite> writes);
   void hear_claims(std::span<const RecordWrite> writes);
   std::vector<RecordWrite> settle_claims();
-  Standing standing() const noexcept;
+  PublisherState standing() const noexcept;
   void mark_complete(std::vector<RecordWrite>& writes);
   void watch_completeness(TimePoint now);
   /// False while the view is first filled, from disk or from Mesos.

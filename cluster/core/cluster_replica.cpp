@@ -7,16 +7,16 @@
 // What replication brings: to a follower, who becomes what is published, and to who leads.
 namespace muster::cluster {
 
-Standing Cluster::standing() const noexcept {
-  if (!leading()) return Standing::follows;
-  return observed_ ? Standing::publishes : Standing::takes_over;
+PublisherState Cluster::standing() const noexcept {
+  if (!leading()) return PublisherState::follower;
+  return observed_ ? PublisherState::publishing : PublisherState::taking_over;
 }
 
 ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint now) {
   last_now_ = now;
   hear_claims(writes);
   set_own_right(writes);
-  const auto is_told = [](const RecordWrite& write) {
+  const auto is_local = [](const RecordWrite& write) {
     return write.shard.kind == ShardKind::agent_tasks;
   };
   const auto is_drain = [](const RecordWrite& write) {
@@ -26,10 +26,10 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   std::vector<RecordWrite> rest;
   std::span<const RecordWrite> others =
       writes;  // copied only where speakers or drains are among them
-  if (std::ranges::any_of(writes, is_told) || std::ranges::any_of(writes, is_drain)) {
+  if (std::ranges::any_of(writes, is_local) || std::ranges::any_of(writes, is_drain)) {
     for (const RecordWrite& write : writes) {
       if (is_own(write.shard) || is_drain(write)) continue;
-      (is_told(write) ? of_agents : rest).push_back(write);
+      (is_local(write) ? of_agents : rest).push_back(write);
     }
     others = rest;
   }
@@ -46,9 +46,10 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
     if (write.shard.kind == ShardKind::claims || write.key.kind > RecordKind::speaker) continue;
     RecordWrite own = table_.read(write.shard, write.key);
     const bool same = own.value == write.value;
-    const Verdict verdict = weigh(standing(), same, !same && editor_->has_named(write));
-    if (verdict == Verdict::answered) writes_.push_back(std::move(own));
-    if (verdict != Verdict::taken) continue;
+    const Resolution verdict =
+        resolve_conflict(standing(), same, !same && editor_->has_named(write));
+    if (verdict == Resolution::overwrite) writes_.push_back(std::move(own));
+    if (verdict != Resolution::accept) continue;
     // What this node has published since of the same thing may stand above it by now, and gossip
     // does not bring a node its own words: so it is said again.
     writes_.push_back(write);
@@ -70,9 +71,9 @@ ClusterDelta Cluster::hear_instances(std::span<const RecordWrite> writes) {
     const auto key = parse_mark_key(write.key);
     if (!key) continue;
     RecordWrite own = table_.read_instance(*key, write.shard.agent);
-    const Verdict verdict = weigh(standing(), own == write, succession_.tracks(*key));
-    if (verdict == Verdict::answered) writes_.push_back(std::move(own));
-    if (verdict != Verdict::taken) continue;
+    const Resolution verdict = resolve_conflict(standing(), own == write, succession_.tracks(*key));
+    if (verdict == Resolution::overwrite) writes_.push_back(std::move(own));
+    if (verdict != Resolution::accept) continue;
     writes_.push_back(write);
     join(delta, table_.apply({&write, 1}));
     if (!adoption_) succession_.adopt(*key);

@@ -4,19 +4,20 @@
 #include "base/external_vip.hpp"
 #include "cluster/core/editor.hpp"
 
-// Agents that the master has lost sight of, on hosts that live: what they ran goes on.
+// Keeps the tasks of unseen agents: Mesos agents that are unreachable while their hosts are alive.
 namespace muster::cluster {
 
+/// Returns true if the agent's tasks are presumed to run although Mesos has lost the agent.
 bool Editor::outlives(const Agents::value_type& agent) const {
   return agent.second.unseen || (options_.outlived && options_.outlived(agent.first) != nullptr);
 }
 
-/// Before something is taken away because an agent is missing: true if it stays, and the agent's
-/// record says why.
+/// Called before removing anything because its agent is missing. Returns true if the agent is
+/// unseen, in which case its tasks stay and its record is marked accordingly.
 bool Editor::keep_unseen(Agents::value_type& agent, Writes& out) {
   auto& [id, owner] = agent;
   if (owner.unseen) return true;
-  // Of an agent that the master names, what is missing has ended.
+  // If the master lists the agent, its missing tasks have really terminated.
   if (!owner.published || owner.seen == snapshot_ || !options_.outlived) return false;
   const auto known = options_.outlived(id);
   if (known == nullptr) return false;
@@ -62,7 +63,8 @@ void Editor::forget_unseen(Owner& agent) {
   if (std::exchange(agent.unseen, false)) --unseen_;
 }
 
-/// Tasks that the master has not named since its last snapshot, and that nothing else keeps.
+/// Returns the tasks that the master has not reported since its last snapshot, except for those
+/// that are held or on unseen agents.
 std::vector<HoldDown<TaskKey>::Candidate> Editor::unaccounted() const {
   std::vector<HoldDown<TaskKey>::Candidate> tasks;
   for (const auto& [key, task] : tasks_) {
@@ -73,18 +75,20 @@ std::vector<HoldDown<TaskKey>::Candidate> Editor::unaccounted() const {
   return tasks;
 }
 
-/// An agent that is back is announced with what still runs there, or shortly before.
+/// After an unseen agent returns, holds the tasks that the master has not reported again. Mesos
+/// announces the agent together with its running tasks, or shortly before them.
 void Editor::hold_unaccounted(TimePoint heard) {
   if (!std::exchange(returned_, false)) return;
   for (const auto& task : unaccounted()) hold_tasks_.hold(task.key, task.weight, true, heard);
 }
 
-/// Whose host has died since, or whom nobody has missed for kUnseen, goes by the usual rules.
+/// Applies the usual hold-down rules to unseen agents whose host has died, or that have been unseen
+/// for kUnseen.
 void Editor::review_unseen(TimePoint now, Writes& out) {
   if (busy() || (!review_ && (!unseen_due_ || now < *unseen_due_))) return;
   review_ = false;
   unseen_due_.reset();
-  std::vector<AgentId> over;
+  std::vector<AgentId> expired;
   for (auto& [id, owner] : agents_) {
     if (!owner.unseen) continue;
     const TimePoint due = owner.unseen_since + kUnseen;
@@ -93,14 +97,14 @@ void Editor::review_unseen(TimePoint now, Writes& out) {
       continue;
     }
     forget_unseen(owner);
-    owner.seen = snapshot_;  // or it would be kept once more
-    over.push_back(id);
+    owner.seen = snapshot_;  // prevents keep_unseen() from keeping it again
+    expired.push_back(id);
   }
-  if (over.empty()) return;
+  if (expired.empty()) return;
   for (const TaskKey& key : hold_tasks_.judge(unaccounted(), weight_, recovering_, heard_(now))) {
     remove_task(key, out);
   }
-  for (const AgentId& id : over) {
+  for (const AgentId& id : expired) {
     if (const auto agent = agents_.find(id); agent != agents_.end()) {
       drop_if_done(agents_, agent, out);
     }

@@ -17,8 +17,7 @@ std::uint64_t draw(const NodeId& id) noexcept {
 }
 
 bool says(const Member& member, std::string_view key, std::string_view value) {
-  const auto found = member.metadata.find(std::string{key});
-  return found != member.metadata.end() && found->second == value;
+  return member.tag(key) == value;
 }
 
 }  // namespace

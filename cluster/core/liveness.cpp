@@ -25,17 +25,15 @@ std::set<IpAddress> addresses_of(const Member& member) {
 
 AgentId agent_of(const Member& member) {
   if (!member.agent.empty()) return member.agent;
-  const auto known = member.metadata.find(std::string{kAgentKey});
-  return known == member.metadata.end() ? AgentId{} : AgentId{known->second};
+  const auto known = member.tag(kAgentKey);
+  return known ? AgentId{std::string{*known}} : AgentId{};
 }
 
 /// Both of one id. Elsewhere it is another host: a clone of its disk.
 bool rebooted_between(const Member& before, const Member& after) {
-  const std::string key{kBootKey};
-  const auto then = before.metadata.find(key);
-  const auto now = after.metadata.find(key);
-  return then != before.metadata.end() && now != after.metadata.end() &&
-         then->second != now->second && before.endpoints == after.endpoints;
+  const auto then = before.tag(kBootKey);
+  const auto now = after.tag(kBootKey);
+  return then && now && then != now && before.endpoints == after.endpoints;
 }
 
 }  // namespace

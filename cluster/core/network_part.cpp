@@ -4,6 +4,7 @@
 #include <charconv>
 #include <system_error>
 
+#include "base/text.hpp"
 #include "cluster/core/records.hpp"
 
 namespace muster::cluster {
@@ -21,25 +22,25 @@ std::string_view take_word(std::string_view& text, char mark) {
 
 template <class Number>
 bool read_number(std::string_view word, Number& out, int base = 10) {
-  const char* const end = word.data() + word.size();
-  const auto [last, error] = std::from_chars(word.data(), end, out, base);
-  return error == std::errc{} && last == end && !word.empty();
+  const auto number = parse_number<Number>(word, base);
+  out = number.value_or(0);
+  return number.has_value();
 }
 
-std::optional<NetworkPart::Wish> read_wish(std::string_view text) {
-  NetworkPart::Wish wish;
-  wish.name = take_word(text, ':');
-  const bool good = !wish.name.empty() && wish.name.size() <= kMaxNetworkName &&
-                    read_number(take_word(text, ':'), wish.settings, kHex) &&
-                    read_number(take_word(text, ':'), wish.subnets) &&
-                    read_number(take_word(text, ':'), wish.used);
-  return good ? std::optional{wish} : std::nullopt;
+std::optional<NetworkPart::SubnetRequest> read_request(std::string_view text) {
+  NetworkPart::SubnetRequest request;
+  request.name = take_word(text, ':');
+  const bool valid = !request.name.empty() && request.name.size() <= kMaxNetworkName &&
+                     read_number(take_word(text, ':'), request.settings, kHex) &&
+                     read_number(take_word(text, ':'), request.subnets) &&
+                     read_number(take_word(text, ':'), request.used);
+  return valid ? std::optional{request} : std::nullopt;
 }
 
 }  // namespace
 
-const NetworkPart::Wish* NetworkPart::find(std::string_view network) const {
-  const auto found = std::ranges::find(networks, network, &Wish::name);
+const NetworkPart::SubnetRequest* NetworkPart::find(std::string_view network) const {
+  const auto found = std::ranges::find(networks, network, &SubnetRequest::name);
   return found == networks.end() ? nullptr : &*found;
 }
 
@@ -53,13 +54,13 @@ std::uint32_t settings_of(const ContainerNetwork& network) {
 std::map<std::string, std::string> to_metadata(const NetworkPart& part) {
   std::string networks;
   std::string draining;
-  for (const NetworkPart::Wish& wish : part.networks) {
+  for (const NetworkPart::SubnetRequest& request : part.networks) {
     constexpr std::size_t kDigits = 8;
     char digits[kDigits];
-    const auto end = std::to_chars(digits, digits + kDigits, wish.settings, kHex).ptr;
-    networks += (networks.empty() ? "" : " ") + wish.name + ':' + std::string{digits, end} + ':' +
-                std::to_string(wish.subnets) + ':' + std::to_string(wish.used);
-    if (wish.draining) draining += (draining.empty() ? "" : " ") + wish.name;
+    const auto end = std::to_chars(digits, digits + kDigits, request.settings, kHex).ptr;
+    networks += (networks.empty() ? "" : " ") + request.name + ':' + std::string{digits, end} +
+                ':' + std::to_string(request.subnets) + ':' + std::to_string(request.used);
+    if (request.draining) draining += (draining.empty() ? "" : " ") + request.name;
   }
   std::map<std::string, std::string> metadata{
       {std::string{kNetworkKey},
@@ -70,25 +71,22 @@ std::map<std::string, std::string> to_metadata(const NetworkPart& part) {
 }
 
 std::optional<NetworkPart> network_part(const Member& member) {
-  const auto node = member.metadata.find(std::string{kNetworkKey});
-  const auto networks = member.metadata.find(std::string{kNetworksKey});
-  if (node == member.metadata.end() || networks == member.metadata.end()) return std::nullopt;
-  std::string_view text = node->second;
+  const auto node = member.tag(kNetworkKey);
+  const auto networks = member.tag(kNetworksKey);
+  if (!node || !networks) return std::nullopt;
+  std::string_view text = *node;
   const auto address = IpAddress::parse(take_word(text, ' '));
   if (!address || !address->is_unicast()) return std::nullopt;
   NetworkPart part{.address = *address, .mtu = 0, .port = 0, .networks = {}};
   if (!read_number(take_word(text, ' '), part.mtu) || !read_number(take_word(text, ' '), part.port))
     return std::nullopt;
-  for (text = networks->second; !text.empty() && part.networks.size() < kMaxNetworks;) {
-    const auto wish = read_wish(take_word(text, ' '));
-    if (wish && part.find(wish->name) == nullptr) part.networks.push_back(*wish);
+  for (text = *networks; !text.empty() && part.networks.size() < kMaxNetworks;) {
+    const auto request = read_request(take_word(text, ' '));
+    if (request && part.find(request->name) == nullptr) part.networks.push_back(*request);
   }
-  const auto draining = member.metadata.find(std::string{kDrainingKey});
-  if (draining == member.metadata.end()) return part;
-  for (text = draining->second; !text.empty();) {
-    const auto wish =
-        std::ranges::find(part.networks, take_word(text, ' '), &NetworkPart::Wish::name);
-    if (wish != part.networks.end()) wish->draining = true;
+  for (const std::string_view name : split(member.tag(kDrainingKey).value_or(""), " ")) {
+    const auto request = std::ranges::find(part.networks, name, &NetworkPart::SubnetRequest::name);
+    if (request != part.networks.end()) request->draining = true;
   }
   return part;
 }

@@ -26,20 +26,20 @@ inline constexpr std::size_t kMaxNetworkName = 13;
 
 /// A node's announcement of the overlay networks that it participates in.
 struct NetworkPart {
-  struct Wish {
+  struct SubnetRequest {
     std::string name;
     std::uint32_t settings = 0;  // see settings_of()
     unsigned subnets = 1;        // the number of subnets that the node needs
     unsigned used = 0;           // approximate number of addresses in use
     bool draining = false;       // see kDrainingKey
-    friend bool operator==(const Wish&, const Wish&) = default;
+    friend bool operator==(const SubnetRequest&, const SubnetRequest&) = default;
   };
   IpAddress address;       // the node's tunnel endpoint
   std::uint16_t mtu = 0;   // of the interface that has the address
   std::uint16_t port = 0;  // the tunnel's UDP port
-  std::vector<Wish> networks;
+  std::vector<SubnetRequest> networks;
 
-  const Wish* find(std::string_view network) const;
+  const SubnetRequest* find(std::string_view network) const;
   friend bool operator==(const NetworkPart&, const NetworkPart&) = default;
 };
 

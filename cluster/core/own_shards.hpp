@@ -6,8 +6,8 @@
 
 namespace muster::cluster {
 
-/// Shards that this node writes by itself, beside what a publisher writes: to be done in
-/// this order.
+/// The changes to shards that this node writes regardless of who the publisher is. Apply them in
+/// order: take ownership of `take`, write `writes`, and give up ownership of `leave`.
 struct OwnShards {
   std::vector<ShardId> take;
   std::vector<RecordWrite> writes;

@@ -6,7 +6,7 @@
 #include "cluster/core/record_writer.hpp"
 #include "cluster/core/records.hpp"
 
-// The records of what a Marathon says.
+// Encoding of the records in Marathon shards.
 namespace muster::cluster {
 namespace {
 

@@ -13,18 +13,17 @@
 #include "cluster/core/record_fields.hpp"
 #include "cluster/core/records.hpp"
 
-// How a record's value is read, field by field. It comes from another node, perhaps of a later
-// version.
+// Helpers for decoding the fields of a record, which may come from a newer release.
 namespace muster::cluster {
 
 using Bytes = std::span<const std::byte>;
 using Failure = std::optional<DecodeError>;
 
-/// Calls `take(number, octets)` for each field; its error ends the reading. Fields ascend;
-/// `lists` has a bit for each number that may come more than once. What is beyond the fields this
-/// version knows (`known` the largest) is stepped over.
+/// Calls `take(number, bytes)` for each field, and stops at the first error. Field numbers must
+/// ascend. `lists` has a bit set for each field that may repeat. Fields above `last_known` are
+/// skipped.
 template <class Take>
-Failure read_fields(Bytes bytes, std::uint64_t known, std::uint64_t lists, Take take) {
+Failure read_fields(Bytes bytes, std::uint64_t last_known, std::uint64_t lists, Take take) {
   ByteReader reader{bytes};
   std::uint64_t last = 0;
   while (reader.remaining() > 0) {
@@ -33,7 +32,7 @@ Failure read_fields(Bytes bytes, std::uint64_t known, std::uint64_t lists, Take 
     if (!reader.ok() || size > reader.remaining()) return DecodeError::truncated;
     const Bytes value = reader.take(static_cast<std::size_t>(size));
     if (number < last || number == 0) return DecodeError::bad_order;
-    if (number <= known) {
+    if (number <= last_known) {
       if (number == last && (lists & bit(number)) == 0) return DecodeError::bad_order;
       if (const Failure failure = take(number, value)) return failure;
     }
@@ -54,7 +53,8 @@ inline Result<Bytes, DecodeError> open_record(Bytes bytes) {
 inline Failure read_text(Bytes bytes, std::string& text) {
   if (bytes.size() > kMaxTextBytes) return DecodeError::too_long;
   text.assign(reinterpret_cast<const char*>(bytes.data()), bytes.size());
-  // Other versions cut a long name anywhere. It does not grow, so that it can be written again.
+  // Other releases may truncate a name inside a character. The repaired text must not grow, so that
+  // it can be encoded again.
   if (!is_utf8(text)) text = cut_text(to_utf8(text), bytes.size());
   return std::nullopt;
 }
@@ -74,13 +74,13 @@ inline std::optional<Port> read_port(Bytes bytes) {
   return Port::from(ByteReader{bytes}.u16());
 }
 
-template <class Octets>
+template <class Array>
 IpAddress address_from(Bytes bytes) {
-  Octets octets{};
-  for (std::size_t i = 0; i < octets.size(); ++i) {
-    octets[i] = std::to_integer<std::uint8_t>(bytes[i]);
+  Array raw{};
+  for (std::size_t i = 0; i < raw.size(); ++i) {
+    raw[i] = std::to_integer<std::uint8_t>(bytes[i]);
   }
-  return IpAddress{octets};
+  return IpAddress{raw};
 }
 
 inline std::optional<IpAddress> read_address(Bytes bytes) {
@@ -97,7 +97,7 @@ inline std::optional<Endpoint> read_endpoint(Bytes bytes) {
   return Endpoint{*address, *port};
 }
 
-/// For a value that is there or wrong.
+/// Stores a parsed value, or returns bad_value if parsing failed.
 template <class T, class Target>
 Failure store(const std::optional<T>& value, Target& target) {
   if (!value) return DecodeError::bad_value;
@@ -106,9 +106,9 @@ Failure store(const std::optional<T>& value, Target& target) {
 }
 
 template <class T>
-Failure store_next(const std::optional<T>& value, std::vector<T>& list, std::size_t most) {
+Failure store_next(const std::optional<T>& value, std::vector<T>& list, std::size_t max_size) {
   if (!value) return DecodeError::bad_value;
-  if (list.size() == most) return DecodeError::too_long;
+  if (list.size() == max_size) return DecodeError::too_long;
   list.push_back(*value);
   return std::nullopt;
 }
@@ -133,7 +133,8 @@ inline Failure read_label(Bytes bytes, Labels& labels) {
   return std::nullopt;
 }
 
-/// A choice that a later version may have more of: what is not known here counts as not said.
+/// Like store_enum(), for an enum that later releases may extend: an unknown value reads as the
+/// default.
 template <class Enum>
 Failure read_choice(Bytes bytes, Enum last, Enum& target) {
   const auto value = read_u8(bytes);

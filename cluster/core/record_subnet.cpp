@@ -6,7 +6,7 @@
 #include "cluster/core/record_writer.hpp"
 #include "cluster/core/records.hpp"
 
-// The records of which node has which subnet.
+// Encoding of the records that assign overlay subnets to nodes.
 namespace muster::cluster {
 
 RecordKey record_key(const SubnetKey& key) {

@@ -12,15 +12,14 @@
 #include "cluster/core/record_fields.hpp"
 #include "cluster/core/records.hpp"
 
-// How a record's value is written. record_reader.hpp reads it.
+// Helpers for encoding the fields of a record. record_reader.hpp decodes them.
 namespace muster::cluster {
 
-/// A field is its number, its length and its octets, whatever its type: a reader that does not
-/// know the number can still step over it.
+/// Writes each field as number, length and bytes, so that a reader can skip unknown fields.
 class FieldWriter {
  public:
   FieldWriter() {
-    out_.reserve(kUsual);
+    out_.reserve(kTypicalBytes);
     out_.u8(kRecordVersion);
   }
   void raw(std::uint64_t number, std::span<const std::byte> value) {
@@ -28,7 +27,7 @@ class FieldWriter {
     out_.varint(value.size());
     out_.raw(value);
   }
-  /// Left out when empty.
+  /// Omits the field if the text is empty.
   void text(std::uint64_t number, std::string_view value) {
     if (value.size() > kMaxTextBytes) failure_ = DecodeError::too_long;
     if (!value.empty()) raw(number, std::as_bytes(std::span{value}));
@@ -60,10 +59,10 @@ class FieldWriter {
     out_.u16(value.port.number());
   }
   template <class List>
-  void limit(const List& list, std::size_t most) {
-    if (list.size() > most) failure_ = DecodeError::too_long;
+  void limit(const List& list, std::size_t max_size) {
+    if (list.size() > max_size) failure_ = DecodeError::too_long;
   }
-  /// The fields that `write` writes, as one.
+  /// Writes one field that contains the fields written by `write`.
   template <class Write>
   void nested(std::uint64_t number, Write write) {
     out_.varint(number);
@@ -75,12 +74,12 @@ class FieldWriter {
     if (failure_) return *failure_;
     const auto record = out_.bytes();
     if (record.size() > kMaxRecordBytes) return DecodeError::too_long;
-    return std::vector(record.begin(), record.end());  // without the room behind it
+    return std::vector(record.begin(), record.end());  // drops the spare capacity
   }
   void fail(DecodeError why) { failure_ = why; }
 
  private:
-  static constexpr std::size_t kUsual = 128;  // octets that a record has at most, if it is usual
+  static constexpr std::size_t kTypicalBytes = 128;  // enough for most records
 
   ByteWriter out_;
   std::optional<DecodeError> failure_;

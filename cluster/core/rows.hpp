@@ -9,74 +9,78 @@
 
 #include "base/assert.hpp"
 #include "base/task.hpp"
-#include "cluster/core/kept_task.hpp"
 #include "cluster/core/records.hpp"
+#include "cluster/core/stored_task.hpp"
 
-// What Table keeps of each thing, and how it is shown to others.
+// The rows of Table, and a read-only view of the visible ones.
 namespace muster::cluster {
 
-/// One thing of which the publisher writes a record.
+/// An agent, framework, master or VIP allocation.
 template <class T>
 struct Row {
   std::shared_ptr<const T> value;
-  std::uint32_t heard = 0;  // the round (Table::unconfirm()) in which its record was heard last
+  std::uint32_t confirmed_in =
+      0;  // the round (see Table::unconfirm()) in which the record last arrived
 };
 
-/// A task. Two nodes may have a word on it: the publisher, and the speaker of its agent.
+/// A task. It can have two records: one from the publisher, and one from its agent's speaker (the
+/// local reporter), which takes precedence.
 struct TaskRow {
-  KeptTask::Ptr value;             // the speaker's word if there is one, else the publisher's
-  KeptTask::Ptr beneath;           // the publisher's, if there are both
-  const AgentId* agent = nullptr;  // where it runs; Table has the text
-  std::uint32_t heard = 0;         // of the publisher's word, as in Row
-  std::uint32_t made : 30 = 0;     // see Table::Batch; there are fewer than kMaxTasks
-  bool from_disk : 1 = false;      // the speaker has not repeated its word since the start
-  bool visible : 1 = false;        // its agent and framework are known, and it has not ended
+  StoredTask::Ptr value;       // the speaker's record if there is one, otherwise the publisher's
+  StoredTask::Ptr overridden;  // the publisher's record, if both exist
+  const AgentId* agent = nullptr;        // points to a key of Table's agent index
+  std::uint32_t confirmed_in = 0;        // as in Row, for the publisher's record
+  std::uint32_t decoded_index : 30 = 0;  // an index into Table::Batch::decoded; below kMaxTasks
+  bool from_disk : 1 = false;            // the speaker has not repeated its record since startup
+  bool visible : 1 = false;  // its agent and framework are known, and it has not terminated
 
-  bool is_told() const noexcept { return value->told(); }
-  /// Null: that node has no word on it.
-  const KeptTask* of_publisher() const noexcept {
-    if (beneath != nullptr) return &*beneath;
-    return is_told() ? nullptr : &*value;
+  bool is_local() const noexcept { return value->told(); }
+  /// These two return null if there is no such record.
+  const StoredTask* publisher_record() const noexcept {
+    if (overridden != nullptr) return &*overridden;
+    return is_local() ? nullptr : &*value;
   }
-  const KeptTask* of_speaker() const noexcept { return is_told() ? &*value : nullptr; }
-  /// Either node's word ends a task.
-  bool has_ended() const noexcept { return value->has_ended() || has_ended_beneath(); }
-  bool has_ended_beneath() const noexcept { return beneath != nullptr && beneath->has_ended(); }
-  /// Where that word stands.
-  ShardId shard_of(const KeptTask& word) const {
-    return {word.told() ? ShardKind::agent_tasks : ShardKind::agent, *agent};
+  const StoredTask* speaker_record() const noexcept { return is_local() ? &*value : nullptr; }
+  /// Returns true if either record says that the task has terminated.
+  bool has_ended() const noexcept { return value->has_ended() || overridden_has_ended(); }
+  bool overridden_has_ended() const noexcept {
+    return overridden != nullptr && overridden->has_ended();
+  }
+  /// Returns the shard that contains the given record of this task.
+  ShardId shard_of(const StoredTask& record) const {
+    return {record.told() ? ShardKind::agent_tasks : ShardKind::agent, *agent};
   }
 };
-static_assert(sizeof(TaskRow) == 32);  // there are very many
+static_assert(sizeof(TaskRow) == 32);  // a large cluster has very many rows
 
 template <class T>
-bool is_shown(const Row<T>&) noexcept {
+bool is_visible(const Row<T>&) noexcept {
   return true;
 }
-inline bool is_shown(const TaskRow& row) noexcept {
+inline bool is_visible(const TaskRow& row) noexcept {
   return row.visible;
 }
 
-/// What others see of a row.
+/// Returns the public value of a row.
 template <class T>
-const std::shared_ptr<const T>& shown(const Row<T>& row) noexcept {
+const std::shared_ptr<const T>& value_of(const Row<T>& row) noexcept {
   return row.value;
 }
-inline std::shared_ptr<const Task> shown(const TaskRow& row) {
+inline std::shared_ptr<const Task> value_of(const TaskRow& row) {
   return std::make_shared<const Task>(row.value->task());
 }
 
-/// Rows as others see them: a map from keys to values, without those that are not shown. A task is
-/// made each time it is looked at, in a microsecond or two; see Table::list().
+/// A map-like view of the visible rows. Each access to a task decodes it, which takes 1 to 2 µs;
+/// see Table::list() for bulk access.
 template <class Rows>
-class Shown {
+class VisibleRows {
  public:
   using key_type = typename Rows::key_type;
-  using Seen = decltype(shown(std::declval<const typename Rows::mapped_type&>()));
-  using mapped_type = std::remove_cvref_t<Seen>;
+  using Value = decltype(value_of(std::declval<const typename Rows::mapped_type&>()));
+  using mapped_type = std::remove_cvref_t<Value>;
   struct Entry {
     const key_type& first;
-    Seen second;
+    Value second;
     const Entry* operator->() const noexcept { return this; }
   };
   class Iterator {
@@ -91,7 +95,7 @@ class Shown {
         : at_{at}, end_{end} {
       skip();
     }
-    Entry operator*() const { return {at_->first, shown(at_->second)}; }
+    Entry operator*() const { return {at_->first, value_of(at_->second)}; }
     Entry operator->() const { return **this; }
     Iterator& operator++() {
       ++at_;
@@ -107,32 +111,32 @@ class Shown {
 
    private:
     void skip() {
-      while (at_ != end_ && !is_shown(at_->second)) ++at_;
+      while (at_ != end_ && !is_visible(at_->second)) ++at_;
     }
     typename Rows::const_iterator at_, end_;
   };
 
-  Shown(const Rows& rows, std::size_t size) noexcept : rows_{&rows}, size_{size} {}
+  VisibleRows(const Rows& rows, std::size_t size) noexcept : rows_{&rows}, size_{size} {}
   Iterator begin() const { return {rows_->begin(), rows_->end()}; }
   Iterator end() const { return {rows_->end(), rows_->end()}; }
   std::size_t size() const noexcept { return size_; }
   bool empty() const noexcept { return size_ == 0; }
   Iterator find(const key_type& key) const {
     const auto row = rows_->find(key);
-    return row != rows_->end() && is_shown(row->second) ? Iterator{row, rows_->end()} : end();
+    return row != rows_->end() && is_visible(row->second) ? Iterator{row, rows_->end()} : end();
   }
   bool contains(const key_type& key) const { return find(key) != end(); }
-  /// Null: it is not there.
+  /// Returns null if the key is absent or its row is not visible.
   mapped_type get(const key_type& key) const {
-    // Much comes in order.
+    // A fast path for keys that arrive in ascending order.
     if (rows_->empty() || rows_->rbegin()->first < key) return nullptr;
     const auto row = rows_->find(key);
-    return row != rows_->end() && is_shown(row->second) ? shown(row->second) : nullptr;
+    return row != rows_->end() && is_visible(row->second) ? value_of(row->second) : nullptr;
   }
-  Seen at(const key_type& key) const {
+  Value at(const key_type& key) const {
     const auto row = rows_->find(key);
-    MUSTER_ASSERT(row != rows_->end() && is_shown(row->second));
-    return shown(row->second);
+    MUSTER_ASSERT(row != rows_->end() && is_visible(row->second));
+    return value_of(row->second);
   }
 
  private:

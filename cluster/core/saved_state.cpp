@@ -31,7 +31,7 @@ std::size_t text_size(std::size_t octets) {
 }
 
 /// What encode() writes of this record, behind its length: without a copy in between.
-void put_task(ByteWriter& out, const TaskKey& key, const ShardId& shard, const KeptTask& word) {
+void put_task(ByteWriter& out, const TaskKey& key, const ShardId& shard, const StoredTask& word) {
   const std::string& agent = shard.agent.str();
   const std::string& framework = key.framework.str();
   const std::string& task = key.task.str();
@@ -135,9 +135,9 @@ bool SaveJob::collect(const Cluster& cluster, std::size_t tasks) {
     ++task_records_;
     put_task(out, key, row.shard_of(*row.value), *row.value);
     // Of what the publisher says of told tasks, only that they have ended.
-    if (!row.has_ended_beneath()) continue;
+    if (!row.overridden_has_ended()) continue;
     ++task_records_;
-    put_task(out, key, row.shard_of(*row.beneath), *row.beneath);
+    put_task(out, key, row.shard_of(*row.overridden), *row.overridden);
   }
   tasks_.push_back(std::move(out).release());
   from_.reset();

@@ -45,7 +45,7 @@ Framework static_framework() {
 }
 
 std::string static_vip_text(const VipLabel& vip) {
-  return std::get<VipName>(vip.host).str() + ':' + std::to_string(vip.port.number());
+  return to_string(vip);
 }
 
 TaskKey static_task_key(const StaticBackendKey& key) {

@@ -56,7 +56,7 @@ class Subnets {
   /// How long a previous range must be unused, and an absent owner absent, before it is released.
   static constexpr std::int64_t kDrainedSeconds = 10;
   static constexpr std::int64_t kAbsentOwnerSeconds = 600;
-  static constexpr unsigned kMaxOfNode = 8;
+  static constexpr unsigned kMaxPerNode = 8;
   static constexpr std::size_t kMaxKnown = 100'000;
 
   /// `networks` are the locally configured networks.
@@ -116,7 +116,7 @@ class Subnets {
   bool has_records(const std::string& node, const std::string& network) const;
   void leave(const std::string& network, const Parts& parts);
 
-  // The allocator's functions, in subnets_given.cpp.
+  // The allocator's functions, in subnets_allocator.cpp.
   void allocate(const ContainerNetwork& network, const Parts& parts, const Seen& seen,
                 std::int64_t wall_seconds);
   void take_adopted(const std::string& network);

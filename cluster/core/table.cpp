@@ -3,11 +3,11 @@
 #include <string>
 #include <utility>
 
-// The records of everything but tasks; those are in table_tasks.cpp.
+// Applies all records except those of tasks, which are in table_tasks.cpp.
 namespace muster::cluster {
 namespace {
 
-constexpr std::size_t kMaxShownKey = 200;  // a key may be long, and hold anything
+constexpr std::size_t kMaxShownKey = 200;  // keys can be long and contain any byte
 
 std::string describe(const RecordWrite& write) {
   std::string text = "record kind " + std::to_string(static_cast<unsigned>(write.key.kind)) + ' ';
@@ -23,14 +23,14 @@ std::string describe(const RecordWrite& write) {
 }  // namespace
 
 ClusterDelta Table::apply(std::span<const RecordWrite> writes, Source source,
-                          std::vector<Said> said) {
+                          std::vector<Said> decoded) {
   source_ = source;
   if (source == Source::disk) all_confirmed_ = false;
   Batch batch{*this};
-  auto next = said.begin();
+  auto next = decoded.begin();
   for (std::size_t i = 0; i < writes.size(); ++i) {
-    if (next != said.end() && next->write == i) {
-      put_word(std::move((next++)->task), *writes[i].value, batch);
+    if (next != decoded.end() && next->write == i) {
+      put_task_record(std::move((next++)->task), *writes[i].value, batch);
     } else {
       apply_one(writes[i], batch);
     }
@@ -46,10 +46,10 @@ ClusterDelta Table::apply(std::span<const RecordWrite> writes, Source source,
 }
 
 void Table::apply_one(const RecordWrite& write, Batch& batch) {
-  if (write.shard.kind == ShardKind::claims) return;    // for the publisher
-  if (write.shard.kind == ShardKind::marathon) return;  // for Checks
-  if (write.shard.kind == ShardKind::external) return;  // for External
-  if (write.shard.kind == ShardKind::networks) return;  // for Subnets
+  if (write.shard.kind == ShardKind::claims) return;    // handled by the publisher
+  if (write.shard.kind == ShardKind::marathon) return;  // handled by Checks
+  if (write.shard.kind == ShardKind::external) return;  // handled by External
+  if (write.shard.kind == ShardKind::networks) return;  // handled by Subnets
   if (!is_in_place(write)) return refuse(write, DecodeError::bad_kind);
   switch (write.key.kind) {
     case RecordKind::task:
@@ -79,7 +79,7 @@ void Table::apply_one(const RecordWrite& write, Batch& batch) {
     case RecordKind::subnet:
       return;
   }
-  // A kind of a later version: not ours to judge.
+  // Ignore record kinds from later releases.
 }
 
 template <class Rows, class T>
@@ -88,7 +88,7 @@ bool Table::put(Rows& rows, const typename Rows::key_type& key, T value, Touched
   if (known == rows.end() && rows.size() >= kMaxOtherRecords) return false;
   touched.note(key);
   Row<T>& row = known != rows.end() ? known->second : rows[key];
-  row = {std::make_shared<const T>(std::move(value)), heard_now()};
+  row = {std::make_shared<const T>(std::move(value)), current_round()};
   return true;
 }
 
@@ -97,7 +97,7 @@ void Table::apply_agent(const RecordWrite& write, Batch& batch) {
   const auto known = agents_.find(id);
   const auto before = known != agents_.end() ? known->second.value : nullptr;
   if (known != agents_.end()) {
-    id = known->first;  // one text for all
+    id = known->first;  // share the ID's string
     if (!is_confirmed(known->second)) --unconfirmed_agents_;
   }
   const bool was_unseen = unseen_.contains(id);
@@ -106,32 +106,32 @@ void Table::apply_agent(const RecordWrite& write, Batch& batch) {
     batch.agents.note(*known);
     agents_.erase(known);
     unseen_.erase(id);
-    return join_tasks_of(id, batch);
+    return rejoin_tasks_of(id, batch);
   }
   auto agent = decode_agent(write.key, *write.value);
   const bool unseen = agent && agent->unseen;
   if (agent) agent->id = id;
-  const bool is_put = agent && put(agents_, id, static_cast<Agent&&>(*agent), batch.agents);
-  if (!is_put) refuse(write, agent ? DecodeError::too_long : agent.error());
-  const auto now = agents_.find(id);
-  if (now != agents_.end() && !is_confirmed(now->second)) ++unconfirmed_agents_;
-  if (!is_put) return;
+  const bool stored = agent && put(agents_, id, static_cast<Agent&&>(*agent), batch.agents);
+  if (!stored) refuse(write, agent ? DecodeError::too_long : agent.error());
+  const auto current = agents_.find(id);
+  if (current != agents_.end() && !is_confirmed(current->second)) ++unconfirmed_agents_;
+  if (!stored) return;
   if (unseen) {
     unseen_.insert(id);
   } else {
     unseen_.erase(id);
   }
-  const Agent& after = *now->second.value;
+  const Agent& after = *current->second.value;
   const bool same = before != nullptr && before->addresses == after.addresses &&
                     before->zone == after.zone && was_unseen == unseen;
-  if (!same) join_tasks_of(id, batch);
+  if (!same) rejoin_tasks_of(id, batch);
 }
 
 void Table::apply_framework(const RecordWrite& write, Batch& batch) {
   FrameworkId id{write.key.id};
   const auto known = frameworks_.find(id);
   const auto before = known != frameworks_.end() ? known->second.value : nullptr;
-  if (before != nullptr) id = known->first;  // one text for all
+  if (before != nullptr) id = known->first;  // share the ID's string
   if (write.value) {
     auto framework = decode_framework(write.key, *write.value);
     if (!framework) return refuse(write, framework.error());
@@ -148,7 +148,7 @@ void Table::apply_framework(const RecordWrite& write, Batch& batch) {
   }
   for (auto task = tasks_.lower_bound({id, TaskId{}});
        task != tasks_.end() && task->first.framework == id; ++task) {
-    join_again(*task, batch);
+    rejoin(*task, batch);
   }
 }
 
@@ -214,28 +214,28 @@ void Table::apply_speaker(const RecordWrite& write) {
   speakers_.insert_or_assign(write.shard.agent, std::move(*record));
 }
 
-/// What stood there before stays, and was heard of: an older reader keeps what a newer writer says
-/// in a way that it cannot read.
+/// Reports an invalid record. The previous value stays and counts as confirmed, so that an older
+/// node keeps an object whose newer record it cannot decode.
 void Table::refuse(const RecordWrite& write, DecodeError error) {
-  const auto hear = [this](auto& rows, const auto& key) {
+  const auto confirm_row = [this](auto& rows, const auto& key) {
     const auto row = rows.find(key);
-    if (row != rows.end()) row->second.heard = heard_now();
+    if (row != rows.end()) row->second.confirmed_in = current_round();
   };
   note_problem({"record", describe(write), std::string{to_string(error)}});
   if (!write.value || !is_in_place(write)) return;
-  if (write.key.kind == RecordKind::framework) hear(frameworks_, FrameworkId{write.key.id});
-  if (write.key.kind == RecordKind::agent) hear(agents_, AgentId{write.key.id});
-  if (write.key.kind == RecordKind::vip) hear(vips_, VipName{write.key.id});
+  if (write.key.kind == RecordKind::framework) confirm_row(frameworks_, FrameworkId{write.key.id});
+  if (write.key.kind == RecordKind::agent) confirm_row(agents_, AgentId{write.key.id});
+  if (write.key.kind == RecordKind::vip) confirm_row(vips_, VipName{write.key.id});
   if (write.key.kind == RecordKind::master) {
-    if (const auto endpoint = Endpoint::parse(write.key.id)) hear(masters_, *endpoint);
+    if (const auto endpoint = Endpoint::parse(write.key.id)) confirm_row(masters_, *endpoint);
   }
   if (write.key.kind != RecordKind::task) return;
   const auto key = parse_task_key(write.key);
   const auto task = key ? tasks_.find(*key) : tasks_.end();
   if (task == tasks_.end() || *task->second.agent != write.shard.agent) return;
   if (write.shard.kind == ShardKind::agent) {
-    task->second.heard = heard_now();
-  } else if (task->second.is_told()) {
+    task->second.confirmed_in = current_round();
+  } else if (task->second.is_local()) {
     set_from_disk(task->second, source_ == Source::disk);
   }
 }

@@ -1,19 +1,18 @@
 #pragma once
 
-// Everything that records tell, and who said it.
+// The cluster view: all records, with their sources.
 //
-// Records reach a node in any order, some more than once, and from three places: the publisher, the
-// speakers of agents, and this node's disk. The table has one row for each thing. A row says what
-// is known, and how far that can be trusted:
+// Records arrive in any order, possibly repeated, from the publisher, from the speakers (local
+// reporters) of agents, and from this node's saved state. The table has one row per object.
 //
-// - A task's row has up to two words, the publisher's and the speaker's. The speaker's counts, but
-//   an end counts from either. The task is visible while its agent and its framework are known.
-// - A word is unconfirmed if it was on the disk, or if another node has begun to publish since it
-//   was heard. It is served all the same. The caller takes away what is still unconfirmed once the
-//   publisher has said everything (unconfirmed(), from_disk()).
+// - A task can have two records. The speaker's overrides the publisher's, but a termination in
+//   either applies. A task is visible while its agent and its framework are known.
+// - A record is unconfirmed if it came from disk, or if the publisher has changed since it arrived.
+//   It is still served. The caller deletes the records that remain unconfirmed once the publisher
+//   has sent its complete state (unconfirmed(), from_disk()).
 //
-// So what is visible depends on the records alone, and not on their order. There is one exception:
-// if two agents have the same task, the record that came last counts.
+// The view therefore depends only on the set of records, not on their order. The one exception: if
+// two agents have the same task, the last record wins.
 
 #include <cstddef>
 #include <cstdint>
@@ -36,9 +35,9 @@
 
 namespace muster::cluster {
 
-inline constexpr std::size_t kMaxProblems = 256;  // kept until somebody takes them
+inline constexpr std::size_t kMaxProblems = 256;  // between calls of take_problems()
 
-/// What a Marathon says of an app from now on; without one, it is gone.
+/// The new definition of a Marathon app. An empty `app` means that the app was deleted.
 struct AppChange {
   FrameworkId framework;
   std::string id;
@@ -48,7 +47,7 @@ struct AppChange {
 struct InstanceRow {
   AgentId agent;  // whose shard contains the record
   InstanceRecord record;
-  std::uint32_t heard = 0;  // as in Row
+  std::uint32_t confirmed_in = 0;  // as in Row
 };
 
 class Table {
@@ -67,78 +66,80 @@ class Table {
 
   enum class Source : std::uint8_t { node, disk };
 
-  /// Applies all, then says what differs from before; `complete` is left to the caller. A record
-  /// that cannot be read is a Problem and changes nothing; an unknown kind is ignored. `said`: of
-  /// tasks, in the order of `writes`.
+  /// Applies the writes and returns the changes. The caller sets ClusterDelta::complete. An invalid
+  /// record becomes a Problem and changes nothing, and an unknown kind is ignored. `decoded`
+  /// optionally has already decoded tasks, in the order of `writes`.
   ClusterDelta apply(std::span<const RecordWrite> writes, Source source = Source::node,
-                     std::vector<Said> said = {});
+                     std::vector<Said> decoded = {});
 
-  /// Marks the tasks on these hosts, and no others, as Task::host_down. On those that have rebooted
-  /// the tasks known now, each until its record changes.
+  /// Sets Task::host_down for exactly the tasks on these hosts. On a rebooted host, it marks the
+  /// tasks that are known now, each until its record changes.
   ClusterDelta set_down(const DownHosts&);
 
-  /// Task::health_by_marathon of these, whether they are known already or not.
+  /// Sets Task::health_by_marathon, also for tasks that arrive later.
   ClusterDelta set_checked(std::span<const std::pair<TaskKey, Health>>);
-  /// Task::app of the tasks of these apps.
+  /// Sets Task::app for the tasks of these apps.
   ClusterDelta set_apps(std::span<const AppChange>);
   /// A publisher of an earlier release never updates the instance records. While they are frozen,
   /// they apply only to tasks on unreachable agents, so that a returning task is not locked out.
   ClusterDelta set_instances_frozen(bool frozen);
 
-  // ---- what others see ----
-  Shown<TaskRows> tasks() const noexcept { return {tasks_, visible_}; }
-  Shown<AgentRows> agents() const noexcept { return {agents_, agents_.size()}; }
-  Shown<FrameworkRows> frameworks() const noexcept { return {frameworks_, frameworks_.size()}; }
-  Shown<MasterRows> masters() const noexcept { return {masters_, masters_.size()}; }
-  Shown<VipRows> vips() const noexcept { return {vips_, vips_.size()}; }
-  /// The same as tasks(), for another thread to make them: it costs a pointer for each.
-  std::vector<KeptTask::Ptr> list() const;
-  /// Null: not there, or not visible.
+  // ---- the visible state ----
+  VisibleRows<TaskRows> tasks() const noexcept { return {tasks_, visible_}; }
+  VisibleRows<AgentRows> agents() const noexcept { return {agents_, agents_.size()}; }
+  VisibleRows<FrameworkRows> frameworks() const noexcept {
+    return {frameworks_, frameworks_.size()};
+  }
+  VisibleRows<MasterRows> masters() const noexcept { return {masters_, masters_.size()}; }
+  VisibleRows<VipRows> vips() const noexcept { return {vips_, vips_.size()}; }
+  /// Returns the visible tasks undecoded, at one pointer each, for decoding on another thread.
+  std::vector<StoredTask::Ptr> list() const;
+  /// Returns null if the task is unknown or not visible.
   std::shared_ptr<const Task> task(const TaskKey& key) const { return tasks().get(key); }
   std::shared_ptr<const Agent> agent(const AgentId& id) const { return agents().get(id); }
 
-  /// The allocations with what vips() leaves out: since when, and unused since when.
+  /// The VIP allocations with their timestamps, which vips() omits.
   const std::map<VipName, VipRecord>& vip_records() const noexcept { return vip_records_; }
-  /// Set once a publisher had a complete state; see CompleteRecord.
+  /// Set once a publisher has published a complete state; see CompleteRecord.
   const std::optional<CompleteRecord>& complete_record() const noexcept { return complete_record_; }
-  /// Agents that have a speaker, and which node is it.
+  /// The agents that have a speaker, with the speaker's node.
   const Speakers& speakers() const noexcept { return speakers_; }
-  /// Agents that the master has lost sight of: AgentRecord::unseen.
+  /// The agents that are unreachable while their hosts are alive (AgentRecord::unseen).
   const std::set<AgentId>& unseen() const noexcept { return unseen_; }
   const std::map<TaskKey, InstanceRow>& instances() const noexcept { return instances_; }
   const std::map<TaskKey, DrainRecord>& drains() const noexcept { return drains_; }
-  /// How many of these hosts' agents have tasks.
+  /// Returns the number of agents on these hosts that have tasks.
   std::size_t count_busy(const DownHosts&) const;
 
-  // ---- who said what ----
-  /// All tasks, visible or not.
+  // All task rows, visible or not.
   const TaskRows& rows() const noexcept { return tasks_; }
-  /// Tasks that are not visible: they have ended, or their agent or framework is not known.
+  /// The number of invisible tasks: terminated, or with an unknown agent or framework.
   std::size_t waiting() const noexcept { return tasks_.size() - visible_; }
-  /// Of the tasks of this agent, visible or not, the keys of those that its speaker tells of.
+  /// Returns the keys of the tasks, visible or not, that the agent's speaker reports.
   std::vector<TaskKey> told_by(const AgentId&) const;
-  /// What a write with this shard and key would say now; no value: it is not there.
+  /// Returns the current record for a shard and key; without a value if there is none.
   RecordWrite read(const ShardId&, const RecordKey&) const;
   RecordWrite read_instance(const TaskKey&, const AgentId&) const;
   RecordWrite read_drain(const TaskKey&) const;
 
-  // ---- what has yet to be confirmed ----
-  /// Another node publishes from now on: each record of a publisher's has to be heard again.
+  // Marks all publisher records as unconfirmed until they arrive again. Call it when the publisher
+  // changes.
   void unconfirm();
   void confirm() noexcept { all_confirmed_ = true; }
   template <class AnyRow>
   bool is_confirmed(const AnyRow& row) const noexcept {
-    return all_confirmed_ || row.heard == round_;
+    return all_confirmed_ || row.confirmed_in == round_;
   }
   bool all_confirmed() const noexcept { return all_confirmed_; }
   std::size_t unconfirmed_agents() const noexcept {
     return all_confirmed_ ? 0 : unconfirmed_agents_;
   }
-  /// Writes that take away what is unconfirmed.
+  /// These two return the deletions of the unconfirmed records.
   std::vector<RecordWrite> unconfirmed() const;
   std::vector<RecordWrite> unconfirmed_tasks() const;
 
-  /// The same for the words of speakers: those on the disk that were not repeated since.
+  /// The speakers' records that came from disk and have not arrived again: their number, their
+  /// deletions, and a function that confirms those of one agent.
   std::size_t from_disk() const noexcept { return from_disk_; }
   std::vector<RecordWrite> from_disk(const AgentId&) const;
   std::vector<RecordWrite> all_from_disk() const;
@@ -146,8 +147,8 @@ class Table {
 
   std::vector<Problem> take_problems();
 
-  /// What must hold between any two calls; the first thing that does not, or nothing. It walks
-  /// through everything: for tests.
+  /// Returns the first violated invariant, or an empty string. It scans the whole table, so only
+  /// tests call it.
   std::string_view check() const;
 
  private:
@@ -161,8 +162,8 @@ class Table {
           vips{table.vips_, table.vips_.size()},
           former_vips{table.former_vips_, table.former_vips_.size()} {}
     Touched<TaskRows> tasks;
-    /// Tasks that were made on the way; TaskRow::made says which may be the row's.
-    std::vector<std::pair<KeptTask::Ptr, std::shared_ptr<const Task>>> made;
+    /// The tasks that this batch has already decoded, indexed by TaskRow::decoded_index.
+    std::vector<std::pair<StoredTask::Ptr, std::shared_ptr<const Task>>> decoded;
     Touched<AgentRows> agents;
     Touched<FrameworkRows> frameworks;
     Touched<MasterRows> masters;
@@ -180,41 +181,42 @@ class Table {
   void apply_speaker(const RecordWrite&);
   void apply_instance(const RecordWrite&, Batch&);
   void apply_drain(const RecordWrite&, Batch&);
-  void join_if_known(const TaskKey&, Batch&);
+  void rejoin_if_known(const TaskKey&, Batch&);
   Exclusion exclusion_of(const TaskKey&, const AgentId&) const;
-  /// False: there are kMaxOtherRecords already.
+  /// Returns false if the limit of kMaxOtherRecords is reached.
   template <class Rows, class T>
   bool put(Rows&, const typename Rows::key_type&, T value, Touched<Rows>&);
 
-  void put_word(std::shared_ptr<Task>, std::span<const std::byte> record, Batch&);
-  void end_word(const TaskKey&, const ShardId&, Batch&);
-  void put_beneath(TaskEntry&, KeptTask::Ptr, Batch&);
-  std::shared_ptr<const KeptTask::OfApp> of_app(const TaskKey&, const KeptTask& word) const;
+  void put_task_record(std::shared_ptr<Task>, std::span<const std::byte> record, Batch&);
+  void delete_task_record(const TaskKey&, const ShardId&, Batch&);
+  void set_overridden(TaskEntry&, StoredTask::Ptr, Batch&);
+  std::shared_ptr<const StoredTask::AppData> app_data(const TaskKey&,
+                                                      const StoredTask& stored) const;
   Shared<MarathonApp> app_of(const TaskKey&) const;
   TaskEntry& add_task(TaskRows::iterator place, TaskKey, const AgentId&);
   TaskRows::iterator remove_task(TaskRows::iterator, Batch&);
   static std::vector<TaskEntry*>::iterator place_in(std::vector<TaskEntry*>&, const TaskKey&);
-  void join(TaskEntry&, KeptTask::Ptr word, bool host_down, Batch&,
-            std::shared_ptr<Task> said = nullptr);
+  void join(TaskEntry&, StoredTask::Ptr stored, bool host_down, Batch&,
+            std::shared_ptr<Task> decoded = nullptr);
   static void finish(const Batch&, std::vector<Change<Task>>&);
-  void join_again(TaskEntry&, Batch&, bool gone = false);
-  void join_tasks_of(const AgentId&, Batch&, bool gone = false);
+  void rejoin(TaskEntry&, Batch&, bool rebooted_now = false);
+  void rejoin_tasks_of(const AgentId&, Batch&, bool rebooted_now = false);
   void set_from_disk(TaskRow&, bool from_disk) noexcept;
-  std::uint32_t heard_now() const noexcept { return source_ == Source::disk ? 0 : round_; }
+  std::uint32_t current_round() const noexcept { return source_ == Source::disk ? 0 : round_; }
 
   void refuse(const RecordWrite&, DecodeError);
   void note_problem(Problem);
 
   TaskRows tasks_;
-  std::size_t visible_ = 0;  // of tasks_
-  /// In the order of their keys; an agent without tasks is not in it.
-  std::map<AgentId, std::vector<TaskEntry*>> of_agent_;
+  std::size_t visible_ = 0;  // the number of visible rows in tasks_
+  /// The tasks of each agent, sorted by key. Agents without tasks have no entry.
+  std::map<AgentId, std::vector<TaskEntry*>> tasks_by_agent_;
   AgentRows agents_;
   std::set<AgentId> unseen_;
   FrameworkRows frameworks_;
   MasterRows masters_;
   VipRows vips_;
-  FormerVipRows former_vips_;  // of those that have any
+  FormerVipRows former_vips_;  // only VIPs that have former addresses
   std::map<VipName, VipRecord> vip_records_;
   std::optional<CompleteRecord> complete_record_;
   Speakers speakers_;
@@ -222,15 +224,15 @@ class Table {
   bool instances_frozen_ = false;
   std::map<TaskKey, DrainRecord> drains_;
   DownHosts down_;
-  std::map<TaskKey, Health> checked_;  // by Marathon; without those that are unchecked
+  std::map<TaskKey, Health> checked_;  // Marathon's results, except Health::unchecked
   std::map<FrameworkId, std::map<std::string, Shared<MarathonApp>, std::less<>>>
       apps_;  // by task_prefix()
 
-  std::uint32_t round_ = 1;  // counts unconfirm(); 0 is the disk's
+  std::uint32_t round_ = 1;  // incremented by unconfirm(); records from disk have round 0
   bool all_confirmed_ = true;
   std::size_t unconfirmed_agents_ = 0;
-  std::size_t from_disk_ = 0;     // tasks
-  Source source_ = Source::node;  // of the batch in work
+  std::size_t from_disk_ = 0;     // the number of task rows with from_disk set
+  Source source_ = Source::node;  // the source of the current batch
   std::vector<Problem> problems_;
 };
 

@@ -16,11 +16,11 @@ void Table::apply_instance(const RecordWrite& write, Batch& batch) {
     if (known == instances_.end() && instances_.size() >= kMaxTasks) {
       return refuse(write, DecodeError::too_long);
     }
-    instances_.insert_or_assign(*key, InstanceRow{write.shard.agent, *record, heard_now()});
+    instances_.insert_or_assign(*key, InstanceRow{write.shard.agent, *record, current_round()});
   } else if (known != instances_.end() && known->second.agent == write.shard.agent) {
     instances_.erase(known);
   }
-  join_if_known(*key, batch);
+  rejoin_if_known(*key, batch);
 }
 
 void Table::apply_drain(const RecordWrite& write, Batch& batch) {
@@ -36,18 +36,18 @@ void Table::apply_drain(const RecordWrite& write, Batch& batch) {
   } else {
     drains_.erase(*key);
   }
-  join_if_known(*key, batch);
+  rejoin_if_known(*key, batch);
 }
 
-void Table::join_if_known(const TaskKey& key, Batch& batch) {
-  if (const auto task = tasks_.find(key); task != tasks_.end()) join_again(*task, batch);
+void Table::rejoin_if_known(const TaskKey& key, Batch& batch) {
+  if (const auto task = tasks_.find(key); task != tasks_.end()) rejoin(*task, batch);
 }
 
 ClusterDelta Table::set_instances_frozen(bool frozen) {
   ClusterDelta delta;
   if (std::exchange(instances_frozen_, frozen) == frozen) return delta;
   Batch batch{*this};
-  for (const auto& [key, instance] : instances_) join_if_known(key, batch);
+  for (const auto& [key, instance] : instances_) rejoin_if_known(key, batch);
   finish(batch, delta.tasks);
   return delta;
 }

@@ -9,8 +9,7 @@
 
 namespace muster::cluster {
 
-/// What the touched rows of one kind showed before a batch of records, to say afterwards what has
-/// changed.
+/// Remembers the values that rows had before a batch of records, to compute the changes afterwards.
 template <class Rows>
 class Touched {
  public:
@@ -18,48 +17,50 @@ class Touched {
   using Row = typename Rows::mapped_type;
   using Value = decltype(Row::value);
 
-  /// `shown`: how many rows are.
-  Touched(const Rows& rows, std::size_t shown) : rows_{rows}, was_empty_{shown == 0} {}
+  /// `visible` is the number of visible rows.
+  Touched(const Rows& rows, std::size_t visible) : rows_{rows}, was_empty_{visible == 0} {}
 
+  /// Call this before changing a row.
   void note(const Key& key) {
     if (was_empty_) return;
     const auto size = before_.size();
-    const auto place = before_.try_emplace(before_.end(), key);  // much comes in order
+    const auto place = before_.try_emplace(before_.end(), key);  // fast for keys in ascending order
     if (before_.size() == size || rows_.empty() || rows_.rbegin()->first < key) return;
     const auto row = rows_.find(key);
-    if (row != rows_.end() && is_shown(row->second)) place->second = row->second.value;
+    if (row != rows_.end() && is_visible(row->second)) place->second = row->second.value;
   }
-  /// The same for a caller that has the row.
+  /// Like note(key), without the lookup.
   void note(const typename Rows::value_type& entry) {
     if (was_empty_) return;
     const auto& [key, row] = entry;
-    before_.try_emplace(before_.end(), key, is_shown(row) ? row.value : nullptr);
+    before_.try_emplace(before_.end(), key, is_visible(row) ? row.value : nullptr);
   }
 
-  /// Calls `tell` with what each row showed, and with the row if it shows anything now; either may
-  /// be null.
-  template <class Tell>
-  void each(Tell tell) const {
-    if (was_empty_) {  // all that is there is new
+  /// Calls `visit(before, row)` for each touched row. `before` is null if the row was not visible,
+  /// and `row` is null if it is not visible now.
+  template <class Visit>
+  void each(Visit visit) const {
+    if (was_empty_) {  // every row is new
       for (const auto& [key, row] : rows_) {
-        if (is_shown(row)) tell(Value{}, &row);
+        if (is_visible(row)) visit(Value{}, &row);
       }
       return;
     }
-    auto now = rows_.begin();
+    auto current = rows_.begin();
     for (const auto& [key, before] : before_) {
-      // To the first row that is not before it. Much comes in order: the next is often the one.
-      if (now != rows_.end() && now->first < key) ++now;
-      if (now != rows_.end() && now->first < key) now = rows_.lower_bound(key);
-      const bool there = now != rows_.end() && now->first == key && is_shown(now->second);
-      tell(before, there ? &now->second : nullptr);
+      // Advance to the first row that is not below `key`. That is usually the next row.
+      if (current != rows_.end() && current->first < key) ++current;
+      if (current != rows_.end() && current->first < key) current = rows_.lower_bound(key);
+      const bool is_present =
+          current != rows_.end() && current->first == key && is_visible(current->second);
+      visit(before, is_present ? &current->second : nullptr);
     }
   }
 
   template <class T>
   void finish(std::vector<Change<T>>& changes) const {
-    each([&changes](const Value& before, const Row* now) {
-      const Value after = now != nullptr ? now->value : nullptr;
+    each([&changes](const Value& before, const Row* current) {
+      const Value after = current != nullptr ? current->value : nullptr;
       if (before == after || (before && after && *before == *after)) return;
       changes.push_back({before, after});
     });

@@ -11,43 +11,44 @@
 
 namespace muster::cluster {
 
-/// Key of Member::metadata: "yes", this node is configured to ask Marathon; "no", it is, and no
-/// Marathon answers it. Other nodes have no such key.
+/// A key of Member::metadata on nodes that are configured to query Marathon. The value is "no" if
+/// no Marathon responds to the node, and "yes" otherwise.
 inline constexpr std::string_view kMarathonKey = "marathon";
 
-/// Which node asks the Marathons for all: among those that say "yes" the publisher, else the node
-/// that does it already, else the smallest id. Where none says "yes", the same among those that say
-/// "no". Nodes may differ for a moment; terms put that in order, as for those who publish.
-/// Sans-io, single-threaded.
+/// Elects the watcher, the node that queries Marathon for the whole cluster. The candidates are the
+/// nodes that advertise "yes", or else those that advertise "no". The publisher is preferred, then
+/// the current watcher, then the smallest ID. If nodes briefly disagree, shard terms resolve the
+/// conflict, as they do for publishers. Sans-I/O and single-threaded.
 class Watch {
  public:
-  /// A Marathon that changes its leader answers nothing for some seconds.
+  /// The watcher advertises "no" after this long without a response. It exceeds the few seconds
+  /// that a Marathon leader change takes.
   static constexpr Duration kPatience{15'000};
-  /// After so long another try is worth it.
+  /// A node that advertises "no" becomes a candidate again after this long.
   static constexpr Duration kTryAgain{90'000};
-  /// A node that was just started first listens for other nodes.
+  /// A node that has just started waits this long to learn about other nodes.
   static constexpr Duration kListen{1'500};
 
   Watch(NodeId self, TimePoint now) : self_{std::move(self)}, listen_until_{now + kListen} {}
 
   struct Seen {
-    NodeId publisher;      // empty: none is known
-    NodeId watcher;        // of any Marathon; empty: none is known
-    bool answers = false;  // some Marathon answers this node
+    NodeId publisher;      // empty if unknown
+    NodeId watcher;        // the current watcher of any Marathon; empty if unknown
+    bool answers = false;  // at least one Marathon responds to this node
   };
-  /// Whether this node is to ask. To be called twice a second, only where it is configured to.
+  /// Returns true if this node is the watcher. Call it twice a second on configured nodes.
   bool decide(std::span<const Member> members, const Seen& seen, TimePoint now);
-  /// What to tell the others as kMarathonKey.
-  std::string_view says() const noexcept { return in_vain_since_ ? "no" : "yes"; }
+  /// Returns this node's value for kMarathonKey.
+  std::string_view says() const noexcept { return unreachable_since_ ? "no" : "yes"; }
 
  private:
-  void judge(const Seen&, TimePoint now);
+  void update_reachability(const Seen&, TimePoint now);
 
   NodeId self_;
   TimePoint listen_until_;
   bool elected_ = false;
   std::optional<TimePoint> unanswered_since_;
-  std::optional<TimePoint> in_vain_since_;
+  std::optional<TimePoint> unreachable_since_;
 };
 
 }  // namespace muster::cluster

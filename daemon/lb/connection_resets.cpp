@@ -30,7 +30,7 @@ bool is_superseded(const std::shared_ptr<const Task>& task) {
   return task != nullptr && task->exclusion == Exclusion::superseded;
 }
 
-lb::TcpResets reset_superseded(const std::vector<cluster::KeptTask::Ptr>& tasks,
+lb::TcpResets reset_superseded(const std::vector<cluster::StoredTask::Ptr>& tasks,
                                bool delete_flows) {
   const std::vector<IpAddress> node = dns::local_addresses();
   lb::SupersededEndpoints superseded{node};

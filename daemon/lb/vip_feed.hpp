@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/task.hpp"
-#include "cluster/core/kept_task.hpp"
+#include "cluster/core/stored_task.hpp"
 #include "daemon/lb/listings.hpp"
 #include "lb/io/balancer.hpp"
 
@@ -24,7 +24,7 @@ namespace muster::daemon {
 class VipFeed {
  public:
   using Vips = std::vector<lb::Balancer::VipStatus>;
-  using Tasks = std::vector<cluster::KeptTask::Ptr>;
+  using Tasks = std::vector<cluster::StoredTask::Ptr>;
 
   /// VIPs that are gone and still told of by their ids; a page that missed more gets everything.
   static constexpr std::size_t kMaxGone = 10'000;

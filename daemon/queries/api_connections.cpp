@@ -190,7 +190,7 @@ json::array receiving_tasks(const Backends& found, const Mesh* mesh) {
   return tasks;
 }
 
-Backends backends_of(const std::vector<cluster::KeptTask::Ptr>& tasks, const Which& which) {
+Backends backends_of(const std::vector<cluster::StoredTask::Ptr>& tasks, const Which& which) {
   Backends found;
   const VipFilter all_ports{""};
   AppName app = which.app;
@@ -220,8 +220,8 @@ Answer refuse_connections(std::string why, unsigned status) {
 }
 
 /// All tasks are looked at: not on the control thread.
-boost::asio::awaitable<Answer> answer_of(ApiSources from, std::vector<cluster::KeptTask::Ptr> tasks,
-                                         Which which) {
+boost::asio::awaitable<Answer> answer_of(ApiSources from,
+                                         std::vector<cluster::StoredTask::Ptr> tasks, Which which) {
   static FormerTasks former;  // of the control thread
   auto look = [tasks = std::move(tasks), which] { return backends_of(tasks, which); };
   auto looking = on_worker<Backends>(from.answers, std::move(look));

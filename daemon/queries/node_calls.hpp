@@ -13,7 +13,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "base/time.hpp"
-#include "cluster/core/kept_task.hpp"
+#include "cluster/core/stored_task.hpp"
 #include "daemon/http/api.hpp"
 #include "daemon/queries/calls.hpp"
 #include "edge/core/routes.hpp"
@@ -45,7 +45,7 @@ class NodeCalls {
     std::string way;  // `www.example.org`
     std::string app;
   };
-  using Tasks = std::vector<cluster::KeptTask::Ptr>;
+  using Tasks = std::vector<cluster::StoredTask::Ptr>;
   struct Question;
 
   static std::map<edge::AppPort, EdgeApp> edge_apps(const ApiSources& from);

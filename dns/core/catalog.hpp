@@ -113,7 +113,6 @@ class Catalog {
   using Log = std::vector<Problem>*;
   void tell(const Record&, const Of&, int by);
   void tell_task(const Task&, int by, Log);
-  void tell_agent(const Agent&, int by);
   void tell_service(const Record&, ZoneChange);
   void note_agent(const Change<Agent>&);
   void note_left_out();

@@ -2,12 +2,10 @@
 
 #include <algorithm>
 
+#include "base/text.hpp"
+
 namespace muster::dns {
 namespace {
-
-char lower(char c) {
-  return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
 
 std::string_view without_dot(std::string_view name) {
   if (name.ends_with('.')) name.remove_suffix(1);
@@ -17,15 +15,16 @@ std::string_view without_dot(std::string_view name) {
 bool is_below(std::string_view host, std::string_view zone) {
   if (zone.empty() || host.size() < zone.size()) return false;
   const std::string_view end = host.substr(host.size() - zone.size());
-  const bool whole = host.size() == zone.size() || host[host.size() - zone.size() - 1] == '.';
-  return whole && std::ranges::equal(end, zone, {}, lower, lower);
+  const bool at_label_boundary =
+      host.size() == zone.size() || host[host.size() - zone.size() - 1] == '.';
+  return at_label_boundary && equals_ignoring_case(end, zone);
 }
 
 }  // namespace
 
 bool is_cluster_name(std::string_view host, std::string_view domain) {
   const std::string_view name = without_dot(host);
-  if (is_below(name, "thisnode.thisdcos.directory")) return false;  // this machine, always
+  if (is_below(name, "thisnode.thisdcos.directory")) return false;  // always resolves locally
   return std::ranges::any_of(
       std::initializer_list<std::string_view>{without_dot(domain), "zk", "thisdcos.directory",
                                               "thisdcos.global"},

@@ -4,8 +4,8 @@
 
 namespace muster::dns {
 
-/// Whether `host` is a name that muster answers from the cluster's state, `domain` being
-/// dns.domain: nobody finds it before a master has been found.
+/// Returns true if muster resolves `host` from the cluster state, so that it cannot be resolved
+/// before a master is found. `domain` is the setting dns.domain.
 bool is_cluster_name(std::string_view host, std::string_view domain);
 
 }  // namespace muster::dns

@@ -1,4 +1,5 @@
-// Which upstream is asked, when another is, and which copies go without OPT.
+// The part of Forwarder that selects upstreams, schedules retries and falls back from EDNS. A
+// `place` is an index into Exchange::order, and a `bare` query has no OPT record.
 
 #include <algorithm>
 #include <functional>
@@ -10,16 +11,16 @@
 namespace muster::dns {
 namespace {
 
-// A second copy goes out once the first is clearly slower than usual.
+// Limits of the hedge delay: the query is sent again once the reply is clearly slower than usual.
 constexpr Duration kMinHedge{20};
 constexpr Duration kMaxHedge{400};
-/// The last one is kept for a pause of the network, or of the upstream: those before are for lost
-/// packets, and gone within such a pause.
-constexpr Duration kLastCopy{1'000};
+/// The earliest time of the last attempt. Earlier attempts cover packet loss, and a brief outage of
+/// the network or the upstream would swallow them all.
+constexpr Duration kLastAttemptDelay{1'000};
 
 }  // namespace
 
-// Best first; equals as they are configured.
+// Sorts the best upstream first. Ties keep the configured order.
 void Forwarder::rank(TimePoint now, const std::vector<std::size_t>& group,
                      std::vector<std::size_t>& out) const {
   const auto better = [&](std::size_t a, std::size_t b) {
@@ -35,18 +36,18 @@ void Forwarder::rank(TimePoint now, const std::vector<std::size_t>& group,
 }
 
 unsigned Forwarder::max_attempts(const Exchange& exchange) const noexcept {
-  // Two rounds, but four tries for a lone upstream: one lost packet must not be an error.
+  // Two rounds, or four attempts for a single upstream, so that one lost packet causes no error.
   const auto upstreams = static_cast<unsigned>(exchange.order.size());
   return std::min(kMaxAttempts, upstreams == 1 ? 4 : 2 * upstreams);
 }
 
-// Asks the next in turn; false if there is none.
+// Sends the query to the next upstream. Returns false if no attempt is left.
 bool Forwarder::attempt(TimePoint now, Exchange& exchange, Actions& actions) {
   const auto upstreams = static_cast<unsigned>(exchange.order.size());
-  const unsigned most = max_attempts(exchange);
-  for (; exchange.attempts < most; ++exchange.attempts) {
+  const unsigned limit = max_attempts(exchange);
+  for (; exchange.attempts < limit; ++exchange.attempts) {
     const std::size_t place = exchange.attempts % upstreams;
-    // A stream loses nothing: a second copy of what is under way there would bring nothing.
+    // TLS is reliable, so repeating a pending query is useless.
     if (exchange.attempts >= upstreams && upstreams_[exchange.order[place]].tls) continue;
     send_to(now, exchange, place, actions);
     return true;
@@ -65,15 +66,17 @@ void Forwarder::send_to(TimePoint now, Exchange& exchange, std::size_t place, Ac
                     has_opt(exchange.query) && !wants_dnssec(exchange.query) &&
                     !upstreams_[exchange.order[place]].tls;  // see Send
   if (bare || both) send_copy(now, exchange, place, true, actions);
-  const Duration usual = health.usual() + health.usual() / 2;
-  const Duration patience = std::clamp(usual, kMinHedge, kMaxHedge) * (1U << std::min(round, 3U));
-  const unsigned most = max_attempts(exchange);
-  if (exchange.attempts >= most) return set_wake(exchange, exchange.deadline);
-  // Where one has refused, the last copy may be only the second for the one that knows.
-  const bool one_left = exchange.refusal.empty() && exchange.attempts + 1 == most &&
+  const Duration usual = health.smoothed_rtt() + health.smoothed_rtt() / 2;
+  const Duration hedge_delay =
+      std::clamp(usual, kMinHedge, kMaxHedge) * (1U << std::min(round, 3U));
+  const unsigned limit = max_attempts(exchange);
+  if (exchange.attempts >= limit) return set_wake(exchange, exchange.deadline);
+  // After a refusal, do not delay the last attempt: it may be the first retry of the one upstream
+  // that can answer.
+  const bool one_left = exchange.refusal.empty() && exchange.attempts + 1 == limit &&
                         exchange.attempts >= exchange.order.size();
-  set_wake(exchange,
-           one_left ? std::max(now + patience, exchange.started + kLastCopy) : now + patience);
+  set_wake(exchange, one_left ? std::max(now + hedge_delay, exchange.started + kLastAttemptDelay)
+                              : now + hedge_delay);
 }
 
 void Forwarder::send_copy(TimePoint now, Exchange& exchange, std::size_t place, bool bare,
@@ -86,13 +89,13 @@ void Forwarder::send_copy(TimePoint now, Exchange& exchange, std::size_t place, 
   actions.sends.push_back({exchange.id, upstream, tls ? Transport::tls : Transport::udp, room()});
   std::vector<std::byte>& query = actions.sends.back().query;
   query = exchange.query;
-  if (bare) leave_out_opt(query);
+  if (bare) remove_opt(query);
   if (tls) pad_query(query);
   exchange.bare[place] = exchange.bare[place] || bare;
 }
 
-// Some servers drop what has OPT, or what is behind them does: so later copies go without it. Who
-// wants DNSSEC's records would get none so, and is asked for without OPT only where that is known.
+// Some servers and middleboxes drop queries with OPT, so retries omit it. DNSSEC needs OPT, so such
+// queries omit it only if the upstream is already known to have this problem.
 bool Forwarder::goes_without_opt(TimePoint now, const Exchange& exchange,
                                  std::size_t place) const noexcept {
   if (!has_opt(exchange.query)) return false;
@@ -105,7 +108,7 @@ bool Forwarder::goes_without_opt(TimePoint now, const Exchange& exchange,
   return last || edns != UpstreamHealth::Edns::good;
 }
 
-// Whether a failure may be for the OPT record alone, so that the same server is to be asked again.
+// Returns true if the OPT record may have caused the failure, which warrants a retry without it.
 bool Forwarder::may_be_for_opt(const Exchange& exchange, std::size_t place,
                                const ReplyShape& shape) noexcept {
   if (!has_opt(exchange.query) || exchange.over_tcp || exchange.bare[place]) return false;
@@ -115,7 +118,7 @@ bool Forwarder::may_be_for_opt(const Exchange& exchange, std::size_t place,
     case rcode::kBadVers:
       return true;
     case rcode::kServFail:
-      // One that has OPT itself knows it, but some copy what they were sent.
+      // OPT in the reply suggests EDNS support, but some servers merely echo it.
       return shape.opt_size == 0 || (exchange.order.size() == 1 && !wants_dnssec(exchange.query));
     default:
       return false;
@@ -124,7 +127,7 @@ bool Forwarder::may_be_for_opt(const Exchange& exchange, std::size_t place,
 
 void Forwarder::next_or_fail(TimePoint now, Exchange& exchange, Actions& actions) {
   if (exchange.over_tcp) return;
-  // After a refusal the same server is not asked twice.
+  // After a refusal, try only upstreams that have not been queried yet.
   if (exchange.attempts < std::min<std::size_t>(exchange.order.size(), kMaxAttempts)) {
     attempt(now, exchange, actions);
     return;
@@ -138,14 +141,15 @@ void Forwarder::next_or_fail(TimePoint now, Exchange& exchange, Actions& actions
   fail(now, exchange, ede::kNetworkError, actions);
 }
 
+// Retries after a lost connection: at an untried upstream if there is one, else once at the same.
 void Forwarder::ask_anew(TimePoint now, Exchange& exchange, std::size_t upstream,
                          Actions& actions) {
-  const bool elsewhere = exchange.attempts < exchange.order.size();
-  if (exchange.over_tcp || (exchange.asked_anew && !elsewhere)) {
+  const bool has_untried_upstream = exchange.attempts < exchange.order.size();
+  if (exchange.over_tcp || (exchange.asked_anew && !has_untried_upstream)) {
     return next_or_fail(now, exchange, actions);
   }
   ++stats_.asked_again;
-  if (elsewhere) return next_or_fail(now, exchange, actions);
+  if (has_untried_upstream) return next_or_fail(now, exchange, actions);
   exchange.asked_anew = true;
   send_to(now, exchange, place_of(exchange, upstream), actions);
 }

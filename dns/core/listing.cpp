@@ -5,19 +5,12 @@
 #include <string>
 #include <utility>
 
+#include "base/text.hpp"
 #include "dns/core/text.hpp"
 #include "dns/core/types.hpp"
 
 namespace muster::dns {
 namespace {
-
-std::string lower(std::string_view text) {
-  std::string out{text};
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return out;
-}
 
 // False if there was no room for all of the node's records.
 bool add_node(const NodeView& node, const std::string& name, std::size_t limit,
@@ -39,7 +32,7 @@ bool add_node(const NodeView& node, const std::string& name, std::size_t limit,
 }  // namespace
 
 Listing list_records(const ZoneSnapshot& zones, std::string_view part, std::size_t limit) {
-  const std::string wanted = lower(part);
+  const std::string wanted = ascii_lower(part);
   std::vector<std::pair<std::string, NodeView>> found;
   zones.for_each([&](const NodeView& node) {
     std::string name = wire_text(node.name());

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/json_text.hpp"
+#include "base/text.hpp"
 #include "dns/core/name.hpp"
 #include "dns/core/octets.hpp"
 #include "dns/core/responder.hpp"
@@ -77,9 +78,7 @@ std::string cleaned(std::string_view text) {
   for (std::size_t at = out.find(".*"); at != std::string::npos; at = out.find(".*", at)) {
     out.erase(at, 2);
   }
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
+  out = ascii_lower(out);
   if (out.empty() || out.back() != '.') out += '.';
   return out;
 }

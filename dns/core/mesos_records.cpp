@@ -6,6 +6,7 @@
 #include <span>
 
 #include "base/label.hpp"
+#include "base/text.hpp"
 #include "dns/core/task_hash.hpp"
 #include "dns/core/types.hpp"
 #include "dns/core/wire_name.hpp"
@@ -14,12 +15,6 @@ namespace muster::dns {
 namespace {
 
 constexpr std::size_t kMaxLabel = Name::kMaxLabelSize;
-
-void fold(std::string& text) {
-  for (char& c : text) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-}
 
 void strip_dashes(std::string& text) {
   while (!text.empty() && text.back() == '-') text.pop_back();
@@ -212,7 +207,7 @@ class TaskNames {
   // Mesos-DNS also published everything under DiscoveryInfo.name as it stands, dots and all.
   void put_legacy(const std::string& label) {
     std::string literal = task_.discovery_name;
-    fold(literal);
+    for (char& c : literal) c = ascii_lower(c);
     if (literal.empty() || literal == label) return;
     const WireName name = join_dotted(literal, under_);
     if (name.empty()) return;
@@ -344,7 +339,7 @@ void framework_records(const Framework& framework, const Suffixes& suffixes,
 void vip_records(const VipAllocation& vip, const Suffixes& suffixes, const RecordSink& sink,
                  std::vector<Problem>* problems) {
   std::string name = vip.name.str();
-  fold(name);
+  for (char& c : name) c = ascii_lower(c);
   const WireName owner = join_dotted(name, suffixes.l4lb);
   if (owner.empty() && problems != nullptr) {
     problems->push_back(

@@ -10,11 +10,11 @@
 namespace muster::dns {
 namespace {
 
-constexpr std::uint64_t kMagic = 0x316E72657473756DULL;  // "mustern1", where octets go that way
+constexpr std::uint64_t kMagic = 0x316E72657473756DULL;  // "mustern1" in little-endian order
 constexpr std::size_t kHeadWords = 6;
 constexpr std::size_t kPieceWords = (std::size_t{1} << 20) / sizeof(std::uint64_t);
 
-std::uint64_t mix(std::uint64_t state, std::span<const std::uint64_t> words) noexcept {
+std::uint64_t update_checksum(std::uint64_t state, std::span<const std::uint64_t> words) noexcept {
   for (const std::uint64_t word : words) {
     state = (state ^ word) * 0x9E3779B97F4A7C15ULL;
     state ^= state >> 32U;
@@ -74,7 +74,7 @@ NamesWriter::NamesWriter(std::shared_ptr<const ZoneSnapshot> names, std::uint64_
 }
 
 void NamesWriter::put(std::span<const std::uint64_t> words) {
-  checksum_ = mix(checksum_, words);
+  checksum_ = update_checksum(checksum_, words);
   piece_.insert(piece_.end(), words.begin(), words.end());
 }
 
@@ -95,8 +95,8 @@ std::shared_ptr<const ZoneSnapshot> read_names(std::shared_ptr<const std::vector
   const auto* const words = reinterpret_cast<const std::uint64_t*>(file->data());
   if (file->size() % sizeof(std::uint64_t) != 0 || size <= kHeadWords) return nullptr;
   if (words[0] != kMagic || words[1] != options || words[2] != state) return nullptr;
-  if (~mix(0, {words, size - 1}) != words[size - 1]) return nullptr;
-  // What follows is as it was written.
+  if (~update_checksum(0, {words, size - 1}) != words[size - 1]) return nullptr;
+  // The checksum matches, so the content needs no further validation.
   auto names = std::make_shared<ZoneSnapshot>(std::move(table), words[3],
                                               static_cast<std::uint32_t>(words[5] >> 32U));
   names->size_ = words[4];

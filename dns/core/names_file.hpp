@@ -11,26 +11,26 @@
 
 namespace muster::dns {
 
-/// The file of names: a snapshot as it lies in memory (zone_node.hpp), from which the next start
-/// answers until it has made its names anew. It is a cache, and good for one program, one
-/// configuration and one saved state. In words of 64 bits:
+/// The zone cache file: a snapshot in its in-memory format (zone_node.hpp). After a restart, the
+/// daemon serves it until the zones are rebuilt. It is valid only for the same build, configuration
+/// and saved state. It consists of 64-bit words:
 ///
-///     magic, hash_of_options(), the saved state, seed of the keys, how many names,
-///     bits | serial << 32
-///     where each shard begins, in words from the first one, and where the last one ends
-///     the shards, and a checksum of all that is before it
+/// - a header: magic, hash_of_options(), state ID, hash seed, number of names, bits | serial << 32
+/// - the offset of each shard, in words from the start of the file, and the end of the last shard
+/// - the shards
+/// - a checksum of all preceding words
 
-/// Of all in them that names depend on.
+/// Returns a hash of all options that affect the records.
 std::uint64_t hash_of_options(const CatalogOptions& options);
 
-/// Makes the file in pieces of about a megabyte, as it can be large.
+/// Serializes the file in chunks of about 1 MiB, because it can be large.
 class NamesWriter {
  public:
-  /// `state`: says which saved state the names are of.
+  /// `state` identifies the saved state from which the snapshot was built.
   NamesWriter(std::shared_ptr<const ZoneSnapshot> names, std::uint64_t options,
               std::uint64_t state);
 
-  /// Valid until the next call; empty: that was all.
+  /// Returns the next chunk, valid until the next call, or an empty span at the end.
   std::span<const std::byte> next();
 
  private:
@@ -43,7 +43,8 @@ class NamesWriter {
   bool ended_ = false;
 };
 
-/// Null: it is damaged, or good for something else. `file` is shared by the snapshot.
+/// Returns null if the file is corrupt, or `options` or `state` differ. The snapshot refers to
+/// `file` without copying it.
 std::shared_ptr<const ZoneSnapshot> read_names(std::shared_ptr<const std::vector<std::byte>> file,
                                                std::shared_ptr<const ZoneTable> table,
                                                std::uint64_t options, std::uint64_t state);

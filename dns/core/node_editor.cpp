@@ -9,12 +9,12 @@ namespace muster::dns {
 namespace {
 
 template <class T>
-void put_as_is(std::string& to, const T& value) {
+void append_raw(std::string& to, const T& value) {
   to.append(reinterpret_cast<const char*>(&value), sizeof value);
 }
 
-// Calls `visit` with the rows of each type.
-void by_type(auto rows, auto visit) {
+// Calls `visit` once per record type, with the rows of that type.
+void for_each_type(auto rows, auto visit) {
   for (auto at = rows.begin(); at != rows.end();) {
     const auto end =
         std::find_if(at, rows.end(), [&](const auto& row) { return row.type != at->type; });
@@ -27,33 +27,35 @@ void by_type(auto rows, auto visit) {
 }  // namespace
 
 NodeEditor::Outcome NodeEditor::edit(const std::byte* before, std::span<const ZoneChange> changes,
-                                     const ZoneChanges::Part& of, std::uint8_t zone) {
-  more_records_ = more_local_ = 0;
+                                     const ZoneChanges::Part& part, std::uint8_t zone) {
+  record_count_change_ = local_count_change_ = 0;
   outgrew_ = false;
-  if (!add_up(changes, of)) return Outcome::same;
+  if (!sum_changes(changes, part)) return Outcome::unchanged;
   merge(before);
   NodeHead head{.children = 0, .zone = zone, .name_size = 0, .sets = 0, .large = 0};
   if (before != nullptr) head = NodeView{before}.head();
   children_ = std::max<std::int64_t>(0, children_ + head.children);
-  if (rows_.empty() && children_ == 0) return before != nullptr ? Outcome::gone : Outcome::same;
+  if (rows_.empty() && children_ == 0)
+    return before != nullptr ? Outcome::removed : Outcome::unchanged;
   head.children = static_cast<std::uint32_t>(children_);
-  write(of.owner(changes.front()), head);
-  return Outcome::made;
+  write(part.owner(changes.front()), head);
+  return Outcome::written;
 }
 
-// A record that goes and comes again has not changed. False: nothing has.
-bool NodeEditor::add_up(std::span<const ZoneChange> changes, const ZoneChanges::Part& of) {
+// Sums the changes per record, so that a removal and an addition cancel out. Returns false if
+// nothing changes.
+bool NodeEditor::sum_changes(std::span<const ZoneChange> changes, const ZoneChanges::Part& part) {
   sums_.clear();
   children_ = 0;
-  bool anew = false;
+  bool reselect = false;
   for (const ZoneChange& change : changes) {
     if (change.type == 0) {
       children_ += change.count;
-      anew = anew || change.anew;
+      reselect = reselect || change.reselect;
       continue;
     }
-    const Row row{of.payload(change), change.count, change.fit ? change.count : 0,
-                  change.agents,      change.type,  change.local,
+    const Row row{part.payload(change), change.count, change.fit ? change.count : 0,
+                  change.agents,        change.type,  change.local,
                   /*served=*/true};
     if (sums_.empty() || !(sums_.back() == row)) {
       sums_.push_back(row);
@@ -67,16 +69,16 @@ bool NodeEditor::add_up(std::span<const ZoneChange> changes, const ZoneChanges::
   }
   std::erase_if(sums_,
                 [](const Row& sum) { return sum.count == 0 && sum.fit == 0 && sum.agents == 0; });
-  return anew || children_ != 0 || !sums_.empty();
+  return reselect || children_ != 0 || !sums_.empty();
 }
 
 void NodeEditor::keep(Row row) {
-  ++more_records_;
-  if (row.local) ++more_local_;
+  ++record_count_change_;
+  if (row.local) ++local_count_change_;
   rows_.push_back(row);
 }
 
-// What was there, with the sums added, into rows_.
+// Merges the existing records with sums_ into rows_.
 void NodeEditor::merge(const std::byte* before) {
   rows_.clear();
   auto sum = sums_.begin();
@@ -86,17 +88,17 @@ void NodeEditor::merge(const std::byte* before) {
   };
   if (before != nullptr) {
     NodeView{before}.each_set([&](const RecordSet& set) {
-      more_records_ -= static_cast<int>(set.rows());
+      record_count_change_ -= static_cast<int>(set.rows());
       for (std::size_t i = 0; i < set.rows(); ++i) {
-        const Givers givers = set.givers(i);
+        const RecordSources sources = set.sources(i);
         Row row{set.payload(i),
-                static_cast<std::int32_t>(givers.count),
-                static_cast<std::int32_t>(givers.fit),
-                givers.agents,
+                static_cast<std::int32_t>(sources.count),
+                static_cast<std::int32_t>(sources.fit),
+                sources.agents,
                 static_cast<std::uint8_t>(set.type()),
-                givers.local,
+                sources.local,
                 /*served=*/true};
-        if (row.local) --more_local_;
+        if (row.local) --local_count_change_;
         while (sum != sums_.end() && *sum < row) take_new();
         if (sum != sums_.end() && *sum == row) {
           row.count += sum->count;
@@ -111,8 +113,8 @@ void NodeEditor::merge(const std::byte* before) {
   while (sum != sums_.end()) take_new();
 }
 
-// Serves the best records of a type that are not hidden: fit before unfit before last resort.
-void NodeEditor::choose(Rows same_type) const {
+// Serves only the best visible records of a type: healthy, else unhealthy, else last resorts.
+void NodeEditor::select_served(Rows same_type) const {
   const auto hidden = [this](const Row& row) { return row.local && rules.hide_local; };
   const auto rank = [](const Row& row) {
     if (row.fit > 0) return 2;
@@ -127,9 +129,9 @@ void NodeEditor::choose(Rows same_type) const {
   for (Row& row : same_type) row.served = rank(row) == best && !hidden(row);
 }
 
-/// An address that tasks of other names have on other agents is one that every node gives out, like
-/// those of Docker's bridge: none of the names is right for a client. Where the names are on the
-/// same agents, as in a pod, so is the share of each agent in the sums.
+/// Returns true if differently named tasks on different agents share this address, as on Docker's
+/// bridge. No PTR record is then correct for a client. Names on the same agents, as in a pod, have
+/// the same average agent hash.
 bool NodeEditor::is_ambiguous(std::string_view owner) const {
   if (rows_.size() < 2) return false;
   const Row* first = nullptr;
@@ -152,14 +154,15 @@ void NodeEditor::write(std::string_view owner, NodeHead head) {
   head.name_size = static_cast<std::uint8_t>(owner.size());
   head.sets = head.large = 0;
   node_.clear();
-  put_as_is(node_, head);
+  append_raw(node_, head);
   node_ += owner;
-  const bool nobody = is_ambiguous(owner);
-  by_type(Rows{rows_}, [&](Rows same_type) {
-    choose(same_type);
-    // A CNAME stands alone (RFC 2181 §10.1); what the cluster says goes before it.
-    const bool aside = same_type[0].type == type::kCname && rows_.size() > 1;
-    if (nobody || aside) {
+  const bool ambiguous = is_ambiguous(owner);
+  for_each_type(Rows{rows_}, [&](Rows same_type) {
+    select_served(same_type);
+    // A CNAME cannot coexist with other records (RFC 2181 §10.1), and cluster records take
+    // precedence.
+    const bool is_shadowed_cname = same_type[0].type == type::kCname && rows_.size() > 1;
+    if (ambiguous || is_shadowed_cname) {
       for (Row& row : same_type) row.served = false;
     }
     write_set(same_type);
@@ -171,29 +174,30 @@ void NodeEditor::write(std::string_view owner, NodeHead head) {
 }
 
 void NodeEditor::write_set(Rows same_type) {
-  const std::uint8_t of = same_type[0].type;
+  const std::uint8_t record_type = same_type[0].type;
   const bool wide =
-      rules.healthy_only || of == type::kPtr ||
+      rules.healthy_only || record_type == type::kPtr ||
       std::ranges::any_of(same_type, [](const Row& row) { return row.fit < row.count; });
-  const std::size_t before = wide ? Givers::kWide : Givers::kNarrow;
+  const std::size_t prefix_size = wide ? RecordSources::kWide : RecordSources::kNarrow;
   std::size_t longest = 0;
   std::uint32_t served = 0;
   for (const Row& row : same_type) {
     longest = std::max(longest, row.payload.size());
     if (row.served) ++served;
   }
-  const std::size_t row_size = before + longest;
-  put_as_is(node_, SetHead{static_cast<std::uint32_t>(same_type.size()), served,
-                           static_cast<std::uint16_t>(row_size), of,
-                           wide ? std::uint8_t{1} : std::uint8_t{0}});
+  const std::size_t row_size = prefix_size + longest;
+  append_raw(node_, SetHead{static_cast<std::uint32_t>(same_type.size()), served,
+                            static_cast<std::uint16_t>(row_size), record_type,
+                            wide ? std::uint8_t{1} : std::uint8_t{0}});
   for (const Row& row : same_type) {
     const std::size_t end = node_.size() + row_size;
     const auto count = static_cast<std::uint32_t>(row.count);
-    MUSTER_ASSERT(count <= Givers::kCount);
-    put_as_is(node_, count | (row.local ? Givers::kLocal : 0) | (row.served ? 0 : Givers::kHidden));
+    MUSTER_ASSERT(count <= RecordSources::kCount);
+    append_raw(node_, count | (row.local ? RecordSources::kLocal : 0) |
+                          (row.served ? 0 : RecordSources::kHidden));
     if (wide) {
-      put_as_is(node_, static_cast<std::uint32_t>(std::max(0, row.fit)));
-      put_as_is(node_, row.agents);
+      append_raw(node_, static_cast<std::uint32_t>(std::max(0, row.fit)));
+      append_raw(node_, row.agents);
     }
     node_ += row.payload;
     node_.resize(end);

@@ -12,35 +12,35 @@
 
 namespace muster::dns {
 
-/// Which records of a name are served.
+/// Determines which records of a name are served.
 struct ServingRules {
-  /// Those that nobody fit gives are left out, where others of their type are fit.
+  /// Omit records without a healthy source if another record of the same type has one.
   bool healthy_only = false;
-  /// Those that lead each client to itself are left out.
+  /// Omit local records, which would direct each client to its own host.
   bool hide_local = false;
-  std::string domain{};  // wire form: of PTR records to names below it see NodeEditor
+  std::string domain{};  // in wire format; see NodeEditor::is_ambiguous()
 };
 
-/// Makes a name's node from the one before and what changed of it. Keeps its buffers for the next.
+/// Builds the new node (zone_node.hpp) of a name from its old node and its changes. Reuses buffers.
 class NodeEditor {
  public:
-  /// With header, question and OPT a reply over TCP takes so many octets of an RRset for sure.
+  /// An RRset of up to this many bytes always fits in a TCP reply with header, question and OPT.
   static constexpr std::size_t kMaxInReply = 65'000;
 
-  enum class Outcome : std::uint8_t { same, made, gone };
+  enum class Outcome : std::uint8_t { unchanged, written, removed };
 
   ServingRules rules{};
 
-  /// `before` may be null. `changes` are all of one name, in order of type and payload. A record
-  /// that was never taken in can go without harm.
+  /// `before` is null for a new name. `changes` all belong to one name and are sorted by type and
+  /// payload. Removing a record that was never added is harmless.
   Outcome edit(const std::byte* before, std::span<const ZoneChange> changes,
-               const ZoneChanges::Part& of, std::uint8_t zone);
+               const ZoneChanges::Part& part, std::uint8_t zone);
 
-  // Of the last edit():
+  // Results of the last edit():
   std::string_view node() const noexcept { return node_; }
-  int more_records() const noexcept { return more_records_; }
-  int more_local() const noexcept { return more_local_; }
-  /// Since now it has more records of a type than a reply takes.
+  int record_count_change() const noexcept { return record_count_change_; }
+  int local_count_change() const noexcept { return local_count_change_; }
+  /// Returns true if an RRset has just become too large for a reply.
   bool outgrew() const noexcept { return outgrew_; }
 
  private:
@@ -61,21 +61,21 @@ class NodeEditor {
   };
   using Rows = std::span<Row>;
 
-  bool add_up(std::span<const ZoneChange> changes, const ZoneChanges::Part& of);
+  bool sum_changes(std::span<const ZoneChange> changes, const ZoneChanges::Part& part);
   void merge(const std::byte* before);
   void keep(Row row);
-  void choose(Rows same_type) const;
+  void select_served(Rows same_type) const;
   bool is_ambiguous(std::string_view owner) const;
   void write(std::string_view owner, NodeHead head);
   void write_set(Rows same_type);
   std::size_t reply_size(std::string_view owner, Rows same_type) const;
 
-  std::vector<Row> sums_;  // what changes add up to
+  std::vector<Row> sums_;  // the net change per record
   std::vector<Row> rows_;
   std::int64_t children_ = 0;
   std::string node_;
-  int more_records_ = 0;
-  int more_local_ = 0;
+  int record_count_change_ = 0;
+  int local_count_change_ = 0;
   bool outgrew_ = false;
 };
 

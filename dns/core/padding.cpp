@@ -10,11 +10,6 @@ namespace {
 
 constexpr std::size_t kOptionHeader = 4;  // code and length
 
-void put16(std::vector<std::byte>& to, std::size_t at, std::size_t value) noexcept {
-  to[at] = static_cast<std::byte>(value >> 8);
-  to[at + 1] = static_cast<std::byte>(value & 0xFF);
-}
-
 }  // namespace
 
 void pad_query(std::vector<std::byte>& query) {
@@ -24,9 +19,9 @@ void pad_query(std::vector<std::byte>& query) {
   const std::size_t bare = option + kOptionHeader;
   const std::size_t whole = (bare + kPaddedQuery - 1) / kPaddedQuery * kPaddedQuery;
   query.resize(whole);  // zeros, as RFC 7830 §3 has it
-  put16(query, option, option::kPadding);
-  put16(query, option + 2, whole - bare);
-  put16(query, length_at, whole - option);
+  write16(&query[option], option::kPadding);
+  write16(&query[option + 2], whole - bare);
+  write16(&query[length_at], whole - option);
 }
 
 }  // namespace muster::dns

@@ -29,10 +29,7 @@ void put_name(const RecordSink&, std::string_view owner, std::uint16_t type,
 void put_service(const RecordSink&, std::string_view owner, std::string_view target, Port port,
                  std::uint16_t weight);
 
-/// The two parts of SRV data: priority, weight and port; the target's wire name.
-inline std::string_view srv_fixed(std::string_view data) {
-  return data.substr(0, 6);
-}
+/// Returns the target's wire name, which follows priority, weight and port in SRV data.
 inline std::string_view srv_target(std::string_view data) {
   return data.substr(6);
 }

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cstring>
 #include <utility>
 
 #include "base/byte_reader.hpp"
 #include "base/endpoint.hpp"
+#include "base/text.hpp"
 #include "dns/core/name.hpp"
 #include "dns/core/types.hpp"
 
@@ -247,20 +247,11 @@ std::string type_text(std::uint16_t number) {
 }
 
 std::optional<std::uint16_t> parse_type(std::string_view text) noexcept {
-  const auto same = [](std::string_view a, std::string_view b) {
-    return std::equal(a.begin(), a.end(), b.begin(), b.end(), [](char x, char y) {
-      return (x >= 'a' && x <= 'z' ? static_cast<char>(x - 'a' + 'A') : x) == y;
-    });
-  };
   for (const auto& [number, known] : kTypes) {
-    if (same(text, known)) return number;
+    if (equals_ignoring_case(text, known)) return number;
   }
-  if (text.size() < 5 || !same(text.substr(0, 4), "TYPE")) return std::nullopt;
-  std::uint16_t number = 0;
-  const char* const end = text.data() + text.size();
-  const auto [next, error] = std::from_chars(text.data() + 4, end, number);
-  if (error != std::errc{} || next != end) return std::nullopt;
-  return number;
+  if (text.size() < 5 || !equals_ignoring_case(text.substr(0, 4), "TYPE")) return std::nullopt;
+  return parse_number<std::uint16_t>(text.substr(4));
 }
 
 std::string rcode_text(std::uint16_t code) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/parse_endpoint.hpp"
+#include "base/text.hpp"
 #include "dns/core/name.hpp"
 
 namespace muster::dns {
@@ -21,7 +22,7 @@ std::optional<std::string> parse_host(std::string_view text) {
     const bool known = upper || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' ||
                        c == '_' || c == '.';
     if (!known) return std::nullopt;
-    out += upper ? static_cast<char>(c - 'A' + 'a') : c;
+    out += ascii_lower(c);
   }
   if (out.empty() || !Name::parse(out) || IpAddress::parse(out)) return std::nullopt;
   return out;

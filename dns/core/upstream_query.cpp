@@ -8,35 +8,30 @@
 namespace muster::dns {
 namespace {
 
-constexpr std::size_t kAdditionalAt = 10;  // of the header's counts
-constexpr std::size_t kFlagsFromEnd = 4;   // of OPT: what DO is in
-
-void put16(std::vector<std::byte>& to, std::size_t at, std::size_t value) {
-  to[at] = static_cast<std::byte>(value >> 8);
-  to[at + 1] = static_cast<std::byte>(value & 0xFF);
-}
+constexpr std::size_t kAdditionalAt = 10;  // the offset of ARCOUNT in the header
+constexpr std::size_t kFlagsFromEnd = 4;   // the position of OPT's flags, which hold the DO bit
 
 }  // namespace
 
 void make_upstream_query(std::span<const std::byte> message, const Query& query,
                          std::vector<std::byte>& out) {
   out.assign(message.begin(), message.begin() + query.question_end);
-  // In lower case: some servers repeat it so, and it has to come back octet for octet.
+  // Use lowercase: some servers echo the name in lowercase, and the reply must match byte for byte.
   const auto name = std::as_bytes(std::span{query.wire()});
   std::copy(name.begin(), name.end(), out.begin() + kHeaderSize);
-  put16(out, 0, 0);
-  put16(out, 2,
-        query.flags & (flag::kRecursionDesired | flag::kCheckingDisabled | flag::kAuthenticData));
-  put16(out, 4, 1);
-  put16(out, 6, 0);
-  put16(out, 8, 0);
-  put16(out, kAdditionalAt, query.edns ? 1 : 0);
+  write16(&out[0], 0);
+  write16(&out[2],
+          query.flags & (flag::kRecursionDesired | flag::kCheckingDisabled | flag::kAuthenticData));
+  write16(&out[4], 1);
+  write16(&out[6], 0);
+  write16(&out[8], 0);
+  write16(&out[kAdditionalAt], query.edns ? 1 : 0);
   if (!query.edns) return;
   const std::size_t at = out.size();
   out.resize(at + kOptSize);
-  put16(out, at + 1, type::kOpt);
-  put16(out, at + 3, kDefaultUdpSize);
-  put16(out, at + 7, query.dnssec_ok ? 0x8000 : 0);
+  write16(&out[at + 1], type::kOpt);
+  write16(&out[at + 3], kDefaultUdpSize);
+  write16(&out[at + 7], query.dnssec_ok ? 0x8000 : 0);
 }
 
 bool has_opt(std::span<const std::byte> query) noexcept {
@@ -47,9 +42,9 @@ bool wants_dnssec(std::span<const std::byte> query) noexcept {
   return has_opt(query) && (at16(query, query.size() - kFlagsFromEnd) & 0x8000) != 0;
 }
 
-void leave_out_opt(std::vector<std::byte>& query) {
+void remove_opt(std::vector<std::byte>& query) {
   if (!has_opt(query)) return;
-  put16(query, kAdditionalAt, 0);
+  write16(&query[kAdditionalAt], 0);
   query.resize(query.size() - kOptSize);
 }
 
@@ -57,7 +52,7 @@ std::vector<std::byte> with_opt(std::span<const std::byte> reply,
                                 std::span<const std::byte> query) {
   std::vector<std::byte> out{reply.begin(), reply.end()};
   if (reply.size() + kOptSize > kMaxMessageSize) return out;
-  put16(out, kAdditionalAt, at16(reply, kAdditionalAt) + std::size_t{1});
+  write16(&out[kAdditionalAt], at16(reply, kAdditionalAt) + std::size_t{1});
   const auto opt = query.last(kOptSize);
   out.insert(out.end(), opt.begin(), opt.end());
   return out;

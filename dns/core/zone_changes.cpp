@@ -15,9 +15,9 @@ std::size_t after_label(std::string_view wire, std::size_t at) {
   return at + static_cast<std::size_t>(static_cast<unsigned char>(wire[at])) + 1;
 }
 
-// How much of the target's name its owner does not end with, label for label. The root at least
-// they share.
-std::size_t own_size(std::string_view target, std::string_view owner) {
+// Returns the length of the part of `target` before the labels that it shares with the end of
+// `owner`. They share at least the root.
+std::size_t unshared_size(std::string_view target, std::string_view owner) {
   for (std::size_t at = 0;; at = after_label(target, at)) {
     const std::string_view end = target.substr(at);
     if (!owner.ends_with(end)) continue;
@@ -28,9 +28,9 @@ std::size_t own_size(std::string_view target, std::string_view owner) {
   }
 }
 
-constexpr std::size_t kMostAddresses = 15;  // of a kind, with an SRV record
+constexpr std::size_t kMaxInlineAddresses = 15;  // per address family, in an SRV payload
 
-/// Put together beside the text that it goes into: that would look for room at each piece.
+/// Builds a payload in a fixed buffer, which avoids a string's capacity check for each piece.
 class Payload {
  public:
   Payload(const Record& record, std::string_view v4, std::string_view v6) {
@@ -40,45 +40,45 @@ class Payload {
     }
     const std::size_t service = service_size(record.type);
     const std::string_view target = record.data.substr(service);
-    const std::size_t own = own_size(target, record.owner);
+    const std::size_t own = unshared_size(target, record.owner);
     put(own);
     put(target.substr(0, own));
     put(record.owner.size() - (target.size() - own));
     if (service == 0) return;
-    if (v4.size() > kMostAddresses * 4 || v6.size() > kMostAddresses * 16) v4 = v6 = {};
+    if (v4.size() > kMaxInlineAddresses * 4 || v6.size() > kMaxInlineAddresses * 16) v4 = v6 = {};
     put(record.data.substr(0, service));
     put(v6.size() / 16 << 4 | v4.size() / 4);
     put(v4);
     put(v6);
   }
-  std::string_view octets() const noexcept { return {octets_.data(), size_}; }
+  std::string_view bytes() const noexcept { return {bytes_.data(), size_}; }
 
  private:
-  void put(std::string_view octets) noexcept {
-    size_ += octets.copy(octets_.data() + size_, octets.size());
+  void put(std::string_view bytes) noexcept {
+    size_ += bytes.copy(bytes_.data() + size_, bytes.size());
   }
-  void put(std::size_t octet) noexcept { octets_[size_++] = static_cast<char>(octet); }
+  void put(std::size_t byte) noexcept { bytes_[size_++] = static_cast<char>(byte); }
 
-  static constexpr std::size_t kMost = 2 * Name::kMaxWireSize + kMostAddresses * 20;
-  static_assert(kMost <= ZoneChange::kMaxPayload);
+  static constexpr std::size_t kCapacity = 2 * Name::kMaxWireSize + kMaxInlineAddresses * 20;
+  static_assert(kCapacity <= ZoneChange::kMaxPayload);
 
   std::size_t size_ = 0;
-  std::array<char, kMost> octets_;
+  std::array<char, kCapacity> bytes_;
 };
 
 }  // namespace
 
 void ZoneChanges::add(const Record& record, ZoneChange change, std::string_view v4,
                       std::string_view v6) {
-  MUSTER_ASSERT(record.type > 0 && record.type < 0xFF);  // none of ours is more
+  MUSTER_ASSERT(record.type > 0 && record.type < 0xFF);  // true for all types that muster serves
   change.type = static_cast<std::uint8_t>(record.type);
   add(record.owner, change);
   Part& part = part_of(change.key);
   const Payload payload{record, v4, v6};
   ZoneChange& added = part.all_.back();
   added.payload_at = static_cast<std::uint32_t>(part.text_.size());
-  added.payload_size = payload.octets().size() & ZoneChange::kMaxPayload;
-  part.text_ += payload.octets();
+  added.payload_size = payload.bytes().size() & ZoneChange::kMaxPayload;
+  part.text_ += payload.bytes();
 }
 
 void ZoneChanges::add(std::string_view name, ZoneChange change) {
@@ -90,10 +90,10 @@ void ZoneChanges::add(std::string_view name, ZoneChange change) {
   part.all_.push_back(change);
 }
 
-// The tasks of an app follow each other, and most of their records have the app's names. One text
-// for these saves memory, and the comparisons of their owners.
+// Stores an owner name, or reuses a recent copy. The tasks of an app are consecutive and most of
+// their records have the same owners, so this saves memory and string comparisons.
 std::uint32_t ZoneChanges::Part::put_name(std::string_view name, std::uint64_t key) {
-  constexpr std::size_t kLookBack = 4;  // a task's dozen records are spread over all parts
+  constexpr std::size_t kLookBack = 4;  // enough, as a task's records spread over all parts
   for (const ZoneChange& before : std::span{all_}.last(std::min(kLookBack, all_.size()))) {
     if (before.key == key && owner(before) == name) return before.name_at;
   }
@@ -102,9 +102,9 @@ std::uint32_t ZoneChanges::Part::put_name(std::string_view name, std::uint64_t k
 }
 
 void ZoneChanges::trim() {
-  constexpr std::size_t kUsual = 256;  // changes in a part
+  constexpr std::size_t kTypicalCapacity = 256;  // changes per part
   for (Part& part : parts_) {
-    if (part.all_.capacity() > kUsual) part = {};
+    if (part.all_.capacity() > kTypicalCapacity) part = {};
   }
 }
 

@@ -11,27 +11,28 @@
 
 namespace muster::dns {
 
-/// So many more or fewer give a record. Of type 0: so many more or fewer names are right below.
+/// Adds `count`, which may be negative, to the number of sources of a record. If `type` is 0, it
+/// adds `count` to the number of the name's children instead.
 struct ZoneChange {
   static constexpr std::uint16_t kMaxPayload = (1U << 13U) - 1;
 
   std::uint64_t key = 0;      // name_hash() of the owner
-  std::uint32_t name_at = 0;  // in the text of its part; changes of one owner may share it
+  std::uint32_t name_at = 0;  // an offset into the part's text; changes may share it
   std::uint32_t payload_at = 0;
-  std::uint32_t order = 0;  // in which it came
+  std::uint32_t order = 0;  // the arrival order
   std::int32_t count = 0;
   std::uint32_t agents = 0;
   std::uint8_t name_size = 0;
   std::uint8_t type = 0;
   std::uint16_t payload_size : 13 = 0;
-  bool fit : 1 = true;     // those who give it
-  bool local : 1 = false;  // the record leads each client to itself
-  bool anew : 1 = false;   // which records are served is to be decided anew
+  bool fit : 1 = true;        // the sources are healthy
+  bool local : 1 = false;     // the record directs each client to its own host
+  bool reselect : 1 = false;  // select the served records again
 };
 static_assert(sizeof(ZoneChange) == 32, "a large state sorts millions of them");
 
-/// What is to be worked into the zones. In parts by key, each small enough to stay in a processor's
-/// cache while it is put in order.
+/// Pending changes to the zones. They are partitioned by key, so that each part fits in the CPU
+/// cache while it is sorted.
 class ZoneChanges {
  public:
   class Part {
@@ -42,7 +43,7 @@ class ZoneChanges {
     bool same_owner(const ZoneChange& a, const ZoneChange& b) const noexcept {
       return a.key == b.key && (a.name_at == b.name_at || owner(a) == owner(b));
     }
-    /// As a row has it: see zone_node.hpp.
+    /// Returns the payload in the format of zone_node.hpp.
     std::string_view payload(const ZoneChange& change) const noexcept {
       return std::string_view{text_}.substr(change.payload_at, change.payload_size);
     }
@@ -59,21 +60,22 @@ class ZoneChanges {
 
   using Parts = std::array<Part, 32>;
 
-  /// Of a record. `change` has key, count, fit, agents and local. `v4` and `v6`: all addresses of
-  /// an SRV record's target, where none but who gives the record gives it any.
+  /// Adds a change to a record. The caller sets the key, count, fit, agents and local of `change`.
+  /// `v4` and `v6` are all addresses of an SRV record's target, if only the record's source defines
+  /// them.
   void add(const Record& record, ZoneChange change, std::string_view v4 = {},
            std::string_view v6 = {});
-  /// Of a name itself, with the type 0.
+  /// Adds a change of type 0, which concerns the name itself.
   void add(std::string_view name, ZoneChange change);
 
-  /// In order of their keys.
+  /// The parts are in key order.
   Parts& parts() noexcept { return parts_; }
   const Parts& parts() const noexcept { return parts_; }
   std::size_t size() const noexcept { return size_; }
   bool empty() const noexcept { return size_ == 0; }
-  /// Keeps the memory for the next.
+  /// Keeps the allocated memory.
   void clear() noexcept;
-  /// Where nothing is in it: gives memory back that only a large state needs.
+  /// Frees the memory that only a large state needs. Call it only when empty.
   void trim();
 
  private:

@@ -16,18 +16,19 @@ std::string_view parent_of(std::string_view wire) {
   return wire.substr(static_cast<std::size_t>(static_cast<unsigned char>(wire[0])) + 1);
 }
 
-// The end of the run of changes that begins at `first` and is alike in `what`.
-auto end_of_run(auto first, auto last, auto what) {
-  return std::find_if(first + 1, last,
-                      [&, like = what(*first)](const auto& other) { return what(other) != like; });
+// Returns the end of the run of elements that have the same `key_of` value as `first`.
+auto end_of_run(auto first, auto last, auto key_of) {
+  return std::find_if(first + 1, last, [&, first_key = key_of(*first)](const auto& other) {
+    return key_of(other) != first_key;
+  });
 }
 
-auto end_of_name(auto first, auto last, const ZoneChanges::Part& of) {
+auto end_of_name(auto first, auto last, const ZoneChanges::Part& part) {
   return std::find_if_not(first + 1, last,
-                          [&](const ZoneChange& other) { return of.same_owner(*first, other); });
+                          [&](const ZoneChange& other) { return part.same_owner(*first, other); });
 }
 
-// Calls `visit` with the changes of each name.
+// Calls `visit` with each run of changes that have the same key.
 void each_name(auto& changes, auto visit) {
   for (auto at = changes.begin(); at != changes.end();) {
     const auto end =
@@ -63,7 +64,7 @@ void ZoneDraft::merge(ZoneChanges& changes) {
     sort(part);
     each_name(part.all(), [&](auto, auto) { ++names; });
   }
-  if (next_.size_ + names > max_names_) leave_out(changes);
+  if (next_.size_ + names > max_names_) drop_excess_names(changes);
   if (may_grow(names)) grow(ZoneSnapshot::bits_for(next_.size_ + names));
   const auto shard = [this](const ZoneChange& change) { return change.key >> (64 - next_.bits_); };
   for (const ZoneChanges::Part& part : changes.parts()) {
@@ -74,18 +75,18 @@ void ZoneDraft::merge(ZoneChanges& changes) {
       at = end;
     }
   }
-  std::vector<std::pair<std::string, int>> above;
-  for (const auto& [name, by] : parents_) {
-    if (by != 0) above.emplace_back(name, by);
+  std::vector<std::pair<std::string, int>> parent_changes;
+  for (const auto& [name, difference] : parents_) {
+    if (difference != 0) parent_changes.emplace_back(name, difference);
   }
   parents_ = Parents{0, HashName{next_.seed_}};
   changes.clear();
-  for (const auto& [name, by] : above) {
-    changes.add(name, {.key = name_hash(next_.seed_, name), .count = by});
+  for (const auto& [name, difference] : parent_changes) {
+    changes.add(name, {.key = name_hash(next_.seed_, name), .count = difference});
   }
 }
 
-// By key, and then as a node has its records.
+// Sorts by key, and then by type and payload, like the records in a node.
 void ZoneDraft::sort(ZoneChanges::Part& part) {
   boost::sort::spreadsort::integer_sort(
       part.all().begin(), part.all().end(),
@@ -97,7 +98,7 @@ void ZoneDraft::sort(ZoneChanges::Part& part) {
   };
   each_name(part.all(), [&](auto first, auto end) {
     if (end - first == 1) return;
-    // Two names with one key are hardly ever met.
+    // Hash collisions between names are very rare.
     const bool one_name = end_of_name(first, end, part) == end;
     std::sort(first, end, [&](const ZoneChange& a, const ZoneChange& b) {
       if (!one_name && owner(a) != owner(b)) return owner(a) < owner(b);
@@ -106,29 +107,30 @@ void ZoneDraft::sort(ZoneChanges::Part& part) {
   });
 }
 
-// At the bound new names stay out, those first that came last.
-void ZoneDraft::leave_out(ZoneChanges& changes) {
-  std::vector<std::pair<std::uint32_t, std::uint64_t>> fresh;  // when each came first, and its key
+// Enforces the limit on names by dropping the new names that arrived last.
+void ZoneDraft::drop_excess_names(ZoneChanges& changes) {
+  // Arrival order and key of each new name.
+  std::vector<std::pair<std::uint32_t, std::uint64_t>> new_names;
   for (ZoneChanges::Part& part : changes.parts()) {
     each_name(part.all(), [&](auto first, auto end) {
       const ShardView shard = next_.shard_of(first->key);
       const std::size_t place = shard.place_of(first->key, next_.bits_);
-      std::int64_t more = 0;
+      std::int64_t net_count = 0;
       std::uint32_t order = first->order;
       for (auto at = first; at != end; ++at) {
-        more += at->count;
+        net_count += at->count;
         order = std::min(order, at->order);
       }
       const bool known = place < shard.size() && shard.key(place) == first->key;
-      if (more > 0 && !known) fresh.emplace_back(order, first->key);
+      if (net_count > 0 && !known) new_names.emplace_back(order, first->key);
     });
   }
   const std::size_t room = max_names_ - std::min(max_names_, next_.size_);
-  if (fresh.size() <= room) return;
+  if (new_names.size() <= room) return;
   full_ = true;
-  std::ranges::sort(fresh);
+  std::ranges::sort(new_names);
   std::vector<std::uint64_t> out;
-  for (std::size_t i = room; i < fresh.size(); ++i) out.push_back(fresh[i].second);
+  for (std::size_t i = room; i < new_names.size(); ++i) out.push_back(new_names[i].second);
   std::ranges::sort(out);
   for (ZoneChanges::Part& part : changes.parts()) {
     std::erase_if(part.all(), [&](const ZoneChange& change) {
@@ -137,20 +139,20 @@ void ZoneDraft::leave_out(ZoneChanges& changes) {
   }
 }
 
-void ZoneDraft::merge_shard(std::size_t index, Changes changes, const ZoneChanges::Part& of) {
+void ZoneDraft::merge_shard(std::size_t index, Changes changes, const ZoneChanges::Part& part) {
   const ShardView old = next_.shard(index);
-  // Their texts lie in the order in which they came: each would be waited for by itself.
+  // The strings are scattered in arrival order, so prefetch them to overlap the cache misses.
   for (const ZoneChange& change : changes) {
-    __builtin_prefetch(of.owner(change).data());
-    __builtin_prefetch(of.payload(change).data());
+    __builtin_prefetch(part.owner(change).data());
+    __builtin_prefetch(part.payload(change).data());
   }
-  bool begun = false;
-  std::size_t copied = 0;  // of the old names
+  bool started = false;
+  std::size_t copied = 0;  // the number of old names already handled
   std::size_t at = 0;
   for (auto first = changes.begin(); first != changes.end();) {
-    const auto end = end_of_name(first, changes.end(), of);
+    const auto end = end_of_name(first, changes.end(), part);
     const std::uint64_t key = first->key;
-    const std::string_view name = of.owner(*first);
+    const std::string_view name = part.owner(*first);
     const auto name_at = [&] { return NodeView{old.node(at)}.name(); };
     while (at < old.size() && (old.key(at) < key || (old.key(at) == key && name_at() < name))) {
       ++at;
@@ -161,28 +163,28 @@ void ZoneDraft::merge_shard(std::size_t index, Changes changes, const ZoneChange
     const Changes own{first, end};
     first = end;
     if (!zone) continue;
-    const auto outcome = editor_.edit(before, own, of, *zone);
-    if (outcome == NodeEditor::Outcome::same) continue;
-    if (!std::exchange(begun, true)) writer_.begin();
+    const auto outcome = editor_.edit(before, own, part, *zone);
+    if (outcome == NodeEditor::Outcome::unchanged) continue;
+    if (!std::exchange(started, true)) writer_.begin();
     writer_.copy(old, copied, at);
     copied = at + (known ? 1 : 0);
-    if (outcome == NodeEditor::Outcome::made) writer_.add(key, editor_.node());
-    if (known != (outcome == NodeEditor::Outcome::made)) note(name, *zone, known ? -1 : 1);
-    records_ += static_cast<std::size_t>(editor_.more_records());
-    local_records_ += static_cast<std::size_t>(editor_.more_local());
+    if (outcome == NodeEditor::Outcome::written) writer_.add(key, editor_.node());
+    if (known != (outcome == NodeEditor::Outcome::written)) note(name, *zone, known ? -1 : 1);
+    records_ += static_cast<std::size_t>(editor_.record_count_change());
+    local_records_ += static_cast<std::size_t>(editor_.local_count_change());
     if (editor_.outgrew()) outgrown_.emplace_back(name);
   }
-  if (!begun) return;
+  if (!started) return;
   writer_.copy(old, copied, old.size());
   put(index, writer_.finish());
 }
 
-// A name has come or gone. An empty non-terminal is a name too: without it a resolver that trusts
-// NXDOMAIN (RFC 8020) loses everything below.
-void ZoneDraft::note(std::string_view name, std::uint8_t zone, int by) {
-  next_.size_ += static_cast<std::size_t>(by);
+// Counts an added or removed name, and updates its parent. Empty non-terminals must exist, because
+// a resolver treats NXDOMAIN as covering all names below (RFC 8020).
+void ZoneDraft::note(std::string_view name, std::uint8_t zone, int difference) {
+  next_.size_ += static_cast<std::size_t>(difference);
   const Zone& in = next_.table().zones[zone];
-  if (!in.partial && name != in.apex) parents_[parent_of(name)] += by;
+  if (!in.partial && name != in.apex) parents_[parent_of(name)] += difference;
 }
 
 std::optional<std::uint8_t> ZoneDraft::zone_of(std::string_view wire) const noexcept {
@@ -206,14 +208,14 @@ void ZoneDraft::put(std::size_t index, ShardBlock shard) {
   own->shards[index % ZoneSnapshot::kPage] = std::move(shard);
 }
 
-// Each shard becomes a few, which follow each other.
+// Splits each shard into several consecutive shards.
 void ZoneDraft::grow(unsigned bits) {
   const ZoneSnapshot before = next_;
-  const std::size_t into = std::size_t{1} << (bits - before.bits_);
+  const std::size_t factor = std::size_t{1} << (bits - before.bits_);
   next_.bits_ = bits;
   next_.pages_.clear();
   own_.clear();
-  for (std::size_t i = 0; i < before.pages_.size() * into; ++i) {
+  for (std::size_t i = 0; i < before.pages_.size() * factor; ++i) {
     auto page = std::make_shared<Page>();
     own_.push_back(page.get());
     next_.pages_.push_back(std::move(page));
@@ -221,7 +223,7 @@ void ZoneDraft::grow(unsigned bits) {
   for (std::size_t i = 0; i < before.parts(); ++i) {
     const ShardView from = before.shard(i);
     std::size_t at = 0;
-    for (std::size_t to = i * into; to < (i + 1) * into; ++to) {
+    for (std::size_t to = i * factor; to < (i + 1) * factor; ++to) {
       const std::size_t first = at;
       while (at < from.size() && from.key(at) >> (64 - bits) == to) ++at;
       writer_.begin();
@@ -236,9 +238,10 @@ void ZoneDraft::reconsider_local(ZoneChanges& changes) const {
   next_.for_each([&](NodeView node) {
     bool any = false;
     node.each_set([&](const RecordSet& set) {
-      for (std::size_t row = 0; row < set.rows(); ++row) any = any || set.givers(row).local;
+      for (std::size_t row = 0; row < set.rows(); ++row) any = any || set.sources(row).local;
     });
-    if (any) changes.add(node.name(), {.key = name_hash(next_.seed_, node.name()), .anew = true});
+    if (any)
+      changes.add(node.name(), {.key = name_hash(next_.seed_, node.name()), .reselect = true});
   });
 }
 

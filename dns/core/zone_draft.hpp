@@ -19,35 +19,35 @@
 
 namespace muster::dns {
 
-/// The next snapshot while it is made. Costs the shards in which something changes, each once for
-/// all that changes in it: so many changes at a time are cheaper than few. One thread.
+/// The next snapshot, under construction. A merge rewrites each affected shard once, so large
+/// batches are cheaper per change. Not thread-safe.
 class ZoneDraft {
  public:
-  /// Begins without a name, and never has more than `max_names`.
+  /// Starts empty, and never holds more than `max_names` names.
   ZoneDraft(const ZoneSnapshot& empty, std::size_t max_names);
 
   NodeEditor& editor() noexcept { return editor_; }
 
-  /// Works the changes in. What is left in them then follows from these, as names come and go above
-  /// others, and wants to be merged too.
+  /// Applies `changes`, and replaces them with the resulting changes to parent names. Call it until
+  /// `changes` is empty.
   void merge(ZoneChanges& changes);
 
-  /// Names with records that lead each client to itself are looked at anew with the next merge().
+  /// Adds changes that make the next merge() reevaluate all names with local records.
   void reconsider_local(ZoneChanges& changes) const;
 
-  /// Whether merging that many changes may put every name into a larger table.
+  /// Returns true if merging this many changes may rehash all names into more shards.
   bool may_grow(std::size_t changes) const noexcept;
-  /// Something has changed since the last finish().
+  /// Returns true if anything changed since the last finish().
   bool changed() const noexcept { return changed_; }
   std::size_t names() const noexcept { return next_.size_; }
   std::size_t records() const noexcept { return records_; }
 
-  /// A name was left out since the last call.
+  /// Returns true if the limit caused a name to be dropped since the last call.
   bool take_full() noexcept { return std::exchange(full_, false); }
-  /// Names that have outgrown a reply since the last call: wire form.
+  /// Returns the names, in wire format, that became too large for a reply since the last call.
   std::vector<std::string> take_outgrown() noexcept { return std::exchange(outgrown_, {}); }
 
-  /// The draft then goes on from there.
+  /// Returns an immutable snapshot. The draft remains usable for further changes.
   std::shared_ptr<const ZoneSnapshot> finish(std::uint32_t serial, bool complete);
 
  private:
@@ -58,23 +58,25 @@ class ZoneDraft {
     std::uint64_t seed;
     std::size_t operator()(std::string_view name) const noexcept;
   };
-  using Parents = boost::unordered_flat_map<std::string_view, int, HashName>;  // how many more
+  /// The change in each name's child count.
+  using Parents = boost::unordered_flat_map<std::string_view, int, HashName>;
 
   static void sort(ZoneChanges::Part& part);
-  void leave_out(ZoneChanges& changes);
-  void merge_shard(std::size_t index, Changes changes, const ZoneChanges::Part& of);
-  void note(std::string_view name, std::uint8_t zone, int by);
+  void drop_excess_names(ZoneChanges& changes);
+  void merge_shard(std::size_t index, Changes changes, const ZoneChanges::Part& part);
+  void note(std::string_view name, std::uint8_t zone, int difference);
   std::optional<std::uint8_t> zone_of(std::string_view wire) const noexcept;
   void put(std::size_t index, ShardBlock shard);
   void grow(unsigned bits);
 
   ZoneSnapshot next_;
-  std::vector<Page*> own_;  // of next_'s pages those that no snapshot shares; else null
+  std::vector<Page*> own_;  // next_'s pages that no snapshot shares; null for shared ones
   std::size_t max_names_;
-  std::array<std::vector<const Apex*>, Name::kMaxWireSize + 1> apexes_;  // by size; no aliases
+  /// Indexed by length; without aliases.
+  std::array<std::vector<const Apex*>, Name::kMaxWireSize + 1> apexes_;
   NodeEditor editor_;
   ShardWriter writer_;
-  Parents parents_;  // of names that came or went in this merge
+  Parents parents_;  // the parents of names added or removed in this merge
   std::vector<std::string> outgrown_;
   std::size_t records_ = 0;
   std::size_t local_records_ = 0;

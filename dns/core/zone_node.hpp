@@ -10,29 +10,31 @@
 #include "dns/core/name.hpp"
 #include "dns/core/types.hpp"
 
-/// A name and its records as they lie in memory, and in the file of names: one run of octets
-/// without pointers, in the machine's own byte order.
+/// A node is a DNS name with its records, stored without pointers and in host byte order, both in
+/// memory and in the zone cache file.
 ///
-///     node     NodeHead, the name, a set for each type of record, in rising order
-///     set      SetHead, rows of one size, in rising order of their payload
-///     row      who gives it (a word, and with SetHead::wide two more: see Givers), payload, zeros
-///     payload  of A and AAAA the address. Others point at a name, which mostly ends as its owner's
-///              does: n, n octets, where in the owner the rest stands. Then of SRV the other data,
-///              how many IPv6 and IPv4 addresses of the target follow (four bits each), and those.
-///              There are none where others than who gives the record give the target addresses.
+/// - A node is a NodeHead, the name, and one set per record type in ascending order.
+/// - A set is a SetHead and equally sized rows, sorted by payload.
+/// - A row is its RecordSources (one 32-bit word, or three if SetHead::wide), the payload and zero
+///   padding.
+/// - The payload of A and AAAA is the address. Other types refer to a name that usually shares a
+///   suffix with the owner: a length n, n bytes, and the offset of that suffix in the owner. SRV
+///   adds priority, weight and port, the numbers of IPv6 and IPv4 addresses of the target (four
+///   bits each), and the IPv4 and IPv6 addresses. It omits the addresses if other sources also
+///   define addresses for the target.
 namespace muster::dns {
 
 struct NodeHead {
-  std::uint32_t children;  // names right below it
+  std::uint32_t children;  // the number of names directly below this one
   std::uint8_t zone;
   std::uint8_t name_size;
   std::uint8_t sets;
-  std::uint8_t large;  // has more records of a type than a reply takes
+  std::uint8_t large;  // 1 if an RRset is too large for a reply
 };
 
 struct SetHead {
   std::uint32_t rows;
-  std::uint32_t served;  // of these
+  std::uint32_t served;  // the number of rows that are served
   std::uint16_t row_size;
   std::uint8_t type;
   std::uint8_t wide;
@@ -45,25 +47,26 @@ T read_as(const std::byte* from) noexcept {
   return out;
 }
 
-/// Who gives a record. In a narrow row all that do are fit, and their agents are nobody's matter.
-struct Givers {
-  static constexpr std::uint32_t kHidden = 1U << 31;  // of the first word: not served now
-  static constexpr std::uint32_t kLocal = 1U << 30;   // leads each client to itself
+/// The cluster objects, such as tasks, that define a record. A narrow row stores only their number:
+/// all are healthy, and `agents` is 0.
+struct RecordSources {
+  static constexpr std::uint32_t kHidden = 1U << 31;  // flag in the first word: not served
+  static constexpr std::uint32_t kLocal = 1U << 30;   // flag: directs each client to its own host
   static constexpr std::uint32_t kCount = kLocal - 1;
   static constexpr std::size_t kNarrow = sizeof(std::uint32_t);
   static constexpr std::size_t kWide = 3 * sizeof(std::uint32_t);
 
   std::uint32_t count = 0;
-  std::uint32_t fit = 0;  // of these
-  /// In a PTR record, a sum over all of a hash of their agent. In other records, the number that
-  /// are last resorts.
+  std::uint32_t fit = 0;  // the number of healthy sources
+  /// For a PTR record, the sum of the hashes of the sources' agents. For other records, the number
+  /// of sources that are last resorts.
   std::uint32_t agents = 0;
   bool local = false;
 };
 
 /// RDATA, uncompressed.
 struct Rdata {
-  std::array<char, 6 + Name::kMaxWireSize> octets;  // what is beyond the size was never written
+  std::array<char, 6 + Name::kMaxWireSize> octets;  // uninitialized beyond `size`
   std::size_t size = 0;
 
   void put(std::string_view more) noexcept {
@@ -73,33 +76,34 @@ struct Rdata {
   operator std::string_view() const noexcept { return {octets.data(), size}; }
 };
 
-constexpr std::size_t address_size(std::uint16_t of) noexcept {
-  return of == type::kA ? 4 : of == type::kAaaa ? 16 : 0;
+constexpr std::size_t address_size(std::uint16_t record_type) noexcept {
+  return record_type == type::kA ? 4 : record_type == type::kAaaa ? 16 : 0;
 }
-constexpr std::size_t service_size(std::uint16_t of) noexcept {
-  return of == type::kSrv ? 6 : 0;
+constexpr std::size_t service_size(std::uint16_t record_type) noexcept {
+  return record_type == type::kSrv ? 6 : 0;
 }
 
-/// The name that a record points at: `own`, and then `shared`, the end of its owner's name.
+/// The name that a record refers to: `own` followed by `shared`, a suffix of the owner's name.
 struct RecordTarget {
   std::string_view own;
   std::string_view shared;
-  std::string_view service;  // of SRV: priority, weight and port
-  std::string_view v4;       // addresses, one after another
+  std::string_view service;  // SRV only: priority, weight and port
+  std::string_view v4;       // concatenated addresses
   std::string_view v6;
 
-  /// `payload` begins with its name.
-  static RecordTarget read(std::uint16_t of, const char* payload, std::string_view owner) noexcept {
-    const auto octet = [&](std::size_t at) -> std::size_t {
+  /// Parses the payload of a record type that refers to a name.
+  static RecordTarget read(std::uint16_t record_type, const char* payload,
+                           std::string_view owner) noexcept {
+    const auto byte = [&](std::size_t at) -> std::size_t {
       return static_cast<unsigned char>(payload[at]);
     };
-    const std::size_t own = octet(0);
-    RecordTarget out{{payload + 1, own}, owner.substr(octet(1 + own)), {}, {}, {}};
-    if (of != type::kSrv) return out;
-    const std::size_t at = 2 + own + service_size(of);
-    out.service = {payload + 2 + own, service_size(of)};
-    out.v4 = {payload + at + 1, (octet(at) & 15) * 4};
-    out.v6 = {payload + at + 1 + out.v4.size(), (octet(at) >> 4) * 16};
+    const std::size_t own = byte(0);
+    RecordTarget out{{payload + 1, own}, owner.substr(byte(1 + own)), {}, {}, {}};
+    if (record_type != type::kSrv) return out;
+    const std::size_t at = 2 + own + service_size(record_type);
+    out.service = {payload + 2 + own, service_size(record_type)};
+    out.v4 = {payload + at + 1, (byte(at) & 15) * 4};
+    out.v6 = {payload + at + 1 + out.v4.size(), (byte(at) >> 4) * 16};
     return out;
   }
   std::size_t payload_size() const noexcept {
@@ -112,7 +116,7 @@ struct RecordTarget {
   }
 };
 
-/// The records of one type at a name. A row is a record; not every one is served.
+/// The records of one type at a name, one per row. Some rows may be hidden.
 class RecordSet {
  public:
   RecordSet(std::string_view owner, const std::byte* at) noexcept
@@ -124,9 +128,9 @@ class RecordSet {
   const std::byte* end() const noexcept { return at(rows()); }
 
   bool is_served(std::size_t row) const noexcept {
-    return (read_as<std::uint32_t>(at(row)) & Givers::kHidden) == 0;
+    return (read_as<std::uint32_t>(at(row)) & RecordSources::kHidden) == 0;
   }
-  /// Of the record that is served at `index`, which is below served().
+  /// Returns the row of the served record at `index`, which must be below served().
   std::size_t row_of(std::size_t index) const noexcept {
     if (head_.served == head_.rows) return index;
     for (std::size_t row = 0;; ++row) {
@@ -141,12 +145,12 @@ class RecordSet {
     }
   }
 
-  Givers givers(std::size_t row) const noexcept {
+  RecordSources sources(std::size_t row) const noexcept {
     const auto first = read_as<std::uint32_t>(at(row));
-    Givers out{.count = first & Givers::kCount,
-               .fit = first & Givers::kCount,
-               .agents = 0,
-               .local = (first & Givers::kLocal) != 0};
+    RecordSources out{.count = first & RecordSources::kCount,
+                      .fit = first & RecordSources::kCount,
+                      .agents = 0,
+                      .local = (first & RecordSources::kLocal) != 0};
     if (head_.wide == 0) return out;
     out.fit = read_as<std::uint32_t>(at(row) + sizeof first);
     out.agents = read_as<std::uint32_t>(at(row) + 2 * sizeof first);
@@ -158,7 +162,7 @@ class RecordSet {
     if (address != 0) return {from, address};
     return {from, target(row).payload_size()};
   }
-  /// Of a type that has one.
+  /// Only for record types that refer to a name.
   RecordTarget target(std::size_t row) const noexcept {
     return RecordTarget::read(type(), payload_at(row), owner_);
   }
@@ -177,7 +181,7 @@ class RecordSet {
   const std::byte* at(std::size_t row) const noexcept { return rows_ + row * head_.row_size; }
   const char* payload_at(std::size_t row) const noexcept {
     return reinterpret_cast<const char*>(at(row)) +
-           (head_.wide != 0 ? Givers::kWide : Givers::kNarrow);
+           (head_.wide != 0 ? RecordSources::kWide : RecordSources::kNarrow);
   }
 
   std::string_view owner_;
@@ -195,7 +199,7 @@ class NodeView {
   std::string_view name() const noexcept {
     return {reinterpret_cast<const char*>(at_) + sizeof(NodeHead), head_.name_size};
   }
-  /// Also those of which nothing is served.
+  /// Also visits sets in which no record is served.
   template <class Visit>
   void each_set(Visit visit) const {
     const std::byte* at = at_ + sizeof(NodeHead) + head_.name_size;
@@ -205,7 +209,7 @@ class NodeView {
       at = set.end();
     }
   }
-  /// What is served of a type; for ANY of the first that is there.
+  /// Returns the set of the given type if it has served records. ANY selects the first such set.
   std::optional<RecordSet> served(std::uint16_t wanted) const noexcept {
     const std::byte* at = at_ + sizeof(NodeHead) + head_.name_size;
     for (unsigned i = 0; i < head_.sets; ++i) {

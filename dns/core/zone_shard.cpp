@@ -34,7 +34,7 @@ ShardBlock ShardWriter::finish() {
   const std::size_t words = ShardView::words_for(keys_.size(), nodes_.size());
   auto block = std::make_shared_for_overwrite<std::uint64_t[]>(words);
   std::uint64_t* const at = block.get();
-  at[words - 1] = 0;  // equal content, equal octets
+  at[words - 1] = 0;  // zero the padding, so that equal shards have equal bytes
   at[0] = keys_.size();
   std::copy(keys_.begin(), keys_.end(), at + 1);
   auto* const rest = reinterpret_cast<std::byte*>(at + 1 + keys_.size());

@@ -11,9 +11,9 @@
 
 namespace muster::dns {
 
-/// A shard: some fifty names whose keys (name_hash() of the name) follow each other, in one
-/// allocation that never changes. In words: how many names; their keys in rising order. Then in
-/// octets: where each node begins and the last one ends (32 bits each), and the nodes.
+/// A shard: about 50 names with adjacent keys (their name_hash()), in one immutable allocation. It
+/// holds the number of names and their sorted keys (64 bits each), the offset of each node and the
+/// end of the last one (32 bits each), and the nodes.
 using ShardBlock = std::shared_ptr<const std::uint64_t[]>;
 
 class ShardView {
@@ -23,7 +23,7 @@ class ShardView {
   std::size_t size() const noexcept { return words_[0]; }
   std::uint64_t key(std::size_t index) const noexcept { return words_[1 + index]; }
   const std::uint64_t* key_at(std::size_t index) const noexcept { return words_ + 1 + index; }
-  /// From the first node; of size(): the end of the last.
+  /// Returns a node's offset from the first node. offset(size()) is the end of the last node.
   std::uint32_t offset(std::size_t index) const noexcept {
     return read_as<std::uint32_t>(offsets() + index * sizeof(std::uint32_t));
   }
@@ -33,16 +33,16 @@ class ShardView {
   const std::byte* node(std::size_t index) const noexcept { return nodes() + offset(index); }
   std::size_t words() const noexcept { return words_for(size(), offset(size())); }
 
-  static constexpr std::size_t words_for(std::size_t names, std::size_t octets) noexcept {
-    return 1 + names + ((names + 1) * sizeof(std::uint32_t) + octets + 7) / 8;
+  static constexpr std::size_t words_for(std::size_t names, std::size_t bytes) noexcept {
+    return 1 + names + ((names + 1) * sizeof(std::uint32_t) + bytes + 7) / 8;
   }
 
-  /// The first whose key is not below. `shared`: how many of its bits all keys of the shard have in
-  /// common; the rest says where about it is.
+  /// Returns the index of the first key that is not below `key`. All keys of the shard have the
+  /// same `shared` leading bits, and the following bits give an estimate of the position.
   std::size_t place_of(std::uint64_t key, unsigned shared) const noexcept {
     const std::size_t names = size();
     std::size_t at = guess(key, shared);
-    while (at > 0 && words_[at] >= key) --at;  // words_[at] is the key before
+    while (at > 0 && words_[at] >= key) --at;  // words_[at] is the key at index at - 1
     while (at < names && words_[1 + at] < key) ++at;
     return at;
   }
@@ -63,11 +63,11 @@ class ShardView {
   const std::uint64_t* words_;
 };
 
-/// Puts a shard together, node by node in the order of their keys. Keeps its buffers for the next.
+/// Builds a shard from nodes in key order. Reuses its buffers.
 class ShardWriter {
  public:
   void begin();
-  /// Nodes [first, last) of another, as they are.
+  /// Copies the nodes [first, last) of another shard.
   void copy(ShardView from, std::size_t first, std::size_t last);
   void add(std::uint64_t key, std::string_view node);
   ShardBlock finish();

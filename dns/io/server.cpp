@@ -1,15 +1,16 @@
 #include "dns/io/server.hpp"
 
 #include <algorithm>
-#include <fstream>
 #include <iterator>
 #include <utility>
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 
+#include "base/io/local_addresses.hpp"
 #include "base/io/log_once.hpp"
 #include "base/io/random.hpp"
+#include "base/io/state_file.hpp"
 #include "dns/core/catalog.hpp"
 #include "dns/core/names_file.hpp"
 #include "dns/core/resolv_conf.hpp"
@@ -107,13 +108,13 @@ class Server::Impl {
 
   ~Impl() { stop(); }
 
-  Result<void> bind(std::vector<FileDescriptor> kept) {
+  Result<void> bind(std::vector<UniqueFd> kept) {
     last_error_.clear();
     if (has_tls(options_)) {
       take_authorities(options_, TlsContext::load(options_.upstream_ca_file));
     }
     // First, what nobody wants: one on all addresses would keep its port from each of them.
-    std::erase_if(kept, [&](const FileDescriptor& fd) {
+    std::erase_if(kept, [&](const UniqueFd& fd) {
       const auto at = bound_to(fd);
       return !at || std::ranges::find(options_.listen, *at) == options_.listen.end();
     });
@@ -413,7 +414,7 @@ Server::Server(boost::asio::any_io_executor control, boost::asio::any_io_executo
 
 Server::~Server() = default;
 
-Result<void> Server::bind(std::vector<FileDescriptor> kept) {
+Result<void> Server::bind(std::vector<UniqueFd> kept) {
   return impl_->bind(std::move(kept));
 }
 
@@ -486,10 +487,9 @@ std::string ca_file_problem(const std::string& file) {
 }
 
 std::vector<Upstream> name_servers(const std::string& file, const std::vector<Endpoint>& own) {
-  std::ifstream in{file};
-  const std::string text{std::istreambuf_iterator<char>{in}, {}};
+  const auto text = read_text(file);
   const std::vector<IpAddress> local = local_addresses();
-  std::vector<Upstream> out = parse_resolv_conf(text, own);
+  std::vector<Upstream> out = parse_resolv_conf(text ? *text : "", own);
   std::erase_if(out, [&](const Upstream& at) { return is_own(at.endpoint, own, local); });
   return out;
 }

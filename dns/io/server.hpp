@@ -85,7 +85,7 @@ class Server {
   /// upstreams with TLS are refused until then. Queries wait in the sockets until serve(). Sockets
   /// of a former run that fit are taken over from `kept`, with the queries that wait in them; the
   /// rest is closed.
-  Result<void> bind(std::vector<FileDescriptor> kept = {});
+  Result<void> bind(std::vector<UniqueFd> kept = {});
 
   /// What bind() bound; the workers' own, to be copied only.
   const std::vector<int>& sockets() const noexcept;

@@ -22,19 +22,15 @@ constexpr int kBacklog = 256;
 // Free for UDP need not be free for TCP; the next free UDP port is another guess.
 constexpr int kPortTries = 64;
 
-ErrorCode last_error() {
-  return ErrorCode{errno, boost::system::system_category()};
-}
-
-ErrorCode set(const FileDescriptor& fd, int level, int name, int value = 1) {
-  if (setsockopt(fd.get(), level, name, &value, sizeof value) != 0) return last_error();
+ErrorCode set(const UniqueFd& fd, int level, int name, int value = 1) {
+  if (setsockopt(fd.get(), level, name, &value, sizeof value) != 0) return errno_code();
   return {};
 }
 
-Result<FileDescriptor> open_socket(const IpAddress& address, int kind) {
+Result<UniqueFd> open_socket(const IpAddress& address, int kind) {
   const int family = address.is_v4() ? AF_INET : AF_INET6;
-  FileDescriptor fd{socket(family, kind | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)};
-  if (fd.get() < 0) return last_error();
+  UniqueFd fd{socket(family, kind | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)};
+  if (fd.get() < 0) return errno_code();
   // Lets us start before the address is up (the dummy interface of the load balancer).
   const bool v4 = address.is_v4();
   if (const auto error =
@@ -47,10 +43,10 @@ Result<FileDescriptor> open_socket(const IpAddress& address, int kind) {
   return fd;
 }
 
-Result<Port> bound_port(const FileDescriptor& fd) {
+Result<Port> bound_port(const UniqueFd& fd) {
   sockaddr_storage storage{};
   socklen_t size = sizeof storage;
-  if (getsockname(fd.get(), reinterpret_cast<sockaddr*>(&storage), &size) != 0) return last_error();
+  if (getsockname(fd.get(), reinterpret_cast<sockaddr*>(&storage), &size) != 0) return errno_code();
   std::uint16_t number = 0;
   if (storage.ss_family == AF_INET) {
     sockaddr_in in{};
@@ -67,8 +63,8 @@ Result<Port> bound_port(const FileDescriptor& fd) {
 }
 
 // Empty if there is none.
-FileDescriptor take_kept(std::span<FileDescriptor> kept, const Endpoint& at, int kind) {
-  for (FileDescriptor& fd : kept) {
+UniqueFd take_kept(std::span<UniqueFd> kept, const Endpoint& at, int kind) {
+  for (UniqueFd& fd : kept) {
     int type = 0;
     socklen_t size = sizeof type;
     if (bound_to(fd) == at && getsockopt(fd.get(), SOL_SOCKET, SO_TYPE, &type, &size) == 0 &&
@@ -80,10 +76,10 @@ FileDescriptor take_kept(std::span<FileDescriptor> kept, const Endpoint& at, int
 }
 
 // `first`: fails if anybody else has the port; then opens it to our other workers.
-Result<FileDescriptor> bind_one(const IpAddress& address, std::optional<Port> port, int kind,
-                                bool first, std::span<FileDescriptor> kept) {
+Result<UniqueFd> bind_one(const IpAddress& address, std::optional<Port> port, int kind, bool first,
+                          std::span<UniqueFd> kept) {
   if (port) {
-    FileDescriptor known = take_kept(kept, {address, *port}, kind);
+    UniqueFd known = take_kept(kept, {address, *port}, kind);
     if (known.get() >= 0) return known;
   }
   auto fd = open_socket(address, kind);
@@ -96,7 +92,7 @@ Result<FileDescriptor> bind_one(const IpAddress& address, std::optional<Port> po
     if (const auto error = set(*fd, SOL_SOCKET, SO_REUSEPORT)) return error;
   }
   const SocketAddress to = to_socket_address(address, port);
-  if (bind(fd->get(), to.get(), to.size) != 0) return last_error();
+  if (bind(fd->get(), to.get(), to.size) != 0) return errno_code();
   if (first) {
     if (const auto error = set(*fd, SOL_SOCKET, SO_REUSEPORT)) return error;
   }
@@ -105,7 +101,7 @@ Result<FileDescriptor> bind_one(const IpAddress& address, std::optional<Port> po
 
 /// Path MTU discovery could be abused to make us send fragments (RFC 9715 §3.1). Linux before 3.15
 /// cannot ignore what it says, and only be told not to take part.
-ErrorCode omit_path_mtu(const FileDescriptor& fd, bool v4) {
+ErrorCode omit_path_mtu(const UniqueFd& fd, bool v4) {
   const auto tell = [&](int v4_value, int v6_value) {
     return v4 ? set(fd, IPPROTO_IP, IP_MTU_DISCOVER, v4_value)
               : set(fd, IPPROTO_IPV6, IPV6_MTU_DISCOVER, v6_value);
@@ -115,7 +111,7 @@ ErrorCode omit_path_mtu(const FileDescriptor& fd, bool v4) {
   return tell(IP_PMTUDISC_DONT, IPV6_PMTUDISC_DONT);
 }
 
-ErrorCode prepare_udp(const FileDescriptor& fd, const IpAddress& address) {
+ErrorCode prepare_udp(const UniqueFd& fd, const IpAddress& address) {
   const bool v4 = address.is_v4();
   if (const auto error = set(fd, SOL_SOCKET, SO_RCVBUF, kReceiveBuffer)) return error;
   if (const auto error = omit_path_mtu(fd, v4)) return error;
@@ -124,7 +120,7 @@ ErrorCode prepare_udp(const FileDescriptor& fd, const IpAddress& address) {
 }
 
 Result<ListenSockets> bind_pair(const IpAddress& address, std::optional<Port> port, bool first,
-                                std::span<FileDescriptor> kept) {
+                                std::span<UniqueFd> kept) {
   auto udp = bind_one(address, port, SOCK_DGRAM, first, kept);
   if (!udp) return udp.error();
   const auto number = bound_port(*udp);
@@ -132,7 +128,7 @@ Result<ListenSockets> bind_pair(const IpAddress& address, std::optional<Port> po
   auto tcp = bind_one(address, *number, SOCK_STREAM, first, kept);
   if (!tcp) return tcp.error();
   if (const auto error = prepare_udp(*udp, address)) return error;
-  if (listen(tcp->get(), kBacklog) != 0) return last_error();
+  if (listen(tcp->get(), kBacklog) != 0) return errno_code();
   return ListenSockets{Endpoint{address, *number}, address.is_unspecified(), std::move(*udp),
                        std::move(*tcp)};
 }
@@ -208,7 +204,7 @@ IpAddress address_of(std::span<const std::byte> octets) noexcept {
   return IpAddress{v6};
 }
 
-std::optional<Endpoint> bound_to(const FileDescriptor& fd) {
+std::optional<Endpoint> bound_to(const UniqueFd& fd) {
   sockaddr_storage storage{};
   socklen_t size = sizeof storage;
   if (getsockname(fd.get(), reinterpret_cast<sockaddr*>(&storage), &size) != 0) return std::nullopt;
@@ -220,7 +216,7 @@ std::optional<Endpoint> bound_to(const FileDescriptor& fd) {
 
 Result<std::vector<ListenSockets>> bind_listeners(const IpAddress& address,
                                                   std::optional<Port> port, unsigned workers,
-                                                  std::span<FileDescriptor> kept) {
+                                                  std::span<UniqueFd> kept) {
   std::vector<ListenSockets> out;
   for (int tries = 0; out.empty(); ++tries) {
     auto first = bind_pair(address, port, true, kept);

@@ -18,7 +18,6 @@
 
 namespace muster::dns {
 
-using FileDescriptor = UniqueFd;
 using muster::local_addresses;
 
 struct SocketAddress {
@@ -55,12 +54,12 @@ void forget_interface(msghdr& message) noexcept;
 struct ListenSockets {
   Endpoint endpoint;
   bool wildcard = false;  // replies need the address a query came to (IP_PKTINFO)
-  FileDescriptor udp;
-  FileDescriptor tcp;
+  UniqueFd udp;
+  UniqueFd tcp;
 };
 
 /// Where a socket listens; none if that is no address and port.
-std::optional<Endpoint> bound_to(const FileDescriptor&);
+std::optional<Endpoint> bound_to(const UniqueFd&);
 
 /// Binds UDP and TCP of one address for `workers` workers that share it by SO_REUSEPORT, all on
 /// one port: the given one, or for none a free one. The first socket is bound without sharing, so
@@ -69,6 +68,6 @@ std::optional<Endpoint> bound_to(const FileDescriptor&);
 /// waits in them.
 Result<std::vector<ListenSockets>> bind_listeners(const IpAddress& address,
                                                   std::optional<Port> port, unsigned workers,
-                                                  std::span<FileDescriptor> kept = {});
+                                                  std::span<UniqueFd> kept = {});
 
 }  // namespace muster::dns

@@ -6,11 +6,9 @@
 #include <utility>
 
 #include <boost/asio/post.hpp>
-#include <prometheus/counter.h>
-#include <prometheus/gauge.h>
-#include <prometheus/registry.h>
 
 #include "base/assert.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::dns {
 namespace {
@@ -28,10 +26,6 @@ constexpr std::size_t kManyNames = 10'000;   // putting them anew takes millisec
 constexpr std::size_t kChangesPerLook = 16;  // between two looks at the clock
 // Deltas that wait for a large one; what comes above joins the last of them.
 constexpr std::size_t kMaxQueued = 256;
-
-prometheus::Gauge& gauge(prometheus::Registry& registry, const char* name, const char* help) {
-  return prometheus::BuildGauge().Name(name).Help(help).Register(registry).Add({});
-}
 
 // A client must never be given the address of a VIP that the kernel no longer serves.
 bool withdraws(const ClusterDelta& delta) {
@@ -68,15 +62,14 @@ ZoneBuilder::ZoneBuilder(boost::asio::any_io_executor control, boost::asio::any_
       catalog_{std::move(options)},
       changed_{std::move(changed)},
       built_{std::move(built)},
-      problems_{prometheus::BuildCounter()
-                    .Name("muster_dns_problems_total")
-                    .Help("Problems that caused DNS records to be omitted or truncated, by kind")
-                    .Register(registry)},
-      names_{gauge(registry, "muster_dns_names", "DNS names served")},
-      records_{gauge(registry, "muster_dns_records", "DNS records served")},
-      serial_{gauge(registry, "muster_dns_serial", "SOA serial number of the zones")},
-      queued_{
-          gauge(registry, "muster_dns_queued_changes", "Cluster changes not yet applied to DNS")},
+      problems_{metrics::counter_family(
+          registry, "muster_dns_problems_total",
+          "Problems that caused DNS records to be omitted or truncated, by kind")},
+      names_{metrics::gauge(registry, "muster_dns_names", "DNS names served")},
+      records_{metrics::gauge(registry, "muster_dns_records", "DNS records served")},
+      serial_{metrics::gauge(registry, "muster_dns_serial", "SOA serial number of the zones")},
+      queued_{metrics::gauge(registry, "muster_dns_queued_changes",
+                             "Cluster changes not yet applied to DNS")},
       flush_timer_{control_},
       serial_timer_{control_},
       rest_timer_{control_} {

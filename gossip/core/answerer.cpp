@@ -5,82 +5,85 @@
 namespace muster::gossip {
 namespace {
 
-constexpr Duration kForget{5'000};      // an answer whose parts nobody asks for
-constexpr Duration kNeverMade{60'000};  // a question that nobody has answered
+constexpr Duration kAnswerExpiry{5'000};    // for an answer whose parts are no longer requested
+constexpr Duration kPendingExpiry{60'000};  // for a query that is never answered
 
 }  // namespace
 
-void Answerer::tell(std::uint32_t number, std::uint16_t part, const Kept& kept, Outbox& out) {
+void Answerer::send_part(std::uint32_t number, std::uint16_t part, const Entry& cached,
+                         Outbox& out) {
   const std::size_t parts =
-      std::max<std::size_t>((kept.text.size() + kPartBytes - 1) / kPartBytes, 1);
+      std::max<std::size_t>((cached.text.size() + kPartBytes - 1) / kPartBytes, 1);
   if (part >= parts) return;
-  out.send(kept.at, Tell{.number = number,
-                         .heard = kept.heard,
-                         .edition = kept.edition,
-                         .part = part,
-                         .parts = static_cast<std::uint16_t>(parts),
-                         .text = kept.text.substr(part * kPartBytes, kPartBytes)});
+  out.send(cached.at, Tell{.number = number,
+                           .heard = cached.heard,
+                           .edition = cached.edition,
+                           .part = part,
+                           .parts = static_cast<std::uint16_t>(parts),
+                           .text = cached.text.substr(part * kPartBytes, kPartBytes)});
 }
 
-/// Those that were given longest ago go first.
+/// Evicts the least recently requested answers. Returns false if `bytes` still do not fit.
 bool Answerer::make_room(std::size_t bytes) {
-  while (kept_.size() >= kMaxKept || bytes_ + bytes > kMaxKeptBytes) {
-    auto oldest = kept_.end();
-    for (auto one = kept_.begin(); one != kept_.end(); ++one) {
-      if (!one->second.made) continue;
-      if (oldest == kept_.end() || one->second.used < oldest->second.used) oldest = one;
+  while (entries_.size() >= kMaxEntries || bytes_ + bytes > kMaxCachedBytes) {
+    auto oldest = entries_.end();
+    for (auto one = entries_.begin(); one != entries_.end(); ++one) {
+      if (!one->second.is_ready) continue;
+      if (oldest == entries_.end() || one->second.last_used < oldest->second.last_used)
+        oldest = one;
     }
-    if (oldest == kept_.end()) return false;
+    if (oldest == entries_.end()) return false;
     bytes_ -= oldest->second.text.size();
-    kept_.erase(oldest);
+    entries_.erase(oldest);
   }
   return true;
 }
 
 void Answerer::on_ask(const NodeUid& from, const Endpoint& at, Ask&& ask, TimePoint now,
                       Outbox& out) {
-  const Which which{from, ask.number};
-  const auto found = kept_.find(which);
-  if (found != kept_.end()) {
-    Kept& kept = found->second;
-    kept.used = now;
-    kept.at = at;
-    if (kept.made) tell(ask.number, ask.part, kept, out);
+  const QueryKey key{from, ask.number};
+  const auto found = entries_.find(key);
+  if (found != entries_.end()) {
+    Entry& cached = found->second;
+    cached.last_used = now;
+    cached.at = at;
+    if (cached.is_ready) send_part(ask.number, ask.part, cached, out);
     return;
   }
-  if (making_ >= kMaxAnswering || !make_room(0)) return;
-  ++making_;
+  if (pending_ >= kMaxAnswering || !make_room(0)) return;
+  ++pending_;
   questions_.push_back({.from = from, .number = ask.number, .text = std::move(ask.text)});
-  kept_.emplace(which,
-                Kept{.at = at, .most = std::min<std::size_t>(ask.most, kMaxAnswer), .used = now});
+  entries_.emplace(
+      key,
+      Entry{.at = at, .max_bytes = std::min<std::size_t>(ask.most, kMaxAnswer), .last_used = now});
 }
 
 void Answerer::answer(const NodeUid& from, std::uint32_t number, std::optional<std::string> text,
                       TimePoint now, Outbox& out) {
-  const auto found = kept_.find({from, number});
-  if (found == kept_.end() || found->second.made) return;
-  Kept& kept = found->second;
+  const auto found = entries_.find({from, number});
+  if (found == entries_.end() || found->second.is_ready) return;
+  Entry& cached = found->second;
   if (!text) {
-    kept.heard = Heard::unknown;
-  } else if (text->size() > kept.most || !make_room(text->size())) {
-    kept.heard = Heard::too_long;
+    cached.heard = Heard::unknown;
+  } else if (text->size() > cached.max_bytes || !make_room(text->size())) {
+    cached.heard = Heard::too_long;
   } else {
-    kept.text = std::move(*text);
-    bytes_ += kept.text.size();
+    cached.text = std::move(*text);
+    bytes_ += cached.text.size();
   }
-  --making_;
-  kept.made = true;
-  kept.used = now;
-  kept.edition = ++editions_;
-  tell(number, 0, kept, out);
+  --pending_;
+  cached.is_ready = true;
+  cached.last_used = now;
+  cached.edition = ++editions_;
+  send_part(number, 0, cached, out);
 }
 
 void Answerer::sweep(TimePoint now) {
-  std::erase_if(kept_, [&](const auto& entry) {
-    const Kept& kept = entry.second;
-    if (now - kept.used < (kept.made ? kForget : kNeverMade)) return false;
-    if (!kept.made) --making_;
-    bytes_ -= kept.text.size();
+  std::erase_if(entries_, [&](const auto& entry) {
+    const Entry& cached = entry.second;
+    if (now - cached.last_used < (cached.is_ready ? kAnswerExpiry : kPendingExpiry)) return false;
+    if (!cached.is_ready) --pending_;
+    bytes_ -= cached.text.size();
     return true;
   });
 }

@@ -12,46 +12,46 @@
 
 namespace muster::gossip {
 
-inline constexpr std::size_t kMaxAnswering = 32;  // answers being made
-inline constexpr std::size_t kMaxKept = 256;      // of these and of answers that were given
-inline constexpr std::size_t kMaxKeptBytes = std::size_t{16} << 20;
+inline constexpr std::size_t kMaxAnswering = 32;  // queries that await an answer
+inline constexpr std::size_t kMaxEntries = 256;   // pending queries and cached answers together
+inline constexpr std::size_t kMaxCachedBytes = std::size_t{16} << 20;
 
-/// Answers what other nodes ask: see asker.hpp.
+/// The server for cluster-wide queries; see asker.hpp.
 class Answerer {
  public:
-  /// One that is yet to be answered.
+  /// A query that the caller must pass to answer().
   struct Question {
     NodeUid from;
-    std::uint32_t number = 0;  // the asker's: with `from` it says which question this is
+    std::uint32_t number = 0;  // chosen by the sender; identifies the query together with `from`
     std::string text;
   };
 
-  /// What is beyond a bound is not answered: the asker asks again.
+  /// Handles a request for one part. Over a limit, it drops the request and the sender retries.
   void on_ask(const NodeUid& from, const Endpoint& at, Ask&& ask, TimePoint now, Outbox& out);
-  /// `text`: none, if nobody here understands the question.
+  /// Supplies the answer to a query. `text` is nullopt if this node does not understand the query.
   void answer(const NodeUid& from, std::uint32_t number, std::optional<std::string> text,
               TimePoint now, Outbox& out);
-  /// Forgets what nobody asks for any more.
+  /// Expires the answers that are no longer requested.
   void sweep(TimePoint now);
   std::vector<Question> take_questions() { return std::exchange(questions_, {}); }
 
  private:
-  struct Kept {
+  struct Entry {
     Endpoint at;
-    std::size_t most = 0;
-    TimePoint used;
-    bool made = false;
+    std::size_t max_bytes = 0;
+    TimePoint last_used;
+    bool is_ready = false;
     Heard heard = Heard::answer;
-    std::uint32_t edition = 0;
+    std::uint32_t edition = 0;  // distinguishes recomputed answers to the same query
     std::string text = {};
   };
-  using Which = std::pair<NodeUid, std::uint32_t>;
+  using QueryKey = std::pair<NodeUid, std::uint32_t>;
 
   bool make_room(std::size_t bytes);
-  static void tell(std::uint32_t number, std::uint16_t part, const Kept&, Outbox& out);
+  static void send_part(std::uint32_t number, std::uint16_t part, const Entry&, Outbox& out);
 
-  std::map<Which, Kept> kept_;
-  std::size_t making_ = 0;
+  std::map<QueryKey, Entry> entries_;
+  std::size_t pending_ = 0;
   std::size_t bytes_ = 0;
   std::uint32_t editions_ = 0;
   std::vector<Question> questions_;

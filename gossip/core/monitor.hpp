@@ -60,7 +60,6 @@ class Monitor {
   bool silent(const NodeUid& uid) const;
   bool is_subject(const NodeUid& uid) const { return subjects_.contains(uid); }
   const std::map<NodeUid, TimePoint>& silent_since() const noexcept { return silent_since_; }
-  std::size_t subscribers() const noexcept { return subscribers_.size(); }
   /// Nobody of several others can be heard: most likely it is this node that is cut off.
   bool isolated(TimePoint now) const;
   /// How many of a hundred heartbeats due to this node were lost, in the last seconds.

@@ -1,9 +1,6 @@
 #include "gossip/io/node_metrics.hpp"
 
-#include <prometheus/counter.h>
-#include <prometheus/gauge.h>
-#include <prometheus/histogram.h>
-#include <prometheus/registry.h>
+#include "metrics/instruments.hpp"
 
 namespace muster::gossip {
 namespace {
@@ -13,7 +10,7 @@ prometheus::Histogram& histogram(prometheus::Registry& registry, const char* nam
   // From a good switch to the silence that raises an alert, and beyond it.
   const prometheus::Histogram::BucketBoundaries seconds{
       0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5};
-  return prometheus::BuildHistogram().Name(name).Help(help).Register(registry).Add({}, seconds);
+  return metrics::histogram(registry, name, help, seconds);
 }
 
 double seconds(std::chrono::nanoseconds duration) {
@@ -39,7 +36,7 @@ void NodeMetrics::observe_repair(std::chrono::nanoseconds took) {
 }
 
 void NodeMetrics::gauge(const char* name, const char* help, double value) {
-  prometheus::BuildGauge().Name(name).Help(help).Register(registry_).Add({}).Set(value);
+  metrics::gauge(registry_, name, help).Set(value);
 }
 
 void NodeMetrics::counter(const char* name, const char* help, const char* label,
@@ -47,7 +44,7 @@ void NodeMetrics::counter(const char* name, const char* help, const char* label,
   std::uint64_t& before = exported_[std::string{name} + "/" + kind];
   prometheus::Labels labels;
   if (!kind.empty()) labels.emplace(label, kind);
-  auto& family = prometheus::BuildCounter().Name(name).Help(help).Register(registry_);
+  auto& family = metrics::counter_family(registry_, name, help);
   family.Add(labels).Increment(static_cast<double>(value - before));
   before = value;
 }

@@ -8,12 +8,12 @@ namespace dom = simdjson::dom;
 
 TaskMembers::TaskMembers(dom::object task) {
   for (const auto [key, value] : task) {
-    Found* const place = place_of(key);
-    if (place != nullptr && !*place) *place = value;
+    Found* const field = field_for(key);
+    if (field != nullptr && !*field) *field = value;
   }
 }
 
-Found* TaskMembers::place_of(std::string_view key) noexcept {
+Found* TaskMembers::field_for(std::string_view key) noexcept {
   switch (key.size()) {
     case 2:
       return is_key(key, "id") ? &id : nullptr;

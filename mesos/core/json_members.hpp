@@ -8,12 +8,13 @@
 #include <simdjson.h>
 #include <string_view>
 
-// Members of parsed objects, in whichever of Mesos' spellings they are.
+// Lookups in parsed JSON objects that accept both of Mesos's formats: /state and the protobuf-based
+// v1 API.
 namespace muster::mesos {
 
 using Found = std::optional<simdjson::dom::element>;
 
-/// What is read of a task, found in one pass over its members; of equal keys the first counts.
+/// The members of a task that muster reads, found in one pass. The first of duplicate keys wins.
 class TaskMembers {
  public:
   explicit TaskMembers(simdjson::dom::object task);
@@ -22,17 +23,16 @@ class TaskMembers {
   Found health_check, discovery, resources, container, statuses, labels;
 
  private:
-  Found* place_of(std::string_view key) noexcept;
+  Found* field_for(std::string_view key) noexcept;
 };
 
 [[gnu::always_inline]] inline bool is_key(std::string_view key, std::string_view wanted) noexcept {
   return key.size() == wanted.size() && std::memcmp(key.data(), wanted.data(), wanted.size()) == 0;
 }
 
-/// The same of a smaller object: the values of `keys`, in their order.
+/// Returns the values of `keys`, in that order, found in one pass.
 ///
-/// Whatever takes a key here is inlined: with a literal the compiler then knows the size that
-/// it compares, and needs no call.
+/// The functions that take keys are inlined, so that the comparison with a literal needs no call.
 template <class... Keys>
 [[gnu::always_inline]] inline std::array<Found, sizeof...(Keys)> members_of(
     simdjson::dom::object object, Keys... keys) {
@@ -48,14 +48,14 @@ template <class... Keys>
   return out;
 }
 
-/// Whether it is there, and an object.
+/// Returns true, and sets `out`, if the member exists and is an object.
 [[gnu::always_inline]] inline bool member(simdjson::dom::object object, std::string_view key,
                                           simdjson::dom::object& out) {
   const Found found = members_of(object, key).front();
   return found && found->get(out) == simdjson::SUCCESS;
 }
 
-/// `"key":[…]`, or one level down as protobuf has it: `"key":{"key":[…]}`. `found` is the first.
+/// Reads `"key":[…]` or protobuf's nested `"key":{"key":[…]}`. `found` is the outer value.
 [[gnu::always_inline]] inline bool list(Found found, std::string_view key,
                                         simdjson::dom::array& out) {
   simdjson::dom::object nested;
@@ -67,7 +67,7 @@ template <class... Keys>
   return list(members_of(object, key).front(), key, out);
 }
 
-/// Empty if it is absent or something else.
+/// Returns an empty string if the value is absent or not a string.
 inline std::string_view as_text(const Found& found) {
   std::string_view text;
   return found && found->get(text) == simdjson::SUCCESS ? text : std::string_view{};
@@ -77,9 +77,9 @@ inline std::string_view as_text(const Found& found) {
   return as_text(members_of(object, key).front());
 }
 
-/// `"x"` or `{"value":"x"}`; empty if it is no id.
+/// Reads an ID given as `"x"` or `{"value":"x"}`. Returns an empty string for anything else.
 std::string_view id_text(simdjson::dom::element element);
-/// Of the first that has one.
+/// Returns the first valid ID of the two.
 std::string_view id_text(const Found& one, const Found& other = {});
 
 std::optional<std::uint64_t> whole_number(const Found& found);

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/json/scan.hpp"
+#include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "mesos/core/elements.hpp"
 
@@ -19,10 +20,7 @@ constexpr std::size_t kMaxHostname = 253;
 std::optional<std::uint64_t> sequence_of(std::string_view child) {
   if (!child.starts_with(kLabel)) return std::nullopt;
   child.remove_prefix(kLabel.size());
-  std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(child.data(), child.data() + child.size(), number);
-  if (error != std::errc{} || end != child.data() + child.size()) return std::nullopt;
-  return number;
+  return parse_number<std::uint64_t>(child);
 }
 
 }  // namespace

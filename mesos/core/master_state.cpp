@@ -306,14 +306,6 @@ Result<Observation, ParseError> MasterState::apply_snapshot(std::string_view jso
   return hear(*snapshot, now);
 }
 
-Result<Observation, ParseError> MasterState::apply_get_state(std::string_view json, TimePoint now,
-                                                             Problems& problems) {
-  auto snapshot = parse_get_state(json, hosts_);
-  if (!snapshot) return snapshot.error();
-  problems.append(snapshot->problems);
-  return hear(*snapshot, now);
-}
-
 Result<Observation, ParseError> MasterState::apply_event(std::string_view json, TimePoint now,
                                                          Problems& problems) {
   auto event = parse_event(json, hosts_);

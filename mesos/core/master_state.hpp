@@ -68,8 +68,6 @@ class MasterState {
   // Parse and take in one step, for small inputs and tests.
   Result<Observation, ParseError> apply_snapshot(std::string_view state_json, TimePoint now,
                                                  Problems& problems);
-  Result<Observation, ParseError> apply_get_state(std::string_view json, TimePoint now,
-                                                  Problems& problems);
   Result<Observation, ParseError> apply_event(std::string_view json, TimePoint now,
                                               Problems& problems);
 

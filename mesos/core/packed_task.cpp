@@ -10,8 +10,8 @@
 #include <type_traits>
 #include <utility>
 
-// Writing and reading go through one list of fields for each type: fields(). What is written never
-// leaves this process, so there are no versions, and nothing to be checked.
+// Packing and unpacking share one field list per type: fields(). The bytes never leave this
+// process, so they need no version or validation.
 namespace muster::mesos {
 namespace {
 
@@ -56,7 +56,7 @@ void fields(Codec& codec, Is<TaskInfo> auto& info) {
   codec(info.single, info.first_status_running, info.first_status_ms);
 }
 
-/// Writes only what has room, and counts all.
+/// Writes as much as fits in the buffer, and counts the full size.
 class Packer {
  public:
   explicit Packer(std::span<std::byte> to) : to_{to} {}
@@ -68,22 +68,22 @@ class Packer {
   }
 
  private:
-  void octet(std::uint8_t value) {
+  void byte(std::uint8_t value) {
     if (size_ < to_.size()) to_[size_] = std::byte{value};
     ++size_;
   }
-  void raw(std::span<const std::byte> octets) {
-    if (size_ + octets.size() <= to_.size()) std::ranges::copy(octets, to_.data() + size_);
-    size_ += octets.size();
+  void raw(std::span<const std::byte> bytes) {
+    if (size_ + bytes.size() <= to_.size()) std::ranges::copy(bytes, to_.data() + size_);
+    size_ += bytes.size();
   }
   void put(std::size_t number) {
-    for (; number >= 0x80; number >>= 7U) octet(static_cast<std::uint8_t>(number | 0x80U));
-    octet(static_cast<std::uint8_t>(number));
+    for (; number >= 0x80; number >>= 7U) byte(static_cast<std::uint8_t>(number | 0x80U));
+    byte(static_cast<std::uint8_t>(number));
   }
-  void put(bool value) { octet(value ? 1 : 0); }
+  void put(bool value) { byte(value ? 1 : 0); }
   template <class Enum>
   requires std::is_enum_v<Enum>
-  void put(Enum value) { octet(static_cast<std::uint8_t>(value)); }
+  void put(Enum value) { byte(static_cast<std::uint8_t>(value)); }
   void put(const std::string& text) {
     put(text.size());
     raw(std::as_bytes(std::span{text}));
@@ -115,9 +115,9 @@ class Packer {
   std::size_t size_ = 0;
 };
 
-/// What a Port or an address is before it has been read: they cannot be nothing.
+/// Returns a placeholder to unpack into, because Port and IpAddress have no default value.
 template <class T>
-T blank() {
+T placeholder() {
   const Port port = *Port::from(1);
   if constexpr (std::same_as<T, Port>) {
     return port;
@@ -143,11 +143,11 @@ class Unpacker {
   }
 
  private:
-  std::uint8_t octet() { return std::to_integer<std::uint8_t>(*from_++); }
+  std::uint8_t byte() { return std::to_integer<std::uint8_t>(*from_++); }
   void get(std::size_t& number) {
     number = 0;
     for (unsigned shift = 0;; shift += 7) {
-      const std::size_t part = octet();
+      const std::size_t part = byte();
       number |= (part & 0x7FU) << shift;
       if (part < 0x80) return;
     }
@@ -157,34 +157,34 @@ class Unpacker {
     get(number);
     return number;
   }
-  void get(bool& value) { value = octet() != 0; }
+  void get(bool& value) { value = byte() != 0; }
   template <class Enum>
   requires std::is_enum_v<Enum>
-  void get(Enum& value) { value = static_cast<Enum>(octet()); }
+  void get(Enum& value) { value = static_cast<Enum>(byte()); }
   void get(std::string& text) {
     const std::size_t size = count();
     text.assign(reinterpret_cast<const char*>(from_), size);
     from_ += size;
   }
   void get(Port& port) { port = *Port::from(count()); }
-  template <class Octets>
+  template <class Array>
   IpAddress address() {
-    Octets octets{};
-    for (auto& one : octets) one = octet();
-    return IpAddress{octets};
+    Array bytes{};
+    for (auto& one : bytes) one = byte();
+    return IpAddress{bytes};
   }
   void get(IpAddress& found) {
-    found = octet() != 0 ? address<IpAddress::V6>() : address<IpAddress::V4>();
+    found = byte() != 0 ? address<IpAddress::V6>() : address<IpAddress::V4>();
   }
   template <class T>
   void get(std::optional<T>& value) {
-    if (octet() != 0) get(value.emplace(blank<T>()));
+    if (byte() != 0) get(value.emplace(placeholder<T>()));
   }
   template <class T>
   void get(std::vector<T>& list) {
     const std::size_t size = count();
     list.reserve(size);
-    for (std::size_t i = 0; i < size; ++i) get(list.emplace_back(blank<T>()));
+    for (std::size_t i = 0; i < size; ++i) get(list.emplace_back(placeholder<T>()));
   }
   void get(Shared<Labels>& found) {
     Labels labels;
@@ -205,24 +205,24 @@ class Unpacker {
 }  // namespace
 
 PackedTask::PackedTask(const TaskInfo& info) : agent{info.agent} {
-  std::array<std::byte, 512> most;  // have room in it
-  Packer packer{most};
+  std::array<std::byte, 512> buffer;  // large enough for most tasks
+  Packer packer{buffer};
   fields(packer, info);
   const std::size_t size = packer.size();
-  std::unique_ptr<std::byte[]> octets{new std::byte[size]};
-  if (size <= most.size()) {
-    std::ranges::copy(std::span{most}.first(size), octets.get());
+  std::unique_ptr<std::byte[]> bytes{new std::byte[size]};
+  if (size <= buffer.size()) {
+    std::ranges::copy(std::span{buffer}.first(size), bytes.get());
   } else {
-    Packer again{{octets.get(), size}};
+    Packer again{{bytes.get(), size}};
     fields(again, info);
   }
-  octets_ = std::move(octets);
+  bytes_ = std::move(bytes);
 }
 
 TaskInfo PackedTask::unpack() const {
   TaskInfo info;
   info.agent = agent;
-  Unpacker unpacker{octets_.get()};
+  Unpacker unpacker{bytes_.get()};
   fields(unpacker, info);
   return info;
 }

@@ -7,8 +7,8 @@
 
 namespace muster::mesos {
 
-/// A TaskInfo in a quarter of its memory: each task of the cluster has one, and most are looked at
-/// again only when something happens to them.
+/// A TaskInfo packed into a quarter of its memory. Every task in the cluster has one, and it is
+/// unpacked only when the task changes.
 class PackedTask {
  public:
   PackedTask() = default;
@@ -19,7 +19,7 @@ class PackedTask {
   AgentId agent;  // TaskInfo::agent
 
  private:
-  std::unique_ptr<const std::byte[]> octets_;
+  std::unique_ptr<const std::byte[]> bytes_;
 };
 
 }  // namespace muster::mesos

@@ -2,31 +2,22 @@
 
 #include "base/marathon_id.hpp"
 #include "base/task_label.hpp"
+#include "base/text.hpp"
 #include "mesos/core/task_labels.hpp"
 
 namespace muster::mesos {
-namespace {
-
-std::string_view strip_label_blanks(std::string_view text) {
-  constexpr std::string_view kWhiteSpace = " \t\r\n";
-  const std::size_t first = text.find_first_not_of(kWhiteSpace);
-  if (first == std::string_view::npos) return {};
-  return text.substr(first, text.find_last_not_of(kWhiteSpace) - first + 1);
-}
-
-}  // namespace
 
 bool is_single_label(std::string_view key) {
-  return is_same_name(strip_aurora_prefix(strip_label_blanks(key)), "muster_single");
+  return equals_ignoring_case(strip_aurora_prefix(trim(key)), "muster_single");
 }
 
 std::optional<bool> parse_single_value(std::string_view value) {
-  value = strip_label_blanks(value);
+  value = trim(value);
   for (const std::string_view word : {"true", "yes", "on", "1"}) {
-    if (is_same_name(value, word)) return true;
+    if (equals_ignoring_case(value, word)) return true;
   }
   for (const std::string_view word : {"false", "no", "off", "0"}) {
-    if (is_same_name(value, word)) return false;
+    if (equals_ignoring_case(value, word)) return false;
   }
   return std::nullopt;
 }

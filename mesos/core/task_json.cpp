@@ -1,9 +1,9 @@
 #include "mesos/core/task_json.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 
+#include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "mesos/core/json_members.hpp"
 #include "mesos/core/task_labels.hpp"
@@ -13,14 +13,6 @@ namespace muster::mesos {
 namespace {
 
 namespace dom = simdjson::dom;
-
-std::string lower_cased(std::string_view text) {
-  std::string out{text};
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return out;
-}
 
 /// One task's parts, with what a Problem needs to name it.
 class TaskReader {
@@ -98,7 +90,7 @@ void TaskReader::read_port(dom::object port, std::size_t index, TaskInfo& info) 
     return;
   }
   DeclaredPort declared{.name = std::string{cut_text(as_text(members[1]), kMaxText)},
-                        .protocol = lower_cased(cut_text(as_text(members[2]), kMaxText)),
+                        .protocol = ascii_lower(cut_text(as_text(members[2]), kMaxText)),
                         .number = *valid,
                         .scope = PortScope::undeclared,
                         .network_name = {},
@@ -238,7 +230,7 @@ void TaskReader::read_mappings(dom::object holder, std::vector<PortMapping>& out
                "invalid port mapping: expected host_port and container_port from 1 to 65535");
       return;
     }
-    const std::string protocol = lower_cased(text_member(mapping, "protocol").substr(0, kMaxText));
+    const std::string protocol = ascii_lower(text_member(mapping, "protocol").substr(0, kMaxText));
     const auto protocols = vip_protocols(protocol);
     const bool both = protocol.empty() || protocols.size() > 1;
     if (out.size() < kMaxMappings) {
@@ -322,7 +314,7 @@ void TaskReader::read_labels(dom::element found, TaskInfo& info) {
     const auto [key, value] = members_of(label, "key", "value");
     const std::string_view raw = as_text(key);
     if (is_edge_label(raw)) return keep_edge_label(raw, as_text(value), edge_labels);
-    LabelFault fault = take_task_label(raw, as_text(value), info);
+    TaskLabelError fault = parse_task_label(raw, as_text(value), info);
     if (!fault.what.empty()) complain(fault.kind, std::move(fault.what));
   });
   if (!edge_labels.empty()) info.edge_labels = Shared{std::move(edge_labels)};

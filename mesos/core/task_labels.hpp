@@ -7,24 +7,21 @@
 
 namespace muster::mesos {
 
-/// Why a task label is of no use.
-struct LabelFault {
+/// The reason why a task label is invalid.
+struct TaskLabelError {
   std::string_view kind;  // see Problem::kind
-  std::string what;       // empty: there is none
+  std::string what;       // empty if the label is valid
 };
 
-/// Takes what a label of a task, not of one of its ports, says about VIPs; others are left alone:
-/// `vip_port0: tcp://web:80`, by a port's place, `vip_port_http`, by its name, `vip_port_8080`, by
-/// its number in the container; `VIP_0: /web:80` for a task with one port. Each may have a policy
-/// beside it (`vip_port0_policy`, `VIP_0_POLICY`). Aurora's prefix before a key does not count.
-/// Also takes MUSTER_SINGLE.
-LabelFault take_task_label(std::string_view key, std::string_view value, TaskInfo& info);
+/// Adds a task-level VIP label or MUSTER_SINGLE to `info`, and ignores other labels. A VIP label
+/// selects a port by index (`vip_port0: tcp://web:80`), name (`vip_port_http`) or container port
+/// (`vip_port_8080`). `VIP_0: /web:80` applies to a task with one port. Each can have a policy
+/// label (`vip_port0_policy`, `VIP_0_POLICY`). Aurora's key prefix is ignored.
+TaskLabelError parse_task_label(std::string_view key, std::string_view value, TaskInfo& info);
 
-/// Letter case does not count.
-bool is_same_name(std::string_view name, std::string_view in_small_letters) noexcept;
-
-/// Marathon's ids begin with the app's path, `shop_web.`, before a UUID of version 1; its names are
-/// that path from the end, `web.shop`, or a container's in a pod.
-bool is_of_marathon(const std::string& id, std::string_view name);
+/// Returns true if the ID and name follow Marathon's conventions. The ID is the app path
+/// (`shop_web.`) and a version 1 UUID. The name is the reversed path (`web.shop`), or a container
+/// name in a pod.
+bool is_marathon_task(const std::string& id, std::string_view name);
 
 }  // namespace muster::mesos

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/external_vip.hpp"
+#include "base/text.hpp"
 #include "mesos/core/task_info.hpp"
 #include "mesos/core/task_labels.hpp"
 #include "mesos/core/vip_label.hpp"
@@ -299,7 +300,8 @@ class PortJoiner {
     for (Draft& draft : drafts_) {
       if (std::ranges::find(draft.protocols, protocol) == draft.protocols.end()) continue;
       const Port inside = draft.port.container_port.value_or(draft.port.number);
-      if (is_same_name(draft.port.name, name) || (number && inside == *number)) return &draft;
+      if (equals_ignoring_case(draft.port.name, name) || (number && inside == *number))
+        return &draft;
     }
     if (!number) return nullptr;
     const auto* mapping = find_mapping(&PortMapping::container_port, *number, {protocol});
@@ -326,7 +328,7 @@ class PortJoiner {
         std::ranges::any_of(drafts_, [](const Draft& draft) { return !draft.port.vips.empty(); });
     if (declared) return;
     const std::string label = "label " + info_.vips.front().key + " on the ";
-    if (is_of_marathon(task_id_, info_.name)) {
+    if (is_marathon_task(task_id_, info_.name)) {
       return complain("vip_label", {},
                       label +
                           "app is ignored; move the label to a port in portDefinitions, "

@@ -1,11 +1,11 @@
 #include "mesos/core/vip_label.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <utility>
 
 #include "base/label.hpp"
+#include "base/text.hpp"
 
 namespace muster::mesos {
 namespace {
@@ -65,7 +65,7 @@ bool reads_otherwise(std::string_view value, const VipLabel& vip) {
   std::string host;
   host.reserve(value.size());
   for (const char c : value.substr(0, value.rfind(':'))) {
-    if (c != '/') host += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+    if (c != '/') host += ascii_lower(c);
   }
   const std::string_view framework =
       std::string_view{name->str()}.substr(std::min(host.size(), name->str().size()));
@@ -101,12 +101,8 @@ std::optional<std::uint32_t> parse_seconds(std::string_view text, std::uint32_t 
   if (text.size() < 2) return std::nullopt;
   const char unit = text.back();
   const std::uint64_t factor = unit == 's' ? 1 : unit == 'm' ? 60 : unit == 'h' ? 3600 : 0;
-  std::uint64_t count = 0;
-  const char* const end = text.data() + text.size() - 1;
-  const auto parsed = std::from_chars(text.data(), end, count);
-  if (factor == 0 || parsed.ec != std::errc{} || parsed.ptr != end || count == 0)
-    return std::nullopt;
-  if (count > most / factor) return std::nullopt;
+  const auto count = parse_number<std::uint64_t>(text.substr(0, text.size() - 1)).value_or(0);
+  if (factor == 0 || count == 0 || count > most / factor) return std::nullopt;
   return static_cast<std::uint32_t>(count * factor);
 }
 
@@ -169,9 +165,7 @@ VipPolicy parse_vip_policy(std::string_view value, std::vector<std::string>& bad
 
 bool is_policy_key(std::string_view key) noexcept {
   if (!is_vip_key(key) || key.size() < kPolicyKey.size()) return false;
-  const std::string_view end = key.substr(key.size() - kPolicyKey.size());
-  return std::equal(end.begin(), end.end(), kPolicyKey.begin(),
-                    [](char a, char b) { return a == b || a == (b == '_' ? b : b - 'a' + 'A'); });
+  return equals_ignoring_case(key.substr(key.size() - kPolicyKey.size()), kPolicyKey);
 }
 
 std::string_view vip_key_of(std::string_view policy_key) noexcept {

@@ -7,7 +7,6 @@
 
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/thread_pool.hpp>
-#include <prometheus/registry.h>
 
 #include "base/backoff.hpp"
 #include "base/io/either.hpp"
@@ -18,6 +17,7 @@
 #include "mesos/core/agent_state.hpp"
 #include "mesos/core/snapshot_builder.hpp"
 #include "mesos/io/redirect.hpp"
+#include "metrics/instruments.hpp"
 
 // GCC 12 does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
@@ -55,15 +55,14 @@ class Metrics : public AskMetrics {
                     .log = "Mesos agent",
                     .problems = "muster_mesos_agent_problems_total",
                     .expiry = "muster_mesos_agent_certificate_expiry_timestamp_seconds"}},
-        polls_{prometheus::BuildCounter()
-                   .Name("muster_mesos_agent_polls_total")
-                   .Help("Polls of the local Mesos agent, by result")
-                   .Register(registry)},
-        tasks{add_gauge(registry, "muster_mesos_agent_tasks", "Tasks on the local Mesos agent")},
-        answering{add_gauge(registry, "muster_mesos_agent_answering",
-                            "1 if the last poll of the local Mesos agent succeeded")},
-        last_answer{add_gauge(registry, "muster_mesos_agent_last_answer_timestamp_seconds",
-                              "Unix time of the last response from the local Mesos agent")} {}
+        polls_{metrics::counter_family(registry, "muster_mesos_agent_polls_total",
+                                       "Polls of the local Mesos agent, by result")},
+        tasks{
+            metrics::gauge(registry, "muster_mesos_agent_tasks", "Tasks on the local Mesos agent")},
+        answering{metrics::gauge(registry, "muster_mesos_agent_answering",
+                                 "1 if the last poll of the local Mesos agent succeeded")},
+        last_answer{metrics::gauge(registry, "muster_mesos_agent_last_answer_timestamp_seconds",
+                                   "Unix time of the last response from the local Mesos agent")} {}
 
   void count_poll(const char* result) { polls_.Add({{"result", result}}).Increment(); }
 

@@ -2,7 +2,7 @@
 
 #include "base/io/http/url.hpp"
 
-/// Masters and agents are asked as any server is.
+/// The URL of a Mesos master or agent.
 namespace muster::mesos {
 
 using namespace http;

@@ -38,8 +38,4 @@ void AskMetrics::show(const std::string& whose, const std::optional<Validity>& v
   expiry_.Add({{"certificate", whose}}).Set(static_cast<double>(validity->ends));
 }
 
-prometheus::Gauge& add_gauge(prometheus::Registry& registry, const char* name, const char* help) {
-  return prometheus::BuildGauge().Name(name).Help(help).Register(registry).Add({});
-}
-
 }  // namespace muster::http

@@ -48,6 +48,5 @@ class AskMetrics {
 };
 
 /// One that has no labels.
-prometheus::Gauge& add_gauge(prometheus::Registry& registry, const char* name, const char* help);
 
 }  // namespace muster::http

@@ -62,7 +62,7 @@ RecordWrite without_value(RecordWrite write) {
 std::size_t told_twice(const Table& table) {
   return static_cast<std::size_t>(
       std::count_if(table.rows().begin(), table.rows().end(),
-                    [](const auto& row) { return row.second.beneath != nullptr; }));
+                    [](const auto& row) { return row.second.overridden != nullptr; }));
 }
 
 TEST_SUITE_BEGIN("cluster/core/agents");

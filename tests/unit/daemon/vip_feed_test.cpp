@@ -120,8 +120,8 @@ TEST_CASE("a VIP is told with the apps and nodes behind it, and again when those
   api.name = "<b>api</b>";
   api.agent_addresses = {ip("10.0.0.2")};
   const auto of = [](const Task& one) {
-    return cluster::KeptTask::join(
-        cluster::KeptTask::keep(one, *cluster::encode(one)),
+    return cluster::StoredTask::join(
+        cluster::StoredTask::keep(one, *cluster::encode(one)),
         {.id = one.id,
          .agent = std::make_shared<const Agent>(Agent{
              .id = one.agent_id, .hostname = {}, .addresses = one.agent_addresses, .port = {}}),

@@ -82,8 +82,8 @@ TEST_CASE("mutated packets lose no good query, and never get more than they sent
   delta.tasks.push_back(came(make_task("web.1", "web")));
   running.server.apply(delta);
 
-  const FileDescriptor hostile = open_client(running.at(), SOCK_DGRAM);
-  const FileDescriptor good = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd hostile = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd good = open_client(running.at(), SOCK_DGRAM);
   constexpr long kBetween = 50;
   long sent = 0;
   std::uint16_t id = 0;
@@ -117,14 +117,14 @@ TEST_CASE("mutated TCP streams cost their own connection at most") {
   delta.tasks.push_back(came(make_task("web.1", "web")));
   running.server.apply(delta);
   for (long i = 0; i < total; ++i) {
-    const FileDescriptor hostile = open_client(running.at(), SOCK_STREAM);
+    const UniqueFd hostile = open_client(running.at(), SOCK_STREAM);
     for (int k = 0; k < 3; ++k) {
       Bytes packet = framed(mutated(rng, from));
       if (rng.below(4) == 0) packet[rng.below(2)] ^= static_cast<std::byte>(rng.below(256));
       send(hostile.get(), packet.data(), packet.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
     }
     if (i % 10 != 0) continue;
-    const FileDescriptor good = open_client(running.at(), SOCK_STREAM);
+    const UniqueFd good = open_client(running.at(), SOCK_STREAM);
     transmit(good, framed(make_query(name("web.marathon.mesos"), type::kA, {.id = 3})));
     const auto reply = parse_reply(read_message(good));
     REQUIRE(reply.has_value());

@@ -37,8 +37,8 @@ inline bool eventually(const std::function<bool()>& holds) {
   return true;
 }
 
-inline FileDescriptor open_client(const Endpoint& to, int kind, long wait_ms = 0) {
-  FileDescriptor fd{socket(to.address.is_v4() ? AF_INET : AF_INET6, kind | SOCK_CLOEXEC, 0)};
+inline UniqueFd open_client(const Endpoint& to, int kind, long wait_ms = 0) {
+  UniqueFd fd{socket(to.address.is_v4() ? AF_INET : AF_INET6, kind | SOCK_CLOEXEC, 0)};
   const timeval limit{wait_ms != 0 ? wait_ms / 1000 : kPatienceSeconds, wait_ms % 1000 * 1000};
   setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
   setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
@@ -48,14 +48,14 @@ inline FileDescriptor open_client(const Endpoint& to, int kind, long wait_ms = 0
 }
 
 /// One datagram; empty if none came.
-inline Bytes receive(const FileDescriptor& fd) {
+inline Bytes receive(const UniqueFd& fd) {
   Bytes buffer(kMaxMessageSize);
   const ssize_t size = recv(fd.get(), buffer.data(), buffer.size(), 0);
   buffer.resize(size > 0 ? static_cast<std::size_t>(size) : 0);
   return buffer;
 }
 
-inline void transmit(const FileDescriptor& fd, const Bytes& bytes) {
+inline void transmit(const UniqueFd& fd, const Bytes& bytes) {
   REQUIRE(send(fd.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL) ==
           static_cast<ssize_t>(bytes.size()));
 }
@@ -69,7 +69,7 @@ inline Bytes framed(const Bytes& message) {
 }
 
 /// Exactly `size` octets of a stream; fewer if it ended.
-inline Bytes read_exactly(const FileDescriptor& fd, std::size_t size) {
+inline Bytes read_exactly(const UniqueFd& fd, std::size_t size) {
   Bytes out(size);
   std::size_t have = 0;
   while (have < size) {
@@ -82,7 +82,7 @@ inline Bytes read_exactly(const FileDescriptor& fd, std::size_t size) {
 }
 
 /// One framed message; empty if the stream ended or nothing came.
-inline Bytes read_message(const FileDescriptor& fd) {
+inline Bytes read_message(const UniqueFd& fd) {
   const Bytes length = read_exactly(fd, 2);
   if (length.size() < 2) return {};
   return read_exactly(
@@ -105,7 +105,7 @@ inline Bytes reply_of(const Bytes& query, int last, std::uint16_t code = 0) {
 
 inline Reply ask_udp(const Endpoint& server, std::string_view owner, std::uint16_t qtype,
                      QueryOptions options = {.id = 99}) {
-  const FileDescriptor client = open_client(server, SOCK_DGRAM);
+  const UniqueFd client = open_client(server, SOCK_DGRAM);
   transmit(client, make_query(name(owner), qtype, options));
   const Bytes message = receive(client);
   REQUIRE(!message.empty());

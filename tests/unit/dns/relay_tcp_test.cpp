@@ -22,7 +22,7 @@ TEST_CASE("forwarded and own queries of one TCP connection are all answered, as 
   ScriptedUpstream upstream{answers_one};
   RunningServer running{with_upstreams({upstream.at()})};
   running.server.apply(complete_delta());
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   Bytes all;
   constexpr std::uint16_t kQueries = 300;  // more than may be under way at once
   for (std::uint16_t id = 1; id <= kQueries; ++id) {
@@ -57,7 +57,7 @@ TEST_CASE("a TCP client that has more fetched than may wait for it is hung up on
   };
   ScriptedUpstream upstream{truncates, large};
   RunningServer running{with_upstreams({upstream.at()})};
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   const Bytes one = framed(make_query(name("www.example.com"), type::kA, {}));
   Bytes all;
   for (std::size_t i = 0; i < TcpConnections::kMaxForwarding; ++i) {
@@ -77,7 +77,7 @@ TEST_CASE("a TCP client that has more fetched than may wait for it is hung up on
   CHECK(until("muster_dns_tcp_connections", 0));
   CHECK(counter_value(running.server, "muster_dns_tcp_idle_closed_total") == 0);
   // What stays below 1 MiB waits.
-  const FileDescriptor patient = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd patient = open_client(running.at(), SOCK_STREAM);
   all.resize(16 * one.size());
   transmit(patient, all);
   for (int i = 0; i < 16; ++i) CHECK(read_message(patient).size() > std::size_t{16} * kRecords);
@@ -90,7 +90,7 @@ TEST_CASE("100 questions of a TCP connection are asked of others at a time, the 
     return answers_one(query, 0);
   }};
   RunningServer running{with_upstreams({upstream.at()})};
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   const Bytes one = framed(make_query(name("www.example.com"), type::kA, {}));
   Bytes all;
   for (std::size_t i = 0; i < TcpConnections::kMaxForwarding + 1; ++i) {
@@ -105,7 +105,7 @@ TEST_CASE("100 questions of a TCP connection are asked of others at a time, the 
     std::this_thread::sleep_for(std::chrono::milliseconds{1});
   }
   // One that came behind them on another connection has its turn before the last of these.
-  const FileDescriptor other = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd other = open_client(running.at(), SOCK_STREAM);
   transmit(other, one);
   while (shared() < 100 && Clock::now() - start < std::chrono::seconds{60}) {
     std::this_thread::sleep_for(std::chrono::milliseconds{1});

@@ -43,7 +43,7 @@ std::vector<std::string> cookies_of(const Bytes& reply) {
 // The reply to a client that sends a cookie, and takes none without it.
 Reply ask_with_cookie(const Endpoint& server, std::string_view owner, QueryOptions options = {},
                       int kind = SOCK_DGRAM) {
-  const FileDescriptor client = open_client(server, kind);
+  const UniqueFd client = open_client(server, kind);
   const Bytes query = with_cookie(make_query(name(owner), type::kA, options));
   transmit(client, kind == SOCK_DGRAM ? query : framed(query));
   const Bytes message = kind == SOCK_DGRAM ? receive(client) : read_message(client);
@@ -141,7 +141,7 @@ TEST_CASE("who sends a cookie has one in every reply, whoever the answer is from
     CHECK(cookies_sent == 0);
     CHECK(counter_value(running.server, "muster_dns_cache_hits_total") >= 3);
     // And who sends none gets none, not even an upstream's.
-    const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
+    const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
     transmit(client, make_query(name("cookie.example"), type::kA, {}));
     CHECK(cookies_of(receive(client)).empty());
   }
@@ -273,7 +273,7 @@ TEST_CASE("a reply from another address does not arrive") {
   REQUIRE(bound.has_value());
   const ListenSockets& silent = bound->front();
   RunningServer running{with_upstreams({silent.endpoint})};
-  const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
   transmit(client, make_query(name("www.example.com"), type::kA, {.id = 3}));
   pollfd ready{silent.udp.get(), POLLIN, 0};
   REQUIRE(poll(&ready, 1, 10'000) == 1);
@@ -284,7 +284,7 @@ TEST_CASE("a reply from another address does not arrive") {
   const ssize_t got = recvfrom(silent.udp.get(), query.data(), query.size(), 0, address, &size);
   REQUIRE(got > 0);
   query.resize(static_cast<std::size_t>(got));
-  const FileDescriptor spoofer{socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+  const UniqueFd spoofer{socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
   const Bytes forged = reply_of(query, 66);
   sendto(spoofer.get(), forged.data(), forged.size(), 0, address, size);
   const Bytes right = reply_of(query, 1);
@@ -415,8 +415,8 @@ TEST_CASE("two servers that forward to each other end the loop by themselves") {
 TEST_CASE("a server stops while forwarded queries are under way") {
   ScriptedUpstream silent{says_nothing};
   RunningServer running{with_upstreams({silent.at()})};
-  const FileDescriptor udp = open_client(running.at(), SOCK_DGRAM);
-  const FileDescriptor tcp = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd udp = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd tcp = open_client(running.at(), SOCK_STREAM);
   transmit(udp, make_query(name("a.example.com"), type::kA, {.id = 1}));
   transmit(tcp, framed(make_query(name("b.example.com"), type::kA, {.id = 2})));
   REQUIRE(eventually([&] { return silent.udp_count() >= 2; }));

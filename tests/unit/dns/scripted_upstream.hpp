@@ -78,7 +78,7 @@ class ScriptedUpstream {
   }
 
   void serve_tcp() {
-    const FileDescriptor client{accept4(sockets_->tcp.get(), nullptr, nullptr, SOCK_CLOEXEC)};
+    const UniqueFd client{accept4(sockets_->tcp.get(), nullptr, nullptr, SOCK_CLOEXEC)};
     if (client.get() < 0 || !tcp_) return;
     const Bytes query = read_message(client);
     if (query.empty()) return;

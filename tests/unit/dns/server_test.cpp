@@ -43,7 +43,7 @@ TEST_CASE("a query over UDP is answered from the state that was applied last") {
 TEST_CASE("garbage is not answered, and what follows it is") {
   RunningServer running{local_options()};
   running.server.apply(with_task());
-  const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
   transmit(client, bytes_of("x"));
   transmit(client, Bytes(11, std::byte{0xFF}));
   Bytes response = make_query(name("web.marathon.mesos"), type::kA, {.id = 1});
@@ -60,7 +60,7 @@ TEST_CASE("garbage is not answered, and what follows it is") {
 TEST_CASE("more queries at once than a batch holds are all answered") {
   RunningServer running{local_options(2)};
   running.server.apply(with_task());
-  const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
   constexpr std::uint16_t kQueries = 200;
   for (std::uint16_t id = 1; id <= kQueries; ++id) {
     transmit(client, make_query(name("web.marathon.mesos"), type::kA, {.id = id}));
@@ -84,7 +84,7 @@ TEST_CASE("several addresses of both families, each with UDP and TCP on one port
   for (const Endpoint& at : running.server.bound()) {
     CAPTURE(to_string(at));
     CHECK(ask_udp(at, "web.marathon.mesos", type::kA).rcode == rcode::kNoError);
-    const FileDescriptor tcp = open_client(at, SOCK_STREAM);
+    const UniqueFd tcp = open_client(at, SOCK_STREAM);
     transmit(tcp, framed(make_query(name("web.marathon.mesos"), type::kA, {.id = 5})));
     const auto reply = parse_reply(read_message(tcp));
     REQUIRE(reply.has_value());
@@ -161,7 +161,7 @@ TEST_CASE("an address in use is an error that names it, and nothing runs") {
 TEST_CASE("pipelined TCP queries are all answered on one connection") {
   RunningServer running{local_options()};
   running.server.apply(with_task());
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   Bytes all;
   constexpr std::uint16_t kQueries = 500;
   for (std::uint16_t id = 1; id <= kQueries; ++id) {
@@ -182,7 +182,7 @@ TEST_CASE("pipelined TCP queries are all answered on one connection") {
 TEST_CASE("a TCP client that sends octet by octet is answered") {
   RunningServer running{local_options()};
   running.server.apply(with_task());
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   const int now = 1;
   setsockopt(client.get(), IPPROTO_TCP, 1 /* TCP_NODELAY */, &now, sizeof now);
   for (const std::byte octet :
@@ -199,7 +199,7 @@ TEST_CASE("a TCP message longer than the first buffer is read whole") {
   running.server.apply(with_task());
   Bytes query = make_query(name("web.marathon.mesos"), type::kA, {.id = 8});
   query.resize(60'000);  // what follows the records is ignored
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   Bytes two = framed(query);
   const Bytes next = framed(make_query(name("web.marathon.mesos"), type::kA, {.id = 9}));
   two.insert(two.end(), next.begin(), next.end());
@@ -213,7 +213,7 @@ TEST_CASE("a TCP message longer than the first buffer is read whole") {
 
 TEST_CASE("a TCP client that does not speak DNS is hung up on") {
   RunningServer running{local_options()};
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   transmit(client, bytes_of(std::string{"\0\4abcd", 6}));
   CHECK(read_exactly(client, 1).empty());
 }
@@ -230,7 +230,7 @@ TEST_CASE("a TCP client that asks much and reads late gets every answer") {
   running.control.run();
   REQUIRE(running.server.status().ready);
 
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   constexpr std::uint16_t kQueries = 2000;  // 6 MB of answers, far over what may be buffered
   std::thread sender{[&] {
     for (std::uint16_t id = 1; id <= kQueries; ++id) {
@@ -254,12 +254,12 @@ TEST_CASE(
   files.rlim_cur = files.rlim_max;
   setrlimit(RLIMIT_NOFILE, &files);
   RunningServer running{local_options()};
-  std::vector<FileDescriptor> clients;
+  std::vector<UniqueFd> clients;
   const auto dial_from = [&](int last) {
     sockaddr_in from{};
     from.sin_family = AF_INET;
     from.sin_addr.s_addr = htonl(0x7F000000U + static_cast<unsigned>(last));
-    FileDescriptor fd{socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+    UniqueFd fd{socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
     const timeval patience{kPatienceSeconds, 0};
     setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
     REQUIRE(bind(fd.get(), reinterpret_cast<const sockaddr*>(&from), sizeof from) == 0);
@@ -308,7 +308,7 @@ TEST_CASE("a truncated UDP answer is whole over TCP") {
   const Reply cut = ask_udp(running.at(), "web.marathon.mesos", type::kA, {.id = 1, .udp_size = 0});
   CHECK(cut.truncated());
   CHECK(cut.data(1).size() == 29);
-  const FileDescriptor tcp = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd tcp = open_client(running.at(), SOCK_STREAM);
   transmit(tcp, framed(make_query(name("web.marathon.mesos"), type::kA, {.id = 5})));
   const auto whole = parse_reply(read_message(tcp));
   REQUIRE(whole.has_value());
@@ -345,7 +345,7 @@ TEST_CASE("what is asked before the state from disk is whole waits for it") {
   prometheus::Registry registry;
   Server server{control.get_executor(), control.get_executor(), local_options(), registry};
   REQUIRE(server.bind().has_value());
-  const FileDescriptor client = open_client(server.bound().at(0), SOCK_DGRAM);
+  const UniqueFd client = open_client(server.bound().at(0), SOCK_DGRAM);
   transmit(client, make_query(name("app799.marathon.mesos"), type::kA, {.id = 7}));
   server.apply(delta);
   server.serve();
@@ -363,7 +363,7 @@ TEST_CASE("a state from disk is taken in while it is being read, and served once
   prometheus::Registry registry;
   Server server{control.get_executor(), builder.get_executor(), local_options(), registry};
   REQUIRE(server.bind().has_value());
-  const FileDescriptor client = open_client(server.bound().at(0), SOCK_DGRAM);
+  const UniqueFd client = open_client(server.bound().at(0), SOCK_DGRAM);
   transmit(client, make_query(name("app0.marathon.mesos"), type::kA, {.id = 7}));
   const auto parts = std::make_shared<ClusterParts>();
   server.begin(parts);
@@ -436,7 +436,7 @@ struct KeptSockets {
     for (const int fd : before.server.sockets()) all.emplace_back(dup(fd));
   }
   Endpoint at{ip("127.0.0.1"), port(1)};
-  std::vector<FileDescriptor> all;
+  std::vector<UniqueFd> all;
 };
 
 ServerOptions only_at(const Endpoint& at, unsigned workers) {
@@ -455,8 +455,8 @@ TEST_CASE(
   KeptSockets kept{local_options(2)};
   const Endpoint at = kept.at;
   REQUIRE(kept.all.size() == 4);
-  const FileDescriptor udp = open_client(at, SOCK_DGRAM);
-  const FileDescriptor tcp = open_client(at, SOCK_STREAM);
+  const UniqueFd udp = open_client(at, SOCK_DGRAM);
+  const UniqueFd tcp = open_client(at, SOCK_STREAM);
   transmit(udp, query);
   transmit(tcp, framed(query));
   boost::asio::io_context control;
@@ -518,7 +518,7 @@ TEST_CASE("changes while clients ask are never seen half, and never as a dip") {
   std::vector<std::thread> clients;
   for (int i = 0; i < 2; ++i) {
     clients.emplace_back([&] {
-      const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
+      const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
       std::uint16_t id = 0;
       while (!stop) {
         const Bytes query = make_query(name("fixed.marathon.mesos"), type::kA, {.id = ++id});

@@ -150,7 +150,7 @@ TEST_CASE("a zone goes over TCP to whom it may, whole, and to nobody else") {
     RunningServer running{options};
     running.server.apply(delta);
     running.control.run();
-    const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+    const UniqueFd client = open_client(running.at(), SOCK_STREAM);
     // Another query behind it is answered after the zone.
     Bytes both = framed(make_query(name("mesos"), type::kAxfr, {.id = 1}));
     const Bytes next = framed(make_query(name("app7.marathon.mesos"), type::kA, {.id = 2}));
@@ -180,7 +180,7 @@ TEST_CASE("before the state is complete a zone is not given away") {
   ServerOptions options = local_options();
   options.transfer_to = {*Prefix::parse("127.0.0.0/8")};
   RunningServer running{options};
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   transmit(client, framed(make_query(name("mesos"), type::kAxfr, {.id = 1})));
   const auto reply = parse_reply(read_message(client));
   REQUIRE(reply.has_value());
@@ -279,13 +279,13 @@ TEST_CASE("a connection says how long it may idle to who asks") {
   query.back() = std::byte{4};
   const Bytes option = bytes_of(std::string_view{"\0\x0B\0\0", 4});
   query.insert(query.end(), option.begin(), option.end());
-  const FileDescriptor tcp = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd tcp = open_client(running.at(), SOCK_STREAM);
   transmit(tcp, framed(query));
   const Bytes reply = read_message(tcp);
   REQUIRE(reply.size() > 6);
   // The last option: code 11, two octets, 100 × 100 ms.
   CHECK(Bytes{reply.end() - 6, reply.end()} == bytes_of(std::string_view{"\0\x0B\0\2\0\x64", 6}));
-  const FileDescriptor udp = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd udp = open_client(running.at(), SOCK_DGRAM);
   transmit(udp, query);
   const Bytes plain = receive(udp);
   CHECK(plain.size() == reply.size() - 6);
@@ -294,9 +294,9 @@ TEST_CASE("a connection says how long it may idle to who asks") {
 TEST_CASE("who holds all connections of its address keeps nobody out") {
   RunningServer running{local_options()};
   running.server.apply(with_task(1));
-  std::vector<FileDescriptor> silent;
+  std::vector<UniqueFd> silent;
   for (std::size_t i = 0; i < 130; ++i) silent.push_back(open_client(running.at(), SOCK_STREAM));
-  const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   for (const std::uint16_t id : {std::uint16_t{1}, std::uint16_t{2}}) {
     transmit(client, framed(make_query(name("app1.marathon.mesos"), type::kA, {.id = id})));
     const auto reply = parse_reply(read_message(client));
@@ -314,7 +314,7 @@ TEST_CASE("more names asked for over TCP than may be under way are all answered 
   RunningServer running{options};
   running.server.apply(with_task(1));
   constexpr std::uint16_t kQueries = 400;  // of each, of which 100 are under way at a time
-  std::vector<FileDescriptor> clients;
+  std::vector<UniqueFd> clients;
   for (int i = 0; i < 60; ++i) {
     Bytes all;
     for (std::uint16_t id = 0; id < kQueries; ++id) {
@@ -326,7 +326,7 @@ TEST_CASE("more names asked for over TCP than may be under way are all answered 
     transmit(clients.back(), all);
   }
   int replies = 0;
-  for (const FileDescriptor& client : clients) {
+  for (const UniqueFd& client : clients) {
     for (int i = 0; i < kQueries - 100; ++i) replies += read_message(client).empty() ? 0 : 1;
   }
   CHECK(replies == 60 * (kQueries - 100));

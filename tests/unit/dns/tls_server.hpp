@@ -110,14 +110,14 @@ class TlsServer {
         plaintext_ = true;
       }
       if ((fds[1].revents & POLLIN) == 0) continue;
-      FileDescriptor client{accept4(sockets_->tcp.get(), nullptr, nullptr, SOCK_CLOEXEC)};
+      UniqueFd client{accept4(sockets_->tcp.get(), nullptr, nullptr, SOCK_CLOEXEC)};
       if (client.get() < 0) continue;
       ++accepted_;
       connections_.emplace_back([this, fd = std::move(client)] { serve(fd); });
     }
   }
 
-  void serve(const FileDescriptor& fd) {
+  void serve(const UniqueFd& fd) {
     // OpenSSL writes as write(2) does; who has gone is no reason to die.
     sigset_t pipe;
     sigemptyset(&pipe);
@@ -171,15 +171,15 @@ struct TestAuthority {
 };
 
 inline Bytes ask_raw(const Endpoint& server, const Bytes& query) {
-  const FileDescriptor client = open_client(server, SOCK_DGRAM);
+  const UniqueFd client = open_client(server, SOCK_DGRAM);
   transmit(client, query);
   return receive(client);
 }
 
-inline FileDescriptor accept_one(const ListenSockets& at) {
+inline UniqueFd accept_one(const ListenSockets& at) {
   pollfd ready{at.tcp.get(), POLLIN, 0};
   REQUIRE(poll(&ready, 1, 30'000) == 1);
-  return FileDescriptor{accept4(at.tcp.get(), nullptr, nullptr, SOCK_CLOEXEC)};
+  return UniqueFd{accept4(at.tcp.get(), nullptr, nullptr, SOCK_CLOEXEC)};
 }
 
 }  // namespace muster::dns::testing

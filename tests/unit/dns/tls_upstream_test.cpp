@@ -213,7 +213,7 @@ TEST_CASE("a refused TLS upstream leaves its questions to the others of the list
     REQUIRE(bound.has_value());
     const ListenSockets& plain = bound->front();
     RunningServer running{with_upstreams({wrong.upstream(), plain.endpoint}, authority.file)};
-    const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
+    const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
     transmit(client, make_query(name("n1.example.com"), type::kA, {.id = 3}));
     pollfd ready{plain.udp.get(), POLLIN, 0};
     REQUIRE(poll(&ready, 1, 30'000) == 1);
@@ -242,7 +242,7 @@ TEST_CASE("no TLS there, or nobody who speaks: each has its cause") {
   Upstream upstream{there.endpoint};
   upstream.tls = true;
   RunningServer running{with_upstreams({upstream}, authority.file)};
-  const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
   transmit(client, make_query(name("n1.example.com"), type::kA, {.id = 3}));
   std::string cause;
   std::string detail;
@@ -253,7 +253,7 @@ TEST_CASE("no TLS there, or nobody who speaks: each has its cause") {
   SUBCASE("a plain server speaks") {
     cause = "handshake";
     detail = "wrong version number";  // OpenSSL's text
-    const FileDescriptor peer = accept_one(there);
+    const UniqueFd peer = accept_one(there);
     CHECK(read_exactly(peer, 3) == Bytes{std::byte{22}, std::byte{3}, std::byte{1}});
     transmit(peer, framed(make_query(name("n1.example.com"), type::kA, {.id = 3})));
     CHECK(parse_reply(receive(client))->rcode == rcode::kServFail);
@@ -261,7 +261,7 @@ TEST_CASE("no TLS there, or nobody who speaks: each has its cause") {
   SUBCASE("it hangs up") {
     cause = "handshake";
     detail = "closed";
-    const FileDescriptor peer = accept_one(there);
+    const UniqueFd peer = accept_one(there);
     CHECK(read_exactly(peer, 1) == Bytes{std::byte{22}});
     shutdown(peer.get(), SHUT_WR);
     CHECK(parse_reply(receive(client))->rcode == rcode::kServFail);
@@ -308,7 +308,7 @@ TEST_CASE("questions share one connection, and replies may come in any order") {
                      peer.read_query();
                    }};
   RunningServer running{with_upstreams({server.upstream()}, authority.file)};
-  const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
   for (std::uint16_t id = 1; id <= kQueries; ++id) {
     transmit(client,
              make_query(name("n" + std::to_string(id) + ".example.com"), type::kA, {.id = id}));
@@ -395,7 +395,7 @@ TEST_CASE("1,024 questions are under way to a TLS upstream, and more go to the n
                    CHECK(released.wait_for(std::chrono::minutes{2}) == std::future_status::ready);
                  }};
   RunningServer running{with_upstreams({mute.upstream()}, authority.file)};
-  const FileDescriptor client = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd client = open_client(running.at(), SOCK_DGRAM);
   const auto ask = [&](int i) {
     transmit(client, make_query(name("n" + std::to_string(i) + ".example.com"), type::kA,
                                 {.id = static_cast<std::uint16_t>(i)}));
@@ -518,7 +518,7 @@ TEST_CASE("a reply of 65,535 octets reaches who can take it, and is cut for who 
                    }};
   RunningServer running{with_upstreams({server.upstream()}, authority.file)};
   const Bytes query = make_query(name("n1.example.com"), 10, {.id = 77, .udp_size = 0});
-  const FileDescriptor tcp = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd tcp = open_client(running.at(), SOCK_STREAM);
   transmit(tcp, framed(query));
   CHECK(read_message(tcp) == huge(query));
   const Bytes cut = ask_raw(running.at(), make_query(name("n2.example.com"), 10, {.id = 78}));
@@ -550,7 +550,7 @@ TEST_CASE(
   CHECK(addresses(running, "n3.example.com") == Lines{"192.0.2.3"});
   const auto asks_for_zone = [&] {
     CHECK_FALSE(trouble(running).empty());
-    const FileDescriptor client = open_client(running.at(), SOCK_STREAM);
+    const UniqueFd client = open_client(running.at(), SOCK_STREAM);
     transmit(client, framed(make_query(name("mesos"), type::kAxfr, {.id = 1})));
     return parse_reply(read_message(client))->rcode;
   };
@@ -599,7 +599,7 @@ TEST_CASE("a server stops while TLS is being agreed on, and while replies are du
   ServerOptions options = with_upstreams({silent.upstream(), mute}, authority.file);
   options.parallel_upstreams = 2;
   RunningServer running{options};
-  const FileDescriptor udp = open_client(running.at(), SOCK_DGRAM);
+  const UniqueFd udp = open_client(running.at(), SOCK_DGRAM);
   transmit(udp, make_query(name("n1.example.com"), type::kA, {.id = 1}));
   CHECK(eventually([&] { return heard == 1; }));
   running.server.stop();

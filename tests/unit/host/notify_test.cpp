@@ -23,7 +23,7 @@ struct Told {
 };
 
 // As a service manager hears it.
-Told hear(const dns::FileDescriptor& manager) {
+Told hear(const UniqueFd& manager) {
   std::array<char, 256> text{};
   alignas(cmsghdr) std::array<char, CMSG_SPACE(kMostAtOnce * sizeof(int))> control{};
   iovec place{text.data(), text.size()};
@@ -52,7 +52,7 @@ TEST_CASE("the service manager is given every socket to keep, however many there
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   std::memcpy(address.sun_path + 1, name.data(), name.size());  // the abstract namespace
-  const dns::FileDescriptor manager{socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+  const UniqueFd manager{socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
   const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + 1 + name.size());
   REQUIRE(bind(manager.get(), reinterpret_cast<const sockaddr*>(&address), size) == 0);
   setenv("NOTIFY_SOCKET", ("@" + name).c_str(), 1);

@@ -3,7 +3,7 @@
 
 #include "cluster/core/table.hpp"
 
-// Who said what: records as they were written, and those that have yet to be confirmed.
+// Reads records back from the table, and tracks which records are unconfirmed.
 namespace muster::cluster {
 
 RecordWrite Table::read(const ShardId& shard, const RecordKey& key) const {
@@ -11,14 +11,15 @@ RecordWrite Table::read(const ShardId& shard, const RecordKey& key) const {
   const auto put = [&write](auto encoded) {
     if (encoded) write.value = std::move(*encoded);
   };
-  const bool of_speaker = shard.kind == ShardKind::agent_tasks;
-  if (key.kind == RecordKind::task && (shard.kind == ShardKind::agent || of_speaker)) {
+  const bool is_speaker_shard = shard.kind == ShardKind::agent_tasks;
+  if (key.kind == RecordKind::task && (shard.kind == ShardKind::agent || is_speaker_shard)) {
     const auto parsed = parse_task_key(key);
     const auto row = parsed ? tasks_.find(*parsed) : tasks_.end();
     if (row == tasks_.end() || *row->second.agent != shard.agent) return write;
-    const auto* word = of_speaker ? row->second.of_speaker() : row->second.of_publisher();
-    if (word != nullptr) write.value = word->record();
-  } else if (key == speaker_key() && of_speaker) {
+    const auto* stored =
+        is_speaker_shard ? row->second.speaker_record() : row->second.publisher_record();
+    if (stored != nullptr) write.value = stored->record();
+  } else if (key == speaker_key() && is_speaker_shard) {
     const auto found = speakers_.find(shard.agent);
     if (found != speakers_.end()) put(encode(found->second));
   } else if (key.kind == RecordKind::agent && shard == ShardId{ShardKind::agent, AgentId{key.id}}) {
@@ -39,7 +40,7 @@ RecordWrite Table::read(const ShardId& shard, const RecordKey& key) const {
   return write;
 }
 
-// ---- the publisher's words -------------------------------------------------------------------
+// ---- the publisher's records ----
 
 void Table::unconfirm() {
   ++round_;
@@ -50,9 +51,9 @@ void Table::unconfirm() {
 std::vector<RecordWrite> Table::unconfirmed_tasks() const {
   std::vector<RecordWrite> writes;
   for (const auto& [key, row] : tasks_) {
-    const auto* word = row.of_publisher();
-    if (word == nullptr || is_confirmed(row)) continue;
-    writes.push_back({row.shard_of(*word), record_key(key), std::nullopt});
+    const auto* stored = row.publisher_record();
+    if (stored == nullptr || is_confirmed(row)) continue;
+    writes.push_back({row.shard_of(*stored), record_key(key), std::nullopt});
   }
   return writes;
 }
@@ -80,7 +81,7 @@ std::vector<RecordWrite> Table::unconfirmed() const {
   return writes;
 }
 
-// ---- the words of speakers -------------------------------------------------------------------
+// ---- the speakers' records ----
 
 void Table::set_from_disk(TaskRow& row, bool from_disk) noexcept {
   from_disk_ += from_disk ? 1 : 0;
@@ -90,8 +91,8 @@ void Table::set_from_disk(TaskRow& row, bool from_disk) noexcept {
 
 std::vector<RecordWrite> Table::from_disk(const AgentId& agent) const {
   std::vector<RecordWrite> writes;
-  const auto tasks = of_agent_.find(agent);
-  if (from_disk_ == 0 || tasks == of_agent_.end()) return writes;
+  const auto tasks = tasks_by_agent_.find(agent);
+  if (from_disk_ == 0 || tasks == tasks_by_agent_.end()) return writes;
   for (const TaskEntry* task : tasks->second) {
     if (!task->second.from_disk) continue;
     writes.push_back({{ShardKind::agent_tasks, agent}, record_key(task->first), std::nullopt});
@@ -109,37 +110,37 @@ std::vector<RecordWrite> Table::all_from_disk() const {
 }
 
 void Table::confirm_told(const AgentId& agent) {
-  const auto tasks = of_agent_.find(agent);
-  if (from_disk_ == 0 || tasks == of_agent_.end()) return;
+  const auto tasks = tasks_by_agent_.find(agent);
+  if (from_disk_ == 0 || tasks == tasks_by_agent_.end()) return;
   for (TaskEntry* task : tasks->second) set_from_disk(task->second, false);
 }
 
-// ---- for tests -------------------------------------------------------------------------------
+// ---- invariants, for tests ----
 
 std::string_view Table::check() const {
   std::size_t visible = 0;
   std::size_t from_disk = 0;
   std::size_t indexed = 0;
-  for (const auto& [agent, tasks] : of_agent_) indexed += tasks.size();
+  for (const auto& [agent, tasks] : tasks_by_agent_) indexed += tasks.size();
   if (indexed != tasks_.size()) return "each task is listed once, under its agent";
   for (const auto& [key, row] : tasks_) {
     if (row.value == nullptr || row.agent == nullptr)
       return "each row has a task record and an agent";
     if (row.value->id() != key.task) return "each task record has the task ID of its row";
-    const AgentId& on = *row.agent;
-    const auto others = of_agent_.find(on);
-    if (others == of_agent_.end() ||
+    const AgentId& agent_id = *row.agent;
+    const auto others = tasks_by_agent_.find(agent_id);
+    if (others == tasks_by_agent_.end() ||
         !std::binary_search(others->second.begin(), others->second.end(), &*tasks_.find(key),
                             [](const auto* a, const auto* b) { return a->first < b->first; })) {
       return "each task is in the sorted index of its agent";
     }
-    if (row.beneath != nullptr && (!row.is_told() || row.beneath->told())) {
+    if (row.overridden != nullptr && (!row.is_local() || row.overridden->told())) {
       return "only a locally reported record overrides the publisher's record";
     }
-    if (row.from_disk && !row.is_told())
+    if (row.from_disk && !row.is_local())
       return "only a locally reported record is marked as loaded from disk";
-    const bool whole = agents_.contains(on) && frameworks_.contains(key.framework);
-    if (row.visible != (whole && !row.has_ended())) {
+    const bool joined = agents_.contains(agent_id) && frameworks_.contains(key.framework);
+    if (row.visible != (joined && !row.has_ended())) {
       return "a task is visible if its agent and framework are known, and it has not ended";
     }
     visible += row.visible ? 1 : 0;

@@ -1,4 +1,4 @@
-#include "cluster/core/word.hpp"
+#include "cluster/core/precedence.hpp"
 
 #include <doctest/doctest.h>
 
@@ -9,13 +9,13 @@ TEST_SUITE_BEGIN("cluster/core/word");
 TEST_CASE("whose word counts") {
   struct Row {
     const char* what;
-    Standing standing;
+    PublisherState standing;
     bool same;
     bool named;
-    Verdict verdict;
+    Resolution verdict;
   };
-  using enum Standing;
-  using enum Verdict;
+  using enum PublisherState;
+  using enum Resolution;
   const Row rows[] = {
       {"a follower takes what is new", follows, false, false, taken},
       {"and hears again what it has, or it would count as unconfirmed", follows, true, false,
@@ -32,7 +32,7 @@ TEST_CASE("whose word counts") {
   };
   for (const Row& row : rows) {
     CAPTURE(row.what);
-    CHECK(weigh(row.standing, row.same, row.named) == row.verdict);
+    CHECK(resolve_conflict(row.standing, row.same, row.named) == row.verdict);
   }
 }
 

@@ -8,19 +8,19 @@ namespace {
 
 /// The low bits of a node's address.
 std::uint32_t low_bits(const IpAddress& address) {
-  const auto octets = address.octets();
+  const auto bytes = address.octets();
   std::uint32_t low = 0;
-  for (const std::uint8_t octet : octets.last(4)) low = low << 8 | octet;
+  for (const std::uint8_t byte : bytes.last(4)) low = low << 8 | byte;
   return low;
 }
 
-Prefix subnet_at(const Prefix& network, std::uint32_t place) {
-  const std::uint32_t address = low_bits(network.address) | place << (32 - kNodeSubnetLength);
-  IpAddress::V4 octets{};
-  for (std::size_t i = 0; i < octets.size(); ++i) {
-    octets[i] = static_cast<std::uint8_t>(address >> (24 - 8 * i));
+Prefix subnet_at(const Prefix& network, std::uint32_t index) {
+  const std::uint32_t address = low_bits(network.address) | index << (32 - kNodeSubnetLength);
+  IpAddress::V4 bytes{};
+  for (std::size_t i = 0; i < bytes.size(); ++i) {
+    bytes[i] = static_cast<std::uint8_t>(address >> (24 - 8 * i));
   }
-  return {IpAddress{octets}, kNodeSubnetLength};
+  return {IpAddress{bytes}, kNodeSubnetLength};
 }
 
 }  // namespace
@@ -34,23 +34,24 @@ void Subnets::allocate(const ContainerNetwork& network, const Parts& parts, cons
   release_unused(network.name, parts, seen, wall_seconds);
   release_previous_range(network, parts, wall_seconds);
   if (adopts_ && !adopted_) return;
-  std::map<IpAddress, unsigned> has;
+  std::map<IpAddress, unsigned> subnet_counts;
   std::set<IpAddress> in_other_range;
   for (const auto& [key, record] : all_) {
     if (key.network != network.name) continue;
     if (network.subnet.contains(key.subnet.address)) {
-      ++has[record.node];
+      ++subnet_counts[record.node];
     } else {
       in_other_range.insert(record.node);
     }
   }
   for (const auto& [member, part] : parts) {
-    const NetworkPart::Wish* const wish = part.find(network.name);
-    if (wish == nullptr || member->status != MemberStatus::alive) continue;
+    const NetworkPart::SubnetRequest* const request = part.find(network.name);
+    if (request == nullptr || member->status != MemberStatus::alive) continue;
     // A node that still configures another range could not use a subnet of this range.
-    if (in_other_range.contains(part.address) && wish->settings != settings_of(network)) continue;
-    unsigned& count = has[part.address];
-    for (; count < std::min(std::max(wish->subnets, 1U), kMaxOfNode); ++count) {
+    if (in_other_range.contains(part.address) && request->settings != settings_of(network))
+      continue;
+    unsigned& count = subnet_counts[part.address];
+    for (; count < std::min(std::max(request->subnets, 1U), kMaxPerNode); ++count) {
       const auto subnet = choose(network, part.address, count == 0 && !adopts_);
       if (!subnet || all_.size() >= kMaxKnown) {
         full_.insert(network.name);
@@ -64,15 +65,15 @@ void Subnets::allocate(const ContainerNetwork& network, const Parts& parts, cons
 }
 
 void Subnets::take_adopted(const std::string& network) {
-  for (const auto& [key, given] : adopted_.value_or(SubnetMap{})) {
+  for (const auto& [key, imported] : adopted_.value_or(SubnetMap{})) {
     if (key.network != network) continue;
     const auto known = all_.find(key);
-    if (known != all_.end() && known->second.node != given.node) {
+    if (known != all_.end() && known->second.node != imported.node) {
       conflicts_.insert(key);
       continue;
     }
-    SubnetRecord record = known == all_.end() ? given : known->second;
-    record.mac = given.mac;
+    SubnetRecord record = known == all_.end() ? imported : known->second;
+    record.mac = imported.mac;
     own_.insert_or_assign(key, record);
     all_.insert_or_assign(key, record);
   }
@@ -80,9 +81,9 @@ void Subnets::take_adopted(const std::string& network) {
 
 void Subnets::release_unused(const std::string& network, const Parts& parts, const Seen& seen,
                              std::int64_t wall_seconds) {
-  std::set<IpAddress> there;
+  std::set<IpAddress> present;
   for (const auto& [member, part] : parts) {
-    if (member->status != MemberStatus::host_down) there.insert(part.address);
+    if (member->status != MemberStatus::host_down) present.insert(part.address);
   }
   for (auto entry = own_.begin(); entry != own_.end();) {
     auto& [key, record] = *entry;
@@ -91,7 +92,7 @@ void Subnets::release_unused(const std::string& network, const Parts& parts, con
       continue;
     }
     auto& unused = record.unused_since_seconds;
-    if (there.contains(record.node) || seen.has_agent(record.node)) {
+    if (present.contains(record.node) || seen.has_agent(record.node)) {
       unused.reset();
     } else if (!unused) {
       unused = wall_seconds;
@@ -122,8 +123,8 @@ void Subnets::release_previous_range(const ContainerNetwork& network, const Part
   std::set<IpAddress> migrated;
   const std::uint32_t settings = settings_of(network);
   for (const auto& [member, part] : parts) {
-    const NetworkPart::Wish* const wish = part.find(network.name);
-    if (wish == nullptr || (wish->settings == settings && !wish->draining))
+    const NetworkPart::SubnetRequest* const request = part.find(network.name);
+    if (request == nullptr || (request->settings == settings && !request->draining))
       migrated.insert(part.address);
   }
   const bool in_use = std::ranges::any_of(own_, [&](const auto& entry) {
@@ -153,15 +154,15 @@ bool Subnets::is_in_other_shard(const SubnetKey& key) const {
 /// Returns a free subnet. If `first`, prefers the subnet derived from the node's address.
 std::optional<Prefix> Subnets::choose(const ContainerNetwork& network, const IpAddress& node,
                                       bool first) const {
-  const std::uint32_t places = 1U << (kNodeSubnetLength - network.subnet.length);
-  const std::uint32_t own = low_bits(node) % places;
+  const std::uint32_t subnet_count = 1U << (kNodeSubnetLength - network.subnet.length);
+  const std::uint32_t own = low_bits(node) % subnet_count;
   const auto is_free = [&](const Prefix& subnet) { return !all_.contains({network.name, subnet}); };
   if (const Prefix subnet = subnet_at(network.subnet, own); first && is_free(subnet)) return subnet;
-  const std::uint32_t half = places / 2;
+  const std::uint32_t half = subnet_count / 2;
   // DC/OS allocates from the low end, so start in the upper half.
   const std::uint32_t begin = adopts_ && half > 0 ? half + own % half : own + half;
-  for (std::uint32_t i = 0; i < places; ++i) {
-    const Prefix subnet = subnet_at(network.subnet, (begin + i) % places);
+  for (std::uint32_t i = 0; i < subnet_count; ++i) {
+    const Prefix subnet = subnet_at(network.subnet, (begin + i) % subnet_count);
     if (is_free(subnet)) return subnet;
   }
   return std::nullopt;
@@ -198,22 +199,22 @@ void Subnets::write() {
   if (self_.empty() || !may_write_) return;
   const auto known = shards_.find(self_);
   if (known == shards_.end() ? own_.empty() : known->second == own_) return;
-  SubnetMap& there = shards_[self_];
+  SubnetMap& present = shards_[self_];
   const ShardId shard{ShardKind::networks, AgentId{self_}};
   if (!owns_shard_) pending_writes_.take.push_back(shard);
   owns_shard_ = true;
   for (const auto& [key, record] : own_) {
-    const auto same = there.find(key);
-    if (same != there.end() && same->second == record) continue;
+    const auto same = present.find(key);
+    if (same != present.end() && same->second == record) continue;
     if (auto value = encode(record)) {
       pending_writes_.writes.push_back({shard, record_key(key), std::move(*value)});
     }
   }
-  for (const auto& entry : there) {
+  for (const auto& entry : present) {
     if (own_.contains(entry.first)) continue;
     pending_writes_.writes.push_back({shard, record_key(entry.first), std::nullopt});
   }
-  there = own_;
+  present = own_;
   if (own_.empty()) shards_.erase(self_);
 }
 
