@@ -14,8 +14,8 @@ set_tests_properties(
   "nobody answers: SERVFAIL in less than three seconds"
   "a batch of changes is published within five seconds"
   # mesos
-  "the two families take turns"
-  "however many addresses there are, all have their turn within the limit"
+  "connection attempts alternate between IPv4 and IPv6"
+  "all addresses are tried within the timeout, however many there are"
   "an unresponsive or refusing address does not use up the connect timeout"
   PROPERTIES LABELS timing)
 

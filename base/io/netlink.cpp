@@ -32,7 +32,7 @@ std::optional<T> number(Bytes value) noexcept {
 
 }  // namespace
 
-ErrorCode error_of(int number) noexcept {
+ErrorCode errno_code(int number) noexcept {
   return {number, boost::system::system_category()};
 }
 
@@ -182,7 +182,7 @@ std::optional<Message> Messages::next() noexcept {
 
 Result<Socket> Socket::open(int protocol) {
   const int fd = ::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, protocol);
-  if (fd < 0) return errno_code();
+  if (fd < 0) return errno_code(errno);
   return adopt(fd);
 }
 
@@ -193,7 +193,7 @@ Result<Socket> Socket::adopt(int fd) {
   socklen_t size = sizeof address;
   if (::bind(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) < 0 ||
       ::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) < 0) {
-    return errno_code();
+    return errno_code(errno);
   }
   socket.port_ = address.nl_pid;
   const int on = 1;
@@ -213,7 +213,7 @@ Result<Socket> Socket::adopt(int fd) {
 
 Result<void> Socket::join(unsigned group) {
   if (::setsockopt(fd(), SOL_NETLINK, NETLINK_ADD_MEMBERSHIP, &group, sizeof group) < 0) {
-    return errno_code();
+    return errno_code(errno);
   }
   return {};
 }
@@ -227,7 +227,7 @@ Result<void> Socket::send(Bytes messages) {
   kernel.nl_family = AF_NETLINK;
   const auto sent = ::sendto(fd(), messages.data(), messages.size(), 0,
                              reinterpret_cast<const sockaddr*>(&kernel), sizeof kernel);
-  if (sent < 0) return errno_code();
+  if (sent < 0) return errno_code(errno);
   return {};
 }
 
@@ -237,7 +237,7 @@ Result<Bytes> Socket::receive(int flags) {
   for (;;) {
     const auto size = ::recv(fd(), buffer.data(), buffer.size(), flags);
     if (size >= 0) return Bytes{buffer.data(), static_cast<std::size_t>(size)};
-    if (errno != EINTR) return errno_code();
+    if (errno != EINTR) return errno_code(errno);
   }
 }
 
@@ -256,12 +256,12 @@ void Socket::drain() {
 
 ErrorCode Socket::error_of(const Message& message) {
   const auto error = message.fixed<nlmsgerr>();
-  if (!error) return error_of(EBADMSG);
+  if (!error) return errno_code(EBADMSG);
   if (error->error == 0) return {};
   if ((message.header.nlmsg_flags & NLM_F_ACK_TLVS) != 0) {
     detail_ = find(message.attributes(sizeof(nlmsgerr)), NLMSGERR_ATTR_MSG).text();
   }
-  return error_of(-error->error);
+  return errno_code(-error->error);
 }
 
 Result<void> Socket::transact(Bytes messages) {
@@ -296,7 +296,7 @@ Result<void> Socket::pipeline(Bytes messages,
       if (error) refused(message->header.nlmsg_seq, error);
     }
   }
-  if (!answered) return error_of(ETIMEDOUT);
+  if (!answered) return errno_code(ETIMEDOUT);
   return {};
 }
 
@@ -309,7 +309,7 @@ Result<void> Socket::request(Bytes request, const std::function<void(const Messa
   bool interrupted = false;
   for (;;) {
     const auto got = receive(0);
-    if (!got) return got.error().value() == EAGAIN ? error_of(ETIMEDOUT) : got.error();
+    if (!got) return got.error().value() == EAGAIN ? errno_code(ETIMEDOUT) : got.error();
     Messages all{*got};
     while (const auto message = all.next()) {
       if (message->header.nlmsg_seq != asked.nlmsg_seq) continue;  // of a dump given up before
@@ -320,9 +320,9 @@ Result<void> Socket::request(Bytes request, const std::function<void(const Messa
         return {};
       }
       if (message->header.nlmsg_type == NLMSG_DONE) {
-        if (interrupted) return error_of(EINTR);
+        if (interrupted) return errno_code(EINTR);
         const auto status = message->fixed<std::int32_t>();
-        if (status && *status < 0) return error_of(-*status);
+        if (status && *status < 0) return errno_code(-*status);
         return {};
       }
       each(*message);

@@ -1,27 +1,27 @@
 // The service map, as a diagram and as a table. Loaded after the first poll.
 
 import {graphOf, findApp, around, overview} from './calls_model.js';
-import {by, kPage, List, make, more, say, set} from './dom.js';
+import {byId, kPage, List, make, more, setText, setAttr} from './dom.js';
 import {callNames, count, rate, vipState} from './model.js';
 import {linkTo} from './place.js';
 
 const kSvg = 'http://www.w3.org/2000/svg';
-const kBox = {width: 176, height: 50, least: 136};  // px
-const kLongName = 16;                               // letters; beyond, it takes two lines
-const kRow = 12, kBend = 16;                        // px between boxes, and that a line takes on its way past them
-const kLeastGap = 56;                               // px between columns
-const kFewLines = 18;                               // each of which has its number written on it
+const kBox = {width: 176, height: 50, minWidth: 136};  // px
+const kLongName = 16;                               // characters; a longer name takes two lines
+const kRow = 12, kBend = 16;                        // px: the gap between boxes, and the height of a line that passes a column
+const kMinGap = 56;                               // px between columns
+const kFewLines = 18;                               // up to this many lines, every line shows its rate
 
 const style = make('link', {rel: 'stylesheet', href: 'page/calls.css'});
 const styled = new Promise((done) => { style.onload = style.onerror = done; });
 document.head.append(style);
 
-const place = (app) => (app === undefined ? '#calls' : linkTo({calls: app}));
+const linkToApp = (app) => (app === undefined ? '#calls' : linkTo({calls: app}));
 const amount = ({open, perSecond}) => (perSecond > 0 ? `${rate(perSecond)}/s` : `${count(open)} open`);
 
-let graph = graphOf([]), chosen, states = new Map(), before = new Set(), limit = kPage, asked, missed = '';
+let graph = graphOf([]), chosen, states = new Map(), before = new Set(), limit = kPage, requestedApp, omissions = '';
 
-/** The worst that can be said of an app's VIPs. */
+/** Returns the worst state of each app's VIPs. */
 function statesOf(vips) {
   const all = new Map(), rank = {bad: 0, warn: 1, good: 2};
   for (const vip of vips) {
@@ -33,7 +33,7 @@ function statesOf(vips) {
   return all;
 }
 
-const boxes = new List(by('calls-boxes'), () => {
+const boxes = new List(byId('calls-boxes'), () => {
   const name = make('b'), note = make('small'), element = make('a', {class: 'box'}, name, note);
   return {
     element,
@@ -41,24 +41,24 @@ const boxes = new List(by('calls-boxes'), () => {
       const {key} = item, text = graph.names.get(key) ?? key, state = states.get(key);
       const sum = (side) => graph.links.filter((link) => link[side] === key).reduce((all, link) => all + link.perSecond, 0);
       const trouble = state && state.state !== 'good' ? `! ${state.state === 'warn' ? `${state.text} backends` : state.text}` : '';
-      say(name, text);
-      say(note, trouble || (sum('to') > 0 ? `${rate(sum('to'))}/s inbound` : sum('from') > 0 ? `${rate(sum('from'))}/s outbound` : ''));
-      set(element, 'href', place(key === chosen ? undefined : key));
-      set(element, 'title', text);
-      set(name, 'class', text.length > kLongName ? 'long' : '');
-      set(element, 'data-state', state?.state ?? 'good');
-      set(element, 'data-chosen', String(key === chosen));
+      setText(name, text);
+      setText(note, trouble || (sum('to') > 0 ? `${rate(sum('to'))}/s inbound` : sum('from') > 0 ? `${rate(sum('from'))}/s outbound` : ''));
+      setAttr(element, 'href', linkToApp(key === chosen ? undefined : key));
+      setAttr(element, 'title', text);
+      setAttr(name, 'class', text.length > kLongName ? 'long' : '');
+      setAttr(element, 'data-state', state?.state ?? 'good');
+      setAttr(element, 'data-chosen', String(key === chosen));
       element.dataset.key = key;
       Object.assign(element.style, {left: `${x}px`, top: `${y}px`, width: `${width}px`, height: `${kBox.height}px`});
     },
   };
-}, by('calls'));
+}, byId('calls'));
 
-/** Where everything is: boxes and bends get x and y, their middle. */
+/** Sets the center (x, y) of each box and bend, and returns the diagram's dimensions. */
 function measure(columns, room) {
   const gaps = Math.max(columns.length - 1, 1);
-  const width = Math.max(kBox.least, Math.min(kBox.width, (room - gaps * kLeastGap) / columns.length));
-  const step = Math.max(width + kLeastGap, Math.min((room - width) / gaps, 2.2 * width));
+  const width = Math.max(kBox.minWidth, Math.min(kBox.width, (room - gaps * kMinGap) / columns.length));
+  const step = Math.max(width + kMinGap, Math.min((room - width) / gaps, 2.2 * width));
   const heightOf = (item) => (item.bend ? kBend : kBox.height) + kRow;
   const heights = columns.map((column) => column.reduce((sum, item) => sum + heightOf(item), 0));
   const height = Math.max(...heights, kBox.height + kRow);
@@ -72,7 +72,7 @@ function measure(columns, room) {
   return {width, height, all: Math.max(0, (columns.length - 1) * step + width)};
 }
 
-/** Lines leave a box one below the other, in the order of where they lead. */
+/** Spreads the line ends along each side of a box, sorted by destination so that they do not cross. */
 function spread(lines) {
   const ends = new Map();
   for (const line of lines) {
@@ -100,7 +100,7 @@ function path(line, width) {
   const points = line.way.flatMap((item, i) => {
     if (i === 0) return [[item.x + width / 2, line.right.y]];
     if (i === line.way.length - 1) return [[item.x - width / 2, line.left.y]];
-    return [[item.x - width / 2, item.y], [item.x + width / 2, item.y]];  // past the boxes of that column
+    return [[item.x - width / 2, item.y], [item.x + width / 2, item.y]];  // cross this column horizontally
   });
   const isForward = line.way[0] === line.from;
   points[isForward ? points.length - 1 : 0][0] += isForward ? -7 : 7;  // room for the arrow
@@ -112,8 +112,8 @@ function path(line, width) {
   }).join('');
 }
 
-/** Where fewer lines meet, or halfway of a long one. */
-function numberAt({way, left, right}, width, thick) {
+/** Places a line's label at its less crowded end, or in the middle of a long line. */
+function labelPosition({way, left, right}, width, thick) {
   const bend = way[Math.floor(way.length / 2)], above = 3 + thick / 2;
   if (way.length > 2) return {x: bend.x, y: bend.y - above, 'text-anchor': 'middle'};
   return right.of <= left.of ? {x: way[0].x + width / 2 + 8, y: right.y - above, 'text-anchor': 'start'}
@@ -121,50 +121,50 @@ function numberAt({way, left, right}, width, thick) {
 }
 
 function drawLines(lines, {width, height, all}) {
-  const svg = by('calls-lines');
-  set(svg, 'width', String(all));
-  set(svg, 'height', String(height));
+  const svg = byId('calls-lines');
+  setAttr(svg, 'width', String(all));
+  setAttr(svg, 'height', String(height));
   const most = Math.max(...lines.map(({link}) => link.perSecond + link.open / 10), 1e-9);
   const drawn = lines.map((line) => {
     const {link} = line, thick = 1.2 + 4.3 * Math.sqrt((link.perSecond + link.open / 10) / most);
     const ends = {'data-from': link.from, 'data-to': link.to};
     const quiet = lines.length > kFewLines && link.from !== chosen && link.to !== chosen ? 'quiet' : '';
     return [draw('path', {...ends, d: path(line, width), 'stroke-width': thick.toFixed(1), 'marker-end': 'url(#calls-arrow)'}),
-      draw('text', {...ends, ...numberAt(line, width, thick), class: quiet}, amount(link))];
+      draw('text', {...ends, ...labelPosition(line, width, thick), class: quiet}, amount(link))];
   });
-  by('calls-all').replaceChildren(...drawn.map(([line]) => line), ...drawn.map(([, number]) => number));
+  byId('calls-all').replaceChildren(...drawn.map(([line]) => line), ...drawn.map(([, number]) => number));
 }
 
-/** Only what concerns the app that somebody points at stays clear. */
-function point(key) {
-  const picture = by('calls-picture');
+/** Highlights the app under the pointer with its links, and dims the rest. */
+function highlight(key) {
+  const picture = byId('calls-picture');
   picture.classList.toggle('pointing', key !== undefined);
   const near = new Set([key]);
-  for (const line of by('calls-all').children) {
+  for (const line of byId('calls-all').children) {
     const {from, to} = line.dataset, isNear = from === key || to === key;
     line.classList.toggle('near', isNear);
     if (isNear) near.add(from).add(to);
   }
-  for (const one of by('calls-boxes').children) one.classList.toggle('near', near.has(one.dataset.key));
+  for (const one of byId('calls-boxes').children) one.classList.toggle('near', near.has(one.dataset.key));
 }
 for (const [begin, end] of [['mouseover', 'mouseout'], ['focusin', 'focusout']]) {
-  by('calls-boxes').addEventListener(begin, (event) => point(event.target.closest('a')?.dataset.key));
-  by('calls-boxes').addEventListener(end, () => point(undefined));
+  byId('calls-boxes').addEventListener(begin, (event) => highlight(event.target.closest('a')?.dataset.key));
+  byId('calls-boxes').addEventListener(end, () => highlight(undefined));
 }
 
-const rows = new List(by('calls-rows'), () => {
+const rows = new List(byId('calls-rows'), () => {
   const cells = ['', '', '', 'num', 'num', ''].map((name) => make('td', {class: name}));
   const links = cells.slice(0, 2).map((cell) => cell.appendChild(make('a')));
   return {
     element: make('tr', {}, ...cells),
     update(link) {
-      [link.from, link.to].forEach((key, i) => { say(links[i], graph.names.get(key) ?? key); set(links[i], 'href', place(key)); });
-      [[...link.vias].join(', '), rate(link.perSecond), count(link.open), [...link.nodes].join(', ')].forEach((text, i) => say(cells[i + 2], text));
+      [link.from, link.to].forEach((key, i) => { setText(links[i], graph.names.get(key) ?? key); setAttr(links[i], 'href', linkToApp(key)); });
+      [[...link.vias].join(', '), rate(link.perSecond), count(link.open), [...link.nodes].join(', ')].forEach((text, i) => setText(cells[i + 2], text));
     },
   };
-}, by('calls'));
+}, byId('calls'));
 
-function sentence(picture) {
+function caption(picture) {
   const refusing = chosen !== undefined && states.get(chosen)?.state === 'bad';
   const lost = refusing ? ` ${chosen} is refusing connections. Refused connections are not counted, so its clients disappear from the map after two minutes.` : '';
   if (graph.links.length === 0) return `No recent connections to any VIP.${lost}`;
@@ -177,51 +177,51 @@ function sentence(picture) {
 }
 
 function show() {
-  if (by('calls-inside').hidden) return;
+  if (byId('calls-inside').hidden) return;
   const broken = new Set([...states].filter(([, {state}]) => state === 'bad').map(([app]) => app));
   const picture = chosen === undefined ? overview(graph, before, broken) : around(graph, chosen);
   if (chosen === undefined) before = picture.keys;
-  const size = measure(picture.columns, by('calls-picture').clientWidth - 2);
+  const size = measure(picture.columns, byId('calls-picture').clientWidth - 2);
   spread(picture.lines);
   drawLines(picture.lines, size);
   const items = picture.columns.flat().filter((item) => !item.bend);
-  by('calls-picture').hidden = items.length === 0;
-  const shown = new Set();  // an app may stand on both sides of the one that is chosen
+  byId('calls-picture').hidden = items.length === 0;
+  const shown = new Set();  // an app can appear on both sides of the selected one
   const idOf = ({item: {key, id}}) => (!shown.has(key) && shown.add(key) ? key : id);
   boxes.show(items.map((item) => ({item, x: item.x - size.width / 2, y: item.y - kBox.height / 2, width: size.width})), idOf);
-  by('calls-boxes').style.width = `${size.all}px`;
-  by('calls-boxes').style.height = `${size.height}px`;
-  say(by('calls-note'), sentence(picture));
-  by('calls-back').hidden = chosen === undefined;
+  byId('calls-boxes').style.width = `${size.all}px`;
+  byId('calls-boxes').style.height = `${size.height}px`;
+  setText(byId('calls-note'), caption(picture));
+  byId('calls-back').hidden = chosen === undefined;
   const listed = graph.links.filter(({from, to}) => chosen === undefined || from === chosen || to === chosen);
   rows.show(listed.slice(0, limit), ({id}) => id);
-  by('calls-scroll').hidden = listed.length === 0;
-  more(by('calls-more'), listed.length - limit);
-  say(by('calls-missed'), missed);
+  byId('calls-scroll').hidden = listed.length === 0;
+  more(byId('calls-more'), listed.length - limit);
+  setText(byId('calls-missed'), omissions);
 }
 
-by('calls-more').addEventListener('click', () => { limit += kPage; show(); });
-by('calls-form').addEventListener('submit', (event) => {
+byId('calls-more').addEventListener('click', () => { limit += kPage; show(); });
+byId('calls-form').addEventListener('submit', (event) => {
   event.preventDefault();
-  const found = findApp(graph, by('calls-find').value);
-  say(by('calls-unknown'), found === undefined && by('calls-find').value.trim() !== '' ? 'No service with that name has recent connections.' : '');
-  if (found !== undefined) location.hash = place(found);
+  const found = findApp(graph, byId('calls-find').value);
+  setText(byId('calls-unknown'), found === undefined && byId('calls-find').value.trim() !== '' ? 'No service with that name has recent connections.' : '');
+  if (found !== undefined) location.hash = linkToApp(found);
 });
-new ResizeObserver(() => show()).observe(by('calls-inside'));
+new ResizeObserver(() => show()).observe(byId('calls-inside'));
 
-/** `vips` as /v1/vips?since= has them; `app`: whom the address names. */
+/** `answer` is from /v1/calls, `vips` is from /v1/vips?since=, and `app` is the app selected in the URL. */
 export async function showCalls(answer, vips, app) {
   await styled;
-  missed = [...(answer.unheard ?? []).map(({node, why}) => `No data from node ${node}, which ${why}.`),
+  omissions = [...(answer.unheard ?? []).map(({node, why}) => `No data from node ${node}, which ${why}.`),
     ...(answer.more > 0 ? [`${count(answer.more)} connections from the least active clients are omitted.`] : [])].join(' ');
   graph = graphOf(answer.calls ?? []);
   states = statesOf(vips);
-  const isOther = app !== asked;
-  asked = app;
+  const isOther = app !== requestedApp;
+  requestedApp = app;
   if (isOther) limit = kPage;
   chosen = graph.names.has(app) ? app : [...graph.names.keys()].find((key) => key.toLowerCase() === app?.toLowerCase()) ?? app;
-  by('calls-names').replaceChildren(...[...graph.names.keys()].filter((key) => !key.includes(':')).sort().map((key) => make('option', {value: key})));
+  byId('calls-names').replaceChildren(...[...graph.names.keys()].filter((key) => !key.includes(':')).sort().map((key) => make('option', {value: key})));
   show();
-  const own = by('calls-boxes').querySelector('[data-chosen=true]');
-  if (isOther && own) by('calls-picture').scrollLeft = own.offsetLeft - (by('calls-picture').clientWidth - own.offsetWidth) / 2;
+  const own = byId('calls-boxes').querySelector('[data-chosen=true]');
+  if (isOther && own) byId('calls-picture').scrollLeft = own.offsetLeft - (byId('calls-picture').clientWidth - own.offsetWidth) / 2;
 }

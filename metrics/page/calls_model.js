@@ -1,33 +1,36 @@
-// Who calls whom, worked out for the picture: which apps are in it, and where. No DOM here.
+// The layout of the service map: which apps it shows, and where. No DOM access.
 
-export const kMostApps = 16;    // drawn at once
-const kMostLines = 26;          // between them
-export const kMostBeside = 9;   // in each column beside an app that is chosen
-const kSweeps = 6;              // to untangle lines
+export const kMaxApps = 16;    // in the overview
+const kMaxLines = 26;          // in the overview
+export const kMaxNeighbors = 9;   // in each column next to the selected app
+const kSweeps = 6;              // passes that reduce line crossings
 
-const busy = (call) => call.perSecond + call.open / 10;
-const byBusy = (a, b) => busy(b) - busy(a) || (a.id < b.id ? -1 : 1);
+const traffic = (call) => call.perSecond + call.open / 10;
+const byTraffic = (a, b) => traffic(b) - traffic(a) || (a.id < b.id ? -1 : 1);
 
-const kWords = {
+const kDisplayNames = {
   app: (name) => name,
   process: (name) => (name ? `${name} (process)` : 'host process'),
   address: (name) => `${name} (address)`,
   edge: () => 'ingress',
 };
-const wordsOf = ({kind, from}) => (kWords[kind] ?? kWords.app)(String(from));
+const displayName = ({kind, from}) => (kDisplayNames[kind] ?? kDisplayNames.app)(String(from));
 
-/** All calls between two of them are one link: {id, from, to, open, perSecond, vias, nodes}. `names`: key -> what people read. */
+/**
+ * Merges the calls between each pair of services into one link: {id, from, to, open, perSecond, vias, nodes}. `names`
+ * maps keys to display names.
+ */
 export function graphOf(calls) {
   const names = new Map(), links = new Map();
   for (const call of calls) {
     const from = call.kind === 'app' ? call.from : `${call.kind}:${call.from}`;
-    names.set(from, wordsOf(call));
+    names.set(from, displayName(call));
     const apps = call.apps?.length > 0 ? call.apps : [call.to];
     for (const to of apps) {
       names.set(to, to);
       const id = `${from}\n${to}`;
       const link = links.get(id) ?? {id, from, to, open: 0, perSecond: 0, vias: new Set(), nodes: new Set()};
-      // Which of a VIP's apps got them nobody knows: an equal part each.
+      // The distribution among a VIP's apps is unknown, so assume equal shares.
       link.open += call.open / apps.length;
       link.perSecond += call.per_second / apps.length;
       link.vias.add(call.to);
@@ -35,25 +38,28 @@ export function graphOf(calls) {
       links.set(id, link);
     }
   }
-  return {names, links: [...links.values()].sort(byBusy)};
+  return {names, links: [...links.values()].sort(byTraffic)};
 }
 
-/** The busiest, but first some of the `broken` with who calls them, then those of `before`: the picture stands still while numbers move. */
+/**
+ * Selects the apps to show: some `broken` apps with their clients, then the previously shown apps (`before`), which
+ * keeps the diagram stable, then the busiest.
+ */
 function pick({links}, before, broken) {
   const shown = new Set();
-  const take = (wanted, most = kMostApps) => {
+  const take = (wanted, most = kMaxApps) => {
     for (const {from, to} of links) {
       const more = [from, to].filter((key) => !shown.has(key));
       if (wanted(from, to) && shown.size + more.length <= most) more.forEach((key) => shown.add(key));
     }
   };
-  take((from, to) => broken.has(to), kMostApps / 2);
+  take((from, to) => broken.has(to), kMaxApps / 2);
   take((from, to) => before.has(from) && before.has(to));
   take(() => true);
   return shown;
 }
 
-/** Whoever calls stands left of whom it calls, but for the links that would close a circle. */
+/** Assigns columns so that each client is left of its services, ignoring links that would close a cycle. */
 function columnsOf(keys, links) {
   const called = new Map([...keys].map((key) => [key, links.filter((link) => link.from === key && link.to !== key).map((link) => link.to)]));
   const column = new Map(), open = new Set(), order = [];
@@ -65,14 +71,14 @@ function columnsOf(keys, links) {
     column.set(key, 0);
     order.unshift(key);
   };
-  // Those that nobody calls are the beginning.
+  // Start with the apps that have no clients.
   const isCalled = new Set([...called.values()].flat());
   [...keys].sort((a, b) => Number(isCalled.has(a)) - Number(isCalled.has(b))).forEach(visit);
   const place = new Map(order.map((key, i) => [key, i]));
   for (const key of order) {
     for (const to of called.get(key)) if (place.get(to) > place.get(key)) column.set(to, Math.max(column.get(to), column.get(key) + 1));
   }
-  // Nearer to whom it calls: lines stay short.
+  // Move each client next to its nearest service, to keep the lines short.
   for (const key of [...order].reverse()) {
     const next = called.get(key).filter((to) => place.get(to) > place.get(key)).map((to) => column.get(to));
     if (next.length > 0) column.set(key, Math.min(...next) - 1);
@@ -80,7 +86,7 @@ function columnsOf(keys, links) {
   return column;
 }
 
-/** Boxes in columns, and the points between them that long lines go through. */
+/** Orders the boxes within their columns, and adds a bend wherever a line crosses a column. */
 function arrange(boxes, lines) {
   const columns = [];
   const put = (item) => (columns[item.column] ??= []).push(item);
@@ -89,14 +95,14 @@ function arrange(boxes, lines) {
     const [left, right] = line.from.column <= line.to.column ? [line.from, line.to] : [line.to, line.from];
     line.way = [left];
     for (let column = left.column + 1; column < right.column; ++column) {
-      const bend = {column, bend: true, beside: []};
+      const bend = {column, bend: true, neighbors: []};
       put(bend);
       line.way.push(bend);
     }
     line.way.push(right);
     for (let i = 0; i + 1 < line.way.length; ++i) {
-      line.way[i].beside.push(line.way[i + 1]);
-      line.way[i + 1].beside.push(line.way[i]);
+      line.way[i].neighbors.push(line.way[i + 1]);
+      line.way[i + 1].neighbors.push(line.way[i]);
     }
   }
   const number = () => columns.forEach((column) => column.forEach((item, i) => { item.row = (i + 0.5) / column.length; }));
@@ -104,7 +110,7 @@ function arrange(boxes, lines) {
   for (let sweep = 0; sweep < kSweeps; ++sweep) {
     for (const column of sweep % 2 === 0 ? columns : [...columns].reverse()) {
       const middle = new Map(column.map((item) => {
-        const rows = item.beside.filter((other) => other.column !== item.column).map((other) => other.row);
+        const rows = item.neighbors.filter((other) => other.column !== item.column).map((other) => other.row);
         return [item, rows.length > 0 ? rows.reduce((sum, row) => sum + row, 0) / rows.length : item.row];
       }));
       column.sort((a, b) => middle.get(a) - middle.get(b));
@@ -114,19 +120,19 @@ function arrange(boxes, lines) {
   return {columns, lines};
 }
 
-const box = (key, column) => ({id: `${column} ${key}`, key, column, beside: []});
+const box = (key, column) => ({id: `${column} ${key}`, key, column, neighbors: []});
 
-/** The busiest apps and all that is between them. `hidden`: apps that are not in the picture. */
+/** Lays out the busiest apps and the links among them. `hidden` counts the omitted apps. */
 export function overview(graph, before = new Set(), broken = new Set()) {
   const keys = pick(graph, before, broken);
-  const links = graph.links.filter((link) => keys.has(link.from) && keys.has(link.to) && link.from !== link.to).slice(0, kMostLines);
+  const links = graph.links.filter((link) => keys.has(link.from) && keys.has(link.to) && link.from !== link.to).slice(0, kMaxLines);
   const column = columnsOf(keys, links);
   const boxes = new Map([...keys].map((key) => [key, box(key, column.get(key))]));
   const lines = links.map((link) => ({link, from: boxes.get(link.from), to: boxes.get(link.to)}));
   return {...arrange([...boxes.values()], lines), keys, hidden: graph.names.size - keys.size};
 }
 
-/** An app with who calls it on its left and whom it calls on its right, each with one step more. */
+/** Lays out one app with two levels of clients on its left and two levels of dependencies on its right. */
 export function around(graph, chosen) {
   const boxes = [box(chosen, 2)], lines = [];
   let hidden = 0;
@@ -137,7 +143,7 @@ export function around(graph, chosen) {
       const at = near.get(link[own]);
       if (!at || link[other] === link[own] || link[other] === chosen) continue;
       if (!next.has(link[other])) {
-        if (next.size >= kMostBeside) { ++hidden; continue; }
+        if (next.size >= kMaxNeighbors) { ++hidden; continue; }
         next.set(link[other], box(link[other], column));
       }
       const end = next.get(link[other]);
@@ -154,7 +160,7 @@ export function around(graph, chosen) {
   return {...arrange(boxes, lines), keys: new Set(boxes.map(({key}) => key)), hidden};
 }
 
-/** The app that somebody means who types `text`: that one, or the first that has it. */
+/** Returns the best match for `text`: an exact name, else a prefix, else a substring. */
 export function findApp(graph, text) {
   const wanted = text.trim().toLowerCase();
   if (wanted === '') return undefined;

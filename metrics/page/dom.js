@@ -1,8 +1,8 @@
-// Small tools for the page's parts. Text from the cluster goes in as text, never as markup.
+// DOM helpers. They insert cluster data only as text, never as markup.
 
 export const kPage = 100;  // rows shown at first, and added by each press of "more"
 
-export const by = (id) => document.getElementById(id);
+export const byId = (id) => document.getElementById(id);
 
 /** make('td', {class: 'num'}, 'text', child…) */
 export function make(tag, attributes = {}, ...children) {
@@ -19,15 +19,15 @@ export function setWrappableText(element, text) {
   if (element.textContent !== text) element.replaceChildren(...wrappable(text));
 }
 
-export function say(element, text) {
+export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-export function set(element, name, value) {
+export function setAttr(element, name, value) {
   if (element.getAttribute(name) !== value) element.setAttribute(name, value);
 }
 
-/** Puts `rows` in their order before `end`, and touches only what moved. */
+/** Orders `rows` before `end`, moving only the rows that are out of place. */
 function place(parent, rows, end) {
   let next = end;
   for (const row of [...rows].reverse()) {
@@ -36,10 +36,10 @@ function place(parent, rows, end) {
   }
 }
 
-/** Keeps one child per key, in the order given. The row that has the focus stays, and the others move around it. */
+/** Keeps one child element per key, in the given order. It never moves the focused row, which would lose the focus. */
 export class List {
   #rows = new Map();
-  /** `heading` takes the focus of a row that goes. */
+  /** `heading` receives the focus when the focused row is removed. */
   constructor(parent, create, heading = null) {
     this.parent = parent;
     this.create = create;
@@ -67,7 +67,7 @@ export class List {
   }
 
   row(key) { return this.#rows.get(key); }
-  /** The key of the row that has the focus. */
+  /** Returns the key of the focused row. */
   focused() {
     for (const [key, {element}] of this.#rows) if (element.contains(document.activeElement)) return key;
     return undefined;
@@ -77,5 +77,5 @@ export class List {
 export function more(button, hidden) {
   button.hidden = hidden <= 0;
   const next = Math.min(kPage, hidden).toLocaleString('en'), all = Math.max(0, hidden).toLocaleString('en');
-  say(button, `Show ${next} more (${all} remaining)`);
+  setText(button, `Show ${next} more (${all} remaining)`);
 }

@@ -1,12 +1,12 @@
-// What is reached from outside through this node. Loaded only where the node is an edge.
+// The ingress section. Loaded only on an edge node.
 
-import {by, kPage, List, make, more, say, set} from './dom.js';
+import {byId, kPage, List, make, more, setText, setAttr} from './dom.js';
 import {count, duration} from './model.js';
 
-const kSoon = 14 * 86_400; // s; from then on the daemon warns, too
+const kExpiryWarning = 14 * 86_400; // s; the daemon warns at the same threshold
 
-/** "www.example.org/api": where people reach it. */
-function waysTo(app) {
+/** Returns the app's external addresses, such as "www.example.org/api". */
+function addressesOf(app) {
   const paths = [...(app.paths ?? []), ...(app.any_case_paths ?? [])];
   const hosts = (app.hosts ?? []).flatMap((host) => (paths.length > 0 ? paths.map((path) => host + path) : [host]));
   return [...hosts, ...(app.service_port ? [`:${app.service_port}`] : [])].join(', ');
@@ -22,39 +22,39 @@ function instancesOf(app) {
   return {out: out.length, none: out.length === all.length, text: [`${count(all.length - out.length)} active`, ...counts].join(', ')};
 }
 
-/** Those without an instance come first, then those with some out, then by name. */
+/** Sorts apps without an active instance first, then partially available apps, then by address. */
 function rowsOf(edge) {
   const rank = ({instances}) => (instances.none ? 0 : instances.out > 0 ? 1 : 2);
   return (edge.apps ?? []).map((app) => ({
-    key: `${app.app} ${app.port}`, ways: waysTo(app), app: String(app.app), instances: instancesOf(app),
+    key: `${app.app} ${app.port}`, addresses: addressesOf(app), app: String(app.app), instances: instancesOf(app),
     requests: app.sessions, errors: (app.responses?.['5xx'] ?? 0) + (app.connect_errors ?? 0),
-  })).sort((a, b) => rank(a) - rank(b) || (a.ways < b.ways ? -1 : 1));
+  })).sort((a, b) => rank(a) - rank(b) || (a.addresses < b.addresses ? -1 : 1));
 }
 
 function appRow() {
   const cells = ['', '', '', 'num', 'num'].map((name) => make('td', {class: name}));
   return {
     element: make('tr', {}, ...cells),
-    update({ways, app, instances, requests, errors}) {
-      [ways || '–', app, instances.text, count(requests), count(errors)].forEach((text, i) => say(cells[i], text));
-      set(cells[2], 'class', instances.none || instances.out > 0 ? 'state-drain' : '');
+    update({addresses, app, instances, requests, errors}) {
+      [addresses || '–', app, instances.text, count(requests), count(errors)].forEach((text, i) => setText(cells[i], text));
+      setAttr(cells[2], 'class', instances.none || instances.out > 0 ? 'state-drain' : '');
     },
   };
 }
 
-/** Certificates that end soon, the first one first. */
-function endingSoon(edge, now) {
+/** Returns the certificates that expire soon, the earliest first. */
+function expiringSoon(edge, now) {
   return (edge.certificates?.served ?? []).map((one) => ({...one, left: Date.parse(one.ends) / 1000 - now}))
-    .filter(({left}) => left < kSoon).sort((a, b) => a.left - b.left);
+    .filter(({left}) => left < kExpiryWarning).sort((a, b) => a.left - b.left);
 }
 
-const apps = new List(by('edge-rows'), appRow, by('edge'));
-const certificates = new List(by('edge-certificates'), () => {
+const apps = new List(byId('edge-rows'), appRow, byId('edge'));
+const certificates = new List(byId('edge-certificates'), () => {
   const element = make('li');
-  return {element, update: ({file, hosts, ends, left}) => say(element,
+  return {element, update: ({file, hosts, ends, left}) => setText(element,
     `Certificate ${file} for ${(hosts ?? []).join(', ')} ${left > 0 ? `expires on ${ends} (in ${duration(left)})` : `expired on ${ends}`}`)};
 });
-const problems = new List(by('edge-problems'), (text) => ({element: make('li', {}, text), update() {}}));
+const problems = new List(byId('edge-problems'), (text) => ({element: make('li', {}, text), update() {}}));
 
 /** Returns one line for each label, port or file that the edge node ignores. Such routes are missing from the table. */
 function problemTexts(edge) {
@@ -64,16 +64,16 @@ function problemTexts(edge) {
 }
 
 let limit = kPage, last = {};
-by('edge-more').addEventListener('click', () => { limit += kPage; showEdge(last); });
+byId('edge-more').addEventListener('click', () => { limit += kPage; showEdge(last); });
 
 export function showEdge(edge) {
   last = edge;
   const rows = rowsOf(edge);
   apps.show(rows.slice(0, limit), (row) => row.key);
   problems.show(problemTexts(edge), (text) => text);
-  certificates.show(endingSoon(edge, Date.now() / 1000), (one) => one.file);
-  say(by('edge-count'), count(rows.length));
-  by('edge-scroll').hidden = rows.length === 0;
-  by('edge-empty').hidden = rows.length > 0;
-  more(by('edge-more'), rows.length - limit);
+  certificates.show(expiringSoon(edge, Date.now() / 1000), (one) => one.file);
+  setText(byId('edge-count'), count(rows.length));
+  byId('edge-scroll').hidden = rows.length === 0;
+  byId('edge-empty').hidden = rows.length > 0;
+  more(byId('edge-more'), rows.length - limit);
 }

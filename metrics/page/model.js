@@ -1,17 +1,17 @@
-// What the page knows, worked out of the daemon's answers. No DOM here; tests/page runs it in Node.
+// Derives the displayed data from the daemon's responses. No DOM access; tests/page runs it in Node.js.
 
 import {hostOf} from './place.js';
 import {vipKey} from './rates.js';
 
 const kPoll = 2000;      // ms
-const kSlowest = 30_000; // ms; a page that is older looks live and is not
+const kMaxPoll = 30_000; // ms; older data would wrongly look live
 
 /**
- * How many ms to wait before the daemon is asked again, once it took `took` to answer, or to fail. No
- * more than a tenth of the time is spent on fetching what is large, unless that would take too long.
+ * Returns the delay in ms before the next poll, given that the last one took `took` ms. Polling uses at most a tenth of
+ * the time, within the limits above.
  */
 export function pause(took, answered) {
-  return answered ? Math.min(kSlowest, Math.max(kPoll, 9 * took)) : kPoll;
+  return answered ? Math.min(kMaxPoll, Math.max(kPoll, 9 * took)) : kPoll;
 }
 
 /** 1234567 -> "1,234,567" */
@@ -19,14 +19,14 @@ export function count(n) {
   return Number.isFinite(n) ? Math.round(n).toLocaleString('en') : '–';
 }
 
-/** 0.04 -> "0.04", 12.3 -> "12", 8200 -> "8,200": as precise as it is of use. */
+/** 0.04 -> "0.04", 12.3 -> "12", 8200 -> "8,200" */
 export function rate(n) {
   if (!Number.isFinite(n)) return '–';
   if (n === 0 || n >= 10) return count(n);
   return n.toFixed(n < 1 ? 2 : 1);
 }
 
-/** Seconds as people say them: "3 s", "4 min", "2 h", "5 d". */
+/** Formats seconds as "3 s", "4 min", "2 h" or "5 d". */
 export function duration(seconds) {
   if (!Number.isFinite(seconds)) return '–';
   const s = Math.max(0, Math.round(seconds));
@@ -68,7 +68,7 @@ export function backendState(backend, task) {
   return {kind, out, text: kind === 'active' && backend.weight !== 1 ? `weight ${backend.weight}` : kBackendLabels[kind]};
 }
 
-/** good: takes connections; warn: some backends get none that should; bad: refuses every connection. */
+/** Returns the state `good` (serving), `warn` (some backends are out of rotation) or `bad` (no usable backend). */
 export function vipState(vip) {
   const backends = vip.backend ?? [];
   const serving = backends.filter((b) => b.weight > 0 && !b.ejected).length;
@@ -88,13 +88,13 @@ const kNodeStates = {
   host_down: ['bad', 'host down'],
 };
 
-/** `web.marathon:80` of `web.marathon.l4lb.thisdcos.directory:80`; what is no such name stays whole. */
+/** Shortens `web.marathon.l4lb.thisdcos.directory:80` to `web.marathon:80`. Other names are unchanged. */
 export function shortName(vip) {
   const text = String(vip.vip), cut = text.indexOf('.l4lb.');
   return cut < 0 ? text : text.slice(0, cut) + text.slice(text.lastIndexOf(':'));
 }
 
-/** Status, roles and where to find it, in words. `text` is empty if there is nothing to say but that it is alive. */
+/** Returns a node's state, roles and address for display. `text` is empty for a live node without a role. */
 export function nodeState(node) {
   const [state, text] = kNodeStates[node.status] ?? ['quiet', String(node.status)];
   const roles = [];
@@ -106,20 +106,23 @@ export function nodeState(node) {
   return {state, text: roles.join(', '), address};
 }
 
-const told = (text, since = '') => ({text, since});
+const detail = (text, since = '') => ({text, since});
 
-/** The one line, and why. `seen`: seconds since the last answer, or null while there was none. `since` counts on, `text` does not. */
+/**
+ * Returns the overall status and its reasons. `seen` is the age of the last response in seconds, or null if there was
+ * none. Elapsed time goes in `since`, so that `text` stays constant.
+ */
 export function health({status, nodes = null, answering, seen}) {
   if (!answering) {
     return {level: 'bad', mark: '!', kind: 'unreachable', title: 'Daemon unreachable',
-      details: [told('The kernel continues to balance connections with the last rules it received.',
+      details: [detail('The kernel continues to balance connections with the last rules it received.',
         seen === null ? 'No response yet' : `Last response ${duration(seen)} ago`)]};
   }
-  // What is wrong is the daemon's to judge; an older one says only whether it is ready.
+  // The daemon determines the problems. An older daemon reports only readiness.
   const found = (Array.isArray(status.problems) ? status.problems : [])
     .map(({kind, text, since_seconds: since}) => ({kind: String(kind), text: String(text), since: Number.isFinite(since) ? `for ${duration(since)}` : ''}));
   if (!status.ready) {
-    const reasons = (status.not_ready ?? []).map((reason) => told(reason.charAt(0).toUpperCase() + reason.slice(1)));
+    const reasons = (status.not_ready ?? []).map((reason) => detail(reason.charAt(0).toUpperCase() + reason.slice(1)));
     return {level: 'bad', mark: '!', kind: 'not_ready', title: 'Not ready', details: found.length > 0 ? found : reasons};
   }
   if (found.length > 0) {
@@ -134,7 +137,7 @@ export function health({status, nodes = null, answering, seen}) {
   if (status.agent?.source === 'agent') parts.push(`local tasks from Mesos agent ${status.agent.agent}`);
   if (status.lb?.driver && status.lb.driver !== 'off') parts.push(`driver ${status.lb.driver}`);
   if (status.dns?.listen && status.dns.listen !== 'off') parts.push(`DNS on ${[].concat(status.dns.listen).join(', ')}`);
-  return {level: 'good', mark: '✓', kind: 'healthy', title: 'Healthy', details: [told(`${parts.join('; ')}.`)]};
+  return {level: 'good', mark: '✓', kind: 'healthy', title: 'Healthy', details: [detail(`${parts.join('; ')}.`)]};
 }
 
 const kOrder = {bad: 0, warn: 1, good: 2, quiet: 3};
@@ -146,15 +149,15 @@ const hasAll = (words, parts) => {
   return words.every((word) => text.includes(word));
 };
 
-/** The apps behind a VIP, as /v1/calls names them: db.external for what runs outside of Mesos. */
+/** Returns the names of a VIP's apps as in /v1/calls, where a static VIP is `db.external`. */
 export const callNames = (vip) => (vip.apps ?? []).map((app) => (shortName(vip).startsWith(`${app}.external:`) ? `${app}.external` : app));
 
-/** `web.marathon:80/tcp`: what a link calls a VIP, and `/v1/tasks?vip=`. */
+/** Returns `web.marathon:80/tcp`, which identifies a VIP in links and in `/v1/tasks?vip=`. */
 export const vipLabel = (vip) => `${shortName(vip)}/${vip.protocol}`;
 
 const isOn = (vip, node) => (vip.nodes ?? []).includes(node) || (vip.backend ?? []).some((b) => hostOf(b.endpoint) === node);
 
-/** The one that `place` names, then those with trouble, then by name, or the busiest first. */
+/** Filters and sorts VIPs: the one selected in `place` first, then by rate if requested, then unhealthy first, then by name. */
 export function pickVips(vips, {filter, sort, rates, place = {}}) {
   const words = wordsOf(filter);
   const isNamed = (vip) => place.vip !== undefined && vipLabel(vip) === place.vip;
@@ -166,24 +169,24 @@ export function pickVips(vips, {filter, sort, rates, place = {}}) {
     kOrder[a.state.state] - kOrder[b.state.state] || byText(a.vip.vip, b.vip.vip) || byText(a.vip.protocol, b.vip.protocol));
 }
 
-/** By which address tasks know a node: its agent's, else the one that other nodes use. */
+/** Returns the address by which tasks refer to a node: its Mesos agent's, or else its gossip address. */
 export const nodeHost = (node) => hostOf(/:\d+$/.test(node.agent ?? '') ? node.agent : (node.endpoints ?? [])[0] ?? node.id);
 
-/** The one that `place` names, then those with trouble, then this node and those with a duty, then by address as numbers. */
+/** Filters and sorts nodes: the one selected in `place` first, then unhealthy first, then by role, then by address. */
 export function pickNodes(nodes, {filter = '', place = {}} = {}) {
   const number = (text) => text.replace(/\d+/g, (digits) => digits.padStart(5, '0'));
   const words = wordsOf(filter);
   return nodes.map((node) => ({node, state: nodeState(node), named: place.node !== undefined && nodeHost(node) === place.node}))
     .filter(({node, state, named}) => named || hasAll(words, [node.id, node.agent, node.version, state.text, node.status, ...(node.endpoints ?? [])]))
-    .sort((a, b) => Number(b.named) - Number(a.named) || kOrder[a.state.state] - kOrder[b.state.state] || duty(b.node) - duty(a.node) ||
+    .sort((a, b) => Number(b.named) - Number(a.named) || kOrder[a.state.state] - kOrder[b.state.state] || roleRank(b.node) - roleRank(a.node) ||
       byText(number(a.state.address), number(b.state.address)));
 }
-const duty = (node) => (node.self ? 4 : 0) + (node.publisher ? 2 : 0) + (node.observer ? 1 : 0);
+const roleRank = (node) => (node.self ? 4 : 0) + (node.publisher ? 2 : 0) + (node.observer ? 1 : 0);
 
-/** Those that have gone for good are no part of it. */
-export const nodesWanted = (nodes) => nodes.filter((node) => node.status !== 'left');
+/** Returns the nodes that should be alive, which excludes those that left gracefully. */
+export const expectedNodes = (nodes) => nodes.filter((node) => node.status !== 'left');
 
-/** How old the state is: what the figure says, and the words below it. */
+/** Returns the value and unit of the "Last Mesos update" figure. */
 export function stateAge({status, nodes}) {
   const age = status.observation?.last_event_seconds;
   if (Number.isFinite(age)) return {value: duration(age), unit: 'ago'};

@@ -1,10 +1,10 @@
-// Networks in which containers have addresses of their own. Loaded only where the node has some.
+// The overlay networks section. Loaded only on a node that has overlay networks.
 
-import {by, kPage, List, make, more, say, set} from './dom.js';
+import {byId, kPage, List, make, more, setText, setAttr} from './dom.js';
 import {count} from './model.js';
 import {hostOf} from './place.js';
 
-/** What there is to say of a node, and whether that is trouble; as `muster networks` has it. */
+/** Returns a node's state as `muster networks` reports it, and whether it is a problem. */
 function stateOf(node, own, downHosts) {
   if (node.differs) return {kind: 'differs', text: 'configuration mismatch', bad: true};
   if (node.address === own) return {kind: 'self', text: 'this node', bad: false};
@@ -15,7 +15,7 @@ function stateOf(node, own, downHosts) {
   return node.full_sized ? {kind: 'ok', text: 'reachable', bad: false} : {kind: 'probing', text: 'MTU probe pending', bad: false};
 }
 
-/** One for each node of each network, those with trouble first. */
+/** Returns one row per node and network, problems first. */
 function rowsOf(answer, members) {
   const downHosts = new Set(members.filter(({status}) => status === 'host_down').flatMap(({endpoints = []}) => endpoints.map(hostOf)));
   const rows = (answer.networks ?? []).flatMap((network) => (network.nodes ?? []).map((node) => ({
@@ -25,7 +25,7 @@ function rowsOf(answer, members) {
   return rows.sort((a, b) => Number(b.state.bad) - Number(a.state.bad));
 }
 
-/** Living nodes that take no part. */
+/** Describes the live nodes that do not participate. */
 function absentOf({too_old: old = [], without = []}) {
   const some = (nodes, why) => (nodes.length > 0 ? [`${why}: ${nodes.join(', ')}`] : []);
   return [...some(old, 'Nodes whose muster version does not support overlay networks'), ...some(without, 'Nodes without an overlay network')].join('. ');
@@ -36,16 +36,16 @@ function nodeRow() {
   return {
     element: make('tr', {}, ...cells),
     update({network, node, subnets, used, mtu, state}) {
-      [network, node, subnets || 'none yet', count(used), mtu > 0 ? count(mtu) : '', state.text].forEach((text, i) => say(cells[i], text));
-      set(cells[5], 'data-kind', state.kind);
-      set(cells[5], 'class', state.bad ? 'state-drain' : '');
+      [network, node, subnets || 'none yet', count(used), mtu > 0 ? count(mtu) : '', state.text].forEach((text, i) => setText(cells[i], text));
+      setAttr(cells[5], 'data-kind', state.kind);
+      setAttr(cells[5], 'class', state.bad ? 'state-drain' : '');
     },
   };
 }
 
-const nodes = new List(by('networks-rows'), nodeRow, by('networks'));
+const nodes = new List(byId('networks-rows'), nodeRow, byId('networks'));
 let limit = kPage, last = {}, lastMembers = [];
-by('networks-more').addEventListener('click', () => { limit += kPage; showNetworks(last, lastMembers); });
+byId('networks-more').addEventListener('click', () => { limit += kPage; showNetworks(last, lastMembers); });
 
 /** `members` is the list from /v1/nodes, which distinguishes a dead host from a stopped daemon. */
 export function showNetworks(answer, members) {
@@ -53,8 +53,8 @@ export function showNetworks(answer, members) {
   lastMembers = members;
   const rows = rowsOf(answer, members), absent = absentOf(answer);
   nodes.show(rows.slice(0, limit), (row) => row.key);
-  say(by('networks-count'), count((answer.networks ?? []).length));
-  by('networks-absent').hidden = absent === '';
-  say(by('networks-absent'), absent);
-  more(by('networks-more'), rows.length - limit);
+  setText(byId('networks-count'), count((answer.networks ?? []).length));
+  byId('networks-absent').hidden = absent === '';
+  setText(byId('networks-absent'), absent);
+  more(byId('networks-more'), rows.length - limit);
 }

@@ -1,6 +1,6 @@
-// Asks the daemon every two seconds, or as pause() says, while the page is in sight, and shows what it says.
+// The entry point. While the page is visible, it polls the daemon every two seconds (see pause()) and renders the result.
 
-import {by} from './dom.js';
+import {byId} from './dom.js';
 import {VipFeed} from './feed.js';
 import {health, pause} from './model.js';
 import {Nodes} from './nodes.js';
@@ -11,14 +11,14 @@ import {TaskList} from './task_list.js';
 import {showChanges, showFigures, showHealth, showLookup, showTop} from './view.js';
 import {Vips} from './vips.js';
 
-const kLimit = 15_000;    // ms for one answer
+const kTimeout = 15_000;    // ms per request
 const kTypingPause = 250; // ms
 const kMaxRecords = 100;
 
-const kTasksPause = 10_000; // ms; a long list, which changes seldom
-const kEdgePause = 5000;    // ms; HAProxy is asked each time
-const kNetworksPause = 5000; // ms; seldom news
-const kCallsPause = 4000;   // ms; nodes are asked each time
+const kTasksPause = 10_000; // ms; the list is long and rarely changes
+const kEdgePause = 5000;    // ms; each request queries HAProxy
+const kNetworksPause = 5000; // ms; rarely changes
+const kCallsPause = 4000;   // ms; each request queries all nodes
 
 const rates = new Rates();
 const feed = new VipFeed();
@@ -29,14 +29,14 @@ let lastAnswer = null;  // ms
 let latest = null;
 let place = {};
 
-const absent = new Set();  // what this daemon does not have; asked again when the page is looked at anew
+const absent = new Set();  // paths that returned 404; retried when the page becomes visible again
 
-/** The JSON at `path`; null if there is nothing at it. */
+/** Returns the JSON at `path`, or null for a 404. */
 async function get(path) {
   const name = path.split('?')[0];
   if (absent.has(name)) return null;
-  // no-cache: the browser sends what it has for comparison, and gets a 304 if that is still the same.
-  const reply = await fetch(`.${path}`, {signal: AbortSignal.timeout(kLimit), cache: 'no-cache'});
+  // no-cache makes the browser revalidate its copy, so an unchanged response is a 304.
+  const reply = await fetch(`.${path}`, {signal: AbortSignal.timeout(kTimeout), cache: 'no-cache'});
   if (reply.status === 404) {
     absent.add(name);
     return null;
@@ -52,9 +52,9 @@ function markUnservedVips({status, vips}) {
   for (const vip of vips) vip.unserved = unserved.has(vip);
 }
 
-async function ask() {
-  const asked = get(feed.path(vipsView.open())).catch((error) => error);  // 503 while the cluster is not known yet
-  const [status, vips, nodes, changes] = await Promise.all([get('/v1/status'), asked, get('/v1/nodes'), get('/v1/changes')]);
+async function fetchState() {
+  const vipsRequest = get(feed.path(vipsView.open())).catch((error) => error);  // 503 while the cluster is not known yet
+  const [status, vips, nodes, changes] = await Promise.all([get('/v1/status'), vipsRequest, get('/v1/nodes'), get('/v1/changes')]);
   const known = status.cluster?.complete !== false;
   if (vips instanceof Error && known) throw vips;
   lastAnswer = Date.now();
@@ -64,65 +64,65 @@ async function ask() {
   rates.take(lastAnswer / 1000, totals(latest.vips));
 }
 
-let tasksAsked = 0;  // ms
-async function askTasks() {
+let tasksFetchedAt = 0;  // ms
+async function refreshTasks() {
   const path = taskList.path();
-  if (path === null || Date.now() - tasksAsked < kTasksPause) return;
-  tasksAsked = Date.now();
+  if (path === null || Date.now() - tasksFetchedAt < kTasksPause) return;
+  tasksFetchedAt = Date.now();
   const tasks = await get(path).catch(() => null);
   if (tasks && path === taskList.path()) taskList.show(tasks);
 }
 
-let edgeAsked = 0;  // ms
-async function askEdge() {
+let edgeFetchedAt = 0;  // ms
+async function refreshEdge() {
   const isEdge = latest.status.edge === true;
-  by('edge-section').hidden = by('edge-place').hidden = !isEdge;
-  if (!isEdge || Date.now() - edgeAsked < kEdgePause) return;
-  edgeAsked = Date.now();
+  byId('edge-section').hidden = byId('edge-place').hidden = !isEdge;
+  if (!isEdge || Date.now() - edgeFetchedAt < kEdgePause) return;
+  edgeFetchedAt = Date.now();
   const [view, edge] = await Promise.all([import('./edge.js'), get('/v1/edge')]).catch(() => []);
   if (edge) view.showEdge(edge);
 }
 
-let networksAsked = 0;  // ms
-async function askNetworks() {
+let networksFetchedAt = 0;  // ms
+async function refreshNetworks() {
   const some = latest.status.networks === true;
-  by('networks-section').hidden = by('networks-place').hidden = !some;
-  if (!some || Date.now() - networksAsked < kNetworksPause) return;
-  networksAsked = Date.now();
+  byId('networks-section').hidden = byId('networks-place').hidden = !some;
+  if (!some || Date.now() - networksFetchedAt < kNetworksPause) return;
+  networksFetchedAt = Date.now();
   const [view, networks] = await Promise.all([import('./networks.js'), get('/v1/networks')]).catch(() => []);
   if (networks) view.showNetworks(networks, latest.nodes ?? []);
 }
 
-let callsAsked = 0;  // ms
-async function askCalls() {
-  if (by('calls-inside').hidden || !latest || latest.status.cluster?.complete === false || Date.now() - callsAsked < kCallsPause) return;
-  callsAsked = Date.now();
+let callsFetchedAt = 0;  // ms
+async function refreshCalls() {
+  if (byId('calls-inside').hidden || !latest || latest.status.cluster?.complete === false || Date.now() - callsFetchedAt < kCallsPause) return;
+  callsFetchedAt = Date.now();
   const [view, calls] = await Promise.all([import('./calls.js'), get('/v1/calls')]).catch(() => []);
   if (calls) view.showCalls(calls, latest.vips, place.calls);
 }
 
 /** While the service map is hidden, the page does not make the nodes count their connections. */
 function openCalls(open) {
-  by('calls-inside').hidden = !open;
-  by('calls-open').setAttribute('aria-expanded', String(open));
-  by('calls-open').textContent = open ? 'Hide' : 'Show';
-  callsAsked = 0;
-  askCalls();
+  byId('calls-inside').hidden = !open;
+  byId('calls-open').setAttribute('aria-expanded', String(open));
+  byId('calls-open').textContent = open ? 'Hide' : 'Show';
+  callsFetchedAt = 0;
+  refreshCalls();
 }
-by('calls-open').addEventListener('click', () => openCalls(by('calls-inside').hidden));
-by('calls-place').addEventListener('click', () => openCalls(true));
+byId('calls-open').addEventListener('click', () => openCalls(byId('calls-inside').hidden));
+byId('calls-place').addEventListener('click', () => openCalls(true));
 
-function go() {
+function applyFragment() {
   place = readPlace(location.hash);
   vipsView.go(place);
   if (latest) nodesView.show(latest.nodes, place);
   taskList.go(place);
-  if (place.calls || !by('calls-inside').hidden) openCalls(true);
-  if (place.calls) by('calls').scrollIntoView({block: 'nearest'});
-  tasksAsked = 0;
-  askTasks();
+  if (place.calls || !byId('calls-inside').hidden) openCalls(true);
+  if (place.calls) byId('calls').scrollIntoView({block: 'nearest'});
+  tasksFetchedAt = 0;
+  refreshTasks();
 }
-window.addEventListener('hashchange', go);
+window.addEventListener('hashchange', applyFragment);
 
 function show(answering) {
   document.body.classList.toggle('stale', !answering);
@@ -133,17 +133,17 @@ function show(answering) {
     else if (summary.kind === 'not_ready') detail.links = [runbookLink()];
   }
   showHealth(summary);
-  by('fresh').textContent = answering ? 'live' : 'disconnected';
+  byId('fresh').textContent = answering ? 'live' : 'disconnected';
   if (!answering) return;
   showTop(latest.status);
   const perSecond = rates.sum(latest.vips.map(vipKey));
   showFigures({...latest, perSecond});
   vipsView.show(latest.vips, latest.status.cluster?.complete !== false, latest.more);
   nodesView.show(latest.nodes, place);
-  askTasks();
-  askEdge();
-  askNetworks();
-  askCalls();
+  refreshTasks();
+  refreshEdge();
+  refreshNetworks();
+  refreshCalls();
   showChanges(latest.changes);
 }
 
@@ -153,13 +153,13 @@ async function poll() {
   const began = Date.now(), isFirst = lastAnswer === null || feed.more > 0;
   let answering = true;
   try {
-    await ask();
+    await fetchState();
   } catch {
     answering = false;
     absent.clear();
   }
   show(answering);
-  const wait = answering && feed.more > 0 ? 0 : pause(isFirst ? 0 : Date.now() - began, answering);  // everything comes only once
+  const wait = answering && feed.more > 0 ? 0 : pause(isFirst ? 0 : Date.now() - began, answering);  // do not back off for the initial full list
   timer = document.hidden ? null : setTimeout(poll, wait);
 }
 document.addEventListener('visibilitychange', () => {
@@ -168,10 +168,10 @@ document.addEventListener('visibilitychange', () => {
   poll();
 });
 
-let asked = 0;
+let latestLookup = 0;
 async function lookup() {
-  const name = by('lookup-name').value.trim();
-  const mine = ++asked;
+  const name = byId('lookup-name').value.trim();
+  const lookupId = ++latestLookup;
   if (name === '') return showLookup([], 'Enter a full or partial DNS name.');
   let answer;
   try {
@@ -179,7 +179,7 @@ async function lookup() {
   } catch {
     answer = null;
   }
-  if (mine !== asked) return;  // somebody typed on
+  if (lookupId !== latestLookup) return;  // superseded by newer input
   if (answer === null) return showLookup([], 'Lookup failed: the daemon did not return a result. Try again.');
   const exact = name.toLowerCase().replace(/\.$/, '');
   const isExact = (record) => record.name.replace(/\.$/, '') === exact;
@@ -189,11 +189,11 @@ async function lookup() {
     : 'No matching records in the cluster zones. Queries for other zones are forwarded to the upstream servers.');
 }
 let typing = null;
-by('lookup-name').addEventListener('input', () => {
+byId('lookup-name').addEventListener('input', () => {
   clearTimeout(typing);
   typing = setTimeout(lookup, kTypingPause);
 });
-by('lookup-form').addEventListener('submit', (event) => {
+byId('lookup-form').addEventListener('submit', (event) => {
   event.preventDefault();
   clearTimeout(typing);
   lookup();
@@ -202,17 +202,17 @@ by('lookup-form').addEventListener('submit', (event) => {
 document.addEventListener('keydown', (event) => {
   if (event.key !== '/' || event.ctrlKey || event.metaKey || event.altKey || event.target.matches('input')) return;
   event.preventDefault();
-  by('vips-filter').focus();
+  byId('vips-filter').focus();
 });
 
-// The page's own places leave what a link has named as it is.
-by('places').addEventListener('click', (event) => {
-  const target = event.target.closest('a')?.hash && by(event.target.closest('a').hash.slice(1));
+// Navigation links scroll without changing the fragment, which holds the selection.
+byId('places').addEventListener('click', (event) => {
+  const target = event.target.closest('a')?.hash && byId(event.target.closest('a').hash.slice(1));
   if (!target) return;
   event.preventDefault();
   target.focus();
   target.scrollIntoView();
 });
 
-if (location.hash !== '') go();
+if (location.hash !== '') applyFragment();
 poll();

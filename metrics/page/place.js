@@ -1,9 +1,9 @@
-// What the address names after its "#", so that a colleague gets the same view:
-// #vip=web.marathon:80/tcp, #node=10.66.0.3, #app=web, #task=web.3f2c, #calls=web.
+// A "place" is the selection in the URL fragment, which makes a view shareable: #vip=web.marathon:80/tcp, #node=10.66.0.3,
+// #app=web, #task=web.3f2c, #calls=web.
 
 const kKinds = ['vip', 'node', 'app', 'task', 'calls'];
 
-/** {vip?, node?, app?, task?, calls?}; other fragments are places on the page, and no part of it. */
+/** Parses a fragment into {vip?, node?, app?, task?, calls?}. Ignores section anchors. */
 export function readPlace(hash) {
   const place = {};
   for (const part of hash.replace(/^#/, '').split('&')) {
@@ -14,7 +14,7 @@ export function readPlace(hash) {
       const value = decodeURIComponent(part.slice(at + 1));
       if (value !== '') place[kind] = value;
     } catch {
-      // A link that was cut short names nothing.
+      // Ignore a truncated escape sequence.
     }
   }
   return place;
@@ -28,5 +28,5 @@ export function linkTo(place) {
 
 export const isNarrowed = ({node, app, task}) => Boolean(node || app || task);
 
-/** The address of an endpoint, as tasks have it: [fd00::1]:80 -> fd00::1 */
+/** Returns the host of an endpoint: [fd00::1]:80 -> fd00::1 */
 export const hostOf = (endpoint) => String(endpoint).replace(/:\d+$/, '').replace(/^\[|\]$/g, '');

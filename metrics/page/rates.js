@@ -1,25 +1,25 @@
-// Connections a second, worked out of totals that the daemon tells now and then.
+// Connection rates, derived from the daemon's counters.
 
 import {backendsOf} from './feed.js';
 
-export const kStep = 10;    // seconds; the daemon refreshes its counters at most so often
-export const kWindow = 25;  // seconds a rate is taken over, two steps and a bit
-export const kPoints = 90;  // of a sparkline: three minutes at one poll in two seconds
-const kFewPoints = 8;       // a line of less is a speck
+export const kStep = 10;    // seconds between the daemon's counter updates
+export const kWindow = 25;  // seconds to average over: two steps and a margin
+export const kPoints = 90;  // per sparkline: three minutes at one poll every two seconds
+const kMinPoints = 8;       // a shorter sparkline is not drawn
 
 /**
- * Connections a second of each VIP and backend. The daemon reads the kernel's counters at most every
- * kStep seconds, so totals stand still and then jump: what counts is the time between two jumps.
+ * Connections per second of each VIP and backend. The daemon reads the kernel's counters at most every kStep seconds, so
+ * the totals change in jumps, and a rate is measured between two jumps.
  */
 export class Rates {
   #series = new Map();  // key -> {last: total, jumps: [[time, total]…], points: [rate…]}
 
-  /** `time` in seconds. Keys that are not given again are forgotten. */
+  /** Adds a sample of all totals at `time`, in seconds. Keys that it omits are dropped. */
   take(time, totals) {
     const next = new Map();
     for (const [key, total] of totals) {
       let series = this.#series.get(key);
-      if (!series || total < series.last) {  // new, or the daemon began anew
+      if (!series || total < series.last) {  // a new key, or the daemon restarted
         series = {last: total, since: time, jumps: [[time, total]], changed: false, points: series?.points ?? []};
       }
       const {jumps, points} = series;
@@ -36,8 +36,8 @@ export class Rates {
       while (jumps.length > 1 && time - jumps[1][0] >= kWindow) jumps.shift();
       const [began, base] = jumps[0];
       const [ended] = jumps.at(-1);
-      const until = time - ended > kStep + 2 ? time : ended;  // a jump is overdue: it slows down
-      // Nothing is known of one that is new until its counter has had the time to move.
+      const until = time - ended > kStep + 2 ? time : ended;  // without the expected jump, the rate decays
+      // The rate of a new series is unknown until its counter has had time to change.
       const known = points.length > 0 || jumps.length > 1 || time - series.since > kStep + 2;
       if (known) points.push(until > began ? (total - base) / (until - began) : 0);
       if (points.length > kPoints) points.shift();
@@ -46,9 +46,9 @@ export class Rates {
     this.#series = next;
   }
 
-  /** NaN: not known yet. */
+  /** Returns NaN if the rate is not known yet. */
   of(key) { return this.#series.get(key)?.points.at(-1) ?? NaN; }
-  /** Of all of them together, as far as they are known. */
+  /** Returns the sum of the known rates, or NaN if none is known. */
   sum(keys) {
     const known = keys.map((key) => this.of(key)).filter(Number.isFinite);
     return known.length === 0 && keys.length > 0 ? NaN : known.reduce((sum, rate) => sum + rate, 0);
@@ -58,7 +58,7 @@ export class Rates {
 
 export const vipKey = (vip) => `${vip.address}/${vip.protocol}`;
 
-/** What Rates.take() wants: a row for each VIP, and one for each backend whose connections are told. */
+/** Yields the input of Rates.take(): one entry per VIP, and one per backend that has a connection count. */
 export function* totals(vips) {
   for (const vip of vips) {
     yield [vipKey(vip), vip.connections ?? 0];
@@ -66,9 +66,9 @@ export function* totals(vips) {
   }
 }
 
-/** A path for an SVG of 100 x 24; none before there is a course to be seen. */
+/** Returns an SVG path for a 100 x 24 box, or an empty string if there is nothing to draw. */
 export function sparkline(points) {
-  if (points.length < kFewPoints || !points.some((value) => value > 0)) return '';
+  if (points.length < kMinPoints || !points.some((value) => value > 0)) return '';
   const top = Math.max(...points, 1e-9);
   const step = 100 / (kPoints - 1);
   const start = 100 - (points.length - 1) * step;

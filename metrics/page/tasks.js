@@ -1,8 +1,8 @@
-// What tasks say of themselves: beside a VIP's backends, and in the list of a node, an app or one task.
+// Task data for the backend tables and the task list.
 
 import {hostOf} from './place.js';
 
-/** What the last health check said, as far as the state has it. */
+/** Describes the result of the last health check. */
 export function healthText(task, backend = {}) {
   const reason = backend.health_reason || task?.health_reason;
   if (typeof reason === 'string' && reason !== '') return reason;
@@ -17,8 +17,8 @@ export function healthText(task, backend = {}) {
 export const taskState = (task) => String(task.state ?? '').replace(/^TASK_/, '').replaceAll('_', ' ').toLowerCase();
 
 /**
- * A row for each backend with its task, then one for each task that ought to be a backend and is none.
- * A container of this very node is reached at its own address, where the others have the node's.
+ * Returns one row per backend with its task, followed by the VIP's tasks that have no backend. A local container's
+ * backend is its own address instead of the task's endpoint, so it is matched by address.
  */
 export function backendRows(backends, tasks, label) {
   const at = new Map();
@@ -26,21 +26,21 @@ export function backendRows(backends, tasks, label) {
     const ports = (task.ports ?? []).filter((port) => (port.vips ?? []).includes(label));
     for (const endpoint of ports.flatMap((port) => port.endpoints ?? [])) at.set(endpoint, task);
   }
-  const left = new Set(tasks);
+  const unmatched = new Set(tasks);
   const claim = (task) => {
-    left.delete(task);
+    unmatched.delete(task);
     return task;
   };
   const rows = backends.map((backend) => ({backend, task: claim(at.get(backend.endpoint))}));
   for (const row of rows.filter(({task}) => !task)) {
-    row.task = claim([...left].find((task) => (task.addresses ?? []).includes(hostOf(row.backend.endpoint))));
+    row.task = claim([...unmatched].find((task) => (task.addresses ?? []).includes(hostOf(row.backend.endpoint))));
   }
-  return [...rows, ...[...left].map((task) => ({backend: null, task}))];
+  return [...rows, ...[...unmatched].map((task) => ({backend: null, task}))];
 }
 
-/** By name, those with trouble first. */
+/** Sorts unhealthy tasks first, then by name. */
 export function sortTasks(tasks) {
-  const fit = (task) => Number(task.state === 'TASK_RUNNING' && !task.host_down && !task.agent_unseen && (task.exclusion ?? 'none') === 'none' && task.health !== 'unhealthy' && task.health !== 'pending');
-  const key = (task) => `${fit(task)} ${task.name} ${task.id}`;
+  const isHealthy = (task) => Number(task.state === 'TASK_RUNNING' && !task.host_down && !task.agent_unseen && (task.exclusion ?? 'none') === 'none' && task.health !== 'unhealthy' && task.health !== 'pending');
+  const key = (task) => `${isHealthy(task)} ${task.name} ${task.id}`;
   return [...tasks].sort((a, b) => (key(a) < key(b) ? -1 : 1));
 }

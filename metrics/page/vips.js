@@ -1,14 +1,14 @@
-// The list of VIPs. An open one shows its backends, and what each task behind it says of itself.
+// The list of VIPs. An expanded VIP shows its backends and their tasks.
 
-import {by, kPage, List, make, more, say, set, setWrappableText} from './dom.js';
+import {byId, kPage, List, make, more, setText, setAttr, setWrappableText} from './dom.js';
 import {backendsOf} from './feed.js';
 import {backendState, callNames, count, pickVips, rate, shortName, vipLabel} from './model.js';
 import {linkTo} from './place.js';
 import {sparkline, vipKey} from './rates.js';
 import {backendRows, healthText, taskState} from './tasks.js';
 
-const kMaxBlocks = 12;      // backends drawn one by one
-const kTasksPause = 10_000; // ms; until the tasks of an open VIP are asked for again
+const kMaxBlocks = 12;      // backend markers per VIP
+const kTasksPause = 10_000; // ms between refreshes of an expanded VIP's tasks
 const kSvg = 'http://www.w3.org/2000/svg';
 
 /** Explanations for an empty list. A missing VIP has a message that includes its label. */
@@ -27,22 +27,22 @@ function backendRow() {
     element: make('tr', {}, ...cells),
     update({backend, task, perSecond}) {
       const state = backend ? backendState(backend, task) : {kind: 'no_backend', out: true, text: `not a backend (${taskState(task)})`};
-      say(cells[0], backend ? String(backend.endpoint) : '–');
-      set(cells[1], 'class', state.out ? 'state-drain' : '');
-      set(cells[1], 'data-kind', state.kind);
-      say(cells[1], state.text);
-      say(cells[2], healthText(task, backend ?? {}));
+      setText(cells[0], backend ? String(backend.endpoint) : '–');
+      setAttr(cells[1], 'class', state.out ? 'state-drain' : '');
+      setAttr(cells[1], 'data-kind', state.kind);
+      setText(cells[1], state.text);
+      setText(cells[2], healthText(task, backend ?? {}));
       setWrappableText(link, task ? String(task.id) : '–');
-      if (task) set(link, 'href', linkTo({task: task.id}));
+      if (task) setAttr(link, 'href', linkTo({task: task.id}));
       else link.removeAttribute('href');
-      say(cells[4], rate(perSecond));
-      say(cells[5], count(backend?.connections));
+      setText(cells[4], rate(perSecond));
+      setText(cells[5], count(backend?.connections));
     },
   };
 }
 
-/** What an open VIP shows. `loadTasks(label)` promises the tasks behind it, or null. */
-function inside(rates, loadTasks) {
+/** Creates the details of an expanded VIP. `loadTasks(label)` resolves to the VIP's tasks, or null. */
+function vipDetails(rates, loadTasks) {
   const reason = make('span'), command = make('code'), link = make('a', {}, 'Link to this VIP');
   const callers = make('a', {}, 'Show in service map');
   const note = make('p', {class: 'empty'}, reason, command, ' on this node. ', link, ' ', callers);
@@ -51,7 +51,7 @@ function inside(rates, loadTasks) {
     ...['Backend', 'State', 'Last health check', 'Task'].map((text) => make('th', {scope: 'col'}, text)),
     ...['Connections/s', 'Total'].map((text) => make('th', {scope: 'col', class: 'num'}, text)))), body);
   const list = new List(body, backendRow);
-  let tasks = [], asked = null, askedAt = 0, current = null;
+  let tasks = [], loadedFor = null, loadedAt = 0, current = null;
 
   const draw = () => {
     const {vip, state} = current;
@@ -59,23 +59,23 @@ function inside(rates, loadTasks) {
     list.show(rows.map((row) => ({...row, perSecond: row.backend ? rates.of(`${vipKey(vip)} ${row.backend.endpoint}`) : NaN})),
       ({backend, task}) => backend?.endpoint ?? `task ${task.id}`);
     table.hidden = rows.length === 0;
-    say(reason, `${state.state === 'bad' ? 'Connections to this VIP are likely to fail. ' : ''}For details, run `);
-    say(command, `muster vip ${shortName(vip)}`);
-    set(link, 'href', linkTo({vip: vipLabel(vip)}));
+    setText(reason, `${state.state === 'bad' ? 'Connections to this VIP are likely to fail. ' : ''}For details, run `);
+    setText(command, `muster vip ${shortName(vip)}`);
+    setAttr(link, 'href', linkTo({vip: vipLabel(vip)}));
     callers.hidden = !vip.apps?.length;
-    set(callers, 'href', linkTo({calls: callNames(vip)[0]}));
+    setAttr(callers, 'href', linkTo({calls: callNames(vip)[0]}));
   };
   return {
     element: make('div', {class: 'inside', tabindex: '0', role: 'group', 'aria-label': 'Backends'}, table, note),
     update(row) {
       current = row;
       draw();
-      // What tasks say changes with the VIP's row, or soon after; some say how long it is so.
+      // Reload the tasks when the backends change, and periodically, because health texts contain ages.
       const now = Date.now();
-      if (asked === row.vip.backend && now - askedAt < kTasksPause) return;
-      [asked, askedAt] = [row.vip.backend, now];
+      if (loadedFor === row.vip.backend && now - loadedAt < kTasksPause) return;
+      [loadedFor, loadedAt] = [row.vip.backend, now];
       loadTasks(vipLabel(row.vip)).then((found) => {
-        if (askedAt !== now || !found) return;
+        if (loadedAt !== now || !found) return;
         tasks = found;
         draw();
       });
@@ -86,73 +86,73 @@ function inside(rates, loadTasks) {
 function vipRow(rates, loadTasks) {
   const dot = make('span', {class: 'dot', role: 'img'});
   const name = make('b'), tail = make('span', {class: 'tail'}), address = make('span', {class: 'mono address'});
-  const blocks = make('span', {class: 'blocks', 'aria-hidden': 'true'}), said = make('span');
+  const blocks = make('span', {class: 'blocks', 'aria-hidden': 'true'}), stateText = make('span');
   const svg = document.createElementNS(kSvg, 'svg'), line = document.createElementNS(kSvg, 'path');
   for (const [key, value] of [['class', 'spark'], ['viewBox', '0 0 100 24'], ['preserveAspectRatio', 'none'], ['aria-hidden', 'true']]) svg.setAttribute(key, value);
   svg.append(line);
   const number = make('span');
   const summary = make('summary', {}, dot, make('span', {class: 'vip'}, name, tail), address,
-    make('span', {class: 'backs'}, blocks, said), svg, make('span', {class: 'rate'}, number, make('small', {}, ' /s')),
+    make('span', {class: 'backs'}, blocks, stateText), svg, make('span', {class: 'rate'}, number, make('small', {}, ' /s')),
     make('span', {class: 'turn', 'aria-hidden': 'true'}));
   const details = make('details', {}, summary);
   let current = null, shown = null;
   const fill = () => {
-    if (!shown) details.append((shown = inside(rates, loadTasks)).element);
+    if (!shown) details.append((shown = vipDetails(rates, loadTasks)).element);
     shown.update(current);
   };
   details.addEventListener('toggle', () => { if (details.open) fill(); });
   return {
     element: make('li', {}, details),
     summary,
-    /** The daemon's id of it, if its backends are in sight. */
+    /** Returns the VIP's ID if it is expanded. */
     openId: () => (details.open ? current.vip.id : undefined),
     open() { details.open = true; },
     update(row) {
       current = row;
       const {vip, state} = row;
-      set(dot, 'data-state', state.state);
-      set(dot, 'aria-label', {good: 'healthy', warn: 'degraded', bad: 'unavailable'}[state.state]);
-      say(name, shortName(vip));
-      say(tail, ` ${vip.protocol}`);
-      say(address, vip.address === vip.vip ? '' : String(vip.address));
-      set(details, 'data-name', String(vip.vip));
+      setAttr(dot, 'data-state', state.state);
+      setAttr(dot, 'aria-label', {good: 'healthy', warn: 'degraded', bad: 'unavailable'}[state.state]);
+      setText(name, shortName(vip));
+      setText(tail, ` ${vip.protocol}`);
+      setText(address, vip.address === vip.vip ? '' : String(vip.address));
+      setAttr(details, 'data-name', String(vip.vip));
       drawBlocks(blocks, vip.backend ?? []);
-      say(said, state.text);
-      set(line, 'd', sparkline(rates.points(vipKey(vip))));
-      say(number, rate(row.rate));
+      setText(stateText, state.text);
+      setAttr(line, 'd', sparkline(rates.points(vipKey(vip))));
+      setText(number, rate(row.rate));
       if (details.open) fill();
     },
   };
 }
 
 function drawBlocks(parent, backends) {
-  const drained = (backend) => Number(backendState(backend).out);  // first, so that none is cut off unseen
+  const drained = (backend) => Number(backendState(backend).out);  // sorted first, so that the limit does not hide them
   const shown = [...backends].sort((a, b) => drained(b) - drained(a)).slice(0, kMaxBlocks);
   while (parent.children.length > shown.length) parent.lastChild.remove();
   while (parent.children.length < shown.length) parent.append(make('i'));
-  shown.forEach((backend, i) => set(parent.children[i], 'data-state', drained(backend) ? 'drain' : backend.weight > 0 ? 'serve' : 'standby'));
+  shown.forEach((backend, i) => setAttr(parent.children[i], 'data-state', drained(backend) ? 'drain' : backend.weight > 0 ? 'serve' : 'standby'));
 }
 
 export class Vips {
   #limit = kPage;
   #vips = [];
   #place = {};
-  #known = null;  // until there was an answer
-  #more = 0;      // that are yet to be told
-  #wanted = null;  // the VIP that a link names, until it was shown
+  #known = null;  // null until the first response
+  #more = 0;      // VIPs that have not been fetched yet
+  #wanted = null;  // the VIP selected in the URL, until it has been shown
   constructor(rates, loadTasks) {
     this.rates = rates;
-    this.list = new List(by('vips-list'), () => vipRow(rates, loadTasks), by('vips'));
-    for (const input of [by('vips-filter'), ...document.querySelectorAll('input[name=sort]')]) {
+    this.list = new List(byId('vips-list'), () => vipRow(rates, loadTasks), byId('vips'));
+    for (const input of [byId('vips-filter'), ...document.querySelectorAll('input[name=sort]')]) {
       input.addEventListener('input', () => { this.#limit = kPage; this.#draw(); });
     }
-    by('vips-more').addEventListener('click', () => { this.#limit += kPage; this.#draw(); });
+    byId('vips-more').addEventListener('click', () => { this.#limit += kPage; this.#draw(); });
   }
 
-  /** Ids of the VIPs whose backends are in sight. */
+  /** Returns the IDs of the expanded VIPs. */
   open() { return this.#rows().map((row) => row.openId()); }
 
-  /** `known`: the daemon has a complete state, so that what is not there does not exist, but for `more` that are yet to come. */
+  /** `known` is true if the daemon has a complete state. `more` is the number of VIPs that have not been fetched yet. */
   show(vips, known, more = 0) {
     this.#vips = vips;
     this.#known = known;
@@ -171,20 +171,20 @@ export class Vips {
 
   #draw() {
     const sort = document.querySelector('input[name=sort]:checked').value;
-    const rows = pickVips(this.#vips, {filter: by('vips-filter').value, sort, rates: this.rates, place: this.#place});
+    const rows = pickVips(this.#vips, {filter: byId('vips-filter').value, sort, rates: this.rates, place: this.#place});
     const focused = this.list.focused();
-    // The row with the focus stays, however far it has moved.
+    // Keep the focused row even if it has moved beyond the limit.
     const shown = rows.filter((row, i) => i < this.#limit || vipKey(row.vip) === focused);
     this.list.show(shown, (row) => vipKey(row.vip));
     const all = this.#vips.length + this.#more, isWhole = this.#more === 0;
-    say(by('vips-count'), rows.length === this.#vips.length ? count(all) : `${count(rows.length)} of ${count(all)}`);
-    const empty = by('vips-empty'), isMissing = isWhole && this.#place.vip !== undefined && all > 0 && !rows[0]?.named;
+    setText(byId('vips-count'), rows.length === this.#vips.length ? count(all) : `${count(rows.length)} of ${count(all)}`);
+    const empty = byId('vips-empty'), isMissing = isWhole && this.#place.vip !== undefined && all > 0 && !rows[0]?.named;
     empty.hidden = rows.length > 0 && !isMissing;
-    by('vips-head').hidden = rows.length === 0;
+    byId('vips-head').hidden = rows.length === 0;
     const reason = isMissing ? 'missing' : !isWhole ? 'loading' : all > 0 ? 'no_match' : !this.#known ? 'no_state' : 'no_vips';
-    set(empty, 'data-reason', reason);
-    say(empty, isMissing ? `VIP ${this.#place.vip} does not exist.` : kEmptyMessages[reason]);
-    more(by('vips-more'), rows.length - shown.length + (rows.length === this.#vips.length ? this.#more : 0));
+    setAttr(empty, 'data-reason', reason);
+    setText(empty, isMissing ? `VIP ${this.#place.vip} does not exist.` : kEmptyMessages[reason]);
+    more(byId('vips-more'), rows.length - shown.length + (rows.length === this.#vips.length ? this.#more : 0));
     this.#follow(rows[0]);
   }
 

@@ -1,14 +1,14 @@
-// The status page by keyboard, with a screen reader, and in colours that its reader has chosen.
+// Accessibility of the status page: keyboard, screen readers and color schemes.
 
 import assert from 'node:assert/strict';
 import {test} from 'node:test';
 
 import {healthIs, modules, onPage} from './browser.mjs';
-import {cluster, node, plain, status, task, vip} from './samples.mjs';
+import {cluster, node, minimalApi, status, task, vip} from './samples.mjs';
 
 const {source: axe} = modules('axe-core');
 
-/** What axe-core finds wrong, with one place for each. */
+/** Returns axe-core's violations, with one example element each. */
 const violations = async (page) => {
   await page.evaluate(axe);
   return page.evaluate(async () => {
@@ -17,8 +17,8 @@ const violations = async (page) => {
   });
 };
 
-for (const [name, options] of [['desk, light', {colorScheme: 'light'}], ['phone, dark', {colorScheme: 'dark', viewport: {width: 360, height: 740}}]]) {
-  test(`axe-core finds nothing: ${name}`, () => {
+for (const [name, options] of [['desktop, light', {colorScheme: 'light'}], ['phone, dark', {colorScheme: 'dark', viewport: {width: 360, height: 740}}]]) {
+  test(`axe-core reports no violations: ${name}`, () => {
     const answers = {...cluster(), '/v1/tasks': [task('web.marathon'), task('web.marathon', {id: 'web.2', health: 'unhealthy'})]};
     const problems = [{kind: 'nodes_down', level: 'warn', text: "1 node's daemon is down: 10.66.0.11", since_seconds: 40}];
     answers['/v1/status'] = {...status(), edge: true, networks: true, problems};
@@ -37,18 +37,18 @@ for (const [name, options] of [['desk, light', {colorScheme: 'light'}], ['phone,
   });
 }
 
-test('the focus stays on a VIP that moves, however far, and goes to the heading when it is gone', () => {
+test('the focus stays on a VIP that moves, and goes to the heading when the VIP is removed', () => {
   const vips = (weight, many = 0) => [vip('web.marathon', [weight]), vip('api.marathon', [1], {id: 2}),
     ...Array.from({length: many}, (_, i) => vip(`a${i}.marathon`, [], {id: i + 3}))];
-  const answers = plain(vips(1));
+  const answers = minimalApi(vips(1));
   return onPage(answers, {}, async (page) => {
     const summary = page.locator('details[data-name^="web"] summary');
     const focused = () => page.evaluate(() => document.activeElement.closest('details')?.dataset.name.split('.')[0] ?? document.activeElement.id);
     await summary.focus();
     await page.evaluate(() => document.activeElement.addEventListener('blur', () => { window.lost = true; }));
-    answers['/v1/vips'] = vips(0);  // one with trouble comes first
+    answers['/v1/vips'] = vips(0);  // an unhealthy VIP sorts first
     await page.locator('#vips-list li:first-child details[data-name^="web"]').waitFor();
-    answers['/v1/vips'] = vips(1, 150);  // and behind 150 worse ones it is not among the first hundred
+    answers['/v1/vips'] = vips(1, 150);  // 150 worse VIPs push it off the first page
     await page.locator('details[data-name^="a2."]').waitFor();
     assert.equal(await focused(), 'web');
     assert.equal(await page.evaluate(() => window.lost), undefined);
@@ -58,10 +58,10 @@ test('the focus stays on a VIP that moves, however far, and goes to the heading 
   });
 });
 
-test('a screen reader hears what changes, and not that time passes', () => {
+test('a screen reader announces changes, but not elapsed time', () => {
   let age = 100;
   const problem = {kind: 'state_old', level: 'warn', text: 'The last good state is served'};
-  const answers = plain(undefined, {'/v1/status': () => ({...status(), uptime_seconds: age, problems: [{...problem, since_seconds: age += 7}]})});
+  const answers = minimalApi(undefined, {'/v1/status': () => ({...status(), uptime_seconds: age, problems: [{...problem, since_seconds: age += 7}]})});
   return onPage(answers, {}, async (page) => {
     // The service map announces its first result, so listen only after that.
     await page.locator('#calls-note', {hasText: 'VIP'}).waitFor({state: 'attached'});
@@ -79,9 +79,9 @@ test('a screen reader hears what changes, and not that time passes', () => {
   });
 });
 
-test('looking up a name is a few keys away, and long lists scroll by keyboard', () => {
+test('the DNS lookup is reachable by keyboard, and long lists scroll by keyboard', () => {
   const changes = Array.from({length: 200}, (_, i) => ({id: 200 - i, at: Date.now() / 1000 - i, what: 'other', text: `change ${i}`}));
-  const answers = plain(Array.from({length: 100}, (_, i) => vip(`app${i}.marathon`, [1], {id: i})), {'/v1/changes': {changes}, '/v1/nodes': {nodes: [node(1)]}});
+  const answers = minimalApi(Array.from({length: 100}, (_, i) => vip(`app${i}.marathon`, [1], {id: i})), {'/v1/changes': {changes}, '/v1/nodes': {nodes: [node(1)]}});
   return onPage(answers, {}, async (page) => {
     await page.locator('#changes-list li').nth(199).waitFor();
     for (let i = 0; i < 4; ++i) await page.keyboard.press('Tab');
@@ -90,7 +90,7 @@ test('looking up a name is a few keys away, and long lists scroll by keyboard', 
     for (let i = 0; i < 2; ++i) await page.keyboard.press('Tab');
     assert.equal(await page.evaluate(() => document.activeElement.id), 'changes-scroll');
     await page.keyboard.press('End');
-    // Not waitForFunction: the page's policy lets it look only once.
+    // waitForFunction cannot poll under the page's Content-Security-Policy.
     let top = 0;
     for (let i = 0; i < 100 && top < 1000; ++i) {
       await page.waitForTimeout(50);
@@ -100,31 +100,31 @@ test('looking up a name is a few keys away, and long lists scroll by keyboard', 
   });
 });
 
-test('in high contrast each state has a mark that is painted', () => {
-  const answers = plain([vip('good.marathon', [1, 0]), vip('bad.marathon', [], {id: 2})], {'/v1/nodes': {nodes: [node(1), node(2, {status: 'left'})]}});
+test('every state marker is visible in forced-colors mode', () => {
+  const answers = minimalApi([vip('good.marathon', [1, 0]), vip('bad.marathon', [], {id: 2})], {'/v1/nodes': {nodes: [node(1), node(2, {status: 'left'})]}});
   return onPage(answers, {forcedColors: 'active'}, async (page) => {
     await page.locator('#nodes-list li').nth(1).waitFor();
     const unseen = await page.evaluate(() => [...document.querySelectorAll('.dot, .blocks i')].filter((mark) => {
       const {backgroundColor, borderTopColor, borderTopWidth} = getComputedStyle(mark);
-      const ground = getComputedStyle(document.documentElement).backgroundColor;
-      return backgroundColor === ground && (borderTopWidth === '0px' || borderTopColor === ground);
+      const background = getComputedStyle(document.documentElement).backgroundColor;
+      return backgroundColor === background && (borderTopWidth === '0px' || borderTopColor === background);
     }).map((mark) => mark.outerHTML));
     assert.deepEqual(unseen, []);
   });
 });
 
 for (const colorScheme of ['light', 'dark']) {
-  test(`text can be read against its ground: ${colorScheme}`, () => onPage(cluster(), {colorScheme}, async (page) => {
+  test(`text has sufficient contrast: ${colorScheme}`, () => onPage(cluster(), {colorScheme}, async (page) => {
     await page.locator('#nodes-list li').nth(5).waitFor();
     const poor = await page.evaluate(() => {
       const parse = (color) => color.match(/[\d.]+/g).map(Number);
       const luminance = ([r, g, b]) => [r, g, b].map((c) => c / 255).map((c) => (c <= 0.03928 ? c / 12.92 : ((c + 0.055) / 1.055) ** 2.4))
         .reduce((sum, c, i) => sum + c * [0.2126, 0.7152, 0.0722][i], 0);
-      const ground = (e) => { for (; e; e = e.parentElement) { const c = parse(getComputedStyle(e).backgroundColor); if (c.length < 4 || c[3] > 0) return c; } return [255, 255, 255]; };
+      const background = (e) => { for (; e; e = e.parentElement) { const c = parse(getComputedStyle(e).backgroundColor); if (c.length < 4 || c[3] > 0) return c; } return [255, 255, 255]; };
       const out = [];
       for (const e of document.querySelectorAll('h1, h2, li, dt, dd, small, b, p, summary span, a')) {
         if (![...e.childNodes].some((n) => n.nodeType === 3 && n.data.trim()) || e.getClientRects().length === 0) continue;
-        const [a, b] = [luminance(parse(getComputedStyle(e).color)), luminance(ground(e))].sort((x, y) => y - x);
+        const [a, b] = [luminance(parse(getComputedStyle(e).color)), luminance(background(e))].sort((x, y) => y - x);
         const ratio = (a + 0.05) / (b + 0.05);
         if (ratio < 4.5) out.push(`${e.textContent.slice(0, 30)}: ${ratio.toFixed(2)}`);
       }

@@ -1,4 +1,4 @@
-// The status page in a real browser, for tests.
+// Helpers that open the status page in Chromium.
 
 import assert from 'node:assert/strict';
 import {createRequire} from 'node:module';
@@ -14,7 +14,10 @@ let browser;
 before(async () => { browser = await chromium.launch({executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', headless: true, args: kArguments}); });
 after(() => browser?.close());
 
-/** A page over `answers`; `check` gets it. Anything the page asks elsewhere, or logs, fails the test. */
+/**
+ * Runs `check` on a page whose API responses are `answers`. A request to another origin, or a console error, fails the
+ * test.
+ */
 export async function onPage(answers, options, check) {
   const server = await standIn(answers);
   try {
@@ -26,15 +29,15 @@ export async function onPage(answers, options, check) {
 
 export async function visit(url, options, check) {
   const page = await browser.newPage({viewport: {width: 1100, height: 900}, ...options});
-  const wrong = [];
-  page.on('pageerror', (error) => wrong.push(`error: ${error}`));
-  page.on('console', (message) => { if (message.type() === 'error' && !/404|ERR_FAILED/.test(message.text())) wrong.push(message.text()); });
-  page.on('request', (request) => { if (!request.url().startsWith(url)) wrong.push(`asked ${request.url()}`); });
-  page.on('dialog', (dialog) => { wrong.push('a dialog'); dialog.dismiss(); });
+  const errors = [];
+  page.on('pageerror', (error) => errors.push(`error: ${error}`));
+  page.on('console', (message) => { if (message.type() === 'error' && !/404|ERR_FAILED/.test(message.text())) errors.push(message.text()); });
+  page.on('request', (request) => { if (!request.url().startsWith(url)) errors.push(`requested ${request.url()}`); });
+  page.on('dialog', (dialog) => { errors.push('a dialog'); dialog.dismiss(); });
   try {
     await page.goto(url);
     await check(page);
-    assert.deepEqual(wrong, []);
+    assert.deepEqual(errors, []);
   } finally {
     await page.close();
   }

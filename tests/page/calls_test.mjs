@@ -1,4 +1,4 @@
-// Who calls whom: which apps are in the picture, where they stand, and what the page asks for it.
+// The service map: app selection, layout and API requests.
 
 import assert from 'node:assert/strict';
 import {test} from 'node:test';
@@ -6,20 +6,20 @@ import {test} from 'node:test';
 import {around, findApp, graphOf, overview} from '../../metrics/page/calls_model.js';
 import {callNames} from '../../metrics/page/model.js';
 import {afterNextPoll, modules, onPage} from './browser.mjs';
-import {plain, vip} from './samples.mjs';
+import {minimalApi, vip} from './samples.mjs';
 
 const call = (from, to, perSecond = 1, more = {}) => ({from, kind: 'app', to: `${to}.marathon:80/tcp`, apps: [to], open: 2, per_second: perSecond, nodes: ['10.66.0.1'], ...more});
 const shop = [call('edge', 'shop', 42, {kind: 'edge'}), call('shop', 'cart', 30), call('shop', 'db', 8), call('cart', 'db', 25), call('', 'db', 0, {kind: 'process'})];
 const columnOf = (picture, key) => picture.columns.findIndex((column) => column.some((item) => item.key === key));
 
-test('callers stand left of whom they call, also where they call each other', () => {
+test('clients are placed left of their services, even with a cycle', () => {
   const picture = overview(graphOf([...shop, call('db', 'shop', 0.1)]));
   const columns = ['edge:edge', 'shop', 'cart', 'db'].map((key) => columnOf(picture, key));
   assert.deepEqual(columns, [0, 1, 2, 3]);
   assert.equal(picture.hidden, 0);
 });
 
-test('of 500 apps the busiest are drawn, those that refuse come first, and the picture stands still', () => {
+test('of 500 apps, the unavailable and the busiest are drawn, and the selection is stable', () => {
   const calls = Array.from({length: 500}, (_, i) => call(`app${i}`, `app${(i * 7 + 1) % 500}`, i));
   calls.push(call('app3', 'broken', 0.01));
   const graph = graphOf(calls), picture = overview(graph, new Set(), new Set(['broken']));
@@ -30,7 +30,7 @@ test('of 500 apps the busiest are drawn, those that refuse come first, and the p
   assert.deepEqual([...overview(moved, picture.keys, new Set(['broken'])).keys].sort(), [...picture.keys].sort());
 });
 
-test('an app that is chosen has its callers on its left and whom it calls on its right', () => {
+test('the selected app has its clients on the left and its dependencies on the right', () => {
   const picture = around(graphOf(shop), 'cart');
   assert.deepEqual(picture.columns.map((column) => column.filter(({bend}) => !bend).map(({key}) => key)), [['edge:edge'], ['shop'], ['cart'], ['db']]);
   const many = around(graphOf(Array.from({length: 40}, (_, i) => call(`app${i}`, 'db', i))), 'db');
@@ -39,7 +39,7 @@ test('an app that is chosen has its callers on its left and whom it calls on its
   assert.equal(around(graphOf(shop), 'nobody').columns.flat().length, 1);
 });
 
-test('two apps behind one VIP share what it gets', () => {
+test('two apps behind one VIP share its traffic equally', () => {
   const {links} = graphOf([call('shop', 'web', 30, {apps: ['blue', 'green'], open: 4})]);
   assert.deepEqual(links.map(({to, perSecond, open}) => [to, perSecond, open]), [['blue', 15, 2], ['green', 15, 2]]);
 });
@@ -49,41 +49,41 @@ test('an app is found by its name or a part of it, in any letter case', () => {
   assert.deepEqual(['CART', ' sh', 'hop', 'process', '', 'zzz'].map((text) => findApp(graph, text)), ['cart', 'shop', 'shop', 'process:', undefined, undefined]);
 });
 
-test('what runs outside of Mesos has one name in the picture and in links to it', () => {
+test('a static VIP has the same name in the map and in links to it', () => {
   assert.deepEqual(callNames({...vip('db.external', [1], {port: 5432}), apps: ['db']}), ['db.external']);
   assert.deepEqual(callNames({...vip('db.external.marathon'), apps: ['db']}), ['db']);
   assert.deepEqual(callNames(vip('web.marathon')), []);
 });
 
-const answers = () => plain([{...vip('db.marathon', []), apps: ['db']}, {...vip('cart.marathon', [1], {id: 2}), apps: ['cart']}], {'/v1/calls': {calls: shop, more: 0}});
+const answers = () => minimalApi([{...vip('db.marathon', []), apps: ['db']}, {...vip('cart.marathon', [1], {id: 2}), apps: ['cart']}], {'/v1/calls': {calls: shop, more: 0}});
 
 test('the page stops querying connections while the service map is hidden', () => onPage(answers(), {}, async (page) => {
   await page.locator('.box', {hasText: 'db'}).waitFor();
   await page.click('#calls-open');
-  const asked = [];
-  page.on('request', (request) => asked.push(new URL(request.url()).pathname));
+  const requests = [];
+  page.on('request', (request) => requests.push(new URL(request.url()).pathname));
   for (let i = 0; i < 2; ++i) await afterNextPoll(page);  // Longer than the map's refresh interval.
-  assert.ok(!asked.includes('/v1/calls'));
+  assert.ok(!requests.includes('/v1/calls'));
   await Promise.all([page.waitForRequest('**/v1/calls'), page.click('#calls-open')]);
-  assert.ok(asked.includes('/v1/calls'));
+  assert.ok(requests.includes('/v1/calls'));
 }));
 
-for (const [name, options] of [['desk, light', {colorScheme: 'light'}], ['phone, dark', {colorScheme: 'dark', viewport: {width: 360, height: 740}}]]) {
-  test(`by keyboard and for a screen reader: ${name}`, () => onPage(answers(), options, async (page) => {
+for (const [name, options] of [['desktop, light', {colorScheme: 'light'}], ['phone, dark', {colorScheme: 'dark', viewport: {width: 360, height: 740}}]]) {
+  test(`the service map is accessible: ${name}`, () => onPage(answers(), options, async (page) => {
     await page.focus('#calls-open');
     await page.keyboard.press('Enter');
     assert.equal(await page.isVisible('#calls-inside'), false);
     await page.keyboard.press('Enter');
     const db = page.locator('.box', {hasText: 'db'});
     await db.waitFor();
-    assert.match(await db.locator('small').textContent(), /^! \w/);  // not by its colour alone
+    assert.match(await db.locator('small').textContent(), /^! \w/);  // not indicated by color alone
     await db.focus();
     await page.keyboard.press('Enter');
     await page.locator('.box[data-chosen=true][data-key=db]').waitFor();
     assert.equal(new URL(page.url()).hash, '#calls=db');
     assert.equal(await page.evaluate(() => document.activeElement.dataset.key), 'db');
     assert.equal(await page.locator('#calls-rows tr').count(), 3);
-    // A box that is scrolled out of sight looks to axe-core like a link that skips the page's head.
+    // axe-core mistakes a box that is scrolled out of view for a skip link.
     await page.evaluate(modules('axe-core').source);
     const found = await page.evaluate(async () => (await window.axe.run('#calls-section', {resultTypes: ['violations'], rules: {'skip-link': {enabled: false}}})).violations.map(({id, nodes}) => `${id}: ${nodes[0].html}`));
     assert.deepEqual(found, []);
@@ -94,14 +94,14 @@ for (const [name, options] of [['desk, light', {colorScheme: 'light'}], ['phone,
   }));
 }
 
-test('it says what is not in it', () => onPage(plain(undefined, {'/v1/calls': {calls: [], more: 1200, unheard: [{node: '10.66.0.4', why: 'does not answer'}]}}), {}, async (page) => {
+test('the service map reports missing nodes and omitted connections', () => onPage(minimalApi(undefined, {'/v1/calls': {calls: [], more: 1200, unheard: [{node: '10.66.0.4', why: 'does not answer'}]}}), {}, async (page) => {
   await page.locator('#calls-missed', {hasText: /10\.66\.0\.4.*does not answer.*1,200/}).waitFor();
   assert.equal(await page.isVisible('#calls-picture'), false);
 }));
 
-test('names are text, wherever they stand', () => {
+test('service names are rendered as text', () => {
   const evil = '<img src=x onerror=alert(1)>';
-  return onPage(plain(undefined, {'/v1/calls': {calls: [call(evil, evil + 2)], more: 0}}), {}, async (page) => {
+  return onPage(minimalApi(undefined, {'/v1/calls': {calls: [call(evil, evil + 2)], more: 0}}), {}, async (page) => {
     await page.locator('.box').nth(1).waitFor();
     assert.ok((await page.textContent('#calls-boxes')).includes(evil));
     assert.equal(await page.locator('main img').count(), 0);

@@ -1,4 +1,4 @@
-// What the page works out, without a browser.
+// Tests of the page's logic that need no browser.
 
 import assert from 'node:assert/strict';
 import {readFileSync, writeFileSync} from 'node:fs';
@@ -10,15 +10,15 @@ import {linkTo, readPlace} from '../../metrics/page/place.js';
 import {kRunbookSections} from '../../metrics/page/problems.js';
 import {Rates, totals, vipKey} from '../../metrics/page/rates.js';
 import {backendRows, healthText, sortTasks} from '../../metrics/page/tasks.js';
-import {following, node, status, task, vip} from './samples.mjs';
+import {incrementalVips, node, status, task, vip} from './samples.mjs';
 
-test('a daemon is asked again at once after a failure, and every half minute however slow it is', () => {
+test('the poll interval is 2 s after a failure, and at most 30 s for a slow daemon', () => {
   for (const [took, answered, wanted] of [[10, true, 2000], [1000, true, 9000], [14_000, true, 30_000], [15_000, false, 2000]]) {
     assert.equal(pause(took, answered), wanted);
   }
 });
 
-test('a VIP is as busy as before when one of its backends leaves', () => {
+test('the rate of a VIP is unchanged when a backend leaves', () => {
   const rates = new Rates();
   const now = {...vip('web.marathon', [1, 1]), connections: 5000};
   const take = (time) => rates.take(time, totals([now]));
@@ -28,19 +28,19 @@ test('a VIP is as busy as before when one of its backends leaves', () => {
   assert.equal(rates.of(vipKey(now)), 10);
 });
 
-test('rates are those of the kernel, though the daemon reads its counters only now and then', () => {
+test('rates are accurate although the counters update only every 10 s', () => {
   const rates = new Rates();
   rates.take(-2, [['web', 940]]);
-  assert.equal(rates.of('web'), NaN, 'a busy VIP is not said to be idle when the page is opened');
+  assert.equal(rates.of('web'), NaN, 'a busy VIP must not appear idle when the page is opened');
   assert.equal(rates.sum(['web']), NaN);
   assert.equal(rates.sum([]), 0);
   let shown = 1_000_000;
-  for (let time = 0; time < 60; time += 2) {  // 30 a second, read every 10 s and asked for every 2
+  for (let time = 0; time < 60; time += 2) {  // 30 per second, updated every 10 s and polled every 2 s
     if (time % 10 === 4) shown = 1_000_000 + 30 * time;
     rates.take(time, [['web', shown]]);
     if (time >= 30) assert.equal(rates.of('web'), 30, `at ${time} s`);
   }
-  rates.take(60, [['web', 12]]);  // the daemon began anew
+  rates.take(60, [['web', 12]]);  // the daemon restarted
   assert.equal(rates.of('web'), 0);
   for (let time = 62; time < 120; time += 2) rates.take(time, [['web', 12]]);
   assert.equal(rates.of('web'), 0);
@@ -56,7 +56,7 @@ test('a steady rate is never understated after the page is opened', () => {
   }
 });
 
-test('the VIPs are kept from answer to answer, and only changes are told', () => {
+test('VipFeed applies incremental responses', () => {
   const feed = new VipFeed();
   const all = {since: 70, all: true, gone: [], connections: [1, 5, 1, 6, 2, 7], open: [],
     vips: [1, 2, 4].map((id) => ({id, vip: `v${id}`, backend: [{endpoint: '10.0.0.1:1', weight: 1}]}))};
@@ -71,10 +71,10 @@ test('the VIPs are kept from answer to answer, and only changes are told', () =>
   assert.notEqual(next[0], first);
   assert.deepEqual([...totals(next)].map(([, total]) => total), [5, 9, 3]);
   assert.deepEqual(seen(feed.take({...all, vips: all.vips.slice(0, 1), connections: []})), [['v1', 0]]);  // another daemon
-  assert.equal(feed.take([vip('whole')])[0].address, vip('whole').address);  // one that knows no changes
+  assert.equal(feed.take([vip('whole')])[0].address, vip('whole').address);  // a daemon without incremental responses
 });
 
-test('a link names a VIP, a node, an app or a task, and nothing else', () => {
+test('a fragment selects only a VIP, a node, an app or a task', () => {
   for (const [hash, place] of [['', {}], ['#vips', {}], ['#vip', {}], ['#vip=', {}], ['#vip=%E0%A4%A', {}], ['#constructor=1&__proto__=2', {}],
     ['#vip=web.marathon:80/tcp', {vip: 'web.marathon:80/tcp'}], ['#node=10.0.0.1&app=a%26b%3Dc', {node: '10.0.0.1', app: 'a&b=c'}]]) {
     assert.deepEqual(readPlace(hash), place, hash);
@@ -82,19 +82,19 @@ test('a link names a VIP, a node, an app or a task, and nothing else', () => {
   for (const place of [{vip: '[fd00::1]:80/udp'}, {app: '<b>&#=%', task: 'ä.1'}]) assert.deepEqual(readPlace(linkTo(place)), place);
 });
 
-test('VIPs are narrowed to a node and an app, and the one that a link names comes first all the same', () => {
-  const vips = following([vip('web.marathon'), vip('api.marathon', [1], {id: 2}), vip('dns.data', [], {id: 3})]).told;
+test('VIPs are filtered by node and app, and the linked VIP always comes first', () => {
+  const vips = incrementalVips([vip('web.marathon'), vip('api.marathon', [1], {id: 2}), vip('dns.data', [], {id: 3})]).served;
   const pick = (place, filter = '') => pickVips(vips, {filter, sort: 'name', rates: new Rates(), place}).map((row) => row.vip.vip.split('.')[0]);
   assert.deepEqual(pick({}), ['dns', 'api', 'web']);
   assert.deepEqual(pick({node: '10.66.0.3'}), ['web']);  // by a backend's address
-  assert.deepEqual(pick({node: '10.66.0.9'}), ['dns', 'api', 'web']);  // by what the tasks say
+  assert.deepEqual(pick({node: '10.66.0.9'}), ['dns', 'api', 'web']);  // by the nodes of the tasks
   assert.deepEqual(pick({node: '10.66.0.9', app: 'api'}), ['api']);
   assert.deepEqual(pick({node: '10.66.0'}), []);
   assert.deepEqual(pick({vip: 'web.marathon:80/tcp'}), ['web', 'dns', 'api']);
   assert.deepEqual(pick({vip: 'web.marathon:80/tcp', app: 'api'}, 'nothing'), ['web']);
 });
 
-test('nodes are found by address, state and version, and known by their agent', () => {
+test('nodes are filtered by address, state and version, and identified by their agent', () => {
   const nodes = [node(1), node(12, {status: 'host_down'}), node(3, {agent: '10.9.0.3:5051', version: '0.0.9'})];
   const pick = (filter, place) => pickNodes(nodes, {filter, place}).map((row) => nodeHost(row.node));
   assert.deepEqual(pick('HOST down'), ['10.66.0.12']);
@@ -103,7 +103,7 @@ test('nodes are found by address, state and version, and known by their agent', 
   assert.deepEqual(pick(''), ['10.66.0.12', '10.66.0.1', '10.9.0.3']);
 });
 
-test('what the last health check said, as far as anybody knows', () => {
+test('healthText describes the last health check', () => {
   const rows = [[undefined, {}, '–'], [task('web', {health: 'pending'}), {}, 'pending'],
     [task('web', {health: 'unhealthy'}), {}, 'unhealthy'], [task('web', {health_reason: ''}), {}, 'healthy'],
     [task('web', {health_reason: ''}), {health_reason: 7}, 'healthy'], [task('web', {health_reason: 'it failed'}), {}, 'it failed'], [task('web'), {health_reason: "Marathon's check failed 12 s ago"}, "Marathon's check failed 12 s ago"]];
@@ -111,7 +111,7 @@ test('what the last health check said, as far as anybody knows', () => {
   assert.deepEqual(sortTasks([task('b'), task('a'), task('c', {health: 'unhealthy'})]).map(({name}) => name), ['c', 'a', 'b']);
 });
 
-test('each backend has its task, also a container of this node, and a task without a backend is told too', () => {
+test('each backend is matched to its task, and tasks without a backend are listed', () => {
   const label = 'web:80/tcp';
   const of = (id, endpoint, more) => task('web', {id, ports: [{endpoints: endpoint ? [endpoint] : [], vips: [label]}], ...more});
   const tasks = [of('staging', null, {addresses: []}), of('here', '10.0.0.1:31000', {addresses: ['172.17.0.2']}), of('there', '10.0.0.2:31000')];
@@ -120,12 +120,12 @@ test('each backend has its task, also a container of this node, and a task witho
     [['172.17.0.2:80', 'here'], ['10.0.0.2:31000', 'there'], ['10.0.0.9:1', undefined], [undefined, 'staging']]);
 });
 
-test('without a judgement of the daemon the page says no more than whether it is ready', () => {
-  const told = (more) => { const {level, kind} = health({status: {...status(), ...more}, answering: true, seen: 0}); return [level, kind]; };
-  assert.deepEqual(told({}), ['good', 'healthy']);
-  assert.deepEqual(told({problems: 'none'}), ['good', 'healthy']);
-  assert.deepEqual(told({ready: false}), ['bad', 'not_ready']);
-  assert.deepEqual(told({ready: false, problems: []}), ['bad', 'not_ready']);
+test('without a problem list, the status depends only on readiness', () => {
+  const statusOf = (more) => { const {level, kind} = health({status: {...status(), ...more}, answering: true, seen: 0}); return [level, kind]; };
+  assert.deepEqual(statusOf({}), ['good', 'healthy']);
+  assert.deepEqual(statusOf({problems: 'none'}), ['good', 'healthy']);
+  assert.deepEqual(statusOf({ready: false}), ['bad', 'not_ready']);
+  assert.deepEqual(statusOf({ready: false, problems: []}), ['bad', 'not_ready']);
 });
 
 const repositoryFile = (path) => new URL(`../../${path}`, import.meta.url);

@@ -1,16 +1,16 @@
-// Networks of containers, on the page of a node that has some.
+// The overlay networks section.
 
 import assert from 'node:assert/strict';
 import {test} from 'node:test';
 
 import {afterNextPoll, healthIs, onPage} from './browser.mjs';
-import {networks, node, plain, status} from './samples.mjs';
+import {networks, node, minimalApi, status} from './samples.mjs';
 
-const hasSome = {'/v1/status': {...status(), networks: true}};
+const withNetworks = {'/v1/status': {...status(), networks: true}};
 
-test('each node of a network is there, those with trouble first, and so is who takes no part', () => {
-  const told = networks();
-  return onPage(plain(undefined, {...hasSome, '/v1/networks': () => told}), {}, async (page) => {
+test('all nodes of a network are listed, problems first, with the nodes that do not participate', () => {
+  const answer = networks();
+  return onPage(minimalApi(undefined, {...withNetworks, '/v1/networks': () => answer}), {}, async (page) => {
     const rows = page.locator('#networks-rows tr');
     await rows.nth(3).waitFor();
     assert.deepEqual(await rows.evaluateAll((all) => all.map((row) => [...row.cells].map((cell) => cell.dataset.kind ?? cell.textContent))), [
@@ -19,7 +19,7 @@ test('each node of a network is there, those with trouble first, and so is who t
       ['dcos', '10.66.0.2', '9.0.2.0/24', '16', '1,450', 'ok'],
       ['dcos', '10.66.0.4', 'none yet', '0', '1,450', 'probing']]);
     assert.match(await page.textContent('#networks-absent'), /: 10\.66\.0\.8\. .*: 10\.66\.0\.9, 10\.66\.0\.10$/);
-    told.too_old = told.without = [];
+    answer.too_old = answer.without = [];
     await page.locator('#networks-absent').waitFor({state: 'hidden', timeout: 15_000});
   });
 });
@@ -28,20 +28,20 @@ test('a dead host is distinguished from a stopped daemon', () => {
   const answer = networks();
   for (const member of answer.networks[0].nodes.slice(1, 3)) member.takes_part = false;
   const nodes = [node(1, {self: true}), node(2, {status: 'host_down'}), node(3, {status: 'daemon_down'})];
-  return onPage(plain(undefined, {...hasSome, '/v1/networks': answer, '/v1/nodes': {nodes}}), {}, async (page) => {
+  return onPage(minimalApi(undefined, {...withNetworks, '/v1/networks': answer, '/v1/nodes': {nodes}}), {}, async (page) => {
     assert.equal(await page.locator('#networks-rows tr', {hasText: '10.66.0.2'}).locator('[data-kind]').getAttribute('data-kind'), 'host_down');
     assert.equal(await page.locator('#networks-rows tr', {hasText: '10.66.0.3'}).locator('[data-kind]').getAttribute('data-kind'), 'daemon_down');
   });
 });
 
-test('a node without networks asks and loads nothing for them', () => onPage(plain(), {}, async (page) => {
-  const asked = [];
-  page.on('request', (request) => asked.push(new URL(request.url()).pathname));
+test('a node without overlay networks makes no requests for them', () => onPage(minimalApi(), {}, async (page) => {
+  const requests = [];
+  page.on('request', (request) => requests.push(new URL(request.url()).pathname));
   await page.reload();
   await healthIs(page, 'healthy');
   await afterNextPoll(page);
-  assert.ok(asked.includes('/v1/status'));
-  assert.deepEqual(asked.filter((path) => path.includes('networks')), []);
+  assert.ok(requests.includes('/v1/status'));
+  assert.deepEqual(requests.filter((path) => path.includes('networks')), []);
   assert.equal(await page.isVisible('#networks-section'), false);
   assert.equal(await page.isVisible('#networks-place'), false);
 }));

@@ -1,11 +1,10 @@
-// The status page in a real browser: over a stand-in whose answers each test sets, and, with
-// MUSTER_PAGE_URL, over a daemon. Run by tests/page/run.
+// Browser tests of the status page, against a stub server or, with MUSTER_PAGE_URL, a real daemon. Run by tests/page/run.
 
 import assert from 'node:assert/strict';
 import {test} from 'node:test';
 
 import {healthIs, onPage, visit} from './browser.mjs';
-import {cluster, node, plain, status, vip} from './samples.mjs';
+import {cluster, node, minimalApi, status, vip} from './samples.mjs';
 import {checkRunbook} from './runbook_checks.mjs';
 import {kPolicy} from './stand_in.mjs';
 
@@ -14,7 +13,7 @@ const durations = (page) => page.locator('#health-details small').allTextContent
 const backendKinds = (rows) => rows.locator('td:nth-child(2)').evaluateAll((cells) => cells.map((cell) => cell.dataset.kind));
 const names = (page) => page.locator('#vips-list details').evaluateAll((all) => all.map((d) => d.dataset.name.split('.')[0]));
 
-test('a cluster without trouble is said to be served in one line', () => onPage(plain(), {}, async (page) => {
+test('a healthy cluster has a one-line status', () => onPage(minimalApi(), {}, async (page) => {
   await healthIs(page, 'healthy');
   assert.equal(await page.getAttribute('#health', 'data-level'), 'good');
   assert.match((await details(page))[0], /10\.66\.0\.250:5050/);
@@ -22,20 +21,20 @@ test('a cluster without trouble is said to be served in one line', () => onPage(
   assert.equal(await page.textContent('.backs span:last-child'), '3');
 }));
 
-test('without a list of nodes the page is whole and says so', () => onPage(plain(), {}, async (page) => {
+test('without a node list, the page reports that gossip is disabled', () => onPage(minimalApi(), {}, async (page) => {
   await page.locator('#nodes-empty[data-reason=gossip_disabled]').waitFor();
   assert.equal(await page.locator('#nodes-list li').count(), 0);
   assert.equal(await page.locator('#figures dt', {hasText: 'Nodes'}).count(), 0);
   assert.equal(await page.isVisible('#changes-section'), false);
 }));
 
-test('a daemon without gossip has an empty list of nodes, and is alone all the same', () => {
-  const answers = plain([], {'/v1/nodes': {nodes: []}, '/v1/status': {...status(), gossip: {enabled: false}}});
+test('an empty node list without gossip also reports that gossip is disabled', () => {
+  const answers = minimalApi([], {'/v1/nodes': {nodes: []}, '/v1/status': {...status(), gossip: {enabled: false}}});
   return onPage(answers, {}, (page) => page.locator('#nodes-empty[data-reason=gossip_disabled]').waitFor());
 });
 
-test('a node that does not ask Mesos says who does', () => {
-  const answers = plain([], {'/v1/nodes': {nodes: [node(1, {self: true}), node(2, {publisher: true, observer: true})]}});
+test('a follower shows its publisher', () => {
+  const answers = minimalApi([], {'/v1/nodes': {nodes: [node(1, {self: true}), node(2, {publisher: true, observer: true})]}});
   answers['/v1/status'].observation = {source: 'node x', state: '', master: '', last_event_seconds: null, last_error: ''};
   return onPage(answers, {}, async (page) => {
     await healthIs(page, 'healthy');
@@ -44,9 +43,9 @@ test('a node that does not ask Mesos says who does', () => {
   });
 });
 
-test('what is not ready is said with its reasons', () => {
+test('a node that is not ready shows the reasons', () => {
   const cluster = {...status().cluster, complete: false};
-  const answers = plain([], {'/v1/status': {...status(), cluster, ready: false, not_ready: ['no complete state from a master yet: connection refused']}});
+  const answers = minimalApi([], {'/v1/status': {...status(), cluster, ready: false, not_ready: ['no complete state from a master yet: connection refused']}});
   return onPage(answers, {}, async (page) => {
     await healthIs(page, 'not_ready');
     assert.deepEqual(await details(page), ['No complete state from a master yet: connection refused']);
@@ -54,10 +53,10 @@ test('what is not ready is said with its reasons', () => {
   });
 });
 
-test('what the daemon finds wrong is the headline, with each reason and how long it lasts', () => {
+test('problems determine the headline, and each shows its text and duration', () => {
   const problems = [{kind: 'cut_off', level: 'bad', text: 'This node is cut off: <b>no</b> other answers', since_seconds: 600},
     {kind: 'tasks_held', level: 'warn', text: '40 tasks are held', since_seconds: null}];
-  const answers = plain([vip('web.marathon'), vip('mail.marathon', [], {id: 2})], {'/v1/status': {...status(), problems}});
+  const answers = minimalApi([vip('web.marathon'), vip('mail.marathon', [], {id: 2})], {'/v1/status': {...status(), problems}});
   return onPage(answers, {}, async (page) => {
     await healthIs(page, 'unhealthy');
     assert.equal(await page.getAttribute('#health', 'data-level'), 'bad');
@@ -72,9 +71,9 @@ test('what the daemon finds wrong is the headline, with each reason and how long
   });
 });
 
-test('nodes that are down come first, and who has left is not missed', () => {
+test('nodes that are down come first, and nodes that left are not counted', () => {
   const nodes = {nodes: [node(1, {self: true}), node(2, {status: 'host_down'}), node(3, {status: 'daemon_down'}), node(4, {status: 'left'})]};
-  return onPage(plain([], {'/v1/nodes': nodes}), {}, async (page) => {
+  return onPage(minimalApi([], {'/v1/nodes': nodes}), {}, async (page) => {
     await page.locator('#nodes-list li').nth(3).waitFor();
     assert.deepEqual(await page.locator('#nodes-list .dot').evaluateAll((dots) => dots.map((dot) => dot.getAttribute('aria-label'))),
       ['host_down', 'daemon_down', 'alive', 'left']);
@@ -82,8 +81,8 @@ test('nodes that are down come first, and who has left is not missed', () => {
   });
 });
 
-test('a daemon that stops answering is noticed, and so is its return', () => {
-  const answers = plain();
+test('the page detects an unreachable daemon and its recovery', () => {
+  const answers = minimalApi();
   return onPage(answers, {}, async (page) => {
     await healthIs(page, 'healthy');
     await page.route('**/v1/*', (route) => route.abort());
@@ -94,9 +93,9 @@ test('a daemon that stops answering is noticed, and so is its return', () => {
   });
 });
 
-test('changes after a restart of the daemon are its own, though their numbers begin anew', () => {
+test('changes after a daemon restart replace the old ones, although their IDs repeat', () => {
   const at = Date.now() / 1000;
-  const answers = plain([], {'/v1/changes': {changes: [{id: 1, at: at - 600, what: 'other', text: 'before the restart'}]}});
+  const answers = minimalApi([], {'/v1/changes': {changes: [{id: 1, at: at - 600, what: 'other', text: 'before the restart'}]}});
   return onPage(answers, {}, async (page) => {
     await page.getByText('before the restart').waitFor();
     answers['/v1/changes'] = {changes: [{id: 1, at, what: 'other', text: 'after it'}]};
@@ -105,15 +104,15 @@ test('changes after a restart of the daemon are its own, though their numbers be
   });
 });
 
-test('a long interval between polls is no silence', () => {
+test('a long Mesos poll interval is not a problem', () => {
   const slow = status();
   Object.assign(slow.observation, {state: 'polling', last_event_seconds: 500, poll_interval_seconds: 600});
-  return onPage(plain([vip('web.marathon')], {'/v1/status': slow}), {}, (page) => healthIs(page, 'healthy'));
+  return onPage(minimalApi([vip('web.marathon')], {'/v1/status': slow}), {}, (page) => healthIs(page, 'healthy'));
 });
 
-test('names that are markup are shown as the text they are', () => {
+test('markup in names is rendered as text', () => {
   const evil = '<img src=x onerror=alert(1)><script>alert(2)</script>';
-  const answers = plain([{...vip('x'), vip: evil, address: '"><svg onload=alert(3)>'}], {
+  const answers = minimalApi([{...vip('x'), vip: evil, address: '"><svg onload=alert(3)>'}], {
     '/v1/status': {...status(), observation: {...status().observation, master: evil}, node: {addresses: [evil]}},
     '/v1/nodes': {nodes: [node(1, {id: evil, endpoints: [evil], status: evil, version: evil})]},
     '/v1/changes': {changes: [{id: 1, at: Date.now() / 1000, what: evil, text: evil}]},
@@ -129,7 +128,7 @@ test('names that are markup are shown as the text they are', () => {
   });
 });
 
-test('a backend that drains is shown inside its VIP, by keyboard', () => onPage(plain([vip('web.marathon', [1, 0, 1])]), {}, async (page) => {
+test('a VIP expands by keyboard and shows a draining backend', () => onPage(minimalApi([vip('web.marathon', [1, 0, 1])]), {}, async (page) => {
   await page.locator('summary').focus();
   await page.keyboard.press('Enter');
   const rows = page.locator('.inside tbody tr');
@@ -139,18 +138,18 @@ test('a backend that drains is shown inside its VIP, by keyboard', () => onPage(
   await page.getByText('muster vip web.marathon:80').waitFor();
 }));
 
-test('nodes with something to say come first, and nothing is said of the others', () => {
+test('nodes with a role come first, and other nodes have no note', () => {
   const nodes = {nodes: [node(1), node(2, {self: true}), node(3, {publisher: true, observer: true}), node(4)]};
-  return onPage(plain([], {'/v1/nodes': nodes}), {}, async (page) => {
+  return onPage(minimalApi([], {'/v1/nodes': nodes}), {}, async (page) => {
     await page.locator('#nodes-list li').nth(3).waitFor();
     assert.deepEqual(await page.locator('#nodes-list li').allInnerTexts().then((all) => all.map((text) => text.split(/\s*\n\s*/))),
       [['10.66.0.2', 'this node'], ['10.66.0.3', 'publisher'], ['10.66.0.1'], ['10.66.0.4']]);
   });
 });
 
-test('an app without a VIP label is told how to have one', () => onPage(plain([]), {}, (page) => page.locator('#vips-empty[data-reason=no_vips]', {hasText: 'VIP_0'}).waitFor()));
+test('an empty VIP list explains how to add a label', () => onPage(minimalApi([]), {}, (page) => page.locator('#vips-empty[data-reason=no_vips]', {hasText: 'VIP_0'}).waitFor()));
 
-test('why a backend gets no new connections is said, and that one starts slowly', () => {
+test('backends show why they get no new connections, and slow start', () => {
   const odd = vip('web.marathon', [0, 0, 0, 1, 1, 3]);
   Object.assign(odd.backend[0], {ejected: true, pending: true});
   odd.backend[1].pending = true;
@@ -158,7 +157,7 @@ test('why a backend gets no new connections is said, and that one starts slowly'
   odd.backend[4].starting = true;
   const refused = vip('api.marathon', [0, 0], {id: 2});
   refused.backend[0].pending = true;
-  return onPage(plain([odd, refused]), {}, async (page) => {
+  return onPage(minimalApi([odd, refused]), {}, async (page) => {
     await page.locator('details[data-name^="web"] summary').click();
     const rows = page.locator('.inside tbody tr');
     await rows.first().waitFor();
@@ -169,10 +168,10 @@ test('why a backend gets no new connections is said, and that one starts slowly'
   });
 });
 
-test('far backends of a VIP that prefers near ones stand by, and are no trouble', () => {
+test('standby backends of a VIP that prefers near ones do not degrade it', () => {
   const near = vip('web.marathon', [1, 0, 0]);
   near.backend[1].standby = near.backend[2].standby = true;
-  return onPage(plain([near]), {}, async (page) => {
+  return onPage(minimalApi([near]), {}, async (page) => {
     await page.locator('summary').click();
     const rows = page.locator('.inside tbody tr');
     await rows.first().waitFor();
@@ -183,7 +182,7 @@ test('far backends of a VIP that prefers near ones stand by, and are no trouble'
 });
 
 test('an open VIP stays open, and keeps the focus, while its backends change', () => {
-  const answers = plain();
+  const answers = minimalApi();
   return onPage(answers, {}, async (page) => {
     await page.locator('summary').click();
     answers['/v1/vips'] = [vip('api.marathon', [1], {id: 2}), vip('web.marathon', [1, 1, 1, 1])];
@@ -193,9 +192,9 @@ test('an open VIP stays open, and keeps the focus, while its backends change', (
   });
 });
 
-test('the filter finds by name, address and backend, and "/" leads to it', () => {
+test('the filter matches name, address and backend, and "/" focuses it', () => {
   const vips = [vip('web.marathon', [1, 1]), vip('api.marathon', [1], {id: 7}), vip('dns.data', [1], {protocol: 'udp', port: 53, id: 9})];
-  return onPage(plain(vips), {}, async (page) => {
+  return onPage(minimalApi(vips), {}, async (page) => {
     await page.locator('summary').nth(2).waitFor();
     await page.keyboard.press('/');
     for (const [typed, expected] of [['DNS', ['dns']], ['udp data', ['dns']], ['31007', ['api']], ['11.1.', ['web']], ['nothing', []], ['', ['api', 'dns', 'web']]]) {
@@ -207,9 +206,9 @@ test('the filter finds by name, address and backend, and "/" leads to it', () =>
   });
 });
 
-test('ten thousand VIPs are shown in pieces, and the page stays quick', () => {
+test('ten thousand VIPs are paginated and can be filtered', () => {
   const vips = Array.from({length: 10_000}, (_, i) => vip(`app${String(i).padStart(5, '0')}.marathon`, [1, 1, 1, 1], {port: 1 + i, id: i}));
-  return onPage(plain(vips), {}, async (page) => {
+  return onPage(minimalApi(vips), {}, async (page) => {
     await page.locator('summary').nth(99).waitFor();
     assert.equal(await page.locator('summary').count(), 100);
     await page.click('#vips-more');
@@ -219,9 +218,9 @@ test('ten thousand VIPs are shown in pieces, and the page stays quick', () => {
   });
 });
 
-test('a lookup says what there is, exact names first, and what there is not', () => {
+test('a DNS lookup lists exact matches first, and explains an empty result', () => {
   const records = [{name: 'a-web.mesos.', type: 'A', data: '10.0.0.9'}, {name: 'web.mesos.', type: 'A', data: '10.0.0.1'}];
-  const answers = plain([], {'/v1/records': (query) => ({records: records.filter((r) => r.name.includes(query.get('contains'))), more: false})});
+  const answers = minimalApi([], {'/v1/records': (query) => ({records: records.filter((r) => r.name.includes(query.get('contains'))), more: false})});
   return onPage(answers, {}, async (page) => {
     await page.fill('#lookup-name', 'web.mesos');
     await page.keyboard.press('Enter');
@@ -233,13 +232,13 @@ test('a lookup says what there is, exact names first, and what there is not', ()
   });
 });
 
-test('a narrow screen scrolls one way only', () => onPage(cluster(), {viewport: {width: 360, height: 740}}, async (page) => {
+test('a narrow screen does not scroll horizontally', () => onPage(cluster(), {viewport: {width: 360, height: 740}}, async (page) => {
   await page.locator('#nodes-list li').nth(5).waitFor();
   await page.locator('summary').nth(1).click();
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth) <= 360);
 }));
 
-test('over a daemon: the page comes with its policy, and shows what the daemon says', {skip: !process.env.MUSTER_PAGE_URL && 'MUSTER_PAGE_URL names no daemon'}, async () => {
+test('with a real daemon: the page has its security headers and shows the cluster', {skip: !process.env.MUSTER_PAGE_URL && 'MUSTER_PAGE_URL is not set'}, async () => {
   const url = process.env.MUSTER_PAGE_URL;
   const reply = await fetch(url);
   assert.equal(reply.headers.get('content-security-policy'), kPolicy);
@@ -266,5 +265,5 @@ test('over a daemon: the page comes with its policy, and shows what the daemon s
   });
 });
 
-test('over a daemon: the runbook is rendered, and its anchors and links work', {skip: !process.env.MUSTER_PAGE_URL && 'MUSTER_PAGE_URL names no daemon'}, () =>
+test('with a real daemon: the runbook is rendered, and its anchors and links work', {skip: !process.env.MUSTER_PAGE_URL && 'MUSTER_PAGE_URL is not set'}, () =>
   visit(process.env.MUSTER_PAGE_URL, {viewport: {width: 390, height: 800}}, checkRunbook));

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import {test} from 'node:test';
 
 import {onPage} from './browser.mjs';
-import {node, plain, status, task, vip} from './samples.mjs';
+import {node, minimalApi, status, task, vip} from './samples.mjs';
 
 const problem = (kind, text) => ({kind, level: 'warn', text, since_seconds: 60});
 const linksPerProblem = (page) => page.locator('#health-details li').evaluateAll((items) =>
@@ -19,7 +19,7 @@ test('each problem links to its VIPs or nodes and to its runbook section', () =>
     problem('constructor', 'a kind that this page does not know')];
   const vips = [vip('web.marathon', []), vip('mail.marathon', [], {id: 2}), vip('b.marathon', [1], {id: 3})];
   const nodes = [node(1), node(2, {self: true}), node(12, {status: 'host_down'}), node(3, {endpoints: ['10.66.0.3:61420', '[fd66::3]:61420']})];
-  const answers = plain(vips, {'/v1/status': {...status(), problems}, '/v1/nodes': {nodes}, '/v1/tasks': []});
+  const answers = minimalApi(vips, {'/v1/status': {...status(), problems}, '/v1/nodes': {nodes}, '/v1/tasks': []});
   return onPage(answers, {}, async (page) => {
     await page.locator('#health-details li').nth(4).waitFor();
     assert.deepEqual(await linksPerProblem(page), [
@@ -35,7 +35,7 @@ test('each problem links to its VIPs or nodes and to its runbook section', () =>
 
 test('a focused problem link keeps the focus across polls', () => {
   let seconds = 10;
-  const answers = plain(undefined, {'/v1/status': () => ({...status(), problems: [{...problem('dns', 'text'), since_seconds: ++seconds}]})});
+  const answers = minimalApi(undefined, {'/v1/status': () => ({...status(), problems: [{...problem('dns', 'text'), since_seconds: ++seconds}]})});
   return onPage(answers, {}, async (page) => {
     await page.focus('#health-details a[href^="runbook"]');
     await page.locator('#health-details small', {hasText: String(seconds + 1)}).waitFor();
@@ -46,7 +46,7 @@ test('a focused problem link keeps the focus across polls', () => {
 test('backends show the health of their tasks, and an unhealthy one is not just draining', () => {
   const onHost = (host, more) => task('web.marathon', {id: `web.${host}`, health_reason: '', ports: [{endpoints: [`10.66.0.${host}:31001`], vips: ['web.marathon:80/tcp']}], ...more});
   const tasks = [onHost(1), onHost(2, {health: 'unhealthy'}), onHost(3, {state: 'TASK_KILLING'}), onHost(4, {health: 'unhealthy'})];
-  return onPage(plain([vip('web.marathon', [1, 0, 0, 1])], {'/v1/tasks': tasks}), {}, async (page) => {
+  return onPage(minimalApi([vip('web.marathon', [1, 0, 0, 1])], {'/v1/tasks': tasks}), {}, async (page) => {
     await page.click('summary');
     await page.locator('.inside a[href="#task=web.4"]').waitFor();
     assert.deepEqual(await page.locator('.inside td:nth-child(3)').allTextContents(), tasks.map(({health}) => health));
@@ -58,11 +58,11 @@ test('backends show the health of their tasks, and an unhealthy one is not just 
 test('a VIP whose only backends are ejected is not shown as healthy', () => {
   const refusing = vip('web.marathon', [1, 1]);
   for (const backend of refusing.backend) backend.ejected = true;
-  return onPage(plain([refusing]), {}, async (page) => assert.equal(await page.getAttribute('summary .dot', 'data-state'), 'bad'));
+  return onPage(minimalApi([refusing]), {}, async (page) => assert.equal(await page.getAttribute('summary .dot', 'data-state'), 'bad'));
 });
 
 test('a VIP that the daemon reports as unserved is not shown as healthy', () => {
-  const answers = plain([vip('api.marathon', [1], {id: 2}), vip('web.marathon')], {'/v1/status': {...status(), problems: [problem('vips_empty', 'web.marathon:80/tcp')]}});
+  const answers = minimalApi([vip('api.marathon', [1], {id: 2}), vip('web.marathon')], {'/v1/status': {...status(), problems: [problem('vips_empty', 'web.marathon:80/tcp')]}});
   return onPage(answers, {}, async (page) => {
     assert.equal(await page.getAttribute('details[data-name^="web"] .dot', 'data-state'), 'bad');
     assert.equal(await page.getAttribute('details[data-name^="api"] .dot', 'data-state'), 'good');
@@ -73,7 +73,7 @@ for (const width of [390, 800, 1280]) {
   test(`at ${width} pixels the task table breaks no word`, () => {
     const id = 'containers_own-address.instance-e8fbc9af-00ac-11f2-893e-fa8590690dcd._app.1';
     const tasks = [task('own-address.containers', {id, health: 'unhealthy', health_reason: "Marathon's check failed 12 s ago: connection refused"})];
-    return onPage(plain(undefined, {'/v1/tasks': tasks}), {viewport: {width, height: 900}}, async (page) => {
+    return onPage(minimalApi(undefined, {'/v1/tasks': tasks}), {viewport: {width, height: 900}}, async (page) => {
       await page.evaluate(() => { location.hash = '#node=10.66.0.1'; });
       await page.locator('#tasks-rows tr').waitFor();
       const {words, broken} = await page.evaluate(() => {
@@ -99,7 +99,7 @@ for (const width of [390, 800, 1280]) {
 
 test('the service map is open when the page loads', () => {
   const calls = [{from: 'shop', kind: 'app', to: 'web.marathon:80/tcp', apps: ['web'], open: 1, per_second: 5, nodes: ['10.66.0.1']}];
-  return onPage(plain(undefined, {'/v1/calls': {calls, more: 0}}), {}, async (page) => {
+  return onPage(minimalApi(undefined, {'/v1/calls': {calls, more: 0}}), {}, async (page) => {
     assert.equal(await page.getAttribute('#calls-open', 'aria-expanded'), 'true');
     await page.locator('.box[data-key=shop]').waitFor();
   });

@@ -1,4 +1,4 @@
-// Answers as a daemon gives them, to start from.
+// Sample API responses.
 
 export const status = () => ({
   version: '0.1.0', uptime_seconds: 93_400, ready: true, not_ready: [], node: {addresses: ['10.66.0.1', 'fd66::1']},
@@ -19,8 +19,8 @@ export const node = (i, more = {}) => ({
   self: false, observer: false, publisher: false, version: '0.1.0', ...more,
 });
 
-/** The least that a page asks for. */
-export const plain = (vips = [vip('web.marathon')], more = {}) => ({'/v1/status': status(), '/v1/vips': vips, ...more});
+/** The minimal set of responses that the page needs. */
+export const minimalApi = (vips = [vip('web.marathon')], more = {}) => ({'/v1/status': status(), '/v1/vips': vips, ...more});
 
 /** A task behind the first backend of vip(name, …, {id}). */
 export const task = (name, more = {}) => ({
@@ -29,21 +29,21 @@ export const task = (name, more = {}) => ({
   ports: [{endpoints: ['10.66.0.1:31001'], vips: [`${name}:80/tcp`]}], ...more,
 });
 
-/** `/v1/vips` of a daemon that tells changes: all of `vips()` at first, then what its caller puts into `next`. */
-export function following(vips) {
-  const asked = [], next = {vips: [], gone: [], connections: []};
-  const told = vips.map((one, i) => ({...one, id: i + 1, apps: [one.vip.split('.')[0]], nodes: ['10.66.0.9'],
+/** An incremental `/v1/vips`: first all of `vips`, then the changes that the caller puts in `next`. */
+export function incrementalVips(vips) {
+  const requests = [], next = {vips: [], gone: [], connections: []};
+  const served = vips.map((one, i) => ({...one, id: i + 1, apps: [one.vip.split('.')[0]], nodes: ['10.66.0.9'],
     backend: one.backend.map(({endpoint, weight}) => ({endpoint, weight}))}));
   const answer = (query) => {
-    asked.push(Object.fromEntries(query));
+    requests.push(Object.fromEntries(query));
     const open = (query.get('open') ?? '').split(',').filter(Boolean).map((id) => ({id: Number(id), backend: vips[id - 1].backend}));
     const all = query.get('since') === '0';
-    return {since: 7 + asked.length, all, open, ...(all ? {vips: told, gone: [], connections: []} : next)};
+    return {since: 7 + requests.length, all, open, ...(all ? {vips: served, gone: [], connections: []} : next)};
   };
-  return {answer, asked, next, told};
+  return {answer, requests, next, served};
 }
 
-/** `/v1/edge` of a node that is one: an app with an instance out, and a certificate that ends in five days and one later. */
+/** `/v1/edge` with one unhealthy instance, and certificates that expire in 5 and 60 days. */
 export const edge = () => ({
   haproxy: {answers: true, last_error: ''},
   apps: [
@@ -55,7 +55,7 @@ export const edge = () => ({
   shadowed: [], problems: [],
 });
 
-/** `/v1/networks` of the first of four nodes that have one: a path is narrow, and three nodes take no part. */
+/** `/v1/networks` with four nodes, one small path MTU, and three nodes that do not participate. */
 export const networks = () => {
   const of = (i, more) => ({address: `10.66.0.${i}`, subnets: [`9.0.${i}.0/24`], used: 0, mtu: 1450, full_sized: true, differs: false, takes_part: true, ...more});
   return {
@@ -66,7 +66,7 @@ export const networks = () => {
   };
 };
 
-/** A middling cluster: a little of everything, for looking at. */
+/** A medium-sized cluster that uses every section of the page. */
 export function cluster() {
   const names = ['web.marathon', 'api.marathon', 'checkout.marathon', 'search.marathon', 'redis.marathon', 'auth.marathon',
     'metrics-ingest.monitoring', 'kafka.data', 'orders.marathon', 'images.marathon', 'mail.marathon', 'sessions.marathon'];

@@ -1,23 +1,23 @@
-// A daemon as the page sees it: the page's own files, and answers that a test sets.
+// A stub daemon that serves the page's files and the API responses that a test sets.
 
 import {readFile} from 'node:fs/promises';
 import {createServer} from 'node:http';
 
-const kFolder = new URL('../../metrics/page/', import.meta.url);
+const kDirectory = new URL('../../metrics/page/', import.meta.url);
 const kTypes = {html: 'text/html', css: 'text/css', js: 'text/javascript', svg: 'image/svg+xml'};
 
-/** The page's file at `path`; undefined: there is none. */
+/** Returns the page's file at `path`, or undefined. */
 async function fileAt(path) {
   const name = path === '/' ? 'index.html' : /^\/page\/([\w.]+)$/.exec(path)?.[1];
   const type = kTypes[name?.split('.')[1]];
-  return type && {type, content: await readFile(new URL(name, kFolder))};
+  return type && {type, content: await readFile(new URL(name, kDirectory))};
 }
 
-/** What the daemon sends with the page; the test over a real daemon holds the two together. */
+/** The daemon's Content-Security-Policy. A test against a real daemon checks that the two are equal. */
 export const kPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
   "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/** `answers`: path -> value, or a function of the URL's parameters, which may promise it. undefined: 404. */
+/** `answers` maps a path to a JSON value, or to a possibly async function of the query parameters. Other paths return 404. */
 export async function standIn(answers) {
   const server = createServer(async (request, reply) => {
     const url = new URL(request.url, 'http://localhost');

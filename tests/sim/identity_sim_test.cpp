@@ -1,4 +1,4 @@
-// Of nodes with one id, and of what others say in a node's name.
+// Duplicate node IDs, and forged member records.
 #include <doctest/doctest.h>
 
 #include "tests/sim/cluster.hpp"
@@ -13,7 +13,7 @@ TEST_SUITE_BEGIN("gossip/sim");
 
 namespace {
 
-// Which of the two draws the smaller instance is the seed's choice.
+// The seed determines which of the two nodes gets the smaller instance number.
 void clone_joins(std::uint64_t seed) {
   MUSTER_SHOW_SEED(seed);
   Cluster cluster{8, seed};
@@ -22,13 +22,13 @@ void clone_joins(std::uint64_t seed) {
   const auto clone = cluster.add({});
   cluster.check_false_deaths = false;
   cluster.node(clone).uid = cluster.node(2).uid;
-  if (seed % 2 == 0) cluster.node(clone).epoch = 1'000;  // it was started later, by the clock
+  if (seed % 2 == 0) cluster.node(clone).epoch = 1'000;  // the clone's clock is later
   cluster.start(clone, {0, 1});
   Gossip& original = *cluster.node(2).core;
   Gossip& copy = *cluster.node(clone).core;
   REQUIRE(cluster.run_until([&] { return copy.conflicted(); }, 30s));
   cluster.run_for(5s);
-  // Who was there stays, and both can name the other.
+  // The original stays a member, and each node reports the other's address.
   CHECK_FALSE(original.conflicted());
   CHECK(original.take_twin() == cluster.node(clone).at);
   CHECK(copy.take_twin() == cluster.node(2).at);
@@ -42,14 +42,14 @@ void clone_joins(std::uint64_t seed) {
 
 }  // namespace
 
-TEST_CASE("a node answers what is forged of it, unless no number is left, and then says so") {
+TEST_CASE("a node refutes a forged record about itself, and persists an exhausted epoch") {
   Cluster cluster{12, 18};
   cluster.start_warm();
   cluster.run_for(1s);
   const auto forge = [&](std::uint32_t epoch, std::uint32_t seq) {
     const auto* known = cluster.node(3).core->members().find(cluster.node(5).uid);
-    const MemberRecord lie{{known->uid, epoch, seq, MemberStatus::alive}, known->profile};
-    cluster.node(3).core->preload({&lie, 1}, cluster.now());
+    const MemberRecord forged{{known->uid, epoch, seq, MemberStatus::alive}, known->profile};
+    cluster.node(3).core->preload({&forged, 1}, cluster.now());
   };
   for (const auto& numbers : {std::pair{1U, kLastNumber}, std::pair{kLastNumber - 2, 7U}}) {
     const std::uint32_t epoch = numbers.first;
@@ -64,14 +64,14 @@ TEST_CASE("a node answers what is forged of it, unless no number is left, and th
   }
   forge(kLastNumber, 0);
   cluster.run_for(5s);
-  CHECK(cluster.node(5).epoch == kLastNumber);  // on its disk: its next start is a new node's
+  CHECK(cluster.node(5).epoch == kLastNumber);  // persisted, so the next start gets a new ID
 }
 
-TEST_CASE("of two nodes with one id the newcomer yields, both say so, and the other is unharmed") {
+TEST_CASE("of two nodes with the same ID, the newcomer yields and both report the conflict") {
   sim::for_seeds(1, 6, clone_joins);
 }
 
-TEST_CASE("of two nodes with one id that are equally old one yields") {
+TEST_CASE("of two equally old nodes with the same ID, only one yields") {
   for (const Duration age : {1'000ms, 70'000ms}) {
     CAPTURE(age.count());
     Cluster cluster{8, 11};
@@ -90,7 +90,7 @@ TEST_CASE("of two nodes with one id that are equally old one yields") {
   }
 }
 
-TEST_CASE("of nodes that were all made of one image all but one yield, and are new ones then") {
+TEST_CASE("nodes cloned from one image get new IDs, except for one") {
   sim::for_seeds(1, 6, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     constexpr std::size_t kNodes = 5;
@@ -98,7 +98,7 @@ TEST_CASE("of nodes that were all made of one image all but one yield, and are n
     cluster.check_false_deaths = false;
     for (std::size_t i = 1; i < kNodes; ++i) cluster.node(i).uid = cluster.node(0).uid;
     for (std::size_t i = 0; i < kNodes; ++i) cluster.start(i, {0, 1});
-    const auto new_ones = [&] {
+    const auto renew_conflicting_ids = [&] {
       std::size_t count = 0;
       for (std::size_t i = 0; i < kNodes; ++i) {
         if (!cluster.node(i).core->conflicted()) continue;
@@ -110,19 +110,19 @@ TEST_CASE("of nodes that were all made of one image all but one yield, and are n
       return count;
     };
     std::size_t count = 0;
-    CHECK(cluster.run_until([&] { return (count += new_ones()) == kNodes - 1; }, 15s));
+    CHECK(cluster.run_until([&] { return (count += renew_conflicting_ids()) == kNodes - 1; }, 15s));
     CHECK(cluster.run_until([&] { return cluster.views_equal(); }, 10s));
     cluster.run_for(20s);
-    CHECK(new_ones() == 0);
+    CHECK(renew_conflicting_ids() == 0);
     CHECK(cluster.node(4).core->members().alive() == kNodes);
   });
 }
 
-TEST_CASE("a node that meets itself at another of its addresses is nobody's clone") {
+TEST_CASE("a node that reaches itself at another address does not report a duplicate ID") {
   Cluster cluster{3, 12};
   const Endpoint other = *Endpoint::parse("10.9.0.0:61420");
   cluster.set_addresses(0, {cluster.node(0).at, other});
-  cluster.node(0).more.clear();  // it does not tell of it
+  cluster.node(0).more.clear();  // the second address is not advertised
   cluster.start(0, {});
   cluster.set_seeds(0, {other});
   cluster.run_for(30s);

@@ -5,7 +5,7 @@
 
 #include "tests/sim/cluster.hpp"
 
-// What one node asks of all others.
+// Cluster-wide queries.
 using namespace muster;
 using namespace muster::gossip;
 using namespace std::chrono_literals;
@@ -21,15 +21,15 @@ std::vector<Cluster::Index> others_than(const Cluster& cluster, Cluster::Index s
   return all;
 }
 
-/// How a node's number, repeated, fills an answer.
-std::string text_of(Cluster::Index node, std::size_t octets) {
+/// Returns an answer of the given size that repeats the node's number.
+std::string text_of(Cluster::Index node, std::size_t bytes) {
   std::string text;
-  while (text.size() < octets) text += std::to_string(node) + ' ';
-  text.resize(octets);
+  while (text.size() < bytes) text += std::to_string(node) + ' ';
+  text.resize(bytes);
   return text;
 }
 
-std::size_t heard(const Cluster& cluster, Heard what) {
+std::size_t count_results(const Cluster& cluster, Heard what) {
   const auto& outcomes = cluster.node(0).outcomes;
   REQUIRE(outcomes.size() == 1);
   return static_cast<std::size_t>(
@@ -40,19 +40,19 @@ std::size_t heard(const Cluster& cluster, Heard what) {
 
 TEST_SUITE_BEGIN("gossip/sim");
 
-TEST_CASE("all nodes answer a question, short or long, where a tenth of all datagrams is lost") {
-  for (const std::size_t octets : {std::size_t{0}, std::size_t{40}, std::size_t{60'000}}) {
-    CAPTURE(octets);
+TEST_CASE("all nodes answer a query, short or long, with 10% packet loss") {
+  for (const std::size_t bytes : {std::size_t{0}, std::size_t{40}, std::size_t{60'000}}) {
+    CAPTURE(bytes);
     NetworkOptions network;
     network.loss_percent = 10;
     network.duplicate_percent = 5;
     network.late_percent = 5;
     Cluster cluster{60, 5, network};
-    std::size_t made = 0;
+    std::size_t computed = 0;
     cluster.answer = [&](Cluster::Index node, const std::string& question) {
       CHECK(question == "which");
-      ++made;
-      return std::optional{text_of(node, octets)};
+      ++computed;
+      return std::optional{text_of(node, bytes)};
     };
     cluster.start_warm();
     cluster.run_for(1s);
@@ -60,18 +60,20 @@ TEST_CASE("all nodes answer a question, short or long, where a tenth of all data
     const auto took =
         cluster.run_until([&] { return !cluster.node(0).outcomes.empty(); }, Duration{20'000});
     REQUIRE(took);
-    MESSAGE(octets, " octets of each of 59: ", took->count(), " ms");
-    CHECK(heard(cluster, Heard::answer) == 59);
+    MESSAGE(bytes, " bytes from each of 59 nodes: ", took->count(), " ms");
+    CHECK(count_results(cluster, Heard::answer) == 59);
     for (const NodeAnswer& answer : cluster.node(0).outcomes.front().answers) {
-      CHECK(answer.text == text_of(*cluster.find(answer.node), octets));
+      CHECK(answer.text == text_of(*cluster.find(answer.node), bytes));
     }
-    CHECK(made == 59);  // however often a part was asked for
+    CHECK(computed == 59);  // computed once per node, despite retries
     CHECK(cluster.false_deaths() == 0);
     CHECK(cluster.largest_datagram() <= kMaxDatagram);
   }
 }
 
-TEST_CASE("who does not answer, understand or keep to the length is told apart, in the time set") {
+TEST_CASE(
+    "a query distinguishes silent nodes, unknown queries and oversized answers within its "
+    "timeout") {
   Cluster cluster{12, 6};
   cluster.answer = [](Cluster::Index node, const std::string&) -> std::optional<std::string> {
     if (node == 3) return std::nullopt;
@@ -84,13 +86,13 @@ TEST_CASE("who does not answer, understand or keep to the length is told apart, 
   cluster.pause(6, 1h);
   REQUIRE(cluster.ask(0, others_than(cluster, 0), {"which", 100, 300ms}));
   CHECK(cluster.run_until([&] { return !cluster.node(0).outcomes.empty(); }, 400ms));
-  CHECK(heard(cluster, Heard::answer) == 7);
-  CHECK(heard(cluster, Heard::silence) == 2);
-  CHECK(heard(cluster, Heard::unknown) == 1);
-  CHECK(heard(cluster, Heard::too_long) == 1);
+  CHECK(count_results(cluster, Heard::answer) == 7);
+  CHECK(count_results(cluster, Heard::silence) == 2);
+  CHECK(count_results(cluster, Heard::unknown) == 1);
+  CHECK(count_results(cluster, Heard::too_long) == 1);
 }
 
-TEST_CASE("a node has so many questions under way, and the next one is refused") {
+TEST_CASE("a query above the concurrency limit is refused") {
   Cluster cluster{3, 7};
   cluster.start_warm();
   cluster.run_for(1s);
@@ -104,7 +106,7 @@ TEST_CASE("a node has so many questions under way, and the next one is refused")
   CHECK(cluster.node(0).outcomes.size() == kMaxAsked + 1);
 }
 
-TEST_CASE("a node that begins another answer midway is not asked for that, too") {
+TEST_CASE("a node that switches to another answer midway is not queried again") {
   const NodeUid other{1, 2};
   const TimePoint now{1h};
   Asker asker{7};

@@ -10,7 +10,7 @@
 #include "tests/sim/cluster.hpp"
 #include "tests/sim/seeds.hpp"
 
-// Who has which subnet, with real gossip on virtual time: joins, cuts and heals by seed.
+// Subnet allocation over real gossip in virtual time, with seeded joins and partitions.
 using namespace muster;
 using namespace muster::cluster;
 using namespace std::chrono_literals;
@@ -34,7 +34,7 @@ class Sim {
     for (std::size_t i = 0; i < nodes; ++i) boot(i);
   }
 
-  /// Two nodes in a row have the same low bits, and so want one subnet.
+  /// Each pair of nodes has the same low address bits, so both prefer the same subnet.
   static IpAddress address(std::size_t i) {
     const auto low = static_cast<std::uint8_t>(1 + i / 2);
     return IpAddress{IpAddress::V4{10, static_cast<std::uint8_t>(i % 2), 0, low}};
@@ -43,11 +43,11 @@ class Sim {
     auto fresh = std::make_unique<Subnets>(std::vector{small_network()}, net.now());
     fresh->set_self(net.node(i).uid.id(), true);
     fresh->restore(disk);
-    seats.insert_or_assign(i, std::move(fresh));
+    daemons.insert_or_assign(i, std::move(fresh));
     lost_[i] = net.node(i).lost.size();
-    const auto told = to_metadata(
+    const auto metadata = to_metadata(
         {.address = address(i), .mtu = 1500, .port = 64000, .networks = {{"dcos", 1, 1, 0}}});
-    net.set_metadata(i, {told.begin(), told.end()});
+    net.set_metadata(i, {metadata.begin(), metadata.end()});
   }
   std::size_t join() {
     const std::size_t i = net.add({0, 1, 2});
@@ -56,53 +56,52 @@ class Sim {
   }
   void kill(std::size_t i) {
     net.kill(i);
-    seats.erase(i);
+    daemons.erase(i);
   }
   void restart(std::size_t i, const SubnetMap& disk) {
     net.restart(i);
     boot(i, disk);
   }
   void run_for(Duration time) {
-    for (Duration gone{0}; gone < time; gone += 100ms) {
+    for (Duration elapsed{0}; elapsed < time; elapsed += 100ms) {
       net.run_for(100ms);
-      for (auto& [i, subnets] : seats) turn(i, *subnets);
-      hold();
+      for (auto& [i, subnets] : daemons) step(i, *subnets);
+      check_pinned();
     }
   }
   bool agree() const {
-    const SubnetMap& first = seats.begin()->second->all();
-    for (const auto& [i, subnets] : seats) {
+    const SubnetMap& first = daemons.begin()->second->all();
+    for (const auto& [i, subnets] : daemons) {
       if (subnets->all() != first) return false;
     }
     return true;
   }
-  std::optional<Prefix> of(std::size_t i) const {
-    for (const auto& [key, record] : seats.begin()->second->all()) {
+  std::optional<Prefix> subnet_of(std::size_t i) const {
+    for (const auto& [key, record] : daemons.begin()->second->all()) {
       if (record.node == address(i)) return key.subnet;
     }
     return std::nullopt;
   }
-  /// From now on each node keeps what it has, in everybody's eyes, at any moment.
-  void keep() { kept = seats.begin()->second->all(); }
+  /// Records the current allocations. run_for() then fails if any node sees one of them change.
+  void pin_allocations() { pinned = daemons.begin()->second->all(); }
 
   gossip::sim::Cluster net;
-  std::map<std::size_t, std::unique_ptr<Subnets>> seats;
-  SubnetMap kept;
+  std::map<std::size_t, std::unique_ptr<Subnets>> daemons;
+  SubnetMap pinned;
 
  private:
-  void hold() const {
-    for (const auto& [i, subnets] : seats) {
-      for (const auto& [key, record] : kept) {
-        const auto now_there = subnets->all().find(key);
-        const bool same =
-            now_there != subnets->all().end() && now_there->second.node == record.node;
+  void check_pinned() const {
+    for (const auto& [i, subnets] : daemons) {
+      for (const auto& [key, record] : pinned) {
+        const auto current = subnets->all().find(key);
+        const bool same = current != subnets->all().end() && current->second.node == record.node;
         if (!same && !subnets->all().empty()) {
-          FAIL("node " << i << " does not know whose " << key.subnet.to_string() << " is");
+          FAIL("node " << i << " lost the owner of " << key.subnet.to_string());
         }
       }
     }
   }
-  void turn(std::size_t i, Subnets& subnets) {
+  void step(std::size_t i, Subnets& subnets) {
     subnets.hear(std::exchange(inbox_[i], {}));
     for (const auto& all = net.node(i).lost; lost_[i] < all.size(); ++lost_[i]) {
       subnets.lost(*parse_shard(all[lost_[i]]));
@@ -141,45 +140,46 @@ class Sim {
 
 TEST_SUITE_BEGIN("subnets of nodes");
 
-TEST_CASE("nodes that join at once have each their own, and keep it while others join and die") {
+TEST_CASE(
+    "nodes that join together get distinct subnets, and keep them while others join and fail") {
   gossip::sim::for_seeds(1, 2, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Sim sim{6, seed};
     sim.run_for(8s);
     REQUIRE(sim.agree());
-    CHECK(sim.seats.at(0)->all().size() == 6);
-    sim.keep();
+    CHECK(sim.daemons.at(0)->all().size() == 6);
+    sim.pin_allocations();
     for (int i = 0; i < 4; ++i) {
       const std::size_t fresh = sim.join();
       sim.run_for(1s);
-      CHECK(sim.of(fresh).has_value());
+      CHECK(sim.subnet_of(fresh).has_value());
     }
     sim.run_for(3s);
-    const SubnetMap disk = sim.seats.at(0)->all();
-    sim.kill(0);  // perhaps the one that gives out
+    const SubnetMap disk = sim.daemons.at(0)->all();
+    sim.kill(0);  // may be the allocator
     sim.run_for(20s);
     const std::size_t late = sim.join();
     sim.run_for(4s);
-    CHECK(sim.of(late).has_value());
+    CHECK(sim.subnet_of(late).has_value());
     sim.restart(0, disk);
     sim.run_for(5s);
     CHECK(sim.agree());
-    CHECK(sim.seats.at(0)->all().size() == 11);
+    CHECK(sim.daemons.at(0)->all().size() == 11);
   });
 }
 
-TEST_CASE("both halves of a partition give out, and after the heal no subnet has two nodes") {
+TEST_CASE("both sides of a partition allocate, and no subnet has two owners after it heals") {
   gossip::sim::for_seeds(1, 3, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
     Sim sim{6, seed};
     sim.run_for(8s);
     REQUIRE(sim.agree());
-    sim.keep();
+    sim.pin_allocations();
     sim.net.cut([](std::size_t a, std::size_t b) { return a % 2 != b % 2; });
     sim.run_for(Duration{rng.below(15'000)});
     std::vector<std::size_t> fresh;
-    for (int i = 0; i < 4; ++i) {  // pairs of these want one subnet, and are not of one half
+    for (int i = 0; i < 4; ++i) {  // each pair prefers one subnet and is split by the partition
       fresh.push_back(sim.join());
       sim.run_for(Duration{rng.below(2'000)});
     }
@@ -187,23 +187,23 @@ TEST_CASE("both halves of a partition give out, and after the heal no subnet has
     sim.net.heal();
     sim.run_for(90s);
     CHECK(sim.agree());
-    std::map<IpAddress, int> has;
-    for (const auto& [key, record] : sim.seats.at(0)->all()) ++has[record.node];
-    for (const auto& [i, subnets] : sim.seats) CHECK(has[Sim::address(i)] >= 1);
+    std::map<IpAddress, int> subnet_counts;
+    for (const auto& [key, record] : sim.daemons.at(0)->all()) ++subnet_counts[record.node];
+    for (const auto& [i, subnets] : sim.daemons) CHECK(subnet_counts[Sim::address(i)] >= 1);
   });
 }
 
-TEST_CASE("a cluster that starts anew from its disks has what it had") {
+TEST_CASE("a cluster that restarts from its saved state keeps its allocations") {
   Sim sim{5, 3};
   sim.run_for(8s);
   REQUIRE(sim.agree());
-  sim.keep();
-  const SubnetMap disk = sim.seats.at(0)->all();
+  sim.pin_allocations();
+  const SubnetMap disk = sim.daemons.at(0)->all();
   for (std::size_t i = 0; i < 5; ++i) sim.kill(i);
   for (std::size_t i = 0; i < 5; ++i) sim.restart(i, disk);
   sim.run_for(90s);
   CHECK(sim.agree());
-  CHECK(sim.seats.at(0)->all() == disk);
+  CHECK(sim.daemons.at(0)->all() == disk);
 }
 
 TEST_SUITE_END();

@@ -28,7 +28,7 @@ ino_t own_namespace() {
   return found.st_ino;
 }
 
-/// A socket, and who starts the program once there is something to accept.
+/// Imitates systemd's socket activation: starts muster-ipset when a connection arrives.
 class Activation {
  public:
   explicit Activation(ino_t netns)
@@ -75,7 +75,7 @@ class Activation {
       child_ = 0;
     }
   }
-  /// By a shell, which knows its own number. $MUSTER_IPSET: another program than the one built.
+  /// Uses a shell, which can set LISTEN_PID to its own PID. $MUSTER_IPSET overrides the program.
   [[noreturn]] void start() const {
     if (listener_ == 3) ::fcntl(3, F_SETFD, 0);
     if (listener_ != 3) ::dup2(listener_, 3);
@@ -92,23 +92,23 @@ class Activation {
   std::thread thread_;
 };
 
-/// A test has one or two namespaces with a driver at a time.
-constexpr std::size_t kMost = 4;
+/// A test uses at most two namespaces with a driver at a time.
+constexpr std::size_t kMaxActivations = 4;
 
-struct All {
+struct Activations {
   std::mutex mutex;
   std::list<std::unique_ptr<Activation>> activations;
-  Activation& here() {
+  Activation& for_this_namespace() {
     const ino_t netns = own_namespace();
     for (const auto& one : activations) {
       if (one->netns() == netns) return *one;
     }
-    if (activations.size() == kMost) activations.pop_front();
+    if (activations.size() == kMaxActivations) activations.pop_front();
     return *activations.emplace_back(std::make_unique<Activation>(netns));
   }
 };
-All& all() {
-  static All all;
+Activations& all() {
+  static Activations all;
   return all;
 }
 
@@ -116,12 +116,12 @@ All& all() {
 
 std::string ipset_helper() {
   const std::scoped_lock lock{all().mutex};
-  return all().here().path();
+  return all().for_this_namespace().path();
 }
 
 void kill_ipset_helper() {
   const std::scoped_lock lock{all().mutex};
-  all().here().kill(SIGKILL);
+  all().for_this_namespace().kill(SIGKILL);
 }
 
 }  // namespace muster::testing

@@ -4,12 +4,12 @@
 
 namespace muster::testing {
 
-/// Where muster-ipset listens for the calling thread's network namespace. It is started there when
-/// somebody connects, and again if it was killed, as systemd does; it goes with this process, or
-/// when some other namespaces have had theirs.
+/// Returns the socket path of muster-ipset for the calling thread's network namespace. Like
+/// systemd, it starts the helper on the first connection, and again after a kill. The helper stops
+/// when this process exits, or when four newer namespaces have helpers.
 std::string ipset_helper();
 
-/// Kills the one of the calling thread's namespace, as if the machine had run out of memory.
+/// Kills the helper of the calling thread's namespace, as the OOM killer would.
 void kill_ipset_helper();
 
 }  // namespace muster::testing

@@ -4,7 +4,7 @@
 
 using namespace muster;
 
-TEST_CASE("a task's id says which app it belongs to") {
+TEST_CASE("task_prefix extracts the app from a Marathon task ID") {
   struct Row {
     const char* task;
     const char* prefix;
@@ -27,7 +27,7 @@ TEST_CASE("a task's id says which app it belongs to") {
   CHECK(task_prefix("/web.old") == "web.old");
 }
 
-TEST_CASE("labels for the edge are kept, by their names in capitals") {
+TEST_CASE("only edge labels are kept, with uppercase names") {
   Labels kept;
   for (const auto& [name, value] : Labels{{"HAPROXY_GROUP", "external"},
                                           {"haproxy_0_vhost", "www.example.org"},
@@ -41,7 +41,7 @@ TEST_CASE("labels for the edge are kept, by their names in capitals") {
                        {"HAPROXY_0_PATH", "/a"}});
 }
 
-TEST_CASE("a label that is too long does not read as a whole one, and too many as none") {
+TEST_CASE("an overlong edge label is marked as truncated, and too many labels become one marker") {
   Labels kept;
   keep_edge_label("HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL", std::string(5000, '1'), kept);
   CHECK(kept.begin()->second == std::string(kMaxEdgeLabel, '1') + "…");

@@ -8,9 +8,9 @@
 using namespace muster;
 using namespace std::string_view_literals;
 
-TEST_CASE("a file's text is UTF-8, however it was saved") {
+TEST_CASE("text_of_file converts UTF-16, byte-order marks and invalid bytes to UTF-8") {
   struct Row {
-    std::string_view octets;
+    std::string_view bytes;
     std::string_view text;
   };
   const Row rows[] = {
@@ -34,6 +34,6 @@ TEST_CASE("a file's text is UTF-8, however it was saved") {
   };
   for (const Row& row : rows) {
     CAPTURE(row.text);
-    CHECK(text_of_file(row.octets) == row.text);
+    CHECK(text_of_file(row.bytes) == row.text);
   }
 }

@@ -5,7 +5,7 @@
 namespace muster {
 namespace {
 
-TEST_CASE("networks are read as they are written, and nothing else is") {
+TEST_CASE("Prefix::parse accepts CIDR notation and rejects host bits and malformed text") {
   for (const char* bad :
        {"", "/", "/8", "a/8", "11.0.0/8", "11.0.0.0/", "11.0.0.0/33", "11.0.0.0/-8", "11.0.0.0/8x",
         "11.0.0.1/8", "11.1.0.0/8", "fd00::/129", "fd00::1/64"}) {
@@ -22,7 +22,7 @@ TEST_CASE("networks are read as they are written, and nothing else is") {
   CHECK(Prefix::parse("10.1.2.3") == Prefix::parse("10.1.2.3/32"));
 }
 
-TEST_CASE("the last address of a range is in it, and the next one is not") {
+TEST_CASE("a prefix contains its last address but not the next one") {
   for (const char* text :
        {"11.0.0.0/8", "10.1.2.3/32", "10.1.2.0/23", "fd01:c::/64", "fd01:c::1/128"}) {
     CAPTURE(text);

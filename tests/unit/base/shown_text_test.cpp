@@ -6,7 +6,7 @@
 
 using namespace muster;
 
-TEST_CASE("a character is plain if it shows what it is") {
+TEST_CASE("shown_character reports the code point, length, safety and width") {
   struct Row {
     std::string_view text;
     char32_t code;

@@ -6,7 +6,7 @@ using namespace muster;
 
 TEST_SUITE_BEGIN("base/utf8");
 
-TEST_CASE("what is no UTF-8 becomes U+FFFD, and all else stays") {
+TEST_CASE("to_utf8 replaces invalid sequences with U+FFFD and keeps valid text") {
 #define BAD "\xEF\xBF\xBD"
   struct Row {
     std::string text;
@@ -17,11 +17,11 @@ TEST_CASE("what is no UTF-8 becomes U+FFFD, and all else stays") {
       {"\xE9", BAD},
       {"\xFF\xFEx", BAD BAD "x"},
       {"\x80 alone", BAD " alone"},
-      {"cut \xE2\x82", "cut " BAD},           // of a euro sign
-      {"cut \xF0\x9F\x98.", "cut " BAD "."},  // of a face
-      {"\xC0\xAF", BAD BAD},                  // a long spelling of '/'
+      {"cut \xE2\x82", "cut " BAD},           // a truncated euro sign
+      {"cut \xF0\x9F\x98.", "cut " BAD "."},  // a truncated emoji
+      {"\xC0\xAF", BAD BAD},                  // an overlong encoding of '/'
       {"\xE0\x80\xAF", BAD BAD BAD},
-      {"\xED\xA0\x80", BAD BAD BAD},          // half a pair of UTF-16
+      {"\xED\xA0\x80", BAD BAD BAD},          // a UTF-16 surrogate
       {"\xF4\x90\x80\x80", BAD BAD BAD BAD},  // beyond U+10FFFF
       {"0123456789 \xE9 0123456789", "0123456789 " BAD " 0123456789"},
   };
@@ -40,7 +40,7 @@ TEST_CASE("what is no UTF-8 becomes U+FFFD, and all else stays") {
   }
 }
 
-TEST_CASE("a text is cut between characters") {
+TEST_CASE("cut_text truncates at a character boundary") {
   const std::string text = "a\xC3\xA9\xF0\x9F\x98\x80z";
   const std::size_t sizes[] = {0, 1, 1, 3, 3, 3, 3, 7, 8, 8};
   for (std::size_t max = 0; max < std::size(sizes); ++max) {

@@ -21,12 +21,12 @@ CheckedTask checked(const std::string& task, Health health) {
 }
 
 MarathonUpdate snapshot(std::vector<CheckedTask> tasks) {
-  MarathonUpdate news;
-  news.framework = kMarathon;
-  news.snapshot = true;
-  news.tasks = std::move(tasks);
-  news.apps = {{"/web", {*Port::from(10001)}, {{"HAPROXY_GROUP", "external"}, {"owner", "me"}}}};
-  return news;
+  MarathonUpdate update;
+  update.framework = kMarathon;
+  update.snapshot = true;
+  update.tasks = std::move(tasks);
+  update.apps = {{"/web", {*Port::from(10001)}, {{"HAPROXY_GROUP", "external"}, {"owner", "me"}}}};
+  return update;
 }
 
 Member member(const std::string& id, MemberStatus status = MemberStatus::alive,
@@ -38,7 +38,7 @@ Member member(const std::string& id, MemberStatus status = MemberStatus::alive,
   return out;
 }
 
-/// Nodes that hear one another's shards at once, as gossip would bring them.
+/// Two nodes whose shards are replicated instantly.
 struct Pair {
   Pair() {
     a.set_self(NodeId{"a"}, 1);
@@ -47,8 +47,8 @@ struct Pair {
       changes = node->set_members(std::vector{member("a"), member("b")}, kStart);
     }
   }
-  /// What `from` has to write reaches `to`.
-  Checks::Changes carry(Checks& from, Checks& to, TimePoint now = kStart) {
+  /// Delivers the pending writes of `from` to `to`.
+  Checks::Changes replicate(Checks& from, Checks& to, TimePoint now = kStart) {
     const OwnShards own = from.take_own();
     for (const ShardId& shard : own.take) to.lost(shard, now);
     return to.hear(own.writes, now);
@@ -60,14 +60,14 @@ struct Pair {
 
 }  // namespace
 
-TEST_CASE("what the watcher hears of Marathon counts on all nodes") {
+TEST_CASE("the watcher's results apply on all nodes") {
   Pair nodes;
   nodes.a.elect(true);
   const auto own = nodes.a.observe(
       snapshot({checked("one", Health::healthy), checked("two", Health::unhealthy)}), kStart);
   const Checks::Changes expected{{key("one"), Health::healthy}, {key("two"), Health::unhealthy}};
   CHECK(own == expected);
-  CHECK(nodes.carry(nodes.a, nodes.b) == expected);
+  CHECK(nodes.replicate(nodes.a, nodes.b) == expected);
   REQUIRE(nodes.b.find(key("two")) != nullptr);
   CHECK(*nodes.b.find(key("two")) == checked("two", Health::unhealthy));
   const auto& apps = nodes.b.marathons().at(kMarathon).apps;
@@ -80,38 +80,38 @@ TEST_CASE("what the watcher hears of Marathon counts on all nodes") {
   CHECK(*changed[0].app == apps.at("/web"));
   CHECK(nodes.b.take_apps().empty());
 
-  SUBCASE("a change writes what changed and nothing else") {
-    MarathonUpdate news;
-    news.framework = kMarathon;
-    news.tasks = {checked("one", Health::healthy), checked("two", Health::healthy)};
-    CHECK(nodes.a.observe(news, kStart).size() == 1);
+  SUBCASE("an update writes only the changed records") {
+    MarathonUpdate update;
+    update.framework = kMarathon;
+    update.tasks = {checked("one", Health::healthy), checked("two", Health::healthy)};
+    CHECK(nodes.a.observe(update, kStart).size() == 1);
     CHECK(nodes.a.take_own().writes.size() == 1);
   }
-  SUBCASE("a snapshot ends what it leaves out") {
+  SUBCASE("a snapshot removes the results that it omits") {
     CHECK(nodes.a.observe(snapshot({checked("one", Health::healthy)}), kStart) ==
           Checks::Changes{{key("two"), Health::unchecked}});
-    CHECK(nodes.carry(nodes.a, nodes.b) == Checks::Changes{{key("two"), Health::unchecked}});
+    CHECK(nodes.replicate(nodes.a, nodes.b) == Checks::Changes{{key("two"), Health::unchecked}});
     CHECK(nodes.b.find(key("two")) == nullptr);
   }
 }
 
-TEST_CASE("the verdicts of a watcher that has gone count for a moment, and then no more") {
+TEST_CASE("the results of a departed watcher expire after the grace period") {
   Pair nodes;
   nodes.a.elect(true);
   nodes.a.observe(snapshot({checked("two", Health::unhealthy)}), kStart);
-  nodes.carry(nodes.a, nodes.b);
+  nodes.replicate(nodes.a, nodes.b);
 
-  std::vector<Member> news;
-  SUBCASE("it died") {
-    news = {member("a", MemberStatus::host_down)};
+  std::vector<Member> update;
+  SUBCASE("its host failed") {
+    update = {member("a", MemberStatus::host_down)};
   }
-  SUBCASE("it was stopped") {
-    news = {member("a", MemberStatus::left)};
+  SUBCASE("its daemon stopped") {
+    update = {member("a", MemberStatus::left)};
   }
-  SUBCASE("it was started anew, and asks no Marathon now") {
-    news = {member("a", MemberStatus::alive, 2)};
+  SUBCASE("it restarted and no longer queries Marathon") {
+    update = {member("a", MemberStatus::alive, 2)};
   }
-  CHECK(nodes.b.set_members(news, kStart).empty());
+  CHECK(nodes.b.set_members(update, kStart).empty());
   REQUIRE(nodes.b.next_deadline() == kStart + Checks::kGrace);
   CHECK(nodes.b.on_timer(kStart + Checks::kGrace - Duration{1}).empty());
   CHECK(nodes.b.find(key("two")) != nullptr);
@@ -121,39 +121,38 @@ TEST_CASE("the verdicts of a watcher that has gone count for a moment, and then 
   CHECK_FALSE(nodes.b.next_deadline());
 }
 
-TEST_CASE(
-    "a successor knows what its predecessor wrote, and takes over when it has heard Marathon") {
+TEST_CASE("a new watcher inherits the results, and takes over after its first snapshot") {
   Pair nodes;
   nodes.a.elect(true);
   nodes.a.observe(snapshot({checked("one", Health::healthy), checked("two", Health::unhealthy)}),
                   kStart);
-  nodes.carry(nodes.a, nodes.b);
+  nodes.replicate(nodes.a, nodes.b);
 
   nodes.a.elect(false);
   nodes.b.elect(true);
-  CHECK(nodes.a.is_watching());  // nobody has taken over
+  CHECK(nodes.a.is_watching());  // no successor has taken over yet
   CHECK(nodes.b.known(kMarathon).size() == 2);
   MarathonUpdate change;
   change.framework = kMarathon;
   change.tasks = {checked("one", Health::unhealthy)};
-  CHECK(nodes.b.observe(change, kStart).empty());  // no snapshot: it does not know the rest
+  CHECK(nodes.b.observe(change, kStart).empty());  // ignored, because it is not a snapshot
 
   nodes.b.observe(snapshot({checked("one", Health::unhealthy), checked("two", Health::unhealthy)}),
                   kStart);
-  CHECK(nodes.carry(nodes.b, nodes.a) == Checks::Changes{{key("one"), Health::unhealthy}});
+  CHECK(nodes.replicate(nodes.b, nodes.a) == Checks::Changes{{key("one"), Health::unhealthy}});
   CHECK_FALSE(nodes.a.is_watching());
-  CHECK(nodes.a.observe(snapshot({}), kStart).empty());  // its last question comes back late
+  CHECK(nodes.a.observe(snapshot({}), kStart).empty());  // a late response is ignored
   CHECK(nodes.a.take_own().empty());
 }
 
-TEST_CASE("a watcher whose shard another node took reads Marathon anew and takes it back") {
+TEST_CASE("a watcher that loses its shard fetches a snapshot and reclaims the shard") {
   Pair nodes;
   nodes.a.elect(true);
-  nodes.b.elect(true);  // the other half of a partition
+  nodes.b.elect(true);  // on the other side of a partition
   nodes.a.observe(snapshot({checked("one", Health::healthy)}), kStart);
   nodes.a.take_own();
   nodes.b.observe(snapshot({checked("one", Health::unhealthy)}), kStart);
-  nodes.carry(nodes.b, nodes.a);
+  nodes.replicate(nodes.b, nodes.a);
   REQUIRE(nodes.a.find(key("one")) != nullptr);
   CHECK(nodes.a.find(key("one"))->health == Health::unhealthy);
   CHECK_FALSE(nodes.a.take_wants_snapshot(kStart));
@@ -162,12 +161,12 @@ TEST_CASE("a watcher whose shard another node took reads Marathon anew and takes
   CHECK(nodes.a.take_wants_snapshot(later));
   nodes.a.observe(snapshot({checked("one", Health::healthy)}), later);
   nodes.b.elect(false);
-  nodes.carry(nodes.a, nodes.b, later);
+  nodes.replicate(nodes.a, nodes.b, later);
   CHECK(nodes.b.find(key("one"))->health == Health::healthy);
   CHECK_FALSE(nodes.b.is_watching());
 }
 
-TEST_CASE("what stood in a shard before its watcher took over is set right") {
+TEST_CASE("a watcher deletes stale records that predate its takeover") {
   Checks node;
   node.set_self(NodeId{"a"}, 1);
   node.elect(true);
@@ -183,7 +182,7 @@ TEST_CASE("what stood in a shard before its watcher took over is set right") {
   CHECK_FALSE(own.writes[0].value);
 }
 
-TEST_CASE("a node without gossip keeps what Marathon says for itself") {
+TEST_CASE("a node without gossip applies Marathon's results locally and writes no records") {
   Checks node;
   node.elect(true);
   CHECK(node.observe(snapshot({checked("one", Health::unhealthy)}), kStart).size() == 1);
@@ -192,7 +191,7 @@ TEST_CASE("a node without gossip keeps what Marathon says for itself") {
   CHECK(node.find(key("one")) != nullptr);
 }
 
-TEST_CASE("records of a Marathon that cannot be read are named, and change nothing") {
+TEST_CASE("invalid Marathon records are reported and change nothing") {
   Checks node;
   node.set_self(NodeId{"b"}, 1);
   const ShardId shard = marathon_shard(kMarathon);
@@ -203,7 +202,7 @@ TEST_CASE("records of a Marathon that cannot be read are named, and change nothi
   }
   CHECK(node.take_problems().size() == 3);
   CHECK(node.marathons().empty());
-  // A kind of a later version is carried, and not judged.
+  // A record kind from a later release is not an error.
   const RecordKey later{static_cast<RecordKind>(99), "x"};
   CHECK(node.hear(std::vector{RecordWrite{shard, later, damaged}}, kStart).empty());
   CHECK(node.take_problems().empty());

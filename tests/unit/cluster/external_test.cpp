@@ -30,7 +30,7 @@ Member member(const std::string& id) {
   return out;
 }
 
-/// The backends that the view has for a VIP's name.
+/// Returns the view's backends of the static VIP with this name.
 std::vector<std::string> backends(const Cluster& cluster, const std::string& name) {
   std::vector<std::string> out;
   for (const auto& [key, task] : cluster.view().tasks()) {
@@ -39,7 +39,7 @@ std::vector<std::string> backends(const Cluster& cluster, const std::string& nam
   return out;
 }
 
-/// A node that observes for itself, with what Mesos says and what is declared.
+/// A node that observes Mesos itself and declares the static VIP "db".
 struct Publisher {
   Publisher() { snapshot(kStart); }
   void snapshot(TimePoint now) {
@@ -47,7 +47,7 @@ struct Publisher {
     external.add_to(seen, cluster.view(), now);
     cluster.observe(std::move(seen), now, kWall);
   }
-  void look(TimePoint now) {
+  void reconcile(TimePoint now) {
     Observation due = external.difference(cluster.view(), now);
     if (due != Observation{}) cluster.observe(std::move(due), now, kWall);
   }
@@ -64,7 +64,7 @@ struct Publisher {
 
 TEST_SUITE_BEGIN("cluster/core/external");
 
-TEST_CASE("what a node declares is a VIP among those of Mesos") {
+TEST_CASE("a declared static VIP appears alongside the Mesos VIPs") {
   Publisher node;
   CHECK(backends(node.cluster, "db") ==
         std::vector<std::string>{"10.0.0.10:5432", "10.0.0.9:5432"});
@@ -72,35 +72,35 @@ TEST_CASE("what a node declares is a VIP among those of Mesos") {
   const auto& vips = node.cluster.view().vips();
   REQUIRE(vips.contains(VipName{"db.external"}));
   CHECK(vips.at(VipName{"db.external"})->v4.has_value());
-  node.look(kSettled);
+  node.reconcile(kSettled);
   node.snapshot(kSettled);
   CHECK(backends(node.cluster, "db").size() == 2);
 }
 
-TEST_CASE("what others declare comes and goes between snapshots") {
+TEST_CASE("other nodes' declarations are added and removed between snapshots") {
   Publisher node;
   node.hear("b", {vip("cache", {kOne})});
-  node.look(kSettled);
+  node.reconcile(kSettled);
   CHECK(backends(node.cluster, "cache") == std::vector<std::string>{"10.0.0.9:5432"});
 
-  SUBCASE("its node is forgotten") {
+  SUBCASE("the declaring node is forgotten") {
     node.external.set_members(std::vector{member("a"), member("b")}, kSettled);
     node.external.set_members(std::vector{member("a")}, kSettled);
-    node.look(kSettled);
+    node.reconcile(kSettled);
     CHECK(backends(node.cluster, "cache").empty());
     CHECK(backends(node.cluster, "db").size() == 2);
   }
-  SUBCASE("its node is known") {
+  SUBCASE("the declaring node is still a member") {
     node.external.set_members(std::vector{member("a"), member("b")}, kSettled);
-    node.look(kSettled);
+    node.reconcile(kSettled);
     CHECK(backends(node.cluster, "cache").size() == 1);
   }
-  SUBCASE("a publisher that has just started takes nothing away that it has not heard of") {
+  SUBCASE("a newly started publisher keeps undeclared VIPs until the settle time has passed") {
     node.external = External{{}, kSettled};
     node.snapshot(kSettled);
-    node.look(kSettled + Duration{1'000});
+    node.reconcile(kSettled + Duration{1'000});
     CHECK(backends(node.cluster, "cache").size() == 1);
-    node.look(kSettled + External::kSettle);
+    node.reconcile(kSettled + External::kSettle);
     CHECK(backends(node.cluster, "cache").empty());
   }
 }
@@ -112,25 +112,25 @@ TEST_CASE("static VIPs from nodes above the limit are ignored") {
   }
   node.hear("last", {vip("last", {kOne})});
   node.hear("excess", {vip("excess", {kOne})});
-  node.look(kSettled);
+  node.reconcile(kSettled);
   CHECK(backends(node.cluster, "last").size() == 1);
   CHECK(backends(node.cluster, "excess").empty());
   CHECK(node.external.ignored_nodes() == std::set<std::string>{"excess"});
 }
 
-TEST_CASE("nothing is left of what nobody declares any more") {
+TEST_CASE("the pseudo agent and framework are removed with the last declaration") {
   Publisher node;
   CHECK(has_external(node.cluster.view()));
   node.external = External{{}, kStart};
-  node.look(kSettled);
+  node.reconcile(kSettled);
   CHECK(backends(node.cluster, "db").empty());
-  node.look(kSettled + Duration{1'000});
+  node.reconcile(kSettled + Duration{1'000});
   CHECK_FALSE(has_external(node.cluster.view()));
   CHECK(node.cluster.view().frameworks().size() == 1);
   CHECK(node.external.difference(node.cluster.view(), kSettled) == Observation{});
 }
 
-TEST_CASE("a node without gossip waits for nobody: what is declared no more goes with a snapshot") {
+TEST_CASE("without gossip, an undeclared VIP is removed with the next snapshot") {
   Publisher node;
   const TimePoint again = kStart + Duration{1'000};
   node.external = External{{vip("cache", {kOne})}, again, Duration{0}};
@@ -143,19 +143,19 @@ TEST_CASE("a node without gossip waits for nobody: what is declared no more goes
   CHECK(backends(node.cluster, "cache").empty());
 }
 
-TEST_CASE("where nodes differ, what is served stays, and both are named") {
+TEST_CASE("conflicting declarations keep the current backends and are reported") {
   Publisher node;
   node.external.set_self(NodeId{"b"}, true);
   node.hear("a", {vip("db", {kOne})});
   node.hear("c", {vip("db", {kOne, kOther})});
-  node.look(kSettled);
+  node.reconcile(kSettled);
   CHECK(backends(node.cluster, "db").size() == 2);
   const auto& disputes = node.external.disputes();
   REQUIRE(disputes.size() == 1);
   CHECK(disputes.begin()->second == External::Dispute{"db.external:5432", {"a", "b", "c"}, "b"});
 }
 
-TEST_CASE("a node takes back what an earlier life of it declared") {
+TEST_CASE("a node withdraws the declarations of its previous run") {
   External before{{vip("old", {kOne})}, kStart};
   before.set_self(NodeId{"a"}, true);
   const OwnShards written = before.take_own();
@@ -170,14 +170,14 @@ TEST_CASE("a node takes back what an earlier life of it declared") {
   CHECK_FALSE(own.writes[0].value.has_value());
 }
 
-TEST_CASE("a node whose records nobody believes declares nothing") {
+TEST_CASE("a node that may not write records declares nothing") {
   External node{{vip("db", {kOne})}, kStart};
   node.set_self(NodeId{"a"}, false);
   CHECK(node.take_own().empty());
   CHECK(node.difference(Table{}, kSettled) == Observation{});
 }
 
-TEST_CASE("a record that no muster writes is left out") {
+TEST_CASE("a record that is not a static backend is ignored") {
   Publisher node;
   Task task = make_task("t9");
   const auto value = encode(task);
@@ -185,7 +185,7 @@ TEST_CASE("a record that no muster writes is left out") {
   const ShardId shard{ShardKind::external, AgentId{"b"}};
   const RecordWrite write{shard, record_key(key_of(task)), *value};
   node.external.hear(std::vector{write});
-  node.look(kSettled);
+  node.reconcile(kSettled);
   CHECK(node.external.disputes().empty());
   CHECK(node.cluster.view().tasks().size() == 5);
 }

@@ -4,35 +4,34 @@
 
 using namespace muster::cluster;
 
-TEST_SUITE_BEGIN("cluster/core/word");
+TEST_SUITE_BEGIN("cluster/core/precedence");
 
-TEST_CASE("whose word counts") {
+TEST_CASE(
+    "resolve_conflict accepts, ignores or overwrites a record depending on the publisher state") {
   struct Row {
     const char* what;
-    PublisherState standing;
+    PublisherState state;
     bool same;
-    bool named;
-    Resolution verdict;
+    bool in_snapshot;
+    Resolution expected;
   };
   using enum PublisherState;
   using enum Resolution;
   const Row rows[] = {
-      {"a follower takes what is new", follows, false, false, taken},
-      {"and hears again what it has, or it would count as unconfirmed", follows, true, false,
-       taken},
-      {"what the former publisher wrote last, after we took over", takes_over, false, false, taken},
-      {"our own adoption comes back", takes_over, true, false, confirms},
-      {"a record from disk comes back late, and the snapshot has named the task", takes_over, false,
-       true, answered},
-      {"a task's end that the snapshot told is not undone by its last record", takes_over, false,
-       true, answered},
-      {"a publisher in the other half of a partition", publishes, false, true, answered},
-      {"the same, of something that Mesos never named", publishes, false, false, answered},
-      {"both say the same", publishes, true, true, confirms},
+      {"a follower receives a new record", follower, false, false, accept},
+      {"a repeated record confirms a follower's row", follower, true, false, accept},
+      {"a late record from the previous publisher", taking_over, false, false, accept},
+      {"this node's own record returns", taking_over, true, false, ignore},
+      {"a late saved record of a task that the snapshot lists", taking_over, false, true,
+       overwrite},
+      {"a late record of a task that the snapshot ended", taking_over, false, true, overwrite},
+      {"a publisher on the other side of a partition", publishing, false, true, overwrite},
+      {"likewise, for an object that Mesos never reported", publishing, false, false, overwrite},
+      {"both publishers agree", publishing, true, true, ignore},
   };
   for (const Row& row : rows) {
     CAPTURE(row.what);
-    CHECK(resolve_conflict(row.standing, row.same, row.named) == row.verdict);
+    CHECK(resolve_conflict(row.state, row.same, row.in_snapshot) == row.expected);
   }
 }
 

@@ -32,9 +32,10 @@ Member member(const std::string& id, const std::string& address, unsigned subnet
   return out;
 }
 
-/// One node that hears what `members` are, and whoever else writes.
-struct Giver {
-  explicit Giver(const std::string& subnet = "9.0.0.0/8") : subnets{{network(subnet)}, kStart} {
+/// The node "a", which is the publisher and therefore the allocator.
+struct AllocatorNode {
+  explicit AllocatorNode(const std::string& subnet = "9.0.0.0/8")
+      : subnets{{network(subnet)}, kStart} {
     subnets.set_self(NodeId{"a"}, true);
   }
   void decide(TimePoint now = kReady, std::int64_t wall = kWall) {
@@ -44,7 +45,7 @@ struct Giver {
                     .has_agent = [this](const IpAddress& at) { return agents.contains(at); }},
                    now, wall);
   }
-  std::string of(const std::string& address) const {
+  std::string subnets_of(const std::string& address) const {
     std::string out;
     for (const auto& [key, record] : subnets.all()) {
       if (record.node == ip(address)) out += key.subnet.to_string() + ' ';
@@ -56,9 +57,9 @@ struct Giver {
   Subnets subnets;
 };
 
-RecordWrite said(const std::string& by, const std::string& subnet, const std::string& node,
-                 std::int64_t since) {
-  return {{ShardKind::networks, AgentId{by}},
+RecordWrite subnet_write(const std::string& writer, const std::string& subnet,
+                         const std::string& node, std::int64_t since) {
+  return {{ShardKind::networks, AgentId{writer}},
           record_key(SubnetKey{"dcos", *Prefix::parse(subnet)}),
           *encode(SubnetRecord{ip(node), since, std::nullopt})};
 }
@@ -67,7 +68,7 @@ RecordWrite said(const std::string& by, const std::string& subnet, const std::st
 
 TEST_SUITE_BEGIN("cluster/core/subnets");
 
-TEST_CASE("a subnet's record is read as it was written, and nothing else is") {
+TEST_CASE("subnet records round-trip, and invalid ones are rejected") {
   const SubnetKey key{"dcos", *Prefix::parse("9.2.3.0/24")};
   CHECK(parse_subnet_key(record_key(key)) == key);
   for (const char* id : {"", "dcos", "/9.2.3.0/24", "dcos/9.2.3.0", "dcos/9.2.0.0/16",
@@ -85,7 +86,7 @@ TEST_CASE("a subnet's record is read as it was written, and nothing else is") {
         DecodeError::bad_value);
 }
 
-TEST_CASE("what a member tells of its part is read back, and bad words are no part") {
+TEST_CASE("a member's network metadata round-trips, and invalid values are ignored") {
   const NetworkPart part{.address = ip("fd00::5"),
                          .mtu = 9000,
                          .port = 64000,
@@ -104,89 +105,88 @@ TEST_CASE("what a member tells of its part is read back, and bad words are no pa
   CHECK(network_part(at)->networks.size() == 1);
 }
 
-TEST_CASE("a node has the subnet that its own address points to, whoever came first") {
-  Giver node;
+TEST_CASE("a node's subnet is derived from its address, regardless of join order") {
+  AllocatorNode node;
   node.decide(kStart);
-  CHECK(node.subnets.all().empty());  // it listens
+  CHECK(node.subnets.all().empty());  // still waiting for existing allocations
   node.members.push_back(member("b", "10.1.0.7"));
   node.decide();
-  CHECK(node.of("10.1.2.3") == "9.2.3.0/24 ");
-  CHECK(node.of("10.1.0.7") == "9.0.7.0/24 ");
+  CHECK(node.subnets_of("10.1.2.3") == "9.2.3.0/24 ");
+  CHECK(node.subnets_of("10.1.0.7") == "9.0.7.0/24 ");
   CHECK(subnet6_of(*network().subnet6, *Prefix::parse("9.2.3.0/24")).to_string() ==
         "fd01:b:0:0:203::/80");
-  // 10.9.2.3 would have the same: it gets one where few have their own.
+  // 10.9.2.3 maps to the same subnet, so it gets one from the other half of the range.
   node.members.push_back(member("c", "10.9.2.3"));
   node.decide();
-  CHECK(node.of("10.9.2.3") == "9.130.3.0/24 ");
+  CHECK(node.subnets_of("10.9.2.3") == "9.130.3.0/24 ");
 }
 
-TEST_CASE("a node that needs more gets more, and a full network says so") {
-  Giver node{"9.1.0.0/22"};
+TEST_CASE("a node can request more subnets, and an exhausted network is reported") {
+  AllocatorNode node{"9.1.0.0/22"};
   node.members = {member("a", "10.0.0.1", 3)};
   node.decide();
-  CHECK(node.of("10.0.0.1") == "9.1.0.0/24 9.1.1.0/24 9.1.3.0/24 ");
+  CHECK(node.subnets_of("10.0.0.1") == "9.1.0.0/24 9.1.1.0/24 9.1.3.0/24 ");
   CHECK(node.subnets.full().empty());
   node.members.push_back(member("b", "10.0.0.2"));
   node.members.push_back(member("c", "10.0.0.3"));
   node.decide();
-  CHECK(node.of("10.0.0.2") == "9.1.2.0/24 ");
-  CHECK(node.of("10.0.0.3").empty());
+  CHECK(node.subnets_of("10.0.0.2") == "9.1.2.0/24 ");
+  CHECK(node.subnets_of("10.0.0.3").empty());
   CHECK(node.subnets.full().contains("dcos"));
 }
 
-TEST_CASE("a dead node's subnet stays its own for a day, and longer while Mesos knows it") {
-  Giver node;
+TEST_CASE("a departed node's subnet stays reserved for a day after Mesos loses its agent") {
+  AllocatorNode node;
   node.members.push_back(member("b", "10.1.0.7"));
   node.decide();
   node.members.back().status = MemberStatus::daemon_down;
   node.decide(kReady, kWall + 10 * Subnets::kKeptSeconds);
-  CHECK(node.of("10.1.0.7") == "9.0.7.0/24 ");
+  CHECK(node.subnets_of("10.1.0.7") == "9.0.7.0/24 ");
   node.members.pop_back();
   node.agents = {ip("10.1.0.7")};
   std::int64_t wall = kWall + 20 * Subnets::kKeptSeconds;
   node.decide(kReady, wall);
   node.decide(kReady, wall += 2 * Subnets::kKeptSeconds);
-  CHECK(node.of("10.1.0.7") == "9.0.7.0/24 ");
+  CHECK(node.subnets_of("10.1.0.7") == "9.0.7.0/24 ");
   node.agents.clear();
   node.decide(kReady, wall);
   node.decide(kReady, wall + Subnets::kKeptSeconds - 1);
-  CHECK(node.of("10.1.0.7") == "9.0.7.0/24 ");
+  CHECK(node.subnets_of("10.1.0.7") == "9.0.7.0/24 ");
   node.decide(kReady, wall + Subnets::kKeptSeconds);
-  CHECK(node.of("10.1.0.7").empty());
+  CHECK(node.subnets_of("10.1.0.7").empty());
 }
 
-TEST_CASE("of two who were given one subnet the older keeps it, and the other gets another") {
-  Giver node;
+TEST_CASE("in a conflict, the older allocation wins and the other node gets a new subnet") {
+  AllocatorNode node;
   node.members.push_back(member("b", "10.9.2.3"));
   node.decide();
-  CHECK(node.of("10.1.2.3") == "9.2.3.0/24 ");
-  node.subnets.hear(std::vector{said("z", "9.2.3.0/24", "10.9.2.3", kWall - 5)});
+  CHECK(node.subnets_of("10.1.2.3") == "9.2.3.0/24 ");
+  node.subnets.hear(std::vector{subnet_write("z", "9.2.3.0/24", "10.9.2.3", kWall - 5)});
   node.decide();
-  CHECK(node.of("10.9.2.3").starts_with("9.2.3.0/24 "));
-  CHECK(node.of("10.1.2.3") == "9.130.4.0/24 ");
+  CHECK(node.subnets_of("10.9.2.3").starts_with("9.2.3.0/24 "));
+  CHECK(node.subnets_of("10.1.2.3") == "9.130.4.0/24 ");
 }
 
-TEST_CASE(
-    "what nobody says any more counts for a minute, and for ever where nobody says anything") {
-  Giver node;
-  node.members = {member("z", "10.0.0.9")};  // this node has no such network itself
-  const auto row = said("z", "9.0.9.0/24", "10.0.0.9", kWall);
-  const auto other = said("z", "9.0.8.0/24", "10.0.0.8", kWall);
+TEST_CASE("a deleted record stays in effect for a minute, or indefinitely if no record is left") {
+  AllocatorNode node;
+  node.members = {member("z", "10.0.0.9")};  // this node does not participate in the network
+  const auto row = subnet_write("z", "9.0.9.0/24", "10.0.0.9", kWall);
+  const auto other = subnet_write("z", "9.0.8.0/24", "10.0.0.8", kWall);
   node.subnets.hear(std::vector{row, other});
   node.decide();
-  CHECK(node.of("10.0.0.8") == "9.0.8.0/24 ");
+  CHECK(node.subnets_of("10.0.0.8") == "9.0.8.0/24 ");
   node.subnets.hear(std::vector{RecordWrite{other.shard, other.key, std::nullopt}});
   node.decide();
-  CHECK(node.of("10.0.0.8") == "9.0.8.0/24 ");
+  CHECK(node.subnets_of("10.0.0.8") == "9.0.8.0/24 ");
   node.decide(kReady + Subnets::kForget);
-  CHECK(node.of("10.0.0.8").empty());
+  CHECK(node.subnets_of("10.0.0.8").empty());
   node.subnets.hear(std::vector{RecordWrite{row.shard, row.key, std::nullopt}});
   node.decide(kReady + 2 * Subnets::kForget);
   node.decide(kReady + 9 * Subnets::kForget);
-  CHECK(node.of("10.0.0.9") == "9.0.9.0/24 ");
+  CHECK(node.subnets_of("10.0.0.9") == "9.0.9.0/24 ");
 }
 
-TEST_CASE("a node without gossip gives itself what it needs, at once") {
+TEST_CASE("a node without gossip allocates its own subnet immediately") {
   Subnets alone{{network()}, kStart};
   Member self = member("", "10.0.0.1");
   alone.decide({.members = {&self, 1},
@@ -198,8 +198,8 @@ TEST_CASE("a node without gossip gives itself what it needs, at once") {
   CHECK(alone.take_own().empty());
 }
 
-TEST_CASE("what DC/OS has given stays its nodes', and nothing is given before it is known") {
-  Giver node;
+TEST_CASE("DC/OS's allocations are imported, and nothing is allocated before the import") {
+  AllocatorNode node;
   node.subnets.set_adopts(true);
   node.members.push_back(member("b", "10.1.0.7"));
   node.decide();
@@ -207,28 +207,28 @@ TEST_CASE("what DC/OS has given stays its nodes', and nothing is given before it
 
   const SubnetKey key{"dcos", *Prefix::parse("9.0.0.0/24")};
   const SubnetKey other{"dcos", *Prefix::parse("9.0.1.0/24")};
-  node.agents = {ip("10.1.0.7"), ip("10.1.0.8")};  // of which one has no muster
+  node.agents = {ip("10.1.0.7"), ip("10.1.0.8")};  // one of them does not run muster
   node.subnets.adopt({{key, {ip("10.1.0.7"), 0, {}, 7}}, {other, {ip("10.1.0.8"), 0, {}, 8}}});
   node.decide();
-  CHECK(node.of("10.1.0.7") == "9.0.0.0/24 ");
-  CHECK(node.of("10.1.0.8") == "9.0.1.0/24 ");
+  CHECK(node.subnets_of("10.1.0.7") == "9.0.0.0/24 ");
+  CHECK(node.subnets_of("10.1.0.8") == "9.0.1.0/24 ");
   CHECK(node.subnets.all().at(key).mac == 7);
-  // DC/OS gives from the low end, so muster does from the other.
-  CHECK(node.of("10.1.2.3") == "9.130.3.0/24 ");
+  // DC/OS allocates from the low end, so muster uses the upper half.
+  CHECK(node.subnets_of("10.1.2.3") == "9.130.3.0/24 ");
   CHECK(node.subnets.twice().empty());
   node.members.push_back(member("z", "10.1.200.3"));
   node.decide();
-  CHECK(node.of("10.1.200.3") == "9.200.3.0/24 ");
+  CHECK(node.subnets_of("10.1.200.3") == "9.200.3.0/24 ");
 
   const SubnetKey taken{"dcos", *Prefix::parse("9.130.3.0/24")};
   node.subnets.adopt({{taken, {ip("10.1.0.9"), 0, {}, 9}}});
   node.decide();
-  CHECK(node.of("10.1.2.3") == "9.130.3.0/24 ");
+  CHECK(node.subnets_of("10.1.2.3") == "9.130.3.0/24 ");
   CHECK(node.subnets.twice() == std::set{taken});
 }
 
-TEST_CASE("what is kept on disk is read back, and damaged is nothing") {
-  Giver node;
+TEST_CASE("saved allocations round-trip, and a corrupt file yields none") {
+  AllocatorNode node;
   node.members.push_back(member("b", "10.1.0.7"));
   node.decide();
   std::vector<std::byte> saved = save_subnets(node.subnets.all());
@@ -238,11 +238,11 @@ TEST_CASE("what is kept on disk is read back, and damaged is nothing") {
   CHECK(load_subnets({}).empty());
 }
 
-TEST_CASE("octets of any kind are no harm") {
-  Giver node;
+TEST_CASE("corrupt records do not disturb the allocator") {
+  AllocatorNode node;
   Rng rng{17};
   for (int i = 0; i < 2000; ++i) {
-    RecordWrite write = said("z", "9.0.9.0/24", "10.0.0.9", kWall);
+    RecordWrite write = subnet_write("z", "9.0.9.0/24", "10.0.0.9", kWall);
     for (int n = 0; n < 3; ++n) {
       (*write.value)[rng.below(write.value->size())] = static_cast<std::byte>(rng.next());
     }
@@ -251,7 +251,7 @@ TEST_CASE("octets of any kind are no harm") {
     node.subnets.hear(std::vector{write});
     node.decide();
   }
-  CHECK(node.of("10.1.2.3") != "");
+  CHECK(node.subnets_of("10.1.2.3") != "");
 }
 
 TEST_SUITE_END();

@@ -9,7 +9,7 @@
 #include "cluster/core/cluster.hpp"
 #include "samples.hpp"
 
-// A mesos-agent that is dead for longer than its ping timeout, on a host that lives.
+// Unseen agents: the Mesos agent is down for longer than its ping timeout, but its host is alive.
 
 using namespace muster;
 using namespace muster::cluster;
@@ -25,9 +25,9 @@ std::string address_of(int agent) {
   return "10.0.1." + std::to_string(agent);
 }
 
-/// Agents a1, a2, ... each at an address of its own, and the tasks there are, by agent.
+/// A Mesos cluster with the agents a1, a2, ..., each with its own address and tasks.
 struct Mesos {
-  std::map<int, int> agents;  // to how many tasks
+  std::map<int, int> agents;  // the number of tasks, by agent number
 
   Agent agent(int number, const std::string& id = {}) const {
     const std::string name = id.empty() ? "a" + std::to_string(number) : id;
@@ -45,7 +45,7 @@ struct Mesos {
     }
     return tasks;
   }
-  /// A snapshot, without what the master does not see.
+  /// Returns a snapshot that omits the agent `without`.
   Observation state(int without = 0) const {
     Observation all;
     all.snapshot = true;
@@ -57,7 +57,8 @@ struct Mesos {
     }
     return all;
   }
-  /// What the master says as it loses an agent: nothing of that itself.
+  /// Returns the event for a lost agent: it reports the tasks as lost, but does not mention the
+  /// agent.
   Observation lost(int number) const {
     Observation event;
     for (const Task& task : tasks_of(number)) {
@@ -71,13 +72,13 @@ struct Fixture {
   explicit Fixture(std::map<int, int> agents = {{1, 1}, {2, 1}, {3, 1}},
                    ClusterOptions options = {})
       : mesos{std::move(agents)}, cluster{options} {
-    for (const auto& [number, tasks] : mesos.agents) tell(number, MemberStatus::alive);
+    for (const auto& [number, tasks] : mesos.agents) set_member(number, MemberStatus::alive);
     if (!options.replicated) observe(mesos.state());
   }
-  ClusterDelta observe(const Observation& said) {
-    return cluster.observe(said, now, kWall + (now - kStart));
+  ClusterDelta observe(const Observation& observation) {
+    return cluster.observe(observation, now, kWall + (now - kStart));
   }
-  void tell(int number, MemberStatus status, const std::string& boot = "one") {
+  void set_member(int number, MemberStatus status, const std::string& boot = "one") {
     Member member;
     member.id = NodeId{"n" + std::to_string(number)};
     member.status = status;
@@ -89,7 +90,7 @@ struct Fixture {
   void pass(Duration time) {
     const TimePoint end = now + time;
     for (int calls = 0; calls < 100; ++calls) {
-      asks_anew = cluster.take_wants_snapshot(now) || asks_anew;
+      wants_snapshot = cluster.take_wants_snapshot(now) || wants_snapshot;
       const auto due = cluster.next_deadline();
       if (!due || *due > end) break;
       now = std::max(now, *due);
@@ -101,7 +102,7 @@ struct Fixture {
     observe(mesos.lost(number));
     observe(mesos.state(number));
   }
-  /// "in", "last" (while nothing else is left) or "gone".
+  /// Returns "in" (serving), "last" (a last resort) or "gone".
   std::string task(const std::string& id) const {
     const auto found = cluster.view().task(key(id));
     return found == nullptr ? "gone" : found->host_down ? "last" : "in";
@@ -110,24 +111,24 @@ struct Fixture {
   Mesos mesos;
   Cluster cluster;
   TimePoint now = kStart;
-  bool asks_anew = false;  // the master, since that was last looked at
+  bool wants_snapshot = false;  // set when the cluster requests a new snapshot
 };
 
 }  // namespace
 
 TEST_SUITE_BEGIN("cluster/core/unseen");
 
-TEST_CASE("what runs on a living host serves on when its agent's process is given up") {
+TEST_CASE("tasks on a live host become last resorts when their agent is lost") {
   Fixture nodes;
   nodes.observe(nodes.mesos.lost(2));
   CHECK(nodes.task("t2-0") == "in");
-  CHECK(nodes.cluster.take_wants_snapshot(nodes.now));  // which tells whether the agent is there
+  CHECK(nodes.cluster.take_wants_snapshot(nodes.now));  // to learn whether the agent exists
   nodes.observe(nodes.mesos.state(2));
   CHECK(nodes.task("t2-0") == "last");
   CHECK(nodes.task("t1-0") == "in");
   CHECK(nodes.cluster.view().unseen() == std::set{AgentId{"a2"}});
   CHECK(nodes.cluster.view().vips().size() == 1);
-  // A master that is polled says so every few seconds, and that is no burst of losses.
+  // Repeated polls report the same loss, which must not count as a mass disappearance.
   for (int i = 0; i < 200; ++i) {
     nodes.pass(5s);
     CHECK(nodes.observe(nodes.mesos.state(2)).empty());
@@ -135,7 +136,7 @@ TEST_CASE("what runs on a living host serves on when its agent's process is give
   CHECK(nodes.cluster.status(nodes.now).held_tasks == 0);
 }
 
-TEST_CASE("both agents of an app are given up, one after the other, and both instances stay") {
+TEST_CASE("both instances of an app stay when their agents are lost one after the other") {
   Fixture nodes{{{1, 1}, {2, 1}}};
   nodes.lose(1);
   nodes.mesos.agents.erase(1);
@@ -144,7 +145,7 @@ TEST_CASE("both agents of an app are given up, one after the other, and both ins
   CHECK(nodes.task("t2-0") == "last");
 }
 
-TEST_CASE("a task that the master cannot place has ended, if its agent is there") {
+TEST_CASE("a lost task is removed if its agent is still registered") {
   Fixture nodes;
   nodes.observe(nodes.mesos.lost(2));
   Observation all = nodes.mesos.state();
@@ -153,7 +154,7 @@ TEST_CASE("a task that the master cannot place has ended, if its agent is there"
   CHECK(nodes.task("t2-0") == "gone");
 }
 
-TEST_CASE("an explicit end counts also while the agent is out of sight, and its record goes") {
+TEST_CASE("an explicit termination applies on an unseen agent, and removes the agent's record") {
   Fixture nodes;
   nodes.lose(2);
   nodes.observe(gone("t2-0", GoneReason::terminal));
@@ -162,7 +163,7 @@ TEST_CASE("an explicit end counts also while the agent is out of sight, and its 
   CHECK(nodes.cluster.view().unseen().empty());
 }
 
-TEST_CASE("an agent that comes back brings its tasks back, and what it does not name goes") {
+TEST_CASE("a returning agent restores the tasks that it reports, and the others are removed") {
   Fixture nodes{{{1, 1}, {2, 2}}};
   nodes.lose(2);
   Observation back;
@@ -171,29 +172,30 @@ TEST_CASE("an agent that comes back brings its tasks back, and what it does not 
   nodes.observe(back);
   CHECK(nodes.cluster.view().unseen().empty());
   CHECK(nodes.task("t2-0") == "in");
-  CHECK(nodes.task("t2-1") == "in");  // perhaps it is named in a moment
+  CHECK(nodes.task("t2-1") == "in");  // held, in case it is reported shortly
   nodes.pass(20s);
   CHECK(nodes.task("t2-0") == "in");
   CHECK(nodes.task("t2-1") == "gone");
 }
 
-TEST_CASE("the host's death takes its tasks away, before the loss of its agent or after") {
+TEST_CASE(
+    "a host failure removes the tasks, whether it precedes or follows the loss of the agent") {
   for (const bool before : {true, false}) {
     CAPTURE(before);
     Fixture nodes;
-    if (before) nodes.tell(2, MemberStatus::host_down);
+    if (before) nodes.set_member(2, MemberStatus::host_down);
     nodes.lose(2);
-    if (!before) nodes.tell(2, MemberStatus::host_down);
+    if (!before) nodes.set_member(2, MemberStatus::host_down);
     nodes.pass(0s);
     CHECK(nodes.task("t2-0") == "gone");
     CHECK(nodes.cluster.view().agents().size() == 2);
   }
 }
 
-TEST_CASE("what ran before a reboot is not there, nor what ran under an agent's former id") {
+TEST_CASE("tasks are not kept after a reboot, or after the agent registers with a new ID") {
   Fixture nodes;
-  nodes.tell(2, MemberStatus::host_down);
-  nodes.tell(2, MemberStatus::alive, "two");
+  nodes.set_member(2, MemberStatus::host_down);
+  nodes.set_member(2, MemberStatus::alive, "two");
   nodes.lose(2);
   CHECK(nodes.task("t2-0") == "gone");
 
@@ -206,14 +208,13 @@ TEST_CASE("what ran before a reboot is not there, nor what ran under an agent's 
   CHECK(nodes.task("t3-0") == "gone");
 }
 
-TEST_CASE(
-    "where no member is, or has said goodbye, Mesos alone is believed, and a day is the most") {
+TEST_CASE("tasks are kept only for a known live host, and for at most a day") {
   Fixture nodes;
-  nodes.tell(1, MemberStatus::left);
+  nodes.set_member(1, MemberStatus::left);
   nodes.lose(1);
   CHECK(nodes.task("t1-0") == "gone");
   nodes.mesos.agents.erase(1);
-  nodes.tell(2, MemberStatus::daemon_down);
+  nodes.set_member(2, MemberStatus::daemon_down);
   nodes.lose(2);
   CHECK(nodes.task("t2-0") == "last");
   nodes.pass(Editor::kUnseen - 1min);
@@ -229,7 +230,7 @@ TEST_CASE(
   none.agents.clear();
   none.tasks.clear();
   alone.observe(none, kStart, kWall);
-  CHECK(alone.view().task(key("t1-0")) != nullptr);  // this very host lives
+  CHECK(alone.view().task(key("t1-0")) != nullptr);  // this node's own host is alive
   CHECK(alone.view().task(key("t2-0")) == nullptr);
 }
 
@@ -264,7 +265,7 @@ TEST_CASE("when many agents are missing at once, their tasks are held and take c
   CHECK(nodes.cluster.status(nodes.now).held_tasks == 0);
 }
 
-TEST_CASE("tasks that a node tells of its agent stay in sight, too") {
+TEST_CASE("locally reported tasks also become last resorts") {
   Fixture nodes;
   Observation own = nodes.mesos.state();
   own.agents = {nodes.mesos.agent(2)};
@@ -276,12 +277,12 @@ TEST_CASE("tasks that a node tells of its agent stay in sight, too") {
   nodes.observe(nodes.mesos.state());
   CHECK(nodes.task("t2-0") == "in");
   nodes.lose(2);
-  nodes.tell(2, MemberStatus::host_down);
+  nodes.set_member(2, MemberStatus::host_down);
   nodes.pass(0s);
   CHECK(nodes.task("t2-0") == "gone");
 }
 
-TEST_CASE("a node whose agent is dead gives nothing up that the master cannot tell either") {
+TEST_CASE("a speaker whose agent is down keeps its tasks until the master reports them") {
   ClusterOptions options;
   options.speaks = true;
   Fixture nodes{{{1, 1}, {2, 1}, {3, 1}}, options};
@@ -300,14 +301,14 @@ TEST_CASE("a node whose agent is dead gives nothing up that the master cannot te
   nodes.observe(nodes.mesos.state());
   CHECK(nodes.task("t2-0") == "in");
   for (int i = 0; i < 20; ++i) {
-    if (std::exchange(nodes.asks_anew, false)) nodes.observe(nodes.mesos.state());
+    if (std::exchange(nodes.wants_snapshot, false)) nodes.observe(nodes.mesos.state());
     nodes.pass(5s);
   }
   CHECK(nodes.task("t2-0") == "in");
   CHECK(nodes.cluster.view().speakers().empty());
 }
 
-TEST_CASE("the next publisher keeps what the last one kept, and all nodes see it alike") {
+TEST_CASE("a new publisher keeps the unseen agents of its predecessor") {
   ClusterOptions replicated;
   replicated.replicated = true;
   const std::map<int, int> agents{{1, 1}, {2, 1}, {3, 1}};

@@ -8,11 +8,11 @@
 namespace muster::cluster {
 namespace {
 
-constexpr TimePoint kBorn{Duration{1'000'000}};
-constexpr TimePoint kSettled = kBorn + Watch::kListen;
+constexpr TimePoint kStart{Duration{1'000'000}};
+constexpr TimePoint kSettled = kStart + Watch::kListen;
 
-Member says(const std::string& id, const std::string& marathon,
-            MemberStatus status = MemberStatus::alive) {
+Member member_with(const std::string& id, const std::string& marathon,
+                   MemberStatus status = MemberStatus::alive) {
   Member out;
   out.id = NodeId{id};
   out.status = status;
@@ -22,51 +22,53 @@ Member says(const std::string& id, const std::string& marathon,
 
 }  // namespace
 
-TEST_CASE("the publisher asks Marathon if it can, else who does it already, else the first") {
-  Watch watch{NodeId{"b"}, kBorn};
-  const std::vector<Member> members{says("a", "yes"), says("b", "yes"), says("c", "yes"),
-                                    says("d", "")};
-  const auto asks = [&](const char* publisher, const char* watcher) {
+TEST_CASE(
+    "the watcher is the publisher if eligible, else the current watcher, else the smallest ID") {
+  Watch watch{NodeId{"b"}, kStart};
+  const std::vector<Member> members{member_with("a", "yes"), member_with("b", "yes"),
+                                    member_with("c", "yes"), member_with("d", "")};
+  const auto is_elected = [&](const char* publisher, const char* watcher) {
     return watch.decide(members, {NodeId{publisher}, NodeId{watcher}, true}, kSettled);
   };
-  CHECK(asks("b", "c"));
-  CHECK_FALSE(asks("c", "b"));
-  CHECK(asks("d", "b"));  // d is not configured to
-  CHECK_FALSE(asks("", "c"));
-  CHECK_FALSE(asks("", ""));
-  CHECK(watch.decide(std::vector{says("a", "yes", MemberStatus::host_down), says("c", "yes")}, {},
-                     kSettled));
+  CHECK(is_elected("b", "c"));
+  CHECK_FALSE(is_elected("c", "b"));
+  CHECK(is_elected("d", "b"));  // d is not configured for Marathon
+  CHECK_FALSE(is_elected("", "c"));
+  CHECK_FALSE(is_elected("", ""));
+  CHECK(watch.decide(
+      std::vector{member_with("a", "yes", MemberStatus::host_down), member_with("c", "yes")}, {},
+      kSettled));
 }
 
-TEST_CASE("a node listens for others before it asks") {
-  Watch watch{NodeId{"a"}, kBorn};
-  CHECK_FALSE(watch.decide({}, {}, kBorn));
+TEST_CASE("a new node waits for other nodes before it becomes the watcher") {
+  Watch watch{NodeId{"a"}, kStart};
+  CHECK_FALSE(watch.decide({}, {}, kStart));
   CHECK(watch.decide({}, {}, kSettled));
 }
 
-TEST_CASE("a node that no Marathon answers makes room, and tries again") {
-  Watch watch{NodeId{"a"}, kBorn};
-  const std::vector others{says("b", "yes")};
+TEST_CASE("a watcher that cannot reach Marathon steps down, and retries later") {
+  Watch watch{NodeId{"a"}, kStart};
+  const std::vector others{member_with("b", "yes")};
   TimePoint now = kSettled;
   CHECK(watch.decide(others, {}, now));
   CHECK(watch.decide(others, {}, now));
   now += Watch::kPatience;
   CHECK_FALSE(watch.decide(others, {}, now));
   CHECK(watch.says() == "no");
-  // The other one does not reach it either.
-  CHECK(watch.decide(std::vector{says("b", "no")}, {}, now));
+  // The other node cannot reach Marathon either.
+  CHECK(watch.decide(std::vector{member_with("b", "no")}, {}, now));
   CHECK_FALSE(watch.decide(others, {}, now));
   now += Watch::kTryAgain;
   CHECK(watch.decide(others, {}, now));
   CHECK(watch.says() == "yes");
 }
 
-TEST_CASE("a Marathon that answers again brings its node back at once") {
-  Watch watch{NodeId{"a"}, kBorn};
+TEST_CASE("a node is eligible again as soon as Marathon responds") {
+  Watch watch{NodeId{"a"}, kStart};
   TimePoint now = kSettled;
   for (int i = 0; i < 2; ++i) watch.decide({}, {}, now);
   now += Watch::kPatience;
-  CHECK(watch.decide({}, {}, now));  // alone, it goes on asking
+  CHECK(watch.decide({}, {}, now));  // the only candidate stays the watcher
   CHECK(watch.says() == "no");
   watch.decide({}, {{}, {}, true}, now);
   CHECK(watch.says() == "yes");

@@ -10,7 +10,7 @@ using namespace muster::dns::testing;
 
 TEST_SUITE_BEGIN("dns/client");
 
-TEST_CASE("the client believes only replies to its question and goes to TCP when told") {
+TEST_CASE("the client ignores mismatched replies and retries a truncated one over TCP") {
   ScriptedUpstream upstream{
       [](const Bytes& query, int) {
         Bytes wrong = reply_of(query, 66);
@@ -35,7 +35,7 @@ TEST_CASE("the client believes only replies to its question and goes to TCP when
   CHECK(parse_reply(**result)->data(1) == Lines{"192.0.2.2"});
 }
 
-TEST_CASE("the client gives up in time") {
+TEST_CASE("the client times out on a silent server") {
   ScriptedUpstream silent{says_nothing};
   boost::asio::io_context context;
   std::optional<Result<Bytes>> result;

@@ -1,4 +1,4 @@
-// Upstreams that cannot do EDNS (RFC 6891 §7), and those behind which somebody cannot.
+// Upstreams without EDNS support (RFC 6891 §7), directly or further upstream.
 
 #include "dns/core/upstream_query.hpp"
 #include "forwarder_scene.hpp"
@@ -14,17 +14,17 @@ namespace {
 
 constexpr std::uint16_t kSilent = 0xFFFF;
 
-/// One that answers what has no OPT, with an address, and what has it with `to_opt`.
-struct Old {
+/// A server that answers queries without OPT, and returns the RCODE `to_opt` for queries with it.
+struct LegacyServer {
   std::uint16_t to_opt;
-  bool repeats_opt = false;  // in its error
-  bool header_alone = false;
+  bool repeats_opt = false;  // echoes OPT in its error reply
+  bool header_only = false;
 };
 
-std::optional<Bytes> reply_of_old(const Old& server, const Bytes& query) {
+std::optional<Bytes> legacy_reply(const LegacyServer& server, const Bytes& query) {
   if (!has_opt(query)) return reply_of(query);
   if (server.to_opt == kSilent) return std::nullopt;
-  if (server.header_alone) return bare(query, server.to_opt);
+  if (server.header_only) return bare(query, server.to_opt);
   Bytes out = reply_of(query, server.to_opt, 0);
   if (server.repeats_opt) return out;
   out.resize(skip_name(query, kHeaderSize) + 4);
@@ -38,9 +38,9 @@ struct Outcome {
   std::size_t sent_with_opt = 0;
 };
 
-/// Asks, with `servers` by their number as the only upstreams, each a millisecond away.
-Outcome ask_old(Scene& scene, const std::vector<Old>& servers, std::string_view owner,
-                QueryOptions options = {.id = 7}) {
+/// Runs one query against `servers`, indexed by upstream, each with an RTT of 1 ms.
+Outcome query_legacy(Scene& scene, const std::vector<LegacyServer>& servers, std::string_view owner,
+                     QueryOptions options = {.id = 7}) {
   const TimePoint start = scene.now;
   Outcome out{};
   scene.ask(owner, 1, options);
@@ -49,7 +49,7 @@ Outcome ask_old(Scene& scene, const std::vector<Old>& servers, std::string_view 
     scene.now += 1ms;
     for (const auto& send : sends) {
       if (has_opt(send.query)) ++out.sent_with_opt;
-      const auto reply = reply_of_old(servers.at(send.upstream), send.query);
+      const auto reply = legacy_reply(servers.at(send.upstream), send.query);
       if (reply) scene.reply_to(send, *reply);
     }
     if (!scene.actions.sends.empty() || !scene.actions.replies.empty()) continue;
@@ -65,10 +65,10 @@ Outcome ask_old(Scene& scene, const std::vector<Old>& servers, std::string_view 
 
 }  // namespace
 
-TEST_CASE("an upstream that cannot do EDNS is asked without, and the client told what it says") {
+TEST_CASE("an upstream without EDNS is retried without OPT, and the client gets its answer") {
   struct Row {
     std::string what;
-    Old server;
+    LegacyServer server;
     Duration within;
   };
   const Row rows[] = {
@@ -83,29 +83,29 @@ TEST_CASE("an upstream that cannot do EDNS is asked without, and the client told
   for (const Row& row : rows) {
     CAPTURE(row.what);
     Scene scene{asking({upstream(1)})};
-    const Outcome first = ask_old(scene, {row.server}, "www.example.com");
+    const Outcome first = query_legacy(scene, {row.server}, "www.example.com");
     CHECK(first.reply.rcode == rcode::kNoError);
     CHECK(first.reply.data(1) == std::vector<std::string>{"192.0.2.0"});
-    CHECK(first.reply.edns);  // the client does, and so do we
+    CHECK(first.reply.edns);  // muster still uses EDNS with the client
     CHECK(first.took <= row.within);
-    // The next question costs no more than a way there and back.
-    const Outcome next = ask_old(scene, {row.server}, "next.example.com");
+    // The next query takes only one round trip.
+    const Outcome next = query_legacy(scene, {row.server}, "next.example.com");
     CHECK(next.reply.rcode == rcode::kNoError);
     CHECK(next.took <= 2ms);
     CHECK(scene.forwarder.in_flight() == 0);
   }
 }
 
-TEST_CASE("that a server cannot do EDNS is remembered for some minutes, then tried anew") {
+TEST_CASE("missing EDNS support is remembered for some minutes, and then probed again") {
   Scene scene{asking({upstream(1)})};
-  const std::vector<Old> old{{rcode::kFormErr}};
-  CHECK(ask_old(scene, old, "a.example").sent_with_opt == 1);
-  CHECK(ask_old(scene, old, "b.example").sent_with_opt == 0);
+  const std::vector<LegacyServer> old{{rcode::kFormErr}};
+  CHECK(query_legacy(scene, old, "a.example").sent_with_opt == 1);
+  CHECK(query_legacy(scene, old, "b.example").sent_with_opt == 0);
   scene.now += UpstreamHealth::kKeepEdns;
-  CHECK(ask_old(scene, old, "c.example").sent_with_opt == 1);
+  CHECK(query_legacy(scene, old, "c.example").sent_with_opt == 1);
 }
 
-TEST_CASE("what fails is asked elsewhere, be it FORMERR or NOTIMP") {
+TEST_CASE("FORMERR, NOTIMP and NOTAUTH cause a retry at another upstream") {
   for (const std::uint16_t code : {rcode::kFormErr, rcode::kNotImp, rcode::kNotAuth}) {
     for (const std::uint16_t size : {std::uint16_t{0}, std::uint16_t{1232}}) {
       CAPTURE(code);
@@ -125,7 +125,7 @@ TEST_CASE("what fails is asked elsewhere, be it FORMERR or NOTIMP") {
   }
 }
 
-TEST_CASE("a server that cannot do EDNS refuses for good: the client hears that, once") {
+TEST_CASE("a refusal after the retry without OPT reaches the client once") {
   Scene scene{asking({upstream(1)})};
   scene.ask("www.example.com", 1);
   auto send = scene.only_send();
@@ -137,7 +137,7 @@ TEST_CASE("a server that cannot do EDNS refuses for good: the client hears that,
   CHECK(scene.only_reply().rcode == rcode::kRefused);
 }
 
-TEST_CASE("whoever wants DNSSEC's records is not given an answer without because of a slow name") {
+TEST_CASE("a DNSSEC query keeps its OPT record when the name is slow") {
   Scene scene{asking({upstream(1)})};
   const QueryOptions secure{.id = 7, .dnssec_ok = true};
   scene.ask("slow.example.com", 1, secure);
@@ -147,12 +147,12 @@ TEST_CASE("whoever wants DNSSEC's records is not given an answer without because
     scene.forwarder.on_time(scene.now, scene.actions);
   }
   CHECK(scene.only_reply().rcode == rcode::kServFail);
-  // Where the server does not do it, an answer without is all there is.
-  const std::vector<Old> old{{rcode::kNotImp}};
-  CHECK(ask_old(scene, old, "www.example.com", secure).reply.rcode == rcode::kNoError);
+  // If the server rejects EDNS, an answer without DNSSEC is the only option.
+  const std::vector<LegacyServer> old{{rcode::kNotImp}};
+  CHECK(query_legacy(scene, old, "www.example.com", secure).reply.rcode == rcode::kNoError);
 }
 
-TEST_CASE("a slow name does not keep a server that does EDNS from being asked with it") {
+TEST_CASE("a slow name does not disable EDNS for an upstream that supports it") {
   Scene scene{asking({upstream(1)})};
   for (int i = 0; i < 4; ++i) {
     scene.ask("slow" + std::to_string(i) + ".example.com", 1);
@@ -161,7 +161,8 @@ TEST_CASE("a slow name does not keep a server that does EDNS from being asked wi
     scene.now = *scene.forwarder.next_deadline();
     scene.forwarder.on_time(scene.now, scene.actions);
     const auto copies = scene.sends();
-    scene.reply_to(copies.back(), reply_of(copies.back().query));  // both come at once
+    // The last copy is answered first.
+    scene.reply_to(copies.back(), reply_of(copies.back().query));
     CHECK(scene.only_reply().rcode == rcode::kNoError);
     scene.ask("fast" + std::to_string(i) + ".example.com", 1);
     const auto again = scene.sends().front();
@@ -171,12 +172,12 @@ TEST_CASE("a slow name does not keep a server that does EDNS from being asked wi
   }
 }
 
-TEST_CASE("over TLS, too, what fails for OPT is asked without, one at a time") {
+TEST_CASE("over TLS, the retry without OPT is sent only after the failure") {
   Scene scene{asking({over_tls(1)})};
   for (int i = 0; i < 2; ++i) {
     scene.ask("n" + std::to_string(i) + ".example.com", 1);
     auto send = scene.only_send();
-    scene.reply_to(send, reply_of_old({rcode::kServFail}, send.query).value());
+    scene.reply_to(send, legacy_reply({rcode::kServFail}, send.query).value());
     send = scene.only_send();
     CHECK(send.transport == Transport::tls);
     CHECK_FALSE(has_opt(send.query));
@@ -185,7 +186,7 @@ TEST_CASE("over TLS, too, what fails for OPT is asked without, one at a time") {
   }
 }
 
-TEST_CASE("what is cut for want of EDNS is fetched over TCP, without it as well") {
+TEST_CASE("a reply that is truncated without EDNS is fetched over TCP, also without OPT") {
   Scene scene{asking({upstream(1)})};
   scene.ask("big.example.com", 1);
   auto send = scene.only_send();

@@ -47,7 +47,7 @@ std::shared_ptr<const ZoneSnapshot> read(Bytes file, const ZoneSnapshot& like,
 
 }  // namespace
 
-TEST_CASE("what is read answers as what was written") {
+TEST_CASE("a zone snapshot round-trips through the cache file") {
   for (const std::size_t tasks : {std::size_t{0}, std::size_t{3}, std::size_t{5'000}}) {
     CAPTURE(tasks);
     const auto names = names_of(tasks);
@@ -72,7 +72,7 @@ TEST_CASE("what is read answers as what was written") {
   }
 }
 
-TEST_CASE("a file that is cut, or has one wrong bit, is good for nothing") {
+TEST_CASE("a truncated or corrupt cache file is rejected") {
   const auto names = names_of(20);
   const Bytes file = file_of(names);
   muster::testing::for_each_seed(50, [&](std::uint64_t seed) {
@@ -91,7 +91,7 @@ TEST_CASE("a file that is cut, or has one wrong bit, is good for nothing") {
   CHECK(read({}, *names) == nullptr);
 }
 
-TEST_CASE("another state and other options have other names") {
+TEST_CASE("a cache file for another state or other options is rejected") {
   const auto names = names_of(20);
   const Bytes file = file_of(names);
   CHECK(read(file, *names) != nullptr);
@@ -105,7 +105,7 @@ TEST_CASE("another state and other options have other names") {
   for (const CatalogOptions& options : all) {
     CHECK(read(file, *names, hash_of_options(options)) == nullptr);
   }
-  CatalogOptions same;  // as each start has them anew
+  CatalogOptions same;  // differs only in values that change at every start
   same.hash_seed = 99;
   same.first_serial = 99;
   CHECK(hash_of_options(same) == hash_of_options({}));

@@ -1,4 +1,4 @@
-// Names of others, asked for or fetched over TCP.
+// Forwarded queries that use TCP, to the client or to the upstream.
 #include "dns/io/tcp_connections.hpp"
 #include "scripted_upstream.hpp"
 
@@ -8,7 +8,7 @@ using namespace muster::dns::testing;
 
 TEST_SUITE_BEGIN("dns/relay");
 
-TEST_CASE("a truncated reply is fetched over TCP, and whole for who can take it") {
+TEST_CASE("a truncated reply is fetched over TCP and returned in full") {
   ScriptedUpstream upstream{
       truncates, [](const Bytes& query, int) { return std::vector<Bytes>{reply_of(query, 2)}; }};
   RunningServer running{with_upstreams({upstream.at()})};
@@ -18,20 +18,20 @@ TEST_CASE("a truncated reply is fetched over TCP, and whole for who can take it"
   CHECK(upstream.tcp_count() == 1);
 }
 
-TEST_CASE("forwarded and own queries of one TCP connection are all answered, as they come") {
+TEST_CASE("all forwarded and local queries on one TCP connection are answered") {
   ScriptedUpstream upstream{answers_one};
   RunningServer running{with_upstreams({upstream.at()})};
   running.server.apply(complete_delta());
   const UniqueFd client = open_client(running.at(), SOCK_STREAM);
   Bytes all;
-  constexpr std::uint16_t kQueries = 300;  // more than may be under way at once
+  constexpr std::uint16_t kQueries = 300;  // above the limit of concurrent queries
   for (std::uint16_t id = 1; id <= kQueries; ++id) {
     const std::string owner = id % 3 == 0 ? "localhost" : "n" + std::to_string(id) + ".example.com";
     const Bytes one = framed(make_query(name(owner), type::kA, {.id = id}));
     all.insert(all.end(), one.begin(), one.end());
   }
   transmit(client, all);
-  shutdown(client.get(), SHUT_WR);  // answers still come
+  shutdown(client.get(), SHUT_WR);  // replies must still arrive
   std::set<std::uint16_t> ids;
   for (std::uint16_t i = 0; i < kQueries; ++i) {
     const auto reply = parse_reply(read_message(client));
@@ -43,11 +43,11 @@ TEST_CASE("forwarded and own queries of one TCP connection are all answered, as 
   CHECK(read_exactly(client, 1).empty());
 }
 
-TEST_CASE("a TCP client that has more fetched than may wait for it is hung up on") {
-  constexpr int kRecords = 4000;  // some 64,000 octets an answer
-  std::atomic<bool> all_wait{false};
+TEST_CASE("a TCP client is disconnected if its pending replies exceed the buffer limit") {
+  constexpr int kRecords = 4000;  // about 64,000 bytes per reply
+  std::atomic<bool> all_pending{false};
   const auto large = [&](const Bytes& query, int) {
-    CHECK(eventually([&] { return all_wait.load(); }));
+    CHECK(eventually([&] { return all_pending.load(); }));
     Bytes reply = reply_of(query, 1);
     const Bytes record{reply.end() - 16, reply.end()};
     for (int i = 1; i < kRecords; ++i) reply.insert(reply.end(), record.begin(), record.end());
@@ -73,20 +73,20 @@ TEST_CASE("a TCP client that has more fetched than may wait for it is hung up on
     return counter_value(running.server, metric) == value;
   };
   CHECK(until("muster_dns_forward_coalesced_total", TcpConnections::kMaxForwarding - 1));
-  all_wait = true;
+  all_pending = true;
   CHECK(until("muster_dns_tcp_connections", 0));
   CHECK(counter_value(running.server, "muster_dns_tcp_idle_closed_total") == 0);
-  // What stays below 1 MiB waits.
+  // Replies below 1 MiB in total are buffered.
   const UniqueFd patient = open_client(running.at(), SOCK_STREAM);
   all.resize(16 * one.size());
   transmit(patient, all);
   for (int i = 0; i < 16; ++i) CHECK(read_message(patient).size() > std::size_t{16} * kRecords);
 }
 
-TEST_CASE("100 questions of a TCP connection are asked of others at a time, the next ones wait") {
-  std::atomic<bool> all_wait{false};
+TEST_CASE("a TCP connection forwards 100 queries at a time, and further queries wait") {
+  std::atomic<bool> all_pending{false};
   ScriptedUpstream upstream{[&](const Bytes& query, int) {
-    CHECK(eventually([&] { return all_wait.load(); }));
+    CHECK(eventually([&] { return all_pending.load(); }));
     return answers_one(query, 0);
   }};
   RunningServer running{with_upstreams({upstream.at()})};
@@ -104,14 +104,14 @@ TEST_CASE("100 questions of a TCP connection are asked of others at a time, the 
   while (shared() < 99 && Clock::now() - start < std::chrono::seconds{60}) {
     std::this_thread::sleep_for(std::chrono::milliseconds{1});
   }
-  // One that came behind them on another connection has its turn before the last of these.
+  // A later query on another connection is forwarded before this connection's 101st.
   const UniqueFd other = open_client(running.at(), SOCK_STREAM);
   transmit(other, one);
   while (shared() < 100 && Clock::now() - start < std::chrono::seconds{60}) {
     std::this_thread::sleep_for(std::chrono::milliseconds{1});
   }
   CHECK(shared() == 100);
-  all_wait = true;
+  all_pending = true;
   for (std::size_t i = 0; i < TcpConnections::kMaxForwarding + 1; ++i) {
     CHECK_FALSE(read_message(client).empty());
   }

@@ -17,10 +17,10 @@ namespace muster::dns::testing {
 
 using Lines = std::vector<std::string>;
 
-/// An upstream in a thread: what a function says to each query, over UDP and TCP.
+/// A UDP and TCP upstream on its own thread, whose replies come from scripts.
 class ScriptedUpstream {
  public:
-  /// Given the query and where it came from: what to send back, in this order.
+  /// Takes a query and its number, starting at 1, and returns the replies to send in order.
   using Script = std::function<std::vector<Bytes>(const Bytes&, int count)>;
 
   explicit ScriptedUpstream(Script udp, Script tcp = {}, const std::string& address = "127.0.0.1")

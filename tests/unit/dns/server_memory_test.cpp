@@ -12,7 +12,7 @@ using namespace muster::dns::testing;
 
 TEST_SUITE_BEGIN("dns/server");
 
-TEST_CASE("the names before a large change are freed, though nothing more changes or is asked") {
+TEST_CASE("an idle server frees the previous snapshot after a large change") {
   RunningServer running{local_options(2)};
   running.server.apply(complete_delta());
   const std::weak_ptr<const ZoneSnapshot> before = running.server.snapshot();

@@ -17,10 +17,10 @@ using namespace muster::dns;
 
 TEST_SUITE_BEGIN("dns/zone_changes");
 
-TEST_CASE("dns/zone_changes: a name has one key, with zeros behind it or without") {
+TEST_CASE("dns/zone_changes: name_hash is the same for padded and unpadded names") {
   constexpr std::uint64_t kSeed = 17;
   for (std::size_t size = 1; size <= Name::kMaxWireSize; ++size) {
-    std::vector<char> name(size);  // nothing follows it that ASan would let be read
+    std::vector<char> name(size);  // exactly sized, so that ASan detects an overread
     for (std::size_t at = 0; at < size; ++at) name[at] = static_cast<char>(0xFF - at * 7);
     std::string padded{name.begin(), name.end()};
     padded.append(7, '\0');
@@ -29,7 +29,7 @@ TEST_CASE("dns/zone_changes: a name has one key, with zeros behind it or without
   }
 }
 
-TEST_CASE("dns/zone_changes: changes share the text of their owner, and not of its key") {
+TEST_CASE("dns/zone_changes: changes share an owner's text only if the names are equal") {
   const std::string one{"\3one\0", 5};
   const std::string two{"\3two\0", 5};
   ZoneChanges changes;
@@ -42,9 +42,10 @@ TEST_CASE("dns/zone_changes: changes share the text of their owner, and not of i
   CHECK(all[0].name_at == all[2].name_at);
   CHECK(part.same_owner(all[0], all[2]));
   CHECK_FALSE(part.same_owner(all[0], all[1]));
-  std::string told;
-  for (const ZoneChange& change : all) told.append(part.owner(change)).append(part.payload(change));
-  CHECK(told == one + "1111" + two + "2222" + one + "3333");
+  std::string contents;
+  for (const ZoneChange& change : all)
+    contents.append(part.owner(change)).append(part.payload(change));
+  CHECK(contents == one + "1111" + two + "2222" + one + "3333");
 }
 
 TEST_SUITE_END();

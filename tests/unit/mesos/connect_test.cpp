@@ -23,8 +23,7 @@ IpAddress ip(const char* text) {
   return *IpAddress::parse(text);
 }
 
-/// Listens on `address`, and on the same port as the others. A mute one's queue is full: the kernel
-/// drops each further SYN, as a firewall does.
+/// A listener. If `mute`, its backlog is full, so the kernel drops further SYNs like a firewall.
 class Listener {
  public:
   Listener(asio::io_context& context, const char* address, std::uint16_t port, bool mute = false)
@@ -75,7 +74,7 @@ Connected connect(asio::io_context& context, std::vector<IpAddress> addresses, P
 
 TEST_SUITE_BEGIN("mesos/io/connect");
 
-TEST_CASE("an address that says nothing does not keep the next from its turn") {
+TEST_CASE("an unresponsive address does not block the next one") {
   asio::io_context context;
   const Listener mute{context, "127.0.0.1", 0, true};
   const Listener also_mute{context, "127.0.0.2", mute.port().number(), true};
@@ -83,10 +82,10 @@ TEST_CASE("an address that says nothing does not keep the next from its turn") {
   const Connected found =
       connect(context, {ip("127.0.0.1"), ip("127.0.0.2"), ip("127.0.0.3")}, mute.port(), 10s);
   CHECK(found.to == ip("127.0.0.3"));
-  CHECK(found.took >= 500ms);  // 250 ms for each, so that the first ones are preferred
+  CHECK(found.took >= 500ms);  // 250 ms per address, so that earlier addresses are preferred
 }
 
-TEST_CASE("however many addresses there are, all have their turn within the limit") {
+TEST_CASE("all addresses are tried within the timeout, however many there are") {
   asio::io_context context;
   const Listener mute{context, "127.0.0.1", 0, true};
   const Listener good{context, "127.0.0.3", mute.port().number()};
@@ -95,7 +94,7 @@ TEST_CASE("however many addresses there are, all have their turn within the limi
   CHECK(connect(context, addresses, mute.port(), 2s).to == ip("127.0.0.3"));
 }
 
-TEST_CASE("the two families take turns") {
+TEST_CASE("connection attempts alternate between IPv4 and IPv6") {
   asio::io_context context;
   const Listener mute{context, "127.0.0.1", 0, true};
   std::optional<Listener> good;
@@ -109,10 +108,10 @@ TEST_CASE("the two families take turns") {
   addresses.push_back(ip("::1"));
   const Connected found = connect(context, addresses, mute.port(), 20s);
   CHECK(found.to == ip("::1"));
-  CHECK(found.took < 3s);  // the second, not the thirty-first
+  CHECK(found.took < 3s);  // tried second, not thirty-first
 }
 
-TEST_CASE("where no address can be reached, that is said at once, or after the limit") {
+TEST_CASE("connecting fails with the last error, or with a timeout") {
   asio::io_context context;
   std::optional<Listener> gone{std::in_place, context, "127.0.0.1", std::uint16_t{0}};
   const Port port = gone->port();

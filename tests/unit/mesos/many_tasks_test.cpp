@@ -18,7 +18,7 @@ std::string task(int number, const char* agent = "S1", const char* state = "TASK
          R"(","slave_id":")" + agent + R"(","state":")" + state + "\"}";
 }
 
-/// The tasks stand in the first framework, whichever theirs is.
+/// Lists all tasks under the first framework, regardless of their framework_id.
 std::string state_with(const std::string& tasks) {
   return R"({"pid":"master@10.0.0.1:5050","leader":"master@10.0.0.1:5050",)"
          R"("slaves":[{"id":"S1","hostname":"10.0.0.2","pid":"slave(1)@10.0.0.2:5051"}],)"
@@ -26,7 +26,7 @@ std::string state_with(const std::string& tasks) {
          tasks + R"(]},{"id":"A","name":"a"},{"id":"Z","name":"z"},{"id":"E","name":"e"}]})";
 }
 
-/// With some of all that can be wrong with a task, in both halves.
+/// Returns a state with each kind of irregular task in both halves.
 std::string large_state() {
   std::string tasks;
   for (int i = 0; i < 12'000; ++i) {
@@ -36,7 +36,7 @@ std::string large_state() {
     } else if (i % 1'000 == 2) {
       tasks += task(i, "S1", "TASK_FINISHED");
     } else if (i % 1'000 == 3) {
-      tasks += task(i - 1);  // once more, and it runs
+      tasks += task(i - 1);  // a running duplicate of the finished task
     } else if (i % 1'000 == 4) {
       tasks += "7";
     } else {
@@ -47,26 +47,26 @@ std::string large_state() {
 }
 
 void on_threads(const std::function<void()>& one, const std::function<void()>& other) {
-  std::thread beside{other};
+  std::thread parallel{other};
   one();
-  beside.join();
+  parallel.join();
 }
 
 }  // namespace
 
-TEST_CASE("mesos/core: many tasks are read on two threads as on one") {
+TEST_CASE("mesos/core: parsing many tasks gives the same result on two threads as on one") {
   const std::string json = large_state();
-  const auto alone = consume_state(json);
-  const auto beside = consume_state(json, {}, on_threads);
-  REQUIRE(alone.has_value());
-  REQUIRE(beside.has_value());
-  CHECK(alone->observation.tasks.size() == 12'000 - 3 * 12);
-  CHECK(beside->observation.tasks == alone->observation.tasks);
-  CHECK(beside->observation.tasks_gone.size() == alone->observation.tasks_gone.size());
-  CHECK(beside->tables.waiting.size() == 12);
-  CHECK(alone->tables.waiting == beside->tables.waiting);
-  CHECK(beside->problems.kept().size() == alone->problems.kept().size());
-  CHECK(beside->problems.repeated() == alone->problems.repeated());
+  const auto sequential = consume_state(json);
+  const auto parallel = consume_state(json, {}, on_threads);
+  REQUIRE(sequential.has_value());
+  REQUIRE(parallel.has_value());
+  CHECK(sequential->observation.tasks.size() == 12'000 - 3 * 12);
+  CHECK(parallel->observation.tasks == sequential->observation.tasks);
+  CHECK(parallel->observation.tasks_gone.size() == sequential->observation.tasks_gone.size());
+  CHECK(parallel->tables.waiting.size() == 12);
+  CHECK(sequential->tables.waiting == parallel->tables.waiting);
+  CHECK(parallel->problems.kept().size() == sequential->problems.kept().size());
+  CHECK(parallel->problems.repeated() == sequential->problems.repeated());
 }
 
 TEST_CASE("mesos/core: the two halves of many tasks may have different frameworks") {
@@ -74,7 +74,7 @@ TEST_CASE("mesos/core: the two halves of many tasks may have different framework
   for (int i = 6'000; i > 0; --i) {
     tasks += ',' + task(i, "S1", "TASK_RUNNING", i % 2 == 0 ? "F" : i > 4'000 ? "Z" : "A");
   }
-  tasks += ',' + task(6'000, "S1", "TASK_KILLING");  // the first half has it, too
+  tasks += ',' + task(6'000, "S1", "TASK_KILLING");  // also in the first half
   const auto state = consume_state(state_with(tasks), {}, on_threads);
   REQUIRE(state.has_value());
   const std::vector<Task>& read = state->observation.tasks;

@@ -16,20 +16,20 @@ using namespace muster;
 using namespace muster::mesos;
 using namespace muster::mesos::testing;
 
-// How long one master is waited for, when it is asked again, and what the log says of it.
+// Timeouts, retry delays and log messages for slow or failing masters.
 
 namespace {
 
-/// What is written to the log while it is there.
-class Logged {
+/// Captures the log for the lifetime of the object.
+class LogCapture {
  public:
-  Logged() {
+  LogCapture() {
     spdlog::set_default_logger(std::make_shared<spdlog::logger>(
         "test", std::make_shared<spdlog::sinks::ostream_sink_mt>(text_)));
   }
-  Logged(const Logged&) = delete;
-  Logged& operator=(const Logged&) = delete;
-  ~Logged() { spdlog::set_default_logger(before_); }
+  LogCapture(const LogCapture&) = delete;
+  LogCapture& operator=(const LogCapture&) = delete;
+  ~LogCapture() { spdlog::set_default_logger(before_); }
 
   std::size_t count(std::string_view part) const {
     const std::string all = text_.str();
@@ -54,12 +54,12 @@ Reply streaming(const std::string& records, bool hang = true) {
   return {{stream_head(), chunk(records)}, hang};
 }
 
-/// `text` octet by octet: never silent for long, and never done.
+/// Sends `text` byte by byte, so that it neither completes nor triggers an idle timeout.
 Reply trickling(const std::string& head, const std::string& text, bool chunked) {
   Reply reply{{head}, true};
   reply.between = std::chrono::milliseconds{5};
-  for (const char octet : text) {
-    const std::string one(1, octet);
+  for (const char byte : text) {
+    const std::string one(1, byte);
     reply.pieces.push_back(chunked ? chunk(one) : one);
   }
   return reply;
@@ -69,35 +69,36 @@ Reply trickling(const std::string& head, const std::string& text, bool chunked) 
 
 TEST_SUITE_BEGIN("mesos/io/patience");
 
-TEST_CASE("a master that is away or not ready is asked every 3 s at least, others are spared") {
+TEST_CASE(
+    "an unavailable master is retried at least every 3 s, and other failures back off further") {
   const Duration min{250};
   const Duration max{30'000};
-  for (const Attempt visit :
+  for (const Attempt attempt :
        {Attempt::unavailable, Attempt::denied, Attempt::short_lived, Attempt::stable}) {
-    CAPTURE(static_cast<int>(visit));
+    CAPTURE(static_cast<int>(attempt));
     Backoff backoff{min, max};
     Rng rng{17};
-    CHECK(backoff.after(visit, rng) <= min);
+    CHECK(backoff.after(attempt, rng) <= min);
     Duration pause{};
-    for (int i = 0; i < 40; ++i) pause = backoff.after(visit, rng);
-    CHECK(pause <= (visit == Attempt::unavailable ? Duration{3'000}
-                    : visit == Attempt::stable    ? min
-                                                  : max));
-    if (visit != Attempt::stable) {
-      CHECK(pause >= (visit == Attempt::unavailable ? Duration{1'500} : Duration{15'000}));
+    for (int i = 0; i < 40; ++i) pause = backoff.after(attempt, rng);
+    CHECK(pause <= (attempt == Attempt::unavailable ? Duration{3'000}
+                    : attempt == Attempt::stable    ? min
+                                                    : max));
+    if (attempt != Attempt::stable) {
+      CHECK(pause >= (attempt == Attempt::unavailable ? Duration{1'500} : Duration{15'000}));
     }
-    // What one master did says nothing of another, nor silence of one that speaks again.
-    if (visit == Attempt::unavailable) {
+    // The backoff starts over when the master responds again, or after a leader change.
+    if (attempt == Attempt::unavailable) {
       CHECK(backoff.after(Attempt::short_lived, rng) <= min);
       CHECK(backoff.after(Attempt::unavailable, rng) <= min);
     } else {
       backoff.reset();
-      CHECK(backoff.after(visit, rng) <= min);
+      CHECK(backoff.after(attempt, rng) <= min);
     }
   }
 }
 
-TEST_CASE("an answer may take as long as its size allows") {
+TEST_CASE("the time allowed for a response grows with its size") {
   const TimePoint begun{};
   Pace pace{std::chrono::seconds{30}, begun};
   for (int second = 1; second <= 30; ++second) {
@@ -110,14 +111,14 @@ TEST_CASE("an answer may take as long as its size allows") {
   CHECK_FALSE(pace.allows(std::size_t{1} << 30, begun + Pace::kMax + std::chrono::seconds{1}));
 }
 
-TEST_CASE("a master that sends drop by drop does not keep the next from being asked") {
+TEST_CASE("a master that trickles bytes does not prevent failover") {
   Observed observed{2};
   observed.options.slow_grace = Duration{100};
-  SUBCASE("its stream") {
+  SUBCASE("the event stream") {
     observed.master(0).script = {trickling(stream_head(), first_record(), true)};
     observed.master(1).script = {streaming(first_record())};
   }
-  SUBCASE("its state") {
+  SUBCASE("the polled state") {
     observed.options.mode = ObserverOptions::Mode::poll;
     const std::string whole = answer("200 OK", "", state_v0(task_v0({})));
     const std::size_t head = whole.find("\r\n\r\n") + 4;
@@ -131,7 +132,7 @@ TEST_CASE("a master that sends drop by drop does not keep the next from being as
   CHECK(observed.counts("muster_mesos_problems_total{kind=\"master\"} 1"));
 }
 
-TEST_CASE("a quiet stream is not a slow one") {
+TEST_CASE("an idle stream with heartbeats does not count as slow") {
   Observed observed;
   observed.options.slow_grace = Duration{40};
   Reply beats{{stream_head(), chunk(first_record())}, true};
@@ -145,8 +146,8 @@ TEST_CASE("a quiet stream is not a slow one") {
   CHECK(observed.master().requests.size() == 1);
 }
 
-TEST_CASE("the log's last word on a master that is back is that it is") {
-  const Logged log;
+TEST_CASE("the log reports each recovery of a master") {
+  const LogCapture log;
   Observed observed;
   const Reply recovering{{answer("503 Service Unavailable", "", "not finished recovery")}};
   observed.master().script = {recovering, streaming(first_record(), false),
@@ -154,13 +155,13 @@ TEST_CASE("the log's last word on a master that is back is that it is") {
                               streaming(first_record())};
   observed.start();
   REQUIRE(observed.until([&] { return observed.seen.size() == 3; }));
-  CHECK(log.count("not finished recovery") == 1);  // within an hour
+  CHECK(log.count("not finished recovery") == 1);  // repeats are suppressed for an hour
   CHECK(log.count("Mesos: subscribed to " + observed.master().url()) >= 2);
 }
 
-TEST_CASE("an ordinary stop is no warning") {
+TEST_CASE("a normal shutdown logs no warning") {
   for (const auto mode : {ObserverOptions::Mode::stream, ObserverOptions::Mode::poll}) {
-    const Logged log;
+    const LogCapture log;
     Observed observed;
     observed.options.mode = mode;
     observed.master().script = {mode == ObserverOptions::Mode::stream
@@ -173,8 +174,8 @@ TEST_CASE("an ordinary stop is no warning") {
   }
 }
 
-TEST_CASE("one line tells of a fault that all instances of an app have, by events too") {
-  const Logged log;
+TEST_CASE("an error in the events of all instances of an app is logged once") {
+  const LogCapture log;
   Observed observed;
   std::string events = first_record();
   for (int i = 0; i < 100; ++i) {
@@ -190,7 +191,7 @@ TEST_CASE("one line tells of a fault that all instances of an app have, by event
   CHECK(log.count("VIP label") == 1);
 }
 
-TEST_CASE("what is said of a master is text, wherever it redirects to") {
+TEST_CASE("the error for an invalid redirect is one line of valid UTF-8") {
   for (const char* to : {"//caf\xE9.example:5050", "//caf%E9.example:5050", "//a%0Ab:5050"}) {
     CAPTURE(to);
     Observed observed;

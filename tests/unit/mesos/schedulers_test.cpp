@@ -1,4 +1,4 @@
-// How tasks of each scheduler that docs/vips.md names get a VIP, by the labels that stand there.
+// Checks that the labels shown in docs/vips.md give each scheduler's tasks a VIP.
 
 #include <fstream>
 #include <iterator>
@@ -49,7 +49,7 @@ std::string page() {
 }
 
 constexpr const char* kUuid = "f2c1f1a2-5b1e-11e9-8647-d663bd873d93";
-// As compose declares ports: by their host port, under names with the container's.
+// mesos-compose declares the host port, under a name that contains the container port.
 constexpr const char* kComposePort =
     R"({"number":31005,"name":"mc_shop_web_8080","protocol":"tcp"})";
 constexpr const char* kComposeContainer =
@@ -59,11 +59,11 @@ constexpr const char* kComposeContainer =
 
 TEST_CASE("a task of each scheduler gets a VIP by the label that the manual shows") {
   const std::string compose_id = std::string{"shop_web."} + kUuid + ".1";
-  // As Marathon's, but for the UUID's version: Marathon's are made from the time.
+  // Like a Marathon task ID, but with a random UUID instead of a time-based one.
   const std::string random_id = "web.0b5c6a3e-2f41-4d0c-9a57-5a1f0c8e7b21";
   struct Row {
     const char* scheduler;
-    const char* example;  // as it stands on the page
+    const char* example;  // the text in the manual
     TaskText task;
   };
   const std::string plain = label("VIP_0", "/web:80");
@@ -97,13 +97,13 @@ TEST_CASE("a task of each scheduler gets a VIP by the label that the manual show
     const std::string line = "| " + std::string{row.scheduler} + " | ";
     REQUIRE(text.find(line) != std::string::npos);
     CHECK(text.substr(text.find(line), 200).find(row.example) != std::string::npos);
-    const Read said = read(row.task);
-    CHECK(said.vips == std::vector<std::string>{"31005 tcp web.marathon:80"});
-    CHECK(said.problems.empty());
+    const Read parsed = read(row.task);
+    CHECK(parsed.vips == std::vector<std::string>{"31005 tcp web.marathon:80"});
+    CHECK(parsed.problems.empty());
   }
 }
 
-TEST_CASE("a VIP of the task's own label has the protocol of its mapped port") {
+TEST_CASE("a task-level VIP label uses the protocol of the mapped port") {
   const std::string udp = R"({"host_port":31005,"container_port":53,"protocol":"udp"})";
   const std::string tcp = R"({"host_port":31005,"container_port":53,"protocol":"tcp"})";
   const std::string any = R"({"host_port":31005,"container_port":53})";
@@ -124,10 +124,10 @@ TEST_CASE("a VIP of the task's own label has the protocol of its mapped port") {
     CAPTURE(row.label);
     const std::string container =
         R"({"type":"DOCKER","docker":{"network":"BRIDGE","port_mappings":[)" + row.mappings + "]}}";
-    const Read said = read(
+    const Read parsed = read(
         {.id = "1", .container = container, .resources = "[31005-31005]", .labels = row.label});
-    CHECK(said.vips == row.vips);
-    CHECK(said.problems.empty());
+    CHECK(parsed.vips == row.vips);
+    CHECK(parsed.problems.empty());
   }
 }
 
@@ -150,21 +150,21 @@ TEST_CASE("a port is chosen by its name, or by its number in the container") {
   };
   for (const Row& row : rows) {
     CAPTURE(row.labels);
-    const Read said = read({.ports = ports,
-                            .container = container,
-                            .resources = "[31001-31001, 31005-31005]",
-                            .labels = row.labels});
-    CHECK(said.vips == row.vips);
-    CHECK(said.problems.size() == (row.vips.empty() ? 1 : 0));
+    const Read parsed = read({.ports = ports,
+                              .container = container,
+                              .resources = "[31001-31001, 31005-31005]",
+                              .labels = row.labels});
+    CHECK(parsed.vips == row.vips);
+    CHECK(parsed.problems.size() == (row.vips.empty() ? 1 : 0));
   }
-  // Where nothing is declared, the container's mappings say which one it is.
+  // Without declared ports, the container's port mappings identify the port.
   const Read mapped = read({.container = container,
                             .resources = "[31001-31001, 31005-31005]",
                             .labels = label("vip_port_8080", "tcp://web:80")});
   CHECK(mapped.vips == std::vector<std::string>{"31005 tcp web.marathon:80"});
 }
 
-TEST_CASE("a policy stands beside each kind of label") {
+TEST_CASE("each form of VIP label accepts a policy label") {
   for (const std::string key : {"vip_port0", "vip_port_http", "VIP_0"}) {
     CAPTURE(key);
     const std::string vip = key == "VIP_0" ? "web:80" : "tcp://web:80";
@@ -179,7 +179,7 @@ TEST_CASE("a policy stands beside each kind of label") {
   }
 }
 
-TEST_CASE("a task's own VIP_0 declares nothing where it is not clear what it means") {
+TEST_CASE("a task-level VIP_0 is ignored if it is ambiguous") {
   const std::string plain = label("VIP_0", "/web:80");
   const std::string marathons = std::string{"web."} + kUuid;
   const std::string pods = std::string{"shop.instance-"} + kUuid + ".front";
@@ -203,8 +203,8 @@ TEST_CASE("a task's own VIP_0 declares nothing where it is not clear what it mea
   };
   for (const Row& row : rows) {
     CAPTURE(row.what);
-    const Read said = read(row.task);
-    CHECK(said.vips == row.vips);
-    CHECK(said.problems.size() == row.problems);
+    const Read parsed = read(row.task);
+    CHECK(parsed.vips == row.vips);
+    CHECK(parsed.problems.size() == row.problems);
   }
 }

@@ -17,14 +17,14 @@ using namespace muster;
 using namespace muster::mesos;
 using namespace muster::mesos::testing;
 
-// Users write the text, and Mesos passes it on octet by octet.
+// Invalid text in Mesos documents. Users supply it, and Mesos passes the bytes on unchanged.
 
 namespace {
 
 constexpr const char* kLatin = "\xE9";  // 'é' in ISO 8859-1
 constexpr const char* kReplaced = "\xEF\xBF\xBD";
 
-/// A task that has something in everything that is read, and in some that is not.
+/// Returns a task with every field that muster reads, and some that it ignores.
 std::string full_task() {
   return task_v0(
       {.ports =
@@ -41,7 +41,7 @@ std::string full_task() {
 constexpr std::string_view kFullAgent =
     R"({"id":"S0","hostname":"agent0.example","pid":"slave(1)@10.0.0.1:5051","attributes":{"rack":"r1"},"domain":{"fault_domain":{"region":{"name":"eu"},"zone":{"name":"a"}}}})";
 
-/// The same cluster in each of the documents that are read.
+/// One of the document formats that describe the same cluster.
 struct Document {
   const char* name;
   std::string json;
@@ -79,7 +79,7 @@ std::vector<Document> documents() {
        }}};
 }
 
-/// Where the texts of a document end: at their closing quotes. Keys are not among them.
+/// Returns the positions of the closing quotes of all string values, excluding keys.
 std::vector<std::size_t> ends_of_texts(const std::string& json) {
   std::vector<std::size_t> ends;
   for (std::size_t open = json.find('"'); open != std::string::npos;) {
@@ -90,31 +90,34 @@ std::vector<std::size_t> ends_of_texts(const std::string& json) {
   return ends;
 }
 
-bool is_text(const std::string& text) {
+bool is_valid_utf8(const std::string& text) {
   return simdjson::validate_utf8(text);
 }
 
-/// All that goes on to DNS, to other nodes and into JSON.
+/// Checks that all text that reaches DNS, other nodes or JSON output is valid UTF-8.
 void check_texts(const Snapshot& snapshot) {
   for (const Task& task : snapshot.observation.tasks) {
     for (const std::string& text :
          {task.id.str(), task.framework_id.str(), task.agent_id.str(), task.framework_name,
           task.name, task.discovery_name, task.agent_zone}) {
-      CHECK(is_text(text));
+      CHECK(is_valid_utf8(text));
     }
-    for (const TaskPort& port : task.ports) CHECK((is_text(port.name) && is_text(port.protocol)));
+    for (const TaskPort& port : task.ports)
+      CHECK((is_valid_utf8(port.name) && is_valid_utf8(port.protocol)));
   }
   for (const Agent& agent : snapshot.observation.agents) {
-    CHECK((is_text(agent.id.str()) && is_text(agent.hostname) && is_text(agent.zone)));
+    CHECK((is_valid_utf8(agent.id.str()) && is_valid_utf8(agent.hostname) &&
+           is_valid_utf8(agent.zone)));
   }
   for (const Framework& framework : snapshot.observation.frameworks) {
-    CHECK((is_text(framework.id.str()) && is_text(framework.name) && is_text(framework.hostname)));
+    CHECK((is_valid_utf8(framework.id.str()) && is_valid_utf8(framework.name) &&
+           is_valid_utf8(framework.hostname)));
   }
   for (const Master& master : snapshot.observation.masters.value_or(std::vector<Master>{})) {
-    CHECK(is_text(master.hostname));
+    CHECK(is_valid_utf8(master.hostname));
   }
   for (std::size_t i = 0; i < snapshot.problems.kept().size(); ++i) {
-    CHECK(is_text(snapshot.problems.sentence(i)));
+    CHECK(is_valid_utf8(snapshot.problems.sentence(i)));
   }
 }
 
@@ -122,7 +125,7 @@ void check_texts(const Snapshot& snapshot) {
 
 TEST_SUITE_BEGIN("mesos/core/text");
 
-TEST_CASE("text that is no UTF-8 costs no task, in whatever field it stands") {
+TEST_CASE("invalid UTF-8 in any field does not drop the task") {
   for (const Document& document : documents()) {
     CAPTURE(document.name);
     const auto clean = document.parse(document.json);
@@ -133,13 +136,13 @@ TEST_CASE("text that is no UTF-8 costs no task, in whatever field it stands") {
     for (const std::size_t at : ends_of_texts(document.json)) {
       for (const char* bad : {kLatin, R"(\udc00)", R"(\ud83d)", R"(\ud83dA)"}) {
         std::string json = document.json;
-        if (json.substr(0, at).ends_with("SUBSCRIBED")) continue;  // another event then
+        if (json.substr(0, at).ends_with("SUBSCRIBED")) continue;  // would change the event type
         json.insert(at, bad);
         CAPTURE(json.substr(at > 40 ? at - 40 : 0, 50));
         const auto parsed = document.parse(json);
         REQUIRE(parsed.has_value());
         check_texts(*parsed);
-        // Without its state, and without the agent that it names, nothing is known of a task.
+        // A task with an invalid state cannot be kept.
         if (json.substr(0, at).ends_with("TASK_RUNNING")) continue;
         CHECK(parsed->observation.tasks.size() + parsed->tables.waiting.size() == 1);
       }
@@ -147,16 +150,16 @@ TEST_CASE("text that is no UTF-8 costs no task, in whatever field it stands") {
   }
 }
 
-TEST_CASE("of text that nobody needs nothing is lost") {
+TEST_CASE("invalid UTF-8 in an ignored field changes nothing") {
   for (const Document& document : documents()) {
     CAPTURE(document.name);
     const auto clean = document.parse(document.json);
-    for (const char* of : {"kitchen", "cook", "\"rack\",\"text\":{\"value\":\"r1", "boss"}) {
-      const std::size_t at = document.json.find(of);
+    for (const char* field : {"kitchen", "cook", "\"rack\",\"text\":{\"value\":\"r1", "boss"}) {
+      const std::size_t at = document.json.find(field);
       if (at == std::string::npos) continue;
-      CAPTURE(of);
+      CAPTURE(field);
       std::string json = document.json;
-      json.insert(at + std::string_view{of}.size(), kLatin);
+      json.insert(at + std::string_view{field}.size(), kLatin);
       const auto parsed = document.parse(json);
       REQUIRE(parsed.has_value());
       CHECK(parsed->observation == clean->observation);
@@ -165,7 +168,7 @@ TEST_CASE("of text that nobody needs nothing is lost") {
   }
 }
 
-TEST_CASE("a task that has failed is gone, whatever its message says") {
+TEST_CASE("a task failure is applied even if its message is invalid UTF-8") {
   for (const char* message : {"exited: Caf\xE9", R"(exited: \udc00)"}) {
     const auto event = parse_event(
         task_updated("web.1", "TASK_FAILED",
@@ -179,7 +182,7 @@ TEST_CASE("a task that has failed is gone, whatever its message says") {
   }
 }
 
-TEST_CASE("names have U+FFFD where they are no UTF-8") {
+TEST_CASE("invalid UTF-8 in names becomes U+FFFD") {
   const auto snapshot = parse_state(
       state_v0(task_v0({.id = "caf\xE9.1", .ports = "{\"number\":31000,\"name\":\"th\xE9\"}"})));
   REQUIRE(snapshot.has_value());
@@ -192,7 +195,7 @@ TEST_CASE("names have U+FFFD where they are no UTF-8") {
   CHECK(master->hostname == std::string{"caf"} + kReplaced);
 }
 
-TEST_CASE("what is cut is cut between characters") {
+TEST_CASE("long text is truncated at character boundaries") {
   muster::testing::for_each_seed(50, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
@@ -215,11 +218,11 @@ TEST_CASE("what is cut is cut between characters") {
     CHECK(snapshot->observation.tasks[0].discovery_name.size() > 1000);
     const auto old = version_that_streams_less(R"({"version":"1.5.0)" + name() + "\"}");
     REQUIRE(old.has_value());
-    CHECK(is_text(*old));
+    CHECK(is_valid_utf8(*old));
   });
 }
 
-TEST_CASE("a value that cannot be read costs itself alone") {
+TEST_CASE("an invalid JSON value does not affect its siblings") {
   const std::string deep = std::string(100'000, '[') + std::string(100'000, ']');
   for (const std::string& bad :
        {std::string{"123456789012345678901234567890"}, std::string{"-99999999999999999999"},
@@ -236,7 +239,7 @@ TEST_CASE("a value that cannot be read costs itself alone") {
   }
 }
 
-TEST_CASE("what is rescued is JSON") {
+TEST_CASE("rescue_json produces valid JSON") {
   struct Row {
     const char* json;
     std::optional<std::string> expected;
@@ -293,7 +296,7 @@ TEST_CASE("a task of 8 MiB is read whole, and of a larger one the parts up to 1 
   CHECK(ports_of(kTask + 1, kPart + 1) == 0);
 }
 
-TEST_CASE("what is wrong with all instances of an app is one line, and counted for each") {
+TEST_CASE("an error in all instances of an app is reported once and counted for each") {
   std::string tasks;
   for (int i = 0; i < 1200; ++i) {
     const std::string id = "web." + std::to_string(i);

@@ -38,7 +38,7 @@ const std::string kLong(5000, 'x');
 
 TEST_SUITE_BEGIN("metrics/http_encoding");
 
-TEST_CASE("an answer is compressed only for a client that takes gzip") {
+TEST_CASE("accepts_gzip follows the Accept-Encoding header") {
   struct Row {
     std::string header;
     bool accepts;
@@ -62,7 +62,7 @@ TEST_CASE("an answer is compressed only for a client that takes gzip") {
   }
 }
 
-TEST_CASE("a compressed answer is the same text, and says what it depends on") {
+TEST_CASE("a compressed response decodes to the same body and has a Vary header") {
   const HttpResponse packed = encode({.body = kLong}, {.gzip = true, .if_none_match = {}});
   CHECK(packed.body.size() < 200);
   CHECK(unpacked(packed.body) == kLong);
@@ -77,7 +77,7 @@ TEST_CASE("a compressed answer is the same text, and says what it depends on") {
   CHECK(header(brief, "Content-Encoding").empty());
 }
 
-TEST_CASE("an answer for many clients is compressed once, and each gets it as it wants") {
+TEST_CASE("a precompressed response serves clients with and without gzip") {
   HttpResponse shared{.body = kLong};
   compress(shared);
   const std::string packed = shared.gzipped;
@@ -86,7 +86,7 @@ TEST_CASE("an answer for many clients is compressed once, and each gets it as it
   CHECK(encode(shared, {}).body == kLong);
 }
 
-TEST_CASE("what a client has already is not sent again, if it may be kept at all") {
+TEST_CASE("a matching ETag yields 304, but only for a cacheable response") {
   const HttpResponse kept{.body = kLong, .headers = {{"Cache-Control", "no-cache"}}};
   const std::string tag = header(encode(kept, {}), "ETag");
   REQUIRE(!tag.empty());
