@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Runs a program as if the kernel were an older one: older_kernel.py 3.10|4.18 COMMAND...
+"""Runs a command as if on an older kernel: older_kernel.py 3.10|4.18 COMMAND...
 
-By a seccomp filter (x86-64), which the program and its children keep. What came after that kernel fails as it does
-there: system calls, socket options, the path MTU's "omit", and the question of which kind a namespace is.
+A seccomp filter (x86-64), which child processes inherit, makes newer features fail as they would on that kernel:
+system calls, socket options, IP_PMTUDISC_OMIT and the NS_GET_NSTYPE ioctl.
 """
 
 import ctypes
@@ -12,14 +12,15 @@ import socket
 import struct
 import sys
 
-# The last of each that the kernel knows. Where an option has a value that came later, a second process looks at it.
+# "call" is the highest system call number. "options" maps a socket level to the range (last, beyond] of unsupported
+# options. "omit" and "kinds" tell whether IP_PMTUDISC_OMIT and NS_GET_NSTYPE exist.
 KERNELS = {
     "3.10": {"call": 313, "options": {0: (22, 31), 1: (45, 1 << 30), 6: (24, 1 << 30), 41: (76, 1 << 30)}, "omit": False, "kinds": False},
     "4.18": {"call": 334, "options": {0: (25, 31), 1: (60, 1 << 30), 6: (36, 1 << 30), 41: (78, 1 << 30)}, "omit": True, "kinds": True},
 }
-ALLOW, ASK, FAIL = 0x7FFF0000, 0x7FC00000, 0x00050000  # SECCOMP_RET_*, the last with an errno
+ALLOW, NOTIFY, FAIL = 0x7FFF0000, 0x7FC00000, 0x00050000  # SECCOMP_RET_ALLOW, _USER_NOTIF and _ERRNO
 ENOSYS, ENOTTY, EINVAL, ENOPROTOOPT = 38, 25, 22, 92
-NUMBER, FIRST, SECOND, THIRD = 0, 16, 24, 32  # where struct seccomp_data has them
+NUMBER, FIRST, SECOND, THIRD = 0, 16, 24, 32  # offsets in struct seccomp_data
 IOCTL, SETSOCKOPT, SECCOMP = 16, 54, 317
 NS_GET_NSTYPE = 0xB703
 MTU_DISCOVER = {0: 10, 41: 23}  # IP_MTU_DISCOVER, IPV6_MTU_DISCOVER
@@ -34,7 +35,7 @@ def unless_equal(value, skipped):
 
 
 def when(tests, action):
-    """`action` if each (offset, value) holds; goes on behind it if not."""
+    """Returns instructions that return `action` if every (offset, value) matches, and fall through otherwise."""
     out = []
     for i, (offset, value) in enumerate(tests):
         out += load(offset) + unless_equal(value, 2 * (len(tests) - i - 1) + 1)
@@ -47,24 +48,24 @@ def program(kernel):
         lines += when([(NUMBER, IOCTL), (SECOND, NS_GET_NSTYPE)], FAIL | ENOTTY)
     if not kernel["omit"]:
         for level, option in MTU_DISCOVER.items():
-            lines += when([(NUMBER, SETSOCKOPT), (SECOND, level), (THIRD, option)], ASK)
+            lines += when([(NUMBER, SETSOCKOPT), (SECOND, level), (THIRD, option)], NOTIFY)
     for level, (last, beyond) in kernel["options"].items():
-        # Above `last` and not above `beyond`: 4 lines behind the two tests of `when`.
+        # Reject the options above `last`, up to and including `beyond`.
         lines += load(NUMBER) + unless_equal(SETSOCKOPT, 6) + load(SECOND) + unless_equal(level, 4)
         lines += load(THIRD) + [(0x25, 0, 2, last), (0x25, 1, 0, beyond), (0x06, 0, 0, FAIL | ENOPROTOOPT)]
     return lines + [(0x06, 0, 0, ALLOW)]
 
 
-def answer(listener):
-    """Looks at the values of IP_MTU_DISCOVER until the program has ended: 4 and 5 came with 3.14 and 3.15."""
+def supervise(listener):
+    """Rejects the IP_MTU_DISCOVER values 4 and 5 (added in Linux 3.14 and 3.15) until the command exits."""
     while True:
-        question = bytearray(80)  # struct seccomp_notif
+        notification = bytearray(80)  # struct seccomp_notif
         try:
-            fcntl.ioctl(listener, 0xC0502100, question)  # SECCOMP_IOCTL_NOTIF_RECV
+            fcntl.ioctl(listener, 0xC0502100, notification)  # SECCOMP_IOCTL_NOTIF_RECV
         except OSError:
             return
-        number, pid = struct.unpack_from("=QI", question)
-        value = struct.unpack_from("=Q", question, 16 + 16 + 8 * 3)[0]
+        number, pid = struct.unpack_from("=QI", notification)
+        value = struct.unpack_from("=Q", notification, 16 + 16 + 8 * 3)[0]
         try:
             with open(f"/proc/{pid}/mem", "rb", buffering=0) as memory:
                 memory.seek(value)
@@ -77,7 +78,7 @@ def answer(listener):
 def main():
     kernel, command = KERNELS[sys.argv[1]], sys.argv[2:]
     libc = ctypes.CDLL(None, use_errno=True)
-    if libc.syscall(SECCOMP, 2, 0, struct.pack("=I", ASK)) != 0:  # SECCOMP_GET_ACTION_AVAIL
+    if libc.syscall(SECCOMP, 2, 0, struct.pack("=I", NOTIFY)) != 0:  # SECCOMP_GET_ACTION_AVAIL
         print(f"SKIPPED: the kernel does not support seccomp notifications: {os.strerror(ctypes.get_errno())}")
         sys.exit(77)
     code = b"".join(struct.pack("=HBBI", *line) for line in program(kernel))
@@ -88,10 +89,10 @@ def main():
         theirs.close()
         listeners = socket.recv_fds(ours, 1, 1)[1]
         ours.close()
-        for fd in (0, 1, 2):  # whoever waits for the end of the program's output does not wait for this one
+        for fd in (0, 1, 2):  # do not keep the command's output pipes open
             os.close(fd)
         if listeners:
-            answer(listeners[0])
+            supervise(listeners[0])
         os._exit(0)
     ours.close()
     libc.prctl(38, 1, 0, 0, 0)  # PR_SET_NO_NEW_PRIVS
