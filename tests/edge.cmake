@@ -13,29 +13,20 @@ muster_test(edge_io_test LABEL unit
 muster_fuzzer(edge_labels_fuzz muster::edge::core)
 muster_fuzzer(edge_old_config_fuzz muster::edge::core)
 
-set(edge_certs $<TARGET_FILE:muster-edge-certs>)
-muster_script_test("edge: no request through HAProxy fails while apps change" LABELS e2e asan TIMEOUT 500
-  COMMAND e2e/edge_test.py ${dev_and_muster})
-muster_script_test("edge: TLS, ACME challenges, and the comparison with marathon-lb"
-  COMMAND e2e/edge_tls_test.py ${dev_and_muster} ${edge_certs})
-muster_script_test("edge: retries, marathon-lb recipes, gRPC, TLS passthrough and canaries work in HAProxy" TIMEOUT 400
-  COMMAND e2e/edge_labels_test.py ${muster} ${edge_certs})
-muster_script_test("edge: valid certificates are served in every format, and invalid ones are reported" LABELS e2e asan TIMEOUT 120
-  COMMAND e2e/certificates_test.py ${edge_certs})
+muster_pytest("edge: no request through HAProxy fails while apps change" e2e/edge_test.py LABELS e2e asan TIMEOUT 500)
+muster_pytest("edge: TLS, ACME challenges, and the comparison with marathon-lb" e2e/edge_tls_test.py)
+muster_pytest("edge: retries, marathon-lb recipes, gRPC, TLS passthrough and canaries work in HAProxy" e2e/edge_labels_test.py
+  TIMEOUT 400)
+muster_pytest("edge: valid certificates are served in every format, and invalid ones are reported" e2e/certificates_test.py
+  LABELS e2e asan TIMEOUT 200)
 muster_pytest("edge: only a GET is repeated, and HAProxy's file descriptors are capped" e2e/edge_haproxy_test.py SELECT "not upgrade")
-muster_script_test("edge: hostile labels affect only their own app"
-  COMMAND e2e/edge_hostile_labels_test.py ${muster})
-muster_script_test("edge: invalid, deleted and unwritable files do not interrupt the ingress"
-  COMMAND e2e/edge_files_test.py ${muster})
-muster_script_test("edge: the cause of a failed reload or start is found and excluded"
-  COMMAND e2e/edge_recovery_test.py ${muster})
-muster_script_test("edge: 10,000 apps are served, on separate hosts and on one host" LABELS long TIMEOUT 600
-  COMMAND e2e/edge_scale_test.py ${muster})
-muster_script_test("edge: certbot and lego obtain and renew certificates as documented" LABELS long
-  COMMAND e2e/edge_authority_test.py ${dev_and_muster} ${edge_certs})
-muster_script_test("edge: an unsupported HAProxy version is reported" TIMEOUT 120
-  COMMAND e2e/edge_old_test.py ${muster} ${PROJECT_SOURCE_DIR})
-muster_script_test("edge: an occupied health port is retried, and a removed ingress does not start HAProxy" TIMEOUT 200
-  COMMAND e2e/edge_end_test.py ${muster} ${PROJECT_SOURCE_DIR})
+muster_pytest("edge: hostile labels affect only their own app" e2e/edge_hostile_labels_test.py)
+muster_pytest("edge: invalid, deleted and unwritable files do not interrupt the ingress" e2e/edge_files_test.py)
+muster_pytest("edge: the cause of a failed reload or start is found and excluded" e2e/edge_recovery_test.py)
+muster_pytest("edge: 10,000 apps are served, on separate hosts and on one host" e2e/edge_scale_test.py LABELS long TIMEOUT 600)
+muster_pytest("edge: certbot and lego obtain and renew certificates as documented" e2e/edge_authority_test.py LABELS long)
+muster_pytest("edge: an unsupported HAProxy version is reported" e2e/edge_old_test.py TIMEOUT 120)
+muster_pytest("edge: an occupied health port is retried, and a removed ingress does not start HAProxy" e2e/edge_end_test.py
+  TIMEOUT 200)
 muster_pytest("external proxy: the documented HAProxy configuration exposes a VIP" e2e/proxy_test.py SELECT haproxy)
 muster_pytest("external proxy: the documented nginx configuration exposes a VIP" e2e/proxy_test.py SELECT nginx LABELS long)

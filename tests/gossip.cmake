@@ -20,8 +20,8 @@ muster_fuzzer(gossip_message_fuzz muster::gossip::core)
 muster_fuzzer(gossip_sync_fuzz muster::gossip::core)
 muster_fuzzer(gossip_link_fuzz muster_gossip_sim)
 
-muster_script_test("gossip: node failures, publisher takeovers and a node with the wrong key" LABELS e2e asan TIMEOUT 500
-  COMMAND e2e/gossip_test.py ${dev_and_muster} ${PROJECT_SOURCE_DIR})
+muster_pytest("gossip: node failures, publisher takeovers and a node with the wrong key" e2e/gossip_test.py
+  LABELS e2e asan TIMEOUT 500)
 muster_pytest("gossip: cloned nodes, unset addresses, absent nodes and closed ports" e2e/identity_test.py TIMEOUT 500)
 
 # Takes minutes at 1,000 nodes: built on demand, never by ctest.

@@ -1,143 +1,122 @@
-#!/usr/bin/env python3
-"""certbot and lego get and renew certificates with the commands of docs/edge.md, while an edge answers the challenges.
+"""certbot and lego obtain and renew certificates with the commands of docs/edge.md, while an edge node answers the challenges.
 
-edge_authority_test.py MUSTER-DEV MUSTER MUSTER-EDGE-CERTS: prints what failed. The clients run on the edge itself, where
-HAProxy has port 80, and have folders of the test's own.
+The clients run on the edge node, where HAProxy has port 80, and keep their files in the test's directory.
 """
 
 import os
-import pathlib
 import shlex
-import sys
-import tempfile
 
-import web_cluster
-from acme_authority import PROGRAMS, SERVER, authority
-from edge_haproxy import FILES, SOCKETS, haproxy
-from harness import require_programs
-from web_cluster import check, dev, get, on, run, until
+import pytest
 
-CERTS = os.path.abspath(sys.argv[3])
-PAGE = (pathlib.Path(__file__).parents[2] / "docs/edge.md").read_text().replace("\\\n", " ")
-EDGE, STATE = "10.66.0.1", "/run/muster-dev/certs"
-HOST = "www.example.org"
-CONFIG = f"""
-[edge]
-groups = ["external"]
-directory = "{FILES}"
-sockets = "{SOCKETS}"
-certificates = "{STATE}"
-"""
-web_cluster.APP.update(labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": HOST, "HAPROXY_0_REDIRECT_TO_HTTPS": "true"})
+from testkit import SOURCE, program, require_programs, wait_until
+from testkit.acme import authority as run_authority
+from testkit.certificates import self_signed
+from testkit.cluster import NODE_CONFIG, WEB_APP, Cluster
+from testkit.haproxy import EDGE_CONFIG, SOCKETS, haproxy
+from testkit.ingress import ingress_labels
+
+HOST, EDGE = "www.example.org", "10.66.0.1"
+INSTALLED = "/run/muster-dev/certs"
+EDGE_CERTS = program("muster-edge-certs")
+
+require_programs("haproxy", "pebble", "pebble-challtestsrv", "certbot", "lego", "openssl")
 
 
-def documented(*words):
-    """The command of the page that begins with sudo and the first word, and has the others."""
-    for line in PAGE.splitlines():
-        command = shlex.split(line, comments=True) if line.startswith(f"sudo {words[0]} ") else []
-        if command and set(words) <= set(command):
+def documented_command(name, subcommand):
+    """Returns the command of docs/edge.md that runs this program with sudo and has this subcommand."""
+    for line in (SOURCE / "docs/edge.md").read_text().replace("\\\n", " ").splitlines():
+        if line.startswith(f"sudo {name} ") and subcommand in (command := shlex.split(line, comments=True)):
             return command[1:]
-    raise LookupError(f"docs/edge.md has no command with {words}")
+    raise LookupError(f"docs/edge.md has no command `{name} {subcommand}`")
 
 
-class Client:
-    """One program, told of the authority and its folders. `systemctl start` is done as muster's unit does it."""
+class Host:
+    """The edge node as an ACME client sees it. Its `systemctl` does what the unit muster-edge-certs does."""
 
-    def __init__(self, folder, trusted):
-        self.folder, self.certs = folder, folder / "certs"
-        self.certs.mkdir(exist_ok=True)
-        (folder / "bin").mkdir(exist_ok=True)
-        systemctl = folder / "bin/systemctl"
-        systemctl.write_text(f'#!/bin/sh\n[ "$*" = "start muster-edge-certs" ] && exec {CERTS} {self.certs} {STATE} {SOCKETS}/master.sock\n')
+    def __init__(self, cluster, authority, directory):
+        self.cluster, self.authority, self.sources = cluster, authority, directory / "certs"
+        self.sources.mkdir()
+        systemctl = directory / "bin/systemctl"
+        systemctl.parent.mkdir()
+        systemctl.write_text(f'#!/bin/sh\n[ "$*" = "start muster-edge-certs" ] && exec {EDGE_CERTS} {self.sources} {INSTALLED} {SOCKETS}/master.sock\n')
         systemctl.chmod(0o755)
-        self.environment = [f"PATH={folder}/bin:{os.environ['PATH']}", f"REQUESTS_CA_BUNDLE={trusted}", f"LEGO_CA_CERTIFICATES={trusted}"]
+        self.environment = [f"PATH={systemctl.parent}:{os.environ['PATH']}", f"REQUESTS_CA_BUNDLE={authority.server_certificate}",
+                            f"LEGO_CA_CERTIFICATES={authority.server_certificate}"]
 
-    def call(self, command):
-        done = dev("exec", 1, "--", "env", *self.environment, *command)
-        return done.returncode, done.stdout + done.stderr
+    def run(self, *command, check=True):
+        return self.cluster.run(1, "env", *self.environment, *command, check=check)
 
+    def curl(self, url, *options):
+        return self.cluster.output(3, "curl", "-s", "-m", "20", "--resolve", f"{HOST}:443:{EDGE}", "--resolve", f"{HOST}:80:{EDGE}", *options, url)
 
-class Certbot(Client):
-    def do(self, *words, more=()):
-        folders = [word for option in ("config", "work", "logs") for word in (f"--{option}-dir", f"{self.folder}/certbot/{option}")]
-        return self.call([*documented("certbot", *words), *folders, "--server", SERVER, "--non-interactive", *more])
+    def is_trusted(self):
+        return "task " in self.curl(f"https://{HOST}/", "--cacert", self.authority.root_certificate)
 
-    def walk(self):
-        code, said = self.do("register", more=["--agree-tos", "--register-unsafely-without-email"])
-        check("certbot registers", code == 0, said)
-        learn(f"{self.folder}/certbot/config")
-        code, said = self.do("certonly")
-        check("certbot gets a certificate", code == 0, said)
-        self.certs.joinpath(HOST).symlink_to(self.folder / "certbot/config/live" / HOST)
-        self.call(["systemctl", "start", "muster-edge-certs"])
+    def served_serial(self):
+        return self.cluster.output(3, "sh", "-c", f"openssl s_client -connect {EDGE}:443 -servername {HOST} </dev/null 2>/dev/null "
+                                                  "| openssl x509 -noout -serial").strip()
 
-    def renew(self):
-        """As certbot.timer does."""
-        return self.call(["certbot", "-q", "renew", "--no-random-sleep-on-renew", "--server", SERVER,
-                          *(word for option in ("config", "work", "logs") for word in (f"--{option}-dir", f"{self.folder}/certbot/{option}"))])
+    def configure_account(self, client_directory):
+        """Sets edge.acme_thumbprint to that of the client's account, and restarts the daemon."""
+        thumbprint = self.run(EDGE_CERTS, "--thumbprint", client_directory).stdout.strip()
+        assert len(thumbprint) == 43
+        self.run("sed", "-i", "-e", "/^acme_thumbprint/d", "-e", f's/^groups = .*/&\\nacme_thumbprint = "{thumbprint}"/', NODE_CONFIG)
+        self.cluster.restart_daemons(1)
+        wait_until(lambda: self.curl(f"http://{HOST}/.well-known/acme-challenge/x") == f"x.{thumbprint}", "the edge answers challenges")
 
+    def install(self, name, client_certificates):
+        (self.sources / name).symlink_to(client_certificates)
+        self.run("systemctl", "start", "muster-edge-certs")
+        wait_until(self.is_trusted, "clients get a certificate that they trust")
 
-class Lego(Client):
-    def do(self, word, more=()):
-        command = documented("lego", word)
-        command[command.index("--path") + 1] = f"{self.folder}/lego"
-        return self.call([command[0], "--server", SERVER, *command[1:], *more])
-
-    def walk(self):
-        code, said = self.do("run")
-        check("lego fails as long as edges do not know its account", code != 0 and "did not match this challenge" in said, said)
-        learn(f"{self.folder}/lego")
-        code, said = self.do("run")
-        check("and gets a certificate once they do", code == 0, said)
-        self.certs.joinpath("lego").symlink_to(self.folder / "lego/certificates")
-        self.call(["systemctl", "start", "muster-edge-certs"])
-
-    def renew(self):
-        return self.do("renew", more=["--no-random-sleep"])
+    def assert_renewal_is_served(self, *renew_command):
+        """The client's hook must install the new certificate."""
+        before = self.served_serial()
+        self.run(*renew_command)
+        wait_until(lambda: self.served_serial() not in ("", before), "clients get the new certificate")
+        assert self.is_trusted()
+        certificates = self.cluster.get(1, "/v1/edge")["certificates"]
+        assert any(HOST in one["hosts"] for one in certificates["served"]) and certificates["refused"] == [], certificates
 
 
-def learn(folder):
-    """The thumbprint goes into the edge's configuration, and muster is started anew."""
-    thumbprint = on(1, CERTS, "--thumbprint", folder).strip()
-    check("the client's folder gives the account's thumbprint", len(thumbprint) == 43, thumbprint)
-    on(1, "sed", "-i", "-e", "/^acme_thumbprint/d", "-e", f's/^groups = .*/&\\nacme_thumbprint = "{thumbprint}"/', "/run/muster-dev/muster.toml")
-    dev("kill-agent", 1)
-    dev("start-agent", 1)
-    until("the edge answers challenges for it", lambda: ask("http", "/.well-known/acme-challenge/x") == f"x.{thumbprint}")
+@pytest.fixture(scope="module")
+def cluster():
+    app = WEB_APP | {"labels": ingress_labels(VHOST=HOST, REDIRECT_TO_HTTPS="true")}
+    with Cluster([app], config=EDGE_CONFIG + f'certificates = "{INSTALLED}"\n') as cluster:
+        cluster.run(1, "mkdir", "-p", INSTALLED, check=True)
+        with haproxy(cluster):
+            yield cluster
 
 
-def ask(scheme, path, *arguments):
-    return on(3, "curl", "-s", "-m", "20", "--resolve", f"{HOST}:443:{EDGE}", "--resolve", f"{HOST}:80:{EDGE}", *map(str, arguments), f"{scheme}://{HOST}{path}")
+@pytest.fixture
+def host(cluster, directory):
+    """Each case has a new authority, so that it cannot trust the certificate of another case."""
+    with run_authority(cluster, EDGE) as authority:
+        yield Host(cluster, authority, directory)
 
 
-def served():
-    """The serial number of the certificate that clients get."""
-    shown = on(3, "sh", "-c", f"openssl s_client -connect {EDGE}:443 -servername {HOST} </dev/null 2>/dev/null | openssl x509 -noout -serial")
-    return shown.strip()
+def test_certbot_obtains_and_renews_a_certificate(host, directory):
+    options = [f"--{kind}-dir={directory}/certbot/{kind}" for kind in ("config", "work", "logs")] + ["--server", host.authority.directory_url]
+    host.run(*documented_command("certbot", "register"), *options, "--non-interactive", "--agree-tos", "--register-unsafely-without-email")
+    host.configure_account(directory / "certbot/config")
+    host.run(*documented_command("certbot", "certonly"), *options, "--non-interactive")
+    host.install(HOST, directory / "certbot/config/live" / HOST)
+    host.assert_renewal_is_served("certbot", "-q", "renew", "--no-random-sleep-on-renew", *options)  # as certbot.timer does
 
 
-def walk():
-    on(1, "mkdir", "-p", STATE)
-    with tempfile.TemporaryDirectory(prefix="muster-authority.") as name, haproxy():
-        folder = pathlib.Path(name)
-        with authority(folder, EDGE) as (trusted, root):
-            for kind in (Certbot, Lego):
-                client = kind(folder, trusted)
-                client.walk()
-                until("clients get the certificate, and trust it", lambda: "task " in ask("https", "/", "--cacert", root))
-                before = served()
-                code, said = client.renew()
-                check("it is renewed", code == 0, said)
-                until("clients get the new one, by the hook alone", lambda: served() not in ("", before))
-                check("and trust it", "task " in ask("https", "/", "--cacert", root))
-                found = get("/v1/edge", 1)["certificates"]
-                check("none of the client's files is rejected", any(HOST in one["hosts"] for one in found["served"]) and found["refused"] == [], found)
-                for link in client.certs.iterdir():
-                    link.unlink()
+def test_lego_obtains_and_renews_a_certificate(host, directory):
+    def lego(subcommand):
+        command = documented_command("lego", subcommand)
+        command[command.index("--path") + 1] = directory / "lego"
+        return [command[0], "--server", host.authority.directory_url, *command[1:]]
 
+    # lego creates its account on the first run, which fails because the edge answers for another account.
+    (directory / "other").write_text(self_signed(HOST).key)
+    host.configure_account(directory / "other")
+    done = host.run(*lego("run"), check=False)
+    assert done.returncode != 0 and "did not match this challenge" in done.stdout + done.stderr, done
 
-require_programs("haproxy", *PROGRAMS)
-with tempfile.NamedTemporaryFile("w", suffix=".toml") as config:
-    config.write(CONFIG)
-    config.flush()
-    run(walk, "--extra-config", config.name)
+    host.configure_account(directory / "lego")
+    host.run(*lego("run"))
+    host.install("lego", directory / "lego/certificates")
+    host.assert_renewal_is_served(*lego("renew"), "--no-random-sleep")

@@ -1,124 +1,68 @@
-#!/usr/bin/env python3
-"""What an edge does about a port that another program has, and what is left once it is an edge no more.
+"""An edge node retries an occupied health port, and removes HAProxy's configuration when it is no longer an edge. No HAProxy runs."""
 
-edge_end_test.py MUSTER SOURCE: in namespaces of its own, beside a master of a few lines. No HAProxy runs.
-"""
-
-import contextlib
-import json
-import os
 import pathlib
 import subprocess
 import sys
-import tempfile
-import time
-import urllib.error
-import urllib.request
 
-from harness import LIMIT, line_mentions, require_namespaces, require_programs
+import pytest
 
-MUSTER, SOURCE = os.path.abspath(sys.argv[1]), pathlib.Path(sys.argv[2])
-FILE = pathlib.Path("/var/lib/muster/edge/haproxy.cfg")
-BASE = """[mesos]
-masters = ["http://127.0.0.1:5050"]
-[node]
-address = "127.0.0.1"
-[dns]
-upstreams = []
-[control]
-socket = ""
+from testkit import MUSTER, line_mentions, mesos, run, wait_until
+from testkit.daemon import Daemon
+from testkit.programs import background
+from testkit.web import request
+
+HAPROXY_CONFIG = pathlib.Path("/var/lib/muster/edge/haproxy.cfg")
+BASE_CONFIG = """
+mesos.masters = ["http://127.0.0.1:5050"]
+node.address = "127.0.0.1"
+dns.upstreams = []
+control.socket = ""
 """
-EDGE = """[edge]
-groups = ["*"]
-"""
-failed = []
+EDGE_CONFIG = BASE_CONFIG + 'edge.groups = ["*"]\n'
 
 
-def until(what, holds, seconds=LIMIT):
-    end = time.monotonic() + seconds
-    good = False
-    while not good and time.monotonic() < end:
-        time.sleep(0.2)
-        good = holds()
-    print(("ok      " if good else "FAILED  ") + what, flush=True)
-    if not good:
-        failed.append(what)
-        sys.exit(1)
-
-
-def said(*command):
-    done = subprocess.run([MUSTER, *command], capture_output=True, text=True, check=False)
-    return done.stdout + done.stderr
-
-
-def status():
-    """Returns the daemon's status, or {} if the daemon is unreachable."""
-    done = subprocess.run([MUSTER, "status", "--json"], capture_output=True, text=True, timeout=60, check=False)
-    return json.loads(done.stdout or "{}")
+@pytest.fixture
+def daemon(namespaces, directory):
+    """A daemon that is not started yet. It uses the default directories, on a private /var/lib."""
+    run("mount", "-t", "tmpfs", "none", "/var/lib", check=True)
+    labels = mesos.labels({"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"})
+    state = mesos.state([mesos.agent("10.0.0.11")], [mesos.task("web.1", [mesos.port(31000)], "10.0.0.11", labels=labels)])
+    with mesos.StubMaster(state), Daemon(directory) as daemon:
+        yield daemon
 
 
 def health_status():
-    """Returns the HTTP status from the health port, or None if the port is closed."""
-    try:
-        with urllib.request.urlopen("http://127.0.0.1:9090/_haproxy_health_check", timeout=5) as answer:
-            return answer.status
-    except urllib.error.HTTPError as error:
-        return error.code
-    except OSError:
-        return None
+    return request("http://127.0.0.1:9090/_haproxy_health_check")[0]
 
 
-@contextlib.contextmanager
-def muster(folder, config):
-    (folder / "muster.toml").write_text(config)
-    with open(folder / "log", "w+") as log:
-        daemon = subprocess.Popen([MUSTER, "agent", "--config", folder / "muster.toml"], stdout=log, stderr=log)
-        try:
-            yield
-        finally:
-            daemon.terminate()
-            daemon.wait(30)
-            log.seek(0)
-            print(log.read()[-3000:] if failed else "", end="")
+def edge_output():
+    done = run(MUSTER, "edge")
+    return done.stdout + done.stderr
 
 
-def walk(folder):
-    other = subprocess.Popen([sys.executable, "-m", "http.server", "9090"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=folder)
-    try:
-        until("another program has the health port", lambda: health_status() == 404)
-        with muster(folder, BASE + EDGE):
-            until("muster edge names the process that has the port", lambda: line_mentions(said("edge"), "edge.health_port", "0.0.0.0:9090", other.pid))
-            other.terminate()
-            other.wait(30)
-            until("the daemon opens the port once it is free, and reports that HAProxy is down", lambda: health_status() == 503)
-            until("the problem is cleared", lambda: status().get("edge") and "edge.health_port" not in said("edge"))
-            until("HAProxy could start", FILE.exists)
-    finally:
-        other.kill()
-        other.wait(30)
-    with muster(folder, BASE + '[state]\ndirectory = "/var/lib/other"\n'):
-        until("a daemon without [edge] and with another state directory is ready", lambda: status().get("ready") and not status().get("edge"))
-        until("and leaves that alone", FILE.exists)
-    with muster(folder, BASE):
-        until("without [edge] HAProxy is not started again", lambda: not FILE.exists())
+def test_occupied_health_port_is_reported_and_opened_once_it_is_free(daemon, directory):
+    with background(sys.executable, "-m", "http.server", 9090, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=directory) as other:
+        wait_until(lambda: health_status() == 404, "another program has the health port")
+        daemon.start(EDGE_CONFIG)
+        daemon.wait_until(lambda: line_mentions(edge_output(), "edge.health_port", "0.0.0.0:9090", other.pid),
+                          "`muster edge` shows the process that has the port", detail=edge_output, interval=0.2)
+    daemon.wait_until(lambda: health_status() == 503, "the daemon opens the port and reports that HAProxy is down")
+    daemon.wait_until(lambda: daemon.get("/v1/status").get("edge") and "edge.health_port" not in edge_output(), "the problem is cleared",
+                      interval=0.2)
+    daemon.wait_until(HAPROXY_CONFIG.exists, "the daemon writes HAProxy's configuration")
 
 
-def main():
-    if len(sys.argv) == 3:
-        require_namespaces()
-        require_programs("ip")
-        return subprocess.run(["unshare", "-nm", sys.executable, "-B", __file__, *sys.argv[1:], "inside"], check=False).returncode
-    subprocess.run(["mount", "-t", "tmpfs", "none", "/var/lib"], check=True)
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    master = subprocess.Popen([sys.executable, "-B", SOURCE / "tests/package/fake_master.py"])
-    try:
-        with tempfile.TemporaryDirectory() as name:
-            walk(pathlib.Path(name))
-    finally:
-        master.terminate()
-        master.wait(30)
-    return 1 if failed else 0
+def test_haproxy_config_is_removed_only_by_a_daemon_with_the_same_state_directory(daemon):
+    daemon.start(EDGE_CONFIG)
+    daemon.wait_until(HAPROXY_CONFIG.exists, "the daemon writes HAProxy's configuration")
+    daemon.stop()
 
+    daemon.start(BASE_CONFIG + 'state.directory = "/var/lib/other"\n')
+    daemon.wait_until(lambda: daemon.get("/v1/status").get("ready"), "the daemon is ready")
+    assert not daemon.get("/v1/status").get("edge")
+    daemon.stop()
+    assert HAPROXY_CONFIG.exists()
 
-if __name__ == "__main__":
-    sys.exit(main())
+    daemon.start(BASE_CONFIG)
+    daemon.wait_until(lambda: not HAPROXY_CONFIG.exists(), "HAProxy's configuration is removed")
+    daemon.wait_until(lambda: daemon.get("/v1/status"), "the daemon has started, and can stop cleanly")

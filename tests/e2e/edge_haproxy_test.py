@@ -11,37 +11,19 @@ import time
 
 import pytest
 
-from testkit import MUSTER, require_programs, run, wait_until
-from testkit.daemon import Daemon
-from testkit.logs import watch_log
-from testkit.mesos_stream import StreamingMaster, task
-from testkit.programs import background
+from testkit import MUSTER, ingress, wait_until
+from testkit.ingress import EdgeNode, app_task
 from testkit.skips import require_release
-from testkit.web import Handler, Server, request
 
-pytestmark = pytest.mark.usefixtures("namespaces")
-
-INSTANCE_PORT = 31000  # of tasks 0 to 99; nothing listens on the ports of later tasks
 BACKEND_FILES = 256
-
-
-def app_task(app, number, **labels):
-    """Returns a task of the app that serves APP.test. `labels` omit the prefix HAPROXY_0_."""
-    result = task(number, 1)
-    result["name"] = result["discovery"]["name"] = app
-    result["task_id"] = result["statuses"][0]["task_id"] = {"value": f"{app}.{number}"}
-    result["discovery"]["ports"]["ports"][0]["labels"] = {"labels": []}
-    pairs = {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": f"{app}.test"} | {f"HAPROXY_0_{key}": text for key, text in labels.items()}
-    result["labels"] = {"labels": [{"key": key, "value": text} for key, text in pairs.items()]}
-    return result
 
 
 def get(app):
     """Returns the status, and the number of the task that responded."""
-    return request("http://127.0.0.1/", {"Host": f"{app}.test"})
+    return ingress.request(f"{app}.test")
 
 
-class Instance(Handler):
+class Instance(ingress.Instance):
     """Responds with its task's number. /close/N and /reset/N end the connection instead, for the first N deliveries."""
 
     protocol_version = "HTTP/1.1"
@@ -57,41 +39,17 @@ class Instance(Handler):
                     self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                     os.close(self.connection.detach())
                 return
-        self.respond(200, str(int(self.connection.getsockname()[0].split(".")[3]) - 1))
+        super().do_GET()
 
     do_POST = do_GET
 
 
-class Node:
-    """An edge node with a mock Mesos master."""
-
-    def __init__(self, directory, cleanup):
-        self.directory, self.files, self.cleanup = directory, directory / "edge", cleanup
-        self.additions = directory / "edge.d"
-        self.additions.mkdir()
-        self.instances = cleanup.enter_context(Server(("0.0.0.0", INSTANCE_PORT), Instance))
-        self.master = self.daemon = None
-
-    def start(self, tasks, muster=MUSTER):
-        self.master = self.cleanup.enter_context(StreamingMaster(("127.0.0.1", 5050), tasks))
-        self.start_daemon(muster)
-        self.daemon.wait_until((self.files / "haproxy.cfg").exists, "the daemon writes HAProxy's configuration")
-        log = self.cleanup.enter_context((self.directory / "haproxy.log").open("wb"))
-        self.cleanup.enter_context(watch_log("HAProxy log", self.directory / "haproxy.log"))
-        self.cleanup.enter_context(background("prlimit", "--nofile=4096", "haproxy", "-W", "-S", self.directory / "master.sock",
-                                              "-f", self.files / "haproxy.cfg", "-f", self.files / "backends", stdout=log, stderr=log))
-        self.daemon.wait_until(lambda: self.haproxy().get("answers"), "the daemon connects to HAProxy")
-
-    def start_daemon(self, muster):
-        self.daemon = self.cleanup.enter_context(Daemon(self.directory, muster=muster))
-        self.daemon.start(
-            f'[node]\naddress = "10.77.0.1"\n[mesos]\nmasters = ["http://127.0.0.1:5050"]\n[dns]\nenabled = false\n[lb]\nenabled = false\n'
-            f'[control]\nsocket = ""\n[state]\ndirectory = "{self.daemon.state_directory}"\n[edge]\ngroups = ["external"]\n'
-            f'directory = "{self.files}"\nsockets = "{self.directory}"\nadditions = "{self.additions}"\n'
-            f'certificates = "{self.directory}/certs"\n')
-
-    def haproxy(self):
-        return self.daemon.get("/v1/edge").get("haproxy", {})
+class Node(EdgeNode):
+    def serve(self, tasks, muster=MUSTER):
+        """Starts all processes. Only tasks 0 to 99 accept connections."""
+        self.instances = self.stream(tasks, Instance)
+        self.start(muster)
+        self.daemon.wait_until(lambda: self.haproxy_state().get("answers"), "the daemon connects to HAProxy")
 
     def process_info(self, name):
         """Returns a number from HAProxy's `show info`."""
@@ -103,11 +61,9 @@ class Node:
 
 
 @pytest.fixture
-def node(namespaces, directory):
-    require_programs("haproxy", "prlimit")
-    run("ip", "address", "add", "10.77.0.1/16", "dev", "lo", check=True)
-    with contextlib.ExitStack() as cleanup:
-        yield Node(directory, cleanup)
+def node():
+    with Node() as node:
+        yield node
 
 
 def send(node, method, path, reuse):
@@ -128,7 +84,7 @@ def send(node, method, path, reuse):
 @pytest.mark.parametrize("labels", [{}, {"BACKEND_HEAD": "backend {backend}\n  timeout server 1m\n"}], ids=["pooled", "dedicated"])
 def test_only_a_get_is_repeated_and_only_once(node, labels):
     # Four instances respond, and three refuse connections.
-    node.start([app_task("web", number, **labels) for number in (0, 1, 2, 3, 100, 101, 102)])
+    node.serve([app_task("web", number, **labels) for number in (0, 1, 2, 3, 100, 101, 102)])
     for node.instances.delay in (0, 0.05):
         for failure in ("close", "reset"):
             for reuse in (False, True):
@@ -138,7 +94,7 @@ def test_only_a_get_is_repeated_and_only_once(node, labels):
 
 
 def test_descriptor_cap_is_not_a_minimum(node):
-    node.start([app_task("web", 0)])
+    node.serve([app_task("web", 0)])
     assert "  fd-hard-limit 1048576\n" in (node.files / "haproxy.cfg").read_text()
     assert node.process_info("Ulimit-n") <= 4096
     assert get("web") == (200, "0")
@@ -146,14 +102,14 @@ def test_descriptor_cap_is_not_a_minimum(node):
 
 def test_operator_can_lower_the_descriptor_cap(node):
     (node.additions / "global.cfg").write_text("fd-hard-limit 2000\n")
-    node.start([app_task("web", 0)])
+    node.serve([app_task("web", 0)])
     assert 1000 < node.process_info("Ulimit-n") <= 2000
 
 
 @pytest.mark.parametrize(("line", "name", "expected"), [("maxconn 500", "Maxconn", 500), ("ulimit-n 3000", "Ulimit-n", 3000)])
 def test_explicit_limit_replaces_the_descriptor_cap(node, line, name, expected):
     (node.additions / "global.cfg").write_text(line + "\n")
-    node.start([app_task("web", 0)])
+    node.serve([app_task("web", 0)])
     assert "fd-hard-limit" not in (node.files / "haproxy.cfg").read_text()
     assert node.process_info(name) == expected
 
@@ -174,12 +130,12 @@ def test_upgrade_from_one_file_per_backend_fails_no_request(node):
     apps = 90
     tasks = [app_task(f"app{number}", number, **({"BALANCE": "source"} if number % 10 == 0 else {})) for number in range(apps)]
     tasks += [app_task(f"idle{number}", number) for number in range(100, 400)]
-    node.start(tasks, released)
-    old_files, old_pid = set(os.listdir(node.files / "backends")), node.haproxy()["pid"]
+    node.serve(tasks, released)
+    old_files, old_pid = set(os.listdir(node.files / "backends")), node.haproxy_state()["pid"]
     assert len(old_files) > BACKEND_FILES
 
     def has_reloaded():
-        haproxy = node.haproxy()
+        haproxy = node.haproxy_state()
         return haproxy.get("answers") and haproxy["pid"] != old_pid and not haproxy["wants_reload"]
 
     stopped = threading.Event()
@@ -187,9 +143,9 @@ def test_upgrade_from_one_file_per_backend_fails_no_request(node):
         load = pool.submit(request_until, stopped, apps)
         try:
             node.daemon.stop()
-            node.start_daemon(MUSTER)
-            node.daemon.wait_until(has_reloaded, "HAProxy loads the new version's files", detail=node.haproxy)
-            node.master.publish({"type": "TASK_ADDED", "task_added": {"task": app_task("new", 99)}})
+            node.start_daemon()
+            node.daemon.wait_until(has_reloaded, "HAProxy loads the new version's files", detail=node.haproxy_state)
+            node.add_task(app_task("new", 99))
             wait_until(lambda: get("new") == (200, "99"), "a new app is served")
         finally:
             stopped.set()
@@ -197,5 +153,5 @@ def test_upgrade_from_one_file_per_backend_fails_no_request(node):
     assert count > 0 and wrong == []
     new_files = set(os.listdir(node.files / "backends"))
     assert len(new_files) <= BACKEND_FILES and new_files.isdisjoint(old_files)
-    assert not node.haproxy()["last_error"]
+    assert not node.haproxy_state()["last_error"]
     assert [get(f"app{number}") for number in range(apps)] == [(200, str(number)) for number in range(apps)]

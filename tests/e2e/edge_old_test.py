@@ -1,77 +1,32 @@
-#!/usr/bin/env python3
-"""An edge whose HAProxy is too old for it says so, and what it needs.
-
-edge_old_test.py MUSTER SOURCE: in a network namespace of its own, beside a master of a few lines.
-"""
+"""An edge node reports an HAProxy version that is too old."""
 
 import os
-import pathlib
-import subprocess
-import sys
-import tempfile
-import time
 
-from harness import LIMIT, line_mentions, require_namespaces, require_programs
+from testkit import MUSTER, line_mentions, mesos, run
+from testkit.daemon import Daemon
 
-MUSTER, SOURCE = os.path.abspath(sys.argv[1]), pathlib.Path(sys.argv[2])
+INSTALLED, REQUIRED = "2.4.22-f8e3218", "2.6"
+PROBLEM = 3  # exit status
 
 
-def reports_versions(found, required):
-    end = time.monotonic() + LIMIT
-    good, shown = False, ""
-    while not good and time.monotonic() < end:
-        time.sleep(0.2)
-        done = subprocess.run([MUSTER, "edge"], capture_output=True, text=True, timeout=60, check=False)
-        shown = done.stdout + done.stderr
-        good = done.returncode == 3 and line_mentions(shown, found, required)
-    print(("ok      " if good else "FAILED  ") + "muster edge names the installed and the required HAProxy version" + ("" if good else f"\n  {shown}"), flush=True)
-    return good
-
-
-def main():
-    if len(sys.argv) == 3:
-        require_namespaces()
-        require_programs("ip")
-        return subprocess.run(["unshare", "-n", sys.executable, "-B", __file__, *sys.argv[1:], "inside"], check=False).returncode
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    master = subprocess.Popen([sys.executable, "-B", SOURCE / "tests/package/fake_master.py"])
-    with tempfile.TemporaryDirectory() as name:
-        folder = pathlib.Path(name)
-        program = folder / "haproxy"
-        program.write_text("#!/bin/sh\necho 'HAProxy version 2.4.22-f8e3218 2023/02/14 - https://haproxy.org/'\n")
-        program.chmod(0o755)
-        config = folder / "muster.toml"
-        config.write_text(f"""[mesos]
-masters = ["http://127.0.0.1:5050"]
-[node]
-address = "127.0.0.1"
-[dns]
-upstreams = []
-[state]
-directory = ""
-[control]
-socket = ""
+def test_edge_command_shows_the_installed_and_the_required_version(namespaces, directory):
+    haproxy = directory / "haproxy"
+    haproxy.write_text(f"#!/bin/sh\necho 'HAProxy version {INSTALLED} 2023/02/14 - https://haproxy.org/'\n")
+    haproxy.chmod(0o755)
+    labels = mesos.labels({"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"})
+    state = mesos.state([mesos.agent("10.0.0.11")], [mesos.task("web.1", [mesos.port(31000)], "10.0.0.11", labels=labels)])
+    with mesos.StubMaster(state), Daemon(directory) as daemon:
+        daemon.start(f"""
+mesos.masters = ["http://127.0.0.1:5050"]
+node.address = "127.0.0.1"
+dns.upstreams = []
+state.directory = ""
+control.socket = ""
 [edge]
 groups = ["*"]
-directory = "{folder}/edge"
-sockets = "{folder}"
-additions = "{folder}/edge.d"
-""")
-        with open(folder / "log", "w+") as log:
-            daemon = subprocess.Popen([MUSTER, "agent", "--config", config], stdout=log, stderr=log,
-                                      env={**os.environ, "PATH": f"{folder}:{os.environ['PATH']}"})
-            try:
-                good = reports_versions("2.4.22-f8e3218", "2.6")
-            finally:
-                daemon.terminate()
-                daemon.wait(30)
-                master.terminate()
-                master.wait(30)
-            if not good:
-                log.seek(0)
-                print(log.read()[-3000:])
-    return 0 if good else 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+directory = "{directory}/edge"
+sockets = "{directory}"
+additions = "{directory}/edge.d"
+""", env={**os.environ, "PATH": f"{directory}:{os.environ['PATH']}"})
+        daemon.wait_until(lambda: (done := run(MUSTER, "edge")).returncode == PROBLEM and line_mentions(done.stdout, INSTALLED, REQUIRED),
+                          "`muster edge` shows both versions", detail=lambda: run(MUSTER, "edge"), interval=0.2)

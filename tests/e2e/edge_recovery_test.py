@@ -1,46 +1,37 @@
-#!/usr/bin/env python3
-"""The daemon recovers from a configuration that passes `haproxy -c` but prevents a start or reload.
+"""The daemon recovers from a configuration that passes `haproxy -c` but prevents a start or reload."""
 
-edge_recovery_test.py MUSTER
-"""
-
-import time
-
-from edge_node import app_task, check, edge_node, request, run, until
+from testkit import wait_until
+from testkit.ingress import app_task, edge_node, request, wait_for_app
 
 TOO_MANY_CONNECTIONS = "maxconn 50000\n"  # above HAProxy's file descriptor limit
+RESTART_DELAY = 0.5  # seconds
 
 
 def serves_after_restart(node):
     """Restarts an HAProxy that has exited, as systemd does."""
     if node.haproxy.poll() is not None:
-        time.sleep(0.5)  # the restart delay
-        node.spawn_haproxy()
+        node.start_haproxy()
     return request("web.test")[0] == 200
 
 
 def blames_only(node, file):
-    problems = node.api().get("problems", [])
+    problems = node.state().get("problems", [])
     return [one["label"] for one in problems] == [file] and "journalctl" in problems[0]["what"] and node.is_settled()
 
 
-def test():
-    with edge_node([app_task("web", 0), app_task("dedicated", 1, BALANCE="source")]) as node:
+def test_bisection_excludes_only_the_file_that_prevents_the_start():
+    with edge_node(app_task("web", 0), app_task("dedicated", 1, BALANCE="source")) as node:
         (node.additions / "global.cfg").write_text(TOO_MANY_CONNECTIONS)
         (node.additions / "http.cfg").write_text("http-request deny if { path_beg /admin }\n")
-        node.start_daemon()
-        node.start_haproxy()
-        until("the first start fails", lambda: node.haproxy.poll() is not None)
-        until("HAProxy starts without the untested items", lambda: serves_after_restart(node))
-        check("the access rule is in force", request("web.test", "/admin")[0] == 403)
-        master = node.haproxy.pid
-        until("bisection clears the innocent app", lambda: request("dedicated.test")[0] == 200)
-        until("bisection blames the file", lambda: blames_only(node, "global.cfg"))
-        check("HAProxy kept running", node.haproxy.poll() is None and node.haproxy.pid == master)
-        node.stop_daemon()
-        node.stop_haproxy()
-        node.start_haproxy()
-        until("HAProxy starts from the files without the daemon", lambda: request("dedicated.test")[0] == 200)
+        node.start()
+        wait_until(lambda: node.haproxy.poll() is not None, "the first start fails")
+        wait_until(lambda: serves_after_restart(node), "HAProxy starts without the untested items", interval=RESTART_DELAY)
+        assert request("web.test", "/admin")[0] == 403
 
+        process = node.haproxy
+        wait_for_app("dedicated.test")
+        wait_until(lambda: blames_only(node, "global.cfg"), "bisection blames the file", interval=0.2)
+        assert process.poll() is None, "HAProxy exited during the bisection"
 
-run(test)
+        node.restart_haproxy_without_daemon()
+        wait_for_app("dedicated.test")

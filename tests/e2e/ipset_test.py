@@ -1,120 +1,126 @@
-#!/usr/bin/env python3
-"""muster-ipset takes nothing but numbers for sets of its own: ipset_test.py MUSTER-IPSET
+"""muster-ipset accepts only numeric input for muster's own sets, because its client may be a compromised daemon."""
 
-It is asked over a socket as by somebody who has taken the daemon over. Runs in a network namespace of its own.
-"""
-
-import contextlib
 import pathlib
-import signal
 import socket
-import subprocess
-import sys
-import tempfile
 
-from harness import require_namespaces, require_programs, skip
+import pytest
 
-PROGRAM = sys.argv[1]
-failures = 0
+from testkit import program, require_programs, run, skip
+from testkit.logs import watch_log
+from testkit.programs import background
 
-
-def check(what, holds, detail=""):
-    global failures
-    print(("ok      " if holds else "FAILED  ") + what + ("" if holds else f"\n  {detail}"))
-    failures += not holds
+HELPER = program("muster-ipset")
+VIPS = [f"11.0.{number // 250}.{1 + number % 250},tcp:80" for number in range(899)] + ["11.0.0.1,udp:53"]
 
 
-@contextlib.contextmanager
-def helper():
-    """It, started as systemd does, and a way to ask it."""
-    with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
-        path = str(pathlib.Path(folder, "socket"))
+@pytest.fixture(scope="module")
+def send(module_namespaces, module_directory):
+    """A function that sends a request to the helper, which is started as systemd does it, and returns the response."""
+    require_programs("ipset")
+    if run("sh", "-c", "ipset create probe hash:ip,port && ipset destroy probe").returncode != 0:
+        skip("the kernel does not support ipsets of type hash:ip,port")
+    if pathlib.Path("/etc/protocols").exists():  # a minimal system does not have this file
+        run("mount", "--bind", "/dev/null", "/etc/protocols", check=True)
+    path, log_path = str(module_directory / "socket"), module_directory / "log"
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener, log_path.open("w") as log, watch_log("muster-ipset log", log_path):
         listener.bind(path)
         listener.listen()
-        command = f'exec 3<&{listener.fileno()}; LISTEN_PID=$$ LISTEN_FDS=1 exec "$0"'
-        process = subprocess.Popen(["bash", "-c", command, PROGRAM], pass_fds=[listener.fileno()], stderr=subprocess.DEVNULL)
-        try:
+        script = f'exec 3<&{listener.fileno()}; LISTEN_PID=$$ LISTEN_FDS=1 exec "$0"'
+        with background("bash", "-c", script, HELPER, pass_fds=[listener.fileno()], stderr=log):
             with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as client:
                 client.settimeout(20)
                 client.connect(path)
 
-                def ask(request):
-                    client.send(request)
+                def send_request(request):
+                    client.send(request.encode("latin-1"))
                     return client.recv(65536).decode()
 
-                yield ask
-        finally:
-            process.send_signal(signal.SIGTERM)
-            process.wait(20)
+                yield send_request
 
 
-def edits(ask, malformed):
-    """Changes of one set go to the kernel together. IPVS is not needed for that, nor are all types of sets."""
-    subprocess.run("ipset create muster-vips hash:ip,port && ipset create muster-refused hash:ip,port maxelem 3", shell=True, check=True)
-
-    # As on a small system, which does not have the file.
-    if pathlib.Path("/etc/protocols").exists():
-        subprocess.run("mount --bind /dev/null /etc/protocols", shell=True, check=True)
-
-    def held(name):
-        listed = subprocess.run(["ipset", "list", name, "-output", "save"], capture_output=True, text=True, check=True).stdout
-        return sum(line.startswith("add ") for line in listed.splitlines())
-
-    vips = [f"11.0.{i // 250}.{1 + i % 250},tcp:80" for i in range(900)]
-    vips[-1] = "11.0.0.1,udp:53"
-    answer = ask("\n".join(["edit"] + [f"add muster-vips {vip}" for vip in vips]).encode())
-    check("many elements at once", (answer, held("muster-vips")) == ("ok", 900), (answer, held("muster-vips")))
-    again = ["edit"] + [f"add muster-vips {vip}" for vip in vips[:5]] + [f"del muster-vips {vip}" for vip in vips[:300] + vips[:5]]
-    answer = ask("\n".join(again).encode())
-    check("what is there, or gone, already is no fault", (answer, held("muster-vips")) == ("ok", 600), (answer, held("muster-vips")))
-    full = ["edit", "del muster-vips 11.0.2.1,tcp:80"] + [f"add muster-refused 11.0.0.{i},tcp:80" for i in range(1, 6)] + ["del muster-vips 11.0.2.2,tcp:80"]
-    answer = ask("\n".join(full).encode())
-    check("the first that cannot be is named", answer.startswith("no add muster-refused 11.0.0.4,tcp:80: ") and "full" in answer, answer)
-    check("what comes before it is done, and nothing after", (held("muster-refused"), held("muster-vips")) == (3, 599), (held("muster-refused"), held("muster-vips")))
-    answer = ask(b"edit\nadd muster-refused 11.0.0.9,tcp:80")
-    check("one alone is named, too", answer.startswith("no add muster-refused 11.0.0.9,tcp:80: "), answer)
-    check("it goes on after a fault", ask(b"edit\ndel muster-vips 11.0.2.2,tcp:80") == "ok" and held("muster-vips") == 598, held("muster-vips"))
-    check("a request with a malformed line changes nothing", ask(b"edit\ndel muster-vips 11.0.2.3,tcp:80\nflush muster-vips") == malformed and held("muster-vips") == 598, held("muster-vips"))
-    answer = ask(b"remove")
-    check("removing tells which sets there were", answer == "ok\nipset muster-vips\nipset muster-refused", answer)
+@pytest.fixture(scope="module")
+def malformed(send):
+    """The response to a malformed request."""
+    response = send("nonsense")
+    assert response.startswith("no ")
+    return response
 
 
-def main():
-    if len(sys.argv) == 2:
-        require_namespaces()
-        require_programs("ipset")
-        if subprocess.run(["unshare", "-n", "ipset", "create", "probe", "hash:ip,port"], check=False).returncode != 0:
-            skip("the kernel does not support ipsets of type hash:ip,port")
-        return subprocess.run(["unshare", "-nm", sys.executable, "-B", __file__, PROGRAM, "inside"], check=False).returncode
-    done = subprocess.run([PROGRAM], capture_output=True, text=True, check=False)
-    check("the helper refuses to start without socket activation", done.returncode == 2 and "systemd" in done.stderr, done)
-    good = [b"add muster-vips 11.0.0.1,tcp:80", b"del muster6-addresses fd01:c::1", b"add muster-bridges 172.17.0.0/16,docker0",
-            b"add muster-hairpin 10.0.0.1,10.0.0.1"]
-    bad = [b"add other 1.2.3.4", b"add muster 1.2.3.4", b"add muster-vips 1.2.3.4", b"add muster-vips host.example,tcp:80",
-           b"add muster-vips 11.0.0.1,tcp:http", b"add muster-vips 11.0.0.1,tcp:65536", b"add muster-vips 11.0.0.1,tcp:80 timeout 1",
-           b"add muster-vips fd01:c::1,tcp:80", b"add muster-hairpin 10.0.0.1,host", b"add muster-addresses 0.0.0.0/0,x", b"flush muster-vips",
-           b"destroy muster-vips", b"add  muster-vips 11.0.0.1,tcp:80", b"add muster-bridges 10.0.0.0/8,a;b", b"add muster-bridges 10.0.0.0/8,0123456789abcdef",
-           b"restore", b"\xff\x00\x01", b"add muster-vips 11.0.0.1,tcp:80\0x"]
-    rules = [b"rules", b"rules\n4", b"rules\n5 1.2.3.4", b"rules\n4 fd01::1", b"rules\n4 1.2.3.4\naccept any", b"rules\n4 1.2.3.4\naccept 1.2.3.4 sctp 5",
-             b"rules\n4 1.2.3.4 -j ACCEPT\naccept 1.2.3.4/8;x", b"rules\n4 1.2.3.4\naccept 1.2.3.4 tcp 99999", b"try\n4 `id`", b"", b"edits", b"remove all"]
-    with helper() as ask:
-        malformed = ask(b"nonsense")
-        check("a malformed request is rejected", malformed.startswith("no "), malformed)
-        for line in good:  # the sets do not exist yet, so the kernel rejects these
-            answer = ask(b"edit\n" + line)
-            check(f"passed to the kernel: {line!r}", answer.startswith(f"no {line.decode()}: "), answer)
-        for line in bad:
-            answer = ask(b"edit\n" + line)
-            check(f"refused: {line!r}", answer == malformed, answer)
-        for request in rules:
-            if request:  # an empty message is the end
-                answer = ask(request)
-                check(f"refused: {request!r}", answer == malformed, answer)
-        edits(ask, malformed)
-        answer = ask(b"edit" + b"\nadd muster-vips 11.0.0.1,tcp:80" * 2100)
-        check("refused: more than a message holds", answer.startswith("no ") and answer != malformed and "muster-vips" not in answer, answer)
-        check("it answers all the same after that", ask(b"remove") == "ok")
-    return 1 if failures else 0
+@pytest.fixture
+def sets(send):
+    """Creates muster-vips with VIPS in one request, and the empty set muster-refused with room for three elements."""
+    run("ipset", "restore", input="create muster-vips hash:ip,port\ncreate muster-refused hash:ip,port maxelem 3\n", check=True)
+    assert send(edit(*(f"add muster-vips {vip}" for vip in VIPS))) == "ok"
+    yield
+    run("ipset", "destroy", check=True)  # all sets of the private namespace
 
 
-sys.exit(main())
+def edit(*lines):
+    return "\n".join(["edit", *lines])
+
+
+def size(name):
+    return sum(line.startswith("add ") for line in run("ipset", "list", name, "-output", "save", check=True).stdout.splitlines())
+
+
+def test_helper_refuses_to_start_without_socket_activation(module_namespaces):
+    done = run(HELPER)
+    assert done.returncode == 2 and "systemd" in done.stderr, done
+
+
+@pytest.mark.parametrize("line", ["add muster-vips 11.0.0.1,tcp:80", "del muster6-addresses fd01:c::1",
+                                  "add muster-bridges 172.17.0.0/16,docker0", "add muster-hairpin 10.0.0.1,10.0.0.1"])
+def test_valid_edit_is_passed_to_the_kernel(send, line):
+    assert send(edit(line)).startswith(f"no {line}: ")  # the kernel rejects it, because the set does not exist
+
+
+@pytest.mark.parametrize("line", [
+    "add other 1.2.3.4", "add muster 1.2.3.4", "add muster-vips 1.2.3.4", "add muster-vips host.example,tcp:80",
+    "add muster-vips 11.0.0.1,tcp:http", "add muster-vips 11.0.0.1,tcp:65536", "add muster-vips 11.0.0.1,tcp:80 timeout 1",
+    "add muster-vips fd01:c::1,tcp:80", "add muster-hairpin 10.0.0.1,host", "add muster-addresses 0.0.0.0/0,x", "flush muster-vips",
+    "destroy muster-vips", "add  muster-vips 11.0.0.1,tcp:80", "add muster-bridges 10.0.0.0/8,a;b",
+    "add muster-bridges 10.0.0.0/8,0123456789abcdef", "restore", "\xff\x00\x01", "add muster-vips 11.0.0.1,tcp:80\0x"])
+def test_invalid_edit_is_rejected(send, malformed, line):
+    assert send(edit(line)) == malformed
+
+
+@pytest.mark.parametrize("text", [
+    "rules", "rules\n4", "rules\n5 1.2.3.4", "rules\n4 fd01::1", "rules\n4 1.2.3.4\naccept any", "rules\n4 1.2.3.4\naccept 1.2.3.4 sctp 5",
+    "rules\n4 1.2.3.4 -j ACCEPT\naccept 1.2.3.4/8;x", "rules\n4 1.2.3.4\naccept 1.2.3.4 tcp 99999", "try\n4 `id`", "edits", "remove all"])
+def test_invalid_request_is_rejected(send, malformed, text):
+    assert send(text) == malformed
+
+
+def test_oversized_request_is_rejected_and_the_helper_continues(send, malformed):
+    response = send(edit(*["add muster-vips 11.0.0.1,tcp:80"] * 2100))
+    assert response.startswith("no ") and response != malformed and "muster-vips" not in response
+    assert send("remove") == "ok"
+
+
+def test_one_request_adds_many_elements(sets):
+    assert size("muster-vips") == len(VIPS)
+
+
+def test_adding_an_existing_or_deleting_a_missing_element_succeeds(send, sets):
+    assert send(edit(*(f"add muster-vips {vip}" for vip in VIPS[:5]), *(f"del muster-vips {vip}" for vip in VIPS[:300] + VIPS[:5]))) == "ok"
+    assert size("muster-vips") == len(VIPS) - 300
+
+
+def test_edit_stops_at_the_first_failed_line_and_reports_it(send, sets):
+    additions = [f"add muster-refused 11.0.0.{host},tcp:80" for host in range(1, 6)]
+    response = send(edit(f"del muster-vips {VIPS[0]}", *additions, f"del muster-vips {VIPS[1]}"))
+    assert response.startswith(f"no {additions[3]}: ") and "full" in response
+    assert (size("muster-refused"), size("muster-vips")) == (3, len(VIPS) - 1)
+
+    assert send(edit(additions[4])).startswith(f"no {additions[4]}: ")
+    assert send(edit(f"del muster-vips {VIPS[1]}")) == "ok"
+    assert size("muster-vips") == len(VIPS) - 2
+
+
+def test_request_with_a_malformed_line_changes_nothing(send, malformed, sets):
+    assert send(edit(f"del muster-vips {VIPS[0]}", "flush muster-vips")) == malformed
+    assert size("muster-vips") == len(VIPS)
+
+
+def test_remove_lists_the_sets_that_existed(send, sets):
+    assert send("remove") == "ok\nipset muster-vips\nipset muster-refused"

@@ -1,352 +1,302 @@
-#!/usr/bin/env python3
-"""A daemon without CAP_SYS_ADMIN, muster-netns beside it, and a container that bypasses the node by macvlan.
+"""With muster-netns, a daemon without CAP_SYS_ADMIN serves VIPs in a container that bypasses the node through macvlan."""
 
-namespace_test.py MUSTER MUSTER-NETNS: real processes; prints what failed.
-"""
-
-import array
 import contextlib
-import http.server
-import json
 import os
 import pathlib
-import shutil
-import signal
+import re
 import socket
+import socketserver
 import struct
-import subprocess
-import sys
 import tempfile
 import threading
 import time
 
-from harness import LIMIT, check_duration, mentions, metric_value, require_namespaces, require_programs, skip
+import pytest
 
-ID = f"mns{os.getpid()}"
-NODE, BACKENDS, CONTAINER = f"{ID}n", f"{ID}b", f"{ID}c"
-CLUSTER = "5c1b4e7e-0000-4000-8000-000000000001"
+from testkit import MUSTER, check_duration, mentions, mesos, program, require_namespaces, require_programs, run, sh, skip, wait_until
+from testkit.daemon import Daemon
+from testkit.logs import watch_log
+from testkit.namespaces import ip, private_namespaces
+from testkit.netns import NamedNamespace
+from testkit.programs import background
+
+VIP = ("11.0.0.1", 80)
+BACKENDS = [f"10.2.0.{number}" for number in range(1, 5)]
 NOBODY = 65534
-failures = []
+CAP_SYS_ADMIN = 21
+CAPABILITIES = "-all,+net_admin,+net_bind_service"
+UNPRIVILEGED = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", f"--bounding-set={CAPABILITIES}",
+                f"--inh-caps={CAPABILITIES}", f"--ambient-caps={CAPABILITIES}"]
+ENVIRONMENT = {"ASAN_OPTIONS": "detect_leaks=0"}  # the leak checker needs ptrace
 
 
-class Stop(Exception):
-    """What follows would fail, too."""
+class BackendServer(socketserver.TCPServer):
+    """Sends each client the address to which it connected."""
+
+    request_queue_size = 512
+
+    def finish_request(self, request, client_address):
+        with contextlib.suppress(OSError):
+            request.sendall(request.getsockname()[0].encode())
 
 
-def check(what, holds, detail=""):
-    print(("ok      " if holds else "FAILED  ") + what, flush=True)
-    if not holds:
-        failures.append(what)
-        print(detail, flush=True)
+class Node:
+    """The caller's network namespace, with a daemon and muster-netns. The backends and the container have their own."""
 
+    def __init__(self, cleanup):
+        self.directory = pathlib.Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="muster-test.")))
+        self.directory.chmod(0o755)
+        self.registrations, self.socket_path = self.directory / "l4lb", self.directory / "netns.sock"
+        self.backends = BACKENDS[:1]
+        self.create_network(cleanup)
+        cleanup.enter_context(mesos.StubMaster(self.mesos_state))
 
-def until(what, condition, seconds=LIMIT):
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        if condition():
-            check(what, True)
-            return
-        time.sleep(0.01)
-    check(what, False, status())
-    raise Stop
-
-
-def sh(command, good=True):
-    done = subprocess.run(command, shell=True, capture_output=True, text=True)
-    if good and done.returncode:
-        raise RuntimeError(f"`{command}`: {done.stderr}{done.stdout}")
-    return done.stdout
-
-
-def inside(netns, *command, **options):
-    return subprocess.Popen(["nsenter", f"--net=/run/netns/{netns}", *command], **options)
-
-
-# --- roles that run in a namespace of their own
-
-def master(path):
-    """A Mesos master that is polled; the file says where the tasks are."""
-    def state():
-        hosts = json.loads(pathlib.Path(path).read_text())
-        tasks = [{"id": f"web.{ip}", "name": "web", "framework_id": f"{CLUSTER}-0000", "executor_id": "", "slave_id": f"{CLUSTER}-{ip}",
-                  "state": "TASK_RUNNING", "role": "*", "resources": {"ports": "[8080-8080]"},
-                  "statuses": [{"state": "TASK_RUNNING", "timestamp": 1.0, "container_status": {"network_infos": [{"ip_addresses": [{"protocol": "IPv4", "ip_address": ip}]}]}}],
-                  "discovery": {"visibility": "FRAMEWORK", "name": "web", "ports": {"ports": [
-                      {"number": 8080, "name": "http", "protocol": "tcp", "labels": {"labels": [{"key": "VIP_0", "value": "11.0.0.1:80"}]}}]}}} for ip in hosts]
-        return {"version": "1.11.0", "id": CLUSTER, "pid": "master@127.0.0.1:5050", "hostname": "127.0.0.1", "leader": "master@127.0.0.1:5050",
-                "leader_info": {"id": CLUSTER, "pid": "master@127.0.0.1:5050", "port": 5050, "hostname": "127.0.0.1"},
-                "slaves": [{"id": f"{CLUSTER}-10.2.0.{i}", "hostname": f"10.2.0.{i}", "port": 5051, "pid": f"slave(1)@10.2.0.{i}:5051", "active": True, "attributes": {}, "resources": {}} for i in range(1, 5)],
-                "recovered_slaves": [], "orphan_tasks": [], "unregistered_frameworks": [], "completed_frameworks": [],
-                "frameworks": [{"id": f"{CLUSTER}-0000", "name": "marathon", "hostname": "10.2.0.1", "active": True, "connected": True, "recovered": False,
-                                "tasks": tasks, "unreachable_tasks": [], "completed_tasks": []}]}
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-
-        def do_GET(self):
-            body = json.dumps(state()).encode()
-            self.send_response(200)
-            self.send_header("Content-Type", "application/json")
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-        def log_message(self, *_):
-            pass
-
-    http.server.ThreadingHTTPServer(("127.0.0.1", 5050), Handler).serve_forever()
-
-
-def backends():
-    """Each says who it is."""
-    def serve(listener, name):
-        while True:
-            peer, _ = listener.accept()
-            with contextlib.suppress(OSError), peer:
-                peer.sendall(name.encode())
-
-    for i in range(1, 5):
-        listener = socket.create_server((f"10.2.0.{i}", 8080), backlog=512)
-        threading.Thread(target=serve, args=(listener, f"10.2.0.{i}")).start()
-
-
-def dial(seconds=10):
-    with socket.create_connection(("11.0.0.1", 80), timeout=seconds) as connection:
-        return connection.recv(64).decode()
-
-
-def load():
-    """Connects again and again, and says at the end what came of it."""
-    good, bad, stop = 0, [], []
-    signal.signal(signal.SIGTERM, lambda *_: stop.append(1))
-    while not stop:
-        try:
-            good += bool(dial())
-        except OSError as error:
-            bad.append(str(error))
-        pathlib.Path(sys.argv[2]).write_text(str(good))
-        time.sleep(0.001)
-    print(json.dumps({"good": good, "bad": bad}))
-
-
-# --- the test
-
-class Room:
-    def __init__(self, muster, helper):
-        self.muster, self.helper = muster, helper
-        self.folder = pathlib.Path(tempfile.mkdtemp(prefix="muster-e2e."))
-        self.folder.chmod(0o755)
-        self.names = self.folder / "l4lb"
-        self.tasks = self.folder / "tasks"
-        self.socket = self.folder / "netns.sock"
-        self.processes = []
-        self.daemon_process = self.helper_process = None
-
-    def build(self):
-        for name in (NODE, BACKENDS, CONTAINER):
-            sh(f"ip netns add {name} && ip -n {name} link set lo up")
-        sh(f"ip -n {NODE} link add b0 type veth peer name eth0 netns {BACKENDS}")
-        sh(f"ip -n {NODE} addr add 10.2.0.254/24 dev b0 && ip -n {NODE} link set b0 up && ip -n {BACKENDS} link set eth0 up")
-        for i in range(1, 5):
-            sh(f"ip -n {BACKENDS} addr add 10.2.0.{i}/24 dev eth0")
-        made = subprocess.run(f"ip -n {NODE} link add mv0 link b0 type macvlan mode bridge", shell=True, capture_output=True, text=True)
-        if made.returncode:
-            skip(f"the kernel does not support macvlan: {made.stderr.strip()}")
-        sh(f"ip -n {NODE} link set mv0 netns {CONTAINER} name eth0 && ip -n {CONTAINER} addr add 10.2.0.9/24 dev eth0 && ip -n {CONTAINER} link set eth0 up")
-        sh(f"ip -n {NODE} link add peer0 type veth peer name eth9 netns {CONTAINER}")
-        self.place("10.2.0.1")
-        (self.folder / "state").mkdir()
-        os.chown(self.folder / "state", NOBODY, NOBODY)
-        (self.folder / "muster.toml").write_text(
-            '[mesos]\nmasters = ["http://127.0.0.1:5050"]\nmode = "poll"\npoll_interval = "1s"\n[dns]\nenabled = false\n'
-            f'[lb]\ndriver = "nft"\nnamespace_folders = ["{self.names}"]\nnamespace_helper = "{self.socket}"\n'
-            f'[state]\ndirectory = "{self.folder}/state"\n[control]\nsocket = ""\n')
-        for role in (("master", str(self.tasks)),):
-            self.processes.append(inside(NODE, sys.executable, __file__, *role))
-        self.processes.append(inside(BACKENDS, sys.executable, __file__, "backends"))
-        self.listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self.listener.bind(str(self.socket))
-        os.chmod(self.socket, 0o660)
-        os.chown(self.socket, 0, NOBODY)
+        self.listener = cleanup.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET))
+        self.listener.bind(str(self.socket_path))
+        self.socket_path.chmod(0o660)
+        os.chown(self.socket_path, 0, NOBODY)
         self.listener.listen()
+        cleanup.enter_context(watch_log("muster-netns log", self.directory / "netns.log"))
+        self.helpers = cleanup.enter_context(contextlib.ExitStack())
+        self.start_helper()
 
-    def place(self, *hosts):
-        draft = self.tasks.with_suffix(".new")
-        draft.write_text(json.dumps(hosts))
-        draft.rename(self.tasks)
+        self.daemon = cleanup.enter_context(Daemon(self.directory, wrapper=UNPRIVILEGED))
+        os.chown(self.daemon.state_directory, NOBODY, NOBODY)
+        cleanup.enter_context(watch_log("muster status", lambda: run(MUSTER, "status").stdout))
+        self.start_daemon()
+        self.daemon.wait_until(lambda: re.search(r"^ready +yes", run(MUSTER, "status").stdout, re.M), "the daemon is ready")
+
+    def create_network(self, cleanup):
+        backend_host, self.container = NamedNamespace(), NamedNamespace()
+        cleanup.callback(backend_host.remove)
+        cleanup.callback(self.container.remove)
+        ip(f"link add b0 up type veth peer name eth0 netns {backend_host.name}", "address add 10.2.0.254/24 dev b0",
+           f"link add peer0 type veth peer name eth9 netns {self.container.name}")
+        backend_host.ip("link set lo up", "link set eth0 up", *(f"address add {address}/24 dev eth0" for address in BACKENDS))
+        if (done := run(*"ip link add mv0 link b0 type macvlan mode bridge".split())).returncode != 0:
+            skip(f"the kernel does not support macvlan: {done.stderr.strip()}")
+        ip(f"link set mv0 netns {self.container.name} name eth0")
+        self.container.ip("link set lo up", "address add 10.2.0.9/24 dev eth0", "link set eth0 up")
+        with backend_host.entered():
+            server = cleanup.enter_context(BackendServer(("", 8080), None))
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        cleanup.callback(server.shutdown)
+
+    def mesos_state(self):
+        return mesos.state([mesos.agent(address, number) for number, address in enumerate(BACKENDS)],
+                           [mesos.task(f"web.{BACKENDS.index(address)}", [mesos.port(8080, "11.0.0.1:80")], address, BACKENDS.index(address))
+                            for address in self.backends])
 
     def start_helper(self):
-        """As systemd would: the socket is descriptor 3, and two capabilities are all there is."""
-        held = self.listener.fileno()
-        self.helper_process = inside(
-            NODE, "setpriv", "--bounding-set=-all,+net_admin,+sys_admin", "sh", "-c",
-            f'LISTEN_PID=$$ LISTEN_FDS=1 ASAN_OPTIONS=detect_leaks=0 exec "$0" "$1" 3<&{held}', self.helper, str(self.names), pass_fds=[held])
+        """Starts muster-netns as systemd does: with the socket as descriptor 3, and with only two capabilities."""
+        script = f'LISTEN_PID=$$ LISTEN_FDS=1 exec "$0" "$1" 3<&{self.listener.fileno()}'
+        with (self.directory / "netns.log").open("a") as log:
+            self.helper = self.helpers.enter_context(background(
+                "setpriv", "--bounding-set=-all,+net_admin,+sys_admin", "bash", "-c", script, program("muster-netns"), self.registrations,
+                pass_fds=[self.listener.fileno()], env=os.environ | ENVIRONMENT, stdout=log, stderr=log))
 
     def start_daemon(self):
-        log = open(self.folder / "log", "a")
-        self.daemon_process = inside(
-            NODE, "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", "--bounding-set=-all,+net_admin,+net_bind_service",
-            "--inh-caps=-all,+net_admin,+net_bind_service", "--ambient-caps=-all,+net_admin,+net_bind_service",
-            self.muster, "agent", "--config", str(self.folder / "muster.toml"), stdout=log, stderr=log, env={**os.environ, "ASAN_OPTIONS": "detect_leaks=0"})
+        self.daemon.start(f"""
+mesos = {{masters = ["http://127.0.0.1:5050"], mode = "poll", poll_interval = "1s"}}
+lb = {{driver = "nft", namespace_folders = ["{self.registrations}"], namespace_helper = "{self.socket_path}"}}
+dns.enabled = false
+state.directory = "{self.daemon.state_directory}"
+control.socket = ""
+""", env=os.environ | ENVIRONMENT)
 
-    def name(self, file, content):
-        draft = self.folder / file
-        draft.write_text(content)
-        draft.rename(self.names / file)
+    def register(self, name, namespace_path):
+        self.registrations.mkdir(exist_ok=True)
+        (self.directory / name).write_text(f"{namespace_path}\n")
+        (self.directory / name).rename(self.registrations / name)
 
-    def end(self):
-        for process in (self.daemon_process, self.helper_process, *self.processes):
-            if process is not None and process.poll() is None:
-                process.kill()
-                process.wait()
-        for name in (CONTAINER, NODE, BACKENDS):
-            sh(f"ip netns del {name} 2>/dev/null", good=False)
-        shutil.rmtree(self.folder, ignore_errors=True)
+    def register_container(self):
+        self.register("c1", self.container.path)
+        wait_until(lambda: self.backend_behind_vip() == BACKENDS[0], "the container reaches the VIP")
 
+    def connect_to_vip(self):
+        with self.container.open_socket(timeout=10) as client:
+            client.connect(VIP)
+            return client.recv(64).decode()
 
-room = None
+    def backend_behind_vip(self):
+        with contextlib.suppress(OSError):
+            return self.connect_to_vip()
+        return None
 
+    def namespaces(self):
+        """Returns `lb.namespaces` of the daemon's status, or {} if the daemon is unreachable."""
+        return self.daemon.get("/v1/status").get("lb", {}).get("namespaces") or {}
 
-def status():
-    log = room.folder / "log"
-    return sh(f"nsenter --net=/run/netns/{NODE} {room.muster} status 2>&1", good=False) + (log.read_text()[-3000:] if log.exists() else "")
+    def wait_for_served(self, count):
+        wait_until(lambda: self.namespaces().get("served") == count, f"the daemon serves {count} namespaces")
 
+    def rejection(self, name):
+        """Returns the reason why the daemon rejects a registration, or None."""
+        return next((one["why"] for one in self.namespaces().get("not_served", []) if one["where"].endswith(name)), None)
 
-def line():
-    return next((one for one in status().splitlines() if one.startswith("namespaces ")), "")
-
-
-def namespaces():
-    """Returns `lb.namespaces` of the daemon's status, or {} if the daemon is unreachable."""
-    text = sh(f"nsenter --net=/run/netns/{NODE} curl -sf -m 10 http://127.0.0.1:61421/v1/status", good=False)
-    return json.loads(text or "{}").get("lb", {}).get("namespaces") or {}
-
-
-def rejected(file):
-    """Returns the reason why the daemon rejects a namespace file, or None."""
-    return next((one["why"] for one in namespaces().get("not_served", []) if one["where"].endswith(file)), None)
+    def status_line(self):
+        return next((line for line in run(MUSTER, "status").stdout.splitlines() if line.startswith("namespaces ")), "")
 
 
-def metrics():
-    return sh(f"nsenter --net=/run/netns/{NODE} curl -s http://127.0.0.1:61421/metrics", good=False)
-
-
-def reaches():
-    done = subprocess.run(["nsenter", f"--net=/run/netns/{CONTAINER}", sys.executable, __file__, "dial"], capture_output=True, text=True)
-    return done.stdout.strip()
-
-
-def say(*messages):
-    """What muster-netns answers to each, raw; none: it hangs up."""
-    answers = []
-    for message in messages:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as asker:
-            asker.settimeout(10)
-            asker.connect(str(room.socket))
-            asker.send(message)
-            answer, ancillary, _, _ = asker.recvmsg(8192, 1024)
-            fds = array.array("i")
-            for _, _, data in ancillary:
-                fds.frombytes(data[:len(data) - len(data) % fds.itemsize])
-            for fd in fds:
-                os.close(fd)
-            answers.append((answer, len(fds)))
-    return answers
-
-
-def request(kind, folder=0, name=b"", version=1):
-    return struct.pack("<BBH", version, kind, folder) + name
-
-
-def walk():
-    room.start_helper()
-    room.start_daemon()
-    until("the daemon is ready", lambda: any(one.split()[:2] == ["ready", "yes"] for one in status().splitlines()))
-    effective = int(next(one.split()[1] for one in pathlib.Path(f"/proc/{room.daemon_process.pid}/status").read_text().splitlines() if one.startswith("CapEff")), 16)
-    check("the daemon has no CAP_SYS_ADMIN, and is not root", not effective >> 21 & 1 and pathlib.Path(f"/proc/{room.daemon_process.pid}").stat().st_uid == NOBODY)
-    check("without a file the container reaches nothing", reaches() == "")
-    room.names.mkdir()
-    began = time.monotonic()
-    room.name("c1", f"/run/netns/{CONTAINER}\n")
-    until("the container reaches the VIP once a file names its namespace", lambda: reaches() == "10.2.0.1")
-    print(f"        {time.monotonic() - began:.2f} s after the file, in a folder that was not there before")
-    until("the status counts the namespace", lambda: namespaces().get("served") == 1 and mentions(line(), 1))
-    until("the metrics count the namespace", lambda: metric_value(metrics(), 'muster_lb_namespaces{state="served"}') == 1)
-    room.name("junk", "/dev/null\n")
-    until("muster status shows a rejected file and the reason", lambda: rejected("junk") and mentions(line(), "junk", rejected("junk")))
-    until("the metrics count the rejection", lambda: metric_value(metrics(), 'muster_lb_namespace_refusals_total{reason="not_a_namespace"}') == 1)
-
-    counted = room.folder / "good"
-    driver = inside(CONTAINER, sys.executable, __file__, "load", str(counted), stdout=subprocess.PIPE, text=True)
-    room.processes.append(driver)
-
-    def more(count=50):
-        before = int(counted.read_text() or 0) if counted.exists() else 0
-        return lambda: counted.exists() and int(counted.read_text() or 0) > before + count
-
-    until("connections are made again and again", more())
-    for hosts in (("10.2.0.1", "10.2.0.2"), ("10.2.0.2", "10.2.0.3", "10.2.0.4"), ("10.2.0.3",), ("10.2.0.1", "10.2.0.3")):
-        room.place(*hosts)
-        wanted = sorted(hosts)
-        until(f"backends {', '.join(wanted)}", lambda: sorted(set(part for part in sh(f"ip netns exec {CONTAINER} nft list map ip muster slots_tcp", good=False).replace(",", " ").split() if part.startswith("10.2.0."))) == wanted)
-    room.daemon_process.kill()
-    room.daemon_process.wait()
-    until("the daemon is killed, and connections go on", more())
-    room.start_daemon()
-    until("the restarted daemon serves the namespace", lambda: namespaces().get("served") == 1)
-    until("and connections go on", more())
-    room.helper_process.kill()
-    room.helper_process.wait()
-    room.listener.listen(0)  # nobody answers
-    until("the namespace is still served after muster-netns is killed", lambda: namespaces().get("served") == 1)
-    until("and connections go on still", more())
-    room.start_helper()
-    until("muster-netns responds again", lambda: namespaces().get("error") == "")
-    until("the client has made over 200 connections", lambda: int(counted.read_text() or 0) > 200)
-    driver.send_signal(signal.SIGTERM)
-    result = json.loads(driver.communicate(timeout=60)[0])
-    check("no connection failed", not result["bad"] and result["good"] > 200, result)
-    sh(f"ip netns exec {CONTAINER} nft flush ruleset")
-    until("what the container takes away is put back", lambda: reaches() != "")
-
-    wrong = [request(1, 0, b"../c1"), request(1, 0, b"/run/netns/" + CONTAINER.encode()), request(1, 9, b"c1"), request(1, 0), request(7), request(0, version=2), b"x", b"x" * 4000,
-             request(1, 0, b"a" * 256), request(1, 0, b"c1\0")]
-    for message, (answer, sockets) in zip(wrong, say(*wrong)):
-        check(f"muster-netns refuses {message[:16]!r}", answer[:2] == b"\x02\x01" and not sockets, answer)
-    (answer, sockets), (missing, none) = say(request(1, 0, b"c1"), request(1, 0, b"none"))
-    check("and gives sockets for what is named", answer[1] == 0 and sockets == 6, (answer, sockets))
-    check("but none for what is not", missing[1] == 4 and none == 0, missing)
-    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as silent:
-        silent.connect(str(room.socket))
-        room.name("junk2", "/dev/null\n")
-        until("an idle client does not block muster-netns", lambda: rejected("junk2") and namespaces().get("error") == "")
-
-    check("the namespace's veth peer exists", "peer0" in sh(f"ip -n {NODE} link"))
-    (room.names / "c1").unlink()
-    sh(f"ip netns del {CONTAINER}")
-    began = time.monotonic()
-    until("a namespace whose file goes is freed", lambda: "peer0" not in sh(f"ip -n {NODE} link"))
-    check_duration(check, "the namespace is released promptly", time.monotonic() - began, 1)
-    until("the status no longer counts the namespace", lambda: namespaces().get("served") == 0)
-
-
-ROLES = {"master": lambda: master(sys.argv[2]), "backends": backends, "load": load}
-if sys.argv[1] in ROLES:
-    ROLES[sys.argv[1]]()
-elif sys.argv[1] == "dial":
-    with contextlib.suppress(OSError):
-        print(dial(5))
-else:
+@contextlib.contextmanager
+def running_node():
     require_namespaces()
-    require_programs("curl", "ip", "nft", "nsenter", "setpriv")
-    room = Room(sys.argv[1], sys.argv[2])
-    try:
-        room.build()
-        walk()
-    except Stop:
-        pass
-    finally:
-        if failures:
-            print(status())
-        room.end()
-    sys.exit(1 if failures else 0)
+    require_programs("ip", "nft", "setpriv")
+    with private_namespaces("net"), contextlib.ExitStack() as cleanup:
+        yield Node(cleanup)
+
+
+@pytest.fixture
+def node():
+    with running_node() as node:
+        yield node
+
+
+class Load:
+    """Connects to the VIP repeatedly in a thread, while the context is open."""
+
+    def __init__(self, node):
+        self.successes, self.errors = 0, []
+        self.stop, self.thread = threading.Event(), threading.Thread(target=self.run, args=(node,))
+
+    def __enter__(self):
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stop.set()
+        self.thread.join()
+
+    def run(self, node):
+        while not self.stop.wait(0.002):
+            try:
+                self.successes += bool(node.connect_to_vip())
+            except OSError as error:
+                self.errors.append(repr(error))
+
+    def wait_for_more(self):
+        target = self.successes + 50
+        wait_until(lambda: self.successes > target, "more connections succeed", detail=lambda: self.errors[:5])
+
+
+def test_container_is_served_once_it_is_registered_in_a_new_directory(node):
+    assert node.backend_behind_vip() is None
+    node.register_container()
+    wait_until(lambda: node.namespaces().get("served") == 1 and mentions(node.status_line(), 1), "the status counts the namespace")
+    wait_until(lambda: node.daemon.metric('muster_lb_namespaces{state="served"}') == 1, "the metrics count the namespace")
+
+
+def test_invalid_registration_is_reported_and_counted(node):
+    node.register_container()
+    node.register("junk", "/dev/null")
+    wait_until(lambda: (reason := node.rejection("junk")) and mentions(node.status_line(), "junk", reason), "the status shows the reason")
+    wait_until(lambda: node.daemon.metric('muster_lb_namespace_refusals_total{reason="not_a_namespace"}') == 1, "the metrics count the file")
+
+
+def test_no_connection_fails_while_backends_change_and_processes_are_killed(node):
+    def programmed_backends():
+        return set(re.findall(r"10\.2\.0\.\d+", node.container.run("nft", "list", "map", "ip", "muster", "slots_tcp").stdout))
+
+    node.register_container()
+    with Load(node) as load:
+        load.wait_for_more()
+        for numbers in ((1, 2), (2, 3, 4), (3,), (1, 3)):
+            node.backends = [f"10.2.0.{number}" for number in numbers]
+            wait_until(lambda: programmed_backends() == set(node.backends), f"the container has the backends {node.backends}")
+
+        node.daemon.kill()
+        load.wait_for_more()
+        node.start_daemon()
+        node.wait_for_served(1)
+        load.wait_for_more()
+
+        node.helper.kill()
+        node.helper.wait()
+        node.listener.listen(0)
+        node.wait_for_served(1)
+        load.wait_for_more()
+        node.start_helper()
+        wait_until(lambda: node.namespaces().get("error") == "", "muster-netns responds again")
+    assert load.errors == [] and load.successes > 200
+
+
+def test_rules_that_the_container_flushes_are_restored(node):
+    node.register_container()
+    node.container.sh("nft flush ruleset")
+    wait_until(node.backend_behind_vip, "the container reaches the VIP again")
+
+
+def test_namespace_is_released_when_its_registration_is_deleted(node):
+    node.register_container()
+    node.wait_for_served(1)
+    assert "peer0" in sh("ip link")
+    (node.registrations / "c1").unlink()
+    node.container.remove()
+    start = time.monotonic()
+    wait_until(lambda: "peer0" not in sh("ip link"), "the kernel removes the container's interfaces", interval=0.01)
+    check_duration("releasing the namespace", time.monotonic() - start, 1)
+    node.wait_for_served(0)
+
+
+def helper_request(kind, directory_index=0, name=b"", version=1):
+    return struct.pack("<BBH", version, kind, directory_index) + name
+
+
+class TestPrivilegeSeparation:
+    OPEN = 1  # the kind of request that returns sockets
+    INVALID_REQUESTS = {
+        "parent_directory": helper_request(OPEN, 0, b"../c1"),
+        "absolute_path": helper_request(OPEN, 0, b"{container}"),
+        "unknown_directory": helper_request(OPEN, 9, b"c1"),
+        "empty_name": helper_request(OPEN),
+        "long_name": helper_request(OPEN, 0, b"a" * 256),
+        "null_byte": helper_request(OPEN, 0, b"c1\0"),
+        "unknown_kind": helper_request(7),
+        "unknown_version": helper_request(0, version=2),
+        "too_short": b"x",
+        "too_long": b"x" * 4000,
+    }
+
+    @pytest.fixture(scope="class")
+    def node(self):
+        with running_node() as node:
+            node.register_container()
+            yield node
+
+    @staticmethod
+    def connect(node):
+        client = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        client.settimeout(10)
+        client.connect(str(node.socket_path))
+        return client
+
+    def send(self, node, request):
+        """Returns the response of muster-netns, and the number of descriptors that came with it."""
+        with self.connect(node) as client:
+            client.send(request)
+            response, descriptors, _, _ = socket.recv_fds(client, 8192, 250)
+        for descriptor in descriptors:
+            os.close(descriptor)
+        return response, len(descriptors)
+
+    def test_daemon_is_not_root_and_lacks_cap_sys_admin(self, node):
+        process = pathlib.Path(f"/proc/{node.daemon.process.pid}")
+        effective = int(re.search(r"CapEff:\s+(\w+)", (process / "status").read_text())[1], 16)
+        assert not effective >> CAP_SYS_ADMIN & 1
+        assert process.stat().st_uid == NOBODY
+
+    @pytest.mark.parametrize("defect", INVALID_REQUESTS)
+    def test_helper_rejects_an_invalid_request(self, node, defect):
+        response, descriptors = self.send(node, self.INVALID_REQUESTS[defect].replace(b"{container}", node.container.path.encode()))
+        assert (response[:2], descriptors) == (b"\x02\x01", 0)
+
+    def test_helper_returns_sockets_only_for_a_registered_namespace(self, node):
+        response, descriptors = self.send(node, helper_request(self.OPEN, 0, b"c1"))
+        assert (response[1], descriptors) == (0, 6)
+        response, descriptors = self.send(node, helper_request(self.OPEN, 0, b"none"))
+        assert (response[1], descriptors) == (4, 0)
+
+    def test_idle_client_does_not_block_the_helper(self, node):
+        with self.connect(node):
+            node.register("junk", "/dev/null")
+            wait_until(lambda: node.rejection("junk") and node.namespaces().get("error") == "", "the daemon gets a response")

@@ -1,6 +1,7 @@
 """Runs Debian's HAProxy on a node of a muster-dev cluster, as the unit muster-edge does."""
 
 import contextlib
+import socket
 import subprocess
 from collections.abc import Iterator
 from typing import Any
@@ -16,6 +17,17 @@ EDGE_CONFIG = f'[edge]\ngroups = ["external"]\ndirectory = "{FILES}"\nsockets = 
 
 def haproxy_command(files: object, sockets: object) -> list[object]:
     return [find_program("haproxy"), "-W", "-S", f"{sockets}/master.sock", "-f", f"{files}/haproxy.cfg", "-f", f"{files}/backends"]
+
+
+def master_command(sockets: object, command: str) -> str:
+    """Returns the response of HAProxy's master process, or an empty string while it is starting or reloading."""
+    with socket.socket(socket.AF_UNIX) as client, contextlib.suppress(OSError):
+        client.settimeout(30)
+        client.connect(f"{sockets}/master.sock")
+        client.sendall(f"{command}\n".encode())
+        client.shutdown(socket.SHUT_WR)
+        return b"".join(iter(lambda: client.recv(4096), b"")).decode()
+    return ""
 
 
 @contextlib.contextmanager
