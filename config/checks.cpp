@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/text.hpp"
 #include "config/readers.hpp"
 #include "dns/core/cluster_name.hpp"
 
@@ -36,14 +37,14 @@ void check_listeners(const Config& config, std::string_view file) {
 /// Warns about hosts in muster's own domains. If this node uses muster as its resolver, it cannot
 /// resolve them before it has connected to them.
 void warn_about_own_names(Config& config, const std::string& key) {
-  std::string names;
+  std::vector<std::string> names;
   for (const Peer& peer : config.peers) {
     if (peer.key != key || !dns::is_cluster_name(peer.host, config.dns.domain)) continue;
-    names += (names.empty() ? "" : ", ") + peer.host;
+    names.push_back(peer.host);
   }
   if (names.empty()) return;
   config.warnings.push_back(
-      key + ": muster cannot resolve " + names +
+      key + ": muster cannot resolve " + join(names) +
       " until it has found the masters, because it serves that domain itself; use the "
       "IP addresses of the masters instead");
 }

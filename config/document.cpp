@@ -10,25 +10,26 @@ namespace muster::config {
 namespace {
 
 constexpr std::size_t kMaxFileSize = 1 << 20;
-constexpr std::size_t kMaxDots = 8;  // of one key; ours have two
+constexpr std::size_t kMaxDots = 8;  // per key; valid keys have at most two
 
-/// Where a string in quotation marks of any kind ends that begins at `at`.
+/// Returns the position of the last quote of the TOML string that starts at `at`.
 std::size_t end_of_string(std::string_view text, std::size_t at) {
   const char quote = text[at];
-  const std::string three(3, quote);
-  const bool lines = text.substr(at, 3) == three;
-  for (std::size_t i = at + (lines ? 3 : 1); i < text.size(); ++i) {
+  const std::string triple_quote(3, quote);
+  const bool is_multiline = text.substr(at, 3) == triple_quote;
+  for (std::size_t i = at + (is_multiline ? 3 : 1); i < text.size(); ++i) {
     if (text[i] == '\\' && quote == '"') {
       ++i;
-    } else if (lines ? text.substr(i, 3) == three : text[i] == quote || text[i] == '\n') {
-      return lines ? i + 2 : i;
+    } else if (is_multiline ? text.substr(i, 3) == triple_quote
+                            : text[i] == quote || text[i] == '\n') {
+      return is_multiline ? i + 2 : i;
     }
   }
   return text.size();
 }
 
-/// The line whose key has more than kMaxDots; 0: none has.
-std::size_t too_deep(std::string_view text) {
+/// Returns the first line with a key of more than kMaxDots dots, or 0 if there is none.
+std::size_t find_too_deep_key(std::string_view text) {
   std::size_t line = 1;
   std::size_t dots = 0;
   for (std::size_t i = 0; i < text.size(); ++i) {
@@ -37,7 +38,7 @@ std::size_t too_deep(std::string_view text) {
       const std::size_t end = end_of_string(text, i);
       line += static_cast<std::size_t>(std::ranges::count(text.substr(i, end - i), '\n'));
       i = end;
-      if (end < text.size() && text[end] == '\n') --i;  // a string that never ends: toml++ says so
+      if (end < text.size() && text[end] == '\n') --i;  // unterminated; toml++ reports it
     } else if (c == '#') {
       i = std::min(text.find('\n', i), text.size()) - 1;
     } else if (c == '.') {
@@ -50,10 +51,12 @@ std::size_t too_deep(std::string_view text) {
   return 0;
 }
 
-// The parser says what it saw; people want to know what they forgot.
+/// Returns the likely fix for a syntax error, because toml++ reports only what it found.
 std::string toml_advice(const toml::parse_error& error) {
-  const std::string_view said = error.description();
-  const auto has = [&](std::string_view part) { return said.find(part) != std::string_view::npos; };
+  const std::string_view description = error.description();
+  const auto has = [&](std::string_view part) {
+    return description.find(part) != std::string_view::npos;
+  };
   if (has("expected '='") || has("root table")) {
     return "; write settings as `key = value` and sections as `[name]`";
   }
@@ -66,7 +69,7 @@ std::string toml_advice(const toml::parse_error& error) {
 }  // namespace
 
 toml::table parse_toml(std::string_view text, std::string_view name) {
-  if (const std::size_t line = too_deep(text); line > 0) {
+  if (const std::size_t line = find_too_deep_key(text); line > 0) {
     throw ConfigError{std::string{name} + ':' + std::to_string(line) +
                       ": expected keys with at most " + std::to_string(kMaxDots) + " dots"};
   }
@@ -89,8 +92,8 @@ ConfigDocument parse_document(std::string_view text, std::string_view name,
 
 namespace {
 
-// What keeps a configuration from being read, and what to do.
-std::string why_unread(const std::filesystem::path& path) {
+/// Returns why the file cannot be opened, and the fix.
+std::string open_failure_reason(const std::filesystem::path& path) {
   std::error_code error;
   if (std::filesystem::exists(path, error) || error)
     return "the current user cannot read the file; run the command as root";
@@ -102,7 +105,7 @@ std::string why_unread(const std::filesystem::path& path) {
 
 std::string read_config_text(const std::filesystem::path& path) {
   std::ifstream in{path, std::ios::binary};
-  if (!in) throw ConfigError{path.string() + ": " + why_unread(path)};
+  if (!in) throw ConfigError{path.string() + ": " + open_failure_reason(path)};
   if (std::filesystem::is_directory(path)) {
     throw ConfigError{path.string() + ": expected a TOML file, got a directory"};
   }

@@ -5,6 +5,7 @@
 #include <sstream>
 
 #include "base/nearest.hpp"
+#include "base/text.hpp"
 #include "mesos/core/zk_url.hpp"
 
 namespace muster::config {
@@ -250,8 +251,6 @@ void Section::finish() const {
   if (table_ == nullptr) return;
   for (const auto& [key, value] : *table_) {
     if (std::ranges::find(known_, key.str()) != known_.end()) continue;
-    std::string list;
-    for (const std::string& name : known_) list += (list.empty() ? "" : ", ") + name;
     const std::string start = where(full(key.str()), value) + full(key.str()) + ": unknown key; ";
     if (const std::string home = section_of(key.str()); !home.empty()) {
       throw ConfigError{start + "it belongs in [" + home + ']'};
@@ -260,7 +259,7 @@ void Section::finish() const {
     throw ConfigError{
         start + (meant ? "did you mean \"" + *meant + "\"? " : "") +
         (path_.empty() ? std::string{"valid sections: "} : "valid keys in [" + path_ + "]: ") +
-        list};
+        join(known_)};
   }
 }
 

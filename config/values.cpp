@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <sstream>
 
 #include "base/parse_endpoint.hpp"
+#include "base/text.hpp"
 
 namespace muster::config {
 
@@ -26,12 +26,8 @@ bool is_prefix(const std::string& text) {
   const std::size_t slash = text.find('/');
   const auto address = IpAddress::parse(text.substr(0, slash));
   if (!address || slash == std::string::npos) return address.has_value();
-  unsigned bits = 0;
-  const char* const from = text.data() + slash + 1;
-  const char* const end = text.data() + text.size();
-  const auto [next, error] = std::from_chars(from, end, bits);
-  return error == std::errc{} && next == end && from != end &&
-         bits <= (address->is_v4() ? 32U : 128U);
+  const auto bits = parse_number<unsigned>(std::string_view{text}.substr(slash + 1));
+  return bits && *bits <= (address->is_v4() ? 32U : 128U);
 }
 
 bool is_join(std::string& text, std::uint16_t default_port) {
@@ -45,11 +41,7 @@ bool is_join(std::string& text, std::uint16_t default_port) {
     text += ':' + std::to_string(default_port);
     return true;
   }
-  const std::string port = text.substr(colon + 1);
-  unsigned number = 0;
-  const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), number);
-  return error == std::errc{} && end == port.data() + port.size() && Port::from(number) &&
-         is_zone_name(text.substr(0, colon));
+  return Port::parse(text.substr(colon + 1)) && is_zone_name(text.substr(0, colon));
 }
 
 void refuse_link_local(const Section& section, std::string_view key,

@@ -7,22 +7,19 @@
 #include "config/values.hpp"
 #include "mesos/core/vip_label.hpp"
 
-// Reads the `[[vip]]` entries, which declare VIPs for services outside Mesos.
+// Reads the `[[vip]]` entries, which declare VIPs for services outside Mesos.#include
+// "base/text.hpp"
+
 namespace muster::config {
 namespace {
 
-constexpr std::size_t kMaxVips = 1000;      // of one node
-constexpr std::size_t kMaxBackends = 1000;  // of one VIP
-
-std::string lowercase_name(std::string text) {
-  for (char& c : text) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  return text;
-}
+constexpr std::size_t kMaxVips = 1000;      // per node
+constexpr std::size_t kMaxBackends = 1000;  // per VIP
 
 /// Shortens "db.external:5432" and the full DNS name of a static VIP to "db:5432".
 std::string without_vip_suffix(const std::string& text) {
   const std::size_t colon = std::min(text.rfind(':'), text.size());
-  std::string name = lowercase_name(text.substr(0, colon));
+  std::string name = ascii_lower(text.substr(0, colon));
   if (name.ends_with('.')) name.pop_back();
   for (const std::string_view suffix : {".external.l4lb.thisdcos.directory", ".external"}) {
     if (!name.ends_with(suffix)) continue;
@@ -58,7 +55,7 @@ std::optional<HostBackend> parse_host_backend(const std::string& text) {
   const std::size_t colon = text.rfind(':');
   if (colon == std::string::npos) return std::nullopt;
   const auto port = Port::parse(std::string_view{text}.substr(colon + 1));
-  std::string host = lowercase_name(text.substr(0, colon));
+  std::string host = ascii_lower(text.substr(0, colon));
   if (!port || !is_zone_name(host)) return std::nullopt;
   const std::string_view name{host.data(), host.size() - (host.ends_with('.') ? 1 : 0)};
   const std::string_view last_label = name.substr(name.rfind('.') + 1);

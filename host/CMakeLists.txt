@@ -1,3 +1,3 @@
 muster_library(host
   DIRECTORIES .
-  DEPENDS muster::base::http muster::base::io muster::dns::io muster::lb::io muster::mesos::io muster::network::overlay)
+  DEPENDS muster::base::http muster::base::io muster::dns::io muster::mesos::io muster::network::overlay)

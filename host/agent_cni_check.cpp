@@ -3,7 +3,6 @@
 #include <cerrno>
 #include <filesystem>
 #include <set>
-#include <sstream>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -19,6 +18,7 @@
 
 // GCC 12 does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
+#include "base/text.hpp"
 
 namespace muster::host {
 namespace {
@@ -58,12 +58,10 @@ std::optional<std::set<std::string>> muster_cni_networks(const std::string& dire
 
 /// Returns true if every directory of the search path is readable and none contains muster-cni.
 bool lacks_muster_cni(const std::string& search_path) {
-  std::istringstream directories{search_path};
-  for (std::string directory; std::getline(directories, directory, ':');) {
+  for (const std::filesystem::path directory : split(search_path, ":")) {
     std::error_code error;
-    if (directory.empty()) continue;
     if (!std::filesystem::is_directory(directory, error) ||
-        std::filesystem::exists(directory + "/muster-cni", error) || error) {
+        std::filesystem::exists(directory / "muster-cni", error) || error) {
       return false;
     }
   }

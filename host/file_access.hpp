@@ -8,9 +8,9 @@ namespace muster::host {
 
 enum class ReadAccess : std::uint8_t { granted, file_denied, directory_denied };
 
-/// Whether that user, with all its groups, may read the file and enter the folder that it is in:
-/// asked of the kernel, by a process that becomes the user. For root. `granted` also where there is
-/// no such user.
+/// Checks whether `user`, with its supplementary groups, can read the file. The check runs in a
+/// child process that switches to the user, so it requires root. Returns `granted` if the user does
+/// not exist or the check cannot run.
 ReadAccess read_access(const std::string& user, const std::filesystem::path& file);
 
 }  // namespace muster::host

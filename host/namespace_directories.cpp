@@ -1,11 +1,11 @@
 #include "host/namespace_directories.hpp"
 
 #include <algorithm>
-#include <fstream>
-#include <span>
 #include <system_error>
 
 #include "base/io/state_file.hpp"
+#include "base/text.hpp"
+#include "host/system_files.hpp"
 
 namespace muster::host {
 namespace {
@@ -20,9 +20,10 @@ void add_unique(std::vector<std::string>& list, const std::string& directory) {
 std::vector<std::string> recorded_directories(const std::filesystem::path& state) {
   std::vector<std::string> found;
   if (state.empty()) return found;
-  std::ifstream in{state / kRecordFile};
-  for (std::string line; std::getline(in, line) && found.size() < kMaxRecordedDirectories;) {
-    if (line.starts_with('/')) add_unique(found, line);
+  const std::string text = read_or_empty(state / kRecordFile);
+  for (const std::string_view line : split(text, "\n")) {
+    if (found.size() >= kMaxRecordedDirectories) break;
+    if (line.starts_with('/')) add_unique(found, std::string{line});
   }
   return found;
 }
@@ -46,7 +47,7 @@ void record_namespace_directories(const std::filesystem::path& state,
   if (all.size() == recorded) return;
   std::string text;
   for (const std::string& directory : all) text += directory + '\n';
-  (void)replace_file(state / kRecordFile, std::as_bytes(std::span{text}));
+  (void)replace_file(state / kRecordFile, text);
 }
 
 void forget_namespace_directories(const std::filesystem::path& state) {

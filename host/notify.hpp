@@ -6,7 +6,7 @@
 
 #include <boost/asio/awaitable.hpp>
 
-#include "dns/io/sockets.hpp"
+#include "base/io/unique_fd.hpp"
 
 namespace muster::host {
 

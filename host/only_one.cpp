@@ -2,8 +2,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <fstream>
-#include <iterator>
 #include <sstream>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -13,6 +11,7 @@
 #include <boost/system/errc.hpp>
 
 #include "base/io/users.hpp"
+#include "host/system_files.hpp"
 
 namespace muster::host {
 namespace {
@@ -34,19 +33,14 @@ Address abstract(const std::string& name) {
   return address;
 }
 
-std::string text_of(const std::string& path) {
-  std::ifstream in{path};
-  return {std::istreambuf_iterator<char>{in}, {}};
-}
-
 /// Whether that process may change what this network namespace's kernel does. In a user namespace
 /// of its own anybody has every capability, and none of them counts here.
 bool may_balance(pid_t pid) {
   if (pid <= 0) return false;  // it is in no process namespace that we see
   const std::string folder = "/proc/" + std::to_string(pid) + '/';
-  const std::string users = text_of(folder + "uid_map");
-  if (users.empty() || users != text_of("/proc/self/uid_map")) return false;
-  std::istringstream words{text_of(folder + "status")};
+  const std::string users = read_or_empty(folder + "uid_map");
+  if (users.empty() || users != read_or_empty("/proc/self/uid_map")) return false;
+  std::istringstream words{read_or_empty(folder + "status")};
   for (std::string word; words >> word;) {
     std::uint64_t effective = 0;
     if (word == "CapEff:" && words >> std::hex >> effective) {
@@ -82,22 +76,18 @@ bool is_held_by_us(const Address& address) {
 Result<OnlyOne> OnlyOne::acquire(const std::string& name) {
   const Address address = abstract(name);
   OnlyOne mine{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
-  if (mine.fd_ < 0) return mine;
+  if (!mine.taken()) return mine;
   const auto* at = reinterpret_cast<const sockaddr*>(&address.at);
-  if (::bind(mine.fd_, at, address.size) == 0 && ::listen(mine.fd_, SOMAXCONN) == 0) return mine;
+  if (::bind(mine.fd_.get(), at, address.size) == 0 && ::listen(mine.fd_.get(), SOMAXCONN) == 0)
+    return mine;
   if (is_held_by_us(address)) return make_error_code(boost::system::errc::address_in_use);
   return OnlyOne{-1};
 }
 
 void OnlyOne::dismiss() const noexcept {
-  if (fd_ < 0) return;
-  for (int peer = 0; (peer = ::accept4(fd_, nullptr, nullptr, SOCK_CLOEXEC)) >= 0;) ::close(peer);
-}
-
-OnlyOne::OnlyOne(OnlyOne&& other) noexcept : fd_{std::exchange(other.fd_, -1)} {}
-
-OnlyOne::~OnlyOne() {
-  if (fd_ >= 0) ::close(fd_);
+  if (!taken()) return;
+  for (int peer = 0; (peer = ::accept4(fd_.get(), nullptr, nullptr, SOCK_CLOEXEC)) >= 0;)
+    ::close(peer);
 }
 
 }  // namespace muster::host

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "base/io/unique_fd.hpp"
 #include "base/result.hpp"
 
 namespace muster::host {
@@ -15,18 +16,15 @@ class OnlyOne {
   /// can take the name, so a holder who may not balance (CAP_NET_ADMIN) proves nothing, and is no
   /// error; nor is a kernel without such sockets. `name`: of the socket.
   static Result<OnlyOne> acquire(const std::string& name = "muster-balances-here");
-  OnlyOne(OnlyOne&& other) noexcept;
-  OnlyOne& operator=(OnlyOne&&) = delete;
-  ~OnlyOne();
   /// Hangs up on daemons that have asked who is here. To be called now and then: from a full
   /// queue nobody learns that, and a daemon that is started again and again would get in at last.
   void dismiss() const noexcept;
   /// False: it was not to be had, for a reason that is none not to serve.
-  bool taken() const noexcept { return fd_ >= 0; }
+  bool taken() const noexcept { return fd_.valid(); }
 
  private:
   explicit OnlyOne(int fd) noexcept : fd_{fd} {}
-  int fd_;
+  UniqueFd fd_;
 };
 
 }  // namespace muster::host

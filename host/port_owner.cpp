@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <fstream>
 #include <sstream>
 #include <string_view>
@@ -11,6 +10,7 @@
 #include <boost/system/errc.hpp>
 
 #include "base/io/users.hpp"
+#include "base/text.hpp"
 
 namespace muster::host {
 namespace {
@@ -26,9 +26,7 @@ struct Socket {
 };
 
 unsigned hex(std::string_view text) {
-  unsigned value = 0;
-  std::from_chars(text.data(), text.data() + text.size(), value, 16);
-  return value;
+  return parse_number<unsigned>(text, 16).value_or(0);
 }
 
 // `0100007F:0035`: the octets of each 32 bits are in the order of this machine.

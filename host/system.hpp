@@ -1,32 +1,33 @@
 #pragma once
 
+#include <cstdint>
 #include <filesystem>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "lb/io/driver_choice.hpp"
+#include "base/preflight_result.hpp"
 
-/// What kind of Linux this is and what it lacks, for `muster check`. `root`: for tests.
+/// Detects the Linux distribution and missing packages, for `muster check`. `root` is "/" except in
+/// tests, and `kernel` is a kernel release.
 namespace muster::host {
 
 enum class Package : std::uint8_t { kernel_modules, certificates, iptables };
 
-/// The command by which this system's package manager installs it, or what else to do where there
-/// is none.
-std::string how_to_install(Package package, const std::string& kernel,
-                           const std::filesystem::path& root = "/");
+/// Returns the command that installs the package, or other advice if there is no package manager.
+std::string install_command(Package package, const std::string& kernel,
+                            const std::filesystem::path& root = "/");
 
-/// Of what driver `name` needs, the kernel modules that are not installed for `kernel`. Nothing
-/// also where that cannot be seen.
-std::vector<std::string> absent_modules(std::string_view name, const std::string& kernel,
-                                        const std::filesystem::path& root = "/");
-
-/// Its name, its kernel, and whom it believes.
-std::vector<lb::Finding> check_system(const std::filesystem::path& root = "/");
-
-/// What has to be installed before driver `name` works: for one that does not.
-std::vector<lb::Finding> check_installed(std::string_view name,
+/// Returns the kernel modules that a load balancer driver needs and that are not installed. Returns
+/// none if the list of installed modules is unavailable, as in a container.
+std::vector<std::string> missing_modules(std::string_view driver, const std::string& kernel,
                                          const std::filesystem::path& root = "/");
+
+/// Reports the distribution, the kernel release and the system's CA bundle.
+std::vector<PreflightResult> check_system(const std::filesystem::path& root = "/");
+
+/// Reports the packages that are missing for a load balancer driver that does not work.
+std::vector<PreflightResult> check_driver_packages(std::string_view driver,
+                                                   const std::filesystem::path& root = "/");
 
 }  // namespace muster::host

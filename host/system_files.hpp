@@ -1,26 +1,25 @@
 #pragma once
 
 #include <filesystem>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-/// What the files of `muster resolv` share: small text files of the machine's, which others read
-/// too.
+#include "base/result.hpp"
+
+/// Reads and writes small text files that other programs also use, such as /etc/resolv.conf.
 namespace muster::host {
 
-/// Nothing: it is not there, or not for us.
-std::optional<std::string> read_text_file(const std::filesystem::path& path);
+/// Returns an empty string if the file is missing or unreadable.
+std::string read_or_empty(const std::filesystem::path& path);
 
-/// As one, so that nobody reads half a file; readable by all, as every program needs it. errno says
-/// why not.
-bool write_text_file(const std::filesystem::path& path, const std::string& content);
-/// The same, with the folder it needs.
-bool place_text_file(const std::filesystem::path& path, const std::string& content);
+/// Replaces the file atomically, and makes it readable by all users regardless of the umask.
+Result<void> write_public_file(const std::filesystem::path& path, std::string_view content);
 
-/// The words behind `key` in each line that begins with it.
-std::vector<std::string> values_of(const std::string& text, std::string_view key);
-std::string joined(const std::vector<std::string>& words);
+/// Like write_public_file(), but also creates the directory.
+Result<void> install_public_file(const std::filesystem::path& path, std::string_view content);
+
+/// Returns the words after `prefix` in each line that starts with it.
+std::vector<std::string> values_of(std::string_view text, std::string_view prefix);
 
 }  // namespace muster::host

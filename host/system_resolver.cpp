@@ -24,12 +24,11 @@ bool uses_systemd_resolved(const std::filesystem::path& root) {
   std::error_code error;
   const std::filesystem::path target = std::filesystem::read_symlink(root / kResolvConf, error);
   if (!error && target.string().find("systemd/resolve") != std::string::npos) return true;
-  const auto text = read_text_file(root / kResolvConf);
-  return text && text->find("nameserver 127.0.0.53") != std::string::npos;
+  return read_or_empty(root / kResolvConf).find("nameserver 127.0.0.53") != std::string::npos;
 }
 
 std::vector<std::string> drop_in_servers(const std::filesystem::path& root) {
-  const std::string text = read_text_file(root / kResolvedDropIn).value_or("");
+  const std::string text = read_or_empty(root / kResolvedDropIn);
   return text.find(kInstallMarker) == 1 ? values_of(text, "DNS=") : std::vector<std::string>{};
 }
 
@@ -42,7 +41,7 @@ std::string resolv_undone(const std::vector<Endpoint>& listen, const std::filesy
   if (!server || (!has_backup && !has_drop_in)) return {};
   if (has_drop_in && uses_systemd_resolved(root)) return {};
   const std::filesystem::path path = root / kResolvConf;
-  if (lists_name_server(read_text_file(path).value_or(""), server->to_string())) return {};
+  if (lists_name_server(read_or_empty(path), server->to_string())) return {};
   return path.string() + " was overwritten and no longer lists muster (" + server->to_string() +
          "), so cluster names do not resolve on this host; run `muster resolv install` again";
 }

@@ -2,43 +2,43 @@
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <chrono>
-#include <cstdio>
 #include <ctime>
 #include <fcntl.h>
-#include <fstream>
-#include <memory>
 #include <sys/utsname.h>
-#include <system_error>
-#include <unistd.h>
+#include <utility>
 
+#include "base/io/process.hpp"
+#include "base/io/unique_fd.hpp"
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/http_client.hpp"
 #include "cli/setup/redact.hpp"
+#include "host/system_files.hpp"
 
 namespace muster::cli {
 namespace {
 
-constexpr std::size_t kMaxPart = std::size_t{2} << 20;  // a log, or the tasks of a large cluster
-constexpr Duration kAnswer{10'000};
+constexpr std::size_t kMaxPartBytes = std::size_t{2}
+                                      << 20;  // fits a log, or the tasks of a large cluster
+constexpr Duration kReportTimeout{10'000};
 
-struct Part {
+struct ReportPart {
   const char* title;
-  const char* what;  // a path of the daemon's, or a command line
+  const char* source;  // an HTTP path of the daemon, or a command line without quoting
 };
-constexpr std::array<Part, 10> kAnswers{{{"status", "/v1/status"},
-                                         {"nodes", "/v1/nodes"},
-                                         {"changes", "/v1/changes"},
-                                         {"readyz", "/readyz"},
-                                         {"vips", "/v1/vips"},
-                                         {"tasks", "/v1/tasks"},
-                                         {"edge", "/v1/edge"},
-                                         {"networks", "/v1/networks"},
-                                         {"names", "/v1/records?limit=2000"},
-                                         {"metrics", "/metrics"}}};
-// None of them changes anything, and each has a limit.
-constexpr std::array<Part, 8> kCommands{
+constexpr std::array<ReportPart, 10> kReportRoutes{{{"status", "/v1/status"},
+                                                    {"nodes", "/v1/nodes"},
+                                                    {"changes", "/v1/changes"},
+                                                    {"readyz", "/readyz"},
+                                                    {"vips", "/v1/vips"},
+                                                    {"tasks", "/v1/tasks"},
+                                                    {"edge", "/v1/edge"},
+                                                    {"networks", "/v1/networks"},
+                                                    {"names", "/v1/records?limit=2000"},
+                                                    {"metrics", "/metrics"}}};
+// All commands are read-only.
+constexpr std::array<ReportPart, 8> kReportCommands{
     {{"log", "journalctl --unit muster --lines 3000 --no-pager --output short-iso"},
      {"system", "cat /etc/os-release /proc/loadavg /proc/meminfo"},
      {"addresses", "ip -brief address"},
@@ -47,38 +47,24 @@ constexpr std::array<Part, 8> kCommands{
      {"resolver", "cat /etc/resolv.conf /etc/nsswitch.conf"},
      {"tables", "nft --terse list tables"},
      {"kernel settings",
-      "sysctl -a --pattern 'ip_forward|conntrack|vs[.]|route_localnet|rp_filter'"}}};
+      "sysctl -a --pattern ip_forward|conntrack|vs[.]|route_localnet|rp_filter"}}};
 
-std::string said_by(const std::string& command) {
-  const std::string line = "timeout 10 " + command + " 2>&1 </dev/null";
-  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> pipe{::popen(line.c_str(), "re"), ::pclose};
-  if (pipe == nullptr) return "cannot run the command\n";
-  std::string out;
-  std::array<char, 65536> piece{};
-  for (std::size_t got = 0; (got = std::fread(piece.data(), 1, piece.size(), pipe.get())) > 0;) {
-    if (out.size() < kMaxPart) out.append(piece.data(), got);
-  }
-  return out;
+std::string command_output(std::string_view command_line) {
+  const std::vector<std::string_view> words = split(command_line);
+  // The extra byte makes the report mark the output as truncated.
+  auto output = run_program(
+      {words.begin(), words.end()},
+      {.timeout = kReportTimeout, .capture_stderr = true, .max_output_bytes = kMaxPartBytes + 1});
+  return output ? std::move(output->text) : "cannot run the command: " + output.error().message();
 }
 
-std::string answer_at(const Target& target, const std::string& path) {
-  const auto reply = http_get(target.daemon, path, kAnswer);
+std::string response_text(const Target& target, const std::string& path) {
+  const auto reply = http_get(target.daemon, path, kReportTimeout);
   if (!reply) return "request failed: " + reply.error().message() + '\n';
   return reply->status == 200 ? reply->body : std::to_string(reply->status) + ": " + reply->body;
 }
 
-/// The lines of a file that hold something; none where it may not be read.
-std::vector<std::string> lines_of(const std::filesystem::path& path) {
-  std::vector<std::string> out;
-  std::ifstream in{path};
-  for (std::string line; !path.empty() && std::getline(in, line);) {
-    while (!line.empty() && (line.back() == '\r' || line.back() == ' ')) line.pop_back();
-    if (!line.empty() && line.front() != '#') out.push_back(line);
-  }
-  return out;
-}
-
-std::string time_now(const char* format) {
+std::string format_current_time(const char* format) {
   const std::time_t now = std::time(nullptr);
   std::tm parts{};
   std::array<char, 32> out{};
@@ -86,70 +72,69 @@ std::string time_now(const char* format) {
   return {out.data(), std::strftime(out.data(), out.size(), format, &parts)};
 }
 
-/// Readable by its owner alone, and never in place of another file.
-bool write_new(const std::filesystem::path& path, const std::string& text) {
-  const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
-  if (file < 0) return false;
-  std::size_t done = 0;
-  while (done < text.size()) {
-    const ssize_t wrote = ::write(file, text.data() + done, text.size() - done);
-    if (wrote <= 0) break;
-    done += static_cast<std::size_t>(wrote);
+/// Creates a file that only its owner can read. Fails if the path exists.
+Result<void> create_private_file(const std::filesystem::path& path, const std::string& text) {
+  UniqueFd file{::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600)};
+  if (!file.valid()) return errno_code();
+  if (const auto written = write_all(file.get(), text); !written) return written;
+  return file.close();
+}
+
+/// Returns the passwords, tokens and keys in the configured files that this user can read.
+std::vector<std::string> configured_secrets(const config::Config& config) {
+  std::vector<std::string> secrets;
+  for (const config::File& file : config.files) {
+    if (file.kind != config::File::Kind::secret) continue;
+    const std::string text = host::read_or_empty(file.path);
+    for (std::string_view line : split(text, "\n")) {
+      line = line.substr(0, line.find_last_not_of("\r ") + 1);
+      if (line.empty() || line.starts_with('#')) continue;
+      // The password of `user:password` and the value of `token=...` can also appear alone.
+      for (const char separator : {':', '=', ' '}) {
+        const std::size_t at = line.find(separator);
+        if (at != std::string_view::npos) secrets.emplace_back(line.substr(at + 1));
+      }
+      secrets.emplace_back(line);
+    }
   }
-  return ::close(file) == 0 && done == text.size();
+  // Longer secrets are redacted first, because they may contain shorter ones.
+  std::ranges::sort(secrets, [](const auto& a, const auto& b) { return a.size() > b.size(); });
+  return secrets;
 }
 
 }  // namespace
 
-std::vector<std::string> secrets_of(const config::Config& config) {
-  std::vector<std::string> out;
-  for (const config::File& file : config.files) {
-    if (file.kind != config::File::Kind::secret) continue;
-    for (std::string& line : lines_of(file.path)) {
-      // Of `user:password` the password is as good alone, and so is a token without its kind.
-      for (const char mark : {':', '=', ' '}) {
-        const std::size_t at = line.find(mark);
-        if (at != std::string::npos) out.push_back(line.substr(at + 1));
-      }
-      out.push_back(std::move(line));
-    }
-  }
-  // Longer ones first: they may hold a shorter one.
-  std::ranges::sort(out, [](const auto& a, const auto& b) { return a.size() > b.size(); });
-  return out;
-}
-
 int debug(const Target& target, const DebugOptions& options) {
-  const std::vector<std::string> secrets = secrets_of(options.config);
-  utsname machine{};
-  ::uname(&machine);
-  std::string all = "muster " + options.version + " on " + machine.nodename + ", " +
-                    machine.sysname + ' ' + machine.release + ' ' + machine.machine + ", " +
-                    time_now("%Y-%m-%d %H:%M:%S UTC") +
-                    "\nPasswords, tokens and keys are redacted. Names and addresses of apps and "
-                    "hosts are not: review this file before you share it.\n";
+  const std::vector<std::string> secrets = configured_secrets(options.config);
+  utsname system{};
+  ::uname(&system);
+  std::string report = "muster " + options.version + " on " + system.nodename + ", " +
+                       system.sysname + ' ' + system.release + ' ' + system.machine + ", " +
+                       format_current_time("%Y-%m-%d %H:%M:%S UTC") +
+                       "\nPasswords, tokens and keys are redacted. Names and addresses of apps and "
+                       "hosts are not: review this file before you share it.\n";
   const auto add = [&](const std::string& title, std::string text) {
-    if (text.size() > kMaxPart) {
-      text.resize(kMaxPart);
+    if (text.size() > kMaxPartBytes) {
+      text.resize(kMaxPartBytes);
       text += "\n[truncated]\n";
     }
-    all += "\n==== " + title + " ====\n" + without_secrets(text, secrets);
-    if (!all.ends_with('\n')) all += '\n';
+    report += "\n==== " + title + " ====\n" + redact(text, secrets);
+    if (!report.ends_with('\n')) report += '\n';
   };
   add("effective configuration", options.configuration);
-  for (const Part& part : kAnswers) add(part.title, answer_at(target, part.what));
-  for (const Part& part : kCommands) add(part.title, said_by(part.what));
+  for (const ReportPart& part : kReportRoutes) add(part.title, response_text(target, part.source));
+  for (const ReportPart& part : kReportCommands) add(part.title, command_output(part.source));
   if (options.output == "-") {
-    print(all);
+    print(report);
     return kGood;
   }
   std::filesystem::path path = options.output;
   if (path.empty()) {
-    path = "muster-debug-" + std::string{machine.nodename} + time_now("-%Y%m%d-%H%M%S") + ".txt";
+    path = "muster-debug-" + std::string{system.nodename} + format_current_time("-%Y%m%d-%H%M%S") +
+           ".txt";
   }
-  if (!write_new(path, all)) {
-    return complain("cannot write " + path.string() + ": " +
-                    std::generic_category().message(errno));
+  if (const auto written = create_private_file(path, report); !written) {
+    return complain("cannot write " + path.string() + ": " + written.error().message());
   }
   print(path.string() +
         " contains the diagnostics for a bug report. Passwords, tokens and keys are redacted. "

@@ -2,7 +2,6 @@
 
 #include <filesystem>
 #include <string>
-#include <vector>
 
 #include "cli/commands.hpp"
 #include "config/config.hpp"
@@ -10,18 +9,14 @@
 namespace muster::cli {
 
 struct DebugOptions {
-  std::filesystem::path output;  // empty: a new file in the current folder; "-": stdout
+  std::filesystem::path output;  // empty: a new file in the current directory; "-": stdout
   std::string version;
-  config::Config config;      // the daemon's, which says where its secrets are
-  std::string configuration;  // the same, as people read it
+  config::Config config;      // lists the files whose secrets are redacted
+  std::string configuration;  // the effective configuration as text
 };
 
-/// Writes what a bug report needs into one text file that only its owner reads, without secrets.
-/// What cannot be had is named there, and is no failure.
+/// Writes diagnostics for a bug report to a text file that only its owner can read, with secrets
+/// redacted. A part that cannot be collected is noted in the file, and does not fail the command.
 int debug(const Target&, const DebugOptions&);
-
-/// Passwords, tokens and keys out of the files that the configuration names, as far as this user
-/// may read them, and out of its URLs.
-std::vector<std::string> secrets_of(const config::Config&);
 
 }  // namespace muster::cli

@@ -1,11 +1,9 @@
 #include "cli/setup/network_docker.hpp"
 
-#include <array>
-#include <cstdio>
-#include <cstdlib>
-#include <memory>
 #include <system_error>
 
+#include "base/io/process.hpp"
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "network/core/addresses.hpp"
@@ -21,27 +19,23 @@ constexpr int kFirstFilteringEngine = 28;
 
 /// Returns Docker's major version, or 0 if Docker is unreachable.
 int docker_version() {
-  constexpr const char* kVersionCommand =
-      "timeout 10 docker version --format '{{.Server.Version}}' 2>/dev/null </dev/null";
-  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> pipe{::popen(kVersionCommand, "re"),
-                                                             ::pclose};
-  std::array<char, 32> output{};
-  if (pipe == nullptr || std::fgets(output.data(), output.size(), pipe.get()) == nullptr) return 0;
-  return static_cast<int>(std::strtol(output.data(), nullptr, 10));
+  const auto output = run_program({"docker", "version", "--format", "{{.Server.Version}}"});
+  if (!output) return 0;
+  return parse_number<int>(trim(output->text.substr(0, output->text.find('.')))).value_or(0);
 }
 
 /// Lists the addresses in Docker's half that running muster-cni containers still use.
 std::string conflicting_addresses(const network::StateDirectory& directory, const files::path& root,
                                   const Prefix& half) {
-  std::string found;
+  std::vector<std::string> found;
   for (const network::ContainerFile& file : directory.containers()) {
     std::error_code ignored;
-    const bool runs =
+    const bool is_running =
         files::exists(root / "sys/class/net" / network::container_interface(file.address), ignored);
-    if (!runs || !half.contains(file.address)) continue;
-    found += (found.empty() ? "" : ", ") + file.address.to_string();
+    if (!is_running || !half.contains(file.address)) continue;
+    found.push_back(file.address.to_string());
   }
-  return found;
+  return join(found);
 }
 
 }  // namespace
@@ -93,10 +87,10 @@ int network_docker(const NetworkOptions& options, const std::string& name) {
   if (network->subnets.empty()) {
     return complain("this node has no subnet in network " + name + " yet; try again shortly");
   }
-  const std::string taken = conflicting_addresses(*directory, options.root,
-                                                  network::docker_half(network->subnets.front()));
-  if (!taken.empty()) {
-    return complain("Docker's half of the subnet is in use by other containers: " + taken +
+  const std::string conflicts = conflicting_addresses(
+      *directory, options.root, network::docker_half(network->subnets.front()));
+  if (!conflicts.empty()) {
+    return complain("Docker's half of the subnet is in use by other containers: " + conflicts +
                     "; restart those containers first");
   }
   print(docker_command(*network, docker_version()) + '\n');

@@ -58,7 +58,7 @@ struct CniFile {
 std::optional<CniFile> read_cni_file(const files::path& path) {
   std::error_code ignored;
   if (!files::is_regular_file(path, ignored)) return std::nullopt;
-  const std::string text = host::read_text_file(path).value_or("");
+  const std::string text = host::read_or_empty(path);
   const auto object = network::parse_object(text);
   if (!object) return std::nullopt;
   const auto string_at = [&object](std::string_view key, std::string_view fallback) {
@@ -96,12 +96,14 @@ int write_cni_file(const NetworkOptions& options, const std::string& name) {
     path = existing->path;
     existing->content["folder"] = directory;
     if (!existing->is_generated) text = boost::json::serialize(existing->content) + '\n';
-  } else if (!host::read_text_file(path).value_or("").empty()) {
+  } else if (!host::read_or_empty(path).empty()) {
     return complain("cannot write " + path.string() +
                     ": the file exists and is not a valid muster-cni configuration for network " +
                     name + "; correct or delete it");
   }
-  if (!host::place_text_file(path, text)) return report_write_error(path);
+  if (const auto done = host::install_public_file(path, text); !done) {
+    return report_write_error(path, done.error());
+  }
   print("wrote " + path.string() + '\n');
   return kGood;
 }
@@ -140,7 +142,7 @@ std::vector<std::string> router_advertisement_interfaces(const files::path& root
   std::error_code ignored;
   for (const auto& entry : files::directory_iterator{root / "proc/sys/net/ipv6/conf", ignored}) {
     const std::string name = entry.path().filename();
-    const std::string value = host::read_text_file(entry.path() / "accept_ra").value_or("");
+    const std::string value = host::read_or_empty(entry.path() / "accept_ra");
     const bool own = network::parse_container_interface(name) || name == "lo" || name == "all";
     if (!own && (value.starts_with('1') || value.starts_with('2'))) names.push_back(name);
   }
@@ -171,8 +173,10 @@ int enable_forwarding(const NetworkOptions& options) {
   }
   if (!done) return complain("cannot enable IP forwarding; run this command as root");
   const files::path path = options.root / kSysctlFile;
-  if (host::read_text_file(path) == text) return kGood;
-  if (!host::place_text_file(path, text)) return report_write_error(path);
+  if (host::read_or_empty(path) == text) return kGood;
+  if (const auto written = host::install_public_file(path, text); !written) {
+    return report_write_error(path, written.error());
+  }
   print("wrote " + path.string() + ": IP forwarding is enabled and persists across reboots\n");
   return kGood;
 }
@@ -211,7 +215,7 @@ int network_install(const NetworkOptions& options) {
 std::vector<std::string> missing_install_steps(const NetworkOptions& options) {
   std::vector<std::string> missing;
   const auto is_off = [&options](const char* name) {
-    return host::read_text_file(options.root / "proc/sys" / name).value_or("1").starts_with('0');
+    return host::read_or_empty(options.root / "proc/sys" / name).starts_with('0');
   };
   if (is_off(kForward4) || (options.v6 && is_off(kForward6))) {
     missing.emplace_back("IP forwarding is disabled, so containers on this node are unreachable");

@@ -8,13 +8,13 @@
 #include <unistd.h>
 #include <utility>
 
+#include "base/io/local_addresses.hpp"
 #include "cli/ask.hpp"
 #include "cli/show/problems.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/packet_queues.hpp"
 #include "config/own_address.hpp"
 #include "config/startup.hpp"
-#include "dns/io/sockets.hpp"
 #include "host/port_owner.hpp"
 #include "host/system.hpp"
 #include "lb/io/driver_choice.hpp"
@@ -26,18 +26,18 @@ using config::Config;
 using host::Transport;
 
 // `needed` is false for a feature that the configuration does not use.
-void show(const lb::Finding& finding, bool needed = true) {
-  const char* mark = finding.level == lb::Finding::Level::good      ? "good   "
-                     : !needed                                      ? "unused "
-                     : finding.level == lb::Finding::Level::missing ? "missing"
-                                                                    : "advice ";
+void show(const PreflightResult& finding, bool needed = true) {
+  const char* mark = finding.level == PreflightResult::Level::good      ? "good   "
+                     : !needed                                          ? "unused "
+                     : finding.level == PreflightResult::Level::missing ? "missing"
+                                                                        : "advice ";
   std::printf("  %s  %s\n", mark, finding.what.c_str());
   if (!finding.remedy.empty()) std::printf("           fix: %s\n", finding.remedy.c_str());
 }
 
 // By which address other nodes reach this one, and why by that.
 void check_address(Config& config) {
-  using Level = lb::Finding::Level;
+  using Level = PreflightResult::Level;
   std::printf("address\n");
   for (const auto& at : {config.node.v4, config.node.v6}) {
     if (at) show({Level::good, at->to_string() + ": node.address", ""});
@@ -57,7 +57,7 @@ void check_queues() {
   for (const std::string& rule : cli::unheard_rules()) {
     std::string mend = rule;
     if (const std::size_t add = mend.find(" -A "); add != std::string::npos) mend[add + 2] = 'D';
-    show({lb::Finding::Level::advice,
+    show({PreflightResult::Level::advice,
           "connections may hang: an NFQUEUE rule has no listening process: " + rule, mend});
   }
 }
@@ -71,7 +71,7 @@ boost::json::value local_daemon_status(const Config& config) {
 
 // Whether the daemon can have the addresses that it is to listen on, or has them.
 bool check_ports(const Config& config, const boost::json::value& status) {
-  using Level = lb::Finding::Level;
+  using Level = PreflightResult::Level;
   std::printf("ports\n");
   bool good = true;
   // Only root can see which process holds another user's socket. Without root, a port counts as the
@@ -82,8 +82,8 @@ bool check_ports(const Config& config, const boost::json::value& status) {
     const std::string owner = host::port_owner({at}, transport);
     const bool ours = owner.starts_with("muster ") || owner.ends_with(" muster") ||
                       (!owner.empty() && owner == daemon_owner);
-    lb::Finding finding{Level::good, to_string(at) + (ours ? " is in use by muster" : " is free"),
-                        ""};
+    PreflightResult finding{Level::good,
+                            to_string(at) + (ours ? " is in use by muster" : " is free"), ""};
     if (!owner.empty() && !ours) {
       finding = {Level::missing, to_string(at) + " is in use by " + owner,
                  "stop that process, or choose another address in " + option};
@@ -104,11 +104,11 @@ bool check_ports(const Config& config, const boost::json::value& status) {
 
 // Whether the machine has the address by which others are to know it.
 bool check_own_address(const Config& config) {
-  const auto ours = dns::local_addresses();
+  const auto ours = local_addresses();
   bool good = true;
   for (const auto& at : {config.node.v4, config.node.v6}) {
     if (!at || std::ranges::find(ours, *at) != ours.end()) continue;
-    show({lb::Finding::Level::missing,
+    show({PreflightResult::Level::missing,
           "no interface on this host has the address " + at->to_string(),
           "set node.address to a local address (see `ip address`)"});
     good = false;
@@ -119,20 +119,20 @@ bool check_own_address(const Config& config) {
 // Checks every driver and returns the one that the daemon would use, or an empty string if none
 // works. A driver that this configuration does not need is never reported as missing.
 std::string check_drivers(const Config& given) {
-  using Level = lb::Finding::Level;
+  using Level = PreflightResult::Level;
   lb::DriverConfig config = driver_config(given.lb);
   config.needed = needed_addresses(given);
   struct Checked {
     std::string name;
     bool eligible;
-    std::vector<lb::Finding> findings;
+    std::vector<PreflightResult> findings;
   };
   std::vector<Checked> drivers;
   std::string selected;
   for (const std::string name : {"nft", "ipvs", "bpf"}) {
     auto findings = lb::check_driver(name, config, given.lb.ipset_helper);
-    const bool works = std::ranges::count(findings, Level::missing, &lb::Finding::level) == 0;
-    if (!works) std::ranges::move(host::check_installed(name), std::back_inserter(findings));
+    const bool works = std::ranges::count(findings, Level::missing, &PreflightResult::level) == 0;
+    if (!works) std::ranges::move(host::check_driver_packages(name), std::back_inserter(findings));
     // `auto` selects the first driver that works, and never bpf.
     const bool eligible = given.lb.driver == name || (given.lb.driver == "auto" && name != "bpf");
     if (works && eligible && selected.empty()) selected = name;
@@ -142,7 +142,7 @@ std::string check_drivers(const Config& given) {
     const bool needed =
         given.lb.enabled && (selected.empty() ? driver.eligible : driver.name == selected);
     std::printf("driver %s%s\n", driver.name.c_str(), needed ? "" : " (not used)");
-    for (const lb::Finding& finding : driver.findings) show(finding, needed);
+    for (const PreflightResult& finding : driver.findings) show(finding, needed);
   }
   return selected;
 }
@@ -161,7 +161,7 @@ int preflight(const std::string& config_file, const std::function<void()>& check
   Config given = config::config_or_defaults(config_file);
   const std::string& wanted = given.lb.driver;
   std::printf("system\n");
-  for (const lb::Finding& finding : host::check_system()) show(finding);
+  for (const PreflightResult& finding : host::check_system()) show(finding);
   const std::string taken = check_drivers(given);
   const std::vector<std::string>& folders = given.lb.namespace_folders;
   std::error_code ignored;
@@ -174,11 +174,11 @@ int preflight(const std::string& config_file, const std::function<void()>& check
   }
   check_queues();
   check_address(given);
-  const std::vector<lb::Finding> overlay = check_networks(given);
+  const std::vector<PreflightResult> overlay = check_networks(given);
   if (!overlay.empty()) std::printf("overlay networks\n");
-  for (const lb::Finding& finding : overlay) show(finding);
+  for (const PreflightResult& finding : overlay) show(finding);
   const bool overlay_works =
-      std::ranges::count(overlay, lb::Finding::Level::missing, &lb::Finding::level) == 0;
+      std::ranges::count(overlay, PreflightResult::Level::missing, &PreflightResult::level) == 0;
   const boost::json::value status = local_daemon_status(given);
   const bool ports = check_ports(given, status);
   const bool address = check_own_address(given);

@@ -10,11 +10,11 @@
 
 namespace muster::cli {
 
-/// What `muster network` goes by.
+/// Returns the options of `muster network` that come from the configuration.
 NetworkOptions network_options(const config::Config&);
 /// Checks whether containers can start and communicate on this node, and includes the running
 /// daemon's overlay problems. Returns nothing if no network is configured.
-std::vector<lb::Finding> check_networks(const config::Config&);
+std::vector<PreflightResult> check_networks(const config::Config&);
 
 /// `muster check`: prints what this machine lacks and what would mend it. Returns 1 if the daemon
 /// could not serve here. Calls `check_config` if the file exists.

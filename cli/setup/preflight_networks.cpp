@@ -67,14 +67,14 @@ network::NodeFile expected_node_file(const Config& config) {
 }
 
 void add_missing(const std::vector<network::PathProblem>& problems,
-                 std::vector<lb::Finding>& found) {
+                 std::vector<PreflightResult>& found) {
   for (const network::PathProblem& problem : problems) {
-    found.push_back({lb::Finding::Level::missing, cli::printable(problem.description),
+    found.push_back({PreflightResult::Level::missing, cli::printable(problem.description),
                      cli::printable(problem.remedy)});
   }
 }
 
-void check_packet_path(const Config& config, std::vector<lb::Finding>& found) {
+void check_packet_path(const Config& config, std::vector<PreflightResult>& found) {
   const network::NodeFile node = expected_node_file(config);
   const IpAddress self = config.node.own().value_or(network::v4_from_number(0));
   add_missing(network::check_forwarding(node, self, {}), found);
@@ -91,7 +91,7 @@ void check_packet_path(const Config& config, std::vector<lb::Finding>& found) {
   if (firewall) add_missing(*firewall, found);
 }
 
-void check_cni_setup(const Config& config, std::vector<lb::Finding>& found) {
+void check_cni_setup(const Config& config, std::vector<PreflightResult>& found) {
   boost::asio::io_context context;
   boost::asio::thread_pool workers{1};
   std::optional<host::AgentCniProblems> problems;
@@ -108,37 +108,37 @@ void check_cni_setup(const Config& config, std::vector<lb::Finding>& found) {
   // Without the agent's flags, only the default directory can be checked.
   for (const std::string& gap : cli::missing_install_steps(network_options(config))) {
     if (gap.find("forwarding") != std::string::npos) continue;  // see check_packet_path()
-    found.push_back({lb::Finding::Level::advice, gap, "muster network install"});
+    found.push_back({PreflightResult::Level::advice, gap, "muster network install"});
   }
 }
 
 /// Adds the problems that only the running daemon knows, such as unreachable nodes.
-void add_daemon_problems(const Config& config, std::vector<lb::Finding>& found) {
+void add_daemon_problems(const Config& config, std::vector<PreflightResult>& found) {
   const auto response = cli::ask_daemon({.daemon = http_address(config)}, "/v1/networks");
   if (!response) return;
   for (const boost::json::value& problem : cli::list(*response, "problems")) {
     if (!problem.is_string()) continue;
     const std::string text = cli::printable(std::string{problem.get_string()});
-    const auto repeats = [&text](const lb::Finding& finding) {
+    const auto repeats = [&text](const PreflightResult& finding) {
       return text.starts_with(finding.what);
     };
     if (std::ranges::none_of(found, repeats))
-      found.push_back({lb::Finding::Level::missing, text, ""});
+      found.push_back({PreflightResult::Level::missing, text, ""});
   }
 }
 
-void check_routes(const Config& config, std::vector<lb::Finding>& found) {
+void check_routes(const Config& config, std::vector<PreflightResult>& found) {
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   const auto foreign =
       routes ? network::foreign_routes(*routes, config.networks.all, own_subnets(config))
              : Result<std::vector<std::string>>{routes.error()};
   if (!foreign) {
-    found.push_back({lb::Finding::Level::advice,
+    found.push_back({PreflightResult::Level::advice,
                      "cannot read the routing table: " + foreign.error().message(), ""});
     return;
   }
   for (const std::string& route : *foreign) {
-    found.push_back({lb::Finding::Level::missing,
+    found.push_back({PreflightResult::Level::missing,
                      "a route on this node overlaps an overlay network: " + route,
                      "delete the route, or choose an unused subnet in muster.toml"});
   }
@@ -156,8 +156,8 @@ cli::NetworkOptions network_options(const Config& config) {
   return options;
 }
 
-std::vector<lb::Finding> check_networks(const Config& config) {
-  std::vector<lb::Finding> found;
+std::vector<PreflightResult> check_networks(const Config& config) {
+  std::vector<PreflightResult> found;
   if (config.networks.all.empty()) return found;
   check_routes(config, found);
   check_packet_path(config, found);
@@ -165,7 +165,7 @@ std::vector<lb::Finding> check_networks(const Config& config) {
   add_daemon_problems(config, found);
   if (!found.empty()) return found;
   for (const ContainerNetwork& one : config.networks.all) {
-    found.push_back({lb::Finding::Level::good, one.name + ", " + one.subnet.to_string(), ""});
+    found.push_back({PreflightResult::Level::good, one.name + ", " + one.subnet.to_string(), ""});
   }
   return found;
 }

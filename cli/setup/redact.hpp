@@ -6,13 +6,12 @@
 
 namespace muster::cli {
 
-/// What stands where a secret was.
-inline constexpr std::string_view kRemoved = "***";
+/// The replacement for a secret.
+inline constexpr std::string_view kRedacted = "***";
 
-/// `text` without secrets, for a bug report that strangers read: none of `known`, wherever they
-/// stand, and nothing that looks like one. That is what a URL has before its host, what follows a
-/// word like `password`, `token` or `Authorization`, 64 hexadecimal digits, and PEM blocks. A path
-/// to a file with a secret stays.
-std::string without_secrets(std::string_view text, const std::vector<std::string>& known);
+/// Returns `text` without secrets, for a public bug report. Redacts every occurrence of `secrets`,
+/// credentials in URLs, values after words like `password`, `token` or `Authorization`, runs of 64
+/// hexadecimal digits, and PEM blocks. The path of a secret file is kept.
+std::string redact(std::string_view text, const std::vector<std::string>& secrets);
 
 }  // namespace muster::cli

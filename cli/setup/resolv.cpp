@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <vector>
 
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/setup/resolved.hpp"
@@ -57,7 +58,7 @@ std::string lease_hook(const std::string& server) {
 
 // The server that the hook has dhclient write; empty: there is no hook of ours.
 std::string hooked_server(const fs::path& root) {
-  const std::string hook = host::read_text_file(root / kLeaseHook).value_or("");
+  const std::string hook = host::read_or_empty(root / kLeaseHook);
   const auto servers = host::values_of(hook, "muster_server=");
   return hook.starts_with(kMark) && !servers.empty() ? servers.front() : "";
 }
@@ -67,8 +68,10 @@ int keep_first(const fs::path& root, const std::string& server) {
   std::error_code ignored;
   const fs::path hook = root / kLeaseHook;
   if (fs::is_directory(hook.parent_path(), ignored) &&
-      host::read_text_file(hook) != lease_hook(server)) {
-    if (!host::write_text_file(hook, lease_hook(server))) return report_write_error(hook);
+      host::read_or_empty(hook) != lease_hook(server)) {
+    if (const auto done = host::write_public_file(hook, lease_hook(server)); !done) {
+      return report_write_error(hook, done.error());
+    }
     print("wrote " + hook.string() +
           ": muster remains the first name server after DHCP renewals\n");
   }
@@ -126,7 +129,7 @@ int resolv_install(const ResolvOptions& options) {
   const fs::path path = options.root / host::kResolvConf;
   const fs::path backup = options.root / host::kResolvConfBackup;
   const std::string hooked = hooked_server(options.root);
-  std::string former = host::read_text_file(path).value_or("");
+  std::string former = host::read_or_empty(path);
   const bool installed = former.starts_with(kMark) || !hooked.empty();
   if (installed && host::lists_name_server(former, server)) {
     print(path.string() + " already uses muster\n");
@@ -134,20 +137,21 @@ int resolv_install(const ResolvOptions& options) {
   }
   std::error_code error;
   if (former.starts_with(kMark)) {  // muster listened elsewhere
-    former = host::read_text_file(backup).value_or("");
+    former = host::read_or_empty(backup);
   } else {
     if (!hooked.empty()) former = without(former, hooked);
     std::error_code ignored;  // there may be neither
     fs::remove(backup, ignored);
     if (fs::is_symlink(fs::symlink_status(path, ignored))) {
       fs::copy_symlink(path, backup, error);
-    } else if (!host::write_text_file(backup, former)) {
-      return report_write_error(backup);
+    } else if (const auto done = host::write_public_file(backup, former); !done) {
+      return report_write_error(backup, done.error());
     }
     if (error) return complain("cannot write " + backup.string() + ": " + error.message());
   }
-  if (!host::write_text_file(path, resolv_conf_with(former, *address)))
-    return report_write_error(path);
+  if (const auto done = host::write_public_file(path, resolv_conf_with(former, *address)); !done) {
+    return report_write_error(path, done.error());
+  }
   print("wrote " + path.string() + ": muster (" + server +
         ") is now the first name server; the previous file is saved as " + backup.string() + '\n');
   return keep_first(options.root, server);
@@ -159,7 +163,7 @@ int resolv_remove(const ResolvOptions& options) {
   const std::string hooked = hooked_server(options.root);
   if (const int done = remove_from_resolved(options.root, found); done != kGood) return done;
   const fs::path hook = options.root / kLeaseHook;
-  if (host::read_text_file(hook).value_or("").starts_with(kMark)) {
+  if (host::read_or_empty(hook).starts_with(kMark)) {
     found = true;
     if (!fs::remove(hook, error)) {
       return complain("cannot remove " + hook.string() + ": " + error.message());
@@ -172,7 +176,7 @@ int resolv_remove(const ResolvOptions& options) {
     if (!found) print("nothing to remove\n");
     return kGood;
   }
-  const std::string text = host::read_text_file(path).value_or("");
+  const std::string text = host::read_or_empty(path);
   if (text.starts_with(kMark)) {
     fs::rename(backup, path, error);
     if (error) return complain("cannot restore " + path.string() + ": " + error.message());
@@ -181,7 +185,9 @@ int resolv_remove(const ResolvOptions& options) {
   }
   if (!hooked.empty() &&
       host::lists_name_server(text, hooked)) {  // of a lease since, which is newer than the former
-    if (!host::write_text_file(path, without(text, hooked))) return report_write_error(path);
+    if (const auto done = host::write_public_file(path, without(text, hooked)); !done) {
+      return report_write_error(path, done.error());
+    }
     print("removed muster from " + path.string() + '\n');
   } else {
     print(path.string() + " was modified after `muster resolv install`; leaving it unchanged\n");
@@ -191,9 +197,9 @@ int resolv_remove(const ResolvOptions& options) {
 }
 
 int resolv_check(const ResolvOptions& options) {
-  const auto text = host::read_text_file(options.root / host::kResolvConf).value_or("");
+  const auto text = host::read_or_empty(options.root / host::kResolvConf);
   const bool resolved = host::uses_systemd_resolved(options.root);
-  const std::string servers = host::joined(host::values_of(text, "nameserver "));
+  const std::string servers = join(host::values_of(text, "nameserver "));
   print("name servers in resolv.conf: " + (servers.empty() ? "none" : servers) +
         (resolved ? " (systemd-resolved)" : "") + '\n');
   const std::string probe = kProbeName;
@@ -217,7 +223,7 @@ int resolv_check(const ResolvOptions& options) {
   const auto told = host::drop_in_servers(options.root);
   if (!address) {
     print(probe + " does not resolve: muster does not listen on port 53; check dns.listen\n");
-  } else if (resolved && !told.empty() && !is_in_resolved(options, server)) {
+  } else if (resolved && !told.empty() && !is_resolved_up_to_date(options, server)) {
     print(probe +
           " does not resolve: the systemd-resolved settings are outdated; run `muster resolv "
           "install` again\n");

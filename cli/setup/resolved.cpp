@@ -1,12 +1,12 @@
 #include "cli/setup/resolved.hpp"
 
-#include <algorithm>
 #include <array>
-#include <cstdlib>
 #include <set>
 #include <sstream>
 #include <vector>
 
+#include "base/io/process.hpp"
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/setup/write_error.hpp"
@@ -21,54 +21,51 @@ namespace fs = std::filesystem;
 constexpr const char* kAnchors = "etc/dnssec-trust-anchors.d/muster.negative";
 constexpr const char* kResolvedConf = "etc/systemd/resolved.conf";
 
-/// Where systemd-resolved looks for trust anchors (dnssec-trust-anchors.d(5)).
-constexpr std::array<const char*, 4> kAnchorFolders{
+/// The directories in which systemd-resolved looks for trust anchors (dnssec-trust-anchors.d(5)).
+constexpr std::array<const char*, 4> kAnchorDirectories{
     "etc/dnssec-trust-anchors.d", "run/dnssec-trust-anchors.d",
     "usr/local/lib/dnssec-trust-anchors.d", "usr/lib/dnssec-trust-anchors.d"};
 
-/// Domains that systemd-resolved takes for unsigned by itself, as long as no file names any
-/// (resolved-dns-trust-anchor.c): the first file has to name these too, or they are lost.
-constexpr std::array<const char*, 16> kBuiltIn{"test",
-                                               "168.192.in-addr.arpa",
-                                               "d.f.ip6.arpa",
-                                               "local",
-                                               "home",
-                                               "corp",
-                                               "lan",
-                                               "intranet",
-                                               "internal",
-                                               "private",
-                                               "home.arpa",
-                                               "resolver.arpa",
-                                               "alt",
-                                               "ipv4only.arpa",
-                                               "170.0.0.192.in-addr.arpa",
-                                               "171.0.0.192.in-addr.arpa"};
+/// The built-in negative trust anchors of systemd-resolved (resolved-dns-trust-anchor.c). It drops
+/// them as soon as a file lists any, so the first such file must repeat them.
+constexpr std::array<const char*, 16> kBuiltInNegativeAnchors{"test",
+                                                              "168.192.in-addr.arpa",
+                                                              "d.f.ip6.arpa",
+                                                              "local",
+                                                              "home",
+                                                              "corp",
+                                                              "lan",
+                                                              "intranet",
+                                                              "internal",
+                                                              "private",
+                                                              "home.arpa",
+                                                              "resolver.arpa",
+                                                              "alt",
+                                                              "ipv4only.arpa",
+                                                              "170.0.0.192.in-addr.arpa",
+                                                              "171.0.0.192.in-addr.arpa"};
 
-std::vector<std::string> clusters_domains(const ResolvOptions& options) {
-  // `.global` is a public top-level domain, of which one name is DC/OS's.
+std::vector<std::string> cluster_domains(const ResolvOptions& options) {
+  // `.global` is a public top-level domain, so only the name that DC/OS uses is listed.
   return {options.domain, "thisdcos.directory", "dcos.directory", "spartan",
           "zk",           "thisdcos.global"};
 }
 
-/// The domains that others' files with this ending name, in lower case.
-std::set<std::string> anchored(const fs::path& root, std::string_view ending) {
+/// Returns the lowercase domains in the trust anchor files with this extension, except muster's.
+std::set<std::string> anchored_domains(const fs::path& root, std::string_view extension) {
   std::set<std::string> out;
-  for (const char* folder : kAnchorFolders) {
+  for (const char* directory : kAnchorDirectories) {
     std::error_code error;
-    for (fs::directory_iterator file{root / folder, error}, end; !error && file != end;
+    for (fs::directory_iterator file{root / directory, error}, end; !error && file != end;
          file.increment(error)) {
-      if (file->path().extension() != ending || file->path() == root / kAnchors) continue;
-      std::istringstream lines{host::read_text_file(file->path()).value_or("")};
+      if (file->path().extension() != extension || file->path() == root / kAnchors) continue;
+      std::istringstream lines{host::read_or_empty(file->path())};
       for (std::string line; std::getline(lines, line);) {
         std::istringstream words{line};
         std::string domain;
         if (!(words >> domain) || domain.starts_with(';')) continue;
         if (domain.ends_with('.') && domain.size() > 1) domain.pop_back();
-        std::ranges::transform(domain, domain.begin(), [](char c) {
-          return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-        });
-        out.insert(domain);
+        out.insert(ascii_lower(domain));
       }
     }
   }
@@ -85,18 +82,18 @@ std::string without_anchor_comments(const std::string& contents) {
   return entries;
 }
 
-std::string anchors_for(const ResolvOptions& options) {
+std::string anchors_text(const ResolvOptions& options) {
   std::string out = ';' + std::string{host::kInstallMarker} +
                     "; `muster resolv remove` removes it.\n"
                     "; The cluster domains are unsigned, so DNSSEC validation is disabled.\n";
-  for (const std::string& domain : clusters_domains(options)) out += domain + '\n';
-  if (!anchored(options.root, ".negative").empty()) return out;
+  for (const std::string& domain : cluster_domains(options)) out += domain + '\n';
+  if (!anchored_domains(options.root, ".negative").empty()) return out;
   out += "; Built-in DNSSEC exceptions, which systemd-resolved drops when this file exists.\n";
-  const std::set<std::string> is_signed = anchored(options.root, ".positive");
+  const std::set<std::string> signed_domains = anchored_domains(options.root, ".positive");
   const auto add = [&](const std::string& domain) {
-    if (!is_signed.contains(domain)) out += domain + '\n';
+    if (!signed_domains.contains(domain)) out += domain + '\n';
   };
-  for (const char* domain : kBuiltIn) add(domain);
+  for (const char* domain : kBuiltInNegativeAnchors) add(domain);
   add("10.in-addr.arpa");
   constexpr int kFirst = 16;  // 172.16.0.0/12
   constexpr int kLast = 31;
@@ -104,10 +101,10 @@ std::string anchors_for(const ResolvOptions& options) {
   return out;
 }
 
-std::string drop_in_for(const ResolvOptions& options, const std::string& server) {
+std::string drop_in_text(const ResolvOptions& options, const std::string& server) {
   std::string out = '#' + std::string{host::kInstallMarker} +
                     "; `muster resolv remove` removes it.\n[Resolve]\nDNS=" + server + "\nDomains=";
-  for (const std::string& domain : clusters_domains(options)) {
+  for (const std::string& domain : cluster_domains(options)) {
     out += (out.ends_with('=') ? "~" : " ~") + domain;
   }
   return out + '\n';
@@ -115,45 +112,52 @@ std::string drop_in_for(const ResolvOptions& options, const std::string& server)
 
 void reload_resolved(const fs::path& root) {
   if (root != "/") return;
-  if (std::system("systemctl try-reload-or-restart systemd-resolved >/dev/null 2>&1") != 0) {
+  constexpr std::chrono::minutes kTimeout{3};  // systemd allows 90 s each to stop and to start
+  const auto reload = run_program({"systemctl", "try-reload-or-restart", "systemd-resolved"},
+                                  {.timeout = kTimeout});
+  if (!reload || reload->status != 0) {
     print("cannot reload systemd-resolved; run `systemctl restart systemd-resolved`\n");
   }
 }
 
-/// Servers of the administrator's, which systemd-resolved has in one list with muster, before it.
-void name_others(const fs::path& root) {
+/// Warns about the servers in resolved.conf, which systemd-resolved lists before muster.
+void warn_about_other_servers(const fs::path& root) {
   const fs::path path = root / kResolvedConf;
-  const auto others = host::values_of(host::read_text_file(path).value_or(""), "DNS=");
+  const auto others = host::values_of(host::read_or_empty(path), "DNS=");
   if (others.empty()) return;
-  print("warning: DNS= in " + path.string() + " (" + host::joined(others) +
+  print("warning: DNS= in " + path.string() + " (" + join(others) +
         ") takes precedence over muster, even for cluster names; move these servers to "
         "dns.upstreams in muster.toml\n");
 }
 
 }  // namespace
 
-bool is_in_resolved(const ResolvOptions& options, const std::string& server) {
-  return host::read_text_file(options.root / host::kResolvedDropIn) ==
-             drop_in_for(options, server) &&
-         without_anchor_comments(host::read_text_file(options.root / kAnchors).value_or("")) ==
-             without_anchor_comments(anchors_for(options));
+bool is_resolved_up_to_date(const ResolvOptions& options, const std::string& server) {
+  return host::read_or_empty(options.root / host::kResolvedDropIn) ==
+             drop_in_text(options, server) &&
+         without_anchor_comments(host::read_or_empty(options.root / kAnchors)) ==
+             without_anchor_comments(anchors_text(options));
 }
 
 int install_in_resolved(const ResolvOptions& options, const std::string& server) {
   const fs::path drop_in = options.root / host::kResolvedDropIn;
   const fs::path anchors = options.root / kAnchors;
-  if (is_in_resolved(options, server)) {
+  if (is_resolved_up_to_date(options, server)) {
     print(drop_in.string() + " is already up to date\n");
   } else {
-    if (!host::place_text_file(anchors, anchors_for(options))) return report_write_error(anchors);
-    if (!host::place_text_file(drop_in, drop_in_for(options, server)))
-      return report_write_error(drop_in);
+    if (const auto done = host::install_public_file(anchors, anchors_text(options)); !done) {
+      return report_write_error(anchors, done.error());
+    }
+    if (const auto done = host::install_public_file(drop_in, drop_in_text(options, server));
+        !done) {
+      return report_write_error(drop_in, done.error());
+    }
     print("wrote " + drop_in.string() + ": muster (" + server +
           ") now resolves the cluster domains\nwrote " + anchors.string() +
           ": DNSSEC validation is disabled for the cluster domains\n");
     reload_resolved(options.root);
   }
-  name_others(options.root);
+  warn_about_other_servers(options.root);
   return kGood;
 }
 
@@ -161,7 +165,7 @@ int remove_from_resolved(const fs::path& root, bool& found) {
   bool removed = false;
   for (const char* file : {host::kResolvedDropIn, kAnchors}) {
     const fs::path path = root / file;
-    const std::string text = host::read_text_file(path).value_or("");
+    const std::string text = host::read_or_empty(path);
     if (text.find(host::kInstallMarker) != 1) continue;
     std::error_code error;
     if (!fs::remove(path, error)) {

@@ -2,22 +2,20 @@
 
 #include <filesystem>
 #include <string>
-#include <vector>
 
 #include "cli/setup/resolv.hpp"
 
-/// The part of `muster resolv` that is for machines whose queries systemd-resolved answers. It is
-/// told which domains are muster's, and that nobody signs them.
+/// The part of `muster resolv` for hosts that use systemd-resolved.
 namespace muster::cli {
 
-/// A drop-in that sends the cluster's domains to `server`, and trust anchors for where DNSSEC is
-/// validated. Says what it did; returns kGood or kFailed.
+/// Writes a drop-in that routes the cluster's domains to `server`, and negative trust anchors that
+/// exempt them from DNSSEC validation. Prints its changes, and returns kGood or kFailed.
 int install_in_resolved(const ResolvOptions& options, const std::string& server);
 
-/// Whether both are there as this version writes them.
-bool is_in_resolved(const ResolvOptions& options, const std::string& server);
+/// Returns true if both files exist with the settings that this version writes.
+bool is_resolved_up_to_date(const ResolvOptions& options, const std::string& server);
 
-/// Takes both away; sets `found` if there was any.
+/// Removes both files, and sets `found` if either existed. Returns kGood or kFailed.
 int remove_from_resolved(const std::filesystem::path& root, bool& found);
 
 }  // namespace muster::cli

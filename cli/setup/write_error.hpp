@@ -1,16 +1,15 @@
 #pragma once
 
-#include <cerrno>
-#include <cstring>
 #include <filesystem>
 
+#include "base/result.hpp"
 #include "cli/ask.hpp"
 
 namespace muster::cli {
 
-/// Prints why a system file could not be written, according to errno. Returns kFailed.
-inline int report_write_error(const std::filesystem::path& path) {
-  return complain("cannot write " + path.string() + ": " + std::strerror(errno) +
+/// Prints why a system file could not be written. Returns kFailed.
+inline int report_write_error(const std::filesystem::path& path, const ErrorCode& error) {
+  return complain("cannot write " + path.string() + ": " + error.message() +
                   "; this command requires root");
 }
 

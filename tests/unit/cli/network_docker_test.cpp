@@ -40,13 +40,13 @@ TEST_CASE("network docker: the command gives Docker its half, and leaves masquer
         std::string::npos);
 }
 
-TEST_CASE("network docker: refused where Docker would get addresses that it must not have") {
+TEST_CASE("network docker: fails unless Docker's address range is available") {
   const testing::TestFolder folder;
   const NetworkOptions options{.names = {}, .root = folder.path()};
   const fs::path state = folder.path() / "var/lib/muster/network";
   const auto tell = [&](const network::NodeNetwork& network) {
-    host::place_text_file(state / network::kNodeFile,
-                          encode(network::NodeFile{.networks = {network}}));
+    host::install_public_file(state / network::kNodeFile,
+                              encode(network::NodeFile{.networks = {network}}));
   };
   CHECK(network_docker(options, "dcos") == kFailed);
   tell(dcos());
@@ -62,14 +62,14 @@ TEST_CASE("network docker: refused where Docker would get addresses that it must
   tell(other);
   CHECK(network_docker(options, "dcos") == kFailed);
 
-  // Containers of before: one has ended, one is in the other half, and one has an address of it.
+  // Existing containers: one has exited, one is in the other half, and one is in Docker's half.
   tell(dcos());
   const auto start = [&](const char* interface, const char* address, bool runs) {
-    host::place_text_file(
+    host::install_public_file(
         state / "containers" / interface,
         std::string{R"({"version":1,"network":"dcos","container":"c","interface":)"} +
             R"("eth0","since":1,"address":")" + address + "\"}");
-    if (runs) host::place_text_file(folder.path() / "sys/class/net" / interface, "");
+    if (runs) host::install_public_file(folder.path() / "sys/class/net" / interface, "");
   };
   start("mu09000581", "9.0.5.129", false);
   start("mu09000505", "9.0.5.5", true);

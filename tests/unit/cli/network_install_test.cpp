@@ -21,11 +21,11 @@ TEST_CASE(
   const fs::path forward = root / "proc/sys/net/ipv4/ip_forward";
   const fs::path router = root / "proc/sys/net/ipv6/conf/eth0.5/accept_ra";
   const fs::path container = root / "sys/class/net/mu09000502";
-  host::place_text_file(forward, "0\n");
-  host::place_text_file(router, "1\n");
-  host::place_text_file(root / "proc/sys/net/ipv6/conf/eth1/accept_ra", "0\n");
-  host::place_text_file(root / "proc/sys/net/ipv6/conf/all/forwarding", "0\n");
-  host::place_text_file(root / "etc/muster/cni/other.json", "{\"type\": \"ipvlan\"}\n");
+  host::install_public_file(forward, "0\n");
+  host::install_public_file(router, "1\n");
+  host::install_public_file(root / "proc/sys/net/ipv6/conf/eth1/accept_ra", "0\n");
+  host::install_public_file(root / "proc/sys/net/ipv6/conf/all/forwarding", "0\n");
+  host::install_public_file(root / "etc/muster/cni/other.json", "{\"type\": \"ipvlan\"}\n");
 
   NetworkOptions options{.names = {}, .root = root};
   CHECK(network_install(options) == kUsage);
@@ -36,10 +36,10 @@ TEST_CASE(
   CHECK(missing_install_steps(options).size() == 3);
   CHECK(network_install(options) == kGood);
   CHECK(missing_install_steps(options).empty());
-  CHECK(host::read_text_file(root / "etc/muster/cni/dcos.json") ==
+  CHECK(host::read_or_empty(root / "etc/muster/cni/dcos.json") ==
         "{\"name\": \"dcos\", \"type\": \"muster-cni\"}\n");
-  CHECK(host::read_text_file(forward) == "1\n");
-  CHECK(host::read_text_file(router) == "1\n");
+  CHECK(host::read_or_empty(forward) == "1\n");
+  CHECK(host::read_or_empty(router) == "1\n");
 
   options.names = {"dcos"};
   options.v6 = true;
@@ -47,16 +47,16 @@ TEST_CASE(
   options.state = "/srv/muster";
   CHECK(network_install(options) == kGood);
   CHECK_FALSE(fs::exists(root / "etc/muster/cni/blue.json"));
-  CHECK(host::read_text_file(root / "etc/muster/cni/dcos.json") ==
+  CHECK(host::read_or_empty(root / "etc/muster/cni/dcos.json") ==
         "{\"name\": \"dcos\", \"type\": \"muster-cni\", \"folder\": \"/srv/muster/network\"}\n");
-  CHECK(host::read_text_file(router) == "2\n");
-  CHECK(host::read_text_file(root / "proc/sys/net/ipv6/conf/eth1/accept_ra") == "0\n");
-  CHECK(host::read_text_file(settings) ==
+  CHECK(host::read_or_empty(router) == "2\n");
+  CHECK(host::read_or_empty(root / "proc/sys/net/ipv6/conf/eth1/accept_ra") == "0\n");
+  CHECK(host::read_or_empty(settings) ==
         "# Written by `muster network install`; `muster network remove` removes it.\n"
         "net.ipv4.ip_forward = 1\n-net/ipv6/conf/eth0.5/accept_ra = 2\n"
         "net.ipv6.conf.all.forwarding = 1\n");
 
-  host::place_text_file(container, "");
+  host::install_public_file(container, "");
   CHECK(network_remove(options) == kGood);
   CHECK(network_remove(options) == kGood);
   CHECK_FALSE(fs::exists(settings));
@@ -67,29 +67,29 @@ TEST_CASE(
 TEST_CASE("network install: files that an operator wrote or edited are preserved") {
   const testing::TestFolder folder;
   const fs::path directory = folder.path() / "etc/muster/cni";
-  host::place_text_file(folder.path() / "proc/sys/net/ipv4/ip_forward", "1\n");
+  host::install_public_file(folder.path() / "proc/sys/net/ipv4/ip_forward", "1\n");
   const std::string list = R"({"name": "dcos", "plugins": [{"type": "muster-cni"}]})";
   const std::string edited = R"({"name": "dcos", "type": "muster-cni", "dns": {"search": ["a"]}})";
-  host::place_text_file(directory / "87-dcos.conflist", list);
-  host::place_text_file(directory / "dcos.json", edited);
+  host::install_public_file(directory / "87-dcos.conflist", list);
+  host::install_public_file(directory / "dcos.json", edited);
   NetworkOptions options{.names = {"dcos"}, .root = folder.path()};
   CHECK(missing_install_steps(options).empty());
   CHECK(network_install(options) == kGood);
-  CHECK(host::read_text_file(directory / "dcos.json") == edited);
+  CHECK(host::read_or_empty(directory / "dcos.json") == edited);
 
   options.state = "/srv/muster";
   CHECK(network_install(options) == kGood);
   CHECK(network_remove(options) == kGood);
-  CHECK(host::read_text_file(directory / "87-dcos.conflist") == list);
-  CHECK(host::read_text_file(directory / "dcos.json") ==
+  CHECK(host::read_or_empty(directory / "87-dcos.conflist") == list);
+  CHECK(host::read_or_empty(directory / "dcos.json") ==
         R"({"name":"dcos","type":"muster-cni","dns":{"search":["a"]},)"
         R"("folder":"/srv/muster/network"})"
         "\n");
 
   const std::string foreign = R"({"name": "dcos", "type": "bridge"})";
-  host::place_text_file(directory / "dcos.json", foreign);
+  host::install_public_file(directory / "dcos.json", foreign);
   CHECK(network_install(options) == kFailed);
-  CHECK(host::read_text_file(directory / "dcos.json") == foreign);
+  CHECK(host::read_or_empty(directory / "dcos.json") == foreign);
 }
 
 }  // namespace

@@ -4,11 +4,11 @@
 
 using namespace muster::cli;
 
-TEST_CASE("what is sent with a bug report has no secret in it, and all the rest") {
+TEST_CASE("redact: removes secrets and keeps all other text") {
   const std::string key(64, 'a');
   const struct {
     std::string text;
-    std::string left;
+    std::string redacted;
   } rows[] = {
       {"zk://user:pass@10.0.0.1:2181/mesos", "zk://***@10.0.0.1:2181/mesos"},
       {"http://u:p@ss@host/x and http://host/a@b", "http://***@host/x and http://host/a@b"},
@@ -29,6 +29,6 @@ TEST_CASE("what is sent with a bug report has no secret in it, and all the rest"
   };
   for (const auto& row : rows) {
     CAPTURE(row.text);
-    CHECK(without_secrets(row.text, {"s3cr3t-word", "a"}) == row.left);
+    CHECK(redact(row.text, {"s3cr3t-word", "a"}) == row.redacted);
   }
 }

@@ -12,23 +12,23 @@ namespace {
 
 namespace fs = std::filesystem;
 
-TEST_CASE("whether another user can read a file is what the kernel says") {
+TEST_CASE("read_access reports whether the file or its directory denies another user") {
   if (::geteuid() != 0) return muster::testing::skip("needs root to switch users");
-  const muster::testing::TestFolder folder;
-  const fs::path file = folder.put("muster.toml", "");
-  const auto set = [&](const fs::path& path, unsigned mode) {
+  const muster::testing::TestFolder directory;
+  const fs::path file = directory.put("muster.toml", "");
+  const auto set_mode = [&](const fs::path& path, unsigned mode) {
     fs::permissions(path, static_cast<fs::perms>(mode));
   };
-  set(folder.path(), 0755);
-  set(file, 0644);
+  set_mode(directory.path(), 0755);
+  set_mode(file, 0644);
   CHECK(read_access("nobody", file) == ReadAccess::granted);
-  set(file, 0600);
+  set_mode(file, 0600);
   CHECK(read_access("nobody", file) == ReadAccess::file_denied);
   CHECK(read_access("root", file) == ReadAccess::granted);
-  set(file, 0644);
-  set(folder.path(), 0750);
+  set_mode(file, 0644);
+  set_mode(directory.path(), 0750);
   CHECK(read_access("nobody", file) == ReadAccess::directory_denied);
-  CHECK(read_access("nobody-of-that-name", file) == ReadAccess::granted);
+  CHECK(read_access("no-such-user", file) == ReadAccess::granted);
 }
 
 }  // namespace

@@ -11,20 +11,20 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// A system with that line in os-release, and its package manager.
+/// A root directory with an os-release file and, optionally, a package manager.
 struct Root {
   Root(const std::string& release, const std::string& manager) {
     for (const char* name : {"etc", "usr/bin", "usr/sbin", "lib/modules/5.14"}) {
-      fs::create_directories(folder.path() / name);
+      fs::create_directories(directory.path() / name);
     }
-    folder.put("etc/os-release", release);
-    if (!manager.empty()) folder.put("usr/bin/" + manager, "");
+    directory.put("etc/os-release", release);
+    if (!manager.empty()) directory.put("usr/bin/" + manager, "");
   }
-  muster::testing::TestFolder folder;
-  const fs::path& path() const { return folder.path(); }
+  muster::testing::TestFolder directory;
+  const fs::path& path() const { return directory.path(); }
 };
 
-TEST_CASE("each system is told how its own package manager installs what it lacks") {
+TEST_CASE("install_command uses the distribution's package manager and package names") {
   struct Row {
     const char* release;
     const char* manager;
@@ -44,34 +44,35 @@ TEST_CASE("each system is told how its own package manager installs what it lack
                "zypper install ca-certificates-mozilla"},
        }) {
     const Root root{row.release, row.manager};
-    CHECK(how_to_install(Package::kernel_modules, "5.14", root.path()) == row.modules);
-    CHECK(how_to_install(Package::certificates, "5.14", root.path()) == row.certificates);
+    CHECK(install_command(Package::kernel_modules, "5.14", root.path()) == row.modules);
+    CHECK(install_command(Package::certificates, "5.14", root.path()) == row.certificates);
   }
   const Root flatcar{"ID=flatcar\n", ""};
   // Without a package manager, the advice is not an install command for the package.
   const Root debian{"ID=debian\n", "apt-get"};
-  CHECK(how_to_install(Package::iptables, "5.14", debian.path()) == "apt-get install iptables");
-  const std::string advice = how_to_install(Package::iptables, "5.14", flatcar.path());
+  CHECK(install_command(Package::iptables, "5.14", debian.path()) == "apt-get install iptables");
+  const std::string advice = install_command(Package::iptables, "5.14", flatcar.path());
   CHECK_FALSE(advice.empty());
   CHECK(advice.find("iptables") == std::string::npos);
 }
 
-TEST_CASE("kernel modules that are built in or installed, compressed or not, are not absent") {
+TEST_CASE("built-in, installed and compressed kernel modules are not reported as missing") {
   const Root root{"ID=debian\n", "apt-get"};
-  CHECK(absent_modules("nft", "5.14", root.path()).empty());  // nothing is known of them
-  root.folder.put("lib/modules/5.14/modules.dep",
-                  "kernel/net/netfilter/nft_nat.ko.xz: kernel/net/netfilter/nf_tables.ko.xz\n"
-                  "kernel/net/netfilter/nft_masq.ko: \nkernel/net/netfilter/nft_reject.ko.zst:\n"
-                  "kernel/net/netfilter/ipvs/ip_vs.ko.gz:\n");
-  root.folder.put("lib/modules/5.14/modules.builtin",
-                  "kernel/net/netfilter/nf_tables.ko\nkernel/net/netfilter/nft-ct.ko\n");
-  CHECK(absent_modules("nft", "5.14", root.path()) ==
+  CHECK(missing_modules("nft", "5.14", root.path()).empty());  // the module list is missing
+  root.directory.put("lib/modules/5.14/modules.dep",
+                     "kernel/net/netfilter/nft_nat.ko.xz: kernel/net/netfilter/nf_tables.ko.xz\n"
+                     "kernel/net/netfilter/nft_masq.ko: \nkernel/net/netfilter/nft_reject.ko.zst:\n"
+                     "kernel/net/netfilter/ipvs/ip_vs.ko.gz:\n");
+  root.directory.put("lib/modules/5.14/modules.builtin",
+                     "kernel/net/netfilter/nf_tables.ko\nkernel/net/netfilter/nft-ct.ko\n");
+  CHECK(missing_modules("nft", "5.14", root.path()) ==
         std::vector<std::string>{"nft_numgen", "nft_hash"});
-  CHECK(absent_modules("ipvs", "5.14", root.path()) == std::vector<std::string>{"ip_vs_wlc"});
+  CHECK(missing_modules("ipvs", "5.14", root.path()) == std::vector<std::string>{"ip_vs_wlc"});
 }
 
-TEST_CASE("a system says where it keeps whom it believes, or how to come by that") {
-  for (const char* name : {"SSL_CERT_FILE", "SSL_CERT_DIR"}) ::unsetenv(name);  // they go first
+TEST_CASE("check_system reports the CA bundle, or the command that installs it") {
+  for (const char* name : {"SSL_CERT_FILE", "SSL_CERT_DIR"})
+    ::unsetenv(name);  // they take precedence
   const Root root{"PRETTY_NAME=\"Rocky Linux 9\"\n", "dnf"};
   auto found = check_system(root.path());
   REQUIRE(found.size() == 2);
@@ -79,7 +80,7 @@ TEST_CASE("a system says where it keeps whom it believes, or how to come by that
   CHECK(found[1].remedy == "dnf install ca-certificates");
   const fs::path bundle = root.path() / "etc/pki/tls/certs/ca-bundle.crt";
   fs::create_directories(bundle.parent_path());
-  root.folder.put("etc/pki/tls/certs/ca-bundle.crt", "x");
+  root.directory.put("etc/pki/tls/certs/ca-bundle.crt", "x");
   found = check_system(root.path());
   CHECK(found[1].remedy.empty());
   CHECK(found[1].what.starts_with(bundle.string()));
