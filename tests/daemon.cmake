@@ -1,5 +1,6 @@
 muster_test(config_test LABEL unit
   SOURCES unit/config/config_test.cpp unit/config/keys_test.cpp unit/config/own_address_test.cpp unit/config/parsing_test.cpp
+    unit/config/recorded_test.cpp
   DEPENDS muster::config muster_test_netns)
 muster_test(host_test LABEL unit
   SOURCES unit/host/file_access_test.cpp unit/host/notify_test.cpp unit/host/only_one_test.cpp unit/host/port_owner_test.cpp

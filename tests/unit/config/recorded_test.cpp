@@ -1,0 +1,100 @@
+// Tests the files, peers and listeners that the readers record, and the checks that use them.
+
+#include <string>
+
+#include <doctest/doctest.h>
+
+#include "base/text.hpp"
+#include "config/config.hpp"
+#include "config/startup.hpp"
+
+namespace muster::config {
+namespace {
+
+Config parse_with_master(const std::string& text) {
+  return parse_config("mesos.masters = \"http://10.0.0.1:5050\"\n" + text, "/etc/m.toml");
+}
+
+std::string peers_of(const Config& config) {
+  return join(config.peers, " ", [](const Peer& peer) {
+    return peer.key + '=' + peer.host + ':' + std::to_string(peer.port.number());
+  });
+}
+
+TEST_CASE("each configured file is recorded with its kind, and is not opened") {
+  const Config config = parse_with_master(
+      "mesos.token_file = \"token\"\ndns.upstream_ca_file = \"/ca\"\ngossip.key_file = \"/key\"\n");
+  REQUIRE(config.files.size() == 3);
+  CHECK(join(config.files, " ", &File::key) ==
+        "mesos.token_file dns.upstream_ca_file gossip.key_file");
+  CHECK(config.files[0].path == "/etc/token");
+  CHECK(config.files[0].kind == File::Kind::secret);
+  CHECK(config.files[1].kind == File::Kind::ca_bundle);
+  CHECK(config.files[2].kind == File::Kind::secret);
+  CHECK(config.mesos.access.bearer_token.empty());
+}
+
+TEST_CASE("each configured server is recorded as a peer") {
+  const Config config = parse_with_master(R"(
+mesos.source = "agent"
+mesos.agent = "http://agent.example:5051"
+marathon.urls = "https://marathon.example/api"
+dns.upstreams = "10.0.0.2"
+dns.zones = {corp = "10.0.0.3:54"}
+gossip.join = ["fd00::1", "seed.example:7"]
+network.adopt = "http://10.0.0.4:5050/overlay-master/state"
+)");
+  CHECK(peers_of(config) ==
+        "mesos.masters=10.0.0.1:5050 mesos.agent=agent.example:5051 gossip.join=fd00::1:61420 "
+        "gossip.join=seed.example:7 marathon.urls=marathon.example:443 "
+        "network.adopt=10.0.0.4:5050 dns.upstreams=10.0.0.2:53 dns.zones=10.0.0.3:54");
+}
+
+TEST_CASE("only enabled features have listeners") {
+  const auto keys_of = [](const std::string& text) {
+    return join(parse_with_master(text).listeners, " ", &Listener::key);
+  };
+  CHECK(keys_of("") == "dns.listen metrics.listen");
+  CHECK(keys_of("dns.enabled = false\ndns.http_listen = \"10.0.0.9\"\n") == "metrics.listen");
+  CHECK(keys_of("[gossip]\n[edge]\ngroups = \"*\"\nhttps_port = 0\n") ==
+        "dns.listen gossip.listen edge.http_port edge.health_port edge.app_id_port edge.ports "
+        "metrics.listen");
+}
+
+TEST_CASE("the ingress leaves the ports of the daemon and of local servers free") {
+  const Config config = parse_with_master(
+      "node.address = \"10.0.0.1\"\nmarathon.urls = \"http://10.0.0.2:8080\"\n[gossip]\n"
+      "[edge]\ngroups = \"*\"\n");
+  CHECK(join(edge_options(config).settings.node_listeners, " ",
+             [](const auto& listener) {
+               return listener.address.to_string() + '/' + std::to_string(listener.ports.first);
+             }) ==
+        "127.0.0.1/53 0.0.0.0/61420 ::/61420 0.0.0.0/9090 127.0.0.1/61421 0.0.0.0/5050 ::/5050");
+}
+
+TEST_CASE("a reload updates the peers and files of reloadable keys only") {
+  Config running = parse_with_master("dns.upstreams = \"10.0.0.2\"\n");
+  running.node.found = IpAddress::parse("10.0.0.9");
+  const Config next = parse_config(
+      "mesos.masters = \"http://10.0.0.7:5050\"\ndns.upstreams = \"10.0.0.3\"\n"
+      "dns.upstream_ca_file = \"ca\"\n",
+      "/etc/m.toml");
+  (void)apply_reloadable_keys(running, next);
+  CHECK(peers_of(running) == "mesos.masters=10.0.0.1:5050 dns.upstreams=10.0.0.3:53");
+  REQUIRE(running.files.size() == 1);
+  CHECK(running.files[0].path == "/etc/ca");
+  CHECK(running.node.found == IpAddress::parse("10.0.0.9"));
+}
+
+TEST_CASE("a reload that conflicts with a value in use changes nothing") {
+  Config running = parse_with_master("");
+  const Config next = parse_with_master(
+      "lb.vip_range_v4 = \"12.0.0.0/8\"\nnetwork.a.subnet = \"11.0.0.0/8\"\nlog.level = "
+      "\"debug\"\n");
+  CHECK_THROWS_AS((void)apply_reloadable_keys(running, next), ConfigError);
+  CHECK(running.networks.all.empty());
+  CHECK(running.log.level == "info");
+}
+
+}  // namespace
+}  // namespace muster::config
