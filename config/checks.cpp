@@ -17,23 +17,6 @@ bool ports_conflict(const Listener& a, const Listener& b) {
   return a.address == b.address || a.address->is_unspecified() || b.address->is_unspecified();
 }
 
-void check_listeners(const Config& config, std::string_view file) {
-  std::vector<Listener> all = config.listeners;
-  std::erase_if(all, [](const Listener& listener) { return !listener.address; });
-  // An error names the later of two listeners, which is that of the optional feature.
-  std::ranges::stable_sort(all, {}, [](const Listener& listener) {
-    return std::pair{listener.is_ingress(), listener.kind == Listener::Kind::gossip};
-  });
-  for (auto later = all.begin(); later != all.end(); ++later) {
-    const auto earlier = std::find_if(
-        all.begin(), later, [&](const Listener& other) { return ports_conflict(other, *later); });
-    if (earlier == later) continue;
-    throw ConfigError{std::string{file} + ": " + later->key + ": port conflict with " +
-                      earlier->key + " (" + to_string(Endpoint{*earlier->address, earlier->first}) +
-                      "); use a different port"};
-  }
-}
-
 /// Warns about hosts in muster's own domains. If this node uses muster as its resolver, it cannot
 /// resolve them before it has connected to them.
 void warn_about_own_names(Config& config, const std::string& key) {
@@ -69,6 +52,38 @@ void check_credentials(const http::Access& access, const std::string& section,
 }
 
 }  // namespace
+
+void check_listeners(const Config& config, std::string_view file) {
+  std::vector<Listener> all;
+  for (const Listener& listener : config.listeners) {
+    if (listener.address) {
+      all.push_back(listener);
+      continue;
+    }
+    for (const IpAddress& address : config.node.addresses()) {
+      all.push_back(listener);
+      all.back().address = address;
+    }
+  }
+  // An error names the later of two listeners, which is that of the optional feature.
+  std::ranges::stable_sort(all, {}, [](const Listener& listener) {
+    return std::pair{listener.is_ingress(), listener.kind == Listener::Kind::gossip};
+  });
+  // HAProxy skips the default gossip port in its range of service ports.
+  const auto is_skipped = [&config](const Listener& range, const Listener& other) {
+    return range.key == "edge.ports" && other.kind == Listener::Kind::gossip &&
+           !config.gossip.listen;
+  };
+  for (auto later = all.begin(); later != all.end(); ++later) {
+    const auto earlier = std::find_if(all.begin(), later, [&](const Listener& other) {
+      return ports_conflict(other, *later) && !is_skipped(*later, other);
+    });
+    if (earlier == later) continue;
+    throw ConfigError{std::string{file} + ": " + later->key + ": port conflict with " +
+                      earlier->key + " (" + to_string(Endpoint{*earlier->address, earlier->first}) +
+                      "); use a different port"};
+  }
+}
 
 void check_consistency(const Config& config, std::string_view file) {
   const bool others_observe = config.gossip.enabled && config.mesos.observer != "yes";

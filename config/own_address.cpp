@@ -1,5 +1,7 @@
 #include "config/own_address.hpp"
 
+#include "config/readers.hpp"
+
 namespace muster::config {
 namespace {
 
@@ -31,6 +33,7 @@ Config with_own_address(Config config) {
   if (config.node.own()) return config;
   const auto found = host::find_own_address(route_targets(config), host::kLookupTimeout);
   if (found) config.node.found = found->address;
+  check_listeners(config, config.source.name);
   return config;
 }
 

@@ -12,7 +12,8 @@ namespace muster::config {
 /// seeds, then the masters. Within each group, IP addresses come before host names.
 std::vector<host::RouteTarget> route_targets(const Config&);
 
-/// Fills in node.found unless node.address is set. Can block for host::kLookupTimeout.
+/// Fills in node.found unless node.address is set. Can block for host::kLookupTimeout. Throws
+/// ConfigError if the detected address causes a port conflict.
 Config with_own_address(Config);
 
 /// Returns the addresses that a listener binds, each with its first port. A listener without an

@@ -41,6 +41,8 @@ void read_credentials(Section& section, const std::string& prefix, const Credent
 
 /// Runs all checks that span several keys, including those below. Errors start with `file`.
 void check_consistency(const Config& config, std::string_view file);
+/// Skips the listeners on the node's address while that address is unknown.
+void check_listeners(const Config& config, std::string_view file);
 void check_upstreams(const Config::Dns& config, std::string_view file);
 void check_vips(const Config& config, std::string_view file);
 void check_networks(const Config& config, std::string_view file);

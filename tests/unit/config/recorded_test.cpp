@@ -6,7 +6,9 @@
 
 #include "base/text.hpp"
 #include "config/config.hpp"
+#include "config/own_address.hpp"
 #include "config/startup.hpp"
+#include "tests/support/netns.hpp"
 
 namespace muster::config {
 namespace {
@@ -94,6 +96,32 @@ TEST_CASE("a reload that conflicts with a value in use changes nothing") {
   CHECK_THROWS_AS((void)apply_reloadable_keys(running, next), ConfigError);
   CHECK(running.networks.all.empty());
   CHECK(running.log.level == "info");
+}
+
+TEST_CASE("the default gossip port is checked for conflicts") {
+  const std::string node = "node.address = \"10.0.0.9\"\ngossip.enabled = true\n";
+  CHECK_THROWS_AS(parse_with_master(node + "metrics.listen = \"0.0.0.0:61420\"\n"), ConfigError);
+  CHECK_THROWS_AS(parse_with_master(node + "dns.listen = \"10.0.0.9:61420\"\n"), ConfigError);
+  CHECK_NOTHROW(parse_with_master(node + "metrics.listen = \"127.0.0.1:61420\"\n"));
+  // HAProxy skips the gossip port in its range of service ports.
+  CHECK_NOTHROW(parse_with_master(node + "edge = {groups = \"*\", ports = \"61400-61420\"}\n"));
+}
+
+TEST_CASE("the default gossip port is checked once the node's address is detected") {
+  MUSTER_NEEDS_NETNS();
+  const testing::Netns machine;
+  machine.shell(
+      "ip link add eth0 type bridge && ip addr add 10.0.0.9/24 dev eth0 && ip link set eth0 up");
+  const Config config = parse_with_master("metrics.listen = \"0.0.0.0:61420\"\n[gossip]\n");
+  const std::string error = machine.run([&]() -> std::string {
+    try {
+      (void)with_own_address(config);
+    } catch (const ConfigError& thrown) {
+      return thrown.what();
+    }
+    return "(accepted)";
+  });
+  CHECK(error.starts_with("/etc/m.toml: gossip.listen: "));
 }
 
 }  // namespace
