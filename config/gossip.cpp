@@ -35,7 +35,6 @@ void record_gossip_addresses(Section& gossip, const Config::Gossip& config) {
     gossip.add_peer("join", Peer::Kind::gossip_seed,
                     endpoint ? endpoint->address.to_string() : seed.substr(0, colon), port);
   }
-  if (!config.enabled) return;
   if (config.listen)
     return gossip.add_listeners("listen", Listener::Kind::gossip, {*config.listen});
   const Port port = *Port::from(kGossipPort);
@@ -87,7 +86,7 @@ void read_gossip(Section gossip, bool present, Config::Gossip& out) {
                     return !text.empty() && text.size() <= 64;
                   });
   read_publishers(gossip, out);
-  record_gossip_addresses(gossip, out);
+  if (out.enabled) record_gossip_addresses(gossip, out);
   gossip.finish();
 }
 

@@ -18,7 +18,6 @@ std::vector<host::RouteTarget> route_targets(const Config& config) {
   std::vector<host::RouteTarget> targets;
   for (const Peer::Kind kind :
        {Peer::Kind::gossip_seed, Peer::Kind::mesos_master, Peer::Kind::zookeeper}) {
-    if (kind == Peer::Kind::gossip_seed && !config.gossip.enabled) continue;
     for (const bool is_address : {true, false}) {
       for (const Peer& peer : config.peers) {
         if (peer.kind != kind || IpAddress::parse(peer.host).has_value() != is_address) continue;

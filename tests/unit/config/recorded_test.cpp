@@ -124,5 +124,13 @@ TEST_CASE("the default gossip port is checked once the node's address is detecte
   CHECK(error.starts_with("/etc/m.toml: gossip.listen: "));
 }
 
+TEST_CASE("gossip seeds are ignored while gossip is disabled") {
+  const std::string seeds = "gossip.join = [\"9.0.0.1\", \"master.mesos\"]\n";
+  const std::string network = "network.a.subnet = \"9.0.0.0/8\"\n";
+  CHECK_THROWS_AS(parse_with_master(seeds + network), ConfigError);
+  CHECK_NOTHROW(parse_with_master(seeds + network + "gossip.enabled = false\n"));
+  CHECK(parse_with_master(seeds + "gossip.enabled = false\n").warnings.empty());
+}
+
 }  // namespace
 }  // namespace muster::config
