@@ -23,7 +23,7 @@ from .waiting import LIMIT, wait_until
 MS_BIND, MS_REC, MNT_DETACH = 4096, 16384, 2  # linux/mount.h
 
 PLUGIN = program("muster-cni")
-NETWORK = {"name": "dcos", "cluster": "9.0.0.0/8", "subnets": ["9.0.5.0/24"], "mtu": 1450}
+NETWORK: dict[str, Any] = {"name": "dcos", "cluster": "9.0.0.0/8", "subnets": ["9.0.5.0/24"], "mtu": 1450}
 DUAL_STACK = {**NETWORK, "cluster6": "fd01:b::/64", "subnet6": "fd01:b:0:0:5::/80"}
 
 Json = dict[str, Any]
