@@ -1,7 +1,7 @@
-"""Containers of three nodes while something goes wrong, as JSON: network_faults.py MUSTER MUSTER-CNI daemons|mtu
+"""Measures container traffic on three nodes during faults, and prints JSON: network_faults.py MUSTER MUSTER-CNI daemons|mtu
 
-`daemons`: a stream, new connections and new containers while daemons are killed, upgraded, and killed all at once. `mtu`: how
-long a path with a smaller MTU than its interfaces have stays unknown, and a transfer over it unfinished.
+`daemons` runs a stream, new connections and container launches while daemons are killed and upgraded. `mtu` measures how long it takes
+to detect a reduced path MTU, and to finish a transfer over that path.
 """
 import json
 import os
@@ -13,31 +13,31 @@ import threading
 import time
 from typing import Any, Callable
 
-from network_inside import PORT, Container, running_cluster, settled
+from network_containers import PORT, Container, running_cluster, wait_until_converged
 
 KILLS = 20
 UPGRADES = 3
-TRANSFER = 1 << 20
-NARROW = 1350
+TRANSFER_BYTES = 1 << 20
+REDUCED_MTU = 1350
 LIMIT = 60.0
 
 
 class Load:
-    """Repeats something in a thread of its own until it is ended."""
+    """Calls a function repeatedly in a thread until end() is called."""
 
-    def __init__(self, once: Callable[[], None]) -> None:
-        self.once = once
+    def __init__(self, action: Callable[[], None]) -> None:
+        self.action = action
         self.ended = False
         self.error: Exception | None = None
         self.thread = threading.Thread(target=self.run)
         self.thread.start()
 
     def run(self) -> None:
-        # What sleeps here is to wake in time, whatever else runs; what is started here has to wait as usual.
+        # Real-time priority keeps scheduling delays out of the measurements. Child processes do not inherit it.
         os.sched_setscheduler(0, os.SCHED_FIFO | os.SCHED_RESET_ON_FORK, os.sched_param(10))
         try:
             while not self.ended:
-                self.once()
+                self.action()
         except Exception as error:  # pylint: disable=broad-except
             self.error = error
 
@@ -49,19 +49,19 @@ class Load:
 
 
 def connect(ends: list[Container]) -> tuple[socket.socket, socket.socket]:
-    """From the first to the second: both sockets."""
-    with ends[0].made.entered():
+    """Connects the first container to the second, and returns both sockets."""
+    with ends[0].sandbox.entered():
         client = socket.create_connection((ends[1].address, PORT), 1)
     return client, ends[1].server.accept()[0]
 
 
-class Seen:
+class Counters:
     def __init__(self) -> None:
         self.pause = 0.0
         self.connects = self.failed_connects = self.launches = self.failed_launches = 0
 
 
-def loads(cluster: Any, seen: Seen) -> list[Load]:
+def start_loads(cluster: Any, counters: Counters) -> list[Load]:
     streamed, dialled = [[Container(node, f"{kind}{node.number}") for node in cluster.nodes[:2]] for kind in "sd"]
     if not all(one.call("ADD") for one in streamed + dialled):
         raise RuntimeError("a container was not attached")
@@ -71,31 +71,31 @@ def loads(cluster: Any, seen: Seen) -> list[Load]:
         begun = time.monotonic()
         server.sendall(b"x" * 100)
         client.recv(100, socket.MSG_WAITALL)
-        seen.pause = max(seen.pause, time.monotonic() - begun)
+        counters.pause = max(counters.pause, time.monotonic() - begun)
         time.sleep(0.002)
 
     def dial() -> None:
-        seen.connects += 1
+        counters.connects += 1
         try:
             for end in connect(dialled):
                 end.close()
         except OSError:
-            seen.failed_connects += 1
+            counters.failed_connects += 1
         time.sleep(0.01)
 
     def launch() -> None:
-        seen.launches += 1
-        container = Container(cluster.nodes[seen.launches % len(cluster.nodes)], f"l{seen.launches}")
+        counters.launches += 1
+        container = Container(cluster.nodes[counters.launches % len(cluster.nodes)], f"l{counters.launches}")
         good = container.call("ADD")
-        seen.failed_launches += not (container.end() and good)
+        counters.failed_launches += not (container.end() and good)
         time.sleep(0.05)
 
     return [Load(stream), Load(dial), Load(launch)]
 
 
 def daemons(cluster: Any) -> dict[str, Any]:
-    seen = Seen()
-    running = loads(cluster, seen)
+    counters = Counters()
+    running = start_loads(cluster, counters)
     for _ in range(KILLS):
         node = random.choice(cluster.nodes)
         node.kill()
@@ -113,11 +113,11 @@ def daemons(cluster: Any) -> dict[str, Any]:
     time.sleep(1)
     for node in cluster.nodes:
         node.start(sys.argv[1])
-    settled(cluster)
+    wait_until_converged(cluster)
     for load in running:
         load.end()
-    return {"pause_ms": seen.pause * 1000, "connects": seen.connects, "failed_connects": seen.failed_connects,
-            "launches": seen.launches, "failed_launches": seen.failed_launches}
+    return {"pause_ms": counters.pause * 1000, "connects": counters.connects, "failed_connects": counters.failed_connects,
+            "launches": counters.launches, "failed_launches": counters.failed_launches}
 
 
 def mtu(cluster: Any) -> dict[str, Any]:
@@ -128,23 +128,23 @@ def mtu(cluster: Any) -> dict[str, Any]:
     client, server = connect(ends)
     client.settimeout(LIMIT)
     begun = time.monotonic()
-    one.ip("link set eth0 gso_max_segs 1")  # as of a real interface: else several segments pass the bridge as one large packet
+    one.ip("link set eth0 gso_max_segs 1")  # otherwise the bridge sees several segments as one large packet
     cluster.switch.sh("nft 'table bridge narrow { chain forward { type filter hook forward priority 0; "
-                      f"ip saddr {one.address} ip daddr {two.address} meta length > {NARROW} drop; }}; }}'")
+                      f"ip saddr {one.address} ip daddr {two.address} meta length > {REDUCED_MTU} drop; }}; }}'")
     server.settimeout(LIMIT)
-    whole: list[float] = []
+    completed: list[float] = []
 
     def receive() -> None:
-        left = TRANSFER
+        left = TRANSFER_BYTES
         while left > 0:
             got = len(server.recv(left))
             if got == 0:
                 return
             left -= got
-        whole.append(time.monotonic() - begun)
+        completed.append(time.monotonic() - begun)
 
-    # Beside the transfer, which goes on only when TCP next tries again: up to twice as late.
-    transfer = [threading.Thread(target=client.sendall, args=(b"x" * TRANSFER,)), threading.Thread(target=receive)]
+    # The transfer is timed separately, because TCP's backoff can delay it to twice the detection time.
+    transfer = [threading.Thread(target=client.sendall, args=(b"x" * TRANSFER_BYTES,)), threading.Thread(target=receive)]
     for end in transfer:
         end.start()
     found = 0.0
@@ -156,9 +156,9 @@ def mtu(cluster: Any) -> dict[str, Any]:
         time.sleep(0.05)
     for end in transfer:
         end.join()
-    if not whole:
+    if not completed:
         raise RuntimeError("the transfer did not complete")
-    return {"found_s": found, "transferred_s": whole[0]}
+    return {"found_s": found, "transferred_s": completed[0]}
 
 
 def main() -> None:

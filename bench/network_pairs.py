@@ -1,7 +1,7 @@
-"""What containers of two nodes feel of the network between them, as JSON: network_pairs.py BUILD ROUNDS MILLISECONDS
+"""Measures container traffic between two nodes, and prints JSON: network_pairs.py BUILD ROUNDS MILLISECONDS
 
-Four pairs of nodes stand side by side, in network namespaces: muster's, muster's as one of 1,000 nodes, one with the kernel
-state that flannel makes, and one with nothing but routes. They are measured in turns, each in turn the first.
+Four pairs of nodes run in network namespaces: muster, muster with routes for 1,000 nodes, flannel's kernel configuration, and plain
+routing. The pairs are measured in rotating order.
 """
 import importlib
 import json
@@ -13,7 +13,7 @@ from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests"))
 cni: Any = importlib.import_module("testkit.cni")
-MANY = 1000
+MANY_NODES = 1000
 TAG = f"mp{os.getpid() % 100000}"
 
 
@@ -23,7 +23,7 @@ def sh(command: str) -> str:
 
 class Pair:
     """Two nodes, 10.71.0.1 and 10.71.0.2, each with an empty container."""
-    address = "9.0.1.2"  # of the first one's
+    address = "9.0.1.2"  # the first node's container
 
     def __init__(self, build: pathlib.Path) -> None:
         self.build = build
@@ -42,12 +42,12 @@ class Pair:
         raise NotImplementedError
 
     def on(self, node: int, commands: str) -> None:
-        """Lines of `ip`."""
+        """Runs a batch of `ip` commands on the node."""
         subprocess.run(["ip", "-n", f"{self.name}n{node}", "-b", "-"], input=commands, text=True, check=True)
 
     def measure(self, milliseconds: int) -> dict[str, float]:
-        said = sh(f"{self.build}/tests/network_load /run/netns/{self.name}c1 /run/netns/{self.name}c2 {self.address} {milliseconds}")
-        return dict(json.loads(said))
+        output = sh(f"{self.build}/tests/network_load /run/netns/{self.name}c1 /run/netns/{self.name}c2 {self.address} {milliseconds}")
+        return dict(json.loads(output))
 
     def close(self) -> None:
         for node in (1, 2):
@@ -56,24 +56,24 @@ class Pair:
 
 
 class Muster(Pair):
-    """By muster-cni, and by what the daemon has the kernel do."""
+    """Uses muster-cni and the daemon's kernel configuration."""
     nodes = 2
 
     def connect(self, node: int, other: int) -> None:
         sh(f"ip netns exec {self.name}n{node} {self.build}/tests/tunnel_bench program {node} {self.nodes} 1")
         with cni.Node(self.build / "muster-cni", subnets=[f"9.0.{node}.0/24"]) as files:
             command = ["nsenter", f"--net=/run/netns/{self.name}n{node}", str(files.plugin.program)]
-            told = {"CNI_COMMAND": "ADD", "CNI_CONTAINERID": "c", "CNI_IFNAME": "eth0", "CNI_NETNS": f"/run/netns/{self.name}c{node}"}
-            subprocess.run(command, env={**os.environ, **told}, input=files.plugin.input(), text=True, check=True,
+            cni_variables = {"CNI_COMMAND": "ADD", "CNI_CONTAINERID": "c", "CNI_IFNAME": "eth0", "CNI_NETNS": f"/run/netns/{self.name}c{node}"}
+            subprocess.run(command, env={**os.environ, **cni_variables}, input=files.plugin.input(), text=True, check=True,
                            stdout=subprocess.DEVNULL)
 
 
 class Many(Muster):
-    nodes = MANY
+    nodes = MANY_NODES
 
 
 class Routed(Pair):
-    """A container's link and routes, and nothing else: packets go from node to node as they are."""
+    """Uses only veth links and routes, without encapsulation."""
 
     def connect(self, node: int, other: int) -> None:
         self.on(node, f"""link add c type veth peer name eth0 netns {self.name}c{node}
@@ -87,7 +87,7 @@ route add 9.0.{other}.0/24 via 10.71.0.{other}
 
 
 class Flannel(Pair):
-    """Its backend vxlan, the bridge that its CNI plugin asks for, and its rules for nftables, without a comment or a mark."""
+    """Reproduces flannel's vxlan backend, its CNI bridge and its nftables rules, without rule comments or packet marks."""
 
     def connect(self, node: int, other: int) -> None:
         def mac(of: int) -> str:
@@ -130,17 +130,17 @@ table ip flannel {{
 def main() -> None:
     build, rounds, milliseconds = pathlib.Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3])
     pairs: list[Pair] = []
-    took: dict[str, list[dict[str, float]]] = {}
+    results: dict[str, list[dict[str, float]]] = {}
     try:
         for kind in (Muster, Many, Routed, Flannel):
             pairs.append(kind(build))
         for turn in range(rounds):
             for pair in pairs[turn % len(pairs):] + pairs[:turn % len(pairs)]:
-                took.setdefault(type(pair).__name__.lower(), []).append(pair.measure(milliseconds))
+                results.setdefault(type(pair).__name__.lower(), []).append(pair.measure(milliseconds))
     finally:
         for pair in pairs:
             pair.close()
-    print(json.dumps(took))
+    print(json.dumps(results))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""First connections to new containers from sixty nodes, as JSON: network_sixty.py MUSTER MUSTER-CNI reach|join COUNT
+"""Measures first connections to new containers from 60 nodes, and prints JSON: network_sixty.py MUSTER MUSTER-CNI reach|join COUNT
 
-`reach`: so many containers, each dialled from all nodes the moment that its ADD returns. `join`: so many new nodes, each from
-its daemon's start until all others have reached its first container.
+`reach` starts COUNT containers, and connects to each from all nodes as soon as its ADD returns. `join` adds COUNT nodes, and measures
+the time from each daemon's start until all other nodes have reached its first container.
 """
 import json
 import select
@@ -11,43 +11,43 @@ import sys
 import time
 from typing import Any
 
-from network_inside import PORT, Container, running_cluster
+from network_containers import PORT, Container, running_cluster
 
 NODES = 60
-LIMIT = 10.0  # seconds for a connection
-AGAIN = 0.1  # seconds until a new node is dialled once more
-TOTAL_RETRANS = 100  # where tcp_info has it
+LIMIT = 10.0  # connection timeout in seconds
+RETRY_SECONDS = 0.1  # seconds between attempts to reach a new node
+TOTAL_RETRANS = 100  # the offset of tcpi_total_retrans in struct tcp_info
 
 
 def sockets_of(all_nodes: list[Any]) -> list[socket.socket]:
-    made = []
+    sockets = []
     for node in all_nodes:
         with node.entered():
-            made.append(socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
-    return made
+            sockets.append(socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
+    return sockets
 
 
 def dial(clients: list[socket.socket], address: str, limit: float) -> list[bool]:
-    """Of each, whether its first SYN was answered."""
+    """Connects all clients. Returns, for each, whether it succeeded without a retransmission."""
     end = time.monotonic() + limit
     for client in clients:
         client.connect_ex((address, PORT))
     waiting = {client.fileno() for client in clients}
-    answers = select.poll()
+    poller = select.poll()
     for number in waiting:
-        answers.register(number, select.POLLOUT)
+        poller.register(number, select.POLLOUT)
     while waiting and time.monotonic() < end:
-        for number, _ in answers.poll(100):
-            answers.unregister(number)
+        for number, _ in poller.poll(100):
+            poller.unregister(number)
             waiting.discard(number)
-    good = []
+    succeeded = []
     for client in clients:
         info = client.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TOTAL_RETRANS + 4)
-        repeated = struct.unpack_from("I", info, TOTAL_RETRANS)[0]
+        retransmissions = struct.unpack_from("I", info, TOTAL_RETRANS)[0]
         refused = client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
-        good.append(client.fileno() not in waiting and refused == 0 and repeated == 0)
+        succeeded.append(client.fileno() not in waiting and refused == 0 and retransmissions == 0)
         client.close()
-    return good
+    return succeeded
 
 
 def reach(cluster: Any, count: int) -> dict[str, Any]:
@@ -74,8 +74,8 @@ def join(cluster: Any, count: int) -> dict[str, Any]:
             pass
         attached.append(time.monotonic() - begun)
         while others:
-            good = dial(sockets_of(others), container.address, AGAIN)
-            others = [other for other, fine in zip(others, good) if not fine]
+            succeeded = dial(sockets_of(others), container.address, RETRY_SECONDS)
+            others = [other for other, ok in zip(others, succeeded) if not ok]
         reached.append(time.monotonic() - begun)
         container.end()
     return {"attached": attached, "reached": reached}

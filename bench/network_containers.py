@@ -14,55 +14,55 @@ SANDBOXES: list[Any] = []  # they must be unmounted before their directories can
 
 
 class Container:
-    """It listens before it has an address."""
+    """A container with a listening socket. It has no address until call("ADD") succeeds."""
 
     def __init__(self, node: Any, name: str) -> None:
         self.node = node
-        self.made = cni.Container(node.directory, name)
-        SANDBOXES.append(self.made)
+        self.sandbox = cni.Container(node.directory, name)
+        SANDBOXES.append(self.sandbox)
         self.plugin = cni.Plugin(sys.argv[2], {"name": "dcos", "type": "muster-cni", "folder": str(node.directory / "network")})
         self.address = ""
-        self.server = self.made.listen(PORT)
+        self.server = self.sandbox.listen(PORT)
 
     def call(self, command: str) -> bool:
-        """Whether the plugin did it."""
+        """Runs a CNI command, and returns True if it succeeded."""
         with self.node.entered():
-            status, said, _ = self.plugin.call(command, self.made)
+            status, output, _ = self.plugin.call(command, self.sandbox)
         if status == 0 and command == "ADD":
-            self.address = said["ip4"]["ip"].split("/")[0]
+            self.address = output["ip4"]["ip"].split("/")[0]
         return bool(status == 0)
 
     def end(self) -> bool:
         done = self.call("DEL")
         self.server.close()
-        self.made.remove()
+        self.sandbox.remove()
         return done
 
 
-def knows_all(node: Any, count: int) -> bool:
-    said = node.get()
-    known = [one for network in said.get("networks", []) for one in network["nodes"] if one["subnets"]]
-    return bool(said.get("works")) and len(known) == count and (node.directory / "network/node.json").exists()
+def has_converged(node: Any, count: int) -> bool:
+    output = node.get()
+    known = [peer for network in output.get("networks", []) for peer in network["nodes"] if peer["subnets"]]
+    return bool(output.get("works")) and len(known) == count and (node.directory / "network/node.json").exists()
 
 
-def settled(cluster: Any, limit: float = 90) -> None:
-    """Waits until all nodes know all others, and containers can be attached."""
+def wait_until_converged(cluster: Any, limit: float = 90) -> None:
+    """Waits until every node knows all subnets and can attach containers."""
     end = time.monotonic() + limit
-    left = list(cluster.nodes)
-    while left:
+    pending = list(cluster.nodes)
+    while pending:
         if time.monotonic() > end:
-            raise RuntimeError(f"{len(left)} nodes have not learned the subnets of all other nodes: {left[0].get()}"[:2000])
-        left = [node for node in left if not knows_all(node, len(cluster.nodes))]
+            raise RuntimeError(f"{len(pending)} nodes have not learned the subnets of all other nodes: {pending[0].get()}"[:2000])
+        pending = [node for node in pending if not has_converged(node, len(cluster.nodes))]
         time.sleep(0.1)
 
 
 @contextlib.contextmanager
 def running_cluster(count: int) -> Iterator[Any]:
-    """Yields a settled overlay. On exit it kills the daemons, which is faster than stopping them."""
+    """Yields a converged overlay. On exit it kills the daemons, which is faster than stopping them."""
     with overlay.Overlay(count, start=False) as cluster:
         try:
             cluster.start(sys.argv[1])
-            settled(cluster)
+            wait_until_converged(cluster)
             yield cluster
         finally:
             for node in cluster.nodes:
