@@ -1,12 +1,13 @@
 #include "lb/io/ipset/sets.hpp"
 
-#include <algorithm>
 #include <cerrno>
 #include <netinet/in.h>
 #include <sys/socket.h>
 
 #include <linux/netfilter/ipset/ip_set.h>
 #include <linux/netfilter/nfnetlink.h>
+
+#include "lb/io/kernel/routes_message.hpp"
 
 namespace muster::lb::ipset {
 namespace {
@@ -23,17 +24,8 @@ void begin_list(netlink::Writer& out, netlink::Socket& socket) {
 
 std::optional<IpAddress> address_in(netlink::Bytes element, std::uint16_t type) {
   const netlink::Bytes parts = netlink::find(element, type).value;
-  const netlink::Bytes v4 = netlink::find(parts, IPSET_ATTR_IPADDR_IPV4).value;
-  const netlink::Bytes v6 = netlink::find(parts, IPSET_ATTR_IPADDR_IPV6).value;
-  IpAddress::V4 v4_bytes{};
-  IpAddress::V6 v6_bytes{};
-  if (v4.size() == v4_bytes.size()) {
-    std::copy(v4.begin(), v4.end(), v4_bytes.begin());
-    return IpAddress{v4_bytes};
-  }
-  if (v6.size() != v6_bytes.size()) return std::nullopt;
-  std::copy(v6.begin(), v6.end(), v6_bytes.begin());
-  return IpAddress{v6_bytes};
+  const auto v4 = routes::address_of(netlink::find(parts, IPSET_ATTR_IPADDR_IPV4).value);
+  return v4 ? v4 : routes::address_of(netlink::find(parts, IPSET_ATTR_IPADDR_IPV6).value);
 }
 
 Element element_of(netlink::Bytes data) {

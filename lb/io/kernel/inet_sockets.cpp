@@ -1,34 +1,28 @@
 #include "lb/io/kernel/inet_sockets.hpp"
 
-#include <cstring>
+#include <algorithm>
+#include <array>
 #include <netinet/in.h>
 #include <optional>
 
 #include <linux/inet_diag.h>
 #include <linux/sock_diag.h>
 
+#include "lb/io/kernel/routes_message.hpp"
+
 namespace muster::lb {
-namespace {
 
-std::optional<Endpoint> remote_of(const inet_diag_msg& socket) {
-  const auto port = Port::from(ntohs(socket.id.idiag_dport));
+std::optional<Endpoint> diag_endpoint(std::uint8_t family, const void* address,
+                                      std::uint16_t port_be) {
+  constexpr std::array<std::uint8_t, 12> kMappedPrefix{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF};
+  const auto port = Port::from(ntohs(port_be));
   if (!port) return std::nullopt;
-  const auto* bytes = reinterpret_cast<const std::uint8_t*>(socket.id.idiag_dst);
-  in6_addr address{};
-  std::memcpy(&address, bytes, sizeof address);
-  // Dual-stack sockets represent IPv4 peers as ::ffff:10.0.0.1.
-  const bool mapped = socket.idiag_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&address);
-  if (socket.idiag_family == AF_INET || mapped) {
-    IpAddress::V4 v4{};
-    std::memcpy(v4.data(), bytes + (mapped ? sizeof address - v4.size() : 0), v4.size());
-    return Endpoint{IpAddress{v4}, *port};
+  netlink::Bytes bytes{static_cast<const std::uint8_t*>(address), family == AF_INET ? 4U : 16U};
+  if (family == AF_INET6 && std::ranges::equal(bytes.first(kMappedPrefix.size()), kMappedPrefix)) {
+    bytes = bytes.subspan(kMappedPrefix.size());
   }
-  IpAddress::V6 v6{};
-  std::memcpy(v6.data(), bytes, v6.size());
-  return Endpoint{IpAddress{v6}, *port};
+  return Endpoint{*routes::address_of(bytes), *port};
 }
-
-}  // namespace
 
 void each_inet_socket(std::uint8_t protocol, std::uint32_t states, std::uint8_t extensions,
                       const std::function<void(const InetSocket&)>& visit) {
@@ -48,7 +42,7 @@ void each_inet_socket(std::uint8_t protocol, std::uint32_t states, std::uint8_t 
       const auto port = diag ? Port::from(ntohs(diag->id.idiag_sport)) : std::nullopt;
       if (!port) return;
       visit({.local_port = *port,
-             .remote = remote_of(*diag),
+             .remote = diag_endpoint(family, diag->id.idiag_dst, diag->id.idiag_dport),
              .inode = diag->idiag_inode,
              .attributes = message.attributes(sizeof(inet_diag_msg))});
     });

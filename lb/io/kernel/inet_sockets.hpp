@@ -9,6 +9,11 @@
 
 namespace muster::lb {
 
+/// Converts one end of an inet_diag_sockid. Returns nothing for port 0. The ::ffff:a.b.c.d
+/// addresses of dual-stack sockets become IPv4 addresses.
+std::optional<Endpoint> diag_endpoint(std::uint8_t family, const void* address,
+                                      std::uint16_t port_be);
+
 /// A socket with a local port.
 struct InetSocket {
   Port local_port;

@@ -1,10 +1,8 @@
 #include "lb/io/kernel/tcp_reset.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstdint>
-#include <cstring>
 #include <netinet/in.h>
 #include <optional>
 #include <utility>
@@ -16,6 +14,7 @@
 
 #include "base/io/conntrack.hpp"
 #include "base/io/netlink.hpp"
+#include "lb/io/kernel/inet_sockets.hpp"
 
 namespace muster::lb {
 namespace {
@@ -59,22 +58,6 @@ TranslatedFlows find_translated_flows(netlink::Socket& socket, const std::set<En
     note_reset_error(conntrack::each_flow(socket, family, IPPROTO_TCP, collect), resets);
   }
   return flows;
-}
-
-/// Converts one end of a socket. A dual-stack socket has IPv4 addresses in the form ::ffff:a.b.c.d.
-std::optional<Endpoint> diag_endpoint(std::uint8_t family, const void* address,
-                                      std::uint16_t port_be) {
-  constexpr std::array<std::uint8_t, 12> kMappedPrefix{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF};
-  const auto port = Port::from(ntohs(port_be));
-  if (!port) return std::nullopt;
-  IpAddress::V6 v6{};
-  std::memcpy(v6.data(), address, v6.size());
-  const bool mapped =
-      family == AF_INET6 && std::equal(kMappedPrefix.begin(), kMappedPrefix.end(), v6.begin());
-  if (family == AF_INET6 && !mapped) return Endpoint{IpAddress{v6}, *port};
-  IpAddress::V4 v4{};
-  std::memcpy(v4.data(), v6.data() + (mapped ? kMappedPrefix.size() : 0), v4.size());
-  return Endpoint{IpAddress{v4}, *port};
 }
 
 void destroy_tcp_sockets(netlink::Socket& socket, std::uint8_t family,
