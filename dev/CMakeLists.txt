@@ -24,9 +24,6 @@ muster_library(dev::io
     marathon/marathon_faults.cpp marathon/marathon_server.cpp cluster/node.cpp cluster/reaper.cpp run.cpp cluster/sandbox.cpp load/serve.cpp cluster/supervisor.cpp
   DEPENDS muster::dev::core muster::base::io muster::metrics::gzip OpenSSL::SSL)
 
-# One unit for each library: a second unit would parse and instantiate the same Boost templates again.
-set_target_properties(muster_dev_core muster_dev_io PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
-
 add_executable(muster-dev main.cpp)
 target_link_libraries(muster-dev PRIVATE muster_options muster::dev::io CLI11::CLI11)
 set_target_properties(muster-dev PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
