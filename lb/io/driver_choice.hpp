@@ -24,8 +24,6 @@ Result<std::unique_ptr<Driver>> make_driver(std::string_view name,
                                             const std::string& table = "muster",
                                             const std::string& helper = std::string{kIpsetHelper});
 
-using Finding = PreflightResult;
-
 /// What this kernel and namespace have for the driver of that name (auto: for the one it would
 /// take), and what would mend what they have not. Leaves nothing behind. A driver works if nothing
 /// is `missing`.
