@@ -194,7 +194,8 @@ void Gossip::send_shard_entries(const Endpoint& at, const Digest& digest) {
     // Who still holds what we know to be empty names it when we ask, and is told then.
     if (shard.records.empty()) continue;
     // A newcomer, or one long away: it is better served by a stream, at once.
-    if (sent >= kMaxShardEntries || all_empty) {
+    // One shard is named even then: the peer may be empty because it has deleted these records.
+    if (sent >= (all_empty ? 1 : kMaxShardEntries)) {
       entries.more_shards = true;
       break;
     }

@@ -34,6 +34,22 @@ TEST_CASE("a cluster recovers from each of 20 consecutive partitions within 5 s"
   }
 }
 
+TEST_CASE("a node that missed the deletion of the cluster's last record catches up") {
+  Cluster cluster{2, 7};
+  cluster.check_false_deaths = false;
+  cluster.start_warm();
+  cluster.own(0, "shard");
+  cluster.publish(0, {{"shard", "key", std::vector{std::byte{1}}}});
+  cluster.run_for(1s);
+  REQUIRE(cluster.node(1).replica.at("shard").size() == 1);
+  cluster.cut([](auto, auto) { return true; });
+  cluster.publish(0, {{"shard", "key", std::nullopt}});
+  cluster.run_for(10s);
+  cluster.heal();
+  CHECK(recovery_time(cluster) <= 5s);
+  CHECK(cluster.node(1).replica["shard"].empty());
+}
+
 TEST_CASE("a node that stalls repeatedly waits longer before each return") {
   Cluster cluster{8, 7};
   cluster.check_false_deaths = false;
