@@ -30,7 +30,7 @@ def containers(cluster):
     """The addresses of two running containers, by node."""
     if not cluster.tasks("/own"):
         cluster.dev("scale", "/own", 2)
-        cluster.wait_for_backends(2, "own")
+        cluster.wait_for_backends(4, "own")  # each container has an IPv4 and an IPv6 address
     return container_addresses(cluster)
 
 
