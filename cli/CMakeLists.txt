@@ -6,7 +6,7 @@ set(entry_point main.cpp agent.cpp command_help.cpp command_line.cpp)
 muster_library(cli
   DIRECTORIES . migrate setup show trace
   EXCLUDE ${entry_point}
-  DEPENDS muster::config muster::host muster::base::io muster::dns::io muster::edge::certs muster::edge::core
+  DEPENDS muster::api muster::config muster::host muster::base::io muster::dns::io muster::edge::certs muster::edge::core
     muster::gossip::io muster::mesos::core muster::network::overlay Boost::json)
 
 add_executable(muster ${entry_point})

@@ -4,6 +4,8 @@
 
 #include <boost/json.hpp>
 
+#include "api/status.hpp"
+#include "base/text.hpp"
 #include "cli/http_client.hpp"
 #include "cli/table.hpp"
 
@@ -38,64 +40,14 @@ Result<json::value, AskError> ask_daemon(const Target& target, const std::string
 }
 
 std::string not_known_yet(const Target& target) {
-  const auto status = ask_daemon(target, "/v1/status");
-  const json::value* cluster = status ? at(*status, "cluster") : nullptr;
-  if (cluster == nullptr || at(*cluster, "complete") == nullptr || is_true(*cluster, "complete")) {
-    return {};
-  }
-  return "the cluster state is not available on this node yet: " + text(*status, "not_ready");
+  const auto status = fetch_or_empty<api::Status>(target, "/v1/status");
+  if (status.cluster.complete) return {};
+  return "the cluster state is not available on this node yet: " + join(status.not_ready);
 }
 
 int complain(const Target& target, const AskError& error) {
   const std::string unknown = error.status == kUnavailable ? not_known_yet(target) : std::string{};
   return unknown.empty() ? complain(error.line) : complain(unknown, kTrouble);
-}
-
-const json::value* at(const json::value& value, std::string_view key) {
-  const json::object* object = value.if_object();
-  return object == nullptr ? nullptr : object->if_contains(key);
-}
-
-std::string text(const json::value& value, std::string_view key) {
-  const json::value* found = at(value, key);
-  if (found == nullptr || found->is_null()) return "";
-  if (const json::string* string = found->if_string()) return std::string{*string};
-  if (const json::array* items = found->if_array()) {
-    std::string joined;
-    for (const json::value& item : *items) {
-      if (!item.is_string()) continue;
-      joined += (joined.empty() ? "" : ", ") + std::string{item.get_string()};
-    }
-    return joined;
-  }
-  return json::serialize(*found);
-}
-
-double number(const json::value& value, std::string_view key) {
-  const json::value* found = at(value, key);
-  boost::system::error_code error;
-  const double out = found == nullptr ? 0 : found->to_number<double>(error);
-  return error ? 0 : out;
-}
-
-std::string span(const json::value& value, std::string_view key) {
-  return text(value, key).empty() ? std::string{} : span(number(value, key));
-}
-
-bool is_true(const json::value& value, std::string_view key) {
-  const json::value* found = at(value, key);
-  return found != nullptr && found->is_bool() && found->get_bool();
-}
-
-const json::array& list(const json::value& value, std::string_view key) {
-  static const json::value none;
-  const json::value* found = at(value, key);
-  return items(found == nullptr ? none : *found);
-}
-
-const json::array& items(const json::value& value) {
-  static const json::array none;
-  return value.is_array() ? value.get_array() : none;
 }
 
 std::string with_error(const std::string& line, const std::string& error) {

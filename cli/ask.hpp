@@ -5,6 +5,7 @@
 
 #include <boost/json/value.hpp>
 
+#include "api/json.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "cli/commands.hpp"
@@ -18,6 +19,8 @@ struct AskError {
   std::string said = {};  // by the daemon, in its own words
 };
 
+inline constexpr unsigned kHttpNotFound = 404;
+
 /// A daemon with 100,000 tasks answers in well under a second.
 inline constexpr Duration kAnswerLimit{10'000};
 /// The JSON that the daemon has at `path`.
@@ -28,20 +31,12 @@ Result<boost::json::value, AskError> ask_daemon(const Target&, const std::string
 /// before something is said not to exist.
 std::string not_known_yet(const Target&);
 
-/// What is at `key` of an object; null if there is nothing, so that an older client can read a
-/// newer daemon and the other way round.
-const boost::json::value* at(const boost::json::value&, std::string_view key);
-/// The same as text: a list joined by commas, "" for null or nothing.
-std::string text(const boost::json::value&, std::string_view key);
-/// A number of seconds as people say it, "4 min"; "" for null or nothing.
-std::string span(const boost::json::value&, std::string_view key);
-/// A number; 0 for anything else.
-double number(const boost::json::value&, std::string_view key);
-bool is_true(const boost::json::value&, std::string_view key);
-/// An array; an empty one for anything else.
-const boost::json::array& list(const boost::json::value&, std::string_view key);
-/// The value itself as an array, likewise.
-const boost::json::array& items(const boost::json::value&);
+/// Returns an empty document if the request fails.
+template <class Document>
+Document fetch_or_empty(const Target& target, const std::string& path) {
+  const auto response = ask_daemon(target, path);
+  return response ? api::from_json<Document>(*response) : Document{};
+}
 
 /// `line; error`; the line alone if there is none.
 std::string with_error(const std::string& line, const std::string& error);
@@ -57,5 +52,22 @@ void print_json(const boost::json::value&);
 int complain(const std::string& line, int status = kFailed);
 /// The same of an answer that did not come; kTrouble where the daemon does not know one yet.
 int complain(const Target&, const AskError&);
+
+/// Requests a document and prints it with `render`, or with --json as the daemon sent it. Returns
+/// kTrouble if `is_good` rejects the document.
+template <class Document>
+int show_document(const Target& target, const std::string& path,
+                  std::string (*render)(const Document&),
+                  bool (*is_good)(const Document&) = nullptr, Duration limit = kAnswerLimit) {
+  const auto response = ask_daemon(target, path, limit);
+  if (!response) return complain(target, response.error());
+  const auto document = api::from_json<Document>(*response);
+  if (target.json) {
+    print_json(*response);
+  } else {
+    print(render(document));
+  }
+  return is_good == nullptr || is_good(document) ? kGood : kTrouble;
+}
 
 }  // namespace muster::cli

@@ -7,9 +7,11 @@
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <sys/un.h>
-#include <unistd.h>
 
-#include <boost/json.hpp>
+#include <boost/json/parse.hpp>
+#include <boost/json/serialize.hpp>
+
+#include "base/io/unique_fd.hpp"
 
 namespace muster::cli {
 namespace {
@@ -18,44 +20,46 @@ namespace {
 constexpr std::size_t kMaxControlResponse = std::size_t{2} * 1024 * 1024;
 constexpr time_t kControlTimeoutSeconds = 5;
 
+AskError socket_error(const std::string& path) {
+  const int error = errno;
+  return {path + ": " + std::strerror(error) +
+          (error == EACCES ? "; run this command as root"
+                           : "; check that the daemon is running (systemctl status muster)")};
+}
+
 }  // namespace
 
 Result<boost::json::value, AskError> ask_control(const std::filesystem::path& path,
-                                                 const boost::json::object& request) {
-  sockaddr_un at{};
-  at.sun_family = AF_UNIX;
+                                                 const api::ControlRequest& request) {
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
   const std::string name = path.string();
-  if (name.size() >= sizeof at.sun_path)
+  if (name.size() >= sizeof address.sun_path) {
     return AskError{name + ": the path is too long for a Unix socket"};
-  std::memcpy(at.sun_path, name.c_str(), name.size());
-  const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  }
+  std::memcpy(address.sun_path, name.c_str(), name.size());
+  const UniqueFd fd{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0)};
   const timeval timeout{kControlTimeoutSeconds, 0};
-  (void)::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  (void)::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  const std::string line = boost::json::serialize(api::to_json(request)) + '\n';
+  if (::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
+      ::send(fd.get(), line.data(), line.size(), MSG_NOSIGNAL) != std::ssize(line)) {
+    return socket_error(name);
+  }
   std::string response;
-  bool good = ::connect(fd, reinterpret_cast<const sockaddr*>(&at), sizeof at) == 0;
-  const std::string line = boost::json::serialize(request) + '\n';
-  good = good &&
-         ::send(fd, line.data(), line.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(line.size());
-  std::array<char, 4096> part{};
-  while (good && !response.ends_with('\n') && response.size() < kMaxControlResponse) {
-    const ssize_t got = ::recv(fd, part.data(), part.size(), 0);
-    good = got >= 0;
-    if (got <= 0) break;
-    response.append(part.data(), static_cast<std::size_t>(got));
+  std::array<char, 4096> buffer{};
+  while (!response.ends_with('\n') && response.size() < kMaxControlResponse) {
+    const ssize_t size = ::recv(fd.get(), buffer.data(), buffer.size(), 0);
+    if (size < 0) return socket_error(name);
+    if (size == 0) break;
+    response.append(buffer.data(), static_cast<std::size_t>(size));
   }
-  const int error = errno;
-  ::close(fd);
-  if (!good) {
-    return AskError{name + ": " + std::strerror(error) +
-                    (error == EACCES
-                         ? "; run this command as root"
-                         : "; check that the daemon is running (systemctl status muster)")};
-  }
-  ErrorCode wrong;
-  boost::json::value value = boost::json::parse(response, wrong);
-  if (wrong) return AskError{name + " returned invalid JSON"};
-  if (!is_true(value, "ok")) return AskError{name + ": " + text(value, "error")};
-  return value;
+  ErrorCode error;
+  boost::json::value json = boost::json::parse(response, error);
+  if (error) return AskError{name + " returned invalid JSON"};
+  const auto result = api::from_json<api::ControlResult>(json);
+  if (!result.ok) return AskError{name + ": " + *result.error};
+  return json;
 }
 
 }  // namespace muster::cli

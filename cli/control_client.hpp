@@ -2,9 +2,7 @@
 
 #include <filesystem>
 
-#include <boost/json/object.hpp>
-#include <boost/json/value.hpp>
-
+#include "api/control.hpp"
 #include "base/result.hpp"
 #include "cli/ask.hpp"
 
@@ -13,6 +11,6 @@ namespace muster::cli {
 /// Sends one request to the daemon's control socket, and waits a few seconds for the response. A
 /// refusal by the daemon is an error, too.
 Result<boost::json::value, AskError> ask_control(const std::filesystem::path& path,
-                                                 const boost::json::object& request);
+                                                 const api::ControlRequest& request);
 
 }  // namespace muster::cli

@@ -1,33 +1,44 @@
 #pragma once
 
+// The blocking HTTP client of the commands. Each call takes at most `limit`.
+
 #include <string>
 #include <vector>
 
 #include "base/endpoint.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "cli/url.hpp"
 
 namespace muster::cli {
 
 struct HttpReply {
   unsigned status = 0;
-  std::string body;
+  std::string body;      // at most 1 GiB
+  std::string location;  // the target of a redirect
 };
 
-/// GETs `path` from the daemon at `server`; blocks, for at most `limit`.
-/// Errors: what the connection or the transfer ended with, e.g. connection_refused, timed_out. The
-/// reply is bounded to 1 GiB.
+/// Errors are those of the connection or the transfer, such as connection_refused and timed_out.
 Result<HttpReply> http_get(const Endpoint& server, const std::string& path, Duration limit);
 
-/// How a server answered.
-struct HttpTrial {
-  unsigned status = 0;
-  double milliseconds = 0;
-  std::string error;  // empty: it did
+struct PeerCertificate {
+  std::vector<std::string> hosts;
+  std::string expiry_date;  // empty if the server presented no certificate
+  bool valid = false;       // for the requested host, today
 };
-/// GETs `path` of `host` from each server, all at once, and reads how the answers begin; blocks for
-/// at most `limit`.
-std::vector<HttpTrial> http_try(const std::vector<Endpoint>& servers, const std::string& host,
-                                const std::string& path, Duration limit);
+
+/// The result of a test request, of which only the response header is read.
+struct HttpProbe {
+  std::string error = {};  // empty if the server responded
+  double milliseconds = 0;
+  HttpReply reply = {};
+  PeerCertificate certificate = {};  // set after a TLS handshake, even if no response follows
+};
+
+/// Requests the URL from all servers concurrently, in plain HTTP regardless of its scheme.
+std::vector<HttpProbe> probe_http(const std::vector<Endpoint>& servers, const Url& url,
+                                  Duration limit);
+/// Requests the URL over TLS. Accepts any certificate, in order to describe it.
+HttpProbe probe_https(const Endpoint& server, const Url& url, Duration limit);
 
 }  // namespace muster::cli

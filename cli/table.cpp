@@ -59,11 +59,11 @@ std::string span(double seconds) {
   return std::to_string(whole / 86'400) + " d";
 }
 
-std::string plural(const std::string& count, const std::string& one) {
-  return count + ' ' + one + (count == "1" ? "" : "s");
+std::string span(std::optional<std::int64_t> seconds) {
+  return seconds ? span(static_cast<double>(*seconds)) : std::string{};
 }
 
-std::string table(const std::vector<std::vector<std::string>>& rows) {
+std::string table(const Rows& rows) {
   std::vector<std::vector<std::string>> cells;
   std::vector<std::vector<std::size_t>> columns;
   for (const auto& row : rows) {

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -9,9 +11,11 @@
 
 namespace muster::cli {
 
+using Rows = std::vector<std::vector<std::string>>;
+
 /// Rows of text printed in columns wide enough for their cells, but for single long ones, two
 /// spaces apart; the first row is the heading. No trailing blanks; cells are made printable().
-std::string table(const std::vector<std::vector<std::string>>& rows);
+std::string table(const Rows& rows);
 
 using muster::printable;
 
@@ -24,8 +28,7 @@ std::string fit(std::string_view text, std::size_t rows, std::size_t columns);
 
 /// Seconds as people say them: "3 s", "4 min", "2 h", "5 d".
 std::string span(double seconds);
-
-/// `1 task`, `2 tasks`.
-std::string plural(const std::string& count, const std::string& one);
+/// Returns an empty string if there is no value.
+std::string span(std::optional<std::int64_t> seconds);
 
 }  // namespace muster::cli

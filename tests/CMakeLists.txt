@@ -6,7 +6,7 @@
 #   timing, bpf, vm, page, alerts, long  tests/run leaves the test to tests/stage
 #
 # A test skips by printing "SKIPPED: reason" and exiting with status 77 before its first check.
-set(areas base mesos marathon gossip cluster lb dns edge network metrics dev daemon cli package released chaos)
+set(areas base mesos marathon gossip cluster lb dns edge network metrics dev api daemon cli package released chaos)
 
 include(doctest)
 set(tests_together ${CMAKE_UNITY_BUILD})

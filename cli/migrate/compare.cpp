@@ -1,145 +1,112 @@
 #include "cli/migrate/compare.hpp"
 
-#include <optional>
 #include <string_view>
-#include <utility>
 
-#include <boost/json.hpp>
+#include <boost/json/parse.hpp>
 
 #include "cli/ask.hpp"
 #include "cli/http_client.hpp"
-#include "cli/migrate/json_settings.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/probe.hpp"
 
 namespace muster::cli {
 namespace {
 
-namespace json = boost::json;
+constexpr Duration kServerTimeout{30'000};  // dcos-net takes seconds for thousands of VIPs
+constexpr std::size_t kMaxPrintedLines = 20;
+constexpr std::string_view kVipsRoute = "/v1/vips";
+constexpr std::string_view kZoneRoute = "/v1/axfr";
 
-constexpr Duration kPatience{30'000};  // dcos-net takes seconds for thousands of VIPs
-constexpr std::size_t kMostShown = 20;
-constexpr std::string_view kVips = "/v1/vips";
-constexpr std::string_view kZone = "/v1/axfr";
-
-struct Other {
-  Endpoint at;
-  std::string path;                     // that both begin with: of a proxy before it
-  std::vector<std::string_view> asked;  // one after the other, until there is one
+/// A dcos-net or Mesos-DNS server.
+struct ComparedServer {
+  Endpoint endpoint;
+  std::string prefix;                    // the path of a reverse proxy
+  std::vector<std::string_view> routes;  // to try, in order
 };
 
-/// Error: in words.
-Result<Other, std::string> find_other(const std::string& url) {
-  constexpr std::string_view kScheme = "http://";
-  const std::string expected =
-      ": expected a URL like http://127.0.0.1:62080 (dcos-net) or "
-      "http://10.0.0.1:8123 (Mesos-DNS)";
-  std::string rest = url;
-  if (lower_case(rest).starts_with("https://")) {
-    return url +
+/// The error is a message for the user.
+Result<ComparedServer, std::string> find_server(const std::string& text) {
+  const auto url = parse_url(text);
+  if (url && url->https) {
+    return text +
            ": HTTPS is not supported; run this on a dcos-net node with http://127.0.0.1:62080";
   }
-  if (lower_case(rest).starts_with(kScheme)) rest.erase(0, kScheme.size());
-  const std::size_t slash = std::min(rest.find('/'), rest.size());
-  Other other{.at = {IpAddress{IpAddress::V4{}}, *Port::from(1)},
-              .path = rest.substr(slash),
-              .asked = {kVips, kZone}};
-  while (other.path.ends_with('/')) other.path.pop_back();
-  for (const std::string_view ending : {kVips, kZone, std::string_view{"/v1"}}) {
-    if (!other.path.ends_with(ending)) continue;
-    other.path.resize(other.path.size() - ending.size());
-    if (ending != "/v1") other.asked = {ending};
+  if (!url || !url->has_port) {
+    return text +
+           ": expected a URL like http://127.0.0.1:62080 (dcos-net) or http://10.0.0.1:8123 "
+           "(Mesos-DNS)";
+  }
+  const auto endpoint = resolve_url(*url);
+  if (!endpoint) return text + ": cannot resolve " + url->host;
+  ComparedServer server{*endpoint, url->path, {kVipsRoute, kZoneRoute}};
+  while (server.prefix.ends_with('/')) server.prefix.pop_back();
+  for (const std::string_view suffix : {kVipsRoute, kZoneRoute, std::string_view{"/v1"}}) {
+    if (!server.prefix.ends_with(suffix)) continue;
+    server.prefix.resize(server.prefix.size() - suffix.size());
+    if (suffix != "/v1") server.routes = {suffix};
     break;
   }
-  const std::string place = rest.substr(0, slash);
-  if (const auto at = Endpoint::parse(place)) {
-    other.at = *at;
-    return other;
-  }
-  const std::size_t colon = std::min(place.rfind(':'), place.size());
-  const auto port = colon < place.size() ? Port::parse(place.substr(colon + 1)) : std::nullopt;
-  const std::string host = place.substr(0, colon);
-  if (!port || host.empty() || host.find(':') != std::string::npos) return url + expected;
-  const auto found = system_resolve(host);
-  if (found.empty()) return url + ": cannot resolve " + host;
-  other.at = {found.front(), *port};
-  return other;
+  return server;
 }
 
-struct Answer {
-  unsigned status = 0;
-  json::value body;
-};
-
-/// Error: in words.
-Result<Answer, std::string> ask_other(const Endpoint& at, const std::string& path) {
-  const std::string where = to_string(at) + path;
-  const auto reply = http_get(at, path, kPatience);
-  if (!reply) return "cannot reach " + where + ": " + reply.error().message();
-  if (reply->status != 200) return Answer{reply->status, {}};
-  boost::system::error_code error;
-  json::value body = json::parse(reply->body, error);
-  if (error) return where + " returned invalid JSON";
-  return Answer{reply->status, std::move(body)};
-}
-
-void show_lines(const char* title, const std::vector<std::string>& lines) {
+void print_section(const std::string& title, const std::vector<std::string>& lines) {
   if (lines.empty()) return;
-  print(std::string{title} + '\n');
-  for (std::size_t i = 0; i < lines.size() && i < kMostShown; ++i) {
+  print(title + '\n');
+  for (std::size_t i = 0; i < lines.size() && i < kMaxPrintedLines; ++i) {
     print("  " + printable(lines[i]) + '\n');
   }
-  if (lines.size() > kMostShown) {
-    print("  and " + std::to_string(lines.size() - kMostShown) + " more (use --json to see all)\n");
+  if (lines.size() > kMaxPrintedLines) {
+    print("  and " + std::to_string(lines.size() - kMaxPrintedLines) +
+          " more (use --json to see all)\n");
   }
 }
 
-json::array array_of(const std::vector<std::string>& lines) {
-  json::array out;
-  for (const std::string& line : lines) out.emplace_back(line);
-  return out;
-}
-
-int show_comparison(const Target& target, const Comparison& found) {
+int show_comparison(const Target& target, const api::Comparison& comparison) {
   if (target.json) {
-    print_json(json::object{{"alike", array_of(found.alike)},
-                            {"better", array_of(found.better)},
-                            {"look", array_of(found.look)}});
+    print_json(api::to_json(comparison));
   } else {
-    show_lines("identical", found.alike);
-    show_lines("intended differences", found.better);
-    show_lines("differences to review before migrating", found.look);
-    if (found.look.empty()) print("no differences to review before migrating\n");
+    print_section("identical", comparison.alike);
+    print_section("intended differences", comparison.better);
+    print_section("differences to review before migrating", comparison.look);
+    if (comparison.look.empty()) print("no differences to review before migrating\n");
   }
-  return found.look.empty() ? kGood : kTrouble;
+  return comparison.look.empty() ? kGood : kTrouble;
 }
 
-int show_vips_beside(const Target& target, const json::value& theirs) {
-  const auto vips = ask_daemon(target, std::string{kVips});
+int compare_with_dcos_net(const Target& target, const api::Vips& dcos_vips) {
+  const auto vips = ask_daemon(target, std::string{kVipsRoute});
   if (!vips) return complain(target, vips.error());
   const auto tasks = ask_daemon(target, "/v1/tasks");
   if (!tasks) return complain(target, tasks.error());
-  return show_comparison(target, compare_vips(theirs, {*vips, *tasks}, system_resolve));
+  return show_comparison(target, compare_vips(dcos_vips, api::from_json<api::Vips>(*vips),
+                                              api::from_json<api::Tasks>(*tasks), system_resolve));
 }
 
-int show_names_beside(const Target& target, const json::value& theirs) {
-  const auto ours = ask_daemon(target, std::string{kZone});
-  if (!ours) return complain(target, ours.error());
-  return show_comparison(target, compare_names(theirs, *ours));
+int compare_with_mesos_dns(const Target& target, const boost::json::value& mesos_dns_zone) {
+  const auto zone = ask_daemon(target, std::string{kZoneRoute});
+  if (!zone) return complain(target, zone.error());
+  return show_comparison(target, compare_names(mesos_dns_zone, *zone));
 }
 
 }  // namespace
 
 int compare(const Target& target, const std::string& url) {
-  const auto other = find_other(url);
-  if (!other) return complain(other.error(), kUsage);
-  for (const std::string_view path : other->asked) {
-    const auto answer = ask_other(other->at, other->path + std::string{path});
-    if (!answer) return complain(answer.error());
-    if (answer->status != 200) continue;
-    if (path == kVips && answer->body.is_array()) return show_vips_beside(target, answer->body);
-    if (path == kZone && at(answer->body, "Records") != nullptr) {
-      return show_names_beside(target, answer->body);
+  const auto server = find_server(url);
+  if (!server) return complain(server.error(), kUsage);
+  for (const std::string_view route : server->routes) {
+    const std::string path = server->prefix + std::string{route};
+    const std::string resource = to_string(server->endpoint) + path;
+    const auto reply = http_get(server->endpoint, path, kServerTimeout);
+    if (!reply) return complain("cannot reach " + resource + ": " + reply.error().message());
+    if (reply->status != 200) continue;
+    ErrorCode error;
+    const boost::json::value body = boost::json::parse(reply->body, error);
+    if (error) return complain(resource + " returned invalid JSON");
+    if (route == kVipsRoute && body.is_array()) {
+      return compare_with_dcos_net(target, api::from_json<api::Vips>(body));
+    }
+    if (route == kZoneRoute && body.is_object() && body.get_object().contains("Records")) {
+      return compare_with_mesos_dns(target, body);
     }
   }
   return complain(url +

@@ -1,41 +1,32 @@
 #pragma once
 
-#include <cstddef>
 #include <functional>
 #include <string>
 #include <vector>
 
 #include <boost/json/value.hpp>
 
+#include "api/cluster.hpp"
+#include "api/reports.hpp"
 #include "base/endpoint.hpp"
 #include "cli/commands.hpp"
 
 namespace muster::cli {
 
-/// What another balancer or name server says, held against what muster would say in its place.
-struct Comparison {
-  std::vector<std::string> alike;   // "42 VIPs"
-  std::vector<std::string> better;  // differs on purpose
-  std::vector<std::string> look;    // to be understood before anybody relies on muster
-};
+using HostLookup = std::function<std::vector<IpAddress>(const std::string&)>;
 
-/// What muster has: its /v1/vips and /v1/tasks.
-struct OurVips {
-  const boost::json::value& vips;
-  const boost::json::value& tasks;
-};
+/// Compares the VIPs of dcos-net with muster's VIPs and tasks. dcos-net does not list the addresses
+/// of named VIPs, so `lookup` resolves them; on a dcos-net node, the system resolver does that.
+api::Comparison compare_vips(const api::Vips& dcos_vips, const api::Vips& vips,
+                             const api::Tasks& tasks, const HostLookup& lookup);
 
-/// `theirs` is the answer of dcos-net to GET /v1/vips. It has no addresses of named VIPs; `resolve`
-/// gives what this machine's resolver has for a name, which beside dcos-net is its word.
-Comparison compare_vips(const boost::json::value& theirs, const OurVips& ours,
-                        const std::function<std::vector<IpAddress>(const std::string&)>& resolve);
+/// Compares two responses of `/v1/axfr`, whose format Mesos-DNS defines.
+api::Comparison compare_names(const boost::json::value& mesos_dns_zone,
+                              const boost::json::value& muster_zone);
 
-/// Both are answers to GET /v1/axfr, as Mesos-DNS gives it.
-Comparison compare_names(const boost::json::value& theirs, const boost::json::value& ours);
-
-/// `muster compare URL`: asks the server there for /v1/vips or, if it has none, for /v1/axfr, and
-/// this node's daemon for the same. kGood: nothing to look at; kTrouble: something; kFailed: no
-/// answer; kUsage: no such URL.
+/// `muster compare URL`: compares the server's `/v1/vips`, or else its `/v1/axfr`, with the local
+/// daemon's. Returns kTrouble if there are differences to review, kFailed if a request fails, and
+/// kUsage if the URL is invalid.
 int compare(const Target& target, const std::string& url);
 
 }  // namespace muster::cli

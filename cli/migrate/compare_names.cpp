@@ -6,10 +6,8 @@
 
 #include <boost/json.hpp>
 
-#include "cli/ask.hpp"
+#include "base/text.hpp"
 #include "cli/migrate/compare.hpp"
-#include "cli/migrate/json_settings.hpp"
-#include "cli/table.hpp"
 
 namespace muster::cli {
 namespace {
@@ -17,52 +15,56 @@ namespace {
 namespace json = boost::json;
 
 constexpr std::size_t kMaxLabel = 63;
+constexpr std::size_t kMaxListedValues = 3;
 constexpr std::string_view kNoPort = ":0";
 
 using Values = std::set<std::string>;
-using NameTable = std::map<std::string, Values>;  // names in lower case, without the last dot
+using NameTable = std::map<std::string, Values>;  // by lowercase name, without the final dot
 
 std::string without_last_dot(std::string name) {
   if (name.ends_with('.')) name.pop_back();
   return name;
 }
 
-NameTable table_of(const json::value& answer, std::string_view type) {
+/// Returns the normalized domain name at a JSON pointer, or an empty string.
+std::string name_at(const json::value& zone, std::string_view pointer) {
+  json::error_code missing;
+  const json::value* const name = zone.find_pointer(pointer, missing);
+  return name != nullptr && name->is_string() ? without_last_dot(ascii_lower(name->get_string()))
+                                              : "";
+}
+
+NameTable table_of(const json::value& zone, std::string_view type) {
   NameTable out;
-  const json::value* const records = at(answer, "Records");
-  const json::value* const names = records == nullptr ? nullptr : at(*records, type);
+  json::error_code missing;
+  const json::value* const names = zone.find_pointer("/Records/" + std::string{type}, missing);
   if (names == nullptr || !names->is_object()) return out;
   for (const auto& [name, values] : names->get_object()) {
-    Values& all = out[without_last_dot(lower_case(name))];
-    for (const json::value& value : items(values)) {
-      if (value.is_string()) all.insert(lower_case(value.get_string()));
+    Values& all = out[without_last_dot(ascii_lower(name))];
+    if (!values.is_array()) continue;
+    for (const json::value& value : values.get_array()) {
+      if (value.is_string()) all.insert(ascii_lower(value.get_string()));
     }
   }
   return out;
 }
 
-std::string some_of(const Values& values) {
-  constexpr std::size_t kMost = 3;
-  std::string out;
-  std::size_t count = 0;
-  for (const std::string& value : values) {
-    if (count++ == kMost) return out + ", …";
-    out += (out.empty() ? "" : ", ") + value;
+std::string abbreviate(const Values& values) {
+  std::vector<std::string> listed{values.begin(), values.end()};
+  if (listed.size() > kMaxListedValues) {
+    listed.resize(kMaxListedValues);
+    listed.emplace_back("…");
   }
-  return out;
+  return join(listed);
 }
 
 bool has_long_label(std::string_view name) {
-  for (std::size_t from = 0; from < name.size();) {
-    const std::size_t dot = std::min(name.find('.', from), name.size());
-    if (dot - from > kMaxLabel) return true;
-    from = dot + 1;
-  }
-  return false;
+  return std::ranges::any_of(split(name, "."), [](auto label) { return label.size() > kMaxLabel; });
 }
 
-/// Where SRV records lead, by address: `10.0.0.1:80` for `web-1-s0.marathon.mesos.:80`.
-Values places_of(const Values& targets, const NameTable& addresses) {
+/// Resolves SRV targets: `10.0.0.1:80` for `web-1-s0.marathon.mesos.:80`. Returns the targets
+/// unchanged if one of them has no address.
+Values resolve_targets(const Values& targets, const NameTable& addresses) {
   Values out;
   for (const std::string& target : targets) {
     const std::size_t colon = std::min(target.rfind(':'), target.size());
@@ -73,8 +75,8 @@ Values places_of(const Values& targets, const NameTable& addresses) {
   return out;
 }
 
-/// Differences of one kind, of which one is shown.
-struct Kind {
+/// Counts the differences of one kind, and keeps the first as an example.
+struct DifferenceGroup {
   std::size_t count = 0;
   std::string example;
   void add(const std::string& name) {
@@ -84,113 +86,123 @@ struct Kind {
 
 class NameComparer {
  public:
-  NameComparer(const json::value& theirs, const json::value& ours)
-      : theirs_{theirs},
-        ours_{ours},
-        domain_{'.' + without_last_dot(lower_case(text(theirs, "Domain")))},
-        server_{without_last_dot(lower_case(text(theirs, "Mname")))},
-        addresses_{table_of(ours, "As")},
-        addresses_there_{table_of(theirs, "As")} {}
+  NameComparer(const json::value& mesos_dns_zone, const json::value& muster_zone)
+      : mesos_dns_zone_{mesos_dns_zone},
+        muster_zone_{muster_zone},
+        domain_{'.' + name_at(mesos_dns_zone, "/Domain")},
+        server_name_{name_at(mesos_dns_zone, "/Mname")},
+        muster_addresses_{table_of(muster_zone, "As")},
+        mesos_dns_addresses_{table_of(mesos_dns_zone, "As")} {}
 
-  Comparison run() {
-    const std::string here = '.' + without_last_dot(lower_case(text(ours_, "Domain")));
-    if (here != domain_) {
-      out_.look.push_back("the domain is " + domain_ + " in Mesos-DNS and " + here +
-                          " in muster: set dns.domain");
-      return std::move(out_);
+  api::Comparison run() {
+    const std::string muster_domain = '.' + name_at(muster_zone_, "/Domain");
+    if (muster_domain != domain_) {
+      result_.look.push_back("the domain is " + domain_ + " in Mesos-DNS and " + muster_domain +
+                             " in muster: set dns.domain");
+      return std::move(result_);
     }
     for (const char* const type : {"As", "AAAAs", "SRVs"}) compare_type(type);
-    out_.alike.push_back(plural(std::to_string(alike_), "name"));
-    if (alike_ == 0 && out_.look.size() > 1) {
-      out_.look.insert(
-          out_.look.begin(),
+    result_.alike.push_back(plural(identical_, "name"));
+    if (identical_ == 0 && result_.look.size() > 1) {
+      result_.look.insert(
+          result_.look.begin(),
           "no identical names: check that Mesos-DNS and muster belong to the same cluster");
     }
-    say(agent_there_,
+    summarize(
+        agent_address_in_mesos_dns_,
         "the Mesos agent's address in Mesos-DNS and the container's address in muster: to match "
         "Mesos-DNS, set dns.ip_sources = [\"host\", \"netinfo\"]",
-        out_.look);
-    say(agent_here_,
+        result_.look);
+    summarize(
+        agent_address_in_muster_,
         "the container's address in Mesos-DNS and the Mesos agent's address in muster: to match "
         "Mesos-DNS, set dns.ip_sources = [\"netinfo\", \"host\"]",
-        out_.look);
-    say(port_zero_, "an unusable SRV record with port 0 in Mesos-DNS, which muster omits",
-        out_.better);
-    say(reached_, "a different SRV target in muster: the address on which the port is open",
-        out_.better);
-    say(renamed_, "SRV targets with different names but the same addresses", out_.better);
-    say(long_, "a label longer than the DNS limit of 63 bytes, which muster truncates",
-        out_.better);
-    say(numbers_, "a different master's address: muster numbers the masters in address order",
-        out_.better);
-    say(schedulers_,
+        result_.look);
+    summarize(port_zero_, "an unusable SRV record with port 0 in Mesos-DNS, which muster omits",
+              result_.better);
+    summarize(other_task_address_,
+              "a different SRV target in muster: the address on which the port is open",
+              result_.better);
+    summarize(renamed_targets_, "SRV targets with different names but the same addresses",
+              result_.better);
+    summarize(long_labels_, "a label longer than the DNS limit of 63 bytes, which muster truncates",
+              result_.better);
+    summarize(master_numbers_,
+              "a different master's address: muster numbers the masters in address order",
+              result_.better);
+    summarize(
+        schedulers_,
         "a record in Mesos-DNS that requires the scheduler's PID: set mesos.mode = \"poll\" to get "
         "it in muster",
-        out_.look);
-    say(more_, "a record only in muster", out_.better);
-    return std::move(out_);
+        result_.look);
+    summarize(muster_only_, "a record only in muster", result_.better);
+    return std::move(result_);
   }
 
  private:
-  static void say(const Kind& kind, const std::string& what, std::vector<std::string>& to) {
-    if (kind.count == 0) return;
-    to.push_back(plural(std::to_string(kind.count), "name") +
-                 (kind.count == 1 ? " has " : " have ") + what + " (" + kind.example + ')');
+  static void summarize(const DifferenceGroup& group, const std::string& description,
+                        std::vector<std::string>& lines) {
+    if (group.count == 0) return;
+    lines.push_back(plural(group.count, "name") + (group.count == 1 ? " has " : " have ") +
+                    description + " (" + group.example + ')');
   }
 
   void compare_type(std::string_view type) {
-    const NameTable there = table_of(theirs_, type);
-    const NameTable here = type == "As" ? addresses_ : table_of(ours_, type);
-    const std::string shown_type{type.substr(0, type.size() - 1)};
-    for (const auto& [name, values] : there) {
-      if (name == server_) continue;  // each server's own
-      const auto found = here.find(name);
-      if (found != here.end() && found->second == values) {
-        ++alike_;
-      } else if (found == here.end()) {
-        only_there(shown_type, name, values);
+    const NameTable in_mesos_dns = table_of(mesos_dns_zone_, type);
+    const NameTable in_muster = type == "As" ? muster_addresses_ : table_of(muster_zone_, type);
+    const std::string record_type{type.substr(0, type.size() - 1)};
+    for (const auto& [name, values] : in_mesos_dns) {
+      if (name == server_name_) continue;  // Each server lists its own address.
+      const auto found = in_muster.find(name);
+      if (found != in_muster.end() && found->second == values) {
+        ++identical_;
+      } else if (found == in_muster.end()) {
+        classify_missing(record_type, name, values);
       } else {
-        differ(shown_type, name, values, found->second);
+        classify_difference(record_type, name, values, found->second);
       }
     }
-    for (const auto& [name, values] : here) {
-      if (!there.contains(name) && name != server_) more_.add(name);
+    for (const auto& [name, values] : in_muster) {
+      if (!in_mesos_dns.contains(name) && name != server_name_) muster_only_.add(name);
     }
   }
 
-  void only_there(const std::string& type, const std::string& name, const Values& values) {
+  void classify_missing(const std::string& type, const std::string& name, const Values& values) {
     const bool no_port = type == "SRV" && std::ranges::all_of(values, [](const std::string& value) {
                            return value.ends_with(kNoPort);
                          });
     if (no_port) return port_zero_.add(name);
-    if (has_long_label(name)) return long_.add(name);
+    if (has_long_label(name)) return long_labels_.add(name);
     if (name.starts_with("_framework._tcp.")) return schedulers_.add(name);
-    out_.look.push_back(name + " (" + type + ") is " + some_of(values) +
-                        " in Mesos-DNS and missing in muster");
+    result_.look.push_back(name + " (" + type + ") is " + abbreviate(values) +
+                           " in Mesos-DNS and missing in muster");
   }
 
-  void differ(const std::string& type, const std::string& name, const Values& there,
-              const Values& here) {
-    if (is_numbered_master(name)) return numbers_.add(name);
+  void classify_difference(const std::string& type, const std::string& name,
+                           const Values& in_mesos_dns, const Values& in_muster) {
+    if (is_numbered_master(name)) return master_numbers_.add(name);
     if (type == "SRV") {
-      Values usable = there;
+      Values usable = in_mesos_dns;
       if (std::erase_if(usable, [](const auto& value) { return value.ends_with(kNoPort); }) > 0 &&
-          usable == here) {
+          usable == in_muster) {
         return port_zero_.add(name);
       }
-      if (places_of(usable, addresses_there_) == places_of(here, addresses_)) {
-        return renamed_.add(name);
+      if (resolve_targets(usable, mesos_dns_addresses_) ==
+          resolve_targets(in_muster, muster_addresses_)) {
+        return renamed_targets_.add(name);
       }
-      if (of_tasks(there) == of_tasks(here)) return reached_.add(name);
+      if (task_names(in_mesos_dns) == task_names(in_muster)) return other_task_address_.add(name);
     } else if (name.ends_with(domain_)) {
-      // The agent's address has a name of its own.
+      // The `.slave` name always has the Mesos agent's address.
       const std::string agent = name.substr(0, name.size() - domain_.size()) + ".slave" + domain_;
-      const auto found = addresses_.find(agent);
-      if (found != addresses_.end() && found->second == there) return agent_there_.add(name);
-      if (found != addresses_.end() && found->second == here) return agent_here_.add(name);
+      const auto found = muster_addresses_.find(agent);
+      if (found != muster_addresses_.end() && found->second == in_mesos_dns)
+        return agent_address_in_mesos_dns_.add(name);
+      if (found != muster_addresses_.end() && found->second == in_muster)
+        return agent_address_in_muster_.add(name);
     }
-    out_.look.push_back(name + " (" + type + ") is " + some_of(there) + " in Mesos-DNS and " +
-                        some_of(here) + " in muster");
+    result_.look.push_back(name + " (" + type + ") is " + abbreviate(in_mesos_dns) +
+                           " in Mesos-DNS and " + abbreviate(in_muster) + " in muster");
   }
 
   bool is_numbered_master(std::string_view name) const {
@@ -201,9 +213,9 @@ class NameComparer {
     return !number.empty() && number.find_first_not_of("0123456789") == std::string_view::npos;
   }
 
-  /// The same target for whichever address of a task it is: `.slave` is its agent's, and
-  /// `ip-9-0-2-130.` before its name the one of its addresses that a port is open at.
-  Values of_tasks(const Values& values) const {
+  /// Reduces SRV targets to task names. Removes `.slave`, which selects the agent's address, and a
+  /// prefix like `ip-9-0-2-130.`, which selects one of the task's addresses.
+  Values task_names(const Values& values) const {
     Values out;
     for (std::string value : values) {
       if (value.starts_with("ip-")) value.erase(0, value.find('.') + 1);
@@ -214,29 +226,29 @@ class NameComparer {
     return out;
   }
 
-  const json::value& theirs_;
-  const json::value& ours_;
-  std::string domain_;  // with its dot
-  std::string server_;
-  NameTable addresses_;  // here, IPv4
-  NameTable addresses_there_;
-  Comparison out_;
-  std::size_t alike_ = 0;
-  Kind agent_there_;
-  Kind agent_here_;
-  Kind port_zero_;
-  Kind reached_;
-  Kind renamed_;
-  Kind long_;
-  Kind numbers_;
-  Kind schedulers_;
-  Kind more_;
+  const json::value& mesos_dns_zone_;
+  const json::value& muster_zone_;
+  std::string domain_;  // with a leading dot
+  std::string server_name_;
+  NameTable muster_addresses_;  // IPv4 only
+  NameTable mesos_dns_addresses_;
+  api::Comparison result_;
+  std::size_t identical_ = 0;
+  DifferenceGroup agent_address_in_mesos_dns_;
+  DifferenceGroup agent_address_in_muster_;
+  DifferenceGroup port_zero_;
+  DifferenceGroup other_task_address_;
+  DifferenceGroup renamed_targets_;
+  DifferenceGroup long_labels_;
+  DifferenceGroup master_numbers_;
+  DifferenceGroup schedulers_;
+  DifferenceGroup muster_only_;
 };
 
 }  // namespace
 
-Comparison compare_names(const json::value& theirs, const json::value& ours) {
-  return NameComparer{theirs, ours}.run();
+api::Comparison compare_names(const json::value& mesos_dns_zone, const json::value& muster_zone) {
+  return NameComparer{mesos_dns_zone, muster_zone}.run();
 }
 
 }  // namespace muster::cli

@@ -5,185 +5,179 @@
 #include <string_view>
 #include <utility>
 
-#include <boost/json.hpp>
-
-#include "cli/ask.hpp"
+#include "base/id.hpp"
+#include "base/text.hpp"
 #include "cli/migrate/compare.hpp"
-#include "cli/migrate/json_settings.hpp"
 #include "cli/show/backend_states.hpp"
 #include "cli/show/find_vip.hpp"
-#include "cli/table.hpp"
 
 namespace muster::cli {
 namespace {
 
-namespace json = boost::json;
+/// A sample suffices, because all addresses are derived by the same rule.
+constexpr std::size_t kMaxLookups = 64;
 
-constexpr std::string_view kVipZone = ".l4lb.thisdcos.directory";
-constexpr std::size_t kMostResolved = 64;  // names asked for: others follow by the same rule
-
-/// `web.marathon:80/tcp` for `web.marathon.l4lb.thisdcos.directory:80`, as label_of() has ours.
-/// dcos-net writes an IPv6 address without brackets.
-std::string label_there(const json::value& vip) {
-  const std::string whole = lower_case(text(vip, "vip"));
-  const std::size_t colon = std::min(whole.rfind(':'), whole.size());
-  std::string host = whole.substr(0, colon);
+/// Converts a VIP of dcos-net to the format of label_of(): `web.marathon:80/tcp`. dcos-net writes
+/// IPv6 addresses without brackets.
+std::string dcos_label(const api::Vip& vip) {
+  const std::string name = ascii_lower(vip.vip);
+  const std::size_t colon = std::min(name.rfind(':'), name.size());
+  std::string host = name.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
-  if (host.ends_with(kVipZone)) host.resize(host.size() - kVipZone.size());
+  if (host.ends_with(kVipSuffix)) host.resize(host.size() - kVipSuffix.size());
   if (const auto address = IpAddress::parse(host)) host = address->to_string();
-  return host + whole.substr(colon) + '/' + lower_case(text(vip, "protocol"));
+  return host + name.substr(colon) + '/' + ascii_lower(vip.protocol);
 }
 
-std::optional<IpAddress> address_in(const std::string& label) {
+std::optional<IpAddress> literal_address(const std::string& label) {
   return IpAddress::parse(label.substr(0, label.rfind(':')));
 }
 
-/// A VIP on each side.
-struct Sides {
-  bool there = false;
-  bool here = false;
-  std::set<Endpoint> backends;                       // there
-  std::map<Endpoint, const json::value*> endpoints;  // of tasks that declare it here
-  std::set<IpAddress> addresses;                     // here
+/// One VIP as dcos-net and muster see it.
+struct ComparedVip {
+  bool in_dcos = false;
+  bool in_muster = false;
+  std::set<Endpoint> dcos_backends;
+  std::map<Endpoint, const api::Task*> endpoints;  // of the tasks that declare the VIP in muster
+  std::set<IpAddress> addresses;                   // in muster
 };
 
 class VipComparer {
  public:
-  VipComparer(const json::value& theirs, const OurVips& ours) {
-    for (const json::value& vip : items(theirs)) {
-      Sides& sides = sides_[label_there(vip)];
-      sides.there = true;
-      for (const json::value& backend : list(vip, "backend")) {
-        const auto address = IpAddress::parse(text(backend, "ip"));
-        const auto port = Port::parse(text(backend, "port"));
-        if (address && port) sides.backends.insert({*address, *port});
+  VipComparer(const api::Vips& dcos_vips, const api::Vips& vips, const api::Tasks& tasks) {
+    for (const api::Vip& vip : dcos_vips) {
+      ComparedVip& entry = vips_[dcos_label(vip)];
+      entry.in_dcos = true;
+      for (const api::Backend& backend : vip.backend) {
+        const auto address = IpAddress::parse(backend.ip);
+        const auto port = Port::from(backend.port);
+        if (address && port) entry.dcos_backends.insert({*address, *port});
       }
     }
-    for (const json::value& vip : items(ours.vips)) {
-      Sides& sides = sides_[label_of(vip)];
-      sides.here = true;
-      if (const auto at = Endpoint::parse(text(vip, "address")))
-        sides.addresses.insert(at->address);
+    for (const api::Vip& vip : vips) {
+      ComparedVip& entry = vips_[label_of(vip)];
+      entry.in_muster = true;
+      if (const auto parsed = Endpoint::parse(vip.address)) entry.addresses.insert(parsed->address);
     }
-    for (const json::value& task : items(ours.tasks)) add(task);
+    for (const api::Task& task : tasks) add_task(task);
   }
 
-  Comparison run(const std::function<std::vector<IpAddress>(const std::string&)>& resolve) {
-    for (const auto& [label, sides] : sides_) {
-      if (sides.there && sides.here) {
-        compare_backends(label, sides);
-      } else if (sides.there) {
-        only_there(label, sides);
-      } else if (sides.here) {
-        only_here(label, sides);
+  api::Comparison run(const HostLookup& lookup) {
+    for (const auto& [label, entry] : vips_) {
+      if (entry.in_dcos && entry.in_muster) {
+        compare_backends(label, entry);
+      } else if (entry.in_dcos) {
+        report_dcos_only(label, entry);
+      } else if (entry.in_muster) {
+        report_muster_only(label, entry);
       }
     }
-    const std::size_t both = alike_ + differing_;
-    if (both == 0 && out_.look.size() > 1) {
-      out_.look.insert(
-          out_.look.begin(),
+    const std::size_t common = identical_ + differing_;
+    if (common == 0 && result_.look.size() > 1) {
+      result_.look.insert(
+          result_.look.begin(),
           "no VIPs in common: check that dcos-net and muster belong to the same cluster");
     }
-    out_.alike.push_back(plural(std::to_string(alike_), "VIP") + " with the same backends");
-    compare_addresses(resolve);
-    return std::move(out_);
+    result_.alike.push_back(plural(identical_, "VIP") + " with the same backends");
+    compare_addresses(lookup);
+    return std::move(result_);
   }
 
  private:
-  void add(const json::value& task) {
-    for (const json::value& port : list(task, "ports")) {
-      for (const json::value& vip : list(port, "vips")) {
-        if (!vip.is_string()) continue;
-        const std::string label{vip.get_string()};
-        const auto vip_address = address_in(label);
-        Sides& sides = sides_[label];
-        for (const json::value& one : list(port, "endpoints")) {
-          const auto at =
-              one.is_string() ? Endpoint::parse(std::string_view{one.get_string()}) : std::nullopt;
-          if (!at || (vip_address && vip_address->family() != at->address.family())) continue;
-          sides.endpoints.emplace(*at, &task);
+  void add_task(const api::Task& task) {
+    for (const api::TaskPort& port : task.ports) {
+      for (const std::string& label : port.vips) {
+        const auto vip_address = literal_address(label);
+        ComparedVip& entry = vips_[label];
+        for (const std::string& text : port.endpoints) {
+          const auto parsed = Endpoint::parse(text);
+          if (!parsed || (vip_address && vip_address->family() != parsed->address.family()))
+            continue;
+          entry.endpoints.emplace(*parsed, &task);
         }
       }
     }
   }
 
-  void compare_backends(const std::string& label, const Sides& sides) {
-    const std::size_t before = out_.look.size();
-    for (const Endpoint& backend : sides.backends) {
-      if (sides.endpoints.contains(backend)) continue;
-      out_.look.push_back(label + ": " + to_string(backend) +
-                          " is a backend in dcos-net, but muster has no task that declares it");
+  void compare_backends(const std::string& label, const ComparedVip& entry) {
+    const std::size_t before = result_.look.size();
+    for (const Endpoint& backend : entry.dcos_backends) {
+      if (entry.endpoints.contains(backend)) continue;
+      result_.look.push_back(label + ": " + to_string(backend) +
+                             " is a backend in dcos-net, but muster has no task that declares it");
     }
-    for (const auto& [endpoint, task] : sides.endpoints) {
-      if (sides.backends.contains(endpoint) || !is_fit(*task)) continue;
-      out_.look.push_back(label + ": " + to_string(endpoint) + " (" + text(*task, "id") +
-                          ") is a backend in muster but not in dcos-net");
+    for (const auto& [endpoint, task] : entry.endpoints) {
+      if (entry.dcos_backends.contains(endpoint) || !is_eligible(*task)) continue;
+      result_.look.push_back(label + ": " + to_string(endpoint) + " (" + task->id +
+                             ") is a backend in muster but not in dcos-net");
     }
-    ++(out_.look.size() == before ? alike_ : differing_);
+    ++(result_.look.size() == before ? identical_ : differing_);
   }
 
-  void only_there(const std::string& label, const Sides& sides) {
-    if (sides.endpoints.empty()) {
-      out_.look.push_back(label + " is a VIP in dcos-net, but muster has no task that declares it");
-    } else if (address_in(label)) {
-      out_.better.push_back(label +
-                            " is rejected by muster: the address belongs to a host or a named VIP, "
-                            "whose connections it would capture");
+  void report_dcos_only(const std::string& label, const ComparedVip& entry) {
+    if (entry.endpoints.empty()) {
+      result_.look.push_back(label +
+                             " is a VIP in dcos-net, but muster has no task that declares it");
+    } else if (literal_address(label)) {
+      result_.better.push_back(
+          label +
+          " is rejected by muster: the address belongs to a host or a named VIP, "
+          "whose connections it would capture");
     } else {
-      out_.look.push_back(label + " has no address in muster yet");
+      result_.look.push_back(label + " has no address in muster yet");
     }
   }
 
-  void only_here(const std::string& label, const Sides& sides) {
+  void report_muster_only(const std::string& label, const ComparedVip& entry) {
     const bool usable = std::ranges::any_of(
-        sides.endpoints, [](const auto& endpoint) { return is_fit(*endpoint.second); });
+        entry.endpoints, [](const auto& endpoint) { return is_eligible(*endpoint.second); });
     if (usable) {
-      out_.look.push_back(label + " is a VIP in muster but not in dcos-net");
+      result_.look.push_back(label + " is a VIP in muster but not in dcos-net");
     } else {
-      out_.better.push_back(label +
-                            " has no healthy backend: muster refuses connections immediately, "
-                            "while with dcos-net they hang");
+      result_.better.push_back(label +
+                               " has no healthy backend: muster refuses connections immediately, "
+                               "while with dcos-net they hang");
     }
   }
 
-  // Clients may hold an address for longer than a node is switched.
-  void compare_addresses(const std::function<std::vector<IpAddress>(const std::string&)>& resolve) {
+  // The addresses must match, because clients may cache them beyond the migration of a node.
+  void compare_addresses(const HostLookup& lookup) {
     std::size_t same = 0;
-    std::size_t asked = 0;
-    for (const auto& one : sides_) {
-      const std::string& label = one.first;
-      const Sides& sides = one.second;
-      if (!sides.there || !sides.here || address_in(label) || asked == kMostResolved) continue;
-      const std::string name = label.substr(0, label.rfind(':')) + std::string{kVipZone};
-      const std::vector<IpAddress> found = resolve(name + '.');
-      if (found.empty()) break;  // nobody here knows such names: then none is worth its timeout
-      ++asked;
-      const bool known = std::ranges::all_of(
-          found, [&](const IpAddress& address) { return sides.addresses.contains(address); });
-      if (known) {
+    std::size_t lookups = 0;
+    for (const auto& item : vips_) {
+      const std::string& label = item.first;
+      const ComparedVip& entry = item.second;
+      if (!entry.in_dcos || !entry.in_muster || literal_address(label) || lookups == kMaxLookups)
+        continue;
+      const std::string name = label.substr(0, label.rfind(':')) + std::string{kVipSuffix};
+      const std::vector<IpAddress> found = lookup(name + '.');
+      if (found.empty()) break;  // The resolver has no VIP names, so avoid further timeouts.
+      ++lookups;
+      const bool matches = std::ranges::all_of(
+          found, [&](const IpAddress& address) { return entry.addresses.contains(address); });
+      if (matches) {
         ++same;
         continue;
       }
-      out_.look.push_back(
+      result_.look.push_back(
           name + " resolves to " + found.front().to_string() + " in dcos-net and to " +
-          sides.addresses.begin()->to_string() +
+          entry.addresses.begin()->to_string() +
           " in muster: set lb.vip_range_v4 to the range that DC/OS was installed with");
     }
-    if (asked > 0)
-      out_.alike.push_back(plural(std::to_string(same), "named VIP") + " with the same address");
+    if (lookups > 0) result_.alike.push_back(plural(same, "named VIP") + " with the same address");
   }
 
-  std::map<std::string, Sides> sides_;
-  Comparison out_;
-  std::size_t alike_ = 0;
+  std::map<std::string, ComparedVip> vips_;
+  api::Comparison result_;
+  std::size_t identical_ = 0;
   std::size_t differing_ = 0;
 };
 
 }  // namespace
 
-Comparison compare_vips(const json::value& theirs, const OurVips& ours,
-                        const std::function<std::vector<IpAddress>(const std::string&)>& resolve) {
-  return VipComparer{theirs, ours}.run(resolve);
+api::Comparison compare_vips(const api::Vips& dcos_vips, const api::Vips& vips,
+                             const api::Tasks& tasks, const HostLookup& lookup) {
+  return VipComparer{dcos_vips, vips, tasks}.run(lookup);
 }
 
 }  // namespace muster::cli

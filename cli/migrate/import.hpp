@@ -8,29 +8,28 @@
 
 namespace muster::cli {
 
-/// The configuration of Mesos-DNS or of DC/OS's DNS as muster's.
+/// A configuration of another program, converted for muster.
 struct ImportedConfig {
-  std::string toml;                // what `muster agent --config` reads
-  std::vector<std::string> notes;  // what has no counterpart or needs a hand, a line each
-  std::string problem;             // why muster would not start with it yet; empty: it would
+  std::string toml;
+  std::vector<std::string> notes;  // settings that have no equivalent or need manual work
+  std::string problem;             // why muster would reject `toml`, or empty
 };
 
-/// What is known beside the text.
+/// Information from outside the imported file.
 struct ImportHints {
-  std::string name = "input";             // stands for the file in messages
-  std::vector<std::string> masters = {};  // DC/OS's, host:port; of its master_list
+  std::string name = "input";             // the file name for messages
+  std::vector<std::string> masters = {};  // as host:port, from the master_list file of DC/OS
 };
 
-/// Turns Mesos-DNS's config.json (records/config.go; its keys in any case), or DC/OS's
-/// dcos-dns.json (dcos_dns_app.erl), into muster.toml. What is not said there gets their default,
-/// where it differs from ours and clients would notice. The error begins with file and line, and
-/// says which key is wrong and what was expected.
-Result<ImportedConfig, std::string> import_config(std::string_view octets,
+/// Converts the config.json of Mesos-DNS (records/config.go) or the dcos-dns.json of DC/OS
+/// (dcos_dns_app.erl). An absent setting gets that program's default if it differs from muster's in
+/// a way that clients would notice. An error gives the file, line, key and expected value.
+Result<ImportedConfig, std::string> import_config(std::string_view bytes,
                                                   const ImportHints& hints = {});
 
-/// `muster import FILE`: the TOML to stdout, the notes to stderr. Returns kGood; kUsage with one
-/// line on stderr if the file cannot be read or is no such configuration; kTrouble if something has
-/// to be written into what was made before muster starts with it.
+/// `muster import FILE`: prints the TOML to stdout and the notes to stderr. Returns kUsage if the
+/// file is unreadable or invalid, and kTrouble if the result needs editing before muster accepts
+/// it.
 int import_file(const std::string& path);
 
 }  // namespace muster::cli

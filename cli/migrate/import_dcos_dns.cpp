@@ -7,6 +7,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/parse_endpoint.hpp"
+#include "base/text.hpp"
 #include "cli/migrate/import_draft.hpp"
 
 namespace muster::cli {
@@ -14,9 +15,9 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr std::int64_t kPlainPort = 53;
-constexpr std::array<const char*, 5> kKeys{"upstream_resolvers", "forward_zones", "bind_interface",
-                                           "bind_ips", "udp_port"};
+constexpr std::int64_t kDefaultDnsPort = 53;
+constexpr std::array<const char*, 5> kDcosKeys{"upstream_resolvers", "forward_zones",
+                                               "bind_interface", "bind_ips", "udp_port"};
 
 class DcosDnsImporter {
  public:
@@ -25,43 +26,43 @@ class DcosDnsImporter {
   ImportedConfig run() {
     out_.line("# Generated from the DC/OS DNS configuration.");
     out_.line("[mesos]");
-    masters();
+    write_masters();
     out_.line("\n[dns]");
-    listen();
+    write_listen();
     out_.line("# Prefer the Mesos agent's address to the container's, as Mesos-DNS does on DC/OS.");
-    out_.set("ip_sources", list_of({"host", "netinfo"}));
+    out_.set("ip_sources", toml_array({"host", "netinfo"}));
     if (in_.has("upstream_resolvers")) {
       out_.set("upstreams",
-               list_of(servers("upstream_resolvers", *in_.find("upstream_resolvers"))));
+               toml_array(servers("upstream_resolvers", *in_.find("upstream_resolvers"))));
     } else {
-      out_.set("upstreams", list_of({"8.8.8.8", "4.2.2.1"}));  // dcos_dns_router.erl
+      out_.set("upstreams", toml_array({"8.8.8.8", "4.2.2.1"}));  // dcos_dns_router.erl
     }
     out_.line("# Forward external queries for clients in the overlay and private networks.");
-    out_.set("recursion_from", list_of({"9.0.0.0/8", "198.51.100.0/24", "10.0.0.0/8",
-                                        "172.16.0.0/12", "192.168.0.0/16"}));
-    zones();
-    for (const std::string& key : in_.not_asked_for())
+    out_.set("recursion_from", toml_array({"9.0.0.0/8", "198.51.100.0/24", "10.0.0.0/8",
+                                           "172.16.0.0/12", "192.168.0.0/16"}));
+    write_zones();
+    for (const std::string& key : in_.unread_keys())
       out_.note(key, "ignored: muster has no equivalent");
     return out_.finish();
   }
 
  private:
-  void masters() {
+  void write_masters() {
     std::vector<std::string> urls;
     urls.reserve(hints_.masters.size());
     for (const std::string& master : hints_.masters) urls.push_back("http://" + master);
-    if (!urls.empty()) return out_.set("masters", list_of(urls));
+    if (!urls.empty()) return out_.set("masters", toml_array(urls));
     out_.line("# masters = [\"http://10.0.0.1:5050\"]   # the IP addresses of your Mesos masters");
     out_.note("masters", "missing from the DC/OS file; set mesos.masters to their addresses");
   }
 
-  void listen() {
-    const std::int64_t port = in_.integer("udp_port", 1, 65535, kPlainPort);
+  void write_listen() {
+    const std::int64_t port = in_.integer("udp_port", 1, 65535, kDefaultDnsPort);
     if (in_.integer("tcp_port", 1, 65535, port) != port) {
       out_.note("tcp_port", "ignored: muster uses the same port for UDP and TCP");
     }
     std::vector<std::string> addresses = in_.texts("bind_ips");
-    const std::string interface = without_blanks(in_.text("bind_interface"));
+    const std::string interface { trim(in_.text("bind_interface")) };
     if (addresses.empty() && interface == "spartan") {
       addresses = {"127.0.0.1", "198.51.100.1", "198.51.100.2", "198.51.100.3"};
     } else if (addresses.empty() && !interface.empty()) {
@@ -72,34 +73,34 @@ class DcosDnsImporter {
     } else if (addresses.empty()) {
       addresses = {"0.0.0.0"};
     }
-    const std::vector<std::string> left_out = in_.texts("bind_ip_blacklist");
-    const bool all = addresses.front() == "0.0.0.0";
-    if (all && !left_out.empty()) {
+    const std::vector<std::string> excluded = in_.texts("bind_ip_blacklist");
+    const bool binds_all = addresses.front() == "0.0.0.0";
+    if (binds_all && !excluded.empty()) {
       out_.note("bind_ip_blacklist",
                 "muster cannot exclude addresses; list the addresses to use in dns.listen");
     }
-    std::vector<std::string> places;
+    std::vector<std::string> endpoints;
     for (const std::string& text : addresses) {
       const auto address = IpAddress::parse(text);
-      if (!address) in_.fail("bind_ips", "addresses, got " + in_toml(text));
-      if (std::ranges::find(left_out, text) != left_out.end()) continue;
-      const Endpoint at{*address, *Port::from(static_cast<std::uint64_t>(port))};
-      places.push_back(port == kPlainPort ? text : to_string(at));
+      if (!address) in_.fail("bind_ips", "addresses, got " + toml_string(text));
+      if (std::ranges::find(excluded, text) != excluded.end()) continue;
+      const Endpoint endpoint{*address, *Port::from(static_cast<std::uint64_t>(port))};
+      endpoints.push_back(port == kDefaultDnsPort ? text : to_string(endpoint));
     }
-    out_.set("listen", list_of(places));
+    out_.set("listen", toml_array(endpoints));
   }
 
-  // "1.1.1.1", "1.1.1.1:53" or, of DC/OS 1.10 and before, ["1.1.1.1", 53].
+  // "1.1.1.1", "1.1.1.1:53" or, up to DC/OS 1.10, ["1.1.1.1", 53].
   std::string server(const char* key, const json::value& value) const {
     std::string text;
-    if (value.is_string()) text = without_blanks(std::string{value.get_string()});
+    if (value.is_string()) text = trim(value.get_string());
     if (const json::array* pair = value.if_array(); pair != nullptr && pair->size() == 2) {
       const json::value& port = pair->back();
       if (pair->front().is_string() && port.is_int64()) {
         text = std::string{pair->front().get_string()} + ':' + std::to_string(port.get_int64());
       }
     }
-    if (!parse_endpoint(text, kPlainPort)) {
+    if (!parse_endpoint(text, kDefaultDnsPort)) {
       in_.fail(key, "addresses like \"8.8.8.8\" or \"8.8.8.8:53\", got " + json::serialize(value));
     }
     return text;
@@ -112,14 +113,14 @@ class DcosDnsImporter {
     return out;
   }
 
-  // {"zone": [...]} or, of DC/OS 1.10 and before, [["zone", [...]]].
-  void zones() {
+  // {"zone": [...]} or, up to DC/OS 1.10, [["zone", [...]]].
+  void write_zones() {
     constexpr const char* kKey = "forward_zones";
     const json::value* const value = in_.find(kKey);
     if (value == nullptr) return;
     std::map<std::string, std::vector<std::string>> found;
     if (const json::object* object = value->if_object()) {
-      for (const auto& [zone, list] : *object) found[lower_case(zone)] = servers(kKey, list);
+      for (const auto& [zone, list] : *object) found[ascii_lower(zone)] = servers(kKey, list);
     } else if (const json::array* pairs = value->if_array()) {
       for (const json::value& item : *pairs) {
         const json::array* pair = item.if_array();
@@ -128,13 +129,13 @@ class DcosDnsImporter {
               kKey,
               R"(a list of [zone, servers] pairs, like [["corp.example", [["10.9.9.9", 53]]]])");
         }
-        found[lower_case(pair->front().get_string())] = servers(kKey, pair->back());
+        found[ascii_lower(pair->front().get_string())] = servers(kKey, pair->back());
       }
     } else {
       in_.fail(kKey, "an object of lists");
     }
     if (!found.empty()) out_.line("\n[dns.zones]");
-    for (const auto& [zone, list] : found) out_.set(in_toml(zone), list_of(list));
+    for (const auto& [zone, list] : found) out_.set(toml_string(zone), toml_array(list));
   }
 
   JsonSettings& in_;
@@ -146,7 +147,7 @@ class DcosDnsImporter {
 
 bool is_dcos_dns(const JsonSettings& in) {
   return !in.has("masters") && !in.has("zk") &&
-         std::ranges::any_of(kKeys, [&](const char* key) { return in.has(key); });
+         std::ranges::any_of(kDcosKeys, [&](const char* key) { return in.has(key); });
 }
 
 ImportedConfig import_dcos_dns(JsonSettings& in, const ImportHints& hints) {

@@ -10,13 +10,13 @@
 
 namespace muster::cli {
 
-/// A muster.toml while it is written.
+/// Builds a muster.toml and its notes.
 class ImportDraft {
  public:
   void line(const std::string& text) { out_.toml += text + '\n'; }
   void set(const std::string& key, const std::string& value) { line(key + " = " + value); }
-  void note(const std::string& key, const std::string& what) {
-    out_.notes.push_back(key + ": " + what);
+  void note(const std::string& key, const std::string& message) {
+    out_.notes.push_back(key + ": " + message);
   }
   ImportedConfig finish() { return std::move(out_); }
 
@@ -24,28 +24,28 @@ class ImportDraft {
   ImportedConfig out_;
 };
 
-/// Judges it by the eyes of the daemon, which is to read it with `rest` below it.
-void judge(ImportedConfig& made, std::string_view rest = {});
-/// Prints it, and gives the exit status.
-int show_imported(const ImportedConfig& made);
+/// Parses the TOML, followed by `appended_toml`, as the daemon would, and records any warnings and
+/// error.
+void validate_import(ImportedConfig& imported, std::string_view appended_toml = {});
+/// Prints the configuration and its notes. Returns the exit status.
+int show_imported(const ImportedConfig& imported);
 
-/// As TOML has it.
-std::string list_of(const std::vector<std::string>& items);
-std::string without_blanks(std::string_view text);  // at both ends
+/// Formats a TOML array of strings.
+std::string toml_array(const std::vector<std::string>& items);
 
-/// Each throws SettingsError for what it cannot make sense of.
+/// These functions throw SettingsError if a setting is invalid.
 ImportedConfig import_mesos_dns(JsonSettings& in, const ImportHints& hints);
 ImportedConfig import_dcos_dns(JsonSettings& in, const ImportHints& hints);
 
 struct MastersContext {
-  std::string domain;  // of the cluster's names
+  std::string domain;  // the cluster's DNS domain
   bool https = false;
 };
-/// Mesos-DNS's `zk` and `masters`, as mesos.masters and what goes with it.
+/// Converts the `zk` and `masters` settings of Mesos-DNS to mesos.masters and related keys.
 void import_masters(JsonSettings& in, const ImportHints& hints, const MastersContext& context,
                     ImportDraft& out);
 
-/// Whether the settings are DC/OS's.
+/// Returns true for a dcos-dns.json, and false for a configuration of Mesos-DNS.
 bool is_dcos_dns(const JsonSettings& in);
 
 }  // namespace muster::cli

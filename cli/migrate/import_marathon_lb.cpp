@@ -66,14 +66,14 @@ using Words = std::vector<std::string>;
 std::optional<Words> split_line(std::string_view line) {
   Words words;
   std::string word;
-  bool inside = false;
+  bool in_word = false;
   char quote = 0;
   for (std::size_t i = 0; i < line.size(); ++i) {
     const char c = line[i];
     if (c == '\\' && quote != '\'' && i + 1 < line.size()) {
       if (line[++i] == '\n' || line[i] == '\r') continue;  // line continuation
       word += line[i];
-      inside = true;
+      in_word = true;
     } else if (quote != 0) {
       if (c == quote)
         quote = 0;
@@ -81,17 +81,17 @@ std::optional<Words> split_line(std::string_view line) {
         word += c;
     } else if (c == '\'' || c == '"') {
       quote = c;
-      inside = true;
+      in_word = true;
     } else if (c == ' ' || c == '\t' || c == '\n' || c == '\r') {
-      if (inside) words.push_back(std::exchange(word, {}));
-      inside = false;
+      if (in_word) words.push_back(std::exchange(word, {}));
+      in_word = false;
     } else {
       word += c;
-      inside = true;
+      in_word = true;
     }
   }
   if (quote != 0) return std::nullopt;
-  if (inside) words.push_back(word);
+  if (in_word) words.push_back(word);
   return words;
 }
 
@@ -115,8 +115,8 @@ class LineReader {
   explicit LineReader(Words words) : words_{std::move(words)} {}
 
   Result<OptionValues, std::string> read(ImportDraft& out) {
-    while (at_ < words_.size()) {
-      const std::string word = words_[at_++];
+    while (next_ < words_.size()) {
+      const std::string word = words_[next_++];
       if (word.starts_with("--")) {
         read_long(word.substr(2), out);
       } else if (word.starts_with('-') && word.size() > 1) {
@@ -124,24 +124,26 @@ class LineReader {
       } else if (const std::size_t equals = word.find('='); equals != std::string::npos) {
         out.note(word.substr(0, equals), "ignored: environment variables are not imported");
       }  // other words are the program name, `sse` or `poll`
-      if (!problem_.empty()) return problem_;
+      if (!error_.empty()) return error_;
     }
     return given_;
   }
 
  private:
-  bool is_value(std::size_t at) const { return at < words_.size() && !words_[at].starts_with('-'); }
+  bool is_value(std::size_t index) const {
+    return index < words_.size() && !words_[index].starts_with('-');
+  }
 
   void read_values(const Option& option, std::optional<std::string> value) {
     Words& values = given_[option.name];
     if (option.arity == Arity::nothing) return;
     if (value)
       values.push_back(*value);
-    else if (is_value(at_))
-      values.push_back(words_[at_++]);
+    else if (is_value(next_))
+      values.push_back(words_[next_++]);
     else
-      problem_ = "--" + std::string{option.name} + ": missing value";
-    while (option.arity == Arity::values && is_value(at_)) values.push_back(words_[at_++]);
+      error_ = "--" + std::string{option.name} + ": missing value";
+    while (option.arity == Arity::values && is_value(next_)) values.push_back(words_[next_++]);
   }
 
   void read_long(const std::string& text, ImportDraft& out) {
@@ -167,9 +169,9 @@ class LineReader {
   }
 
   Words words_;
-  std::size_t at_ = 0;
+  std::size_t next_ = 0;
   OptionValues given_;
-  std::string problem_;
+  std::string error_;
 };
 
 std::string value_of(const OptionValues& given, std::string_view name) {
@@ -178,11 +180,11 @@ std::string value_of(const OptionValues& given, std::string_view name) {
 }
 
 void write_credentials(const OptionValues& given, ImportDraft& out) {
-  const std::string both = value_of(given, "auth-credentials");
+  const std::string credentials = value_of(given, "auth-credentials");
   const std::string file = value_of(given, "marathon-auth-credential-file");
-  if (!both.empty()) {
-    out.set("username", in_toml(both.substr(0, both.find(':'))));
-    out.set("password_file", in_toml(kPasswordFile));
+  if (!credentials.empty()) {
+    out.set("username", toml_string(credentials.substr(0, credentials.find(':'))));
+    out.set("password_file", toml_string(kPasswordFile));
     out.note("--auth-credentials",
              "the password is not copied; write it to " + std::string{kPasswordFile});
   } else if (!file.empty()) {
@@ -199,11 +201,11 @@ void write_marathon(const OptionValues& given, ImportDraft& out) {
   out.line("[marathon]");
   const auto found = given.find("marathon");
   const Words urls = found == given.end() ? Words{"http://master.mesos:8080"} : found->second;
-  out.set("urls", list_of(urls));
+  out.set("urls", toml_array(urls));
   write_credentials(given, out);
   const std::string authority = value_of(given, "marathon-ca-cert");
   if (!authority.empty()) {
-    out.set("ca_file", in_toml(authority));
+    out.set("ca_file", toml_string(authority));
   } else if (std::ranges::any_of(urls, [](const auto& url) { return url.starts_with("https:"); })) {
     out.note("--marathon",
              "muster verifies Marathon's certificate against the system CA bundle; marathon-lb "
@@ -213,7 +215,7 @@ void write_marathon(const OptionValues& given, ImportDraft& out) {
 
 void write_edge(const OptionValues& given, ImportDraft& out) {
   out.line("\n[edge]");
-  out.set("groups", list_of(given.at("group")));
+  out.set("groups", toml_array(given.at("group")));
   if (std::ranges::count(given.at("group"), "*") > 0) {
     out.set("unlabeled_apps", "true");
     out.note("--group",
@@ -229,7 +231,7 @@ void write_edge(const OptionValues& given, ImportDraft& out) {
   const std::string last = value_of(given, "max-serv-port-ip-per-task");
   if (!first.empty() || !last.empty()) {
     out.set("ports",
-            in_toml((first.empty() ? "10050" : first) + '-' + (last.empty() ? "10100" : last)));
+            toml_string((first.empty() ? "10050" : first) + '-' + (last.empty() ? "10100" : last)));
   }
   const std::string certificates = value_of(given, "ssl-certs");
   if (!certificates.empty()) {
@@ -262,15 +264,15 @@ Result<ImportedConfig, std::string> import_marathon_lb(std::string_view line) {
     if (!option.obsolete_reason.empty())
       out.note("--" + std::string{name}, std::string{option.obsolete_reason});
   }
-  ImportedConfig made = out.finish();
-  judge(made, "\n[mesos]\nmasters = [\"http://127.0.0.1:5050\"]\n");
-  return made;
+  ImportedConfig imported = out.finish();
+  validate_import(imported, "\n[mesos]\nmasters = [\"http://127.0.0.1:5050\"]\n");
+  return imported;
 }
 
 int import_line(const std::string& line) {
-  const auto made = import_marathon_lb(line);
-  if (!made) return complain(made.error(), kUsage);
-  return show_imported(*made);
+  const auto imported = import_marathon_lb(line);
+  if (!imported) return complain(imported.error(), kUsage);
+  return show_imported(*imported);
 }
 
 }  // namespace muster::cli

@@ -11,7 +11,7 @@ namespace muster::cli {
 /// shell quoting applies. An error identifies the invalid argument.
 Result<ImportedConfig, std::string> import_marathon_lb(std::string_view line);
 
-/// `muster import marathon-lb LINE`: as import_file().
+/// `muster import marathon-lb LINE`, with the output and exit statuses of import_file().
 int import_line(const std::string& line);
 
 }  // namespace muster::cli

@@ -13,19 +13,19 @@
 
 namespace muster::cli {
 
-/// What is wrong with a file of settings: `file:line: key: what was expected, what is there`.
+/// An invalid settings file. The message has the form `file:line: key: expected X, got Y`.
 class SettingsError : public std::runtime_error {
  public:
   using std::runtime_error::runtime_error;
 };
 
-/// One JSON object of settings that a person wrote. Its keys are found in any case, as Go finds
-/// them; null is as good as nothing. Comments and commas behind the last item are let pass, and so
-/// is whatever text_of_file() reads. Everything throws SettingsError.
+/// A JSON object of settings that a person wrote. Keys are case-insensitive, as in Go, and null
+/// counts as absent. Accepts comments, trailing commas and the encodings of text_of_file(). The
+/// constructor and the getters throw SettingsError.
 class JsonSettings {
  public:
-  /// `name` stands for the file in messages.
-  JsonSettings(std::string_view octets, std::string name);
+  /// `name` is the file name for messages.
+  JsonSettings(std::string_view bytes, std::string name);
 
   bool has(std::string_view key) const;
   std::string text(std::string_view key, std::string fallback = {});
@@ -33,34 +33,32 @@ class JsonSettings {
   std::int64_t integer(std::string_view key, std::int64_t low, std::int64_t high,
                        std::int64_t fallback);
   std::vector<std::string> texts(std::string_view key, std::vector<std::string> fallback = {});
-  /// Lists by names in lower case.
+  /// Reads an object of string lists. The names are converted to lowercase.
   std::map<std::string, std::vector<std::string>> table(std::string_view key);
-  /// The text `name` of the object `key`.
+  /// Returns the string member `name` of the object `key`.
   std::string member(std::string_view key, std::string_view name);
-  /// For a value of a form of its own; null: not there.
+  /// Returns the raw value, or null if the key is absent. Marks the key as read.
   const boost::json::value* find(std::string_view key);
 
-  /// In lower case.
-  std::vector<std::string> not_asked_for() const;
+  /// Returns the keys that no getter has read, in lowercase.
+  std::vector<std::string> unread_keys() const;
   [[noreturn]] void fail(std::string_view key, const std::string& expected) const;
-  /// The same in words of the caller's.
-  [[noreturn]] void refuse(std::string_view key, const std::string& why) const;
+  /// Like fail(), with a complete message.
+  [[noreturn]] void fail_with(std::string_view key, const std::string& reason) const;
 
  private:
   std::vector<std::string> texts_of(std::string_view key, const boost::json::value& value) const;
 
-  /// `text`, unless it is a template that nobody has filled in.
-  std::string filled_in(std::string_view key, std::string_view text) const;
+  /// Returns `text`, or throws if it contains a template placeholder.
+  std::string reject_placeholder(std::string_view key, std::string_view text) const;
 
   std::string name_;
   std::map<std::string, boost::json::value> values_;
   std::map<std::string, std::size_t> lines_;
-  std::set<std::string> asked_;
+  std::set<std::string> read_keys_;
 };
 
-/// ASCII letters alone.
-std::string lower_case(std::string_view text);
-/// With quotation marks, as TOML and JSON have it.
-std::string in_toml(std::string_view text);
+/// Returns a quoted string that is valid in TOML and JSON.
+std::string toml_string(std::string_view text);
 
 }  // namespace muster::cli

@@ -12,9 +12,8 @@
 #include <unistd.h>
 #include <vector>
 
-#include <boost/json.hpp>
-
 #include "base/io/state_file.hpp"
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/control_client.hpp"
@@ -24,8 +23,6 @@
 
 namespace muster::cli {
 namespace {
-
-namespace json = boost::json;
 
 constexpr std::size_t kMaxKeyFile = std::size_t{64} * 1024;
 constexpr std::size_t kMaxNamed = 5;
@@ -58,30 +55,31 @@ std::vector<Line>::iterator find_key(std::vector<Line>& lines, const std::string
 }
 
 int list_keys(const KeysOptions& options) {
-  const auto answer = ask_control(options.socket, {{"do", "keys"}});
+  const auto answer = ask_control(options.socket, {"keys"});
   if (!answer) return complain(answer.error().line);
   if (options.json) {
     print_json(*answer);
     return kGood;
   }
-  std::vector<std::vector<std::string>> rows{{"KEY", "LOCAL", "INSTALLED ON", "PRIMARY ON"}};
-  const std::string alive = text(*answer, "alive");
-  for (const json::value& key : list(*answer, "keys")) {
-    rows.push_back({text(key, "id"),
-                    !is_true(key, "here")   ? "no"
-                    : is_true(key, "seals") ? "seals"
-                                            : "opens",
-                    text(key, "have") + " of " + alive, text(key, "seal")});
+  const auto known = api::from_json<api::Keys>(*answer);
+  Rows rows{{"KEY", "LOCAL", "INSTALLED ON", "PRIMARY ON"}};
+  for (const api::GossipKey& key : known.keys) {
+    rows.push_back({key.id,
+                    !key.here   ? "no"
+                    : key.seals ? "seals"
+                                : "opens",
+                    std::to_string(key.have) + " of " + std::to_string(known.alive),
+                    std::to_string(key.seal)});
   }
   print(table(rows));
-  std::vector<std::vector<std::string>> away{{"OFFLINE NODE", "KEYS"}};
-  for (const json::value& node : list(*answer, "absent")) {
-    away.push_back({text(node, "node") + ", " + text(node, "status"), text(node, "keys")});
+  Rows away{{"OFFLINE NODE", "KEYS"}};
+  for (const api::OfflineNodeKeys& node : known.absent) {
+    away.push_back({node.node + ", " + node.status, join(node.keys)});
   }
   if (away.size() > 1) print('\n' + table(away));
-  std::vector<std::vector<std::string>> seats{{"PUBLISHER KEY", "SIGNING NODES"}};
-  for (const json::value& publisher : list(*answer, "publishers")) {
-    seats.push_back({text(publisher, "key"), text(publisher, "nodes")});
+  Rows seats{{"PUBLISHER KEY", "SIGNING NODES"}};
+  for (const api::PublisherKey& publisher : known.publishers) {
+    seats.push_back({publisher.key, join(publisher.nodes)});
   }
   if (seats.size() > 1) print('\n' + table(seats));
   return kGood;
@@ -111,40 +109,33 @@ int new_key() {
 }
 
 /// Nodes that are away, and that would hear nobody who did this when they come back; empty: none.
-std::string left_alone(const KeysOptions& options, const json::value& known) {
+std::string left_alone(const KeysOptions& options, const api::Keys& known) {
   std::string names;
   std::size_t count = 0;
-  for (const json::value& node : list(known, "absent")) {
-    const json::array& keys = list(node, "keys");
-    const bool has = std::any_of(keys.begin(), keys.end(), [&](const json::value& key) {
-      return key.is_string() && key.get_string() == options.id;
-    });
-    const bool seals = has && keys.front().get_string() == options.id;
+  for (const api::OfflineNodeKeys& node : known.absent) {
+    const bool has = std::ranges::count(node.keys, options.id) > 0;
+    const bool seals = has && node.keys.front() == options.id;
     if (options.action == "use" ? has : !seals) continue;
-    if (++count <= kMaxNamed) names += (names.empty() ? "" : ", ") + text(node, "node");
+    if (++count <= kMaxNamed) names += (names.empty() ? "" : ", ") + node.node;
   }
   if (count > kMaxNamed) names += " and others";
   return names;
 }
 
 /// What speaks against it; empty: nothing.
-std::string danger(const KeysOptions& options, const json::value& known) {
-  json::value key;  // as no node has it, where nobody knows it
-  for (const json::value& one : list(known, "keys")) {
-    if (text(one, "id") == options.id) key = one;
+std::string danger(const KeysOptions& options, const api::Keys& known) {
+  api::GossipKey key;  // as no node has it, where nobody knows it
+  for (const api::GossipKey& one : known.keys) {
+    if (one.id == options.id) key = one;
   }
-  const auto count = [](const json::value& of, const char* what) {
-    return static_cast<int>(number(of, what));
-  };
   // This node reads the file again, and has it then.
-  const int lacking = count(known, "alive") - count(key, "have") - (is_true(key, "here") ? 0 : 1);
-  if (options.action == "use" && lacking > 0) {
-    return "the key is missing on " + plural(std::to_string(lacking), "node") +
+  const std::size_t have = key.have + (key.here ? 0 : 1);
+  if (options.action == "use" && have < known.alive) {
+    return "the key is missing on " + plural(known.alive - have, "node") +
            ", which could not decrypt this node's gossip; run `muster keys add` there first";
   }
-  if (options.action == "drop" && count(key, "seal") > 0) {
-    return "the key is still the primary key on " +
-           plural(std::to_string(count(key, "seal")), "node") +
+  if (options.action == "drop" && key.seal > 0) {
+    return "the key is still the primary key on " + plural(key.seal, "node") +
            " (possibly including this one); run `muster keys use` there with another key first";
   }
   if (const std::string away = left_alone(options, known); !away.empty()) {
@@ -166,9 +157,10 @@ std::string wrong_file(const std::filesystem::path& file, const std::string& dae
 }
 
 int change_keys(const KeysOptions& options) {
-  const auto known = ask_control(options.socket, {{"do", "keys"}});
-  if (!known) return complain(known.error().line);
-  const std::string wrong = wrong_file(options.file, text(*known, "file"));
+  const auto response = ask_control(options.socket, {"keys"});
+  if (!response) return complain(response.error().line);
+  const auto known = api::from_json<api::Keys>(*response);
+  const std::string wrong = wrong_file(options.file, known.file);
   if (!wrong.empty()) return complain(wrong);
   std::string key;
   if (options.action == "add") std::getline(std::cin, key);
@@ -196,7 +188,7 @@ int change_keys(const KeysOptions& options) {
               (options.action == "use" ? ": not installed" : ": not installed, or the only key") +
               "; see `muster keys list`",
           kUsage);
-    const std::string why = options.force ? std::string{} : danger(options, *known);
+    const std::string why = options.force ? std::string{} : danger(options, known);
     if (!why.empty())
       return complain("cannot " + options.action + " key " + options.id + ": " + why +
                           " (--force overrides this check)",
@@ -204,7 +196,7 @@ int change_keys(const KeysOptions& options) {
   }
   const auto written = replace_file(path, std::as_bytes(std::span{after}));
   if (!written) return complain(path.string() + ": " + written.error().message());
-  const auto reloaded = ask_control(options.socket, {{"do", "reload-keys"}});
+  const auto reloaded = ask_control(options.socket, {"reload-keys"});
   if (!reloaded) return complain(reloaded.error().line);
   return list_keys(options);
 }

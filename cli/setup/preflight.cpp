@@ -10,7 +10,7 @@
 
 #include "base/io/local_addresses.hpp"
 #include "cli/ask.hpp"
-#include "cli/show/problems.hpp"
+#include "cli/show/status.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/packet_queues.hpp"
 #include "config/own_address.hpp"
@@ -54,7 +54,7 @@ void check_address(Config& config) {
 
 // Rules of another balancer's that outlived it. Without them there is nothing to say.
 void check_queues() {
-  for (const std::string& rule : cli::unheard_rules()) {
+  for (const std::string& rule : cli::orphaned_queue_rules()) {
     std::string mend = rule;
     if (const std::size_t add = mend.find(" -A "); add != std::string::npos) mend[add + 2] = 'D';
     show({PreflightResult::Level::advice,
@@ -62,22 +62,22 @@ void check_queues() {
   }
 }
 
-// Returns the /v1/status response of the daemon on this host, or null if none is running.
-boost::json::value local_daemon_status(const Config& config) {
-  auto status = cli::ask_daemon({.daemon = http_address(config)}, "/v1/status");
-  if (!status || cli::at(*status, "ready") == nullptr) return nullptr;
-  return std::move(*status);
+// Returns the status of the daemon on this host, if one is running.
+std::optional<api::Status> local_daemon_status(const Config& config) {
+  auto status = cli::fetch_or_empty<api::Status>({.daemon = http_address(config)}, "/v1/status");
+  if (!status.ready && status.not_ready.empty()) return std::nullopt;  // not muster's response
+  return status;
 }
 
 // Whether the daemon can have the addresses that it is to listen on, or has them.
-bool check_ports(const Config& config, const boost::json::value& status) {
+bool check_ports(const Config& config, const std::optional<api::Status>& status) {
   using Level = PreflightResult::Level;
   std::printf("ports\n");
   bool good = true;
   // Only root can see which process holds another user's socket. Without root, a port counts as the
   // daemon's if it has the same owner as the HTTP port on which the daemon just responded.
   const std::string daemon_owner =
-      status.is_null() ? "" : host::port_owner({http_address(config)}, Transport::tcp);
+      !status ? "" : host::port_owner({http_address(config)}, Transport::tcp);
   const auto look = [&](const Endpoint& at, const std::string& option, Transport transport) {
     const std::string owner = host::port_owner({at}, transport);
     const bool ours = owner.starts_with("muster ") || owner.ends_with(" muster") ||
@@ -148,9 +148,9 @@ std::string check_drivers(const Config& given) {
 }
 
 // What the daemon that runs here, if one does, says is wrong with its node.
-void show_problems_here(const boost::json::value& status) {
-  if (status.is_null()) return;
-  const std::string problems = cli::show_problems(status);
+void show_problems_here(const std::optional<api::Status>& status) {
+  if (!status) return;
+  const std::string problems = cli::show_problems(*status);
   std::printf("running daemon\n%s",
               problems.empty() ? "  good     no problems\n" : problems.c_str());
 }
@@ -179,7 +179,7 @@ int preflight(const std::string& config_file, const std::function<void()>& check
   for (const PreflightResult& finding : overlay) show(finding);
   const bool overlay_works =
       std::ranges::count(overlay, PreflightResult::Level::missing, &PreflightResult::level) == 0;
-  const boost::json::value status = local_daemon_status(given);
+  const auto status = local_daemon_status(given);
   const bool ports = check_ports(given, status);
   const bool address = check_own_address(given);
   if (!config_file.empty() && std::filesystem::exists(config_file, ignored)) {

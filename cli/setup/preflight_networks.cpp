@@ -5,6 +5,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/thread_pool.hpp>
 
+#include "api/networks.hpp"
 #include "base/io/netlink.hpp"
 #include "cli/ask.hpp"
 #include "cli/setup/preflight.hpp"
@@ -114,11 +115,10 @@ void check_cni_setup(const Config& config, std::vector<PreflightResult>& found) 
 
 /// Adds the problems that only the running daemon knows, such as unreachable nodes.
 void add_daemon_problems(const Config& config, std::vector<PreflightResult>& found) {
-  const auto response = cli::ask_daemon({.daemon = http_address(config)}, "/v1/networks");
-  if (!response) return;
-  for (const boost::json::value& problem : cli::list(*response, "problems")) {
-    if (!problem.is_string()) continue;
-    const std::string text = cli::printable(std::string{problem.get_string()});
+  const auto overlay =
+      cli::fetch_or_empty<api::Networks>({.daemon = http_address(config)}, "/v1/networks");
+  for (const std::string& problem : overlay.problems) {
+    const std::string text = cli::printable(problem);
     const auto repeats = [&text](const PreflightResult& finding) {
       return text.starts_with(finding.what);
     };

@@ -5,164 +5,157 @@
 #include <optional>
 #include <set>
 
-#include <boost/json.hpp>
-
 #include "base/external_vip.hpp"
-#include "cli/ask.hpp"
+#include "base/text.hpp"
 #include "cli/show/find_vip.hpp"
 
 namespace muster::cli {
 namespace {
 
-namespace json = boost::json;
-
-std::string why_of(const json::value& task) {
-  const std::string state = text(task, "state");
-  const std::string health = text(task, "health");
-  const std::string exclusion = text(task, "exclusion");
-  if (exclusion == "superseded") return "superseded by a newer instance (MUSTER_SINGLE)";
-  if (exclusion == "replaced") return "unreachable from Mesos, and replaced by another task";
-  if (exclusion == "drained") return "drained by an operator (undo: muster undrain)";
-  if (is_true(task, "agent_unseen")) return "Mesos reports its agent as unreachable";
-  if (is_true(task, "host_down")) return "host unreachable";
-  if (state != "TASK_RUNNING") return state == "TASK_KILLING" ? "being killed" : state;
-  if (const std::string reason = text(task, "health_reason"); !reason.empty()) {
-    return "running, " + reason;
-  }
-  if (health == "pending") return "running, first health check pending";
-  if (health == "unchecked") return "running, no health check";
-  return "running, " + health;
+std::string describe_task_state(const api::Task& task) {
+  if (task.exclusion == "superseded") return "superseded by a newer instance (MUSTER_SINGLE)";
+  if (task.exclusion == "replaced") return "unreachable from Mesos, and replaced by another task";
+  if (task.exclusion == "drained") return "drained by an operator (undo: muster undrain)";
+  if (task.agent_unseen) return "Mesos reports its agent as unreachable";
+  if (task.host_down) return "host unreachable";
+  if (task.state == "TASK_KILLING") return "being killed";
+  if (task.state != "TASK_RUNNING") return task.state;
+  if (!task.health_reason.empty()) return "running, " + task.health_reason;
+  if (task.health == "pending") return "running, first health check pending";
+  if (task.health == "unchecked") return "running, no health check";
+  return "running, " + task.health;
 }
 
-/// A task that ought to be a backend.
+/// A task that declares the VIP.
 struct Candidate {
-  const json::value* task;
-  bool served = false;
+  const api::Task* task;
+  bool is_backend = false;
 };
 using Candidates = std::map<std::string, Candidate>;  // by endpoint
 
-/// It stands for what a node's configuration declares.
-bool is_outside(const json::value& task) {
-  return text(task, "framework_id") == kExternalFramework;
+/// Returns true if the task represents a backend of a static VIP.
+bool is_static_backend(const api::Task& task) {
+  return task.framework_id == kExternalFramework;
 }
 
-/// The task's endpoints behind `vip`; empty: it has none at all, at no address of the VIP.
-std::optional<std::vector<std::string>> endpoints_behind(const json::value& task,
-                                                         const std::string& label,
-                                                         const std::optional<Endpoint>& vip) {
-  std::optional<std::vector<std::string>> found;
-  for (const json::value& port : list(task, "ports")) {
-    const auto& labels = list(port, "vips");
-    if (std::ranges::find(labels, json::value(label)) == labels.end()) continue;
-    for (const json::value& endpoint : list(port, "endpoints")) {
-      const auto at = endpoint.is_string()
-                          ? Endpoint::parse(std::string_view{endpoint.get_string()})
-                          : std::nullopt;
-      if (!at) continue;
+/// Returns the task's endpoints for the VIP that are in the VIP's address family. Returns nothing
+/// if the task has no endpoint for the VIP in any family.
+std::optional<api::Strings> endpoints_behind(const api::Task& task, const std::string& label,
+                                             const std::optional<Endpoint>& vip) {
+  std::optional<api::Strings> found;
+  for (const api::TaskPort& port : task.ports) {
+    if (std::ranges::count(port.vips, label) == 0) continue;
+    for (const std::string& text : port.endpoints) {
+      const auto endpoint = Endpoint::parse(text);
+      if (!endpoint) continue;
       if (!found) found.emplace();
-      const bool reached = !vip || vip->address.family() == at->address.family();
-      if (reached) found->push_back(to_string(*at));
+      if (!vip || vip->address.family() == endpoint->address.family()) {
+        found->push_back(to_string(*endpoint));
+      }
     }
   }
   return found;
 }
 
-/// Whose backend it is. A container of this very node is reached at its own address, where the
-/// others have the node's: then nobody is at that endpoint.
-Candidate* owner_of(const json::value& backend, Candidates& candidates,
-                    const std::set<std::string>& taken) {
-  const auto found = candidates.find(text(backend, "endpoint"));
+/// Finds the task of a backend. The backend of a local container has the container's address,
+/// while the task's endpoint has the node's address, so that case is matched by address.
+Candidate* owner_of(const api::Backend& backend, Candidates& candidates,
+                    const std::set<std::string>& backend_endpoints) {
+  const auto found = candidates.find(backend.endpoint);
   if (found != candidates.end()) return &found->second;
   for (auto& [endpoint, candidate] : candidates) {
-    const auto& own = list(*candidate.task, "addresses");
-    const bool here = std::ranges::find(own, json::value(text(backend, "ip"))) != own.end();
-    if (here && !candidate.served && !taken.contains(endpoint)) return &candidate;
+    const bool has_address = std::ranges::count(candidate.task->addresses, backend.ip) > 0;
+    if (has_address && !candidate.is_backend && !backend_endpoints.contains(endpoint)) {
+      return &candidate;
+    }
   }
   return nullptr;
 }
 
-BackendState served(const json::value& backend, Candidate* owner) {
-  BackendState row{
-      text(backend, "endpoint"),     state_of(backend), "no longer declared by any task", "", "",
-      number(backend, "connections")};
-  if (owner == nullptr) return row;
-  owner->served = true;
-  row.why = why_of(*owner->task);
-  if (row.state == "ejected") {
+api::BackendState task_row(const api::Task& task, const std::string& endpoint,
+                           const std::string& state, const std::string& reason) {
+  return {endpoint, state, reason, 0, task.id, join(task.agent_addresses)};
+}
+
+api::BackendState backend_row(const api::Backend& backend, Candidate* owner) {
+  const std::string state = state_of(backend);
+  if (owner == nullptr) {
+    return {backend.endpoint, state, "no longer declared by any task", backend.connections, "", ""};
+  }
+  owner->is_backend = true;
+  auto row = task_row(*owner->task, backend.endpoint, state, describe_task_state(*owner->task));
+  row.connections = backend.connections;
+  if (state == "ejected") {
     row.why += ", but connections from this node failed; will be retried";
-  } else if (row.state == "standby") {
+  } else if (state == "standby") {
     row.why += ", but the locality policy prefers closer backends";
-  } else if (is_true(backend, "pending")) {
+  } else if (backend.pending) {
     row.why += row.takes_connections() ? ", removal from the kernel pending"
                                        : ", not programmed into the kernel yet";
   }
-  row.task = text(*owner->task, "id");
-  row.agent = text(*owner->task, "agent_addresses");
   return row;
+}
+
+/// Explains why a task that declares the VIP is not one of its backends.
+api::BackendState unused_row(const api::Task& task, const std::string& endpoint, bool static_vip) {
+  if (static_vip && !is_static_backend(task)) {
+    return task_row(task, endpoint, "out",
+                    "a static VIP ([[vip]]) has this name, so tasks cannot use it");
+  }
+  const std::string reason = describe_task_state(task);
+  if (!is_eligible(task)) return task_row(task, endpoint, "out", reason);
+  return task_row(task, endpoint, "missing", reason + ", but missing from the load balancer");
 }
 
 }  // namespace
 
-std::string state_of(const json::value& backend) {
-  if (number(backend, "weight") > 0) return "in";
-  if (is_true(backend, "ejected")) return "ejected";
-  if (is_true(backend, "pending")) return "pending";
-  return is_true(backend, "standby") ? "standby" : "draining";
+std::string state_of(const api::Backend& backend) {
+  if (backend.weight > 0) return "in";
+  if (backend.ejected) return "ejected";
+  if (backend.pending) return "pending";
+  return backend.standby ? "standby" : "draining";
 }
 
-bool is_excluded(const json::value& task) {
-  const std::string exclusion = text(task, "exclusion");  // Earlier releases do not report it.
-  return !exclusion.empty() && exclusion != "none";
+bool is_excluded(const api::Task& task) {
+  return task.exclusion != "none";
 }
 
-bool is_fit(const json::value& task) {
-  const std::string health = text(task, "health");
-  return text(task, "state") == "TASK_RUNNING" && !is_true(task, "host_down") &&
-         !is_excluded(task) && (health == "healthy" || health == "unchecked");
+bool is_eligible(const api::Task& task) {
+  return task.state == "TASK_RUNNING" && !task.host_down && !is_excluded(task) &&
+         (task.health == "healthy" || task.health == "unchecked");
 }
 
-std::string planned(const json::value& vip) {
-  if (!is_true(vip, "planned")) return {};
+std::string dry_run_notice(const api::Vip& vip) {
+  if (!*vip.planned) return {};
   return "planned only: load balancing is disabled on this node (lb.enabled = false)\n";
 }
 
-std::vector<BackendState> backend_states(const json::value& vip, const json::value& tasks) {
+std::vector<api::BackendState> backend_states(const api::Vip& vip, const api::Tasks& tasks) {
   const std::string label = label_of(vip);
-  const auto address = Endpoint::parse(text(vip, "address"));
+  const auto address = Endpoint::parse(vip.address);
   Candidates candidates;
-  std::vector<BackendState> out;
-  for (const json::value& task : items(tasks)) {
+  std::vector<api::BackendState> rows;
+  for (const api::Task& task : tasks) {
     const auto endpoints = endpoints_behind(task, label, address);
     if (!endpoints) {
-      out.push_back({"", "out", why_of(task) + ", no address yet", text(task, "id"),
-                     text(task, "agent_addresses")});
+      rows.push_back(task_row(task, "", "out", describe_task_state(task) + ", no address yet"));
       continue;
     }
     for (const std::string& endpoint : *endpoints) {
       candidates.try_emplace(endpoint, Candidate{&task});
     }
   }
-  std::set<std::string> taken;
-  for (const json::value& backend : list(vip, "backend")) taken.insert(text(backend, "endpoint"));
-  for (const json::value& backend : list(vip, "backend")) {
-    out.push_back(served(backend, owner_of(backend, candidates, taken)));
+  std::set<std::string> backend_endpoints;
+  for (const api::Backend& backend : vip.backend) backend_endpoints.insert(backend.endpoint);
+  for (const api::Backend& backend : vip.backend) {
+    rows.push_back(backend_row(backend, owner_of(backend, candidates, backend_endpoints)));
   }
-  const bool outside = std::ranges::any_of(items(tasks), is_outside);
+  const bool static_vip = std::ranges::any_of(tasks, is_static_backend);
   for (const auto& [endpoint, candidate] : candidates) {
-    if (candidate.served) continue;
-    if (outside && !is_outside(*candidate.task)) {
-      out.push_back({endpoint, "out",
-                     "a static VIP ([[vip]]) has this name, so tasks cannot use it",
-                     text(*candidate.task, "id"), text(*candidate.task, "agent_addresses")});
-      continue;
-    }
-    const bool fit = is_fit(*candidate.task);
-    out.push_back({endpoint, fit ? "missing" : "out",
-                   why_of(*candidate.task) + (fit ? ", but missing from the load balancer" : ""),
-                   text(*candidate.task, "id"), text(*candidate.task, "agent_addresses")});
+    if (!candidate.is_backend) rows.push_back(unused_row(*candidate.task, endpoint, static_vip));
   }
-  std::ranges::stable_sort(out, {}, &BackendState::endpoint);
-  return out;
+  std::ranges::stable_sort(rows, {}, &api::BackendState::endpoint);
+  return rows;
 }
 
 }  // namespace muster::cli

@@ -1,117 +1,76 @@
-// `muster calls`: who calls whom, as /v1/calls has it.
+// `muster calls`: the service map.
 
 #include <algorithm>
-#include <array>
-#include <cstdio>
 #include <string>
-#include <vector>
 
-#include <boost/json.hpp>
-
+#include "api/queries.hpp"
+#include "base/text.hpp"
 #include "cli/ask.hpp"
+#include "cli/show/connection_rate.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
 namespace {
 
-namespace json = boost::json;
-using Lines = std::vector<std::vector<std::string>>;
+constexpr std::size_t kMaxNodesPerCall = 3;
 
-constexpr std::size_t kMostNodes = 3;  // named in one line
-constexpr unsigned kNobody = 404;
-
-std::string caller_text(const json::value& call) {
-  const std::string kind = text(call, "kind");
-  const std::string from = text(call, "from");
-  if (kind == "edge") return "external client (ingress)";
-  if (kind == "process") return from.empty() ? "unknown process" : from + " (process)";
-  return kind == "address" ? from + " (address)" : from;
+std::string describe_caller(const api::Call& call) {
+  if (call.kind == "edge") return "external client (ingress)";
+  if (call.kind == "process")
+    return call.from.empty() ? "unknown process" : call.from + " (process)";
+  return call.kind == "address" ? call.from + " (address)" : call.from;
 }
 
-std::string nodes_text(const json::value& call) {
-  const json::array& nodes = list(call, "nodes");
-  std::string out;
-  std::size_t named = 0;
-  for (const json::value& node : nodes) {
-    if (!node.is_string() || ++named > kMostNodes) break;
-    out += (out.empty() ? "" : ", ") + std::string{node.get_string()};
+std::vector<std::string> call_row(const std::string& peer, const api::Call& call) {
+  return {peer, call.to, std::to_string(call.open), format_rate(call.per_second),
+          some_of(call.nodes, kMaxNodesPerCall)};
+}
+
+std::string show_all_calls(const api::Calls& map) {
+  Rows rows{{"CALLER", "TARGET", "VIP", "OPEN", "PER SECOND", "NODES"}};
+  for (const api::Call& call : map.calls) {
+    auto& row = rows.emplace_back(call_row(describe_caller(call), call));
+    row.insert(row.begin() + 1, join(call.apps));
   }
-  const std::size_t rest = nodes.size() - std::min(nodes.size(), kMostNodes);
-  return rest == 0 ? out : out + " and " + std::to_string(rest) + " more";
+  return map.calls.empty() ? "no active connections to any VIP\n" : table(rows);
 }
 
-/// As precise as it is of use.
-std::string rate_text(double rate) {
-  std::array<char, 32> text{};
-  const int digits = rate == 0 || rate >= 10 ? 0 : rate < 1 ? 2 : 1;
-  std::snprintf(text.data(), text.size(), "%.*f", digits, rate);
-  return text.data();
-}
-
-std::vector<std::string> line(std::string who, const json::value& call) {
-  return {std::move(who), text(call, "to"), text(call, "open"),
-          rate_text(number(call, "per_second")), nodes_text(call)};
-}
-
-bool holds(const json::array& all, const std::string& one) {
-  for (const json::value& each : all) {
-    if (each.is_string() && std::string_view{each.get_string()} == one) return true;
-  }
-  return false;
-}
-
-bool holds_any(const json::array& all, const json::array& some) {
-  return std::ranges::any_of(some, [&all](const json::value& one) {
-    return one.is_string() && holds(all, std::string{one.get_string()});
-  });
-}
-
-std::string show_all(const json::value& answer) {
-  Lines lines{{"CALLER", "TARGET", "VIP", "OPEN", "PER SECOND", "NODES"}};
-  for (const json::value& call : list(answer, "calls")) {
-    std::vector<std::string> one = line(caller_text(call), call);
-    one.insert(one.begin() + 1, text(call, "apps"));
-    lines.push_back(std::move(one));
-  }
-  return lines.size() == 1 ? "no active connections to any VIP\n" : table(lines);
-}
-
-std::string show_one(const json::value& answer) {
-  const json::array& apps = list(answer, "apps");
-  const std::string name = text(answer, "apps");
-  Lines callers{{"CALLERS OF " + name, "VIP", "OPEN", "PER SECOND", "NODES"}};
-  Lines called{{"DEPENDENCIES OF " + name, "VIP", "OPEN", "PER SECOND", "NODES"}};
-  for (const json::value& call : list(answer, "calls")) {
-    // An app that calls itself is on both sides.
-    const bool is_theirs = holds(apps, text(call, "from"));
-    if (is_theirs) called.push_back(line(text(call, "apps"), call));
-    if (!is_theirs || holds_any(apps, list(call, "apps"))) {
-      callers.push_back(line(caller_text(call), call));
+std::string show_calls_of_app(const api::Calls& map) {
+  const auto is_selected = [&map](const std::string& app) {
+    return std::ranges::count(*map.apps, app) > 0;
+  };
+  const std::string name = join(*map.apps);
+  Rows callers{{"CALLERS OF " + name, "VIP", "OPEN", "PER SECOND", "NODES"}};
+  Rows dependencies{{"DEPENDENCIES OF " + name, "VIP", "OPEN", "PER SECOND", "NODES"}};
+  for (const api::Call& call : map.calls) {
+    // An app that calls itself appears in both tables.
+    const bool outgoing = is_selected(call.from);
+    if (outgoing) dependencies.push_back(call_row(join(call.apps), call));
+    if (!outgoing || std::ranges::any_of(call.apps, is_selected)) {
+      callers.push_back(call_row(describe_caller(call), call));
     }
   }
-  std::string page;
-  for (const json::value& vip : list(answer, "vips")) {
-    if (is_true(vip, "serves")) continue;
-    page +=
-        printable(text(vip, "vip")) +
-        " has no healthy backend and refuses connections; refused connections are not shown\n\n";
+  std::string out;
+  for (const api::CalledVip& vip : *map.vips) {
+    if (vip.serves) continue;
+    out += printable(vip.vip) +
+           " has no healthy backend and refuses connections; refused connections are not shown\n\n";
   }
-  page += callers.size() == 1 ? "no active VIP connections to " + printable(name) + '\n'
-                              : table(callers);
-  page += '\n';
-  return page + (called.size() == 1 ? "no active VIP connections from " + printable(name) + '\n'
-                                    : table(called));
+  const auto table_or_notice = [&name](const Rows& rows, const std::string& direction) {
+    if (rows.size() > 1) return table(rows);
+    return "no active VIP connections " + direction + ' ' + printable(name) + '\n';
+  };
+  return out + table_or_notice(callers, "to") + '\n' + table_or_notice(dependencies, "from");
 }
 
-/// Why there may be more than is shown; empty: there is not.
-std::string missing(const json::value& answer) {
+/// Returns the reasons why the map is incomplete, or an empty string.
+std::string show_omissions(const api::Calls& map) {
   std::string lines;
-  for (const json::value& node : list(answer, "unheard")) {
-    lines +=
-        "incomplete: " + printable(text(node, "node")) + ' ' + printable(text(node, "why")) + '\n';
+  for (const api::UnreachableNode& node : map.unheard) {
+    lines += "incomplete: " + printable(node.node) + ' ' + printable(node.why) + '\n';
   }
-  if (number(answer, "more") > 0) {
-    lines += "incomplete: " + text(answer, "more") +
+  if (map.more > 0) {
+    lines += "incomplete: " + std::to_string(map.more) +
              " connections from the least busy callers are omitted\n";
   }
   return lines.empty() ? lines : '\n' + lines;
@@ -120,14 +79,15 @@ std::string missing(const json::value& answer) {
 }  // namespace
 
 int calls(const Target& target, const std::string& name) {
-  const auto answer =
+  const auto response =
       ask_daemon(target, "/v1/calls" + (name.empty() ? "" : "?app=" + escaped(name)));
-  if (!answer && answer.error().status == kNobody) return complain(answer.error().said);
-  if (!answer) return complain(target, answer.error());
+  if (!response && response.error().status == kHttpNotFound) return complain(response.error().said);
+  if (!response) return complain(target, response.error());
   if (target.json) {
-    print_json(*answer);
+    print_json(*response);
   } else {
-    print((name.empty() ? show_all(*answer) : show_one(*answer)) + missing(*answer));
+    const auto map = api::from_json<api::Calls>(*response);
+    print((name.empty() ? show_all_calls(map) : show_calls_of_app(map)) + show_omissions(map));
   }
   return kGood;
 }

@@ -1,5 +1,7 @@
 #include "cli/show/connection_rate.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace muster::cli {
 namespace {
 
@@ -45,6 +47,11 @@ std::optional<double> ConnectionRate::update_stepped(const Sample& sample) {
   const double seconds = (overdue ? sample.time : samples_.back().time) - samples_.front().time;
   if (seconds <= 0) return std::nullopt;
   return (sample.total - samples_.front().total) / seconds;
+}
+
+std::string format_rate(double per_second) {
+  const int decimals = per_second == 0 || per_second >= 10 ? 0 : per_second < 1 ? 2 : 1;
+  return fmt::format("{:.{}f}", per_second, decimals);
 }
 
 }  // namespace muster::cli

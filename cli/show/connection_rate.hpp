@@ -2,6 +2,7 @@
 
 #include <deque>
 #include <optional>
+#include <string>
 
 namespace muster::cli {
 
@@ -28,5 +29,8 @@ class ConnectionRate {
   std::deque<Sample> samples_;  // of a stepped counter, only the changes
   bool has_changed_ = false;
 };
+
+/// Formats a rate with two decimals below 1, one decimal below 10, and otherwise none.
+std::string format_rate(double per_second);
 
 }  // namespace muster::cli

@@ -1,7 +1,6 @@
 #include "cli/show/drain.hpp"
 
-#include <boost/json.hpp>
-
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/control_client.hpp"
@@ -11,30 +10,29 @@ namespace muster::cli {
 namespace {
 
 /// Warns about the nodes that do not apply the change. Returns the exit status.
-int report_drain_scope(const boost::json::value& response, bool drained) {
-  if (!is_true(response, "gossip")) {
+int report_drain_scope(const api::Drain& response, bool drained) {
+  if (!response.gossip) {
     return complain(
         "gossip is disabled, so only this node applies the change; repeat the command "
         "on every other node",
         kGood);
   }
-  std::string outdated;
-  std::string down;
-  for (const boost::json::value& node : list(response, "ignored_by")) {
-    std::string& addresses = text(node, "reason") == "outdated" ? outdated : down;
-    addresses += (addresses.empty() ? "" : ", ") + text(node, "address");
+  api::Strings outdated;
+  api::Strings down;
+  for (const api::UndrainedNode& node : response.ignored_by) {
+    (node.reason == "outdated" ? outdated : down).push_back(node.address);
   }
   int status = kGood;
   if (drained && !outdated.empty()) {
     status = complain(
         "these nodes run an earlier release and ignore drains until you upgrade "
         "them: " +
-            outdated,
+            join(outdated),
         kTrouble);
   }
   if (!down.empty()) {
-    status = complain("these nodes apply the change only after you start their daemon: " + down,
-                      kTrouble);
+    status = complain(
+        "these nodes apply the change only after you start their daemon: " + join(down), kTrouble);
   }
   return status;
 }
@@ -43,9 +41,9 @@ int set_tasks_drained(const DrainOptions& options, bool drained) {
   boost::json::array responses;
   bool failed = false;
   for (const std::string& task : options.tasks) {
-    const boost::json::object request{
-        {"do", drained ? "drain" : "undrain"}, {"task", task}, {"framework", options.framework}};
-    auto response = ask_control(options.socket, request);
+    auto response = ask_control(
+        options.socket,
+        {.do_ = drained ? "drain" : "undrain", .task = task, .framework = options.framework});
     if (!response) {
       complain(response.error().line);
       failed = true;
@@ -55,7 +53,8 @@ int set_tasks_drained(const DrainOptions& options, bool drained) {
     responses.push_back(std::move(*response));
   }
   if (options.json) print_json(responses);
-  const int status = responses.empty() ? kFailed : report_drain_scope(responses.back(), drained);
+  if (responses.empty()) return kFailed;
+  const int status = report_drain_scope(api::from_json<api::Drain>(responses.back()), drained);
   return failed ? kFailed : status;
 }
 

@@ -1,5 +1,4 @@
-#include <boost/json.hpp>
-
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
 #include "cli/show/edge_response.hpp"
@@ -8,71 +7,63 @@
 namespace muster::cli {
 namespace {
 
-namespace json = boost::json;
-
-std::string show_apps(const json::value& edge) {
-  if (list(edge, "apps").empty()) return "no running app matches edge.groups\n";
-  std::vector<std::vector<std::string>> rows{
-      {"ROUTES", "APP", "INSTANCES", "REQUESTS", "5XX", "STATE"}};
-  for (const json::value& app : list(edge, "apps")) {
-    const json::value* responses = at(app, "responses");
-    const std::string failed = responses == nullptr ? "" : text(*responses, "5xx");
-    const std::string percent = text(app, "canary_percent");
-    const std::string canary = percent.empty() ? "" : " (" + percent + "% canary)";
-    rows.push_back({with_commas(describe_routes(app)), text(app, "app") + canary,
-                    std::to_string(count_serving(app)) + " of " +
-                        std::to_string(list(app, "instances").size()),
-                    text(app, "sessions"), failed, describe_app_state(app)});
+std::string show_apps(const std::vector<api::EdgeApp>& apps) {
+  if (apps.empty()) return "no running app matches edge.groups\n";
+  Rows rows{{"ROUTES", "APP", "INSTANCES", "REQUESTS", "5XX", "STATE"}};
+  for (const api::EdgeApp& app : apps) {
+    const auto errors = app.responses.find("5xx");
+    const std::string canary =
+        app.canary_percent ? " (" + std::to_string(*app.canary_percent) + "% canary)" : "";
+    rows.push_back(
+        {join(describe_routes(app)), app.app + canary,
+         std::to_string(count_serving(app)) + " of " + std::to_string(app.instances.size()),
+         std::to_string(app.sessions),
+         errors == app.responses.end() ? "" : std::to_string(errors->second),
+         describe_app_state(app)});
   }
   return table(rows);
 }
 
-std::string show_certificates(const json::value& edge) {
-  const json::value* const certificates = at(edge, "certificates");
-  if (certificates == nullptr || list(*certificates, "served").empty()) return {};
-  std::vector<std::vector<std::string>> rows{{"CERTIFICATE", "HOSTS", "EXPIRES"}};
-  for (const json::value& one : list(*certificates, "served")) {
-    rows.push_back({text(one, "file"), text(one, "hosts"), text(one, "ends")});
+std::string show_certificates(const std::vector<api::Certificate>& certificates) {
+  if (certificates.empty()) return {};
+  Rows rows{{"CERTIFICATE", "HOSTS", "EXPIRES"}};
+  for (const api::Certificate& certificate : certificates) {
+    rows.push_back({certificate.file, join(certificate.hosts), certificate.ends});
   }
   return '\n' + table(rows);
 }
 
 /// Any part of a message may come from a label, so each line is made printable as a whole.
-std::string show_edge_problems(const json::value& edge) {
+std::string show_edge_problems(const api::Edge& ingress) {
   std::string out;
   const auto add = [&out](const std::string& line) { out += printable(line) + '\n'; };
-  if (const json::value* const certificates = at(edge, "certificates")) {
-    for (const json::value& one : list(*certificates, "refused")) {
-      add(text(one, "file") + " is ignored: " + text(one, "why"));
-    }
+  for (const api::RejectedCertificate& certificate : ingress.certificates.refused) {
+    add(certificate.file + " is ignored: " + certificate.why);
   }
-  for (const json::value& one : list(edge, "shadowed")) {
-    add(text(one, "app") + " receives no requests for " + text(one, "what") + ": " +
-        text(one, "goes_to") + " takes precedence");
+  for (const api::ShadowedRoute& route : ingress.shadowed) {
+    add(route.app + " receives no requests for " + route.what + ": " + route.goes_to +
+        " takes precedence");
   }
-  for (const json::value& one : list(edge, "problems")) {
-    const std::string app = text(one, "app");
-    add((app.empty() ? "" : app + ": ") + text(one, "label") + ' ' + text(one, "what"));
+  for (const api::EdgeProblem& problem : ingress.problems) {
+    add((problem.app.empty() ? "" : problem.app + ": ") + problem.label + ' ' + problem.what);
   }
-  return out;
+  return out.empty() ? out : '\n' + out;
 }
 
 }  // namespace
 
 int edge(const Target& target) {
-  const auto edge = ask_daemon(target, "/v1/edge");
-  if (!edge) return report_edge_error(target, edge.error());
-  const json::value* haproxy = at(*edge, "haproxy");
-  const bool good = haproxy != nullptr && is_true(*haproxy, "answers");
-  const std::string error = haproxy == nullptr ? "" : text(*haproxy, "last_error");
+  const auto response = ask_daemon(target, "/v1/edge");
+  if (!response) return report_edge_error(target, response.error());
+  const auto ingress = api::from_json<api::Edge>(*response);
+  const std::string& error = ingress.haproxy.last_error;
   if (target.json) {
-    print_json(*edge);
+    print_json(*response);
   } else {
-    const std::string problems = show_edge_problems(*edge);
-    print((error.empty() ? "" : printable(error) + "\n\n") + show_apps(*edge) +
-          show_certificates(*edge) + (problems.empty() ? "" : '\n' + problems));
+    print((error.empty() ? "" : printable(error) + "\n\n") + show_apps(ingress.apps) +
+          show_certificates(ingress.certificates.served) + show_edge_problems(ingress));
   }
-  return good && error.empty() ? kGood : kTrouble;
+  return ingress.haproxy.answers && error.empty() ? kGood : kTrouble;
 }
 
 }  // namespace muster::cli

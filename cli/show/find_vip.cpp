@@ -3,26 +3,23 @@
 #include <algorithm>
 #include <map>
 
-#include <boost/json.hpp>
-
+#include "api/status.hpp"
 #include "base/app_name.hpp"
 #include "base/nearest.hpp"
+#include "base/text.hpp"
 #include "base/vip_query.hpp"
 #include "cli/ask.hpp"
 
 namespace muster::cli {
 namespace {
 
-namespace json = boost::json;
-
 constexpr std::size_t kMaxHints = 5;
 
-VipQuery::Match closeness(const json::value& vip, const VipQuery& wanted) {
-  const VipQuery named = VipQuery::parse(text(vip, "vip"));
-  const VipQuery address = VipQuery::parse(text(vip, "address"));
-  const std::string protocol = text(vip, "protocol");
-  return std::max(wanted.match(named.host, named.port, protocol),
-                  wanted.match(address.host, named.port, protocol));
+VipQuery::Match closeness(const api::Vip& vip, const VipQuery& wanted) {
+  const VipQuery named = VipQuery::parse(vip.vip);
+  const VipQuery address = VipQuery::parse(vip.address);
+  return std::max(wanted.match(named.host, named.port, vip.protocol),
+                  wanted.match(address.host, named.port, vip.protocol));
 }
 
 /// `web` of web.marathon:80/tcp.
@@ -31,15 +28,13 @@ std::string short_name(const std::string& label) {
 }
 
 /// All tasks of that name as one; none: there is no such task.
-std::optional<MeantTask> task_called(const json::value& tasks, const std::string& name) {
+std::optional<MeantTask> task_called(const api::Tasks& tasks, const std::string& name) {
   std::optional<MeantTask> found;
-  for (const json::value& task : items(tasks)) {
-    if (name.empty() || text(task, "name") != name) continue;
+  for (const api::Task& task : tasks) {
+    if (name.empty() || task.name != name) continue;
     if (!found) found = MeantTask{name, {}};
-    for (const json::value& port : list(task, "ports")) {
-      for (const json::value& label : list(port, "vips")) {
-        if (label.is_string()) found->vips.emplace(label.get_string());
-      }
+    for (const api::TaskPort& port : task.ports) {
+      found->vips.insert(port.vips.begin(), port.vips.end());
     }
   }
   return found;
@@ -47,16 +42,16 @@ std::optional<MeantTask> task_called(const json::value& tasks, const std::string
 
 }  // namespace
 
-std::string label_of(const json::value& vip) {
-  const VipQuery named = VipQuery::parse(text(vip, "vip"));
-  return named.host + ':' + named.port + '/' + text(vip, "protocol");
+std::string label_of(const api::Vip& vip) {
+  const VipQuery named = VipQuery::parse(vip.vip);
+  return named.host + ':' + named.port + '/' + vip.protocol;
 }
 
-std::vector<json::value> find_vips(const json::value& vips, std::string_view name) {
+api::Vips find_vips(const api::Vips& vips, std::string_view name) {
   const VipQuery wanted = VipQuery::parse(name);
-  std::vector<json::value> found;
+  api::Vips found;
   VipQuery::Match best = VipQuery::Match::without_framework;
-  for (const json::value& vip : items(vips)) {
+  for (const api::Vip& vip : vips) {
     const VipQuery::Match close = closeness(vip, wanted);
     if (close < best) continue;
     if (close > best) found.clear();
@@ -66,14 +61,13 @@ std::vector<json::value> find_vips(const json::value& vips, std::string_view nam
   return found;
 }
 
-std::string no_such_vip(const json::value& vips, std::string_view name) {
+std::string no_such_vip(const api::Vips& vips, std::string_view name) {
   const VipQuery wanted = VipQuery::parse(name);
   const std::string part = wanted.host.substr(0, wanted.host.find('.'));
   const bool whole = part != wanted.host;  // given with its framework
-  std::string hints;
   std::vector<std::string> alike;
   std::map<std::string, std::string> labels;  // by what people would call them
-  for (const json::value& vip : items(vips)) {
+  for (const api::Vip& vip : vips) {
     const std::string label = label_of(vip);
     const std::string host = label.substr(0, label.rfind(':'));
     labels.emplace(whole ? host : host.substr(0, host.find('.')), label);
@@ -83,7 +77,7 @@ std::string no_such_vip(const json::value& vips, std::string_view name) {
   std::stable_partition(alike.begin(), alike.end(),
                         [&](const std::string& label) { return short_name(label) == part; });
   if (alike.size() > kMaxHints) alike.resize(kMaxHints);
-  for (const std::string& label : alike) hints += (hints.empty() ? "" : ", ") + label;
+  std::string hints = join(alike);
   if (hints.empty() && !part.empty()) {
     std::vector<std::string> names;
     names.reserve(labels.size());
@@ -94,7 +88,7 @@ std::string no_such_vip(const json::value& vips, std::string_view name) {
          (hints.empty() ? "; run `muster vips` to list all VIPs" : "; did you mean " + hints + "?");
 }
 
-std::optional<MeantTask> find_task(const json::value& tasks, const json::value& vips,
+std::optional<MeantTask> find_task(const api::Tasks& tasks, const api::Vips& vips,
                                    std::string_view name) {
   const VipQuery wanted = VipQuery::parse(name);
   const std::string task_name = marathon_task_name(wanted.path);
@@ -103,27 +97,24 @@ std::optional<MeantTask> find_task(const json::value& tasks, const json::value& 
     if (auto task = task_called(tasks, task_name)) return task;
   }
   // It has a VIP, but not with this port, protocol or domain.
-  if (std::ranges::any_of(items(vips),
+  if (std::ranges::any_of(vips,
                           [&](const auto& vip) { return short_name(label_of(vip)) == first; })) {
     return std::nullopt;
   }
   return task_called(tasks, first);
 }
 
-std::string why_no_vip(const Target& target, const json::value& vips, std::string_view name) {
+std::string why_no_vip(const Target& target, const api::Vips& vips, std::string_view name) {
   if (std::string unknown = not_known_yet(target); !unknown.empty()) return unknown;
-  const auto tasks = ask_daemon(target, "/v1/tasks");
-  const auto task = tasks ? find_task(*tasks, vips, name) : std::nullopt;
+  const auto task = find_task(fetch_or_empty<api::Tasks>(target, "/v1/tasks"), vips, name);
   if (!task) return no_such_vip(vips, name);
   if (!task->vips.empty()) {
     const std::string& label = *task->vips.begin();
     const std::string start = "\"" + task->name + "\" is a task; its VIP ";
-    if (std::ranges::any_of(items(vips), [&](auto& vip) { return label_of(vip) == label; })) {
+    if (std::ranges::any_of(vips, [&](auto& vip) { return label_of(vip) == label; })) {
       return start + "is " + label;
     }
-    const auto status = ask_daemon(target, "/v1/status");
-    const json::value* lb = status ? at(*status, "lb") : nullptr;
-    const bool off = lb != nullptr && text(*lb, "driver") == "off";
+    const bool off = fetch_or_empty<api::Status>(target, "/v1/status").lb.driver == "off";
     return start + label + " is not active on this node: " +
            (off ? "load balancing is off (see the lb line of `muster status`)"
                 : "its address may have been rejected (check `journalctl -u muster` for the "

@@ -1,13 +1,9 @@
 #include <cstdio>
-#include <exception>
 #include <random>
 
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/io_context.hpp>
-#include <boost/json.hpp>
-
+#include "api/status.hpp"
 #include "cli/ask.hpp"
-#include "cli/http_client.hpp"
+#include "cli/block_on.hpp"
 #include "dns/core/query.hpp"
 #include "dns/core/text.hpp"
 #include "dns/io/client.hpp"
@@ -15,11 +11,16 @@
 namespace muster::cli {
 namespace {
 
-namespace asio = boost::asio;
-
 constexpr Duration kNameLimit{5000};  // the daemon's own forwarder gives up well before that
 constexpr std::size_t kRcodeAt = 3;
 constexpr std::size_t kAnswerCountAt = 6;
+
+Operation query_dns(Endpoint server, std::vector<std::byte> query, std::vector<std::byte>& reply) {
+  auto asking = dns::ask(server, std::move(query), kNameLimit);
+  auto result = co_await std::move(asking);
+  if (result) reply = *std::move(result);
+  co_return result.error();
+}
 
 // What a reply without an answer means here, and where to look.
 std::string explained(unsigned rcode, const ResolveOptions& options) {
@@ -46,28 +47,18 @@ std::string explained(unsigned rcode, const ResolveOptions& options) {
 }  // namespace
 
 std::optional<Endpoint> dns_server_of(const Endpoint& daemon) {
-  const auto reply = http_get(daemon, "/v1/status", kNameLimit);
-  if (!reply || reply->status != 200) return std::nullopt;
-  boost::system::error_code error;
-  const boost::json::value status = boost::json::parse(reply->body, error);
-  const boost::json::value* listen = error ? nullptr : status.find_pointer("/dns/listen/0", error);
-  if (listen == nullptr || !listen->is_string()) return std::nullopt;
-  auto endpoint = Endpoint::parse(std::string_view{listen->get_string()});
+  const auto dns = fetch_or_empty<api::Status>({daemon}, "/v1/status").dns;
+  const auto* const addresses = std::get_if<api::Strings>(&dns.listen);
+  if (addresses == nullptr || addresses->empty()) return std::nullopt;
+  auto endpoint = Endpoint::parse(addresses->front());
   if (endpoint && endpoint->address.is_unspecified()) endpoint->address = daemon.address;
   return endpoint;
 }
 
 Result<std::vector<std::byte>> ask_dns(const Endpoint& server, std::vector<std::byte> query) {
-  asio::io_context context;
-  Result<std::vector<std::byte>> reply = asio::error::make_error_code(asio::error::timed_out);
-  std::exception_ptr failure;
-  asio::co_spawn(context, dns::ask(server, std::move(query), kNameLimit),
-                 [&](std::exception_ptr error, Result<std::vector<std::byte>> value) {
-                   failure = error;
-                   reply = std::move(value);
-                 });
-  context.run();
-  if (failure) std::rethrow_exception(failure);
+  std::vector<std::byte> reply;
+  const ErrorCode error = block_on(query_dns(server, std::move(query), reply), kNameLimit).error;
+  if (error) return error;
   return reply;
 }
 

@@ -3,115 +3,105 @@
 #include <net/if.h>
 
 #include "base/container_network.hpp"
-#include "cli/ask.hpp"
+#include "base/text.hpp"
 #include "cli/trace/probe.hpp"
 #include "network/core/addresses.hpp"
 
 namespace muster::cli {
 namespace {
 
-namespace json = boost::json;
-
-constexpr Duration kContainerConnectLimit{3000};  // a SYN and one retransmission
-
-bool lies_in(const IpAddress& address, const std::string& prefix) {
-  const auto range = Prefix::parse(prefix);
-  return range && range->contains(address);
+bool is_in_prefix(const IpAddress& address, const std::string& text) {
+  const auto prefix = Prefix::parse(text);
+  return prefix && prefix->contains(address);
 }
 
-/// The part of its node that the address is in; empty: none.
-std::string part_with(const IpAddress& address, const json::value& network,
-                      const json::value& node) {
-  const auto prefix6 = Prefix::parse(text(network, "subnet6"));
-  for (const json::value& one : list(node, "subnets")) {
-    auto subnet = Prefix::parse(one.is_string() ? std::string_view{one.get_string()} : "");
+/// Returns the node's subnet that contains the address.
+std::optional<Prefix> find_subnet(const IpAddress& address, const api::Network& network,
+                                  const api::NetworkNode& node) {
+  const auto prefix6 = Prefix::parse(*network.subnet6);
+  for (const std::string& text : node.subnets) {
+    auto subnet = Prefix::parse(text);
     if (subnet && !address.is_v4() && prefix6) subnet = subnet6_of(*prefix6, *subnet);
-    if (subnet && subnet->contains(address)) return subnet->to_string();
+    if (subnet && subnet->contains(address)) return subnet;
   }
-  return {};
+  return std::nullopt;
 }
 
 }  // namespace
 
-const json::value* ContainerWays::network_of(const IpAddress& address) const {
-  for (const json::value& network : list(networks_, "networks")) {
-    if (lies_in(address, text(network, "subnet")) || lies_in(address, text(network, "subnet6"))) {
+const api::Network* ContainerTracer::network_of(const IpAddress& address) const {
+  for (const api::Network& network : overlay_.networks) {
+    if (is_in_prefix(address, network.subnet) || is_in_prefix(address, *network.subnet6)) {
       return &network;
     }
   }
   return nullptr;
 }
 
-void ContainerWays::trace(const IpAddress& address, Steps& steps) {
-  const json::value* const network = network_of(address);
+void ContainerTracer::trace(const IpAddress& address, TraceReport& report) {
+  const api::Network* const network = network_of(address);
   if (network == nullptr) return;
-  const std::string who = address.to_string();
-  const std::string name = text(*network, "name");
-  for (const json::value& node : list(*network, "nodes")) {
-    const std::string part = part_with(address, *network, node);
-    if (part.empty()) continue;
-    const std::string at = text(node, "address");
-    if (!traced_.insert(at).second) return;
-    const bool here = at == text(networks_, "address");
-    steps.say(Verdict::good, "network",
-              who + " belongs to network " + name + ", subnet " + part + " on " +
-                  (here ? "this node" : at));
-    if (!here) return trace_tunnel(node, at, steps);
+  const std::string membership = address.to_string() + " belongs to network " + network->name;
+  for (const api::NetworkNode& node : network->nodes) {
+    const auto subnet = find_subnet(address, *network, node);
+    if (!subnet) continue;
+    if (!traced_nodes_.insert(node.address).second) return;
+    const bool local = node.address == overlay_.address;
+    report.add(Verdict::good, "network",
+               membership + ", subnet " + subnet->to_string() + " on " +
+                   (local ? "this node" : node.address));
+    if (!local) return trace_tunnel(node, report);
     const std::string link = network::container_interface(network::embedded_v4(address));
-    const bool there = ::if_nametoindex(link.c_str()) != 0;
-    return steps.check(there, "link",
-                       there ? "interface " + link + " connects to the container"
-                             : "no container on this node has this address");
+    const bool exists = ::if_nametoindex(link.c_str()) != 0;
+    return report.check(exists, "link",
+                        exists ? "interface " + link + " connects to the container"
+                               : "no container on this node has this address");
   }
-  steps.say(Verdict::bad, "network",
-            who + " belongs to network " + name +
-                ", but its subnet is not assigned to any node (see `muster networks`)");
+  report.add(Verdict::bad, "network",
+             membership + ", but its subnet is not assigned to any node (see `muster networks`)");
 }
 
-void ContainerWays::trace_tunnel(const json::value& node, const std::string& at, Steps& steps) {
-  if (!is_true(networks_, "works")) {
-    return steps.say(Verdict::bad, "tunnel",
-                     "not working on this node: " + text(networks_, "problems"));
+void ContainerTracer::trace_tunnel(const api::NetworkNode& node, TraceReport& report) const {
+  const auto add = [&report](Verdict verdict, const std::string& message) {
+    report.add(verdict, "tunnel", message);
+  };
+  if (!overlay_.works) {
+    add(Verdict::bad, "not working on this node: " + join(overlay_.problems));
+  } else if (node.host_down) {
+    add(Verdict::bad, "host " + node.address + " is down");
+  } else if (!node.takes_part) {
+    add(Verdict::unknown,
+        "the daemon on " + node.address +
+            " is not taking part in the network; its containers may be unreachable");
+  } else if (!node.full_sized) {
+    add(Verdict::unknown, node.address +
+                              " has not responded through the tunnel yet; check that UDP port " +
+                              std::to_string(overlay_.port) + " is open between the nodes");
+  } else {
+    add(Verdict::good,
+        "to " + node.address + ", MTU " + std::to_string(node.mtu) + " bytes" +
+            (*node.full_sized ? "" : ": the path MTU is smaller than the MTU of the interfaces"));
   }
-  if (is_true(node, "host_down"))
-    return steps.say(Verdict::bad, "tunnel", "host " + at + " is down");
-  if (!is_true(node, "takes_part")) {
-    return steps.say(Verdict::unknown, "tunnel",
-                     "the daemon on " + at +
-                         " is not taking part in the network; its containers may be unreachable");
-  }
-  const json::value* const whole = cli::at(node, "full_sized");
-  if (whole == nullptr || !whole->is_bool()) {
-    return steps.say(Verdict::unknown, "tunnel",
-                     at + " has not responded through the tunnel yet; check that UDP port " +
-                         text(networks_, "port") + " is open between the nodes");
-  }
-  steps.say(
-      Verdict::good, "tunnel",
-      "to " + at + ", MTU " + text(node, "mtu") + " bytes" +
-          (whole->get_bool() ? "" : ": the path MTU is smaller than the MTU of the interfaces"));
 }
 
-int trace_container(ContainerWays& ways, const std::string& what, Steps& steps) {
-  constexpr std::uint16_t kAny = 9;
-  const auto whole = Endpoint::parse(what);
-  const auto alone = IpAddress::parse(what);
-  const Endpoint to = whole ? *whole : Endpoint{*alone, *Port::from(kAny)};
-  ways.trace(to.address, steps);
+int trace_container(ContainerTracer& tracer, const std::string& destination, TraceReport& report) {
+  constexpr std::uint16_t kAnyPort = 9;  // a route lookup needs a port, but sends nothing
+  const auto endpoint = Endpoint::parse(destination);
+  const Endpoint to =
+      endpoint ? *endpoint : Endpoint{*IpAddress::parse(destination), *Port::from(kAnyPort)};
+  tracer.trace(to.address, report);
   const Probe route = route_to(to);
-  steps.check(route.accepted, "route",
-              route.accepted ? "to " + to.address.to_string() + " from " + route.source
-                             : "no route to " + to.address.to_string() + ": " + route.error);
-  if (!whole) {
-    steps.say(Verdict::unknown, "connect",
-              "skipped: no port given; use " + what + ":PORT to test a connection");
-    return steps.finish();
+  report.check(route.accepted, "route",
+               route.accepted ? "to " + to.address.to_string() + " from " + route.source
+                              : "no route to " + to.address.to_string() + ": " + route.error);
+  if (endpoint) {
+    const Probe probe = connect_to({to}, kConnectLimit).front();
+    report.check(probe.accepted, "connect", describe_connection(to, probe));
+  } else {
+    report.add(Verdict::unknown, "connect",
+               "skipped: no port given; use " + destination + ":PORT to test a connection");
   }
-  const Probe probe = connect_to({to}, kContainerConnectLimit).front();
-  steps.check(probe.accepted, "connect",
-              to_string(to) + (probe.accepted ? " connected in " + took(probe.milliseconds)
-                                              : ": " + probe.error));
-  return steps.finish();
+  return report.finish();
 }
 
 }  // namespace muster::cli

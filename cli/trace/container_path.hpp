@@ -2,36 +2,34 @@
 
 #include <set>
 #include <string>
+#include <utility>
 
-#include <boost/json/value.hpp>
-
+#include "api/networks.hpp"
 #include "base/endpoint.hpp"
-#include "cli/commands.hpp"
 #include "cli/trace/trace_report.hpp"
 
 namespace muster::cli {
 
-/// How packets get from this node to containers in muster's networks, for `muster trace`.
-class ContainerWays {
+/// Traces the paths from this node to containers in overlay networks.
+class ContainerTracer {
  public:
-  /// `networks`: what /v1/networks answers; anything else: there are none.
-  /// (Braces would make a list of it.)
-  explicit ContainerWays(boost::json::value networks) : networks_(std::move(networks)) {}
+  explicit ContainerTracer(api::Networks overlay) : overlay_{std::move(overlay)} {}
 
-  /// Whether the address is of one of the networks.
-  bool has(const IpAddress& address) const { return network_of(address) != nullptr; }
-  /// Says who has it and whether the tunnel leads there; each node's tunnel once.
-  void trace(const IpAddress& address, Steps& steps);
+  bool is_overlay_address(const IpAddress& address) const { return network_of(address) != nullptr; }
+  /// Reports the node that owns the address and the state of the tunnel to it, once for each node.
+  /// Ignores addresses outside the overlay networks.
+  void trace(const IpAddress& address, TraceReport& report);
 
  private:
-  const boost::json::value* network_of(const IpAddress& address) const;
-  void trace_tunnel(const boost::json::value& node, const std::string& at, Steps& steps);
+  const api::Network* network_of(const IpAddress& address) const;
+  void trace_tunnel(const api::NetworkNode& node, TraceReport& report) const;
 
-  boost::json::value networks_;
-  std::set<std::string> traced_;  // nodes
+  api::Networks overlay_;
+  std::set<std::string> traced_nodes_;
 };
 
-/// `9.0.2.5:80`, `9.0.2.5` or `[fd01:b::2]:80` of a container: its way, and whether it answers.
-int trace_container(ContainerWays& ways, const std::string& what, Steps& steps);
+/// Traces a container and returns the exit status. `destination` must be a valid address or
+/// endpoint, such as `9.0.2.5` or `[fd01:b::2]:80`. With a port, a connection is tested as well.
+int trace_container(ContainerTracer& tracer, const std::string& destination, TraceReport& report);
 
 }  // namespace muster::cli

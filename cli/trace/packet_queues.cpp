@@ -1,81 +1,66 @@
 #include "cli/trace/packet_queues.hpp"
 
 #include <algorithm>
-#include <array>
-#include <charconv>
-#include <cstdio>
 #include <fstream>
 #include <sstream>
+
+#include "base/io/process.hpp"
+#include "base/text.hpp"
 
 namespace muster::cli {
 namespace {
 
-/// What stands behind `option`; empty: it is not there.
-std::string_view value_behind(std::string_view rule, std::string_view option) {
-  const std::size_t at = rule.find(option);
-  if (at == std::string_view::npos) return {};
-  const std::string_view rest = rule.substr(at + option.size());
+/// Returns an empty string if the rule does not have the option.
+std::string_view option_value(std::string_view rule, std::string_view option) {
+  const std::size_t position = rule.find(option);
+  if (position == std::string_view::npos) return {};
+  const std::string_view rest = rule.substr(position + option.size());
   return rest.substr(0, rest.find(' '));
 }
 
-/// `50:58`, `3`; without a word it is queue 0.
-bool is_heard(std::string_view rule, const std::set<unsigned>& heard) {
-  std::string_view range = value_behind(rule, "--queue-balance ");
-  if (range.empty()) range = value_behind(rule, "--queue-num ");
-  unsigned first = 0;
-  const char* const end = range.data() + range.size();
-  const char* const next = std::from_chars(range.data(), end, first).ptr;
-  unsigned last = first;
-  if (next != end && *next == ':') std::from_chars(next + 1, end, last);
-  return std::ranges::any_of(heard,
-                             [&](unsigned queue) { return queue >= first && queue <= last; });
-}
-
-/// What a program prints; empty: it is not there, or fails.
-std::string output_of(const char* command) {
-  std::string out;
-  FILE* const pipe = ::popen(command, "r");
-  if (pipe == nullptr) return out;
-  std::array<char, 4096> part{};
-  while (const std::size_t size = std::fread(part.data(), 1, part.size(), pipe)) {
-    out.append(part.data(), size);
-  }
-  ::pclose(pipe);
-  return out;
+/// A rule selects a range of queues (`50:58`), a single queue, or by default queue 0.
+bool has_listener(std::string_view rule, const std::set<unsigned>& active_queues) {
+  std::string_view range = option_value(rule, "--queue-balance ");
+  if (range.empty()) range = option_value(rule, "--queue-num ");
+  const std::vector<std::string_view> bounds = split(range, ":");
+  if (bounds.empty()) return active_queues.contains(0);
+  const auto queue = active_queues.lower_bound(parse_number<unsigned>(bounds.front()).value_or(0));
+  return queue != active_queues.end() && *queue <= parse_number<unsigned>(bounds.back());
 }
 
 }  // namespace
 
-std::vector<std::string> unheard_rules(std::string_view saved, const std::set<unsigned>& heard) {
-  std::vector<std::string> out;
-  std::string table;
-  std::istringstream lines{std::string{saved}};
-  for (std::string line; std::getline(lines, line);) {
-    if (line.starts_with('*')) table = line.substr(1);
+std::vector<std::string> orphaned_queue_rules(std::string_view saved_rules,
+                                              const std::set<unsigned>& active_queues) {
+  std::vector<std::string> rules;
+  std::string table_name;
+  for (const std::string_view line : split(saved_rules, "\n")) {
+    if (line.starts_with('*')) table_name = line.substr(1);
     const bool queues = line.find("-j NFQUEUE") != std::string::npos;
-    // A rule may let packets pass where nobody listens.
-    if (!queues || line.find("--queue-bypass") != std::string::npos || is_heard(line, heard)) {
-      continue;
+    const bool accepts_without_listener = line.find("--queue-bypass") != std::string::npos;
+    if (queues && !accepts_without_listener && !has_listener(line, active_queues)) {
+      rules.push_back("iptables -t " + table_name + ' ' + std::string{line});
     }
-    out.push_back("iptables -t " + table + ' ' + line);
   }
-  return out;
+  return rules;
 }
 
-std::vector<std::string> unheard_rules() {
-  std::set<unsigned> heard;  // the queue's number is the first word (nfnetlink_queue.c)
+std::vector<std::string> orphaned_queue_rules() {
+  std::set<unsigned> active_queues;
   std::ifstream queues{"/proc/net/netfilter/nfnetlink_queue"};
   for (std::string line; std::getline(queues, line);) {
-    unsigned queue = 0;
-    if (std::istringstream{line} >> queue) heard.insert(queue);
+    unsigned queue = 0;  // the first column (nfnetlink_queue.c)
+    if (std::istringstream{line} >> queue) active_queues.insert(queue);
   }
-  std::vector<std::string> out;
-  for (const char* command : {"iptables-save 2>/dev/null", "iptables-legacy-save 2>/dev/null"}) {
-    for (std::string& rule : unheard_rules(output_of(command), heard)) {
-      if (std::ranges::find(out, rule) == out.end()) out.push_back(std::move(rule));
+  std::vector<std::string> rules;
+  for (const char* program : {"iptables-save", "iptables-legacy-save"}) {
+    const auto output = run_program({program});
+    if (!output) continue;
+    for (std::string& rule : orphaned_queue_rules(output->text, active_queues)) {
+      if (std::ranges::count(rules, rule) == 0) rules.push_back(std::move(rule));
     }
   }
-  return out;
+  return rules;
 }
 
 }  // namespace muster::cli

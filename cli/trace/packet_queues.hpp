@@ -7,12 +7,13 @@
 
 namespace muster::cli {
 
-/// Rules of iptables, as iptables-save prints them, that hand packets to a program where none
-/// listens to that queue: the packets are lost, and connections hang. DC/OS's Minuteman left such
-/// ones in 2016.
-std::vector<std::string> unheard_rules(std::string_view saved, const std::set<unsigned>& heard);
+/// Returns the iptables rules that send packets to an NFQUEUE without a listener. The kernel drops
+/// these packets, so connections hang. DC/OS's Minuteman leaves such rules behind. `saved_rules` is
+/// the output of iptables-save.
+std::vector<std::string> orphaned_queue_rules(std::string_view saved_rules,
+                                              const std::set<unsigned>& active_queues);
 
-/// The same of this machine's rules. Empty also where nobody may look; takes some 10 ms.
-std::vector<std::string> unheard_rules();
+/// Inspects this host's rules, which takes about 10 ms. Returns no rules without root.
+std::vector<std::string> orphaned_queue_rules();
 
 }  // namespace muster::cli

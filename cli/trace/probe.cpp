@@ -1,22 +1,20 @@
 #include "cli/trace/probe.hpp"
 
-#include <array>
-#include <fcntl.h>
 #include <optional>
-#include <spawn.h>
 #include <sstream>
-#include <sys/wait.h>
-#include <unistd.h>
 #include <utility>
 
-#include <boost/asio/as_tuple.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/ip/udp.hpp>
 
-#include "base/io/async.hpp"
+#include "base/io/process.hpp"
 #include "base/io/resolver.hpp"
 #include "base/io/to_asio.hpp"
+#include "base/io/token.hpp"
+#include "base/text.hpp"
+#include "cli/block_on.hpp"
+#include "cli/trace/trace_report.hpp"
 
 namespace muster::cli {
 namespace {
@@ -25,60 +23,39 @@ namespace asio = boost::asio;
 using asio::ip::tcp;
 using asio::ip::udp;
 
-asio::awaitable<Result<std::string>> dial(Endpoint target) {
+Operation dial(Endpoint target, std::string& source) {
   tcp::socket socket{co_await asio::this_coro::executor};
-  const auto [error] = co_await socket.async_connect(to_asio<tcp::endpoint>(target),
-                                                     asio::as_tuple(asio::use_awaitable));
+  const auto [error] = co_await socket.async_connect(to_asio<tcp::endpoint>(target), kToken);
   if (error) co_return error;
   ErrorCode unknown;
   const auto local = socket.local_endpoint(unknown);
-  co_return unknown ? std::string{} : local.address().to_string();
-}
-
-double milliseconds(TimePoint from) {
-  return std::chrono::duration<double, std::milli>{Clock::now() - from}.count();
+  if (!unknown) source = local.address().to_string();
+  co_return ErrorCode{};
 }
 
 /// What `getent ahosts HOST` prints; nothing where there is no such program. The C library would
 /// load modules of the machine's name services, which a static program cannot.
 std::optional<std::string> ask_getent(std::string host) {
   if (host.starts_with('-')) return "";  // no name, but an option
-  std::array<int, 2> ends{};
-  if (::pipe2(ends.data(), O_CLOEXEC) != 0) return std::nullopt;
-  posix_spawn_file_actions_t files;
-  ::posix_spawn_file_actions_init(&files);
-  ::posix_spawn_file_actions_adddup2(&files, ends[1], STDOUT_FILENO);
-  std::string program{"getent"};
-  std::string database{"ahosts"};
-  const std::array<char*, 4> arguments{program.data(), database.data(), host.data(), nullptr};
-  pid_t child = 0;
-  const int error =
-      ::posix_spawnp(&child, program.c_str(), &files, nullptr, arguments.data(), environ);
-  ::posix_spawn_file_actions_destroy(&files);
-  ::close(ends[1]);
-  std::string said;
-  std::array<char, 4096> part{};
-  for (ssize_t got = 0; (got = ::read(ends[0], part.data(), part.size())) > 0;) {
-    said.append(part.data(), static_cast<std::size_t>(got));
-  }
-  ::close(ends[0]);
-  if (error != 0) return std::nullopt;
-  ::waitpid(child, nullptr, 0);
-  return said;
+  // The resolver's own timeouts apply first.
+  auto output = run_program({"getent", "ahosts", host}, {.timeout = std::chrono::minutes{2}});
+  if (!output) return std::nullopt;
+  return std::move(output->text);
+}
+
+Operation look_up(std::string host, Duration limit, std::vector<IpAddress>& addresses) {
+  Resolver resolver{co_await asio::this_coro::executor};
+  auto resolving = resolver.resolve(std::move(host), limit);
+  auto found = co_await std::move(resolving);
+  if (found) addresses = *std::move(found);
+  co_return found.error();
 }
 
 /// As a system without `getent` finds names.
 std::vector<IpAddress> ask_servers(const std::string& host) {
   constexpr std::chrono::seconds kLookup{10};
-  asio::io_context context;
-  Resolver resolver{context.get_executor()};
   std::vector<IpAddress> out;
-  asio::co_spawn(context, resolver.resolve(host, kLookup),
-                 [&](const std::exception_ptr& failure, Result<std::vector<IpAddress>> found) {
-                   if (!failure && found) out = std::move(*found);
-                   context.stop();
-                 });
-  context.run();
+  block_on(look_up(host, kLookup, out), kLookup);
   return out;
 }
 
@@ -86,23 +63,20 @@ std::vector<IpAddress> ask_servers(const std::string& host) {
 
 std::vector<Probe> connect_to(const std::vector<Endpoint>& targets, Duration limit) {
   std::vector<Probe> out(targets.size());
-  asio::io_context context;
-  const TimePoint began = Clock::now();
+  std::vector<Operation> dials;
+  for (std::size_t i = 0; i < targets.size(); ++i) dials.push_back(dial(targets[i], out[i].source));
+  const std::vector<Completion> done = block_on(std::move(dials), limit);
   for (std::size_t i = 0; i < targets.size(); ++i) {
-    asio::co_spawn(context, with_timeout(dial(targets[i]), limit),
-                   [&probe = out[i], began](std::exception_ptr failure, Result<std::string> done) {
-                     if (failure) std::rethrow_exception(failure);
-                     probe.milliseconds = milliseconds(began);
-                     probe.accepted = done.has_value();
-                     if (done) {
-                       probe.source = *done;
-                     } else {
-                       probe.error = done.error().message();
-                     }
-                   });
+    out[i].accepted = !done[i].error;
+    out[i].milliseconds = done[i].milliseconds;
+    if (done[i].error) out[i].error = done[i].error.message();
   }
-  context.run();
   return out;
+}
+
+std::string describe_connection(const Endpoint& target, const Probe& probe) {
+  return to_string(target) + (probe.accepted ? " connected in " + format_latency(probe.milliseconds)
+                                             : ": " + probe.error);
 }
 
 Probe route_to(const Endpoint& target) {
@@ -134,6 +108,14 @@ std::vector<IpAddress> system_resolve(const std::string& host) {
     }
   }
   return out;
+}
+
+std::optional<Endpoint> resolve_url(const Url& url) {
+  if (const auto literal = IpAddress::parse(trim(url.host, "[]")))
+    return Endpoint{*literal, url.port};
+  const std::vector<IpAddress> found = system_resolve(url.host);
+  if (found.empty()) return std::nullopt;
+  return Endpoint{found.front(), url.port};
 }
 
 Result<Endpoint, std::string> resolve_endpoint(const std::string& text) {

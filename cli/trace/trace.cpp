@@ -3,11 +3,12 @@
 #include <random>
 #include <set>
 
-#include <boost/json.hpp>
-
+#include "api/status.hpp"
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/show/backend_states.hpp"
 #include "cli/show/find_vip.hpp"
+#include "cli/table.hpp"
 #include "cli/trace/container_path.hpp"
 #include "cli/trace/packet_queues.hpp"
 #include "cli/trace/probe.hpp"
@@ -19,62 +20,55 @@
 namespace muster::cli {
 namespace {
 
-namespace json = boost::json;
+using api::BackendState;
 
-constexpr Duration kConnectLimit{3000};  // a SYN and one retransmission
-constexpr std::size_t kMaxProbed = 16;   // backends called one by one
+constexpr std::size_t kMaxProbed = 16;  // backends called one by one
 
 // This node's own connections pass no such chain, so what is found is no verdict on them.
-void check_firewall(const json::value& lb, Steps& steps) {
-  const json::value* chains = at(lb, "dropping");
-  if (chains == nullptr || !chains->is_array() || chains->get_array().empty()) return;
-  std::string all;
-  for (const json::value& chain : chains->get_array()) {
-    if (chain.is_string()) all += (all.empty() ? "" : ", ") + std::string{chain.get_string()};
-  }
-  steps.say(
+void check_firewall(const api::Strings& chains, TraceReport& steps) {
+  if (chains.empty()) return;
+  steps.add(
       Verdict::unknown, "firewall",
-      all +
+      join(chains) +
           " drops forwarded packets by default, so containers with their own IP address may not "
           "reach VIPs; set lb.forward_accept = true, or add the rule that `muster check` suggests");
 }
 
 // Returns the driver that the daemon balances with; "off": none.
-std::string check_daemon(const Target& target, Steps& steps) {
-  const auto status = ask_daemon(target, "/v1/status");
-  if (!status) {
-    steps.say(Verdict::bad, "daemon", status.error().line);
+std::string check_daemon(const Target& target, TraceReport& steps) {
+  const auto response = ask_daemon(target, "/v1/status");
+  if (!response) {
+    steps.add(Verdict::bad, "daemon", response.error().line);
     return "off";
   }
-  const json::value* observation = at(*status, "observation");
-  const std::string age = observation == nullptr ? "" : span(*observation, "last_event_seconds");
+  const auto status = api::from_json<api::Status>(*response);
+  const std::string age = span(status.observation.last_event_seconds);
   const std::string state = age.empty() ? "" : ", last Mesos update " + age + " ago";
-  if (is_true(*status, "ready")) {
-    steps.say(Verdict::good, "daemon", "ready" + state);
+  if (status.ready) {
+    steps.add(Verdict::good, "daemon", "ready" + state);
   } else {
-    steps.say(Verdict::bad, "daemon", "not ready: " + text(*status, "not_ready") + state);
+    steps.add(Verdict::bad, "daemon", "not ready: " + join(status.not_ready) + state);
   }
-  const json::value* lb = at(*status, "lb");
-  if (lb != nullptr) check_firewall(*lb, steps);
-  return lb == nullptr ? "off" : text(*lb, "driver");
+  check_firewall(*status.lb.dropping, steps);
+  return status.lb.driver.empty() ? "off" : status.lb.driver;
 }
 
 // The addresses that the daemon's DNS server gives, as dig would print them.
 void check_name(const Target& target, const std::string& name, const Endpoint& vip, Verdict failed,
-                Steps& steps) {
+                TraceReport& steps) {
   const auto server = dns_server_of(target.daemon);
   if (!server)
-    return steps.say(Verdict::unknown, "name", "skipped: the daemon's DNS server is disabled");
+    return steps.add(Verdict::unknown, "name", "skipped: the daemon's DNS server is disabled");
   const std::string expected = vip.address.to_string();
   const auto wire = dns::Name::parse(name);
-  if (!wire) return steps.say(Verdict::bad, "name", name + " is not a domain name");
+  if (!wire) return steps.add(Verdict::bad, "name", name + " is not a domain name");
   dns::QueryOptions query;
   query.id = static_cast<std::uint16_t>(std::random_device{}());
   const auto type = vip.address.is_v4() ? dns::type::kA : dns::type::kAaaa;
   const auto reply = ask_dns(*server, dns::make_query(*wire, type, query));
   const std::string from = " (server " + to_string(*server) + ')';
   if (!reply) {
-    return steps.say(Verdict::bad, "name",
+    return steps.add(Verdict::bad, "name",
                      "no response from " + to_string(*server) + ": " + reply.error().message());
   }
   const bool right = dns::reply_text(*reply).find(expected + '\n') != std::string::npos;
@@ -82,41 +76,42 @@ void check_name(const Target& target, const std::string& name, const Endpoint& v
               name + (right ? " resolves to " : " does not resolve to ") + expected + from);
   const auto system = system_resolve(name);
   if (std::ranges::find(system, vip.address) != system.end()) {
-    return steps.say(Verdict::good, "resolver", "the system resolver returns the same address");
+    return steps.add(Verdict::good, "resolver", "the system resolver returns the same address");
   }
-  steps.say(failed, "resolver",
+  steps.add(failed, "resolver",
             "the system resolver " +
                 (system.empty() ? std::string{"cannot resolve the name"}
                                 : "returns " + system.front().to_string()) +
                 "; run `muster resolv check` to see whether it uses muster");
 }
 
-void check_route(const Endpoint& vip, Verdict failed, Steps& steps) {
+void check_route(const Endpoint& vip, Verdict failed, TraceReport& steps) {
   const Probe route = route_to(vip);
   if (!route.accepted) {
-    return steps.say(failed, "route",
+    return steps.add(failed, "route",
                      "no route to " + vip.address.to_string() + ": " + route.error +
                          "; check the lb line of `muster status`");
   }
   const auto source = IpAddress::parse(route.source);
   if (source && source->is_loopback()) {
-    return steps.say(
+    return steps.add(
         failed, "route",
         "to " + vip.address.to_string() + " from " + route.source +
             ": backends cannot reply to a loopback source address; check node.address");
   }
   if (source == vip.address) {
-    return steps.say(failed, "route",
+    return steps.add(failed, "route",
                      "to " + vip.address.to_string() +
                          " uses the VIP as its source address, so remote backends cannot reply; "
                          "look for a conflicting address or route (ip route show table local " +
                          vip.address.to_string() + ")");
   }
-  steps.say(Verdict::good, "route", "to " + vip.address.to_string() + " from " + route.source);
+  steps.add(Verdict::good, "route", "to " + vip.address.to_string() + " from " + route.source);
 }
 
-void check_kernel(const KernelView& view, const std::vector<BackendState>& states, Steps& steps) {
-  if (!view.problem.empty()) return steps.say(Verdict::unknown, "kernel", view.problem);
+void check_kernel(const KernelView& view, const std::vector<BackendState>& states,
+                  TraceReport& steps) {
+  if (!view.problem.empty()) return steps.add(Verdict::unknown, "kernel", view.problem);
   std::set<std::string> there;
   for (const Endpoint& backend : view.backends) there.insert(to_string(backend));
   std::set<std::string> wanted;
@@ -124,10 +119,9 @@ void check_kernel(const KernelView& view, const std::vector<BackendState>& state
     if (row.takes_connections()) wanted.insert(row.endpoint);
   }
   if (there == wanted && view.balanced == !wanted.empty()) {
-    return steps.say(Verdict::good, "kernel",
+    return steps.add(Verdict::good, "kernel",
                      wanted.empty() ? "refuses connections, as expected for a VIP without backends"
-                                    : "balances across " + std::to_string(wanted.size()) +
-                                          (wanted.size() == 1 ? " backend" : " backends"));
+                                    : "balances across " + plural(wanted.size(), "backend"));
   }
   std::string differs = view.balanced ? "" : "no load balancing rule for this VIP";
   for (const std::string& backend : wanted) {
@@ -138,13 +132,13 @@ void check_kernel(const KernelView& view, const std::vector<BackendState>& state
     if (!wanted.contains(backend))
       differs += (differs.empty() ? "" : "; ") + backend + " should not be present";
   }
-  steps.say(Verdict::bad, "kernel", differs + "; the daemon repairs this within 30 s");
+  steps.add(Verdict::bad, "kernel", differs + "; the daemon repairs this within 30 s");
 }
 
 void check_connections(const Vip& vip, const std::vector<BackendState>& states, Verdict failed,
-                       Steps& steps) {
+                       TraceReport& steps) {
   if (vip.protocol == Protocol::udp) {
-    return steps.say(Verdict::unknown, "connect",
+    return steps.add(Verdict::unknown, "connect",
                      "skipped: UDP services cannot be tested with a generic probe");
   }
   std::vector<Endpoint> targets{vip.endpoint};
@@ -156,24 +150,20 @@ void check_connections(const Vip& vip, const std::vector<BackendState>& states, 
   }
   const auto probes = connect_to(targets, kConnectLimit);
   for (std::size_t i = 1; i < probes.size(); ++i) {
-    const std::string where = to_string(targets[i]);
-    steps.check(probes[i].accepted, "backend",
-                where + (probes[i].accepted ? " connected in " + took(probes[i].milliseconds)
-                                            : ": " + probes[i].error));
+    steps.check(probes[i].accepted, "backend", describe_connection(targets[i], probes[i]));
   }
-  const std::string where = to_string(vip.endpoint);
   for (const std::string& rule :
-       probes[0].accepted ? std::vector<std::string>{} : unheard_rules()) {
-    steps.say(failed, "packets",
+       probes[0].accepted ? std::vector<std::string>{} : orphaned_queue_rules()) {
+    steps.add(failed, "packets",
               "dropped by an NFQUEUE rule that has no listening process: " + rule);
   }
-  steps.say(probes[0].accepted ? Verdict::good : failed, "connect",
-            where + (probes[0].accepted ? " connected in " + took(probes[0].milliseconds)
-                                        : ": " + probes[0].error));
+  steps.add(probes[0].accepted ? Verdict::good : failed, "connect",
+            describe_connection(vip.endpoint, probes[0]));
 }
 
 /// Whether backends in containers are reached at all.
-void check_ways(ContainerWays& ways, const std::vector<BackendState>& states, Steps& steps) {
+void check_ways(ContainerTracer& ways, const std::vector<BackendState>& states,
+                TraceReport& steps) {
   for (const BackendState& row : states) {
     const auto endpoint = Endpoint::parse(row.endpoint);
     if (row.takes_connections() && endpoint) ways.trace(endpoint->address, steps);
@@ -181,39 +171,40 @@ void check_ways(ContainerWays& ways, const std::vector<BackendState>& states, St
 }
 
 /// With a port or without.
-bool is_container(const ContainerWays& ways, const std::string& what) {
+bool is_container(const ContainerTracer& ways, const std::string& what) {
   const auto endpoint = Endpoint::parse(what);
   const auto address = endpoint ? std::optional{endpoint->address} : IpAddress::parse(what);
-  return address && ways.has(*address);
+  return address && ways.is_overlay_address(*address);
 }
 
-int trace_one(const Target& target, const TraceOptions& options, const json::value& vip,
-              const std::string& driver, ContainerWays& ways, Steps& steps) {
+int trace_one(const Target& target, const TraceOptions& options, const api::Vip& vip,
+              const std::string& driver, ContainerTracer& ways, TraceReport& steps) {
   const std::string label = label_of(vip);
-  const auto tasks = ask_daemon(target, "/v1/tasks?vip=" + escaped(label));
-  if (!tasks) return complain(target, tasks.error());
-  const std::size_t declared = tasks->is_array() ? tasks->get_array().size() : 0;
+  const auto response = ask_daemon(target, "/v1/tasks?vip=" + escaped(label));
+  if (!response) return complain(target, response.error());
+  const auto tasks = api::from_json<api::Tasks>(*response);
+  const std::size_t declared = tasks.size();
   steps.check(
       declared > 0, "label",
       std::to_string(declared) + (declared == 1 ? " task declares " : " tasks declare ") + label);
-  const auto states = backend_states(vip, *tasks);
+  const auto states = backend_states(vip, tasks);
   const auto in = std::ranges::count_if(states, &BackendState::takes_connections);
-  const std::string take = is_true(vip, "planned") ? " backends would receive connections"
-                                                   : " backends receive connections";
-  steps.check(in > 0 && !is_true(vip, "quarantined"), "vip",
-              text(vip, "address") + ", " + std::to_string(in) + " of " +
-                  std::to_string(states.size()) + take +
+  const std::string take =
+      *vip.planned ? " backends would receive connections" : " backends receive connections";
+  steps.check(in > 0 && !vip.quarantined, "vip",
+              vip.address + ", " + std::to_string(in) + " of " + std::to_string(states.size()) +
+                  take +
                   (in == static_cast<std::ptrdiff_t>(states.size())
                        ? ""
                        : "; for details run: muster vip " + label) +
-                  (is_true(vip, "quarantined") ? "; the kernel rejected this VIP" : ""));
-  const auto endpoint = Endpoint::parse(text(vip, "address"));
+                  (vip.quarantined ? "; the kernel rejected this VIP" : ""));
+  const auto endpoint = Endpoint::parse(vip.address);
   if (!endpoint) return complain("the daemon returned no address for " + label);
-  const Vip key{text(vip, "protocol") == "udp" ? Protocol::udp : Protocol::tcp, *endpoint};
+  const Vip key{vip.protocol == "udp" ? Protocol::udp : Protocol::tcp, *endpoint};
   // Where nobody balances yet the way to the VIP may be another program's, or none.
-  const Verdict failed = is_true(vip, "planned") ? Verdict::unknown : Verdict::bad;
-  const std::string whole = text(vip, "vip");
-  if (whole != text(vip, "address"))
+  const Verdict failed = *vip.planned ? Verdict::unknown : Verdict::bad;
+  const std::string whole = vip.vip;
+  if (whole != vip.address)
     check_name(target, whole.substr(0, whole.rfind(':')), *endpoint, failed, steps);
   check_route(*endpoint, failed, steps);
   check_kernel(
@@ -232,30 +223,29 @@ int trace_one(const Target& target, const TraceOptions& options, const json::val
 
 int trace(const Target& target, const TraceOptions& options) {
   if (options.what.find("://") != std::string::npos) return trace_url(target, options.what);
-  const auto vips = ask_daemon(target, "/v1/vips");
-  if (!vips) return complain(target, vips.error());
-  const auto found = find_vips(*vips, options.what);
-  const auto networks = ask_daemon(target, "/v1/networks");  // earlier releases have none
-  ContainerWays ways{networks ? *networks : json::value{}};
+  const auto response = ask_daemon(target, "/v1/vips");
+  if (!response) return complain(target, response.error());
+  const auto vips = api::from_json<api::Vips>(*response);
+  const auto found = find_vips(vips, options.what);
+  // Earlier releases have no networks.
+  ContainerTracer ways{fetch_or_empty<api::Networks>(target, "/v1/networks")};
   if (found.empty() && is_container(ways, options.what)) {
-    Steps steps{target.json};
+    TraceReport steps{target.json};
     (void)check_daemon(target, steps);
     return trace_container(ways, options.what, steps);
   }
-  if (found.empty()) return complain(why_no_vip(target, *vips, options.what));
+  if (found.empty()) return complain(why_no_vip(target, vips, options.what));
   std::set<std::string> labels;  // one VIP may have an address of each family, and a former one
-  for (const json::value& vip : found) labels.insert(label_of(vip));
+  for (const api::Vip& vip : found) labels.insert(label_of(vip));
   if (labels.size() > 1) {
-    std::string which;
-    for (const std::string& label : labels) which += (which.empty() ? "" : ", ") + label;
-    return complain(
-        "\"" + options.what + "\" is ambiguous: it matches " + which + "; specify one of them",
-        kUsage);
+    return complain("\"" + options.what + "\" is ambiguous: it matches " + join(labels) +
+                        "; specify one of them",
+                    kUsage);
   }
-  Steps steps{target.json};
+  TraceReport steps{target.json};
   const std::string driver = check_daemon(target, steps);
   int done = kGood;
-  for (const json::value& vip : found) {
+  for (const api::Vip& vip : found) {
     if (done == kGood) done = trace_one(target, options, vip, driver, ways, steps);
   }
   const int verdict = steps.finish();

@@ -1,52 +1,35 @@
 #include "cli/trace/trace_report.hpp"
 
-#include <algorithm>
 #include <cstdio>
+#include <spdlog/fmt/fmt.h>
 #include <unistd.h>
-#include <utility>
-
-#include <boost/json.hpp>
 
 #include "cli/ask.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
-namespace {
 
-constexpr std::size_t kStepWidth = 10;
+TraceReport::TraceReport(bool json) : json_{json}, use_color_{isatty(STDOUT_FILENO) != 0} {}
 
-}  // namespace
-
-Steps::Steps(bool json) : json_{json}, colour_{isatty(STDOUT_FILENO) != 0} {}
-
-void Steps::say(Verdict verdict, const std::string& step, const std::string& what) {
-  trouble_ = trouble_ || verdict == Verdict::bad;
-  if (json_) {
-    boost::json::value good = nullptr;
-    if (verdict != Verdict::unknown) good = verdict == Verdict::good;
-    all_.push_back(boost::json::object{{"step", step}, {"good", std::move(good)}, {"what", what}});
-    return;
-  }
-  const char* mark = verdict == Verdict::good ? "✓" : verdict == Verdict::bad ? "✗" : "–";
-  const char* colour = verdict == Verdict::good  ? "\x1b[32m"
-                       : verdict == Verdict::bad ? "\x1b[31m"
-                                                 : "\x1b[2m";
-  print((colour_ ? colour : std::string{}) + mark + (colour_ ? "\x1b[0m" : "") + " " + step +
-        std::string(kStepWidth - std::min(kStepWidth, step.size()), ' ') + printable(what) + '\n');
+void TraceReport::add(Verdict verdict, const std::string& step, const std::string& message) {
+  const bool good = verdict == Verdict::good;
+  const bool bad = verdict == Verdict::bad;
+  if (bad) trace_.good = false;
+  trace_.steps.push_back({step, good || bad ? std::optional{good} : std::nullopt, message});
+  if (json_) return;
+  std::string mark = good ? "✓" : bad ? "✗" : "–";
+  if (use_color_) mark = (good ? "\x1b[32m" : bad ? "\x1b[31m" : "\x1b[2m") + mark + "\x1b[0m";
+  print(fmt::format("{} {:10}{}\n", mark, step, printable(message)));
   std::fflush(stdout);
 }
 
-int Steps::finish() {
-  if (json_) {
-    print_json(boost::json::object{{"good", !trouble_}, {"steps", std::move(all_)}});
-  }
-  return trouble_ ? kTrouble : kGood;
+int TraceReport::finish() const {
+  if (json_) print_json(api::to_json(trace_));
+  return trace_.good ? kGood : kTrouble;
 }
 
-std::string took(double milliseconds) {
-  char text[32];
-  std::snprintf(text, sizeof text, "%.1f ms", milliseconds);
-  return text;
+std::string format_latency(double milliseconds) {
+  return fmt::format("{:.1f} ms", milliseconds);
 }
 
 }  // namespace muster::cli

@@ -3,34 +3,33 @@
 #include <cstdint>
 #include <string>
 
-#include <boost/json/array.hpp>
+#include "api/reports.hpp"
 
 namespace muster::cli {
 
 enum class Verdict : std::uint8_t { good, bad, unknown };
 
-/// What `muster trace` prints. Each step is shown as it is known, so that a step that hangs is the
-/// last one seen.
-class Steps {
+/// The output of `muster trace`. In text mode each step is printed immediately, so that the user
+/// can see where a trace hangs.
+class TraceReport {
  public:
-  explicit Steps(bool json);
+  explicit TraceReport(bool json);
 
-  void say(Verdict verdict, const std::string& step, const std::string& what);
-  void check(bool good, const std::string& step, const std::string& what) {
-    say(good ? Verdict::good : Verdict::bad, step, what);
+  void add(Verdict verdict, const std::string& step, const std::string& message);
+  void check(bool good, const std::string& step, const std::string& message) {
+    add(good ? Verdict::good : Verdict::bad, step, message);
   }
 
-  /// The exit status: kTrouble if some step is not right.
-  int finish();
+  /// Prints the report in JSON mode. Returns kTrouble if a step failed, and otherwise kGood.
+  int finish() const;
 
  private:
   bool json_;
-  bool colour_;
-  bool trouble_ = false;
-  boost::json::array all_;
+  bool use_color_;
+  api::Trace trace_;
 };
 
-/// "1.2 ms"
-std::string took(double milliseconds);
+/// Returns, for example, "1.2 ms".
+std::string format_latency(double milliseconds);
 
 }  // namespace muster::cli

@@ -15,9 +15,8 @@
 #include "cli/commands.hpp"
 #include "cli/setup/keys.hpp"
 #include "cli/show/backend_states.hpp"
-#include "cli/show/balancer_line.hpp"
 #include "cli/show/find_vip.hpp"
-#include "cli/show/problems.hpp"
+#include "cli/show/status.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/packet_queues.hpp"
 #include "gossip/io/seal.hpp"
@@ -28,6 +27,8 @@ namespace muster::cli {
 namespace {
 
 namespace json = boost::json;
+using api::BackendState;
+using api::from_json;
 
 TEST_CASE("printable text cannot drive a terminal") {
   struct Row {
@@ -72,16 +73,16 @@ TEST_CASE("what the daemon says is wrong comes as lines, and a daemon that does 
   const json::value status = json::parse(R"({"ready": true, "problems": [
       {"kind": "cut_off", "level": "bad", "text": "This node is\n cut off", "since_seconds": 240},
       {"kind": "state_old", "level": "warn", "text": "The state is old", "since_seconds": 30}]})");
-  CHECK(show_problems(status) ==
+  CHECK(show_problems(from_json<api::Status>(status)) ==
         "✗ This node is? cut off (for 4 min)\n! The state is old (for 30 s)\n");
-  CHECK(show_problems(json::parse(R"({"ready": true})")).empty());
+  CHECK(show_problems(from_json<api::Status>(json::parse(R"({"ready": true})"))).empty());
 }
 
 TEST_CASE("status says by which rules driver ipvs guards its VIPs") {
   const auto line = [](const std::string& driver, const std::string& guard,
                        const std::string& error = {}) {
-    return balancer_line(json::object{
-        {"driver", driver}, {"guard", guard}, {"vips", 1}, {"backends", 3}, {"last_error", error}});
+    return balancer_line(
+        {.driver = driver, .guard = guard, .vips = 1, .backends = 3, .last_error = error});
   };
   CHECK(line("ipvs", "iptables") == "ipvs with iptables, 1 VIP, 3 backends");
   CHECK(line("ipvs", "nft") == "ipvs, 1 VIP, 3 backends");
@@ -90,7 +91,7 @@ TEST_CASE("status says by which rules driver ipvs guards its VIPs") {
         "ipvs with iptables, 1 VIP, 3 backends; the lock is held");
   CHECK(line("off", "", "no driver can run") == "off; no driver can run");
   // Daemons of earlier versions do not say it.
-  CHECK(balancer_line(json::object{{"driver", "ipvs"}, {"vips", 2}, {"backends", 2}}) ==
+  CHECK(balancer_line({.driver = "ipvs", .vips = 2, .backends = 2, .last_error = ""}) ==
         "ipvs, 2 VIPs, 2 backends");
 }
 
@@ -101,9 +102,9 @@ TEST_CASE("rules that hand packets to nobody are found") {
       "-A OUTPUT -p udp -j NFQUEUE --queue-num 3\n-A OUTPUT -j NFQUEUE --queue-num 4 "
       "--queue-bypass\n"
       "COMMIT\n*filter\n-A INPUT -j ACCEPT\nCOMMIT\n";
-  CHECK(unheard_rules(saved, {}).size() == 2);
-  CHECK(unheard_rules(saved, {3, 54}).empty());
-  CHECK(unheard_rules(saved, {49, 50}) ==
+  CHECK(orphaned_queue_rules(saved, {}).size() == 2);
+  CHECK(orphaned_queue_rules(saved, {3, 54}).empty());
+  CHECK(orphaned_queue_rules(saved, {49, 50}) ==
         std::vector<std::string>{"iptables -t raw -A OUTPUT -p udp -j NFQUEUE --queue-num 3"});
 }
 
@@ -121,7 +122,7 @@ TEST_CASE("what fits a terminal neither scrolls nor wraps") {
 }
 
 TEST_CASE("a VIP is found by whatever people call it") {
-  const json::value vips = json::array{
+  const auto vips = from_json<api::Vips>(json::array{
       vip("web.marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80"),
       vip("web.marathon.l4lb.thisdcos.directory:443", "11.0.0.1:443"),
       vip("web.other.l4lb.thisdcos.directory:80", "11.0.0.2:80"),
@@ -130,7 +131,7 @@ TEST_CASE("a VIP is found by whatever people call it") {
       vip("[fd01::5]:80", "[fd01::5]:80"),
       vip("10.9.8.7:80", "10.9.8.7:80"),
       vip("shopcart.marathon.l4lb.thisdcos.directory:80", "11.0.0.4:80"),
-  };
+  });
   struct Row {
     std::string name;
     std::vector<std::string> expected;
@@ -160,7 +161,7 @@ TEST_CASE("a VIP is found by whatever people call it") {
   for (const Row& row : rows) {
     CAPTURE(row.name);
     std::vector<std::string> found;
-    for (const json::value& each : find_vips(vips, row.name)) found.push_back(label_of(each));
+    for (const api::Vip& each : find_vips(vips, row.name)) found.push_back(label_of(each));
     CHECK(found == row.expected);
   }
 }
@@ -178,11 +179,11 @@ std::string suggested_vips(const std::string& message) {
 }
 
 TEST_CASE("a name that is none comes with what was probably meant") {
-  const json::value vips = json::array{
+  const auto vips = from_json<api::Vips>(json::array{
       vip("web.marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80"),
       vip("checkout.marathon.l4lb.thisdcos.directory:80", "11.0.0.2:80"),
       vip("checkout-admin.marathon.l4lb.thisdcos.directory:80", "11.0.0.3:80"),
-  };
+  });
   struct Row {
     std::string name, hint;
   };
@@ -206,15 +207,16 @@ TEST_CASE("a name that is none comes with what was probably meant") {
   for (const char* other : {"a-web", "b-web", "c-web", "d-web", "e-web", "f-web", "web"}) {
     many.push_back(vip(std::string{other} + ".marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80"));
   }
-  CHECK(suggested_vips(no_such_vip(many, "web:81")).starts_with("web.marathon:80/tcp "));
-  CHECK(no_such_vip(json::array{}, "web").find("muster vips") != std::string::npos);
+  CHECK(suggested_vips(no_such_vip(from_json<api::Vips>(many), "web:81"))
+            .starts_with("web.marathon:80/tcp "));
+  CHECK(no_such_vip({}, "web").find("muster vips") != std::string::npos);
 }
 
 TEST_CASE("a task without a VIP is found by the names that people give it") {
-  const json::value vips = json::array{
+  const auto vips = from_json<api::Vips>(json::array{
       vip("db.marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80"),
       vip("cart.marathon.l4lb.thisdcos.directory:80", "11.0.0.2:80"),
-  };
+  });
   const json::value tasks = json::parse(R"([
       {"name": "web.shop", "ports": [{"vips": []}]}, {"name": "batch", "ports": []},
       {"name": "db", "ports": [{"vips": ["db.marathon:80/tcp"]}]},
@@ -238,18 +240,17 @@ TEST_CASE("a task without a VIP is found by the names that people give it") {
   };
   for (const Row& row : rows) {
     CAPTURE(row.name);
-    CHECK(find_task(tasks, vips, row.name) == row.task);
+    CHECK(find_task(from_json<api::Tasks>(tasks), vips, row.name) == row.task);
   }
 }
 
-TEST_CASE("spans of time and counts are said as people say them") {
+TEST_CASE("spans of time are said as people say them") {
   CHECK(span(0.4) == "0 s");
   CHECK(span(119) == "119 s");
   CHECK(span(3600) == "60 min");
   CHECK(span(90'000) == "25 h");
   CHECK(span(1e6) == "11 d");
-  CHECK(plural("1", "task") == "1 task");
-  CHECK(plural("0", "task") == "0 tasks");
+  CHECK(span(std::nullopt).empty());
 }
 
 TEST_CASE("each backend has its reason") {
@@ -281,7 +282,8 @@ TEST_CASE("each backend has its reason") {
   };
   std::vector<std::string> states;
   std::string reasons;
-  for (const BackendState& row : backend_states(web, tasks)) {
+  for (const BackendState& row :
+       backend_states(from_json<api::Vip>(web), from_json<api::Tasks>(tasks))) {
     states.push_back(row.endpoint + ' ' + row.state + ' ' + row.task);
     reasons += row.state + ": " + row.why + '\n';
   }
@@ -307,7 +309,7 @@ TEST_CASE("a task that has the name of what runs outside of Mesos is told why it
       json::array{json::object{{"endpoint", "10.0.0.9:5432"}, {"weight", 1}}};
   const json::value tasks =
       json::array{task("F0", "10.0.0.1:31000"), task("muster-external", "10.0.0.9:5432")};
-  const auto rows = backend_states(db, tasks);
+  const auto rows = backend_states(from_json<api::Vip>(db), from_json<api::Tasks>(tasks));
   REQUIRE(rows.size() == 2);
   CHECK(rows[0].state == "out");
   CHECK(rows[0].why.find("[[vip]]") != std::string::npos);
@@ -332,7 +334,8 @@ TEST_CASE("a container of this node is known by its own address, too") {
   const json::value tasks =
       json::array{task("there", "10.0.0.1:31000"), task("here", "10.0.0.2:31000")};
   std::vector<std::string> said;
-  for (const BackendState& row : backend_states(web, tasks)) {
+  for (const BackendState& row :
+       backend_states(from_json<api::Vip>(web), from_json<api::Tasks>(tasks))) {
     said.push_back(row.endpoint + ' ' + row.state + ' ' + row.task);
   }
   CHECK(said == std::vector<std::string>{"10.0.0.1:31000 in there", "172.17.0.2:80 in here"});

@@ -12,9 +12,10 @@ namespace muster::cli {
 namespace {
 
 namespace json = boost::json;
+using api::Comparison;
 using Lines = std::vector<std::string>;
 
-/// Whether `line` contains all of `parts`, in that order.
+/// Returns true if `line` contains all of `parts`, in that order.
 bool mentions(const std::string& line, const Lines& parts) {
   std::size_t from = 0;
   for (const std::string& part : parts) {
@@ -25,16 +26,20 @@ bool mentions(const std::string& line, const Lines& parts) {
   return true;
 }
 
-std::vector<IpAddress> unknown(const std::string&) {
+std::vector<IpAddress> resolve_nothing(const std::string&) {
   return {};
 }
 
-/// Two tasks of web, one of which is ill, and a database at an address of its own.
-const json::value kVips = json::parse(R"([
+api::Vips parse_vips(std::string_view text) {
+  return api::from_json<api::Vips>(json::parse(text));
+}
+
+/// Two tasks of web, one of them unhealthy, and a database with an address VIP.
+const api::Vips kVips = parse_vips(R"([
   {"vip": "web.marathon.l4lb.thisdcos.directory:80", "protocol": "tcp", "address": "11.0.0.1:80"},
   {"vip": "[fd01::77]:5432", "protocol": "tcp", "address": "[fd01::77]:5432"},
   {"vip": "idle.marathon.l4lb.thisdcos.directory:80", "protocol": "tcp", "address": "11.0.0.2:80"}])");
-const json::value kTasks = json::parse(R"([
+const auto kTasks = api::from_json<api::Tasks>(json::parse(R"([
   {"id": "web.1", "state": "TASK_RUNNING", "health": "healthy", "ports": [
     {"vips": ["web.marathon:80/tcp"], "endpoints": ["10.0.0.1:31000"]}]},
   {"id": "web.2", "state": "TASK_RUNNING", "health": "unhealthy", "ports": [
@@ -44,39 +49,40 @@ const json::value kTasks = json::parse(R"([
   {"id": "idle.1", "state": "TASK_STAGING", "health": "unchecked", "ports": [
     {"vips": ["idle.marathon:80/tcp"], "endpoints": []}]},
   {"id": "grab.1", "state": "TASK_RUNNING", "health": "unchecked", "ports": [
-    {"vips": ["10.0.0.1:22/tcp"], "endpoints": ["10.0.0.2:31001"]}]}])");
+    {"vips": ["10.0.0.1:22/tcp"], "endpoints": ["10.0.0.2:31001"]}]}])"));
 
-// As dcos-net writes it.
-constexpr const char* kSame = R"([
+// In the format of dcos-net.
+constexpr const char* kIdenticalVips = R"([
   {"vip": "web.marathon.l4lb.thisdcos.directory:80", "protocol": "tcp",
    "backend": [{"ip": "10.0.0.1", "port": 31000}, {"ip": "10.0.0.2", "port": 31000}]},
   {"vip": "fd01::77:5432", "protocol": "tcp", "backend": [{"ip": "fd00::3", "port": 5432}]}])";
 
-TEST_CASE("VIPs of dcos-net that muster serves alike are counted") {
-  const auto found = compare_vips(json::parse(kSame), {kVips, kTasks}, [](const std::string& name) {
-    CHECK(name == "web.marathon.l4lb.thisdcos.directory.");
-    return std::vector{IpAddress{IpAddress::V4{11, 0, 0, 1}}};
-  });
+TEST_CASE("VIPs that are identical in dcos-net and muster are counted") {
+  const auto found =
+      compare_vips(parse_vips(kIdenticalVips), kVips, kTasks, [](const std::string& name) {
+        CHECK(name == "web.marathon.l4lb.thisdcos.directory.");
+        return std::vector{IpAddress{IpAddress::V4{11, 0, 0, 1}}};
+      });
   REQUIRE(found.alike.size() == 2);
   CHECK(found.alike[0].starts_with("2 "));  // VIPs
   CHECK(found.alike[1].starts_with("1 "));  // addresses
   CHECK(found.look.empty());
-  REQUIRE(found.better.size() == 1);  // what has no backend refuses
+  REQUIRE(found.better.size() == 1);  // a VIP without backends refuses connections
   CHECK(found.better[0].starts_with("idle.marathon:80/tcp "));
 }
 
 Comparison compare_differing_vips() {
-  const json::value theirs = json::parse(R"([
+  const api::Vips dcos_vips = parse_vips(R"([
     {"vip": "web.marathon.l4lb.thisdcos.directory:80", "protocol": "tcp",
      "backend": [{"ip": "10.0.0.9", "port": 31000}]},
     {"vip": "gone.marathon.l4lb.thisdcos.directory:80", "protocol": "tcp", "backend": []},
     {"vip": "10.0.0.1:22", "protocol": "tcp", "backend": [{"ip": "10.0.0.2", "port": 31001}]}])");
-  return compare_vips(theirs, {kVips, kTasks}, [](const std::string&) {
+  return compare_vips(dcos_vips, kVips, kTasks, [](const std::string&) {
     return std::vector{IpAddress{IpAddress::V4{11, 9, 9, 9}}};
   });
 }
 
-TEST_CASE("what dcos-net has otherwise is to be looked at, each with both sides") {
+TEST_CASE("each difference from dcos-net is reported with both values") {
   const Comparison found = compare_differing_vips();
   REQUIRE(found.look.size() == 5);
   CHECK(mentions(found.look[0], {"fd01::77:5432/tcp"}));
@@ -89,12 +95,12 @@ TEST_CASE("what dcos-net has otherwise is to be looked at, each with both sides"
 }
 
 Comparison compare_unrelated_clusters() {
-  const json::value theirs = json::parse(R"([{"vip": "a.b.l4lb.thisdcos.directory:1",
+  const api::Vips dcos_vips = parse_vips(R"([{"vip": "a.b.l4lb.thisdcos.directory:1",
     "protocol": "tcp", "backend": []}])");
-  return compare_vips(theirs, {kVips, kTasks}, unknown);
+  return compare_vips(dcos_vips, kVips, kTasks, resolve_nothing);
 }
 
-TEST_CASE("another cluster is told as such") {
+TEST_CASE("a comparison with another cluster starts with a hint") {
   const Comparison found = compare_unrelated_clusters();
   REQUIRE(found.look.size() == 4);  // a hint, then one line for each of three VIPs
   CHECK_FALSE(mentions(found.look[0], {"/tcp"}));
@@ -107,19 +113,19 @@ json::value zone(const std::string& records, const std::string& domain = "mesos"
 }
 
 Comparison compare_differing_names() {
-  const json::value theirs = zone(R"({
+  const json::value mesos_dns_zone = zone(R"({
     "As": {"ns1.mesos.": ["10.0.0.7"], "Web.marathon.mesos.": ["10.0.0.1"],
            "web.marathon.slave.mesos.": ["10.0.0.1"], "old.marathon.mesos.": ["10.0.0.5"],
            "odd.marathon.mesos.": ["10.0.0.6"], "master0.mesos.": ["10.0.0.3"]},
     "SRVs": {"_x._tcp.marathon.mesos.": ["x-1-s0.marathon.mesos.:0"],
              "_framework._tcp.marathon.mesos.": ["marathon.mesos.:15101"],
              "_web._tcp.marathon.mesos.": ["web-1-s0.marathon.mesos.:31000"]}})");
-  const json::value ours = zone(R"({
+  const json::value muster_zone = zone(R"({
     "As": {"ns1.mesos.": ["127.0.0.1"], "web.marathon.mesos.": ["172.17.0.2"],
            "web.marathon.slave.mesos.": ["10.0.0.1"], "odd.marathon.mesos.": ["10.0.0.8"],
            "master0.mesos.": ["10.0.0.2"]}, "AAAAs": {"web.marathon.mesos.": ["fd00::2"]},
     "SRVs": {"_web._tcp.marathon.mesos.": ["web-1-s0.marathon.slave.mesos.:31000"]}})");
-  return compare_names(theirs, ours);
+  return compare_names(mesos_dns_zone, muster_zone);
 }
 
 TEST_CASE("comparison messages match the golden file") {
@@ -133,7 +139,7 @@ TEST_CASE("comparison messages match the golden file") {
   muster::testing::check_golden("cli_compare", text);
 }
 
-TEST_CASE("names of Mesos-DNS: what differs on purpose is told from what does not") {
+TEST_CASE("intended differences from Mesos-DNS are separated from the others") {
   const Comparison found = compare_differing_names();
   CHECK(found.alike == Lines{"1 name"});
   REQUIRE(found.look.size() == 4);
@@ -141,10 +147,10 @@ TEST_CASE("names of Mesos-DNS: what differs on purpose is told from what does no
   CHECK(mentions(found.look[1], {"old.marathon.mesos", "10.0.0.5"}));
   CHECK(found.look[2].find("dns.ip_sources = [\"host\", \"netinfo\"]") != std::string::npos);
   CHECK(found.look[3].find("mesos.mode = \"poll\"") != std::string::npos);
-  CHECK(found.better.size() == 4);  // port 0, where a port is open, numbers of masters, more names
+  CHECK(found.better.size() == 4);  // port 0, SRV target, master numbers, additional names
 }
 
-TEST_CASE("SRV records that lead to one place by two names are no difference to look at") {
+TEST_CASE("SRV targets with different names and the same address need no review") {
   const auto with = [](const std::string& target) {
     return zone(
         R"({"As": {"b.a-1-s0.marathon.mesos.": ["10.0.0.1"], "b-a-1-s0.marathon.mesos.": ["10.0.0.1"]},
@@ -159,7 +165,7 @@ TEST_CASE("SRV records that lead to one place by two names are no difference to 
             .look.size() == 1);
 }
 
-TEST_CASE("SRV records that lead to the address of a task where its port is open are on purpose") {
+TEST_CASE("an SRV target that selects one of a task's addresses is an intended difference") {
   const auto found = compare_names(
       zone(R"({"SRVs": {"_a._tcp.marathon.mesos.": ["a-1-s0.marathon.mesos.:8080"]}})"),
       zone(R"({"SRVs": {"_a._tcp.marathon.mesos.": ["ip-9-0-2-1.a-1-s0.marathon.mesos.:8080"]}})"));
@@ -167,7 +173,7 @@ TEST_CASE("SRV records that lead to the address of a task where its port is open
   CHECK(found.better.size() == 1);
 }
 
-TEST_CASE("names of another domain are not compared one by one") {
+TEST_CASE("zones with different domains are not compared name by name") {
   const auto found = compare_names(zone(R"({"As": {"a.corp.": ["10.0.0.1"]}})", "corp"),
                                    zone(R"({"As": {"a.mesos.": ["10.0.0.1"]}})"));
   REQUIRE(found.look.size() == 1);

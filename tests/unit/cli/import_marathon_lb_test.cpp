@@ -9,22 +9,22 @@
 namespace muster::cli {
 namespace {
 
-std::string note_on(const ImportedConfig& made, const std::string& option) {
+std::string note_on(const ImportedConfig& imported, const std::string& option) {
   const auto found = std::ranges::find_if(
-      made.notes, [&](const std::string& note) { return note.starts_with(option + ": "); });
-  return found == made.notes.end() ? std::string{} : *found;
+      imported.notes, [&](const std::string& note) { return note.starts_with(option + ": "); });
+  return found == imported.notes.end() ? std::string{} : *found;
 }
 
 std::string toml_of(const std::string& line) {
-  const auto made = import_marathon_lb(line);
-  REQUIRE(made.has_value());
-  CHECK(made->problem == "");
-  const std::size_t first = made->toml.find("[marathon]");
+  const auto imported = import_marathon_lb(line);
+  REQUIRE(imported.has_value());
+  CHECK(imported->problem == "");
+  const std::size_t first = imported->toml.find("[marathon]");
   REQUIRE(first != std::string::npos);
-  return made->toml.substr(first);
+  return imported->toml.substr(first);
 }
 
-TEST_CASE("marathon-lb's command line becomes two sections, however it is written") {
+TEST_CASE("a marathon-lb command line becomes two sections, in any spelling") {
   const std::string wanted =
       "[marathon]\nurls = [\"http://10.0.0.1:8080\", \"http://10.0.0.2:8080\"]\n\n"
       "[edge]\ngroups = [\"external\"]\n";
@@ -40,7 +40,7 @@ TEST_CASE("marathon-lb's command line becomes two sections, however it is writte
   }
 }
 
-TEST_CASE("each of marathon-lb's settings that muster has is taken") {
+TEST_CASE("every marathon-lb option with an equivalent is imported") {
   const std::string toml = toml_of(
       "sse --group a --group '*' --strict-mode --dont-bind-http-https --auth-credentials me:secret "
       "--marathon https://10.0.0.1:8443 --marathon-ca-cert /ca.pem --min-serv-port-ip-per-task "
@@ -53,16 +53,16 @@ TEST_CASE("each of marathon-lb's settings that muster has is taken") {
         "ports = \"10000-10100\"\n");
 }
 
-TEST_CASE("what has no counterpart in marathon-lb's line is named") {
-  const auto made = import_marathon_lb(
+TEST_CASE("marathon-lb options without an equivalent produce notes") {
+  const auto imported = import_marathon_lb(
       "PORTS=9090 sse --group a --ssl-certs /a.pem,/b.pem --reload-interval 5 --colour red -x "
       "--dcos-auth-credentials x --marathon https://10.0.0.1");
-  REQUIRE(made.has_value());
-  CHECK(note_on(*made, "--ssl-certs").find("/etc/muster/certs") != std::string::npos);
-  CHECK(note_on(*made, "--ssl-certs").find("/a.pem,/b.pem") != std::string::npos);
+  REQUIRE(imported.has_value());
+  CHECK(note_on(*imported, "--ssl-certs").find("/etc/muster/certs") != std::string::npos);
+  CHECK(note_on(*imported, "--ssl-certs").find("/a.pem,/b.pem") != std::string::npos);
   for (const char* const option : {"PORTS", "--reload-interval", "--colour", "-x", "--health-check",
                                    "--dcos-auth-credentials", "--marathon"}) {
-    CHECK_MESSAGE(note_on(*made, option) != "", option);
+    CHECK_MESSAGE(note_on(*imported, option) != "", option);
   }
   const auto secret = import_marathon_lb("sse --group a --auth-credentials me:hidden");
   REQUIRE(secret.has_value());
@@ -70,17 +70,17 @@ TEST_CASE("what has no counterpart in marathon-lb's line is named") {
         std::string::npos);
 }
 
-TEST_CASE("what is no command line of marathon-lb is refused with the reason") {
+TEST_CASE("an invalid marathon-lb command line is rejected with the reason") {
   struct Row {
     const char* line;
-    const char* why;
+    const char* reason;
   };
   for (const Row& row : {Row{"", "--group"}, Row{"sse", "--group"}, Row{"sse --group", "--group"},
                          Row{"sse --group 'a", "quote"}, Row{"sse --group a -m", "--marathon"}}) {
     CAPTURE(row.line);
-    const auto made = import_marathon_lb(row.line);
-    REQUIRE_FALSE(made.has_value());
-    CHECK(made.error().find(row.why) != std::string::npos);
+    const auto imported = import_marathon_lb(row.line);
+    REQUIRE_FALSE(imported.has_value());
+    CHECK(imported.error().find(row.reason) != std::string::npos);
   }
 }
 

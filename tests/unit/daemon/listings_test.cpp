@@ -45,9 +45,9 @@ class Node {
   /// Of the VIPs that people may mean by `name`: what they are called, and how each backend is.
   std::vector<std::string> about(const std::string& name) const {
     std::vector<std::string> said;
-    for (const json::value& vip : cli::find_vips(vips_, name)) {
+    for (const api::Vip& vip : cli::find_vips(api::from_json<api::Vips>(vips_), name)) {
       std::string line = cli::label_of(vip);
-      for (const auto& row : cli::backend_states(vip, tasks_)) {
+      for (const auto& row : cli::backend_states(vip, api::from_json<api::Tasks>(tasks_))) {
         line += ", " + row.endpoint + ' ' + row.state + ' ' + row.task;
       }
       said.push_back(line);
@@ -111,7 +111,8 @@ TEST_CASE(
                          {"address", "11.0.0.1:80"},
                          {"backend", json::array{}}};
   const auto why = [&](bool unseen) {
-    const auto rows = cli::backend_states(vip, json::array{task_json(web, unseen)});
+    const auto rows = cli::backend_states(api::from_json<api::Vip>(vip),
+                                          {api::from_json<api::Task>(task_json(web, unseen))});
     return rows.size() == 1 ? rows.front().state + ": " + rows.front().why : "not one row";
   };
   CHECK(why(false).starts_with("out: "));
@@ -197,7 +198,7 @@ TEST_CASE("a node that does not balance shows what it would do, as one that does
   REQUIRE(backends.size() == 2);
   CHECK(backends[0].at("weight") == 1);
   CHECK(backends[1].at("weight") == 0);
-  CHECK(cli::state_of(backends[0]) == "in");
+  CHECK(cli::state_of(api::from_json<api::Vip>(vip).backend[0]) == "in");
 }
 
 TEST_CASE("a VIP reports its policy, whether or not the node balances") {

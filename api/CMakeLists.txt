@@ -1,0 +1,1 @@
+muster_library(api DIRECTORIES . DEPENDS Boost::json)

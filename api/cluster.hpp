@@ -1,0 +1,132 @@
+#pragma once
+
+// The responses that list the cluster state: VIPs, tasks, nodes, DNS records and recent changes.
+
+#include "api/json.hpp"
+
+namespace muster::api {
+
+struct Backend {
+  std::string ip;
+  std::uint64_t port = 0;
+  std::string endpoint;
+  std::uint64_t weight = 0;
+  std::uint64_t connections = 0;
+  bool ejected = false;
+  bool starting = false;
+  bool standby = false;
+  bool pending = false;
+};
+BOOST_DESCRIBE_STRUCT(Backend, (),
+                      (ip, port, endpoint, weight, connections, ejected, starting, standby,
+                       pending))
+
+/// Extends the format of dcos-net, which has `vip`, `protocol`, and `backend` with `ip` and `port`.
+struct Vip {
+  std::string vip;
+  std::string protocol;
+  std::string address;
+  std::uint64_t connections = 0;
+  bool quarantined = false;
+  std::vector<Backend> backend;
+  std::string policy;
+  std::uint64_t affinity_seconds = 0;
+  Omittable<bool> planned = {};  // load balancing is disabled, and this is a dry run
+};
+BOOST_DESCRIBE_STRUCT(Vip, (),
+                      (vip, protocol, address, connections, quarantined, backend, policy,
+                       affinity_seconds, planned))
+
+/// `/v1/vips`
+using Vips = std::vector<Vip>;
+
+struct TaskPort {
+  std::string name;
+  std::string protocol;
+  std::uint64_t number = 0;
+  Strings endpoints;
+  Strings vips;
+};
+BOOST_DESCRIBE_STRUCT(TaskPort, (), (name, protocol, number, endpoints, vips))
+
+struct Task {
+  std::string id;
+  std::string name;
+  std::optional<std::int64_t> made_at;  // Unix time
+  std::string discovery_name;
+  std::string framework;
+  std::string framework_id;
+  std::string agent_id;
+  Strings agent_addresses;
+  std::string agent_zone;
+  std::string state;
+  std::string health;
+  std::string health_reason;
+  bool host_down = false;
+  bool agent_unseen = false;       // the Mesos agent is unreachable from the master
+  std::string exclusion = "none";  // older daemons do not send this key
+  Strings addresses;
+  std::vector<TaskPort> ports;
+};
+BOOST_DESCRIBE_STRUCT(Task, (),
+                      (id, name, made_at, discovery_name, framework, framework_id, agent_id,
+                       agent_addresses, agent_zone, state, health, health_reason, host_down,
+                       agent_unseen, exclusion, addresses, ports))
+
+/// `/v1/tasks`
+using Tasks = std::vector<Task>;
+
+struct Node {
+  std::string id;
+  std::string status;
+  Strings endpoints;
+  std::optional<std::string> agent;
+  bool self = false;
+  bool observer = false;
+  bool publisher = false;
+  std::string role;
+  bool edge = false;
+  std::string version;
+  std::string source;
+  std::uint64_t epoch = 0;
+};
+BOOST_DESCRIBE_STRUCT(Node, (),
+                      (id, status, endpoints, agent, self, observer, publisher, role, edge, version,
+                       source, epoch))
+
+/// `/v1/nodes`
+struct Nodes {
+  std::vector<Node> nodes;
+};
+BOOST_DESCRIBE_STRUCT(Nodes, (), (nodes))
+
+struct Record {
+  std::string name;
+  std::string type;
+  std::string data;
+};
+BOOST_DESCRIBE_STRUCT(Record, (), (name, type, data))
+
+/// `/v1/records`
+struct Records {
+  std::uint64_t serial = 0;
+  bool more = false;  // the list was truncated
+  std::vector<Record> records;
+};
+BOOST_DESCRIBE_STRUCT(Records, (), (serial, more, records))
+
+struct Change {
+  std::uint64_t id = 0;
+  double at = 0;  // Unix time
+  std::string what;
+  std::string text;
+};
+BOOST_DESCRIBE_STRUCT(Change, (), (id, at, what, text))
+
+/// `/v1/changes`
+struct Changes {
+  std::vector<Change> changes;
+};
+BOOST_DESCRIBE_STRUCT(Changes, (), (changes))
+
+}  // namespace muster::api

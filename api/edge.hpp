@@ -1,0 +1,116 @@
+#pragma once
+
+// The response of `/v1/edge`.
+
+#include <map>
+
+#include "api/json.hpp"
+
+namespace muster::api {
+
+struct HaproxyStatus {
+  bool answers = false;  // HAProxy responds on its socket
+  std::string version;
+  std::uint64_t pid = 0;
+  Strings addresses;
+  std::uint64_t http_port = 0;
+  std::uint64_t https_port = 0;
+  Strings own_lines;         // files with custom configuration
+  std::string wants_reload;  // the reason for a pending reload
+  Age last_reload_seconds;
+  std::string last_error;
+};
+BOOST_DESCRIBE_STRUCT(HaproxyStatus, (),
+                      (answers, version, pid, addresses, http_port, https_port, own_lines,
+                       wants_reload, last_reload_seconds, last_error))
+
+struct Certificate {
+  std::string file;
+  Strings hosts;
+  std::string ends;  // the expiry date
+};
+BOOST_DESCRIBE_STRUCT(Certificate, (), (file, hosts, ends))
+
+struct RejectedCertificate {
+  std::string file;
+  std::string why;
+};
+BOOST_DESCRIBE_STRUCT(RejectedCertificate, (), (file, why))
+
+struct Certificates {
+  std::vector<Certificate> served;
+  std::vector<RejectedCertificate> refused;
+};
+BOOST_DESCRIBE_STRUCT(Certificates, (), (served, refused))
+
+/// A route of `app` that receives no requests because the app `goes_to` takes precedence.
+struct ShadowedRoute {
+  std::string app;
+  std::uint64_t port = 0;
+  std::string what;
+  std::string goes_to;
+};
+BOOST_DESCRIBE_STRUCT(ShadowedRoute, (), (app, port, what, goes_to))
+
+struct EdgeProblem {
+  std::string app;  // empty if the problem is in the node's configuration
+  std::string label;
+  std::string what;
+  Omittable<Strings> hosts = {};
+};
+BOOST_DESCRIBE_STRUCT(EdgeProblem, (), (app, label, what, hosts))
+
+struct EdgeInstance {
+  std::string endpoint;
+  std::string state;
+  std::string task;
+};
+BOOST_DESCRIBE_STRUCT(EdgeInstance, (), (endpoint, state, task))
+
+/// One port of an app.
+struct EdgeApp {
+  std::string app;
+  std::uint64_t port = 0;  // the index among the app's ports
+  std::optional<std::uint64_t> service_port;
+  std::string mode;
+  Strings hosts;
+  Strings paths;
+  Strings any_case_paths;
+  std::int64_t weight = 0;
+  bool redirect_to_https = false;
+  std::string root_redirect;
+  std::string cut_path;  // the prefix that is removed from request paths
+  std::string certificate;
+  std::string bind_address;
+  std::optional<std::uint64_t> canary_percent;
+  bool tls_passthrough = false;
+  Strings server_options;
+  std::string backend;
+  bool waits_for_reload = false;
+  std::uint64_t without_slot = 0;
+  std::string left_out;  // why the port is not served
+  std::string service_port_error;
+  std::vector<EdgeInstance> instances;
+  std::uint64_t sessions = 0;
+  std::uint64_t open_sessions = 0;
+  std::map<std::string, std::uint64_t> responses;  // by status class, such as "5xx"
+  std::uint64_t connect_errors = 0;
+  std::uint64_t retries = 0;
+};
+BOOST_DESCRIBE_STRUCT(EdgeApp, (),
+                      (app, port, service_port, mode, hosts, paths, any_case_paths, weight,
+                       redirect_to_https, root_redirect, cut_path, certificate, bind_address,
+                       canary_percent, tls_passthrough, server_options, backend, waits_for_reload,
+                       without_slot, left_out, service_port_error, instances, sessions,
+                       open_sessions, responses, connect_errors, retries))
+
+struct Edge {
+  HaproxyStatus haproxy;
+  Certificates certificates;
+  std::vector<ShadowedRoute> shadowed;
+  std::vector<EdgeProblem> problems;
+  std::vector<EdgeApp> apps;
+};
+BOOST_DESCRIBE_STRUCT(Edge, (), (haproxy, certificates, shadowed, problems, apps))
+
+}  // namespace muster::api

@@ -1,0 +1,34 @@
+#include "api/queries.hpp"
+#include "base/text.hpp"
+#include "cli/ask.hpp"
+#include "cli/table.hpp"
+
+namespace muster::cli {
+namespace {
+
+constexpr Duration kConnectivityTimeout{20'000};  // the nodes' probes take several seconds
+
+std::string show_connectivity(const api::Connectivity& test) {
+  Rows rows{{"FROM", "TO", "CHECK", "ERROR", "FIX"}};
+  for (const api::FailedPath& path : test.failed) {
+    rows.push_back({path.from, path.to, path.what, path.why, path.remedy});
+  }
+  if (!test.failed.empty()) return table(rows);
+  // In a large cluster, each node tests only some peers. Older daemons do not report the limit.
+  const bool all = test.tries == 0 || test.nodes <= test.tries + 1;
+  return plural(test.nodes, "node") + ": each reaches " +
+         (all ? "every other node" : std::to_string(test.tries) + " others") + " over UDP and TCP" +
+         (test.vip.empty() ? "; no VIP available to test"
+                           : ", and " + printable(test.vip) + " by name") +
+         '\n';
+}
+
+}  // namespace
+
+int connectivity(const Target& target) {
+  return show_document<api::Connectivity>(
+      target, "/v1/connectivity", show_connectivity,
+      [](const api::Connectivity& test) { return test.failed.empty(); }, kConnectivityTimeout);
+}
+
+}  // namespace muster::cli

@@ -1,0 +1,159 @@
+#include "cli/show/status.hpp"
+
+#include <algorithm>
+
+#include "base/text.hpp"
+#include "cli/ask.hpp"
+#include "cli/table.hpp"
+
+// Each *_line() function returns an empty string if its line is to be omitted.
+namespace muster::cli {
+namespace {
+
+constexpr std::int64_t kStaleSeconds = 60;  // even an idle master sends a heartbeat every 15 s
+constexpr std::size_t kMaxNamespaceErrors = 3;
+
+std::string mesos_line(const api::ObservationStatus& mesos) {
+  if (!mesos.last_event_seconds) {
+    if (mesos.source.starts_with("node ")) return {};  // another node observes the master
+    return with_error("no response from any master yet", mesos.last_error);
+  }
+  return with_error(mesos.state + (mesos.master.empty() ? "" : ' ' + mesos.master) +
+                        (mesos.polls_because.empty() ? "" : " (" + mesos.polls_because + ")") +
+                        ", last event " + span(mesos.last_event_seconds) + " ago",
+                    mesos.last_error);
+}
+
+std::string agent_line(const api::AgentStatus& agent) {
+  if (agent.source.empty() || agent.source == "master") return {};
+  const api::Age age = *agent.last_answer_seconds;
+  return with_error(
+      *agent.agent + (*agent.state == "polling" ? " reports the local tasks" : " is unreachable") +
+          ", last response " + (age ? span(age) + " ago" : "never") + ", " +
+          plural(*agent.tasks, "task") +
+          (*agent.held_tasks == 0 ? "" : ", " + std::to_string(*agent.held_tasks) + " held"),
+      *agent.last_error);
+}
+
+std::string describe_marathon(const api::MarathonFramework& marathon) {
+  std::string text = (marathon.framework.empty() ? marathon.framework_id : marathon.framework) +
+                     ": " + plural(marathon.checked_tasks, "task") + " checked";
+  if (marathon.unhealthy_tasks > 0) {
+    text += ", " + std::to_string(marathon.unhealthy_tasks) + " unhealthy";
+  }
+  text += ", monitored by " + marathon.asked_by;
+  if (marathon.polling_reason.empty()) return text;
+  return text + ", which is polling (" + marathon.polling_reason + ')';
+}
+
+std::string marathon_line(const api::MarathonStatus& status) {
+  if (!status.wanted) return {};
+  std::string line = join(status.marathons, "; ", describe_marathon);
+  if (line.empty()) line = "no response from any Marathon yet";
+  for (const auto& server : status.servers) line = with_error(line, server.last_error);
+  return line;
+}
+
+std::string gossip_line(const api::GossipStatus& gossip) {
+  if (!gossip.enabled) return {};
+  const std::string& obstacle = *gossip.never_publishes;
+  return with_error(*gossip.role + ", " + std::to_string(*gossip.members_alive) + " of " +
+                        std::to_string(*gossip.members_known) + " members alive" +
+                        (obstacle.empty() ? "" : "; cannot become publisher: " + obstacle),
+                    *gossip.last_error);
+}
+
+std::string cluster_line(const api::ClusterStatus& cluster) {
+  std::string line = plural(cluster.tasks, "task") + ", " + plural(cluster.agents, "agent") + ", " +
+                     plural(cluster.frameworks, "framework");
+  if (cluster.recovering) line += ", master recovering";
+  if (cluster.held_tasks > 0) line += ", " + std::to_string(cluster.held_tasks) + " tasks held";
+  if (cluster.age_seconds >= kStaleSeconds) {
+    line += ", stale: last updated " + span(cluster.age_seconds) + " ago";
+  }
+  if (cluster.unseen_agents > 0) {
+    line += "; " + plural(cluster.unseen_agents, "agent") +
+            " unreachable from Mesos, but the host is up";
+  }
+  if (!cluster.silent_agents.empty()) {
+    line += "; the daemon cannot reach the Mesos agent on " + join(cluster.silent_agents) +
+            " and uses task data from the master";
+  }
+  return line;
+}
+
+std::string namespaces_line(const api::NamespaceStatus& status) {
+  const std::size_t failed = status.not_served.size() + status.more;
+  if (status.served + status.opening + failed == 0 && status.error.empty()) return {};
+  std::string line = std::to_string(status.served) + " served";
+  if (status.opening > 0) line += ", " + std::to_string(status.opening) + " being set up";
+  const std::size_t listed = std::min(status.not_served.size(), kMaxNamespaceErrors);
+  for (std::size_t i = 0; i < listed; ++i) {
+    line += "; cannot serve " + status.not_served[i].where + ": " + status.not_served[i].why;
+  }
+  if (failed > kMaxNamespaceErrors) {
+    line += "; " + std::to_string(failed - listed) + " more not served";
+  }
+  return with_error(line, status.error);
+}
+
+std::string dns_line(const api::DnsStatus& dns) {
+  const auto* const addresses = std::get_if<api::Strings>(&dns.listen);
+  if (addresses == nullptr) return "off";
+  return with_error(join(*addresses) + ", " + std::to_string(*dns.names) + " names, " +
+                        std::to_string(*dns.records) + " records, serial " +
+                        std::to_string(*dns.serial),
+                    *dns.last_error);
+}
+
+std::string show_status(const api::Status& status) {
+  Rows rows;
+  const auto add = [&rows](const char* title, const std::string& line) {
+    if (!line.empty()) rows.push_back({title, line});
+  };
+  add("muster", status.version + ", up " + span(status.uptime_seconds));
+  add("ready", status.ready ? "yes" : "no: " + join(status.not_ready));
+  add("node", status.node.addresses.empty() ? "no route to other nodes; set node.address"
+                                            : join(status.node.addresses));
+  add("source", status.observation.source + ": " + status.observation.reason);
+  add("mesos", mesos_line(status.observation));
+  add("agent", agent_line(status.agent));
+  add("marathon", marathon_line(status.marathon));
+  add("gossip", gossip_line(status.gossip));
+  add("cluster", cluster_line(status.cluster));
+  add("lb", balancer_line(status.lb));
+  if (const auto& namespaces = *status.lb.namespaces) {
+    add("namespaces", namespaces_line(*namespaces));
+  }
+  add("dns", dns_line(status.dns));
+  return show_problems(status) + (status.problems.empty() ? "" : "\n") + table(rows);
+}
+
+}  // namespace
+
+std::string show_problems(const api::Status& status) {
+  return join(status.problems, "", [](const api::Problem& problem) {
+    return (problem.level == "bad" ? "✗ " : "! ") + printable(problem.text) + " (for " +
+           span(problem.since_seconds) + ")\n";
+  });
+}
+
+std::string balancer_line(const api::LoadBalancerStatus& lb) {
+  if (lb.driver == "off") return with_error(lb.driver, lb.last_error);
+  return with_error(lb.driver + (*lb.guard == "iptables" ? " with iptables" : "") + ", " +
+                        plural(*lb.vips, "VIP") + ", " + plural(*lb.backends, "backend"),
+                    lb.last_error);
+}
+
+int status(const Target& target) {
+  return show_document<api::Status>(target, "/v1/status", show_status, [](const api::Status& node) {
+    return node.ready && node.problems.empty();
+  });
+}
+
+int ready(const Target& target) {
+  return show_document<api::Status>(target, "/v1/status", show_status,
+                                    [](const api::Status& node) { return node.ready; });
+}
+
+}  // namespace muster::cli
