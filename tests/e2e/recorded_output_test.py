@@ -8,20 +8,20 @@ import difflib
 import os
 import pathlib
 import re
-import subprocess
 import sys
 import time
 
 import pytest
 
-from testkit import LIMIT, find_program, require_ipv6, require_programs, wait_until
+from testkit import LIMIT, require_ipv6, require_programs, wait_until
+from testkit.certificates import self_signed
 from testkit.cluster import Cluster, app
+from testkit.haproxy import EDGE_CONFIG, SOCKETS, haproxy
 
 GOLDEN = pathlib.Path(__file__).resolve().parents[1] / "golden"
 UPDATE = os.environ.get("MUSTER_UPDATE_GOLDEN") == "1"
 SETTLE_SECONDS = 40  # before a new recording; longer than the daemon waits before it reports a problem
 CONFIG_FILE, CERTIFICATES = "/run/muster-dev/muster.toml", "/run/muster-dev/certs"
-FILES, SOCKETS = "/run/muster-dev/edge", "/run/muster-dev/haproxy"
 HOST = "www.example.org"
 
 # Each app has one task, because the order of an app's tasks depends on their random IDs.
@@ -34,11 +34,7 @@ APPS = [
     {"id": "/overlay", "cmd": "exec muster-dev serve --http 80", "networks": [{"mode": "container", "name": "dcos"}],
      "container": {"type": "MESOS", "portMappings": [{"containerPort": 80, "labels": {"VIP_0": "/overlay:80"}}]}},
 ]
-ALL_FEATURES = f"""
-[edge]
-groups = ["external"]
-directory = "{FILES}"
-sockets = "{SOCKETS}"
+ALL_FEATURES = EDGE_CONFIG + f"""
 certificates = "{CERTIFICATES}"
 [[vip]]
 name = "db:5432"
@@ -161,19 +157,11 @@ def restart_daemon(cluster, node, config):
     wait_until(lambda: cluster.get(node, "/v1/status"), f"the daemon of node {node} responds")
 
 
-def haproxy(cluster):
-    wait_until(lambda: cluster.output(1, "ls", f"{FILES}/haproxy.cfg"), "the daemon writes HAProxy's configuration")
-    cluster.run(1, "mkdir", "-p", SOCKETS)
-    return cluster.background(1, find_program("haproxy"), "-W", "-S", f"{SOCKETS}/master.sock", "-f", f"{FILES}/haproxy.cfg", "-f", f"{FILES}/backends")
-
-
 def install_certificates(cluster):
     """Installs one valid and one invalid certificate on node 1."""
     directory = cluster.directory / "certificates"
     directory.mkdir()
-    pem = subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "90",
-                          "-subj", f"/CN={HOST}", "-addext", f"subjectAltName=DNS:{HOST}", "-keyout", "-"], check=True, capture_output=True).stdout
-    (directory / "valid.pem").write_bytes(pem)
+    (directory / "valid.pem").write_text(self_signed(HOST).pem)
     (directory / "invalid.pem").write_text("not a certificate\n")
     cluster.run(1, pathlib.Path(cluster.muster_path).with_name("muster-edge-certs"), directory, CERTIFICATES, f"{SOCKETS}/master.sock")
 
