@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import functools
 import json
 import pathlib
 import re
@@ -112,10 +113,15 @@ INVALID_FILES = ["subdirectory/no-key.pem", "wrong-key.pem", "expired.pem", "emp
                  "damaged.pem", "weak.pem", "subdirectory/encrypted.pem", "text.pem", "dangling.pem"]
 
 
+@functools.cache
+def files_in_format(name):
+    return FORMATS[name](self_signed(f"{name}.example", key_type=RSA if name == "traditional-rsa" else P256))
+
+
 def store_with_all_formats(directory):
     store = Store(directory)
-    for name, files_of in FORMATS.items():
-        store.write(files_of(self_signed(f"{name}.example", key_type=RSA if name == "traditional-rsa" else P256)))
+    for name in FORMATS:
+        store.write(files_in_format(name))
     (store.sources / "certbot.example").symlink_to(directory / "live")
     return store
 
@@ -208,14 +214,14 @@ def served_certificate(store, host):
 
 
 def reloads(store):
-    """Returns the reload count of HAProxy's master process, or None during a reload."""
-    found = re.search(r"master +(\d+)", master_command(store.directory, "show proc"))
-    return int(found[1]) if found else None
+    """Returns the reload count of HAProxy's master process, which does not respond during a reload."""
+    return int(wait_until(lambda: re.search(r"master +(\d+)", master_command(store.directory, "show proc")), "HAProxy responds")[1])
 
 
-@pytest.fixture
-def served_store(directory):
-    """A store with all formats, and an HAProxy that serves it on a Unix socket, so that no other test can take its port."""
+@pytest.fixture(scope="module")
+def served_store(module_directory):
+    """An HAProxy serves this store on a Unix socket, so that no other test can take its port."""
+    directory = module_directory / "served"
     store = store_with_all_formats(directory)
     store.install()
     config, log_path = directory / "haproxy.cfg", directory / "haproxy.log"
@@ -223,7 +229,7 @@ def served_store(directory):
                       f" bind {directory}/https.sock ssl crt-list {store.installed}/crt-list\n http-request return status 200\n")
     with log_path.open("w") as log, watch_log("HAProxy log", log_path):
         with background("haproxy", "-W", "-S", f"{directory}/master.sock,mode,660", "-f", config, stdout=log, stderr=log):
-            wait_until(lambda: reloads(store) == 0, "HAProxy's master process responds")
+            assert reloads(store) == 0
             yield store
 
 
@@ -231,8 +237,9 @@ def served_store(directory):
 def added_pair(served_store):
     """A certificate for late.example that was installed while HAProxy ran."""
     pair = self_signed("late.example")
+    before = reloads(served_store)
     served_store.install({"late.pem": pair.pem})
-    wait_until(lambda: reloads(served_store) == 1, "the new certificate reloads HAProxy")
+    wait_until(lambda: reloads(served_store) == before + 1, "the new certificate reloads HAProxy")
     wait_until(lambda: served_certificate(served_store, "late.example") == pair.certificate, "clients get the new certificate")
     return pair
 
@@ -242,10 +249,11 @@ def test_haproxy_selects_the_certificate_by_name(served_store):
 
 
 def test_file_that_becomes_invalid_keeps_its_last_valid_content_without_a_reload(served_store, added_pair):
+    before = reloads(served_store)
     report = served_store.install({"late.pem": "-----BEGIN CERT"})
     assert "late.pem" in report.refused and "late.pem" in report.served
     assert served_certificate(served_store, "late.example") == added_pair.certificate
-    assert reloads(served_store) == 1
+    assert reloads(served_store) == before
 
 
 def test_deleted_file_is_no_longer_served_but_its_name_stays_valid(served_store, added_pair):

@@ -1,6 +1,6 @@
 """Ingress labels in a real daemon and HAProxy: retries, routes, canaries, marathon-lb recipes, gRPC and TLS passthrough.
 
-Each class has its own node. Its apps start after HAProxy does.
+All cases share one node. Each class adds its own apps while HAProxy runs.
 """
 
 import concurrent.futures
@@ -80,7 +80,7 @@ class Node(EdgeNode):
         self.tasks[app, number] = task
 
 
-@pytest.fixture(scope="class")
+@pytest.fixture(scope="module")
 def node():
     with Node() as node:
         ip(f"address add {NODE}/32 dev lo")

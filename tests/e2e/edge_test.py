@@ -19,7 +19,7 @@ from testkit.haproxy import EDGE_CONFIG, FILES, SOCKETS, haproxy
 from testkit.ingress import ingress_labels
 from testkit.web import Handler, Server
 
-HOST, EDGE = "www.example.org", "10.66.0.1"
+HOST, SILENT_HOST, EDGE = "www.example.org", "silent.example.org", "10.66.0.1"
 ADDITIONS = "/run/muster-dev/edge.d"
 CONFIG = EDGE_CONFIG + f'address = ["0.0.0.0", "::"]\nadditions = "{ADDITIONS}"\n'
 SUCCESS, FAILURE, PROBLEM = 0, 1, 3
@@ -125,9 +125,18 @@ def serving_cluster(*apps):
 
 
 @pytest.fixture(scope="module")
-def cluster():
-    """A cluster for the cases that change neither its apps nor HAProxy's configuration."""
-    with serving_cluster() as cluster:
+def deliveries(module_directory):
+    """The file in which the instances of /silent record their requests."""
+    return module_directory / "deliveries"
+
+
+@pytest.fixture(scope="module")
+def cluster(module_directory, deliveries):
+    """A cluster for the cases that neither change /web nor reload HAProxy."""
+    script = module_directory / "silent.py"
+    script.write_text(SILENT_SERVER)
+    silent = ingress_app("/silent", 0, 10005, VHOST=SILENT_HOST) | {"cmd": f"exec {sys.executable} {script} $PORT0 {deliveries}"}
+    with serving_cluster(silent) as cluster:
         yield cluster
 
 
@@ -273,29 +282,13 @@ def test_scaling_and_daemon_restarts_need_no_reload_and_fail_no_request():
         assert cluster.reloads() == 0 and cluster.haproxy_state()["pid"] == worker
 
 
-def test_new_app_needs_no_reload_and_only_its_get_requests_are_repeated(directory):
-    script, deliveries, host = directory / "silent.py", directory / "deliveries", "silent.example.org"
-    script.write_text(SILENT_SERVER)
-    with serving_cluster(ingress_app("/silent", 0, 10005, VHOST=host) | {"cmd": f"exec {sys.executable} {script} $PORT0 {deliveries}"}) as cluster:
-        cluster.dev("scale", "/silent", 2)
-        wait_until(lambda: cluster.status(host, "-d", "x=1") == 502, "the new app gets requests")
-        assert cluster.reloads() == 0
-        deliveries.unlink()
-        assert (cluster.status(host), cluster.status(host, "-d", "x=1")) == (0, 502)
-        assert deliveries.read_text().split() == ["GET", "GET", "POST"]
-
-
-def test_files_in_edge_d_apply_after_one_reload_and_invalid_ones_are_reported():
-    with serving_cluster() as cluster:
-        cluster.run(1, "sh", "-ec", f"mkdir -p {ADDITIONS}; cd {ADDITIONS}; echo nonsense >bad.cfg; "
-                    "printf 'use_backend old if { path /mine }\\r\\n' >http.cfg; "
-                    "printf 'backend old\\n  http-request return status 200 content-type text/plain string mine\\n' >old.cfg", check=True)
-        wait_until(lambda: cluster.curl("/mine", "-H", f"Host: {HOST}") == "mine", "the operator's rule applies")
-        wait_until(lambda: cluster.reloads() == 1, "one reload is counted")
-        assert "bad.cfg" in cluster.muster(1, "edge").stdout
-        assert "bad.cfg" in json.dumps(cluster.get(1, "/v1/edge")["problems"])
-        _, trace = cluster.muster_json(1, "trace", f"http://{HOST}/")
-        assert has_step(trace, "edge.d", None, "http.cfg"), trace
+def test_new_app_needs_no_reload_and_only_its_get_requests_are_repeated(cluster, deliveries):
+    cluster.dev("scale", "/silent", 2)
+    wait_until(lambda: cluster.status(SILENT_HOST, "-d", "x=1") == 502, "the new app gets requests")
+    assert cluster.reloads() == 0
+    deliveries.unlink()
+    assert (cluster.status(SILENT_HOST), cluster.status(SILENT_HOST, "-d", "x=1")) == (0, 502)
+    assert deliveries.read_text().split() == ["GET", "GET", "POST"]
 
 
 def test_haproxy_starts_without_an_occupied_port_and_opens_it_later():
@@ -318,8 +311,8 @@ def test_haproxy_starts_without_an_occupied_port_and_opens_it_later():
                 wait_until(lambda: cluster.status() == 200 and cluster.health(1)[0] == 200, "the port is opened")
 
 
-class TestDedicatedBackends:
-    """Apps whose labels need their own section in HAProxy's configuration."""
+class TestReloads:
+    """Changes that need a reload: apps with their own section in HAProxy's configuration, and files in edge.d."""
 
     APPS = [
         ingress_app("/auth", 0, 10002, VHOST="auth.example.org",
@@ -335,6 +328,8 @@ class TestDedicatedBackends:
             for app in self.APPS:
                 cluster.dev("scale", app["id"], 1)
             wait_until(lambda: cluster.app_state("/long").get("left_out"), "the app that HAProxy rejects is excluded")
+            wait_until(lambda: cluster.status("near.example.org") == 200 and cluster.status("auth.example.org", "-u", "joe:secret") == 200
+                       and cluster.reloads() and not cluster.haproxy_state()["wants_reload"], "the other apps are served after a reload")
             yield cluster
 
     def test_rejected_app_is_reported_with_the_reason(self, cluster):
@@ -342,14 +337,25 @@ class TestDedicatedBackends:
         wait_until(lambda: cluster.has_problem(1, "edge", "/long"), "`muster status` shows the app")
 
     def test_basic_authentication_requires_the_password(self, cluster):
-        wait_until(lambda: cluster.status("auth.example.org") == 401, "the app requires authentication")
+        assert cluster.status("auth.example.org") == 401
         assert cluster.status("auth.example.org", "-u", "joe:Secret") == 401
-        wait_until(lambda: cluster.status("auth.example.org", "-u", "joe:secret") == 200, "the password is accepted")
+        assert cluster.status("auth.example.org", "-u", "joe:secret") == 200
 
     def test_only_allowed_networks_are_served(self, cluster):
-        wait_until(lambda: cluster.status("near.example.org") == 200, "the allowed network is served")
+        assert cluster.status("near.example.org") == 200
         assert cluster.status("near.example.org", node=2) == 403
 
     def test_other_apps_are_still_served(self, cluster):
-        wait_until(lambda: cluster.status("near.example.org") == 200, "HAProxy has reloaded")
         assert cluster.status() == 200
+
+    def test_files_in_edge_d_apply_after_one_reload_and_invalid_ones_are_reported(self, cluster):
+        before = cluster.reloads()
+        cluster.run(1, "sh", "-ec", f"mkdir -p {ADDITIONS}; cd {ADDITIONS}; echo nonsense >bad.cfg; "
+                    "printf 'use_backend old if { path /mine }\\r\\n' >http.cfg; "
+                    "printf 'backend old\\n  http-request return status 200 content-type text/plain string mine\\n' >old.cfg", check=True)
+        wait_until(lambda: cluster.curl("/mine", "-H", f"Host: {HOST}") == "mine", "the operator's rule applies")
+        wait_until(lambda: cluster.reloads() == before + 1, "one reload is counted")
+        assert "bad.cfg" in cluster.muster(1, "edge").stdout
+        assert "bad.cfg" in json.dumps(cluster.get(1, "/v1/edge")["problems"])
+        _, trace = cluster.muster_json(1, "trace", f"http://{HOST}/")
+        assert has_step(trace, "edge.d", None, "http.cfg"), trace

@@ -79,6 +79,8 @@ def original_pair():
 @pytest.fixture
 def cluster(shared_cluster, original_pair):
     """A cluster with the app's original certificate, and a file that has no key."""
+    if (shared_cluster.directory / "certs/broken.pem").exists():  # the cases that install other files remove this one
+        return shared_cluster
     install(shared_cluster, {FILE: original_pair.pem, "broken.pem": self_signed("other.example").certificate})
     wait_for_https(shared_cluster, original_pair)
     wait_until(lambda: [[one["file"] for one in certificates(shared_cluster)[key]] for key in ("served", "refused")] == [[FILE], ["broken.pem"]],

@@ -171,8 +171,8 @@ def test_key_rotation_interrupts_neither_updates_nor_membership(fresh_cluster):
     assert [cluster.membership_changes(node, start) for node in NODES] == [[]] * len(NODES)
 
 
-def test_node_with_the_wrong_key_is_rejected_and_both_sides_log_it(fresh_cluster):
-    cluster, stranger, witness = fresh_cluster, 4, 1
+def test_node_with_the_wrong_key_is_rejected_and_both_sides_log_it(cluster):
+    stranger, witness = others(cluster.wait_until_healthy())[:2]
     series = 'muster_gossip_datagrams_dropped_total{kind="wrong_key"}'
     dropped, log_start = cluster.metric(witness, series), len(cluster.log(witness))
     assert dropped is not None
@@ -188,6 +188,7 @@ def test_node_with_the_wrong_key_is_rejected_and_both_sides_log_it(fresh_cluster
                        and line_mentions(cluster.log(witness)[log_start:], f"10.66.0.{stranger}", "key"),
                        "the witness counts and logs the rejected datagrams")
             wait_until(lambda: cluster.statuses(witness) == ALL_ALIVE | {stranger: "daemon_down"}, "the witness considers only that daemon down")
+    cluster.start_daemons(stranger)
 
 
 class TestListedPublishers:

@@ -255,14 +255,17 @@ def test_file_and_host_ports_of_a_dead_container_are_removed(overlay):
     wait_until(lambda: "8099" not in node.sh("nft list map ip muster_net tcp_ports"), "the host port is closed")
 
 
-def test_conflicting_route_is_reported_but_not_that_of_a_container(fresh_overlay):
-    one, two, _ = fresh_overlay.nodes
-    a, b = map(fresh_overlay.add_static_container, (one, two))
-    in_lost_subnet = fresh_overlay.add_static_container(one, "9.0.77.5")  # as after a network partition
-    one.ip("route add 9.0.200.0/24 dev eth0")
-    one.wait_for_problem("9.0.200.0/24", "eth0")
-    assert in_lost_subnet.link not in json.dumps(one.get())
-    assert a.delivers(b.address)
+def test_conflicting_route_is_reported_but_not_that_of_a_container(overlay, containers):
+    node = overlay.nodes[0]
+    in_lost_subnet = overlay.add_static_container(node, "9.0.77.5")  # as after a network partition
+    node.ip("route add 9.0.200.0/24 dev eth0")
+    try:
+        node.wait_for_problem("9.0.200.0/24", "eth0")
+        assert in_lost_subnet.link not in json.dumps(node.get())
+        assert containers[0].delivers(containers[1].address)
+    finally:
+        node.ip("route del 9.0.200.0/24 dev eth0")
+        in_lost_subnet.exit()
 
 
 def test_conflicting_route_at_startup_delays_the_overlay():
