@@ -117,7 +117,7 @@ std::string Marathons::decide(std::span<const Member> members, const NodeId& pub
   if (watch_ != nullptr) {
     NodeId watcher;
     for (const auto& [framework, marathon] : checks_.marathons()) {
-      if (marathon.counts) watcher = NodeId{marathon.watcher.node};
+      if (marathon.results_valid) watcher = NodeId{marathon.watcher.node};
     }
     checks_.elect(watch_->decide(members, {publisher, watcher, client_->status().reachable}, now));
     if (checks_.take_wants_snapshot(now)) client_->set_active(false);
@@ -165,7 +165,7 @@ std::map<TaskKey, std::string> Marathons::reasons(std::chrono::system_clock::tim
   for (const auto& [key, since] : gate_.held())
     out.emplace(key, "waiting for Marathon to report the task");
   for (const auto& [framework, marathon] : checks_.marathons()) {
-    if (!marathon.counts) continue;
+    if (!marathon.results_valid) continue;
     for (const auto& [id, task] : marathon.tasks) {
       if (task.health == Health::pending) {
         out.emplace(task.key, task.cause == kReadinessCause

@@ -31,7 +31,7 @@ AppTasks tasks_of(const ApiSources& from, const std::string& app) {
   AppTasks found;
   for (const auto& [key, row] : rows) {
     if (row.visible && name.matches(key.task, row.value->name()))
-      found.push_back(cluster::shown(row));
+      found.push_back(cluster::value_of(row));
   }
   return found;
 }
