@@ -63,10 +63,9 @@ int run_agent(const std::string& config_file, const std::vector<std::string>& se
       const Config config = load();
       daemon::set_up_logging(config.log);
       for (const std::string& warning : config.warnings) spdlog::warn("{}", warning);
-      daemon::Daemon daemon{config, load};
-      const int status = daemon.run();
+      const auto [status, restart] = daemon::run(config, load);
       // A service manager restarts the process itself, and keeps the sockets open meanwhile.
-      if (!daemon.starts_anew() || std::getenv("NOTIFY_SOCKET") != nullptr) return status;
+      if (!restart || std::getenv("NOTIFY_SOCKET") != nullptr) return status;
     }
   } catch (const std::exception&) {
     host::drop_kept_sockets();
@@ -81,9 +80,9 @@ int check_config(const std::string& config_file, const std::vector<std::string>&
   check_files(config);
   daemon::try_start(config, [](const std::string& missing) { throw config::Unavailable{missing}; });
   const std::vector<std::string> warnings = config.warnings;
-  // With a state directory, the constructor would create the node's identity or advance its epoch.
+  // With a state directory, this would create the node's identity or advance its epoch.
   config.state.directory.clear();
-  const daemon::Daemon never_run{std::move(config), {}};
+  daemon::check_modules(std::move(config));
   std::printf("%s: valid\n", config_file.c_str());
   for (const std::string& warning : warnings) {
     std::printf("  warning: %s\n", printable(warning).c_str());

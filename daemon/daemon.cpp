@@ -1,327 +1,276 @@
 #include "daemon/daemon.hpp"
 
-#include <chrono>
+#include <algorithm>
+#include <csignal>
+#include <cstdlib>
 #include <future>
-#include <random>
+#include <memory>
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include <boost/asio/post.hpp>
+#include <boost/asio/signal_set.hpp>
 
 #include "base/io/bulk.hpp"
+#include "base/io/periodic.hpp"
+#include "base/io/task_group.hpp"
+#include "base/io/token.hpp"
 #include "config/own_address.hpp"
-#include "daemon/config.hpp"
-#include "daemon/daemon_impl.hpp"
-#include "daemon/gossip/agent_address.hpp"
-#include "daemon/http/api.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/control.hpp"
+#include "daemon/dns/dns_module.hpp"
+#include "daemon/edge/edge_module.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/health/health_module.hpp"
+#include "daemon/http/http_api.hpp"
+#include "daemon/http/router.hpp"
+#include "daemon/lb/lb_module.hpp"
+#include "daemon/marathon/marathon_module.hpp"
+#include "daemon/mesos/mesos_module.hpp"
+#include "daemon/network/network_module.hpp"
+#include "daemon/queries/query_module.hpp"
+#include "daemon/runtime.hpp"
+#include "daemon/validate.hpp"
 #include "host/notify.hpp"
-#include "host/port_owner.hpp"
-#include "lb/io/driver_choice.hpp"
 
 namespace muster::daemon {
 namespace {
 
-constexpr std::uint16_t kNamesPort = 53;  // where containers ask for names
-constexpr Duration kSaveDelay{2000};      // a burst of changes costs one write of the state file
+constexpr Duration kPollInterval{1'000};
+constexpr Duration kFinalSaveTimeout{5'000};
+
+/// Owns the modules, and defines the order in which they start, receive changes and stop. These
+/// orders protect connections, so they are written out rather than derived from a list.
+class Daemon {
+ public:
+  Daemon(Config config, std::function<Config()> load_config);
+  Exit run();
+
+ private:
+  bool open_sockets();
+  bool restore();
+  void start_loops();
+  void open_control_socket();
+  void finish_saving(int status);
+  bool record(const ClusterDelta& delta);
+  void deliver(const ClusterDelta& delta);
+  void poll();
+  void reload();
+  asio::awaitable<void> handle_signals();
+
+  Runtime runtime_;
+  std::function<Config()> load_config_;
+  // A module receives references only to the modules above it, and hooks for those below it.
+  ClusterState state_{runtime_,
+                      {.deliver = [this](const ClusterDelta& delta) { deliver(delta); },
+                       .before_timer = [this] { mesos_.report_master_activity(); },
+                       .zones = [this] { return dns_.zones(); }}};
+  GossipModule gossip_{runtime_, state_};
+  MesosModule mesos_{runtime_, state_, gossip_};
+  MarathonModule marathon_{runtime_, state_, gossip_};
+  LbModule lb_{runtime_, state_, gossip_};
+  NetworkModule network_{
+      runtime_,
+      state_,
+      gossip_,
+      lb_,
+      {.listen = [this](const IpAddress& address) { return dns_.listen_also(address); },
+       .set_ranges = [this](const std::vector<Prefix>& ranges) { dns_.allow_clients(ranges); }}};
+  DnsModule dns_{runtime_, state_, lb_, network_.ranges()};
+  QueryModule queries_{{runtime_, state_, gossip_, mesos_, marathon_, lb_, dns_}};
+  EdgeModule edge_{runtime_, state_, gossip_, marathon_, dns_, queries_};
+  HealthModule health_{runtime_, state_, gossip_, mesos_};
+  Router router_;
+  HttpApi http_{runtime_, state_, health_, router_};
+  std::unique_ptr<Control> control_;  // null if the socket is disabled or cannot be opened
+  TaskGroup tasks_{runtime_.control()};
+};
+
+Daemon::Daemon(Config config, std::function<Config()> load_config)
+    : runtime_{config::with_own_address(std::move(config))}, load_config_{std::move(load_config)} {
+  runtime_.modules = {&state_, &mesos_, &marathon_, &gossip_,  &health_, &lb_,
+                      &dns_,   &edge_,  &network_,  &queries_, &http_};
+  for (Module* module : runtime_.modules) module->add_routes(router_);
+}
+
+Exit Daemon::run() {
+  bool started = open_sockets() && restore();
+  if (started) {
+    dns_.serve();
+    started = gossip_.listen();
+  }
+  if (started) {
+    start_loops();
+    host::notify("READY=1");
+    run_with_bulk(runtime_.context);
+  }
+  gossip_.stop();
+  dns_.stop();
+  runtime_.workers.join();
+  runtime_.responses.join();
+  runtime_.conntrack.join();
+  if (!started) host::drop_kept_sockets();
+  const int status = started && !runtime_.restart_requested ? 0 : 1;
+  finish_saving(status);
+  return {status, runtime_.restart_requested};
+}
+
+/// Returns false, after logging the reason, if the daemon cannot start.
+bool Daemon::open_sockets() {
+  return http_.listen() && dns_.listen() && lb_.acquire_lock();
+}
+
+/// Takes over the kernel state and the saved state of the previous run. Returns false, after
+/// logging the reason, if the daemon cannot start.
+bool Daemon::restore() {
+  spdlog::info("muster {} is starting", kVersion);
+  edge_.remove_stale_config();
+  dns_.serve_cached_zones();
+  auto taking_over = std::async(std::launch::async, [this] { return lb_.take_over_kernel(); });
+  const auto restored = state_.restore([this](const auto& parts) { dns_.build_from(parts); });
+  const bool usable = taking_over.get();
+  if (usable) lb_.check_previous_run();
+  lb_.declare_initial_vips();
+  if (restored) edge_.apply(*restored);
+  if (usable && restored && record(*restored)) lb_.restore(*restored);
+  return usable;
+}
+
+void Daemon::start_loops() {
+  lb_.log_startup();
+  http_.log_startup();
+  dns_.log_startup();
+  if (!gossip_.enabled()) spdlog::info("gossip: disabled");
+
+  http_.start(tasks_);
+  open_control_socket();
+  lb_.start(tasks_);
+  edge_.start(tasks_);
+  mesos_.start(tasks_);
+  marathon_.start(tasks_);
+  gossip_.start(tasks_);
+  network_.start(tasks_);
+  lb_.start_static_vips(tasks_);
+  state_.start(tasks_);
+  dns_.start(tasks_);
+  tasks_.spawn(handle_signals());
+  tasks_.spawn(host::keep_watchdog());
+  tasks_.spawn(every(
+      kPollInterval, [this] { poll(); }, FirstRun::immediately));
+}
+
+/// A failure is not fatal, because only the commands that use the socket depend on it.
+void Daemon::open_control_socket() {
+  const auto& path = runtime_.config.control.socket;
+  if (path.empty()) return;
+  control_ = std::make_unique<Control>(
+      runtime_.control(), path, [this](const boost::json::object& request, Control::Peer peer) {
+        return router_.run_command(request, peer);
+      });
+  if (const auto done = control_->start(); !done) {
+    spdlog::warn(
+        "control: cannot open the socket {}: {}; `muster keys` and `muster drain` will not work",
+        path.string(), done.error().message());
+    control_.reset();
+    return;
+  }
+  tasks_.spawn(control_->run());
+}
+
+/// Exits the process if the disk hangs, because the disk thread could never be joined.
+void Daemon::finish_saving(int status) {
+  const auto written = std::async(std::launch::async, [this] { runtime_.disk.join(); });
+  if (written.wait_for(kFinalSaveTimeout) == std::future_status::ready) return;
+  spdlog::error("state: the disk write timed out; exiting without saving the latest changes");
+  std::_Exit(status);
+}
+
+/// Does the bookkeeping for a delta, which changes no traffic. Returns false if it is empty.
+bool Daemon::record(const ClusterDelta& delta) {
+  state_.report_problems();
+  gossip_.flush();
+  mesos_.request_snapshot_if_needed();
+  if (!state_.record(delta)) return false;
+  lb_.record(delta);
+  edge_.record(delta);
+  return true;
+}
+
+/// A client must never resolve a name to an address that the kernel does not serve. Removed VIPs
+/// therefore leave DNS before the kernel is updated, and new names are published afterwards.
+void Daemon::deliver(const ClusterDelta& delta) {
+  if (const auto held = marathon_.hold_new_tasks(delta)) return deliver(*held);
+  if (!record(delta)) return;
+  dns_.withdraw_vips(delta);
+  lb_.apply(delta);
+  edge_.apply(delta);
+  dns_.publish(delta);
+}
+
+void Daemon::poll() {
+  for (Module* module : runtime_.modules) module->poll();
+  health_.evaluate();
+}
+
+/// Applies the reloadable keys and logs the other changes. An invalid file changes nothing.
+void Daemon::reload() {
+  Config& config = runtime_.config;
+  if (gossip_.has_keys() && gossip_.reload_keys().empty()) {
+    spdlog::info("SIGHUP: reloaded the gossip keys");
+  }
+  std::optional<Config> next;
+  config::ConfigChange change;
+  try {
+    next = load_config_();
+    if (!next->node.own()) next->node.found = config.node.found;
+    const auto warn = [](const std::string& missing) {
+      spdlog::warn("SIGHUP: the daemon cannot restart until this is fixed: {}", missing);
+    };
+    try_start(*next, warn);
+    try_restart(config, *next, warn);
+    change = config::apply_reloadable_keys(config, *next);
+  } catch (const ConfigError& error) {
+    spdlog::error("SIGHUP: the configuration is invalid and was not applied: {}", error.what());
+    return;
+  }
+  for (const std::string& warning : next->warnings) spdlog::warn("SIGHUP: {}", warning);
+  for (Module* module : runtime_.modules) module->reload();
+  // A higher log level takes effect only after these messages.
+  const auto level = spdlog::level::from_str(config.log.level);
+  spdlog::set_level(std::min(level, spdlog::get_level()));
+  spdlog::info("SIGHUP: {}",
+               change.applied.empty() ? "nothing to apply" : "applied " + change.applied);
+  if (!change.needs_restart.empty()) {
+    spdlog::warn(
+        "SIGHUP: these changes require a restart, which does not interrupt connections: {}",
+        change.needs_restart);
+  }
+  spdlog::set_level(level);
+}
+
+asio::awaitable<void> Daemon::handle_signals() {
+  asio::signal_set signals{runtime_.context, SIGTERM, SIGINT, SIGHUP};
+  for (;;) {
+    const auto [error, number] = co_await signals.async_wait(kToken);
+    if (error) co_return;
+    if (number != SIGHUP) {
+      spdlog::info("{}: shutting down; load balancing continues in the kernel",
+                   number == SIGINT ? "SIGINT" : "SIGTERM");
+      break;
+    }
+    reload();
+  }
+  host::notify("STOPPING=1");
+  tasks_.stop();
+}
 
 }  // namespace
 
-Daemon::Impl::Impl(Config config, std::function<Config()> reload)
-    : config_{config::with_own_address(std::move(config))},
-      reload_{std::move(reload)},
-      problems_{prometheus::BuildCounter()
-                    .Name("muster_cluster_problems_total")
-                    .Help("Skipped records and Mesos updates, by kind")
-                    .Register(registry_)},
-      speaking_{
-          prometheus::BuildGauge()
-              .Name("muster_cluster_speaking_agents")
-              .Help(
-                  "Mesos agents whose tasks are reported by their local node instead of the master")
-              .Register(registry_)
-              .Add({})},
-      held_own_{prometheus::BuildGauge()
-                    .Name("muster_cluster_held_own_tasks")
-                    .Help("Tasks that are missing from the local Mesos agent's response and kept "
-                          "by hold-down")
-                    .Register(registry_)
-                    .Add({})},
-      cluster_{config::cluster_options(config_)} {
-  const auto control = context_.get_executor();
-  if (config_.mesos.has_masters()) {
-    observer_ = std::make_unique<mesos::Observer>(
-        control, workers_, config::observer_options(config_.mesos), registry_,
-        [this](Observation observation) { observe(std::move(observation)); });
-  }
-  if (config_.mesos.source_is_agent) {
-    agent_ = std::make_unique<mesos::AgentPoller>(
-        control, workers_, config::agent_options(config_), registry_,
-        [this](const Observation& observation) { observe_agent_state(observation); });
-  }
-  marathons_ = std::make_unique<Marathons>(control, workers_, config_, cluster_, registry_,
-                                           [this](const ClusterDelta& delta) { deliver(delta); });
-  networks_ = std::make_unique<Networks>(
-      control, disk_, config_, cluster_, registry_, [this](const IpAddress& at) -> std::string {
-        if (dns_ == nullptr) return {};
-        const auto done = dns_->listen_also({at, *Port::from(kNamesPort)});
-        return done ? std::string{} : done.error().message();
-      });
-  if (config_.gossip.enabled) {
-    if (observer_ != nullptr) observer_->set_active(false);
-    mesh_ = std::make_unique<Mesh>(
-        control, workers_, disk_, config_, cluster_, external_, *marathons_, *networks_,
-        observer_.get(), registry_, [this](const ClusterDelta& delta) { deliver(delta); },
-        [this](std::vector<std::string> lines) {
-          changes_.note_members(std::move(lines), std::chrono::system_clock::now());
-        });
-    questions_.ask_by(*mesh_);
-  }
-  if (mesh_ == nullptr) {
-    const IpAddress none{IpAddress::V4{}};
-    cluster_.set_self({},
-                      place_agent(config_.node.agent, none, config_.node.v4, config_.node.v6).own);
-  }
-  if (!config_.state.directory.empty()) {
-    saver_ = std::make_unique<Saver>(
-        control, disk_.get_executor(), kSaveDelay, std::random_device{}(), registry_,
-        [this] { return begin_save(); }, [this] { return has_names(); },
-        [this](const ErrorCode& error) {
-          log_once_.warn("state: cannot write " + (config_.state.directory / "state").string() +
-                         ": " + error.message() +
-                         "; after a restart, this node may have to wait for Mesos");
-        });
-  }
-  if (config_.lb.enabled) {
-    auto driver = lb::make_driver(config_.lb.driver, "muster", config_.lb.ipset_helper);
-    if (!driver) throw ConfigError{"lb.driver: " + driver.error().message()};
-    lb::BalancerOptions options = config::balancer_options(config_);
-    options.on_verdict = [this](std::string what, std::string text) {
-      changes_.note(std::move(what), std::move(text), std::chrono::system_clock::now());
-    };
-    balancer_ = std::make_unique<lb::Balancer>(control, std::move(*driver), options, registry_);
-    exposition_.add(balancer_->connections());
-  }
-  networks_->on_ranges_change(
-      [this](lb::forward::OverlayTraffic traffic) { apply_overlay_ranges(std::move(traffic)); });
-  if (config_.dns.enabled) {
-    const dns::ServerOptions options =
-        config::dns_options(config_, config::dns_upstreams(config_), overlay_ranges_);
-    upstreams_ = options.upstreams;
-    dns_ = std::make_unique<dns::Server>(control, workers_.get_executor(), options, registry_);
-    exposition_.add(dns_->collectable());
-  }
-  make_edge();
-  make_http();
+Exit run(Config config, std::function<Config()> reload) {
+  return std::make_unique<Daemon>(std::move(config), std::move(reload))->run();
 }
 
-void Daemon::Impl::make_http() {
-  const ApiSources sources{config_,
-                           cluster_,
-                           observer_.get(),
-                           agent_.get(),
-                           mesh_.get(),
-                           balancer_.get(),
-                           left_behind_,
-                           dns_.get(),
-                           exposition_,
-                           started_,
-                           changes_,
-                           known_at_,
-                           resolver_undone_,
-                           found_,
-                           *marathons_,
-                           edge_.get(),
-                           edge_certificates_.get(),
-                           questions_,
-                           names_,
-                           deltas_,
-                           context_.get_executor(),
-                           answers_,
-                           counts_,
-                           *networks_,
-                           calls_,
-                           health_error_};
-  answer_others(sources);
-  is_ready_ = [sources] { return not_ready(sources).empty(); };
-  const auto serve = [&](const char* option, const Endpoint& at, std::vector<std::string> names,
-                         auto handler) {
-    metrics::HttpOptions options{.listen = at, .allowed_hosts = std::move(names)};
-    options.machine_name = true;
-    auto server = std::make_unique<metrics::HttpServer>(
-        context_.get_executor(), answers_, std::move(options), registry_, std::move(handler));
-    http_.push_back({std::move(server), at, option});
-  };
-  // By our own names too: nobody else can make those point anywhere.
-  std::vector<std::string> names = config_.metrics.allowed_hosts;
-  names.emplace_back("thisnode.thisdcos.directory");
-  for (const Endpoint& at : config_.metrics.listen) {
-    serve("metrics.listen", at, names, make_api(sources));
-  }
-  prepare_health(sources);
-  if (!config_.dns.enabled) return;
-  names.insert(names.end(), {'.' + config_.dns.domain, ".thisdcos.directory"});
-  for (const Endpoint& at : config_.dns.http_listen) {
-    serve("dns.http_listen", at, names, make_mesos_dns_api(sources));
-  }
-}
-
-// This and take_over_kernel(): everything that can refuse to start, before anything runs.
-bool Daemon::Impl::listen() {
-  for (const Http& http : http_) {
-    if (const auto done = http.server->start(); !done) {
-      spdlog::error("http: cannot listen on {}: {}{}", to_string(http.at), done.error().message(),
-                    host::bind_advice(done.error(), {http.at}, http.option));
-      return false;
-    }
-  }
-  auto kept = host::take_kept_sockets();
-  if (dns_ != nullptr) {
-    if (const auto done = dns_->bind(std::move(kept)); !done) {
-      spdlog::error("dns: {}{}", dns_->status().last_error,
-                    host::bind_advice(done.error(), config_.dns.listen, "dns.listen"));
-      return false;
-    }
-    host::keep_sockets(dns_->sockets());
-  }
-  if (balancer_ != nullptr) {
-    auto only = host::OnlyOne::acquire();
-    if (!only) {
-      spdlog::error(
-          "lb: another muster daemon is already load balancing on this node; stop it, or set "
-          "lb.enabled = false for this daemon");
-      return false;
-    }
-    only_.emplace(std::move(*only));
-    if (!only_->taken())
-      spdlog::warn("lb: cannot check whether another muster daemon is load balancing on this node");
-  }
-  return true;
-}
-
-bool Daemon::Impl::take_over_kernel() {
-  if (balancer_ == nullptr) return true;
-  const auto done = balancer_->start();
-  balances_ = done.has_value();
-  if (balances_) return true;
-  const std::string detail = balancer_->status().last_error;
-  const std::string why = (detail.empty() ? "" : detail + ": ") + done.error().message();
-  // Nothing but another start could mend these.
-  if (done.error() == lb::Errc::not_permitted || done.error() == lb::Errc::bad_range) {
-    spdlog::error("lb: {}", why);
-    return false;
-  }
-  // Names and the mesh are of use all the same, and the node stays in reach of who mends it.
-  spdlog::error("lb: load balancing is unavailable, so this node does not resolve VIP names: {}",
-                why);
-  return true;
-}
-
-/// Logs the load balancer driver and the listen addresses. Mesh::start() logs those of gossip.
-void Daemon::Impl::log_startup() const {
-  if (balances_) {
-    spdlog::info("lb: using the {} driver", balancer_->status().driver);
-  } else if (balancer_ == nullptr) {
-    spdlog::info("lb: disabled (lb.enabled = false)");
-  }
-  for (const Http& http : http_) {
-    spdlog::info("http: listening on {} ({})", to_string(http.server->bound()), http.option);
-  }
-  if (dns_ == nullptr) {
-    spdlog::info("dns: disabled (dns.enabled = false)");
-  } else {
-    for (const Endpoint& at : dns_->bound()) spdlog::info("dns: listening on {}", to_string(at));
-  }
-  if (mesh_ == nullptr) spdlog::info("gossip: disabled");
-}
-
-/// Logs one line when the conditions of /readyz first hold. Later failures are logged as problems.
-void Daemon::Impl::log_first_readiness() {
-  if (logged_ready_ || !is_ready_()) return;
-  logged_ready_ = true;
-  spdlog::info("node is ready: {} tasks, {} named VIPs", cluster_.view().tasks().size(),
-               cluster_.view().vips().size());
-}
-
-int Daemon::Impl::run() {
-  bool started = listen();
-  if (started) {
-    spdlog::info("muster {} is starting", kVersion);
-    remove_stale_edge_config();
-    serve_kept_names();
-    // Beside each other: what stands in the kernel, and what stands in the file.
-    auto taken = std::async(std::launch::async, [this] { return take_over_kernel(); });
-    const auto restored = restore();
-    started = taken.get();
-    if (started) look_for_left_behind();
-    address_guard_.reload(host::system_upstreams(config_.dns.listen).servers);
-    static_vips_.declare_initial();
-    if (restored && edge_ != nullptr) edge_->apply(*restored);
-    if (started && restored && note(*restored) && balances_) {
-      balancer_->restore(*restored);
-    }
-  }
-  if (started) {
-    if (dns_ != nullptr && balancer_ != nullptr && !balances_) dns_->withhold_vips();
-    if (dns_ != nullptr) dns_->serve();
-    started = mesh_ == nullptr || mesh_->start();
-  }
-  if (started) {
-    serves_since_ = Clock::now();
-    log_startup();
-    for (const Http& http : http_) tasks_.spawn(http.server->run());
-    open_control();
-    if (balances_) tasks_.spawn(balancer_->run());
-    if (edge_ != nullptr) tasks_.spawn(edge_->run());
-    tasks_.spawn(serve_health());
-    if (observer_ != nullptr) tasks_.spawn(observer_->run());
-    if (agent_ != nullptr) {
-      spdlog::info("cluster: polling the local Mesos agent at {} for tasks",
-                   agent_->status().agent);
-      tasks_.spawn(agent_->run());
-      tasks_.spawn(watch_agent());
-    }
-    if (marathons_->client() != nullptr) tasks_.spawn(marathons_->run());
-    if (mesh_ != nullptr) {
-      tasks_.spawn(mesh_->run());
-      tasks_.spawn(mesh_->find_others());
-    }
-    tasks_.spawn(networks_->run(mesh_ == nullptr));
-    tasks_.spawn(networks_->watch_paths());
-    tasks_.spawn(networks_->adopt(workers_));
-    tasks_.spawn(networks_->watch_agent(workers_));
-    static_vips_.spawn(tasks_);
-    address_guard_.spawn(tasks_);
-    tasks_.spawn(watch_cluster_timer());
-    if (balances_) tasks_.spawn(resets_.run());
-    tasks_.spawn(watch_names());
-    if (dns_ != nullptr) tasks_.spawn(follow_upstreams());
-    if (saver_ != nullptr) tasks_.spawn(saver_->run());
-    tasks_.spawn(wait_for_signal());
-    tasks_.spawn(host::keep_watchdog());
-    tasks_.spawn(end_start());
-    tasks_.spawn(look_around());
-    host::notify("READY=1");
-    run_with_bulk(context_);
-  }
-  if (mesh_ != nullptr) mesh_->stop();
-  if (dns_ != nullptr) dns_->stop();
-  workers_.join();
-  answers_.join();
-  counts_.join();
-  if (!started) host::drop_kept_sockets();
-  const int status = started && !starts_anew() ? 0 : 1;
-  finish_saving(status);
-  return status;
-}
-
-Daemon::Daemon(Config config, std::function<Config()> reload)
-    : impl_{std::make_unique<Impl>(std::move(config), std::move(reload))} {}
-Daemon::~Daemon() = default;
-int Daemon::run() {
-  return impl_->run();
-}
-bool Daemon::starts_anew() const {
-  return impl_->starts_anew();
+void check_modules(Config config) {
+  (void)std::make_unique<Daemon>(std::move(config), nullptr);
 }
 
 }  // namespace muster::daemon

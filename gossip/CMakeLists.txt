@@ -1,9 +1,9 @@
 muster_library(gossip::core
-  HEADERS core/answerer.hpp core/asker.hpp core/gossip.hpp core/jury.hpp core/link.hpp core/member_table.hpp core/message.hpp core/monitor.hpp
+  HEADERS core/answerer.hpp core/asker.hpp core/gossip.hpp core/jury.hpp core/key_rings.hpp core/link.hpp core/member_table.hpp core/message.hpp core/monitor.hpp
     core/news.hpp core/notary.hpp core/options.hpp core/outbox.hpp core/shard_store.hpp core/shard_types.hpp
     core/sync.hpp core/types.hpp
   SOURCES core/answerer.cpp core/asker.cpp core/gossip.cpp core/gossip_members.cpp core/gossip_repair.cpp core/gossip_shards.cpp core/jury.cpp
-    core/link.cpp core/member_table.cpp core/message.cpp core/monitor.cpp core/news.cpp core/notary.cpp
+    core/key_rings.cpp core/link.cpp core/member_table.cpp core/message.cpp core/monitor.cpp core/news.cpp core/notary.cpp
     core/shard_proof.cpp core/shard_store.cpp core/shard_types.cpp core/sync.cpp core/types.cpp
   DEPENDS muster::base)
 # Optimised in every build: simulations run it for hours of virtual time.

@@ -2,9 +2,9 @@ find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 
 muster_library(lb::core
   HEADERS core/address_book.hpp core/calls.hpp core/range_conflicts.hpp core/forward.hpp core/ipset_protocol.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/probe_schedule.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
-    core/superseded.hpp
+    core/superseded.hpp core/unserved_vips.hpp
   SOURCES core/address_book.cpp core/calls.cpp core/range_conflicts.cpp core/forward.cpp core/ipset_protocol.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/probe_schedule.cpp core/vip_outages.cpp core/vip_table.cpp core/vip_table_selection.cpp core/vip_table_owners.cpp core/vip_table_tasks.cpp core/weights.cpp
-    core/superseded.cpp
+    core/superseded.cpp core/unserved_vips.cpp
   DEPENDS muster::base)
 
 # The bpf driver is built only if its programs can be compiled (deploy/install-deps bpf).
@@ -95,6 +95,6 @@ muster_library(lb::io
 
 # The service map, which is read on demand.
 muster_library(lb::calls
-  HEADERS io/calls/call_reader.hpp io/calls/flow_reader.hpp io/calls/owners.hpp
-  SOURCES io/calls/call_reader.cpp io/calls/flow_reader.cpp io/calls/owners.cpp
+  HEADERS io/calls/call_reader.hpp io/calls/flow_reader.hpp io/calls/open_connections.hpp io/calls/owners.hpp
+  SOURCES io/calls/call_reader.cpp io/calls/flow_reader.cpp io/calls/open_connections.cpp io/calls/owners.cpp
   DEPENDS muster::lb::io)

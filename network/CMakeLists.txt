@@ -31,9 +31,9 @@ endif()
 
 # What the daemon does between nodes; muster-cni needs nothing of it.
 muster_library(network::overlay
-  HEADERS io/overlay.hpp io/overlay_reconciler.hpp io/path_probe.hpp io/removal.hpp io/tunnel.hpp io/tunnel_guard.hpp io/tunnel_messages.hpp io/tunnel_watch.hpp
+  HEADERS io/overlay.hpp io/overlay_reconciler.hpp io/path_probe.hpp io/pmtu_prober.hpp io/removal.hpp io/tunnel.hpp io/tunnel_guard.hpp io/tunnel_messages.hpp io/tunnel_watch.hpp
     io/container_links.hpp io/firewall_rule.hpp io/firewall_trace.hpp io/overlay_inspection.hpp io/path_checks.hpp
-  SOURCES io/overlay.cpp io/overlay_reconciler.cpp io/path_probe.cpp io/removal.cpp io/tunnel.cpp io/tunnel_device.cpp io/tunnel_entries.cpp io/tunnel_guard.cpp
+  SOURCES io/overlay.cpp io/overlay_reconciler.cpp io/path_probe.cpp io/pmtu_prober.cpp io/removal.cpp io/tunnel.cpp io/tunnel_device.cpp io/tunnel_entries.cpp io/tunnel_guard.cpp
     io/tunnel_watch.cpp
     io/container_links.cpp io/firewall_rule.cpp io/firewall_trace.cpp io/firewall_xt.cpp io/overlay_inspection.cpp io/path_checks.cpp
     io/path_checks_firewall.cpp

@@ -7,20 +7,20 @@ muster_test(host_test LABEL unit
     unit/host/system_test.cpp unit/host/upstreams_test.cpp
   DEPENDS muster::host muster_test_netns)
 muster_test(daemon_test LABEL unit
-  SOURCES unit/daemon/agent_place_test.cpp unit/daemon/changes_test.cpp
+  SOURCES unit/daemon/agent_address_test.cpp unit/daemon/changes_test.cpp
     unit/daemon/control_test.cpp
-    unit/daemon/identity_test.cpp unit/daemon/kept_names_test.cpp unit/daemon/key_rings_test.cpp unit/daemon/name_queue_test.cpp
+    unit/daemon/identity_test.cpp unit/daemon/zone_cache_test.cpp unit/daemon/name_queue_test.cpp
     unit/daemon/publishers_test.cpp
     unit/daemon/saver_test.cpp
   DEPENDS muster::daemon muster_test_netns)
-muster_test(daemon_judgement_test LABEL unit
-  SOURCES unit/daemon/judgement_test.cpp unit/daemon/vip_outage_problem_test.cpp
+muster_test(daemon_health_test LABEL unit
+  SOURCES unit/daemon/health_test.cpp
   DEPENDS muster::daemon)
 muster_test(daemon_listings_test LABEL unit
   SOURCES unit/daemon/calls_test.cpp unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp
   DEPENDS muster::daemon muster::cli)
-muster_test(daemon_programs_test LABEL unit
-  SOURCES unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp unit/daemon/programs_test.cpp unit/daemon/selection_test.cpp
+muster_test(daemon_queries_test LABEL unit
+  SOURCES unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp unit/daemon/blocking_queries_test.cpp unit/daemon/rollout_test.cpp
   DEPENDS muster::daemon)
 muster_test(limits_page_test LABEL unit
   SOURCES unit/daemon/limits_page_test.cpp

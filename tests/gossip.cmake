@@ -5,7 +5,7 @@ target_include_directories(muster_gossip_sim PUBLIC ${PROJECT_SOURCE_DIR})
 muster_always_optimize(muster_gossip_sim)
 
 muster_test(gossip_test LABEL unit
-  SOURCES unit/gossip/codec_test.cpp unit/gossip/link_test.cpp unit/gossip/shard_store_test.cpp
+  SOURCES unit/gossip/codec_test.cpp unit/gossip/key_rings_test.cpp unit/gossip/link_test.cpp unit/gossip/shard_store_test.cpp
   DEPENDS muster_gossip_sim)
 muster_test(gossip_sign_test LABEL unit
   SOURCES unit/gossip/sign_test.cpp sim/signed_sim_test.cpp

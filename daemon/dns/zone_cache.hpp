@@ -14,25 +14,27 @@
 
 namespace muster::daemon {
 
-/// Names that go with the next saved state, so that a restart answers before it has read that.
-struct NamesToKeep {
-  std::shared_ptr<const dns::ZoneSnapshot> names;  // null: not all are known
-  std::uint64_t options = 0;                       // dns::Server::hash_of_options()
+/// The DNS zones, which are saved with the cluster state so that a restarted daemon can respond
+/// before it has loaded that state.
+struct CachedZones {
+  std::shared_ptr<const dns::ZoneSnapshot> snapshot;  // null if there is nothing to cache
+  std::uint64_t options_hash = 0;                     // dns::Server::hash_of_options()
 };
 
-/// Writes them beside `state`, which has just been written with this content. Blocks on the disk.
-/// `build` says which program this is: another may lay names out otherwise. Returns the octets
-/// written. Errors: the file is left out, and the next start takes longer.
-Result<std::size_t> keep_names(const std::filesystem::path& state, std::span<const std::byte> saved,
-                               const NamesToKeep& names, std::string_view build);
+/// Writes the cache next to the file `state`, whose new content is `saved`, and returns the cache's
+/// size. Only the same `build` can read it. Blocks on the disk; a failure only slows the next
+/// start.
+Result<std::size_t> save_zone_cache(const std::filesystem::path& state,
+                                    std::span<const std::byte> saved, const CachedZones& zones,
+                                    std::string_view build);
 
-struct KeptNames {
-  std::vector<std::byte> file;
-  std::uint64_t state;  // that they have to be of
+struct ZoneCacheFile {
+  std::vector<std::byte> bytes;
+  std::uint64_t state_hash;  // the cache is valid only if it contains this value
 };
-/// What was kept with the state that is there. Three starts can take it, if none of them lives to
-/// keep its own: they may have been killed, but should the file itself ever end a daemon, the
-/// fourth goes without. Nothing: there is none, or it cannot be renamed.
-std::optional<KeptNames> take_names(const std::filesystem::path& state, std::string_view build);
+/// Returns nothing if there is no cache or it cannot be renamed. A cache is used for at most three
+/// starts, so that a file that crashes the daemon cannot do so forever.
+std::optional<ZoneCacheFile> load_zone_cache(const std::filesystem::path& state,
+                                             std::string_view build);
 
 }  // namespace muster::daemon

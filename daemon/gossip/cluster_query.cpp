@@ -1,167 +1,161 @@
 #include "daemon/gossip/cluster_query.hpp"
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/io/token.hpp"
-#include "daemon/gossip/mesh.hpp"
-#include "daemon/marathon/marathons.hpp"
+#include "daemon/capabilities.hpp"
+#include "daemon/gossip/gossip_module.hpp"
 
 namespace muster::daemon {
 namespace {
 
-namespace asio = boost::asio;
+constexpr Duration kRoundRetention{10'000};  // longer than any Query::max_age
 
-constexpr Duration kForgetRound{10'000};
-
-Said said_of(gossip::Heard heard) {
+QueryResult to_result(gossip::Heard heard) {
   switch (heard) {
     case gossip::Heard::answer:
-      return Said::answer;
-    case gossip::Heard::silence:
-      return Said::nothing;
+      return QueryResult::ok;
     case gossip::Heard::unknown:
-      return Said::too_old;
+      return QueryResult::unsupported;
     case gossip::Heard::too_long:
-      return Said::too_long;
+      return QueryResult::too_large;
+    case gossip::Heard::silence:
+      break;
   }
-  return Said::nothing;
+  return QueryResult::timeout;
 }
 
 }  // namespace
 
-bool answers_questions(const Member& member) {
-  const auto can = member.metadata.find(std::string{kAbilitiesKey});
-  return can != member.metadata.end() && can->second.find(kAnswersQuestions) != std::string::npos;
-}
-
-std::string why_not(const NodeSaid& node) {
-  switch (node.said) {
-    case Said::answer:
-      return "";
-    case Said::nothing:
+std::string failure_reason(const NodeResponse& response) {
+  switch (response.result) {
+    case QueryResult::ok:
+      break;
+    case QueryResult::timeout:
       return "did not respond";
-    case Said::too_old:
+    case QueryResult::unsupported:
       return "runs a muster version that does not support this query";
-    case Said::too_long:
+    case QueryResult::too_large:
       return "exceeded the response size limit";
-    case Said::down:
-      return node.status == MemberStatus::left          ? "was stopped"
-             : node.status == MemberStatus::daemon_down ? "has an unreachable daemon"
-                                                        : "is down";
-    case Said::busy:
+    case QueryResult::down:
+      return response.status == MemberStatus::left          ? "was stopped"
+             : response.status == MemberStatus::daemon_down ? "has an unreachable daemon"
+                                                            : "is down";
+    case QueryResult::busy:
       return "was not queried because too many queries are in progress";
   }
   return "";
 }
 
-/// One question to all nodes. Outlives who asked: answers may still be on their way.
-struct Questions::Round {
-  explicit Round(const asio::any_io_executor& control)
-      : done{control, asio::steady_timer::time_point::max()} {}
-  asio::steady_timer done;
-  TimePoint began = Clock::now();
-  std::size_t open = 0;  // answers, the others' as one
-  std::vector<NodeSaid> said;
-  Outcome outcome;
+/// One query to all nodes. It can outlive its caller, because responses may still arrive.
+struct ClusterQueries::Round {
+  explicit Round(const asio::any_io_executor& control) : done{control, TimePoint::max()} {}
 
-  NodeSaid* find(const NodeId& id) {
-    const auto found = std::ranges::find(said, id, &NodeSaid::node);
-    return found == said.end() ? nullptr : &*found;
+  asio::steady_timer done;
+  TimePoint started = Clock::now();
+  int pending = 1;                  // the local response, plus one for all remote responses
+  std::vector<NodeResponse> nodes;  // this node first
+  Responses responses;              // null until the round is complete
+
+  void receive_local(std::optional<std::string> text, std::size_t max_bytes) {
+    NodeResponse& own = nodes.front();
+    own.result = !text                      ? QueryResult::unsupported
+                 : text->size() > max_bytes ? QueryResult::too_large
+                                            : QueryResult::ok;
+    if (own.result == QueryResult::ok) own.text = std::move(*text);
+    finish_part();
   }
-  void end_one() {
-    if (--open > 0) return;
-    std::ranges::sort(said, {}, [](const NodeSaid& one) {
-      return std::pair{IpAddress::parse(one.at), one.node};
+
+  /// No replies at all mean that the gossip node has refused to send the query.
+  void receive_remote(std::vector<gossip::NodeReply> replies) {
+    for (NodeResponse& node : nodes) {
+      const bool unsent = replies.empty() && node.result == QueryResult::timeout && !node.self;
+      if (unsent) node.result = QueryResult::busy;
+    }
+    for (gossip::NodeReply& reply : replies) {
+      const auto node = std::ranges::find(nodes, reply.node, &NodeResponse::node);
+      if (node == nodes.end()) continue;
+      node->result = to_result(reply.heard);
+      node->text = std::move(reply.text);
+    }
+    finish_part();
+  }
+
+  void finish_part() {
+    if (--pending > 0) return;
+    std::ranges::sort(nodes, {}, [](const NodeResponse& node) {
+      return std::pair{IpAddress::parse(node.address), node.node};
     });
-    outcome = std::make_shared<const std::vector<NodeSaid>>(std::move(said));
+    responses = std::make_shared<const std::vector<NodeResponse>>(std::move(nodes));
     done.cancel();
   }
 };
 
-Questions::Questions(asio::any_io_executor control) : control_{std::move(control)} {}
-Questions::~Questions() = default;
+ClusterQueries::ClusterQueries(asio::any_io_executor control, const GossipModule& gossip)
+    : control_{std::move(control)}, gossip_{gossip} {}
 
-void Questions::add(std::string topic, Answerer answerer) {
-  answerers_.emplace(std::move(topic), std::move(answerer));
+void ClusterQueries::add(std::string topic, Handler handler) {
+  handlers_.emplace(std::move(topic), std::move(handler));
 }
 
-void Questions::ask_by(Mesh& mesh) {
-  mesh_ = &mesh;
-  mesh.on_question(
-      [this](const std::string& question, Reply reply) { hear(question, std::move(reply)); });
+void ClusterQueries::handle(const std::string& query, Respond respond) const {
+  const std::size_t end = std::min(query.find(' '), query.size());
+  const auto found = handlers_.find(std::string_view{query}.substr(0, end));
+  if (found == handlers_.end()) return respond(std::nullopt);
+  found->second(end == query.size() ? "" : query.substr(end + 1), std::move(respond));
 }
 
-void Questions::hear(const std::string& question, Reply reply) const {
-  const std::size_t end = std::min(question.find(' '), question.size());
-  const auto found = answerers_.find(std::string_view{question}.substr(0, end));
-  if (found == answerers_.end()) return reply(std::nullopt);
-  found->second(end == question.size() ? "" : question.substr(end + 1), std::move(reply));
-}
-
-std::shared_ptr<Questions::Round> Questions::begin(const Question& question,
-                                                   const std::string& text) {
+std::shared_ptr<ClusterQueries::Round> ClusterQueries::send(const Query& query,
+                                                            const std::string& text) {
   auto round = std::make_shared<Round>(control_);
-  const NodeId self = mesh_ == nullptr ? NodeId{} : mesh_->self();
-  round->said.push_back({.node = self, .at = "this node", .self = true});
-  std::vector<NodeId> asked;
-  const auto members =
-      mesh_ == nullptr ? std::make_shared<const std::vector<Member>>() : mesh_->members();
+  round->nodes.push_back({.node = gossip_.self(), .address = "this node", .self = true});
+  std::vector<NodeId> recipients;
+  const gossip::MemberList members = gossip_.advertised_members();
   for (const Member& member : *members) {
-    NodeSaid* own = member.id == self ? &round->said.front() : nullptr;
-    NodeSaid& node = own != nullptr ? *own : round->said.emplace_back();
+    const bool is_self = member.id == gossip_.self();
+    NodeResponse& node = is_self ? round->nodes.front() : round->nodes.emplace_back();
     node.node = member.id;
-    if (!member.endpoints.empty()) node.at = member.endpoints.front().address.to_string();
-    if (own != nullptr) continue;
+    if (!member.endpoints.empty()) node.address = member.address();
+    if (is_self) continue;
     node.status = member.status;
-    const bool alive = member.status == MemberStatus::alive;
-    node.said = !alive ? Said::down : !answers_questions(member) ? Said::too_old : Said::nothing;
-    if (node.said == Said::nothing) asked.push_back(member.id);
+    if (member.status != MemberStatus::alive) {
+      node.result = QueryResult::down;
+    } else if (!has_capability(member, kQueriesCapability)) {
+      node.result = QueryResult::unsupported;
+    } else {
+      recipients.push_back(member.id);
+    }
   }
-  round->open = asked.empty() ? 1 : 2;
-  hear(text,
-       [round, self, most = question.most, control = control_](std::optional<std::string> own) {
-         asio::post(control, [round, self, most, own = std::move(own)]() mutable {
-           NodeSaid& node = *round->find(self);
-           node.said = !own ? Said::too_old : own->size() > most ? Said::too_long : Said::answer;
-           if (node.said == Said::answer) node.text = std::move(*own);
-           round->end_one();
-         });
-       });
-  if (asked.empty()) return round;
-  mesh_->ask(std::move(asked), text, question.most, question.patience,
-             [round](std::vector<gossip::NodeReply> replies) {
-               for (NodeSaid& node : round->said) {
-                 if (replies.empty() && node.said == Said::nothing && !node.self) {
-                   node.said = Said::busy;
-                 }
-               }
-               for (gossip::NodeReply& reply : replies) {
-                 NodeSaid* node = round->find(reply.node);
-                 if (node == nullptr) continue;
-                 node->said = said_of(reply.heard);
-                 node->text = std::move(reply.text);
-               }
-               round->end_one();
-             });
+  if (!recipients.empty()) ++round->pending;
+  handle(text, [round, max_bytes = query.max_response_bytes,
+                control = control_](std::optional<std::string> response) {
+    asio::post(control, [round, max_bytes, response = std::move(response)]() mutable {
+      round->receive_local(std::move(response), max_bytes);
+    });
+  });
+  if (recipients.empty()) return round;
+  node_->ask(std::move(recipients), text, query.max_response_bytes, query.timeout,
+             [round](auto replies) { round->receive_remote(std::move(replies)); });
   return round;
 }
 
-asio::awaitable<Questions::Outcome> Questions::ask(Question question) {
+asio::awaitable<ClusterQueries::Responses> ClusterQueries::run(Query query) {
   const std::string text =
-      question.about.empty() ? question.topic : question.topic + ' ' + question.about;
+      query.argument.empty() ? query.topic : query.topic + ' ' + query.argument;
   const TimePoint now = Clock::now();
   std::erase_if(rounds_, [now](const auto& entry) {
-    return entry.second->outcome != nullptr && now - entry.second->began > kForgetRound;
+    return entry.second->responses != nullptr && now - entry.second->started > kRoundRetention;
   });
-  std::shared_ptr<Round>& last = rounds_[text];
-  if (last == nullptr || now - last->began >= question.fresh) last = begin(question, text);
-  const std::shared_ptr<Round> round = last;
-  while (round->outcome == nullptr) co_await round->done.async_wait(kToken);
-  co_return round->outcome;
+  std::shared_ptr<Round>& latest = rounds_[text];
+  if (latest == nullptr || now - latest->started >= query.max_age) latest = send(query, text);
+  const std::shared_ptr<Round> round = latest;
+  while (round->responses == nullptr) co_await round->done.async_wait(kToken);
+  co_return round->responses;
 }
 
 }  // namespace muster::daemon

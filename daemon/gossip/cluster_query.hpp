@@ -1,30 +1,23 @@
 #pragma once
 
-// What nodes ask each other: what somebody wants to know now, of every node.
+// Cluster-wide queries: a node asks all nodes, including itself, for current information.
 //
-// A question has a topic and what it is about. The part of the daemon that can answer for its node
-// says so once, and whoever wants to know asks all nodes, this one included:
-//
-//     questions.add("calls", [&](const std::string& about, Questions::Reply reply) {
-//       reply(what_this_node_knows(about));  // here, or later from any thread
+//     queries.add("calls", [&](const std::string& argument, ClusterQueries::Respond respond) {
+//       respond(local_calls(argument));  // now, or later from any thread
 //     });
-//     Questions::Question question{.topic = "calls", .about = "web"};
-//     const Questions::Outcome said = co_await questions.ask(std::move(question));
+//     ClusterQueries::Query query{.topic = "calls", .argument = "web"};
+//     const ClusterQueries::Responses responses = co_await queries.run(std::move(query));
 //
-// (Not in one line: GCC 12 frees twice what braces make inside a co_await.)
+// Keep the query in a variable: GCC 12 destroys a braced temporary inside co_await twice. A route
+// that needs a query returns metrics::work_after() of such a coroutine, so that waiting clients do
+// not displace /metrics and the status page.
 //
-// An HTTP answer that needs others' is metrics::work_after() of such a coroutine, as in
-// api_arrived.cpp. Clients that wait for it take no place from /metrics and the status page.
-//
-// - It costs nothing while nobody asks. A question and a short answer are one datagram each, sealed
-//   as all of gossip is, and nodes work without a further port.
-// - Each answer has a bound, `most`, and the whole a limit, `patience`: then those that have said
-//   nothing are told as silent.
-// - Nodes of an earlier release are told as too old. So is one that does not know the topic: a new
-//   question needs no new version of anything.
-// - Any node can ask, and so can anybody who has the cluster's key. An answer holds nothing that a
-//   node's HTTP port would not tell, and answering changes nothing.
-// - What it takes to answer is the answerer's to bound: every node may ask at the same time.
+// - Queries use the gossip port and its encryption, and cost nothing while none is running. A query
+//   and a short response are one datagram each.
+// - A node that does not know the topic responds with `unsupported`, so a new topic needs no
+//   protocol version.
+// - Anyone with the gossip key can send a query. A handler must therefore change nothing, reveal no
+//   more than the HTTP API does, and bound its own cost: all nodes may query it simultaneously.
 
 #include <cstddef>
 #include <cstdint>
@@ -33,7 +26,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include <boost/asio/any_io_executor.hpp>
@@ -42,75 +34,73 @@
 #include "base/member.hpp"
 #include "base/time.hpp"
 
+namespace muster::gossip {
+class Node;
+}
+
 namespace muster::daemon {
 
-class Mesh;
+class GossipModule;
 
-/// Of what Member::metadata has of a node's abilities (kAbilitiesKey): it answers questions.
-inline constexpr std::string_view kAnswersQuestions = "questions";
-
-/// What came of a question to one node.
-enum class Said : std::uint8_t {
-  answer,
-  nothing,   // in the time there was
-  too_old,   // it runs a release that does not know the question
-  too_long,  // more than was asked for
-  down,      // it is not alive, and was not asked
-  busy,      // it was not asked either: this node asks too much already
+enum class QueryResult : std::uint8_t {
+  ok,
+  timeout,
+  unsupported,  // the node's release does not know the topic
+  too_large,    // the response exceeds Query::max_response_bytes
+  down,         // the node was not queried because it is not alive
+  busy,         // the node was not queried because too many queries are in progress
 };
 
-struct NodeSaid {
+struct NodeResponse {
   NodeId node;
-  std::string at = {};  // its address, by which people know it
+  std::string address = {};
   bool self = false;
   MemberStatus status = MemberStatus::alive;
-  Said said = Said::nothing;
+  QueryResult result = QueryResult::timeout;
   std::string text = {};
 };
-/// Whether a member's release answers questions at all.
-bool answers_questions(const Member&);
 
-/// Why there is no answer, in words that follow the node's address; empty: there is one.
-std::string why_not(const NodeSaid&);
+/// Returns the words that follow the node's address in an error message, or an empty string if the
+/// node has responded.
+std::string failure_reason(const NodeResponse& response);
 
 /// Control thread only.
-class Questions {
+class ClusterQueries {
  public:
-  /// Takes the answer, or nothing if the question is not understood.
-  using Reply = std::function<void(std::optional<std::string>)>;
-  using Answerer = std::function<void(const std::string& about, Reply reply)>;
-  struct Question {
-    std::string topic;                          // one word
-    std::string about = {};                     // with the topic, 999 octets at most
-    std::size_t most = std::size_t{64} * 1024;  // of one node's answer; gossip::kMaxAnswer at most
-    Duration patience{2'000};
-    /// What was said to the same question so long ago is as good: for who asks again and again.
-    Duration fresh{0};
+  /// Takes the response, or nothing if the query is not understood.
+  using Respond = std::function<void(std::optional<std::string>)>;
+  using Handler = std::function<void(const std::string& argument, Respond respond)>;
+  struct Query {
+    std::string topic;          // one word
+    std::string argument = {};  // at most 999 bytes together with the topic
+    std::size_t max_response_bytes = std::size_t{64} * 1024;  // per node; see gossip::kMaxAnswer
+    Duration timeout{2'000};
+    /// The responses to an identical query are reused for this long.
+    Duration max_age{0};
   };
-  /// By address. Never null.
-  using Outcome = std::shared_ptr<const std::vector<NodeSaid>>;
+  /// One entry for each known node, including those that are down, sorted by address. Never null.
+  using Responses = std::shared_ptr<const std::vector<NodeResponse>>;
 
-  explicit Questions(boost::asio::any_io_executor control);
-  ~Questions();
-  Questions(const Questions&) = delete;
-  Questions& operator=(const Questions&) = delete;
+  ClusterQueries(boost::asio::any_io_executor control, const GossipModule& gossip);
 
-  void add(std::string topic, Answerer answerer);
-  /// The others; without it this node is alone. Before they are there.
-  void ask_by(Mesh& mesh);
-  /// All nodes that are known, the dead too, each with what it said.
-  boost::asio::awaitable<Outcome> ask(Question question);
-  /// What another node asks.
-  void hear(const std::string& question, Reply reply) const;
+  void add(std::string topic, Handler handler);
+  boost::asio::awaitable<Responses> run(Query query);
+
+  /// Without a gossip node, queries reach only this node.
+  void set_node(gossip::Node& node) { node_ = &node; }
+  gossip::Node* node() const noexcept { return node_; }
+  /// Responds to a query: the topic, optionally followed by a space and the argument.
+  void handle(const std::string& query, Respond respond) const;
 
  private:
   struct Round;
-  std::shared_ptr<Round> begin(const Question& question, const std::string& text);
+  std::shared_ptr<Round> send(const Query& query, const std::string& text);
 
   boost::asio::any_io_executor control_;
-  Mesh* mesh_ = nullptr;
-  std::map<std::string, Answerer, std::less<>> answerers_;
-  std::map<std::string, std::shared_ptr<Round>> rounds_;  // the last of each question
+  const GossipModule& gossip_;
+  gossip::Node* node_ = nullptr;
+  std::map<std::string, Handler, std::less<>> handlers_;
+  std::map<std::string, std::shared_ptr<Round>> rounds_;  // the latest for each query text
 };
 
 }  // namespace muster::daemon

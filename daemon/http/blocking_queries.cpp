@@ -19,28 +19,22 @@ namespace muster::daemon {
 namespace {
 
 namespace asio = boost::asio;
-using metrics::HttpRequest;
-using metrics::HttpResponse;
 using metrics::Work;
 
-constexpr Duration kLook{100};
-/// A list is made anew after so long, too: a backend's slow start, say, ends without a word.
-constexpr Duration kLookAgain{5'000};
+constexpr Duration kRevisionPollInterval{100};
+/// Lists are also rebuilt at this interval, because some changes, such as the end of a slow start,
+/// do not change the revision.
+constexpr Duration kRebuildInterval{5'000};
 /// In the long run, rebuilding lists may use one part in kCpuShare of a core.
 constexpr int kCpuShare = 10;
 /// The CPU time that a burst of changes may use without delay.
 constexpr Duration kCpuBurst{2'000};
-/// Consul's: clients that began to wait together do not all come back together.
-constexpr int kJitterPart = 16;
-constexpr unsigned kGood = 200;
+/// As in Consul, up to 1/16 of the timeout is added, so that clients do not all return together.
+constexpr int kJitterDivisor = 16;
+constexpr unsigned kStatusOk = 200;
 
-std::string_view parameter(const HttpRequest& request, const char* name) {
-  const auto found = request.query.find(name);
-  return found == request.query.end() ? std::string_view{} : std::string_view{found->second};
-}
-
-/// The path and all that narrows the list.
-std::string name_of(const HttpRequest& request) {
+/// Identifies a list by its path and filters.
+std::string list_key(const Request& request) {
   std::string name = request.path;
   for (const auto& [key, value] : request.query) {
     if (key != "index" && key != "wait") name += '\n' + key + '=' + value;
@@ -48,17 +42,10 @@ std::string name_of(const HttpRequest& request) {
   return name;
 }
 
-Work refuse(std::string text) {
-  return {[text = std::move(text)] {
-            return HttpResponse{400, "text/plain; charset=utf-8", text + '\n', {}};
-          },
-          metrics::Cost::none};
-}
-
 Duration jitter(Duration wait) {
   static std::minstd_rand random{std::random_device{}()};
   return Duration{
-      std::uniform_int_distribution<std::int64_t>{0, wait.count() / kJitterPart}(random)};
+      std::uniform_int_distribution<std::int64_t>{0, wait.count() / kJitterDivisor}(random)};
 }
 
 std::uint64_t unix_milliseconds() {
@@ -73,7 +60,7 @@ std::chrono::nanoseconds thread_cpu_time() {
   return std::chrono::seconds{used.tv_sec} + std::chrono::nanoseconds{used.tv_nsec};
 }
 
-/// Takes a unit off the front, and says how many milliseconds it has; 0: there is none.
+/// Consumes a unit and returns its length in milliseconds, or 0 if there is none.
 double take_unit(std::string_view& text) {
   constexpr std::array<std::pair<std::string_view, double>, 4> kUnits{
       {{"ms", 1}, {"s", 1e3}, {"m", 60e3}, {"h", 3600e3}}};
@@ -100,13 +87,13 @@ std::optional<Duration> parse_wait(std::string_view text) {
     if (unit == 0) return std::nullopt;
     sum += number * unit;
   }
-  const auto most = static_cast<double>(kMaxWait.count());
-  return Duration{static_cast<Duration::rep>(std::min(sum, most))};
+  const auto limit = static_cast<double>(kMaxWait.count());
+  return Duration{static_cast<Duration::rep>(std::min(sum, limit))};
 }
 
 /// One blocked request. Its destructor releases its turn, also when the request is canceled.
-struct WatchedLists::Waiter {
-  Waiter(WatchedLists& lists, std::string name, const asio::any_io_executor& executor)
+struct BlockingQueries::Waiter {
+  Waiter(BlockingQueries& lists, std::string name, const asio::any_io_executor& executor)
       : all{lists}, list{std::move(name)}, timer{executor} {
     ++all.waiters_;
   }
@@ -138,23 +125,23 @@ struct WatchedLists::Waiter {
     }
   }
 
-  WatchedLists& all;
+  BlockingQueries& all;
   std::string list;
   asio::steady_timer timer;
   bool queued = false;
 };
 
-WatchedLists::WatchedLists(asio::thread_pool& pool, std::function<std::uint64_t()> pulse)
-    : pool_{pool}, pulse_{std::move(pulse)} {}
+BlockingQueries::BlockingQueries(asio::thread_pool& pool, std::function<std::uint64_t()> revision)
+    : pool_{pool}, revision_{std::move(revision)} {}
 
-std::uint64_t WatchedLists::index_of(const std::string& list) const {
+std::uint64_t BlockingQueries::index_of(const std::string& list) const {
   const std::scoped_lock lock{mutex_};
   const auto found = lists_.find(list);
   return found == lists_.end() ? 0 : found->second.index;
 }
 
-/// Any thread. Gives the response its header, and the index.
-std::uint64_t WatchedLists::note(const std::string& list, HttpResponse& response) {
+/// Updates the index of the list, adds it to the response, and returns it. Any thread.
+std::uint64_t BlockingQueries::update_index(const std::string& list, HttpResponse& response) {
   const std::uint64_t content = response.content.value_or(std::hash<std::string>{}(response.body));
   const std::scoped_lock lock{mutex_};
   if (lists_.size() >= kMaxLists && !lists_.contains(list)) {
@@ -173,38 +160,36 @@ std::uint64_t WatchedLists::note(const std::string& list, HttpResponse& response
   return known.index;
 }
 
-Work WatchedLists::with_index(std::string list, Work work) {
+Work BlockingQueries::with_index(std::string list, Work work) {
   if (!work.make) return work;
   work.make = [self = shared_from_this(), list = std::move(list), make = std::move(work.make)] {
     HttpResponse response = make();
-    if (response.status == kGood) self->note(list, response);
+    if (response.status == kStatusOk) self->update_index(list, response);
     return response;
   };
   return work;
 }
 
-Work WatchedLists::answer(const HttpRequest& request, Make make) {
-  std::string list = name_of(request);
-  const std::string_view wanted = parameter(request, "index");
-  if (wanted.empty()) return with_index(std::move(list), make());
-  std::uint64_t index = 0;
-  const char* const end = wanted.data() + wanted.size();
-  const auto [at, error] = std::from_chars(wanted.data(), end, index);
-  if (error != std::errc{} || at != end) {
-    return refuse("index: expected the Muster-Index value of a previous response, or 0");
+Work BlockingQueries::serve(const Request& request, Make make) {
+  std::string list = list_key(request);
+  if (request.text("index").empty()) return with_index(std::move(list), make());
+  const auto parsed = request.number<std::uint64_t>("index");
+  if (!parsed) {
+    return text_reply(400, "index: expected the Muster-Index value of a previous response, or 0");
   }
-  const std::string_view limit = parameter(request, "wait");
-  const auto patience = limit.empty() ? kDefaultWait : parse_wait(limit);
-  if (!patience) return refuse("wait: expected a duration like 60s or 5m");
+  const std::uint64_t index = *parsed;
+  const std::string limit = request.text("wait");
+  const auto timeout = limit.empty() ? kDefaultWait : parse_wait(limit);
+  if (!timeout) return text_reply(400, "wait: expected a duration like 60s or 5m");
   if (index == 0 || index != index_of(list)) return with_index(std::move(list), make());
   return metrics::work_after(
       [self = shared_from_this(), list = std::move(list), index,
-       until = Clock::now() + *patience + jitter(*patience),
+       until = Clock::now() + *timeout + jitter(*timeout),
        make = std::move(make)] { return self->wait(list, index, until, make); });
 }
 
-asio::awaitable<Work> WatchedLists::wait(std::string list, std::uint64_t index, TimePoint until,
-                                         Make make) {
+asio::awaitable<Work> BlockingQueries::wait(std::string list, std::uint64_t index, TimePoint until,
+                                            Make make) {
   const auto self = shared_from_this();
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   Waiter waiter{*this, list, executor};
@@ -214,42 +199,43 @@ asio::awaitable<Work> WatchedLists::wait(std::string list, std::uint64_t index, 
     if (!result && waiter.try_take_turn(late)) result = co_await rebuild(list, index, late, make);
     if (result && *result) co_return std::move(*result);
     if (result) waiter.leave_queue();
-    waiter.timer.expires_after(kLook);
+    waiter.timer.expires_after(kRevisionPollInterval);
     co_await waiter.timer.async_wait(kToken);
   }
 }
 
 /// Returns the response if one is ready, empty work if the request has to keep waiting, and nothing
 /// if the list must be rebuilt first. `late` means that the request has timed out.
-std::optional<Work> WatchedLists::find_current(const std::string& list, std::uint64_t index,
-                                               bool late) {
-  const std::uint64_t pulse = pulse_();
+std::optional<Work> BlockingQueries::find_current(const std::string& list, std::uint64_t index,
+                                                  bool late) {
+  const std::uint64_t revision = revision_();
   const std::scoped_lock lock{mutex_};
   const List& known = lists_[list];
-  const bool fresh = known.pulse == pulse && Clock::now() - known.made < kLookAgain;
+  const bool fresh = known.revision == revision && Clock::now() - known.built_at < kRebuildInterval;
   if (fresh && known.index == index && !late) return Work{};
   const auto body = known.body.lock();
   if (body == nullptr || (!fresh && known.index == index)) return std::nullopt;
   return Work{[body] { return *body; }};
 }
 
-void WatchedLists::charge(std::chrono::nanoseconds cpu_time) {
+void BlockingQueries::charge(std::chrono::nanoseconds cpu_time) {
   const TimePoint full_bucket = Clock::now() - kCpuBurst * kCpuShare;
   next_rebuild_ = std::max(next_rebuild_, full_bucket) + cpu_time * kCpuShare;
 }
 
 /// Returns the response if its index differs from `index` or the request is `late`, and otherwise
 /// empty work.
-asio::awaitable<Work> WatchedLists::rebuild(std::string list, std::uint64_t index, bool late,
-                                            Make make) {
-  const std::uint64_t pulse = pulse_();
+asio::awaitable<Work> BlockingQueries::rebuild(std::string list, std::uint64_t index, bool late,
+                                               Make make) {
+  const std::uint64_t revision = revision_();
   const TimePoint now = Clock::now();
   const auto control_start = thread_cpu_time();
   Work work = make();
   auto cpu_time = thread_cpu_time() - control_start;
   if (!work.make) co_return work;
-  std::uint64_t made = 0;
-  const std::function<HttpResponse()> job = [this, &list, &made, &cpu_time, index, late, &work] {
+  std::uint64_t new_index = 0;
+  const std::function<HttpResponse()> job = [this, &list, &new_index, &cpu_time, index, late,
+                                             &work] {
     const auto worker_start = thread_cpu_time();
     HttpResponse response;
     try {
@@ -258,8 +244,8 @@ asio::awaitable<Work> WatchedLists::rebuild(std::string list, std::uint64_t inde
       return HttpResponse{
           500, "text/plain; charset=utf-8", "internal error while building the response\n", {}};
     }
-    if (response.status == kGood) made = note(list, response);
-    if (made != index || late) metrics::compress(response);  // once for all that wait
+    if (response.status == kStatusOk) new_index = update_index(list, response);
+    if (new_index != index || late) metrics::compress(response);  // once for all waiters
     cpu_time += thread_cpu_time() - worker_start;
     return response;
   };
@@ -267,12 +253,12 @@ asio::awaitable<Work> WatchedLists::rebuild(std::string list, std::uint64_t inde
   charge(cpu_time);
   const std::scoped_lock lock{mutex_};
   List& known = lists_[list];
-  known.pulse = pulse;
-  known.made = now;
-  if (made == index && !late) co_return Work{};
+  known.revision = revision;
+  known.built_at = now;
+  if (new_index == index && !late) co_return Work{};
   last_ = body;
   // Another request may have built a newer version in the meantime.
-  if (made == known.index || made == 0) known.body = body;
+  if (new_index == known.index || new_index == 0) known.body = body;
   co_return Work{[body] { return *body; }};
 }
 

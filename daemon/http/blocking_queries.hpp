@@ -1,18 +1,16 @@
 #pragma once
 
-// Waiting until a list has changed, as Consul's blocking queries do: `?index=N&wait=60s`.
+// Blocking queries, as in Consul: `?index=N&wait=60s`.
 //
-// Each list, with its filters, has an index, which every answer names. Whoever asks with the index
-// that it has waits until there is another one.
+// Each list, with its filters, has an index that every response includes. A request with the
+// current index waits until the index changes.
 //
-// - No part of the daemon has to say which list a change is of. While somebody waits, a few numbers
-//   are looked at (`pulse`) ten times a second. When they have moved, the list is made anew, and
-//   its content is compared by a hash.
+// - Modules need not know which lists a change affects. While clients wait, a cheap revision number
+//   is polled ten times a second. When it changes, the lists are rebuilt and compared by hash.
 // - Lists are rebuilt one at a time, in the order in which they became outdated. A token bucket
 //   limits the CPU time. Clients that wait for the same list share the result.
-// - An index that is not the present one is answered at once: it may be of an earlier start, of
-//   another node, or forgotten. Indexes begin with the time, so they go backwards only where a
-//   clock does.
+// - A request with any other index returns immediately, because the index may come from an earlier
+//   run or another node. Indexes start at the Unix time, so they decrease only if the clock does.
 
 #include <chrono>
 #include <cstddef>
@@ -30,39 +28,38 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "base/time.hpp"
-#include "metrics/http_server.hpp"
+#include "daemon/http/router.hpp"
 
 namespace muster::daemon {
 
-/// What a `wait` says: "60s", "5m", "1m30s", "500ms", or a number of seconds; up to kMaxWait. None:
-/// it says no time.
+/// Parses "60s", "5m", "1m30s", "500ms" or a number of seconds, and caps the result at kMaxWait.
 std::optional<Duration> parse_wait(std::string_view text);
 inline constexpr Duration kMaxWait{600'000};
 inline constexpr Duration kDefaultWait{300'000};
 
-/// Control thread only, but for what the answers do.
-class WatchedLists : public std::enable_shared_from_this<WatchedLists> {
+/// Control thread only, although the returned work runs on other threads.
+class BlockingQueries : public std::enable_shared_from_this<BlockingQueries> {
  public:
-  /// Remembered; of others the next answer has a new index.
+  /// The least recently used lists are forgotten, and then get a new index.
   static constexpr std::size_t kMaxLists = 1'000;
 
-  /// Makes a list of what there is now.
+  /// Returns the work that builds the current list.
   using Make = std::function<metrics::Work()>;
-  /// `pulse` moves, if not with every change, then with nearly every one: a look every few seconds
-  /// finds the rest. `pool` has to be joined before this ends.
-  WatchedLists(boost::asio::thread_pool& pool, std::function<std::uint64_t()> pulse);
+  /// `revision` should change with almost every list; a rebuild every few seconds finds the other
+  /// changes. Join `pool` before destroying this object.
+  BlockingQueries(boost::asio::thread_pool& pool, std::function<std::uint64_t()> revision);
 
-  /// What `make` gives, with its index in the header Muster-Index; at once, or after a change if
-  /// the request says so.
-  metrics::Work answer(const metrics::HttpRequest& request, Make make);
+  /// Returns the result of `make` with the header Muster-Index, after waiting for a change if the
+  /// request has the current index.
+  metrics::Work serve(const Request& request, Make make);
 
  private:
   struct List {
     std::uint64_t content = 0;  // a hash
     std::uint64_t index = 0;
     TimePoint used{};
-    std::uint64_t pulse = 0;  // when it was last made for somebody that waits
-    TimePoint made{};
+    std::uint64_t revision = 0;  // at the last rebuild for a waiter
+    TimePoint built_at{};
     std::weak_ptr<const metrics::HttpResponse> body;
   };
   struct Waiter;
@@ -75,20 +72,20 @@ class WatchedLists : public std::enable_shared_from_this<WatchedLists> {
   boost::asio::awaitable<metrics::Work> rebuild(std::string list, std::uint64_t index, bool late,
                                                 Make make);
   void charge(std::chrono::nanoseconds cpu_time);
-  std::uint64_t note(const std::string& list, metrics::HttpResponse& response);
+  std::uint64_t update_index(const std::string& list, metrics::HttpResponse& response);
   std::uint64_t index_of(const std::string& list) const;
 
   boost::asio::thread_pool& pool_;
-  std::function<std::uint64_t()> pulse_;
+  std::function<std::uint64_t()> revision_;
   std::deque<Waiter*> queue_;        // waiters whose list is outdated
   const Waiter* builder_ = nullptr;  // the waiter whose list is being rebuilt
   TimePoint next_rebuild_{};         // in the future while the CPU budget is exhausted
   std::size_t waiters_ = 0;
-  std::shared_ptr<const metrics::HttpResponse> last_;  // made, for others that wait for it
+  std::shared_ptr<const metrics::HttpResponse> last_;  // kept for other waiters
 
   mutable std::mutex mutex_;
   std::map<std::string, List> lists_;  // guarded by mutex_
-  std::uint64_t last_index_ = 0;       // likewise
+  std::uint64_t last_index_ = 0;       // guarded by mutex_
 };
 
 }  // namespace muster::daemon

@@ -1,10 +1,12 @@
 #include "daemon/lb/address_guard.hpp"
 
+#include <set>
 #include <string_view>
 #include <utility>
 
-#include "base/io/token.hpp"
-#include "dns/io/sockets.hpp"
+#include "base/io/local_addresses.hpp"
+#include "base/io/periodic.hpp"
+#include "daemon/gossip/gossip_module.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -16,13 +18,13 @@ constexpr std::string_view kDcosVipInterface = "minuteman";
 
 }  // namespace
 
-AddressGuard::AddressGuard(const boost::asio::any_io_executor& control, const Config& config,
-                           cluster::External& external, Hooks hooks)
-    : control_{control},
-      config_{config},
+AddressGuard::AddressGuard(Runtime& runtime, cluster::External& external, GossipModule& gossip,
+                           Reserve reserve)
+    : config_{runtime.config},
       external_{external},
-      hooks_{std::move(hooks)},
-      hosts_{control, [this] { reserve(); }} {}
+      gossip_{gossip},
+      reserve_{std::move(reserve)},
+      hosts_{runtime.control(), [this] { this->reserve(); }} {}
 
 void AddressGuard::reload(const std::vector<dns::Upstream>& system_name_servers) {
   peers_ = config_.peers;
@@ -38,12 +40,17 @@ void AddressGuard::reload(const std::vector<dns::Upstream>& system_name_servers)
   reserve();
 }
 
-void AddressGuard::spawn(TaskGroup& tasks) {
+void AddressGuard::start(TaskGroup& tasks) {
   for (unsigned worker = 0; worker < kPeerLookups; ++worker) tasks.spawn(hosts_.run_worker());
-  if (config_.gossip.enabled) tasks.spawn(run());
+  if (!gossip_.enabled()) return;
+  const auto exchange_addresses = [this] {
+    report_own_addresses();
+    update_node_addresses();
+  };
+  tasks.spawn(every(kGuardInterval, exchange_addresses, FirstRun::immediately));
 }
 
-void AddressGuard::note(const ClusterDelta& delta) {
+void AddressGuard::record(const ClusterDelta& delta) {
   for (const Change<Task>& change : delta.tasks) {
     if (change.after) count_claims(*change.after, true);
     if (change.before) count_claims(*change.before, false);
@@ -64,31 +71,19 @@ void AddressGuard::count_claims(const Task& task, bool add) {
   }
 }
 
-boost::asio::awaitable<void> AddressGuard::run() {
-  boost::asio::steady_timer timer{control_};
-  for (;;) {
-    report_own_addresses();
-    update_node_addresses();
-    timer.expires_after(kGuardInterval);
-    const auto [error] = co_await timer.async_wait(kToken);
-    if (error) co_return;
-  }
-}
-
 void AddressGuard::report_own_addresses() {
   std::set<IpAddress> claimed;
   if (!claims_.empty()) {
-    for (const IpAddress& address : dns::local_addresses(kDcosVipInterface)) {
+    for (const IpAddress& address : local_addresses(kDcosVipInterface)) {
       if (claims_.contains(address)) claimed.insert(address);
     }
   }
   external_.report_addresses(std::move(claimed));
-  hooks_.replicate();
+  gossip_.flush();
 }
 
 void AddressGuard::update_node_addresses() {
-  const auto members = hooks_.members();
-  if (members == nullptr) return;
+  const auto members = gossip_.advertised_members();
   const std::set<IpAddress> reported = external_.node_addresses().reported_by(*members);
   std::vector<IpAddress> addresses{reported.begin(), reported.end()};
   for (const Member& member : *members) {
@@ -116,7 +111,7 @@ void AddressGuard::reserve() const {
     reserved.ranges.emplace(network.subnet, reason);
     if (network.subnet6) reserved.ranges.emplace(*network.subnet6, reason);
   }
-  hooks_.reserve(std::move(reserved));
+  reserve_(std::move(reserved));
 }
 
 }  // namespace muster::daemon

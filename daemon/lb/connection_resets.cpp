@@ -8,10 +8,10 @@
 
 #include <boost/asio/this_coro.hpp>
 
+#include "base/io/local_addresses.hpp"
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "base/time.hpp"
-#include "dns/io/sockets.hpp"
 #include "lb/core/superseded.hpp"
 #include "lb/io/kernel/tcp_reset.hpp"
 
@@ -32,7 +32,7 @@ bool is_superseded(const std::shared_ptr<const Task>& task) {
 
 lb::TcpResets reset_superseded(const std::vector<cluster::StoredTask::Ptr>& tasks,
                                bool delete_flows) {
-  const std::vector<IpAddress> node = dns::local_addresses();
+  const std::vector<IpAddress> node = local_addresses();
   lb::SupersededEndpoints superseded{node};
   for (const auto& task : tasks) superseded.add(task->task());
   return lb::reset_tcp_connections(superseded.endpoints(), delete_flows);
@@ -40,7 +40,7 @@ lb::TcpResets reset_superseded(const std::vector<cluster::StoredTask::Ptr>& task
 
 }  // namespace
 
-void ConnectionResets::note(const ClusterDelta& delta) {
+void ConnectionResets::record(const ClusterDelta& delta) {
   for (const auto& [before, after] : delta.tasks) {
     if (is_superseded(before) == is_superseded(after)) continue;
     if (is_superseded(before)) {

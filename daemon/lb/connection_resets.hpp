@@ -25,7 +25,7 @@ class ConnectionResets {
       : pool_{pool}, view_{view}, timer_{control} {}
 
   /// Restarts the sweeps if `delta` supersedes a task.
-  void note(const ClusterDelta& delta);
+  void record(const ClusterDelta& delta);
   /// Runs until canceled.
   boost::asio::awaitable<void> run();
 

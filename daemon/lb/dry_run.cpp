@@ -9,21 +9,21 @@ namespace muster::daemon {
 namespace {
 
 template <class T, class Map>
-std::vector<Change<T>> news_of(const Map& things) {
+std::vector<Change<T>> as_additions(const Map& objects) {
   std::vector<Change<T>> out;
-  out.reserve(things.size());
-  for (const auto& [key, thing] : things) out.push_back({nullptr, thing});
+  out.reserve(objects.size());
+  for (const auto& [key, object] : objects) out.push_back({nullptr, object});
   return out;
 }
 
 }  // namespace
 
-std::function<ClusterDelta()> all_of(const cluster::Table& view) {
+std::function<ClusterDelta()> deferred_snapshot(const cluster::Table& view) {
   ClusterDelta all;
   all.complete = true;
-  all.agents = news_of<Agent>(view.agents());
-  all.masters = news_of<Master>(view.masters());
-  all.vips = news_of<VipAllocation>(view.vips());
+  all.agents = as_additions<Agent>(view.agents());
+  all.masters = as_additions<Master>(view.masters());
+  all.vips = as_additions<VipAllocation>(view.vips());
   return [others = std::move(all), tasks = view.list()] {
     ClusterDelta whole = others;
     whole.tasks.reserve(tasks.size());
@@ -34,8 +34,8 @@ std::function<ClusterDelta()> all_of(const cluster::Table& view) {
   };
 }
 
-std::vector<lb::Balancer::VipStatus> rehearse(const ClusterDelta& all,
-                                              const std::set<IpAddress>& node) {
+std::vector<lb::Balancer::VipStatus> plan_vips(const ClusterDelta& all,
+                                               const std::set<IpAddress>& node) {
   lb::VipTable table;
   (void)table.set_node(node);
   (void)table.apply(all);

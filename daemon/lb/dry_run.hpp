@@ -11,14 +11,14 @@
 
 namespace muster::daemon {
 
-/// All there is, as news for a reader that knows nothing yet. Costs a pointer for each thing; the
-/// rest is done where the result is called, on any thread.
-std::function<ClusterDelta()> all_of(const cluster::Table& view);
+/// Returns a function that builds a delta which adds the whole view. This call only copies
+/// pointers, and the function can run on any thread.
+std::function<ClusterDelta()> deferred_snapshot(const cluster::Table& view);
 
-/// The VIPs that a balancer would serve from that state on a node with these addresses, each
-/// backend with the weight that it would have. For a node that does not balance (`lb.enabled =
-/// false`): no kernel is looked at or changed. Takes some 0.5 s for 100,000 tasks; any thread.
-std::vector<lb::Balancer::VipStatus> rehearse(const ClusterDelta& all,
-                                              const std::set<IpAddress>& node);
+/// Returns the VIPs and backend weights that a node with these addresses would serve if load
+/// balancing were enabled. It does not access the kernel. Takes about 0.5 s for 100,000 tasks; any
+/// thread.
+std::vector<lb::Balancer::VipStatus> plan_vips(const ClusterDelta& all,
+                                               const std::set<IpAddress>& node);
 
 }  // namespace muster::daemon

@@ -1,28 +1,26 @@
 #include "daemon/lb/listings.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 #include <variant>
 
 #include <boost/json/array.hpp>
 
-#include "daemon/queries/rollout.hpp"
+#include "base/marathon_id.hpp"
+#include "base/text.hpp"
+#include "daemon/http/responses.hpp"
 
 namespace muster::daemon {
 namespace {
 
-namespace json = boost::json;
-
 constexpr std::size_t kDefaultRecords = 1'000;
-constexpr std::size_t kMaxRecords = 100'000;  // some 10 MB of JSON
-constexpr std::string_view kZone = ".l4lb.thisdcos.directory";
+constexpr std::size_t kMaxRecords = 100'000;  // about 10 MB of JSON
 
 std::string with_port(const std::string& host, Port port) {
   return host + ':' + std::to_string(port.number());
 }
 
-/// A named VIP's name; empty: its address is all it has. The balancer calls such a one by that.
+/// Returns an empty string for an address VIP, whose name in the balancer is its address.
 std::string name_of(const lb::Balancer::VipStatus& vip) {
   return vip.name == to_string(vip.vip.endpoint) ? std::string{} : vip.name;
 }
@@ -33,21 +31,8 @@ std::string host_and_port(const lb::Balancer::VipStatus& vip) {
                    vip.vip.endpoint.port);
 }
 
-std::string host_and_port(const VipLabel& label) {
-  const auto* name = std::get_if<VipName>(&label.host);
-  return with_port(name != nullptr ? name->str() : std::get<IpAddress>(label.host).to_string(),
-                   label.port);
-}
-
-template <class Range, class Text>
-json::array json_list(const Range& range, Text text) {
-  json::array list;
-  for (const auto& item : range) list.emplace_back(text(item));
-  return list;
-}
-
 json::array address_list(const std::vector<IpAddress>& addresses) {
-  return json_list(addresses, [](const IpAddress& address) { return address.to_string(); });
+  return json_array(addresses, [](const IpAddress& address) { return address.to_string(); });
 }
 
 json::object port_json(const TaskPort& port) {
@@ -55,8 +40,8 @@ json::object port_json(const TaskPort& port) {
       {"name", port.name},
       {"protocol", port.protocol},
       {"number", port.number.number()},
-      {"endpoints", json_list(port.endpoints, [](const Endpoint& e) { return to_string(e); })},
-      {"vips", json_list(port.vips, [](const VipLabel& label) { return vip_label(label); })},
+      {"endpoints", json_array(port.endpoints, [](const Endpoint& e) { return to_string(e); })},
+      {"vips", json_array(port.vips, [](const VipLabel& label) { return vip_label(label); })},
   };
 }
 
@@ -67,7 +52,7 @@ std::string vip_label(const lb::Balancer::VipStatus& vip) {
 }
 
 std::string vip_label(const VipLabel& label) {
-  return host_and_port(label) + '/' + std::string{to_string(label.protocol)};
+  return with_port(host_text(label), label.port) + '/' + std::string{to_string(label.protocol)};
 }
 
 json::object vip_json(const lb::Balancer::VipStatus& vip) {
@@ -89,7 +74,7 @@ json::object vip_json(const lb::Balancer::VipStatus& vip) {
   }
   return {
       {"vip",
-       name.empty() ? endpoint : with_port(name + std::string{kZone}, vip.vip.endpoint.port)},
+       name.empty() ? endpoint : with_port(name + std::string{kVipSuffix}, vip.vip.endpoint.port)},
       {"protocol", to_string(vip.vip.protocol)},
       {"address", endpoint},
       {"connections", vip.connections},
@@ -101,11 +86,11 @@ json::object vip_json(const lb::Balancer::VipStatus& vip) {
 }
 
 json::object task_json(const Task& task, bool unseen, std::string reason) {
-  const auto made = made_at(task.id);
+  const auto created_ms = uuid_time_ms(task.id);
   return {
       {"id", task.id.str()},
       {"name", task.name},
-      {"made_at", made ? json::value(*made) : json::value(nullptr)},
+      {"made_at", created_ms ? json::value(*created_ms / 1000) : json::value(nullptr)},
       {"discovery_name", task.discovery_name},
       {"framework", task.framework_name},
       {"framework_id", task.framework_id.str()},
@@ -119,17 +104,14 @@ json::object task_json(const Task& task, bool unseen, std::string reason) {
       {"agent_unseen", unseen},
       {"exclusion", to_string(task.exclusion)},
       {"addresses", address_list(task.addresses)},
-      {"ports", json_list(task.ports, port_json)},
+      {"ports", json_array(task.ports, port_json)},
   };
 }
 
 std::optional<std::size_t> record_limit(std::string_view text) {
   if (text.empty()) return kDefaultRecords;
-  std::size_t limit = 0;
-  const char* const end = text.data() + text.size();
-  const auto [at, error] = std::from_chars(text.data(), end, limit);
-  if (error != std::errc{} || at != end) return std::nullopt;
-  return std::min(limit, kMaxRecords);
+  const auto limit = parse_number<std::size_t>(text);
+  return limit ? std::optional{std::min(*limit, kMaxRecords)} : std::nullopt;
 }
 
 VipFilter::VipFilter(std::string_view text)
@@ -140,44 +122,44 @@ VipFilter::VipFilter(std::string_view text, const cluster::Table& view) : VipFil
   const auto address = IpAddress::parse(query_.host);
   for (const auto& entry : view.vips()) {
     const VipAllocation& vip = *entry.second;
-    if (vip.name.str() == query_.host) least_ = VipQuery::Match::exact;
+    if (vip.name.str() == query_.host) min_match_ = VipQuery::Match::exact;
     if (address && (vip.v4 == address || vip.v6 == address)) label_query_.host = vip.name.str();
   }
 }
 
-bool VipFilter::takes(const VipQuery& query, const std::string& host, Port port,
-                      Protocol protocol) const {
-  return query.match(host, std::to_string(port.number()), to_string(protocol)) >= least_;
+bool VipFilter::matches(const VipQuery& query, const std::string& host, Port port,
+                        Protocol protocol) const {
+  return query.match(host, std::to_string(port.number()), to_string(protocol)) >= min_match_;
 }
 
-bool VipFilter::takes(const lb::Balancer::VipStatus& vip) const {
+bool VipFilter::matches(const lb::Balancer::VipStatus& vip) const {
   if (empty_) return true;
   const Endpoint& at = vip.vip.endpoint;
   const std::string name = name_of(vip);
-  return (!name.empty() && takes(query_, name, at.port, vip.vip.protocol)) ||
-         takes(query_, at.address.to_string(), at.port, vip.vip.protocol);
+  return (!name.empty() && matches(query_, name, at.port, vip.vip.protocol)) ||
+         matches(query_, at.address.to_string(), at.port, vip.vip.protocol);
 }
 
-bool VipFilter::takes(const TaskPort& port) const {
+bool VipFilter::matches(const TaskPort& port) const {
   return empty_ || std::ranges::any_of(port.vips, [this](const VipLabel& label) {
            const auto* name = std::get_if<VipName>(&label.host);
-           return name != nullptr ? takes(label_query_, name->str(), label.port, label.protocol)
-                                  : takes(query_, std::get<IpAddress>(label.host).to_string(),
-                                          label.port, label.protocol);
+           return name != nullptr ? matches(label_query_, name->str(), label.port, label.protocol)
+                                  : matches(query_, std::get<IpAddress>(label.host).to_string(),
+                                            label.port, label.protocol);
          });
 }
 
-bool VipFilter::takes(const Task& task) const {
+bool VipFilter::matches(const Task& task) const {
   return empty_ ||
-         std::ranges::any_of(task.ports, [this](const TaskPort& port) { return takes(port); });
+         std::ranges::any_of(task.ports, [this](const TaskPort& port) { return matches(port); });
 }
 
-bool TaskFilter::takes(const Task& task) const {
+bool TaskFilter::matches(const Task& task) const {
   const auto is_node = [this](const IpAddress& address) { return address.to_string() == node; };
   return (id.empty() || task.id.str() == id) && app.matches(task.id, task.name) &&
          (node.empty() || task.agent_id.str() == node ||
           std::ranges::any_of(task.agent_addresses, is_node)) &&
-         vip.takes(task);
+         vip.matches(task);
 }
 
 }  // namespace muster::daemon

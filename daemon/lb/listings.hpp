@@ -13,21 +13,20 @@
 #include "cluster/core/table.hpp"
 #include "lb/io/balancer.hpp"
 
-/// VIPs and tasks as the HTTP API says them. A VIP has one name in both: `web.marathon:80/tcp`, or
-/// its address where a label gives it one.
+/// VIPs and tasks in the HTTP API. Both identify a VIP by the same label: `web.marathon:80/tcp`, or
+/// `10.1.2.3:80/tcp` for an address VIP.
 namespace muster::daemon {
 
-/// DC/OS's form ("vip", "protocol", "backend": [{"ip", "port"}]) with more in it.
+/// A superset of DC/OS's format ("vip", "protocol", "backend": [{"ip", "port"}]).
 boost::json::object vip_json(const lb::Balancer::VipStatus&);
-/// `unseen`: Mesos has lost sight of its agent. `reason`: of its health, where it is known.
+/// `unseen` is true if the master cannot reach the task's agent. `reason` explains its health.
 boost::json::object task_json(const Task&, bool unseen = false, std::string reason = {});
 
-/// What both call a VIP: `web.marathon:80/tcp`, `10.1.2.3:80/tcp`.
 std::string vip_label(const lb::Balancer::VipStatus&);
 std::string vip_label(const VipLabel&);
 
-/// How many records `/v1/records?limit=` asks for, as far as they are listed at once; empty text:
-/// it does not say. None: that is no number.
+/// Parses the `limit` of /v1/records and caps it. Empty text gives the default, and invalid text
+/// gives nothing.
 std::optional<std::size_t> record_limit(std::string_view text);
 
 /// Selects VIPs, and the tasks and ports that declare them, for a `vip` parameter. See VipQuery.
@@ -39,26 +38,26 @@ class VipFilter {
   VipFilter(std::string_view text, const cluster::Table& view);
 
   bool empty() const noexcept { return empty_; }
-  bool takes(const lb::Balancer::VipStatus&) const;
-  bool takes(const TaskPort&) const;
-  bool takes(const Task&) const;
+  bool matches(const lb::Balancer::VipStatus&) const;
+  bool matches(const TaskPort&) const;
+  bool matches(const Task&) const;
 
  private:
-  bool takes(const VipQuery&, const std::string& host, Port, Protocol) const;
+  bool matches(const VipQuery&, const std::string& host, Port, Protocol) const;
 
   bool empty_;
   VipQuery query_;
   VipQuery label_query_;  // `query_`, with an allocated address replaced by its name
-  VipQuery::Match least_ = VipQuery::Match::without_framework;
+  VipQuery::Match min_match_ = VipQuery::Match::without_framework;
 };
 
-/// What `/v1/tasks` is asked for. Each part that is not empty narrows it.
+/// The parameters of /v1/tasks. An empty one matches all tasks.
 struct TaskFilter {
   VipFilter vip;
-  std::string node;  // an address of the agent, or its id
+  std::string node;  // an address or the ID of the Mesos agent
   AppName app;
   std::string id;
-  bool takes(const Task&) const;
+  bool matches(const Task&) const;
 };
 
 }  // namespace muster::daemon

@@ -4,14 +4,16 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "base/io/token.hpp"
+#include "base/io/periodic.hpp"
+#include "base/text.hpp"
+#include "daemon/gossip/gossip_module.hpp"
 
 namespace muster::daemon {
 namespace {
 
-constexpr Duration kApplyInterval{250};        // also batches the results of lookups
-constexpr unsigned kBackendLookups = 32;       // concurrent; a few slow names do not delay the rest
-constexpr std::size_t kMaxHostTroubles = 100;  // the status shows only the first few
+constexpr Duration kApplyInterval{250};       // also batches the results of lookups
+constexpr unsigned kBackendLookups = 32;      // concurrent; a few slow names do not delay the rest
+constexpr std::size_t kMaxVipProblems = 100;  // the status shows only the first few
 /// How long a node waits for a publisher before it applies static VIPs itself. An election takes
 /// about two seconds, and a node that has met no other node may still be joining.
 constexpr Duration kElectionWait{3'000};
@@ -26,15 +28,23 @@ bool is_same_vip(const VipLabel& a, const VipLabel& b) {
 
 }  // namespace
 
-StaticVips::StaticVips(const boost::asio::any_io_executor& control, const Config& config,
-                       cluster::Cluster& cluster, cluster::External& external, Hooks hooks)
-    : control_{control},
-      config_{config},
-      cluster_{cluster},
-      external_{external},
-      hooks_{std::move(hooks)},
-      hosts_{control, [this] { must_declare_ = true; }},
-      vip_ranges_{*Prefix::parse(config.lb.vip_range_v4), *Prefix::parse(config.lb.vip_range_v6)} {}
+StaticVips::StaticVips(Runtime& runtime, ClusterState& state, GossipModule& gossip)
+    : config_{runtime.config},
+      state_{state},
+      gossip_{gossip},
+      hosts_{runtime.control(), [this] { must_declare_ = true; }},
+      vip_ranges_{*Prefix::parse(config_.lb.vip_range_v4),
+                  *Prefix::parse(config_.lb.vip_range_v6)} {
+  gossip.attach(cluster::ShardKind::external, *this);
+}
+
+void StaticVips::set_identity(const NodeId& self, std::uint32_t /*epoch*/, bool may_write) {
+  external_.set_self(self, may_write);
+}
+
+void StaticVips::update(std::span<const Member> members) {
+  external_.set_members(members, Clock::now());
+}
 
 void StaticVips::declare_initial() {
   reload();
@@ -49,9 +59,16 @@ void StaticVips::declare_initial() {
   external_.update(cluster_.view(), publisher_changed_);
 }
 
-void StaticVips::spawn(TaskGroup& tasks) {
+void StaticVips::start(TaskGroup& tasks) {
   for (unsigned worker = 0; worker < kBackendLookups; ++worker) tasks.spawn(hosts_.run_worker());
-  tasks.spawn(run());
+  const auto synchronize = [this] {
+    if (must_declare_) {
+      declare();
+      gossip_.flush();
+    }
+    apply(Clock::now());
+  };
+  tasks.spawn(every(kApplyInterval, synchronize, FirstRun::immediately));
 }
 
 void StaticVips::reload() {
@@ -63,23 +80,9 @@ void StaticVips::reload() {
   must_declare_ = true;
 }
 
-boost::asio::awaitable<void> StaticVips::run() {
-  boost::asio::steady_timer timer{control_};
-  for (;;) {
-    if (must_declare_) {
-      declare();
-      hooks_.replicate();
-    }
-    apply(Clock::now());
-    timer.expires_after(kApplyInterval);
-    const auto [error] = co_await timer.async_wait(kToken);
-    if (error) co_return;
-  }
-}
-
 void StaticVips::declare() {
   must_declare_ = false;
-  troubles_.clear();
+  host_problems_.clear();
   std::vector<ExternalVip> next = config_.vips;
   for (ExternalVip& entry : next) {
     bool complete = true;
@@ -110,17 +113,18 @@ bool StaticVips::resolve(HostBackend& backend, const VipLabel& vip) {
   }
   if (!entry.attempted) return !backend.addresses.empty();
   const bool usable = !backend.addresses.empty();
-  if ((usable && entry.error.empty()) || troubles_.size() >= kMaxHostTroubles) return true;
+  if ((usable && entry.error.empty()) || host_problems_.size() >= kMaxVipProblems) return true;
   const std::string subject =
       "The backend " + backend.host + " of " + cluster::static_vip_text(vip);
   if (entry.error.empty()) {
-    troubles_.push_back(subject + " is ignored because it resolves to " +
-                        entry.addresses.front().to_string() +
-                        ", a loopback, non-unicast or VIP address; use the server's real name");
+    host_problems_.push_back(
+        subject + " is ignored because it resolves to " + entry.addresses.front().to_string() +
+        ", a loopback, non-unicast or VIP address; use the server's real name");
   } else {
-    troubles_.push_back(subject + " cannot be resolved (" + entry.error + "), so " +
-                        (usable ? "its last addresses stay in use" : "it receives no connections") +
-                        "; check the name and this node's name servers");
+    host_problems_.push_back(
+        subject + " cannot be resolved (" + entry.error + "), so " +
+        (usable ? "its last addresses stay in use" : "it receives no connections") +
+        "; check the name and this node's name servers");
   }
   return true;
 }
@@ -128,7 +132,7 @@ bool StaticVips::resolve(HostBackend& backend, const VipLabel& vip) {
 void StaticVips::apply(TimePoint now) {
   const bool overriding = needs_overrides(now);
   if (std::exchange(overriding_, overriding) && !overriding) {
-    hooks_.deliver(cluster_.end_overrides());
+    state_.deliver(cluster_.end_overrides());
   }
   if (cluster_.leading() ? cluster_.busy() : !overriding) {
     external_.update(cluster_.view(), now);
@@ -138,7 +142,8 @@ void StaticVips::apply(TimePoint now) {
   if (changes == Observation{}) return;
   if (cluster_.leading()) {
     changes.recovering = cluster_.status(now).recovering;
-    hooks_.publish(std::move(changes));
+    state_.deliver_and_continue(cluster_.begin(std::make_shared<Observation>(std::move(changes)),
+                                               Clock::now(), std::chrono::system_clock::now()));
     return;
   }
   const ClusterDelta delta =
@@ -146,18 +151,46 @@ void StaticVips::apply(TimePoint now) {
   if (delta.empty()) return;
   spdlog::info("cluster: applied {} static VIP backend changes locally, without a publisher",
                delta.tasks.size());
-  hooks_.deliver(delta);
+  state_.deliver(delta);
 }
 
 /// Returns true while this node must apply static VIPs itself because no publisher does.
 bool StaticVips::needs_overrides(TimePoint now) {
-  const Publisher publisher = cluster_.leading() ? Publisher::working : hooks_.publisher();
-  const bool works = publisher == Publisher::working;
+  const GossipModule::Status& roles = gossip_.status();
+  const bool has_publisher = !roles.publisher.empty() && roles.publisher != gossip_.self();
+  const bool works = cluster_.leading() || (has_publisher && !roles.publisher_has_no_master);
   if (std::exchange(publisher_works_, works) != works) publisher_changed_ = now;
   const auto elapsed = now - publisher_changed_;
   if (works) return overriding_ && !cluster_.leading() && elapsed < kHandBackWait;
-  return overriding_ || publisher == Publisher::without_master ||
-         elapsed >= (publisher == Publisher::unknown ? kJoinWait : kElectionWait);
+  return overriding_ || has_publisher || elapsed >= (roles.alive > 1 ? kElectionWait : kJoinWait);
+}
+
+std::vector<std::string> StaticVips::problems() const {
+  std::vector<std::string> problems;
+  if (const std::string error = gossip_.signing_error(); !config_.vips.empty() && !error.empty()) {
+    problems.push_back("The [[vip]] entries of this node are ignored: " + error);
+  }
+  const gossip::MemberList members = gossip_.advertised_members();
+  const auto describe = [&members](const std::string& id) {
+    const auto member = std::ranges::find(*members, NodeId{id}, &Member::id);
+    if (member == members->end()) return id + " (down)";
+    return member->address() + (member->status == MemberStatus::alive ? "" : " (down)");
+  };
+  if (const auto& ignored = external_.ignored_nodes(); !ignored.empty()) {
+    problems.push_back("The [[vip]] entries of " + std::to_string(ignored.size()) +
+                       " nodes, such as " + describe(*ignored.begin()) +
+                       ", are ignored because more than " +
+                       std::to_string(cluster::External::kMaxNodes) +
+                       " nodes declare static VIPs; declare them on a few nodes only");
+  }
+  for (const auto& [vip, dispute] : external_.disputes()) {
+    if (problems.size() >= kMaxVipProblems) break;
+    problems.push_back(dispute.vip + " is declared differently on " +
+                       join(dispute.nodes, ", ", describe) + ": the declaration on " +
+                       describe(dispute.selected) + " applies; make the [[vip]] entries identical");
+  }
+  problems.insert(problems.end(), host_problems_.begin(), host_problems_.end());
+  return problems;
 }
 
 }  // namespace muster::daemon

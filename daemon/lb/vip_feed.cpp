@@ -21,13 +21,13 @@ bool is_same(const lb::Balancer::VipStatus& a, const lb::Balancer::VipStatus& b)
          std::ranges::equal(a.backends, b.backends, same);
 }
 
-/// As in vip_json(), less what says nothing or moves all the time.
-boost::json::object backend_in_brief(const boost::json::object& backend) {
+/// Omits the false flags, the redundant keys and the connection count of a backend.
+boost::json::object brief_backend(const boost::json::object& backend) {
   boost::json::object brief;
   for (const auto& [key, value] : backend) {
-    const bool told =
+    const bool included =
         value.is_bool() ? value.get_bool() : key != "ip" && key != "port" && key != "connections";
-    if (told) brief.emplace(key, value);
+    if (included) brief.emplace(key, value);
   }
   return brief;
 }
@@ -38,14 +38,14 @@ boost::json::array texts_of(const std::set<std::string>& all) {
   return texts;
 }
 
-/// In the order of the status page: 0 refuses connections, 1 lacks some of its backends, 2 is well.
+/// Returns the position on the status page: 0 refuses connections, 1 is degraded, 2 is healthy.
 int rank_of(const lb::Balancer::VipStatus& vip) {
   const auto serves = [](const auto& backend) { return backend.weight > 0; };
-  const auto is_well = [](const auto& backend) {
+  const auto is_healthy = [](const auto& backend) {
     return backend.weight > 0 || (backend.stands_by && !backend.rests && !backend.pending);
   };
   if (vip.quarantined || std::ranges::none_of(vip.backends, serves)) return 0;
-  return std::ranges::all_of(vip.backends, is_well) ? 2 : 1;
+  return std::ranges::all_of(vip.backends, is_healthy) ? 2 : 1;
 }
 
 void append(std::string& list, std::string_view item) {
@@ -55,16 +55,16 @@ void append(std::string& list, std::string_view item) {
 
 }  // namespace
 
-void VipFeed::join(const Tasks& tasks) {
-  behind_.clear();
-  for (const auto& kept : tasks) {
-    const Task task = kept->task();
+void VipFeed::index_tasks(const Tasks& tasks) {
+  owners_.clear();
+  for (const auto& stored : tasks) {
+    const Task task = stored->task();
     for (const TaskPort& port : task.ports) {
       for (const VipLabel& label : port.vips) {
-        Behind& behind = behind_[vip_label(label)];
-        behind.apps.insert(task.name);
+        Owners& owners = owners_[vip_label(label)];
+        owners.apps.insert(task.name);
         if (!task.agent_addresses.empty()) {
-          behind.nodes.insert(task.agent_addresses.front().to_string());
+          owners.nodes.insert(task.agent_addresses.front().to_string());
         }
       }
     }
@@ -75,68 +75,69 @@ std::string VipFeed::text_of(const Row& row) {
   boost::json::object text = vip_json(row.vip);
   text.erase("connections");
   for (auto& backend : text.at("backend").as_array()) {
-    backend = backend_in_brief(backend.as_object());
+    backend = brief_backend(backend.as_object());
   }
-  // A node that the backends name already is not named again.
-  std::set<std::string> nodes = row.behind.nodes;
+  // The backend addresses already identify their nodes.
+  std::set<std::string> nodes = row.owners.nodes;
   for (const auto& backend : row.vip.backends) nodes.erase(backend.endpoint.address.to_string());
   text.emplace("id", row.id);
-  text.emplace("apps", texts_of(row.behind.apps));
+  text.emplace("apps", texts_of(row.owners.apps));
   text.emplace("nodes", texts_of(nodes));
   return boost::json::serialize(text);
 }
 
-void VipFeed::put(Row& row, lb::Balancer::VipStatus vip, std::uint64_t number, bool joined) {
+void VipFeed::update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t version,
+                         bool tasks_changed) {
   const bool is_new = row.id == 0;
   if (is_new) row.id = ++last_id_;
-  if (is_new || vip.connections != row.vip.connections) row.counted = number;
+  if (is_new || vip.connections != row.vip.connections) row.counted = version;
   if (is_new || vip.name != row.vip.name) {
     row.label = vip_label(vip);
-    joined = true;
+    tasks_changed = true;
   }
   bool changed = is_new || !is_same(vip, row.vip);
   row.vip = std::move(vip);
-  if (joined) {
-    const auto found = behind_.find(row.label);
-    Behind behind = found == behind_.end() ? Behind{} : found->second;
-    changed = changed || behind != row.behind;
-    row.behind = std::move(behind);
+  if (tasks_changed) {
+    const auto found = owners_.find(row.label);
+    Owners owners = found == owners_.end() ? Owners{} : found->second;
+    changed = changed || owners != row.owners;
+    row.owners = std::move(owners);
   }
   if (!changed) return;
-  row.changed = number;
+  row.changed = version;
   row.text = text_of(row);
 }
 
 void VipFeed::update(Vips vips, Tasks tasks) {
-  const bool joined = tasks != tasks_;
-  if (joined) {
-    join(tasks);
+  const bool tasks_changed = tasks != tasks_;
+  if (tasks_changed) {
+    index_tasks(tasks);
     tasks_ = std::move(tasks);
   }
-  const std::uint64_t number = number_ + 1;
+  const std::uint64_t version = version_ + 1;
   std::map<Vip, Row> before = std::exchange(rows_, {});
   for (auto& vip : vips) {
     auto known = before.extract(vip.vip);
     const auto row = known ? rows_.insert(std::move(known)).position
                            : rows_.try_emplace(vip.vip, Row{.vip = vip}).first;
-    put(row->second, std::move(vip), number, joined);
+    update_row(row->second, std::move(vip), version, tasks_changed);
   }
   for (auto& [vip, row] : before) {
     row.vip.backends.clear();
-    gone_.push_back({row.id, number, row.vip});
+    removed_.push_back({row.id, version, row.vip});
   }
-  for (; gone_.size() > kMaxGone; gone_.pop_front()) least_ = gone_.front().since;
-  number_ = number;
+  for (; removed_.size() > kMaxGone; removed_.pop_front()) oldest_version_ = removed_.front().since;
+  version_ = version;
 }
 
 std::string VipFeed::counts(std::span<const Row* const> rows) {
-  std::vector<std::pair<std::uint64_t, std::uint64_t>> moved;
-  moved.reserve(rows.size());
-  for (const Row* row : rows) moved.emplace_back(row->id, row->vip.connections);
-  std::ranges::sort(moved);
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> changed;
+  changed.reserve(rows.size());
+  for (const Row* row : rows) changed.emplace_back(row->id, row->vip.connections);
+  std::ranges::sort(changed);
   std::string list;
   std::uint64_t last = 0;
-  for (const auto& [id, connections] : moved) {
+  for (const auto& [id, connections] : changed) {
     append(list, std::to_string(id - std::exchange(last, id)));
     append(list, std::to_string(connections));
   }
@@ -145,48 +146,48 @@ std::string VipFeed::counts(std::span<const Row* const> rows) {
 
 std::string VipFeed::changes(std::uint64_t since, const std::set<std::uint64_t>& open,
                              const VipFilter& filter) const {
-  const bool all = !remembers(since);
+  const bool all = !has_history_since(since);
   if (all) since = 0;
   std::string vips;
-  std::string whole;
+  std::string details;
   std::vector<const Row*> counted;
   for (const auto& [vip, row] : rows_) {
-    if (!filter.takes(row.vip)) continue;
+    if (!filter.matches(row.vip)) continue;
     if (row.changed > since) append(vips, row.text);
     if (row.counted > since) counted.push_back(&row);
     if (!open.contains(row.id)) continue;
     boost::json::object text = vip_json(row.vip);
     text.emplace("id", row.id);
-    append(whole, boost::json::serialize(text));
+    append(details, boost::json::serialize(text));
   }
   std::string gone;
-  for (const Gone& one : gone_) {
-    if (!all && one.since > since && filter.takes(one.vip)) append(gone, std::to_string(one.id));
+  for (const Removed& one : removed_) {
+    if (!all && one.since > since && filter.matches(one.vip)) append(gone, std::to_string(one.id));
   }
-  return "{\"since\":" + std::to_string(number_) + ",\"all\":" + (all ? "true" : "false") +
+  return "{\"since\":" + std::to_string(version_) + ",\"all\":" + (all ? "true" : "false") +
          ",\"vips\":[" + vips + "],\"gone\":[" + gone + "],\"connections\":[" + counts(counted) +
-         "],\"open\":[" + whole + "]}\n";
+         "],\"open\":[" + details + "]}\n";
 }
 
-std::string VipFeed::first(std::size_t most, const VipFilter& filter) const {
+std::string VipFeed::first(std::size_t limit, const VipFilter& filter) const {
   std::vector<std::pair<int, const Row*>> ranked;
   ranked.reserve(rows_.size());
   for (const auto& [vip, row] : rows_) {
-    if (filter.takes(row.vip)) ranked.emplace_back(rank_of(row.vip), &row);
+    if (filter.matches(row.vip)) ranked.emplace_back(rank_of(row.vip), &row);
   }
-  if (ranked.size() <= most) return changes(0, {}, filter);
-  const auto end = ranked.begin() + static_cast<std::ptrdiff_t>(most);
+  if (ranked.size() <= limit) return changes(0, {}, filter);
+  const auto end = ranked.begin() + static_cast<std::ptrdiff_t>(limit);
   std::partial_sort(ranked.begin(), end, ranked.end(), [](const auto& a, const auto& b) {
     return std::tie(a.first, a.second->label) < std::tie(b.first, b.second->label);
   });
   std::string vips;
-  std::vector<const Row*> told;
+  std::vector<const Row*> included;
   for (auto one = ranked.begin(); one != end; ++one) {
     append(vips, one->second->text);
-    told.push_back(one->second);
+    included.push_back(one->second);
   }
-  return "{\"since\":0,\"all\":true,\"more\":" + std::to_string(ranked.size() - most) +
-         ",\"vips\":[" + vips + "],\"gone\":[],\"connections\":[" + counts(told) +
+  return "{\"since\":0,\"all\":true,\"more\":" + std::to_string(ranked.size() - limit) +
+         ",\"vips\":[" + vips + "],\"gone\":[],\"connections\":[" + counts(included) +
          "],\"open\":[]}\n";
 }
 

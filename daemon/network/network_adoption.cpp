@@ -16,8 +16,6 @@
 namespace muster::daemon {
 namespace {
 
-namespace asio = boost::asio;
-
 constexpr Duration kAdoptInterval{30'000};
 /// How often to check whether this node allocates subnets.
 constexpr Duration kAllocatorCheckInterval{1'000};
@@ -32,21 +30,21 @@ std::uint64_t as_number(const network::Mac& mac) {
 
 }  // namespace
 
-NetworkAdoption::NetworkAdoption(asio::any_io_executor control, asio::thread_pool& workers,
-                                 const Config& config, prometheus::Registry& registry)
-    : config_{config},
-      resolver_{control},
+NetworkAdoption::NetworkAdoption(Runtime& runtime, std::string& error)
+    : config_{runtime.config},
+      resolver_{runtime.control()},
       // These requests share the metrics of all other requests to masters.
-      metrics_{registry,
+      metrics_{runtime.registry,
                {.who = "master",
                 .log = "DC/OS overlay",
                 .problems = "muster_mesos_problems_total",
                 .expiry = "muster_mesos_certificate_expiry_timestamp_seconds"}},
-      asker_{std::move(control),
-             workers,
-             config::master_access(config.mesos),
+      asker_{runtime.control(),
+             runtime.workers,
+             config::master_access(config_.mesos),
              {kAdoptConnectTimeout, kAdoptResponseTimeout},
-             metrics_} {}
+             metrics_},
+      error_{error} {}
 
 asio::awaitable<void> NetworkAdoption::run(cluster::Subnets& subnets,
                                            std::function<void()> on_change) {

@@ -4,22 +4,14 @@
 #include <string>
 #include <vector>
 
-#include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
 
 #include "base/io/http/ask.hpp"
 #include "base/io/resolver.hpp"
 #include "base/result.hpp"
 #include "cluster/core/subnets.hpp"
-#include "daemon/config.hpp"
+#include "daemon/runtime.hpp"
 #include "network/core/dcos_overlay.hpp"
-
-namespace boost::asio {
-class thread_pool;
-}
-namespace prometheus {
-class Registry;
-}
 
 namespace muster::daemon {
 
@@ -27,13 +19,11 @@ namespace muster::daemon {
 /// Only the node that allocates subnets polls the master. Control thread only.
 class NetworkAdoption {
  public:
-  NetworkAdoption(boost::asio::any_io_executor control, boost::asio::thread_pool& workers,
-                  const Config&, prometheus::Registry&);
+  /// Sets `error` to the reason while the import fails or is incomplete.
+  NetworkAdoption(Runtime& runtime, std::string& error);
 
   /// Runs until canceled. Calls `on_change` after passing allocations to `subnets`.
   boost::asio::awaitable<void> run(cluster::Subnets& subnets, std::function<void()> on_change);
-  /// Returns why the import failed or is incomplete, or an empty string.
-  const std::string& error() const noexcept { return error_; }
 
  private:
   using Allocations = std::vector<network::OverlaySubnet>;
@@ -44,7 +34,7 @@ class NetworkAdoption {
   Resolver resolver_;
   http::AskMetrics metrics_;
   http::Asker asker_;
-  std::string error_;
+  std::string& error_;
 };
 
 }  // namespace muster::daemon

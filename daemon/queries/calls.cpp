@@ -11,6 +11,7 @@
 
 #include "base/app_name.hpp"
 #include "base/nearest.hpp"
+#include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "daemon/lb/listings.hpp"
 
@@ -19,7 +20,7 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr std::size_t kHeadOctets = 64;  // of a node's text, for what is no call
+constexpr std::size_t kReportOverheadBytes = 64;  // the part of a report outside its calls
 
 double rounded(double rate) {
   return std::round(rate * 100) / 100;
@@ -37,23 +38,15 @@ const char* kind_of(lb::Caller::Kind kind) {
   return "";
 }
 
-std::string lower(std::string_view text) {
-  std::string out{text};
-  std::ranges::transform(out, out.begin(), [](char c) {
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  });
-  return out;
-}
-
-bool cut_end(std::string& text, std::string_view end) {
+bool strip_suffix(std::string& text, std::string_view end) {
   const bool has = text.size() > end.size() && text.ends_with(end);
   if (has) text.resize(text.size() - end.size());
   return has;
 }
 
-/// Without what people copy along: scheme, path, protocol, port and the domains of muster's names.
-std::string bare(std::string_view typed) {
-  std::string text = lower(typed);
+/// Strips the scheme, path, protocol, port and muster's domains from a pasted name.
+std::string bare_name(std::string_view typed) {
+  std::string text = ascii_lower(typed);
   text.erase(0, text.find_first_not_of(" \t"));
   text.erase(text.find_last_not_of(" \t\r\n") + 1);
   const std::size_t scheme = text.find("://");
@@ -62,7 +55,7 @@ std::string bare(std::string_view typed) {
     text = text.substr(0, text.find('/'));
   }
   if (text.starts_with('[')) return text.substr(1, text.find(']') - 1);  // [fd01:c::1]:80
-  if (!cut_end(text, "/tcp")) cut_end(text, "/udp");
+  if (!strip_suffix(text, "/tcp")) strip_suffix(text, "/udp");
   while (text.size() > 1 && text.ends_with('/')) text.pop_back();
   if (const std::size_t colon = text.rfind(':');
       colon != std::string::npos && colon > 0 && text.find(':') == colon &&
@@ -70,12 +63,12 @@ std::string bare(std::string_view typed) {
     text.resize(colon);
   }
   if (text.find('/') != std::string::npos) text = marathon_task_name(text);
-  cut_end(text, ".");
-  for (const char* domain : {".thisdcos.directory", ".l4lb", ".mesos"}) cut_end(text, domain);
+  strip_suffix(text, ".");
+  for (const char* domain : {".thisdcos.directory", ".l4lb", ".mesos"}) strip_suffix(text, domain);
   return text;
 }
 
-/// `web.marathon` of web.marathon:80/tcp.
+/// Returns `web.marathon` for `web.marathon:80/tcp`.
 std::string host_of(const std::string& label) {
   return label.substr(0, label.rfind(':'));
 }
@@ -112,23 +105,24 @@ NodeCall node_call(const lb::Call& call, const lb::AddressBook& book) {
           .per_second = call.per_second};
 }
 
-std::string node_text(std::vector<NodeCall> calls, std::uint64_t beyond, std::size_t most) {
+std::string encode_report(std::vector<NodeCall> calls, std::uint64_t omitted,
+                          std::size_t max_bytes) {
   const auto busier = [](const NodeCall& a, const NodeCall& b) {
     return std::tie(b.per_second, b.open, a.from, a.to) <
            std::tie(a.per_second, a.open, b.from, b.to);
   };
   std::ranges::sort(calls, busier);
   std::string text = "{\"calls\":[";
-  std::size_t told = 0;
+  std::size_t included = 0;
   for (const NodeCall& call : calls) {
     const std::string from = to_utf8(call.from);  // programs and cgroups may have any name
     const std::string one = json::serialize(
         json::array{call.kind, from, call.to, call.open, rounded(call.per_second), call.app});
-    if (text.size() + one.size() + kHeadOctets > most) break;
-    text += (told++ == 0 ? "" : ",") + one;
+    if (text.size() + one.size() + kReportOverheadBytes > max_bytes) break;
+    text += (included++ == 0 ? "" : ",") + one;
   }
-  for (std::size_t i = told; i < calls.size(); ++i) beyond += calls[i].open;
-  return text + "],\"more\":" + std::to_string(beyond) + '}';
+  for (std::size_t i = included; i < calls.size(); ++i) omitted += calls[i].open;
+  return text + "],\"more\":" + std::to_string(omitted) + '}';
 }
 
 CallNames::CallNames(std::shared_ptr<const lb::AddressBook> known) : book{std::move(known)} {
@@ -137,8 +131,8 @@ CallNames::CallNames(std::shared_ptr<const lb::AddressBook> known) : book{std::m
 
 void CallTable::add(const std::string& node, std::string_view text) {
   boost::system::error_code error;
-  const json::value told = json::parse(text, error);
-  const json::object* const all = error ? nullptr : told.if_object();
+  const json::value report = json::parse(text, error);
+  const json::object* const all = error ? nullptr : report.if_object();
   if (all == nullptr) return;
   if (const json::value* more = all->if_contains("more"); more != nullptr && more->is_int64()) {
     more_ += static_cast<std::uint64_t>(std::max<std::int64_t>(more->get_int64(), 0));
@@ -162,76 +156,76 @@ void CallTable::add(const std::string& node, std::string_view text) {
   }
 }
 
-Meant CallTable::find(std::string_view text, const CallNames& known) const {
-  const std::string wanted = bare(text);
+NameMatches CallTable::find(std::string_view text, const CallNames& known) const {
+  const std::string wanted = bare_name(text);
   std::set<std::string> names = known.book->apps();
   for (const auto& [key, row] : rows_) {
     if (!key.from.empty()) names.insert(key.from);
   }
-  Meant meant;
+  NameMatches matches;
   const auto take = [&](const std::string& name) {
     for (const std::string& one : names) {
-      if (lower(one) == name) meant.names.insert(one);
+      if (ascii_lower(one) == name) matches.names.insert(one);
     }
   };
   take(wanted);
-  if (!meant.names.empty()) return meant;
-  std::map<std::string, std::string> shown;  // what people may have meant, by what they may type
+  if (!matches.names.empty()) return matches;
+  std::map<std::string, std::string> shown;  // display names, by their lower-case form
   for (const auto& [label, called] : known.vips) {
     const std::string host = host_of(label);
-    if (host == wanted) meant.names.insert(called->apps.begin(), called->apps.end());
+    if (host == wanted) matches.names.insert(called->apps.begin(), called->apps.end());
     shown.emplace(host, host);
   }
   if (const auto address = IpAddress::parse(wanted)) {
     for (const auto& [vip, called] : known.book->vips()) {
       if (vip.endpoint.address == *address) {
-        meant.names.insert(called.apps.begin(), called.apps.end());
+        matches.names.insert(called.apps.begin(), called.apps.end());
       }
     }
   }
-  if (!meant.names.empty()) return meant;
-  // An app without a VIP, with its framework.
+  if (!matches.names.empty()) return matches;
+  // The name may be an app without a VIP, followed by its framework.
   if (const std::size_t dot = wanted.rfind('.'); dot != std::string::npos) {
     take(wanted.substr(0, dot));
   }
-  if (!meant.names.empty()) return meant;
+  if (!matches.names.empty()) return matches;
   std::vector<std::string> typed;
-  for (const std::string& name : names) shown.emplace(lower(name), name);
+  for (const std::string& name : names) shown.emplace(ascii_lower(name), name);
   typed.reserve(shown.size());
   for (const auto& [lowered, name] : shown) typed.push_back(lowered);
   if (const auto close = nearest(wanted, typed)) {
-    meant.hint = shown[*close];
+    matches.hint = shown[*close];
   } else {
-    constexpr std::size_t kMostHints = 5;
+    constexpr std::size_t kMaxHints = 5;
     std::size_t found = 0;
     for (const auto& [lowered, name] : shown) {
       if (wanted.empty() || lowered.find(wanted) == std::string::npos) continue;
-      if (++found > kMostHints) break;
-      meant.hint += (meant.hint.empty() ? "" : ", ") + name;
+      if (++found > kMaxHints) break;
+      matches.hint += (matches.hint.empty() ? "" : ", ") + name;
     }
   }
-  return meant;
+  return matches;
 }
 
 json::object CallTable::json(const CallNames& known, const std::set<std::string>& about) const {
-  struct Shown {
+  struct Entry {
     const Key* key;
     const Row* row;
     std::set<std::string> apps;
   };
-  std::vector<Shown> shown;
+  std::vector<Entry> shown;
   for (const auto& [key, row] : rows_) {
     const auto vip = known.vips.find(key.to);
-    Shown one{&key, &row, vip == known.vips.end() ? row.apps : vip->second->apps};
+    Entry one{&key, &row, vip == known.vips.end() ? row.apps : vip->second->apps};
     if (about.empty() || about.contains(key.from) || has_any(one.apps, about)) {
       shown.push_back(std::move(one));
     }
   }
-  std::ranges::stable_sort(shown, [](const Shown& a, const Shown& b) {
+  std::ranges::stable_sort(shown, [](const Entry& a, const Entry& b) {
     return std::tie(b.row->per_second, b.row->open) < std::tie(a.row->per_second, a.row->open);
   });
   json::array calls;
-  for (const Shown& one : shown) {
+  for (const Entry& one : shown) {
     calls.push_back(json::object{{"from", one.key->from},
                                  {"kind", one.key->kind},
                                  {"to", one.key->to},

@@ -1,10 +1,9 @@
 #pragma once
 
-// Who calls whom, of all nodes together.
+// The service map of the cluster.
 //
-// Each node knows its own connections and works out who opened them (lb/core/calls.hpp). What it
-// tells is one text, the busiest first and cut where it would be too long. CallTable adds those
-// texts up.
+// Each node identifies the callers of its own connections (lb/core/calls.hpp) and encodes them as a
+// report, busiest first. CallTable sums the reports.
 
 #include <cstddef>
 #include <cstdint>
@@ -22,50 +21,50 @@
 
 namespace muster::daemon {
 
-/// Octets of what one node tells: some 1,000 calls.
-inline constexpr std::size_t kMostOfNode = std::size_t{64} * 1024;
+/// Enough for about 1,000 calls.
+inline constexpr std::size_t kMaxNodeReportBytes = std::size_t{64} * 1024;
 
-/// What one node tells of one caller and what it calls.
+/// The traffic from one caller to one destination on one node.
 struct NodeCall {
-  std::string kind;  // "app", "process", "address", "edge"
-  std::string from;  // empty: a process of which nothing is known
-  std::string to;    // `web.marathon:80/tcp`, or where an edge is asked: `www.example.org`
-  std::string app;   // behind that; empty for a VIP, as all nodes know its apps
+  std::string kind;  // of the caller, as in /v1/calls
+  std::string from;  // empty for an unidentified process
+  std::string to;    // a VIP label, or a public name like `www.example.org`
+  std::string app;   // the destination app; empty for a VIP, whose apps all nodes know
   std::uint64_t open = 0;
   double per_second = 0;
 };
 NodeCall node_call(const lb::Call& call, const lb::AddressBook& book);
 
-/// `beyond`: connections that are in no call.
-std::string node_text(std::vector<NodeCall> calls, std::uint64_t beyond,
-                      std::size_t most = kMostOfNode);
+/// Drops the least busy calls to stay within `max_bytes`. `omitted` counts the connections that
+/// belong to no call.
+std::string encode_report(std::vector<NodeCall> calls, std::uint64_t omitted,
+                          std::size_t max_bytes = kMaxNodeReportBytes);
 
-/// The cluster's VIPs by what people call them, and its apps.
+/// The cluster's apps, and its VIPs by label.
 struct CallNames {
   explicit CallNames(std::shared_ptr<const lb::AddressBook> known);
   std::shared_ptr<const lb::AddressBook> book;
   std::map<std::string, const lb::AddressBook::VipInfo*> vips;  // by vip_label()
 };
 
-/// Whom somebody asks about.
-struct Meant {
-  std::set<std::string> names;  // apps, or callers that are none
-  std::string hint;             // if there is nobody: who may be meant, or nothing
+/// The result of looking up a name.
+struct NameMatches {
+  std::set<std::string> names;  // of apps and other callers
+  std::string hint;             // similar names, if nothing matched
 };
 
 class CallTable {
  public:
   static constexpr std::size_t kMaxCalls = 10'000;
 
-  /// Busy ones are told first: what is beyond the bound is the least.
+  /// Adds a node's report. Calls beyond kMaxCalls, which are its least busy, are only counted.
   void add(const std::string& node, std::string_view text);
 
-  /// As people type it: `web`, `/shop/web`, `Web.Marathon`,
-  /// `web.marathon.l4lb.thisdcos.directory:80`.
-  Meant find(std::string_view text, const CallNames& known) const;
+  /// Accepts `web`, `/shop/web`, `Web.Marathon` and `web.marathon.l4lb.thisdcos.directory:80`.
+  NameMatches find(std::string_view text, const CallNames& known) const;
 
-  /// `{"calls": […], "more"}`, the busiest first; with `about` only what these call, and who calls
-  /// them, and their `vips`.
+  /// Returns `{"calls": […], "more"}`, busiest first. If `about` is not empty, returns only the
+  /// calls from and to these apps, and adds their `vips`.
   boost::json::object json(const CallNames& known, const std::set<std::string>& about) const;
 
  private:

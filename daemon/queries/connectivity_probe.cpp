@@ -16,91 +16,92 @@ namespace {
 namespace asio = boost::asio;
 using asio::ip::tcp;
 
-constexpr Duration kConnect{2'000};
-constexpr Duration kLookUp{3'000};
+constexpr Duration kProbeConnectTimeout{2'000};
+constexpr Duration kProbeLookupTimeout{3'000};
 
-/// All that is tried at once. It lives until the last of it has ended.
-class Attempt : public std::enable_shared_from_this<Attempt> {
+/// The concurrent operations of one probe. It lives until the last has finished.
+class ProbeRun : public std::enable_shared_from_this<ProbeRun> {
  public:
-  Attempt(const asio::any_io_executor& control, Reached done)
+  ProbeRun(const asio::any_io_executor& control, ProbeDone done)
       : control_{control}, timer_{control}, resolver_{control}, done_{std::move(done)} {}
 
-  void begin(const ToReach& what) {
-    sockets_.reserve(what.nodes.size() + 1);  // they stay where they are
-    for (const Endpoint& at : what.nodes) connect(at, "tcp " + to_string(at));
-    if (what.vip) {
-      connect(*what.vip, "vip");
-      look_up(what.name, what.vip->address);
+  void begin(const ProbeTargets& targets) {
+    sockets_.reserve(targets.nodes.size() + 1);  // the handlers refer to the elements
+    for (const Endpoint& at : targets.nodes) connect(at, "tcp " + to_string(at));
+    if (targets.vip) {
+      connect(*targets.vip, "vip");
+      look_up(targets.vip_name, targets.vip->address);
     }
-    timer_.expires_after(kConnect);
+    timer_.expires_after(kProbeConnectTimeout);
     timer_.async_wait([self = shared_from_this()](const ErrorCode&) {
       ErrorCode ignored;
       for (tcp::socket& socket : self->sockets_) socket.close(ignored);
     });
-    end_one();
+    finish_one();
   }
 
  private:
-  void connect(const Endpoint& at, std::string what) {
-    ++open_;
+  void connect(const Endpoint& at, std::string label) {
+    ++pending_;
     tcp::socket& socket = sockets_.emplace_back(control_);
     socket.async_connect(
         to_asio<tcp::endpoint>(at),
-        [self = shared_from_this(), &socket, what = std::move(what)](const ErrorCode& error) {
+        [self = shared_from_this(), &socket, label = std::move(label)](const ErrorCode& error) {
           ErrorCode ignored;
           socket.close(ignored);
           if (error == asio::error::operation_aborted) {
-            self->failed_ += what + " timed out\n";
+            self->failures_ += label + " timed out\n";
           } else if (error) {
-            self->failed_ += what + ' ' + error.message() + '\n';
+            self->failures_ += label + ' ' + error.message() + '\n';
           }
-          self->end_one();
+          self->finish_one();
         });
   }
   void look_up(const std::string& name, const IpAddress& expected) {
-    ++open_;
-    asio::co_spawn(control_, resolver_.resolve(name, kLookUp),
+    ++pending_;
+    asio::co_spawn(control_, resolver_.resolve(name, kProbeLookupTimeout),
                    [self = shared_from_this(), expected](const std::exception_ptr& failure,
                                                          Result<std::vector<IpAddress>> found) {
                      if (failure || !found) {
-                       self->failed_ += "name does not resolve\n";
+                       self->failures_ += "name does not resolve\n";
                      } else if (std::ranges::find(*found, expected) == found->end()) {
-                       self->failed_ += "name resolves to the wrong address " +
-                                        found->front().to_string() + '\n';
+                       self->failures_ += "name resolves to the wrong address " +
+                                          found->front().to_string() + '\n';
                      }
-                     self->end_one();
+                     self->finish_one();
                    });
   }
-  void end_one() {
-    if (--open_ > 0) return;
+  void finish_one() {
+    if (--pending_ > 0) return;
     timer_.cancel();
-    done_(std::move(failed_));
+    done_(std::move(failures_));
   }
 
   asio::any_io_executor control_;
   asio::steady_timer timer_;
   Resolver resolver_;
-  Reached done_;
+  ProbeDone done_;
   std::vector<tcp::socket> sockets_;
-  std::size_t open_ = 1;  // begin() itself
-  std::string failed_;
+  std::size_t pending_ = 1;  // begin() counts as one operation
+  std::string failures_;
 };
 
 }  // namespace
 
-void try_to_reach(const asio::any_io_executor& control, ToReach what, Reached done) {
-  std::make_shared<Attempt>(control, std::move(done))->begin(what);
+void probe_connectivity(const asio::any_io_executor& control, ProbeTargets targets,
+                        ProbeDone done) {
+  std::make_shared<ProbeRun>(control, std::move(done))->begin(targets);
 }
 
-void ReachTester::run(const std::function<void(Reached)>& attempt, Reached done) {
-  if (!trying_ && tried_ && Clock::now() - *tried_ < kFresh) return done(found_);
+void ProbeCache::run(const std::function<void(ProbeDone)>& probe, ProbeDone done) {
+  if (!running_ && finished_at_ && Clock::now() - *finished_at_ < kMaxAge) return done(failures_);
   waiting_.push_back(std::move(done));
-  if (std::exchange(trying_, true)) return;
-  attempt([self = shared_from_this()](std::string failed) {
-    self->trying_ = false;
-    self->tried_ = Clock::now();
-    self->found_ = std::move(failed);
-    for (const Reached& one : std::exchange(self->waiting_, {})) one(self->found_);
+  if (std::exchange(running_, true)) return;
+  probe([self = shared_from_this()](std::string failures) {
+    self->running_ = false;
+    self->finished_at_ = Clock::now();
+    self->failures_ = std::move(failures);
+    for (const ProbeDone& one : std::exchange(self->waiting_, {})) one(self->failures_);
   });
 }
 

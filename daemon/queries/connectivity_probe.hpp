@@ -1,7 +1,7 @@
 #pragma once
 
-// What this node reaches: the other nodes by TCP, a VIP and its name. `muster connectivity` has
-// every node try it at the same time, and asks which of them hear each other by UDP.
+// This node's part of `muster connectivity`: TCP connections to the other nodes and a VIP, and a
+// lookup of the VIP's name.
 
 #include <functional>
 #include <memory>
@@ -16,32 +16,33 @@
 
 namespace muster::daemon {
 
-struct ToReach {
-  std::vector<Endpoint> nodes = {};  // where their gossip listens
-  std::string name = {};             // of a VIP, as DNS has it; empty: none is tried
-  std::optional<Endpoint> vip = {};  // what it should lead to
+struct ProbeTargets {
+  std::vector<Endpoint> nodes = {};  // their gossip endpoints
+  std::string vip_name = {};         // the full DNS name; empty if no VIP is probed
+  std::optional<Endpoint> vip = {};  // the name must resolve to this address
 };
 
-/// Takes what failed: a line for each, `tcp ADDRESS:PORT why`, `vip why`, `name why`, `udp ADDRESS
-/// why`.
-using Reached = std::function<void(std::string failed)>;
+/// Receives one line for each failure: `tcp ADDRESS:PORT REASON`, `udp ADDRESS REASON`, `vip
+/// REASON` or `name REASON`.
+using ProbeDone = std::function<void(std::string failures)>;
 
-/// Connects to all at once, and closes again; looks the name up as this machine's programs do.
-/// Control thread; it ends after some seconds at most, also if the daemon does.
-void try_to_reach(const boost::asio::any_io_executor& control, ToReach what, Reached done);
+/// Probes all targets concurrently, using the host's name servers. It finishes within a few
+/// seconds, also during a shutdown. Control thread only.
+void probe_connectivity(const boost::asio::any_io_executor& control, ProbeTargets targets,
+                        ProbeDone done);
 
-/// Has something tried when somebody asks, and says the same to all that ask within kFresh: whoever
-/// asks again and again makes no node connect more often. Control thread only.
-class ReachTester : public std::enable_shared_from_this<ReachTester> {
+/// Shares the result of a probe among all requests within kMaxAge, so that repeated requests cause
+/// no more connections. Control thread only.
+class ProbeCache : public std::enable_shared_from_this<ProbeCache> {
  public:
-  static constexpr Duration kFresh{5'000};
-  void run(const std::function<void(Reached)>& attempt, Reached done);
+  static constexpr Duration kMaxAge{5'000};
+  void run(const std::function<void(ProbeDone)>& probe, ProbeDone done);
 
  private:
-  bool trying_ = false;
-  std::optional<TimePoint> tried_;
-  std::string found_;
-  std::vector<Reached> waiting_;
+  bool running_ = false;
+  std::optional<TimePoint> finished_at_;
+  std::string failures_;
+  std::vector<ProbeDone> waiting_;
 };
 
 }  // namespace muster::daemon

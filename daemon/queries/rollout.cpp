@@ -6,42 +6,17 @@
 #include <iterator>
 #include <set>
 
+#include "base/marathon_id.hpp"
+#include "base/text.hpp"
 #include "gossip/core/types.hpp"
 
 namespace muster::daemon {
 namespace {
 
-constexpr std::size_t kUuid = 36;
-constexpr std::uint64_t kTicksPerSecond = 10'000'000;
-/// From 1582-10-15, where UUIDs begin to count, to 1970 (RFC 9562 §5.1).
-constexpr std::uint64_t kBegin = 0x01B21DD213814000;
-/// Clocks of machines differ: a task that Marathon made at once may look a bit older.
-constexpr std::int64_t kClocksDiffer = 2;
+/// A new task can appear this much older, because the scheduler runs on another host.
+constexpr std::int64_t kClockSkewSeconds = 2;
 
-std::optional<std::uint64_t> hex(std::string_view digits) {
-  std::uint64_t value = 0;
-  const char* const end = digits.data() + digits.size();
-  const auto [at, error] = std::from_chars(digits.data(), end, value, 16);
-  if (error != std::errc{} || at != end) return std::nullopt;
-  return value;
-}
-
-/// The time in a UUID of version 1; none: it is no such thing.
-std::optional<std::int64_t> time_in(std::string_view uuid) {
-  for (const std::size_t dash : {8U, 13U, 18U, 23U}) {
-    if (uuid[dash] != '-') return std::nullopt;
-  }
-  const auto low = hex(uuid.substr(0, 8));
-  const auto middle = hex(uuid.substr(9, 4));
-  const auto high = hex(uuid.substr(14, 4));
-  const auto rest = hex(uuid.substr(24));
-  if (!low || !middle || !high || !rest || *high >> 12 != 1) return std::nullopt;
-  const std::uint64_t ticks = (*high & 0xFFF) << 48 | *middle << 32 | *low;
-  if (ticks < kBegin) return std::nullopt;
-  return static_cast<std::int64_t>((ticks - kBegin) / kTicksPerSecond);
-}
-
-std::string why_unfit(const Task& task) {
+std::string unready_reason(const Task& task) {
   if (task.exclusion != Exclusion::none) return "is " + std::string{to_string(task.exclusion)};
   if (task.host_down) return "is on an unreachable agent";
   if (task.state == TaskState::killing) return "is being killed";
@@ -52,18 +27,15 @@ std::string why_unfit(const Task& task) {
                                        : "";
 }
 
-std::string counted(std::size_t number, const char* what) {
-  return std::to_string(number) + ' ' + what + (number == 1 ? "" : "s");
-}
-
-std::string why_too_old(const Task& task, const Expected& expected) {
-  if (expected.since <= 0) return {};
-  auto created = made_at(task.id);
-  if (expected.restart_times != nullptr) {
-    created = std::max(created, expected.restart_times->find(key_of(task)));
+std::string too_old_reason(const Task& task, const RolloutGoal& goal) {
+  if (goal.since <= 0) return {};
+  std::optional<std::int64_t> created;
+  if (const auto milliseconds = uuid_time_ms(task.id)) created = *milliseconds / 1000;
+  if (goal.restart_time) {
+    created = std::max(created, goal.restart_time(key_of(task)));
   }
   if (!created) return "has no creation time in its ID";
-  return *created + kClocksDiffer < expected.since ? "was created before the given time" : "";
+  return *created + kClockSkewSeconds < goal.since ? "was created before the given time" : "";
 }
 
 /// Returns a hint if the tasks belong to several frameworks, and an empty string otherwise.
@@ -71,23 +43,11 @@ std::string framework_hint(const AppTasks& tasks) {
   std::set<std::string> names;
   for (const auto& task : tasks) names.insert(task->framework_name);
   if (names.size() < 2) return {};
-  std::string list;
-  for (const std::string& name : names) list += (list.empty() ? "" : ", ") + name;
-  return "; the name matches tasks of several frameworks (" + list +
+  return "; the name matches tasks of several frameworks (" + join(names) +
          "), so select one with --framework";
 }
 
 }  // namespace
-
-std::optional<std::int64_t> made_at(const TaskId& id) {
-  const std::string_view text = id.str();
-  for (std::size_t at = text.find('-'); at != std::string_view::npos; at = text.find('-', at + 1)) {
-    constexpr std::size_t kBefore = 8;  // digits in front of a UUID's first dash
-    if (at < kBefore || text.size() < at - kBefore + kUuid) continue;
-    if (const auto time = time_in(text.substr(at - kBefore, kUuid))) return time;
-  }
-  return std::nullopt;
-}
 
 AppTasks counted_tasks(const AppTasks& tasks) {
   AppTasks reachable;
@@ -96,24 +56,25 @@ AppTasks counted_tasks(const AppTasks& tasks) {
   return reachable.empty() ? tasks : reachable;
 }
 
-std::string unfinished(const AppTasks& tasks, const std::string& app, const Expected& expected) {
-  if (tasks.empty() && expected.instances != 0U) return "no task is named " + app;
-  std::size_t unfit = 0;
+std::string unfinished_reason(const AppTasks& tasks, const std::string& app,
+                              const RolloutGoal& goal) {
+  if (tasks.empty() && goal.instances != 0U) return "no task is named " + app;
+  std::size_t unready = 0;
   std::string first;
   for (const auto& task : tasks) {
-    std::string why = why_unfit(*task);
-    if (why.empty()) why = why_too_old(*task, expected);
-    if (why.empty()) continue;
-    if (++unfit == 1) first = task->id.str() + ' ' + why;
+    std::string reason = unready_reason(*task);
+    if (reason.empty()) reason = too_old_reason(*task, goal);
+    if (reason.empty()) continue;
+    if (++unready == 1) first = task->id.str() + ' ' + reason;
   }
-  if (unfit > 0) {
-    return first + " (" + std::to_string(unfit) + " of " + counted(tasks.size(), "task") +
+  if (unready > 0) {
+    return first + " (" + std::to_string(unready) + " of " + plural(tasks.size(), "task") +
            " not ready)" + framework_hint(tasks);
   }
-  const auto required = expected.instances ? expected.instances : expected.marathon_instances;
+  const auto required = goal.instances ? goal.instances : goal.configured_instances;
   if (required && *required != tasks.size()) {
-    return app + " has " + counted(tasks.size(), "task") +
-           (expected.instances ? ", expected " : ", but Marathon expects ") +
+    return app + " has " + plural(tasks.size(), "task") +
+           (goal.instances ? ", expected " : ", but Marathon expects ") +
            std::to_string(*required) + framework_hint(tasks);
   }
   return {};
@@ -130,8 +91,7 @@ std::string digest_of(const AppTasks& tasks) {
     for (const TaskPort& port : task->ports) {
       for (const Endpoint& endpoint : port.endpoints) add(to_string(endpoint));
       for (const VipLabel& vip : port.vips) {
-        const auto* name = std::get_if<VipName>(&vip.host);
-        add(name != nullptr ? name->str() : std::get<IpAddress>(vip.host).to_string());
+        add(host_text(vip));
         add(std::to_string(vip.port.number()));
       }
     }

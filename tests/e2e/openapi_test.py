@@ -351,7 +351,7 @@ SCENARIOS = [ingress_without_haproxy, successful_requests, blocking_queries, con
 
 
 def test_specification_lists_exactly_the_routes_in_the_source():
-    source = "".join(file.read_text() for file in sorted((SOURCE / "daemon").rglob("api*.cpp")))
+    source = "".join(file.read_text() for file in sorted((SOURCE / "daemon").rglob("*.cpp")))
     routes = set(re.findall(r'"(/v1/[^"]+)"', source))
     assert routes
     assert {route.partition("{")[0] for route in DOCUMENT["paths"] if route.startswith("/v1/")} == routes

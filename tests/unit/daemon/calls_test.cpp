@@ -45,13 +45,13 @@ NodeCall call(std::string from, std::string to, std::uint64_t open, double per_s
 TEST_CASE("an app is found as people type it") {
   const CallNames known = names();
   CallTable table;
-  table.add("10.0.0.1", node_text({{.kind = "process",
-                                    .from = "backup.service",
-                                    .to = "db.marathon:80/tcp",
-                                    .app = {},
-                                    .open = 1,
-                                    .per_second = 0}},
-                                  0));
+  table.add("10.0.0.1", encode_report({{.kind = "process",
+                                        .from = "backup.service",
+                                        .to = "db.marathon:80/tcp",
+                                        .app = {},
+                                        .open = 1,
+                                        .per_second = 0}},
+                                      0));
   struct Row {
     const char* typed;
     std::set<std::string> names;
@@ -87,8 +87,8 @@ TEST_CASE("an app is found as people type it") {
 TEST_CASE("calls of all nodes are added up, the busiest first") {
   const CallNames known = names();
   CallTable table;
-  table.add("10.0.0.1", node_text({call("web", "db", 3, 1.5), call("worker", "db", 1, 90)}, 2));
-  table.add("10.0.0.2", node_text({call("web", "db", 4, 2), call("web", "shopweb", 1, 0)}, 0));
+  table.add("10.0.0.1", encode_report({call("web", "db", 3, 1.5), call("worker", "db", 1, 90)}, 2));
+  table.add("10.0.0.2", encode_report({call("web", "db", 4, 2), call("web", "shopweb", 1, 0)}, 0));
   const json::object all = table.json(known, {});
   const json::array& calls = all.at("calls").as_array();
   REQUIRE(calls.size() == 3);
@@ -107,9 +107,9 @@ TEST_CASE("a node tells the busiest, and how many connections it leaves out") {
   std::vector<NodeCall> calls;
   calls.reserve(3000);
   for (int i = 0; i < 3000; ++i) calls.push_back(call("app" + std::to_string(i), "db", 2, i));
-  const std::string text = node_text(calls, 0);
-  CHECK(text.size() <= kMostOfNode);
-  CHECK(text.size() > kMostOfNode - 200);
+  const std::string text = encode_report(calls, 0);
+  CHECK(text.size() <= kMaxNodeReportBytes);
+  CHECK(text.size() > kMaxNodeReportBytes - 200);
   CHECK(text.starts_with(R"({"calls":[["app","app2999","db.marathon:80/tcp",2,2.999E3,""],)"));
   CallTable table;
   table.add("10.0.0.1", text);
@@ -121,7 +121,7 @@ TEST_CASE("a node tells the busiest, and how many connections it leaves out") {
 
 TEST_CASE("a program whose name is no UTF-8 hides no call of its node") {
   CallTable table;
-  table.add("10.0.0.1", node_text({call("caf\xE9", "db", 1, 1), call("web", "db", 1, 0)}, 0));
+  table.add("10.0.0.1", encode_report({call("caf\xE9", "db", 1, 1), call("web", "db", 1, 0)}, 0));
   const json::object all = table.json(names(), {});
   const json::array& calls = all.at("calls").as_array();
   REQUIRE(calls.size() == 2);
@@ -135,7 +135,7 @@ TEST_CASE("so many calls of all nodes are added up, and the connections of other
     for (std::size_t j = i; j < std::min(i + 500, CallTable::kMaxCalls + 3); ++j) {
       calls.push_back(call("app" + std::to_string(j), "db", 5, 1));
     }
-    table.add("10.0.0.1", node_text(calls, 0));
+    table.add("10.0.0.1", encode_report(calls, 0));
   }
   const json::object all = table.json(names(), {});
   CHECK(all.at("calls").as_array().size() == CallTable::kMaxCalls);

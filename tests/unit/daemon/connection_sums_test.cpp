@@ -36,7 +36,7 @@ TEST_CASE("a connection counts once, whichever of its ends see it") {
   };
   for (const Row& row : rows) {
     CAPTURE(row.what);
-    ConnectionSums sums{Owners{{row.at, {"web.1", {kAgent, kOther.address}}}}};
+    ConnectionSums sums{BackendOwners{{row.at, {"web.1", {kAgent, kOther.address}}}}};
     sums.add("10.0.0.1", row.agent_says);
     sums.add("10.0.0.2", row.other_says);
     CHECK(sums.to(row.at) == row.open);

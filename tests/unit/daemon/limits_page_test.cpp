@@ -144,7 +144,7 @@ constexpr Line kLines[] = {
      "short answers wait neither for listings nor for clients that want too many"},
     {"Service map pairs counted per node", lb::Flows::kMaxPairs, lb::Flows::kMaxOwn,
      "so many callers are counted, and the connections of others are told as such"},
-    {"Service map report per node", daemon::kMostOfNode, 0,
+    {"Service map report per node", daemon::kMaxNodeReportBytes, 0,
      "a node tells the busiest, and how many connections it leaves out"},
     {"Service map pairs per cluster", daemon::CallTable::kMaxCalls, 0,
      "so many calls of all nodes are added up, and the connections of others are counted"},

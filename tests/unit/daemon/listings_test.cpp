@@ -57,7 +57,7 @@ class Node {
   std::vector<std::string> names(const std::string& filter = {}) const {
     std::vector<std::string> found;
     for (const auto& vip : balancer_.vips()) {
-      if (VipFilter{filter}.takes(vip)) found.emplace_back(vip_json(vip).at("vip").as_string());
+      if (VipFilter{filter}.matches(vip)) found.emplace_back(vip_json(vip).at("vip").as_string());
     }
     std::ranges::sort(found);
     return found;
@@ -141,7 +141,7 @@ TEST_CASE("tasks are found by node, app and id, and by all of them together") {
   };
   for (std::size_t i = 0; i < rows.size(); ++i) {
     CAPTURE(i);
-    CHECK(rows[i].filter.takes(web) == rows[i].takes);
+    CHECK(rows[i].filter.matches(web) == rows[i].takes);
   }
 }
 
@@ -170,10 +170,10 @@ TEST_CASE("?vip= takes whatever a VIP is called") {
   CHECK(node.names("Web").size() == 2);
   const Task web = task("web.1", {named("web.marathon", 80)}, {"192.168.0.1:31000"});
   for (const char* name : {"", "web.marathon:80/tcp", "web.marathon.l4lb.thisdcos.directory:80"}) {
-    CHECK(VipFilter{name}.takes(web));
+    CHECK(VipFilter{name}.matches(web));
   }
-  CHECK_FALSE(VipFilter{"web.marathon:80/udp"}.takes(web));
-  CHECK_FALSE(VipFilter{"web.marathon:8"}.takes(web));
+  CHECK_FALSE(VipFilter{"web.marathon:80/udp"}.matches(web));
+  CHECK_FALSE(VipFilter{"web.marathon:8"}.matches(web));
 }
 
 TEST_CASE("a node that does not balance shows what it would do, as one that does") {
@@ -189,7 +189,7 @@ TEST_CASE("a node that does not balance shows what it would do, as one that does
   all.tasks = {added(task("web.1", {named("web.marathon", 80)}, {"10.0.0.1:31000"})),
                added(std::move(sick)),
                added(task("grab.1", {literal("10.0.0.1", 22)}, {"10.0.0.2:31001"}))};
-  const auto planned = rehearse(all, {ip("10.0.0.9")});
+  const auto planned = plan_vips(all, {ip("10.0.0.9")});
   REQUIRE(planned.size() == 1);  // nobody may have a machine's address
   const json::object vip = vip_json(planned[0]);
   CHECK(vip.at("vip") == "web.marathon.l4lb.thisdcos.directory:80");
@@ -209,7 +209,7 @@ TEST_CASE("a VIP reports its policy, whether or not the node balances") {
   all.vips = {added(allocation("web.marathon", "11.0.0.1"))};
   all.tasks = {added(task("web.1", {label}, {"10.0.0.1:31000"}))};
 
-  for (const auto& vips : {rehearse(all, {}), Node{}.vips_after(all)}) {
+  for (const auto& vips : {plan_vips(all, {}), Node{}.vips_after(all)}) {
     const auto web = std::ranges::find(vips, "web.marathon", &lb::Balancer::VipStatus::name);
     REQUIRE(web != vips.end());
     CHECK(vip_json(*web).at("policy") == "round_robin");

@@ -1,4 +1,4 @@
-#include "daemon/name_queue.hpp"
+#include "daemon/dns/name_queue.hpp"
 
 #include <chrono>
 #include <memory>

@@ -57,9 +57,9 @@ class Viewer {
 
 TEST_CASE("a viewer gets all VIPs once, and then only what changed") {
   VipFeed feed{kFirst};
-  CHECK_FALSE(feed.is_filled());
+  CHECK_FALSE(feed.is_loaded());
   feed.update({vip("a", "11.0.0.1:80"), vip("b", "11.0.0.2:80", 5), vip("c", "11.0.0.3:80")}, {});
-  CHECK(feed.is_filled());
+  CHECK(feed.is_loaded());
   Viewer viewer;
   CHECK(viewer.ask(feed) == 3);
   CHECK(viewer.ask(feed) == 0);

@@ -1,0 +1,23 @@
+#pragma once
+
+#include <string_view>
+
+#include "base/member.hpp"
+
+// Each node advertises the features of its release, so that clusters can mix releases.
+namespace muster::daemon {
+
+/// The gossip tag that lists a node's capabilities, separated by spaces.
+inline constexpr std::string_view kCapabilitiesTag = "can";
+inline constexpr std::string_view kCapabilities = "marathon questions networks edge exclusions";
+
+/// The node responds to cluster-wide queries.
+inline constexpr std::string_view kQueriesCapability = "questions";
+/// The node applies drain and instance records.
+inline constexpr std::string_view kExclusionsCapability = "exclusions";
+
+inline bool has_capability(const Member& member, std::string_view capability) {
+  return member.tag_contains(kCapabilitiesTag, capability);
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,257 @@
+#include "daemon/cluster_state.hpp"
+
+#include <chrono>
+#include <random>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include <boost/asio/post.hpp>
+
+#include "base/io/bulk.hpp"
+#include "base/io/cluster_parts.hpp"
+#include "base/io/either.hpp"
+#include "base/io/state_file.hpp"
+#include "base/io/task_group.hpp"
+#include "base/io/token.hpp"
+#include "base/text.hpp"
+#include "daemon/config.hpp"
+#include "daemon/health/health.hpp"
+#include "daemon/http/router.hpp"
+#include "metrics/instruments.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr Duration kSaveDelay{2'000};        // a burst of changes causes one write
+constexpr Duration kIdleTimer{3'600'000};    // the cluster timer's period while nothing is due
+constexpr Duration kRestoreTime{1'000};      // DNS has built the zones of the saved state by then
+constexpr Duration kFirstStateWait{60'000};  // an incomplete state is saved only after this time
+constexpr Duration kBuildCheckInterval{100};
+/// Large pages leave about 25 MB in use, which is negligible only with this many tasks.
+constexpr std::size_t kLargePageTasks = 250'000;
+constexpr std::size_t kMaxStateFileBytes = std::size_t{1} << 30;
+// The control thread must not stall: a slice of records takes about 3 ms, and one of tasks 2 ms.
+constexpr std::size_t kSliceRecords = 125;
+constexpr std::size_t kFirstSliceRecords = 1'000;  // while the node serves nothing yet
+constexpr std::size_t kSliceTasks = 2'000;
+
+json::object changes_json(const RecentChanges& changes) {
+  json::array list;
+  for (const auto& change : changes.all()) {
+    const std::chrono::duration<double> at = change.at.time_since_epoch();
+    list.push_back(json::object{
+        {"id", change.id}, {"at", at.count()}, {"what", change.what}, {"text", change.text}});
+  }
+  return {{"changes", std::move(list)}};
+}
+
+}  // namespace
+
+ClusterState::ClusterState(Runtime& runtime, Hooks hooks)
+    : runtime_{runtime},
+      hooks_{std::move(hooks)},
+      skipped_{metrics::counter_family(runtime.registry, "muster_cluster_problems_total",
+                                       "Skipped records and Mesos updates, by kind")},
+      reporting_agents_{metrics::gauge(
+          runtime.registry, "muster_cluster_speaking_agents",
+          "Mesos agents whose tasks are reported by their local node instead of the master")},
+      held_own_tasks_{metrics::gauge(
+          runtime.registry, "muster_cluster_held_own_tasks",
+          "Tasks that are missing from the local Mesos agent's response and kept by hold-down")},
+      cluster_{config::cluster_options(runtime.config)},
+      static_vips_{{},
+                   runtime.started,
+                   runtime.config.gossip.enabled ? cluster::External::kSettle : Duration{0}},
+      timer_{runtime.context} {
+  if (runtime.config.state.directory.empty()) return;
+  saver_.emplace(
+      runtime.control(), runtime.disk.get_executor(), kSaveDelay, std::random_device{}(),
+      runtime.registry, [this] { return begin_save(); }, [this] { return has_current_zones(); },
+      [this](const ErrorCode& error) {
+        log_once_.warn("state: cannot write " + file().string() + ": " + error.message() +
+                       "; after a restart, this node may have to wait for Mesos");
+      });
+}
+
+void ClusterState::add_routes(Router& router) {
+  router.get("/v1/changes", {.watchable = true}, [this](const Request&) {
+    return cacheable([body = changes_json(changes_)] { return json_response(body); });
+  });
+}
+
+void ClusterState::start(TaskGroup& tasks) {
+  tasks_ = &tasks;
+  tasks.spawn(run_timer());
+  if (saver_) tasks.spawn(saver_->run());
+  tasks.spawn(release_large_pages());
+}
+
+void ClusterState::check_health(HealthReport& report) {
+  const auto status = cluster_.status(report.now);
+  check_state({.held_tasks = status.held_tasks + status.own_held,
+               .unreachable_agents = view().unseen().size(),
+               .file = file().string(),
+               .save_error = saver_ ? saver_->error() : "",
+               .disk_hangs = saver_ && saver_->hangs(report.now)},
+              report);
+}
+
+std::uint64_t ClusterState::revision() const {
+  return deltas_ + (changes_.all().empty() ? 0 : changes_.all().front().id);
+}
+
+std::optional<ClusterDelta> ClusterState::restore(
+    const std::function<void(const std::shared_ptr<ClusterParts>&)>& on_parts) {
+  if (runtime_.config.state.directory.empty()) return {};
+  const std::string path = file().string();
+  const auto bytes = read_file(path, kMaxStateFileBytes);
+  if (!bytes) {
+    if (bytes.error() != boost::system::errc::no_such_file_or_directory) {
+      spdlog::warn("state: cannot read {}: {}; starting without it", path, bytes.error().message());
+    }
+    return {};
+  }
+  large_pages_.emplace();
+  const auto parts = std::make_shared<ClusterParts>();
+  on_parts(parts);
+  auto delta = cluster_.restore(*bytes, Clock::now(), std::chrono::system_clock::now(),
+                                [&parts](const ClusterDelta& part) { parts->add(part); });
+  parts->end();
+  if (!delta) {
+    spdlog::warn("state: {} is corrupt or from an incompatible version; starting without it", path);
+    return {};
+  }
+  spdlog::info("state: restored {} tasks from {}; serving them until a Mesos master responds",
+               delta->tasks.size(), path);
+  return std::move(*delta);
+}
+
+void ClusterState::observe(Observation observation) {
+  const TimePoint now = Clock::now();
+  const auto wall = std::chrono::system_clock::now();
+  if (!observation.snapshot) {
+    return deliver_and_continue(cluster_.observe(std::move(observation), now, wall));
+  }
+  if (!delivered_complete_ && observation.tasks.size() >= kLargePageTasks) {
+    tasks_->spawn(use_large_pages_until_built());
+  }
+  static_vips_.add_to(observation, view(), now);
+  auto snapshot = std::make_shared<Observation>(std::move(observation));
+  deliver(cluster_.begin(snapshot, now, wall));
+  in_progress_ = std::move(snapshot);
+  if (cluster_.busy() && !processing_) process_slice();
+}
+
+void ClusterState::deliver_and_continue(const ClusterDelta& delta) {
+  deliver(delta);
+  if (cluster_.busy() && !processing_) process_slice();
+}
+
+void ClusterState::process_slice() {
+  deliver(cluster_.advance(delivered_complete_ ? kSliceRecords : kFirstSliceRecords, Clock::now(),
+                           std::chrono::system_clock::now()));
+  processing_ = cluster_.busy();
+  if (processing_) return post_bulk(runtime_.control(), [this] { process_slice(); });
+  // Freeing a large observation takes as long as several slices.
+  asio::post(runtime_.workers, [done = std::move(in_progress_)]() mutable { done.reset(); });
+}
+
+void ClusterState::report_problems() {
+  for (const Problem& problem : cluster_.take_problems()) {
+    skipped_.Add({{"kind", problem.kind}}).Increment();
+    log_once_.warn(problem.where + ": " + problem.what);
+  }
+}
+
+bool ClusterState::record(const ClusterDelta& delta) {
+  reporting_agents_.Set(static_cast<double>(view().speakers().size()));
+  held_own_tasks_.Set(static_cast<double>(cluster_.status(Clock::now()).own_held));
+  timer_.cancel();  // the next deadline may have moved
+  if (delta.empty() && delta.complete == delivered_complete_) return false;
+  delivered_complete_ = delta.complete;
+  ++deltas_;
+  static_vips_.note(delta);
+  changes_.note(delta, std::chrono::system_clock::now(), view().unseen());
+  // The previous run's state is more useful than a part of the first state.
+  if (delta.complete || Clock::now() - runtime_.started >= kFirstStateWait) schedule_save();
+  return true;
+}
+
+void ClusterState::schedule_save() {
+  if (saver_) saver_->changed();
+}
+
+asio::awaitable<void> ClusterState::run_timer() {
+  for (;;) {
+    timer_.expires_at(cluster_.next_deadline().value_or(Clock::now() + kIdleTimer));
+    const auto [rescheduled] = co_await timer_.async_wait(kToken);
+    const auto state = co_await asio::this_coro::cancellation_state;
+    if (state.cancelled() != asio::cancellation_type::none) co_return;
+    hooks_.before_timer();
+    if (!rescheduled) deliver(cluster_.on_timer(Clock::now(), std::chrono::system_clock::now()));
+  }
+}
+
+asio::awaitable<void> ClusterState::release_large_pages() {
+  asio::steady_timer timer{runtime_.context, kRestoreTime};
+  co_await timer.async_wait(kToken);
+  large_pages_.reset();
+}
+
+/// Uses large pages until the first state has become records and DNS zones; see docs/adr/001.
+asio::awaitable<void> ClusterState::use_large_pages_until_built() {
+  const LargePages pages;
+  do {
+    co_await sleep_for(kBuildCheckInterval);
+  } while (processing_ || !has_current_zones());
+}
+
+/// DNS needs seconds to build a large state. An earlier save would omit the zones, and in a quiet
+/// cluster no other save would follow.
+bool ClusterState::has_current_zones() const {
+  const auto zones = hooks_.zones().snapshot;
+  return zones == nullptr || !delivered_complete_ || zones->complete();
+}
+
+Saver::Save ClusterState::begin_save() {
+  struct Job {
+    cluster::SaveJob state{};
+    CachedZones zones{};
+  };
+  auto job = std::make_shared<Job>();
+  return {[this, job] {
+            if (!job->state.collect(cluster_, kSliceTasks)) return false;
+            CachedZones zones = hooks_.zones();
+            if (zones.snapshot && zones.snapshot->complete()) job->zones = std::move(zones);
+            return true;
+          },
+          [path = file(), job]() -> Result<std::size_t> {
+            const auto bytes = job->state.write();
+            if (const auto done = replace_file(path, bytes); !done) return done.error();
+            const auto zone_bytes = save_zone_cache(path, bytes, job->zones, build_id());
+            return bytes.size() + (zone_bytes ? *zone_bytes : 0);
+          }};
+}
+
+void check_state(const StateHealth& state, HealthReport& report) {
+  if (state.held_tasks > 0) {
+    report.warn("tasks_held",
+                plural(state.held_tasks, "task is", "tasks are") +
+                    " held: too many tasks disappeared from Mesos simultaneously, so muster keeps "
+                    "serving them for up to 10 minutes");
+  }
+  if (state.unreachable_agents > 0) {
+    report.warn(
+        "agents_unseen",
+        "The Mesos master cannot reach " +
+            plural(state.unreachable_agents, "agent whose host is", "agents whose hosts are") +
+            " up: the affected tasks are used only as last resort backends");
+  }
+  if (!state.save_error.empty() || state.disk_hangs) {
+    report.warn("not_saved",
+                "Cannot save the state, so a restart would load stale state: " + state.file + ": " +
+                    (state.disk_hangs ? "the disk is not responding" : state.save_error));
+  }
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,236 @@
+#include "daemon/dns/dns_module.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "base/io/periodic.hpp"
+#include "base/io/task_group.hpp"
+#include "base/io/token.hpp"
+#include "base/io/worker.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/dns/dns_status.hpp"
+#include "daemon/dns/mesos_dns_api.hpp"
+#include "daemon/lb/lb_module.hpp"
+#include "daemon/lb/listings.hpp"
+#include "host/notify.hpp"
+#include "host/port_owner.hpp"
+#include "host/system_resolver.hpp"
+#include "host/upstreams.hpp"
+#include "lb/io/driver_choice.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr std::uint16_t kContainerDnsPort = 53;
+constexpr Duration kUpstreamInterval{5'000};  // each check reads two small files
+constexpr Duration kResolverInterval{10'000};
+constexpr Duration kQueuePollInterval{10};  // while names wait for the kernel
+
+bool is_removed(const Change<VipAllocation>& change) {
+  return change.after == nullptr;
+}
+
+}  // namespace
+
+DnsModule::DnsModule(Runtime& runtime, const ClusterState& state, LbModule& lb,
+                     std::vector<Prefix> client_ranges)
+    : runtime_{runtime},
+      state_{state},
+      lb_{lb},
+      client_ranges_{std::move(client_ranges)},
+      queue_{[&lb] { return !lb.is_running() || lb.balancer()->is_settled(); },
+             [this](const ClusterDelta& delta) { apply(delta); }},
+      queue_timer_{runtime.context} {
+  if (!runtime.config.dns.enabled) return;
+  upstreams_ = config::dns_upstreams(runtime.config);
+  server_ = std::make_unique<dns::Server>(
+      runtime.control(), runtime.workers.get_executor(),
+      config::dns_options(runtime.config, upstreams_, client_ranges_), runtime.registry);
+  runtime.exposition.add(server_->collectable());
+}
+
+// ---- Starting and stopping ----
+
+bool DnsModule::listen() {
+  auto kept = host::take_kept_sockets();  // closes them if DNS is disabled
+  if (server_ == nullptr) return true;
+  if (const auto done = server_->bind(std::move(kept)); !done) {
+    spdlog::error("dns: {}{}", server_->status().last_error,
+                  host::bind_advice(done.error(), runtime_.config.dns.listen, "dns.listen"));
+    return false;
+  }
+  host::keep_sockets(server_->sockets());
+  return true;
+}
+
+void DnsModule::serve_cached_zones() {
+  const std::filesystem::path& directory = runtime_.config.state.directory;
+  if (server_ == nullptr || directory.empty()) return;
+  // After a reboot, the kernel has no VIPs yet, so their names must wait.
+  if (lb_.balancer() != nullptr && lb::present() == 0) return;
+  auto cached = load_zone_cache(directory / "state", build_id());
+  if (!cached) return;
+  const bool usable = server_->serve_kept(std::move(cached->bytes), cached->state_hash);
+  spdlog::debug("dns: the saved records {}",
+                usable ? "are served while the state loads" : "are unusable and will be rebuilt");
+}
+
+void DnsModule::build_from(const std::shared_ptr<ClusterParts>& parts) {
+  if (server_ != nullptr) server_->begin(parts);
+}
+
+void DnsModule::serve() {
+  if (server_ == nullptr) return;
+  if (lb_.balancer() != nullptr && !lb_.is_running()) server_->withhold_vips();
+  server_->serve();
+}
+
+void DnsModule::log_startup() const {
+  if (server_ == nullptr) return spdlog::info("dns: disabled (dns.enabled = false)");
+  for (const Endpoint& at : server_->bound()) spdlog::info("dns: listening on {}", to_string(at));
+}
+
+void DnsModule::start(TaskGroup& tasks) {
+  tasks.spawn(run_queue());
+  if (server_ == nullptr) return;
+  tasks.spawn(every(kUpstreamInterval, [this] { return refresh_upstreams(); }));
+  tasks.spawn(every(
+      kResolverInterval, [this] { return check_resolver(); }, FirstRun::immediately));
+}
+
+void DnsModule::stop() {
+  if (server_ != nullptr) server_->stop();
+}
+
+// ---- Records ----
+
+void DnsModule::apply(const ClusterDelta& delta) {
+  if (server_ != nullptr) server_->apply(delta);
+}
+
+void DnsModule::withdraw_vips(const ClusterDelta& delta) {
+  ClusterDelta withdrawn;
+  withdrawn.complete = delta.complete;
+  std::ranges::copy_if(delta.vips, std::back_inserter(withdrawn.vips), is_removed);
+  if (withdrawn.vips.empty()) return;
+  queue_.flush();  // a queued delta would otherwise add the names again
+  apply(withdrawn);
+}
+
+void DnsModule::publish(ClusterDelta delta) {
+  std::erase_if(delta.vips, is_removed);
+  queue_.add(std::move(delta), Clock::now());
+  if (has_pending_names()) queue_timer_.cancel();
+}
+
+asio::awaitable<void> DnsModule::run_queue() {
+  for (;;) {
+    queue_timer_.expires_at(has_pending_names() ? Clock::now() + kQueuePollInterval
+                                                : TimePoint::max());
+    (void)co_await queue_timer_.async_wait(kToken);  // publish() also ends the wait
+    const auto state = co_await asio::this_coro::cancellation_state;
+    if (state.cancelled() != asio::cancellation_type::none) co_return;
+    queue_.look(Clock::now());
+  }
+}
+
+CachedZones DnsModule::zones() const {
+  if (server_ == nullptr) return {};
+  return {server_->snapshot(), server_->hash_of_options()};
+}
+
+// ---- Configuration ----
+
+void DnsModule::reconfigure() {
+  if (server_ == nullptr) return;
+  server_->reconfigure(config::dns_options(runtime_.config, upstreams_, client_ranges_));
+}
+
+void DnsModule::reload() {
+  if (server_ != nullptr) upstreams_ = config::dns_upstreams(runtime_.config);
+  reconfigure();
+}
+
+void DnsModule::allow_clients(const std::vector<Prefix>& ranges) {
+  if (ranges == client_ranges_) return;  // reconfiguring empties the caches
+  client_ranges_ = ranges;
+  reconfigure();
+}
+
+std::string DnsModule::listen_also(const IpAddress& address) {
+  if (server_ == nullptr) return {};
+  const auto done = server_->listen_also({address, *Port::from(kContainerDnsPort)});
+  return done ? std::string{} : done.error().message();
+}
+
+/// Follows the system's name servers, which DHCP may provide late or change at any time.
+asio::awaitable<void> DnsModule::refresh_upstreams() {
+  if (!runtime_.config.dns.use_system_upstreams) co_return;
+  auto read = [own = runtime_.config.dns.listen] { return host::system_upstreams(own); };
+  auto reading = on_worker_abandonable<host::SystemUpstreams>(runtime_.disk, std::move(read));
+  const host::SystemUpstreams found = co_await std::move(reading);
+  if (!runtime_.config.dns.use_system_upstreams) co_return;  // changed by a reload
+  if (!found.problem.empty() && upstreams_.empty()) log_once_.warn("dns: " + found.problem);
+  // An empty result is ignored, because the file may be partly written.
+  if (found.servers.empty() || found.servers == upstreams_) co_return;
+  upstreams_ = found.servers;
+  reconfigure();
+  lb_.set_name_servers(upstreams_);
+  spdlog::info("dns: the system's name servers changed; the first upstream is now {}",
+               to_string(upstreams_.front()));
+}
+
+/// Detects that a DHCP client or cloud-init has undone `muster resolv install`.
+asio::awaitable<void> DnsModule::check_resolver() {
+  auto read = [own = runtime_.config.dns.listen] { return host::resolv_undone(own); };
+  auto reading = on_worker_abandonable<std::string>(runtime_.disk, std::move(read));
+  std::string error = co_await std::move(reading);
+  if (!error.empty() && error != resolver_error_) spdlog::warn("dns: {}", error);
+  resolver_error_ = std::move(error);
+}
+
+// ---- API and health ----
+
+void DnsModule::add_routes(Router& router) {
+  router.get("/v1/records", {.watchable = true},
+             [this](const Request& request) { return list_records(request); });
+  add_mesos_dns_routes(router, runtime_, state_, server_.get());
+}
+
+Reply DnsModule::list_records(const Request& request) const {
+  if (server_ == nullptr) {
+    return text_reply(404, "DNS is disabled on this node (dns.enabled = false)");
+  }
+  const auto limit = record_limit(request.text("limit"));
+  if (!limit) return text_reply(400, "limit: expected a number");
+  const auto snapshot = server_->snapshot();
+  if (!snapshot->complete()) return not_ready_reply(runtime_);
+  return {[snapshot, part = request.text("contains"), limit = *limit] {
+            return list_response(records_json(*snapshot, part, limit));
+          },
+          Cost::listing};
+}
+
+void DnsModule::add_status(json::object& status, TimePoint /*now*/) const {
+  status["dns"] = dns_status_json(server_.get(), resolver_error_);
+}
+
+void DnsModule::check_health(HealthReport& report) {
+  if (server_ != nullptr)
+    check_dns({server_->status(), state_.is_complete(), resolver_error_}, report);
+}
+
+void DnsModule::check_readiness(std::vector<std::string>& reasons) const {
+  // A missing cluster state is reported separately.
+  if (server_ != nullptr && state_.is_complete() && !server_->status().ready) {
+    reasons.emplace_back("DNS is not ready");
+  }
+}
+
+std::uint64_t DnsModule::revision() const {
+  return server_ == nullptr ? 0 : server_->snapshot()->serial();
+}
+
+}  // namespace muster::daemon

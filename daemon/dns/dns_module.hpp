@@ -1,0 +1,82 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/steady_timer.hpp>
+
+#include "base/io/log_once.hpp"
+#include "daemon/dns/name_queue.hpp"
+#include "daemon/dns/zone_cache.hpp"
+#include "daemon/http/router.hpp"
+#include "daemon/runtime.hpp"
+#include "dns/io/server.hpp"
+
+namespace muster::daemon {
+
+class ClusterState;
+class LbModule;
+
+/// The DNS server, its upstreams, and the HTTP routes that list records.
+class DnsModule final : public Module {
+ public:
+  /// `client_ranges` is the initial value for allow_clients().
+  DnsModule(Runtime& runtime, const ClusterState& state, LbModule& lb,
+            std::vector<Prefix> client_ranges);
+
+  // The startup steps, in order.
+  /// Binds the sockets, or adopts those that systemd has kept. Returns false after logging an
+  /// error.
+  bool listen();
+  /// Serves the previous run's zones while the saved state loads.
+  void serve_cached_zones();
+  /// Builds the zones on another thread from the state that is being loaded.
+  void build_from(const std::shared_ptr<ClusterParts>& parts);
+  void serve();
+  void log_startup() const;
+  void start(TaskGroup& tasks) override;
+  void stop();
+
+  void add_routes(Router& router) override;
+  void reload() override;
+  void add_status(boost::json::object& status, TimePoint now) const override;
+  void check_health(HealthReport& report) override;
+  void check_readiness(std::vector<std::string>& reasons) const override;
+  std::uint64_t revision() const override;
+
+  /// Immediately removes the names of the VIPs that `delta` removes.
+  void withdraw_vips(const ClusterDelta& delta);
+  /// Publishes the rest of `delta` once the kernel serves its VIPs.
+  void publish(ClusterDelta delta);
+  /// Immediately applies a delta that does not depend on the kernel.
+  void apply(const ClusterDelta& delta);
+  bool has_pending_names() const noexcept { return queue_.waits(); }
+  CachedZones zones() const;
+
+  /// Also serves port 53 of a local address. Returns an error, or an empty string.
+  std::string listen_also(const IpAddress& address);
+  /// Lets clients in these ranges query external names, whatever `dns.recursion_from` is.
+  void allow_clients(const std::vector<Prefix>& ranges);
+
+ private:
+  void reconfigure();
+  asio::awaitable<void> run_queue();
+  asio::awaitable<void> refresh_upstreams();
+  asio::awaitable<void> check_resolver();
+  Reply list_records(const Request& request) const;
+
+  Runtime& runtime_;
+  const ClusterState& state_;
+  LbModule& lb_;
+  std::vector<dns::Upstream> upstreams_;
+  std::vector<Prefix> client_ranges_;
+  std::unique_ptr<dns::Server> server_;  // null if DNS is disabled
+  NameQueue queue_;
+  asio::steady_timer queue_timer_;
+  std::string resolver_error_;  // why the host's resolver no longer uses muster
+  LogOnce log_once_;
+};
+
+}  // namespace muster::daemon

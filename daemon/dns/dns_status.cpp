@@ -1,0 +1,49 @@
+#include "daemon/dns/dns_status.hpp"
+
+#include "daemon/http/responses.hpp"
+#include "dns/core/listing.hpp"
+#include "dns/core/zone_snapshot.hpp"
+
+namespace muster::daemon {
+
+void check_dns(const DnsHealth& dns, HealthReport& report) {
+  if (!dns.resolver_error.empty()) report.warn("resolver", dns.resolver_error);
+  const dns::Server::Status& server = dns.server;
+  if (!server.ready && dns.has_state) {
+    report.fail("dns", "Cluster names do not resolve: the DNS server is not ready");
+  }
+  if (server.last_error.empty()) return;
+  if (server.upstreams > 0 && server.upstreams_failing >= server.upstreams) {
+    report.fail("upstreams",
+                "External names do not resolve because all DNS upstreams are failing: " +
+                    server.last_error);
+  } else {
+    report.warn("upstreams", "Some DNS upstreams are failing: " + server.last_error);
+  }
+}
+
+json::object dns_status_json(const dns::Server* server, const std::string& resolver_error) {
+  if (server == nullptr) return {{"listen", "off"}};
+  const auto status = server->status();
+  return {
+      {"listen", json_array(server->bound(), [](const Endpoint& e) { return to_string(e); })},
+      {"ready", status.ready},
+      {"names", status.names},
+      {"records", status.records},
+      {"serial", status.serial},
+      {"last_error", status.last_error.empty() ? resolver_error : status.last_error},
+  };
+}
+
+json::object records_json(const dns::ZoneSnapshot& zones, const std::string& part,
+                          std::size_t limit) {
+  const dns::Listing found = dns::list_records(zones, part, limit);
+  const auto row = [](const dns::RecordView& record) {
+    return json::object{{"name", record.name}, {"type", record.type}, {"data", record.data}};
+  };
+  return {{"serial", zones.serial()},
+          {"more", found.more},
+          {"records", json_array(found.records, row)}};
+}
+
+}  // namespace muster::daemon

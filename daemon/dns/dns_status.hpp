@@ -1,0 +1,26 @@
+#pragma once
+
+#include <string>
+
+#include <boost/json/object.hpp>
+
+#include "daemon/health/health.hpp"
+#include "dns/io/server.hpp"
+
+// The DNS module's documents and health rules.
+namespace muster::daemon {
+
+struct DnsHealth {
+  dns::Server::Status server = {};
+  bool has_state = true;
+  std::string resolver_error = {};  // why the host's resolver no longer uses muster
+};
+void check_dns(const DnsHealth& dns, HealthReport& report);
+
+/// `server` is null if DNS is disabled.
+boost::json::object dns_status_json(const dns::Server* server, const std::string& resolver_error);
+/// The body of /v1/records: up to `limit` records whose name contains `part`.
+boost::json::object records_json(const dns::ZoneSnapshot& zones, const std::string& part,
+                                 std::size_t limit);
+
+}  // namespace muster::daemon

@@ -1,0 +1,261 @@
+#include "daemon/edge/edge_api.hpp"
+
+#include <map>
+#include <utility>
+
+#include "edge/core/stats_csv.hpp"
+#include "edge/io/certificate_watch.hpp"
+#include "edge/io/certs/fields.hpp"
+#include "edge/io/edge.hpp"
+#include "edge/io/haproxy_client.hpp"
+
+namespace muster::daemon {
+namespace {
+
+using edge::AppPort;
+using edge::ServedPort;
+
+constexpr Duration kStatsTimeout{3'000};
+
+/// The states of the instances that are out of service for a reason that the edge does not track.
+using OutOfService = std::map<TaskKey, const char*>;
+
+OutOfService out_of_service(const edge::Edge& edge, const cluster::Table& view) {
+  OutOfService states;
+  for (const auto& [port, served] : edge.apps().ports()) {
+    for (const edge::Instance& instance : served.instances) {
+      const auto task =
+          instance.healthy && !instance.host_down ? nullptr : view.task(instance.task);
+      if (task == nullptr) continue;
+      if (task->exclusion != Exclusion::none) {
+        states.emplace(instance.task, is_replaced(*task) ? "replaced" : "drained");
+      } else if (task->agent_unreachable) {
+        states.emplace(instance.task, "agent unreachable");
+      }
+    }
+  }
+  return states;
+}
+
+const char* state_of(const edge::Instance& instance, const ServedPort& served,
+                     const OutOfService& out) {
+  if (served.serving.contains(instance.endpoint)) return "in";
+  if (const auto state = out.find(instance.task); state != out.end()) return state->second;
+  if (instance.draining) return "rests";
+  return !instance.healthy ? "unfit" : "host down";
+}
+
+json::array instances(const ServedPort& served, const OutOfService& out) {
+  return json_array(served.instances, [&](const edge::Instance& instance) {
+    return json::object{{"endpoint", to_string(instance.endpoint)},
+                        {"state", state_of(instance, served, out)},
+                        {"task", instance.task.task.str()}};
+  });
+}
+
+json::array paths_of(const edge::PortRules& rules, bool any_case) {
+  json::array out;
+  for (const edge::PathPrefix& path : rules.paths) {
+    if (path.any_case == any_case) out.emplace_back(path.text);
+  }
+  return out;
+}
+
+json::object port_json(const AppPort& port, const ServedPort& served,
+                       const edge::Proxy::Placement& place, const std::string& exclusion_reason,
+                       const std::string& port_error, const edge::TrafficTotals& totals,
+                       const OutOfService& out) {
+  const edge::PortRules& rules = served.rules;
+  json::object responses;
+  for (const auto& [code, count] : totals.responses) responses[code] = count;
+  return {
+      {"app", port.app},
+      {"port", port.index},
+      {"service_port", rules.port ? json::value(rules.port->number()) : json::value(nullptr)},
+      {"mode", rules.mode == edge::Mode::http ? "http" : "tcp"},
+      {"hosts", json_array(rules.hosts)},
+      {"paths", paths_of(rules, false)},
+      {"any_case_paths", paths_of(rules, true)},
+      {"weight", rules.weight},
+      {"redirect_to_https", rules.redirect_to_https},
+      {"root_redirect", rules.root_redirect},
+      {"cut_path", rules.dedicated.strip_path},
+      {"certificate", rules.dedicated.certificate},
+      {"bind_address",
+       rules.dedicated.bind_address ? rules.dedicated.bind_address->to_string() : ""},
+      {"canary_percent",
+       rules.canary_percent ? json::value(*rules.canary_percent) : json::value(nullptr)},
+      {"tls_passthrough", rules.dedicated.tls_passthrough},
+      {"server_options", json::value_from(rules.dedicated.server_options)},
+      {"backend", place.backend},
+      {"waits_for_reload", place.waiting},
+      {"without_slot", place.missing},
+      {"left_out", exclusion_reason},
+      {"service_port_error", port_error},
+      {"instances", instances(served, out)},
+      {"sessions", totals.sessions},
+      {"open_sessions", totals.open},
+      {"responses", std::move(responses)},
+      {"connect_errors", totals.connect_errors},
+      {"retries", totals.retries},
+  };
+}
+
+json::object haproxy_json(const edge::Edge& edge, TimePoint now) {
+  const edge::Edge::Status& status = edge.status();
+  const edge::MainSettings& settings = edge.proxy().settings();
+  json::array custom_files;
+  if (!settings.additions.http.empty()) custom_files.emplace_back("http.cfg");
+  if (!settings.additions.tcp.empty()) custom_files.emplace_back("tcp.cfg");
+  return {{"answers", status.responsive},
+          {"version", status.version},
+          {"pid", status.pid},
+          {"addresses",
+           json_array(settings.addresses, [](const IpAddress& at) { return at.to_string(); })},
+          {"http_port", settings.http},
+          {"https_port", settings.https},
+          {"own_lines", std::move(custom_files)},
+          {"wants_reload", status.pending_reload},
+          {"last_reload_seconds", seconds_since(status.last_reload, now)},
+          {"last_error", status.error.empty() ? status.disk_error : status.error}};
+}
+
+json::array shadowed_json(const edge::Apps& apps) {
+  return json_array(apps.routes().shadowed(), [](const edge::Shadowed& one) {
+    return json::object{{"app", one.loser.app},
+                        {"port", one.loser.index},
+                        {"what", one.what},
+                        {"goes_to", one.winner.app}};
+  });
+}
+
+json::object certificates_json(const edge::CertificateWatch& certificates) {
+  json::array served;
+  json::array refused;
+  if (const auto& report = certificates.report()) {
+    for (const auto& one : report->certificates) {
+      served.push_back(json::object{{"file", one.file},
+                                    {"hosts", json::value_from(one.hosts)},
+                                    {"ends", edge::certs::format_date(one.not_after)}});
+    }
+    for (const auto& one : report->rejected) {
+      refused.push_back(json::object{{"file", one.file}, {"why", one.reason}});
+    }
+  }
+  return {{"served", std::move(served)}, {"refused", std::move(refused)}};
+}
+
+void add_port_problems(const edge::Edge& edge, json::array& out) {
+  for (const auto& [port, reason] : edge.proxy().closed_ports()) {
+    const auto served = edge.apps().ports().find(port);
+    if (served == edge.apps().ports().end() || !served->second.rules.port) continue;
+    const edge::PortRules& rules = served->second.rules;
+    const bool certificate_missing =
+        !rules.dedicated.certificate.empty() &&
+        !edge.proxy().settings().certificate_files.contains(rules.dedicated.certificate);
+    const std::string name = "service port " + std::to_string(rules.port->number());
+    out.push_back(json::object{
+        {"app", port.app},
+        {"label", certificate_missing ? "SSL_CERT" : name},
+        {"what",
+         (certificate_missing ? "is unusable, so " + name + ' ' : "") + "is closed: " + reason}});
+  }
+  for (const auto& [port, excluded] : edge.proxy().excluded_ports()) {
+    out.push_back(json::object{{"app", port.app},
+                               {"label", "port " + std::to_string(port.index)},
+                               {"what", "is not served: " + excluded.reason}});
+  }
+  for (const auto& [port, wildcard] : edge.apps().routes().uninherited()) {
+    out.push_back(json::object{
+        {"app", port.app},
+        {"label", "HAPROXY_" + std::to_string(port.index) + "_PATH"},
+        {"what",
+         "has too many paths for the hosts below " + wildcard +
+             ", so its AUTH and redirect apply only to the app's own requests; use fewer paths"}});
+  }
+}
+
+std::string setting_of(Port port, const edge::MainSettings& settings) {
+  if (port.number() == settings.http) return "edge.http_port";
+  if (port.number() == settings.https) return "edge.https_port";
+  return "edge.app_id_port";
+}
+
+json::array problems_json(const edge::Edge& edge, const std::string& health_error) {
+  json::array out;
+  if (!health_error.empty()) {
+    out.push_back(json::object{
+        {"app", ""}, {"label", "edge.health_port"}, {"what", "is not open: " + health_error}});
+  }
+  const edge::MainSettings& settings = edge.proxy().settings();
+  for (const auto& [bind, reason] : edge.status().unavailable_binds) {
+    if (!settings.is_ingress_port(bind.port))
+      continue;  // service ports are reported for their apps
+    out.push_back(json::object{
+        {"app", ""},
+        {"label", setting_of(bind.port, settings) + ' ' + std::to_string(bind.port.number())},
+        {"what", "is skipped because " + reason}});
+  }
+  for (const auto& [file, why] : edge.status().rejected_files) {
+    out.push_back(json::object{{"app", ""}, {"label", file}, {"what", "is ignored: " + why}});
+  }
+  add_port_problems(edge, out);
+  for (const auto& [app, problems] : edge.apps().problems()) {
+    for (const edge::LabelProblem& one : problems) {
+      out.push_back(json::object{{"app", app},
+                                 {"label", one.label},
+                                 {"what", one.what},
+                                 {"hosts", json::value_from(one.hosts)}});
+    }
+  }
+  return out;
+}
+
+}  // namespace
+
+Reply haproxy_stats_reply(const edge::Edge& edge) {
+  std::map<std::string, std::string> names;
+  for (const auto& [backend, port] : edge.proxy().owners()) {
+    const auto served = edge.apps().ports().find(port);
+    const bool known = served != edge.apps().ports().end() && served->second.rules.port;
+    const std::size_t number = known ? served->second.rules.port->number() : port.index;
+    names.emplace(backend, edge::marathon_lb_name(port.app, number));
+  }
+  return {[names = std::move(names), backends = edge.proxy().backends(),
+           socket = edge.proxy().settings().stats_socket]() -> HttpResponse {
+            const auto response = edge::query_socket(socket, "show stat", kStatsTimeout);
+            if (!response) return text_response("HAProxy is not responding\n", 503);
+            return text_response(edge::stats_csv(*response, names, backends));
+          },
+          Cost::listing};
+}
+
+Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certificates,
+                 const std::string& health_port_error, const cluster::Table& view) {
+  std::map<AppPort, edge::Proxy::Placement> places;
+  std::map<AppPort, std::string> exclusion_reason;
+  for (const auto& [port, refused] : edge.proxy().excluded_ports())
+    exclusion_reason.emplace(port, refused.reason);
+  for (const auto& [port, served] : edge.apps().ports()) {
+    places.emplace(port, edge.proxy().placement_of(port));
+  }
+  json::object out{{"haproxy", haproxy_json(edge, Clock::now())},
+                   {"certificates", certificates_json(certificates)},
+                   {"shadowed", shadowed_json(edge.apps())},
+                   {"problems", problems_json(edge, health_port_error)}};
+  return {[out = std::move(out), ports = edge.apps().ports(), places = std::move(places),
+           exclusion_reason = std::move(exclusion_reason), closed = edge.proxy().closed_ports(),
+           counter = edge.stats_collector(), states = out_of_service(edge, view)]() mutable {
+            auto totals = counter->read();
+            json::array apps;
+            for (const auto& [port, served] : ports) {
+              apps.push_back(port_json(port, served, places.at(port), exclusion_reason[port],
+                                       closed[port], totals[port], states));
+            }
+            out.emplace("apps", std::move(apps));
+            return list_response(out);
+          },
+          Cost::listing};
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,51 @@
+#include "daemon/edge/edge_health.hpp"
+
+#include "base/text.hpp"
+
+namespace muster::daemon {
+namespace {
+
+std::string first_names(const std::set<std::string>& names) {
+  constexpr std::size_t kMaxShown = 5;
+  return some_of(std::vector<std::string>{names.begin(), names.end()}, kMaxShown);
+}
+
+}  // namespace
+
+void check_edge(const EdgeHealth& edge, HealthReport& report) {
+  if (!edge.responsive) {
+    report.fail("edge", "Ingress is down on this node" + reason_suffix(edge.error));
+  } else if (!edge.unavailable_ports.empty()) {
+    std::string ports = edge.unavailable_ports.size() == 1 ? "port" : "ports";
+    for (const Port port : edge.unavailable_ports) ports += ' ' + std::to_string(port.number());
+    report.fail("edge", "Ingress is down on " + ports +
+                            " of this node: another process is listening there; run `ss -ltnp` to "
+                            "identify it");
+  } else if (!edge.error.empty()) {
+    report.warn("edge", "The ingress configuration is out of date: " + edge.error);
+  } else if (!edge.disk_error.empty()) {
+    report.warn("edge",
+                "Cannot write the HAProxy configuration, so HAProxy would restart with stale "
+                "files: " +
+                    edge.disk_error);
+  } else if (!edge.outdated_publisher.empty()) {
+    report.warn("edge", "Ingress cannot route to new tasks: publisher " + edge.outdated_publisher +
+                            " runs a muster version that does not publish HAPROXY_ labels; upgrade "
+                            "it, or set marathon.urls");
+  } else if (!edge.rejected_apps.empty()) {
+    report.warn("edge", "Ingress is down for " + join(edge.rejected_apps) +
+                            ": HAProxy rejects the configuration generated from the labels; run "
+                            "`muster edge` for details");
+  } else if (!edge.health_port_error.empty()) {
+    report.warn("edge",
+                "The ingress health check endpoint is unavailable: " + edge.health_port_error);
+  } else if (!edge.closed_apps.empty()) {
+    report.warn("edge", "The ingress cannot open the service port of " +
+                            first_names(edge.closed_apps) + "; run `muster edge` for details");
+  } else if (!edge.rejected_files.empty()) {
+    report.warn("edge", "The ingress ignores " + first_names(edge.rejected_files) +
+                            " in edge.d; run `muster edge` for details");
+  }
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,27 @@
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/endpoint.hpp"
+#include "daemon/health/health.hpp"
+
+namespace muster::daemon {
+
+struct EdgeHealth {
+  bool responsive = false;  // HAProxy responds on its sockets
+  std::string error = {};
+  std::string disk_error = {};                // why HAProxy's files are stale
+  std::set<std::string> rejected_apps = {};   // HAProxy rejects their configuration
+  std::vector<Port> unavailable_ports = {};   // HTTP ports that another process uses
+  std::string health_port_error = {};         // why edge.health_port is not open
+  std::string outdated_publisher = {};        // its address, if it publishes no labels
+  std::set<std::string> closed_apps = {};     // their service port cannot be opened
+  std::set<std::string> rejected_files = {};  // in edge.d
+};
+
+/// Reports the most serious problem of the ingress.
+void check_edge(const EdgeHealth& edge, HealthReport& report);
+
+}  // namespace muster::daemon

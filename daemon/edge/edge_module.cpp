@@ -1,0 +1,262 @@
+#include "daemon/edge/edge_module.hpp"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "base/io/either.hpp"
+#include "base/io/task_group.hpp"
+#include "daemon/capabilities.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/config.hpp"
+#include "daemon/dns/dns_module.hpp"
+#include "daemon/edge/edge_api.hpp"
+#include "daemon/edge/edge_health.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/queries/query_module.hpp"
+#include "daemon/scheduler.hpp"
+#include "edge/io/certificate_watch.hpp"
+#include "edge/io/config_directory.hpp"
+#include "edge/io/edge.hpp"
+#include "host/port_owner.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// The scheduler usually responds within a second. Until then, HAProxy's state is kept, because the
+/// results of the scheduler's health checks are unknown.
+constexpr Duration kSchedulerTimeout{15'000};
+/// The saved state is older than HAProxy's, so it is used only if no update arrives in this time.
+constexpr Duration kFirstUpdateTimeout{60'000};
+constexpr Duration kFirstUpdateSettleTime{1'000};  // lets the first update be applied completely
+constexpr Duration kHealthPortRetry{5'000};
+
+/// The gossip tag that is "yes" while the node's ingress serves.
+constexpr std::string_view kEdgeTag = "edge";
+/// The capability of publishing HAPROXY_ labels.
+constexpr std::string_view kLabelCapability = "edge";
+
+/// Returns the name under which clients reach an app: its first host and path, or its port.
+std::string public_name(const edge::PortRules& rules) {
+  if (rules.hosts.empty()) return rules.port ? ':' + std::to_string(rules.port->number()) : "";
+  return rules.hosts.front() + (rules.paths.empty() ? "" : rules.paths.front().text);
+}
+
+}  // namespace
+
+EdgeModule::EdgeModule(Runtime& runtime, const ClusterState& state, GossipModule& gossip,
+                       const Scheduler& scheduler, DnsModule& dns, QueryModule& queries)
+    : runtime_{runtime}, state_{state}, gossip_{gossip}, scheduler_{scheduler}, dns_{dns} {
+  const Config& config = runtime.config;
+  if (!config.edge.enabled) return;
+  edge_ = std::make_unique<edge::Edge>(runtime.control(), runtime.disk,
+                                       config::edge_options(config), runtime.registry);
+  runtime.exposition.add(edge_->stats_collector());
+  certificates_ = std::make_unique<edge::CertificateWatch>(
+      runtime.control(), runtime.disk, config.edge.certificates, runtime.registry,
+      [this] { edge_->set_certificate_files(certificates_->report()->copies); });
+  queries.add_call_source([this] { return call_reader(); });
+  if (config.edge.health_port == 0) return;
+  for (const IpAddress& address : config.edge.settings.addresses) {
+    add_health_listener({address, *Port::from(config.edge.health_port)});
+  }
+}
+
+EdgeModule::~EdgeModule() = default;
+
+void EdgeModule::remove_stale_config() const {
+  const std::filesystem::path& directory = runtime_.config.edge.settings.directory;
+  // With a different state directory, the files belong to another daemon, such as in muster-dev.
+  if (edge_ != nullptr || directory.parent_path() != runtime_.config.state.directory) return;
+  if (!edge::remove_main_file(directory)) return;
+  spdlog::warn(
+      "edge: the [edge] section was removed, so HAProxy will not start again; a running HAProxy "
+      "keeps serving stale routes until you run `systemctl stop muster-edge`");
+}
+
+void EdgeModule::start(TaskGroup& tasks) {
+  if (edge_ == nullptr) return;
+  serving_since_ = Clock::now();
+  tasks.spawn(edge_->run());
+  tasks.spawn(serve_health_port(&tasks));
+}
+
+void EdgeModule::apply(const ClusterDelta& delta) {
+  if (edge_ != nullptr) edge_->apply(delta);
+}
+
+void EdgeModule::poll() {
+  if (edge_ != nullptr) {
+    certificates_->refresh();
+    update_knowledge();
+  }
+  update_dns_names();
+}
+
+/// Reports to the ingress how complete the cluster state is.
+void EdgeModule::update_knowledge() {
+  const TimePoint now = Clock::now();
+  const bool fresh = state_.confirmed_at() > serving_since_ && !state_.is_processing() &&
+                     state_.view().all_confirmed();
+  if (first_update_ == TimePoint{} && fresh) first_update_ = now;
+  const bool settled =
+      first_update_ != TimePoint{} && now - first_update_ >= kFirstUpdateSettleTime;
+  const auto uptime = now - runtime_.started;
+  edge::ClusterKnowledge known = edge::ClusterKnowledge::all;
+  if (!state_.is_complete() || (!settled && uptime < kFirstUpdateTimeout)) {
+    known = edge::ClusterKnowledge::nothing;
+  } else if (scheduler_.connection() == Scheduler::Connection::unreachable) {
+    known = uptime < kSchedulerTimeout ? edge::ClusterKnowledge::nothing
+                                       : edge::ClusterKnowledge::without_marathon;
+  }
+  edge_->set_knowledge(known);
+}
+
+/// Updates `edge.mesos`, which resolves to all healthy edge nodes.
+void EdgeModule::update_dns_names() {
+  const bool serves = edge_ != nullptr && edge_->is_ready();
+  gossip_.set_tag(kEdgeTag, serves ? "yes" : "");
+  std::set<IpAddress> addresses;
+  for (const Member& member : gossip_.members_with_tag(kEdgeTag)) {
+    if (!member.endpoints.empty()) addresses.insert(member.endpoints.front().address);
+  }
+  const auto own = runtime_.config.node.own();
+  if (!gossip_.enabled() && serves && own) addresses.insert(*own);
+  ClusterDelta delta = dns_names_.update(addresses);
+  if (delta.empty()) return;
+  delta.complete = state_.delivered_complete();
+  dns_.apply(delta);
+}
+
+/// Returns a function that lists HAProxy's current traffic for the service map.
+LocalCalls::Reader EdgeModule::call_reader() const {
+  std::map<edge::AppPort, NodeCall> calls;
+  for (const auto& [port, served] : edge_->apps().ports()) {
+    if (served.instances.empty()) continue;
+    const auto task = state_.view().task(served.instances.front().task);
+    if (task == nullptr) continue;
+    calls.emplace(port, NodeCall{"edge", "edge", public_name(served.rules), lb::app_name(*task)});
+  }
+  return [calls = std::move(calls), stats = edge_->stats_collector()](std::vector<NodeCall>& out) {
+    for (const auto& [port, total] : stats->read()) {
+      const auto found = calls.find(port);
+      if (found == calls.end() || total.open + total.per_second == 0) continue;
+      NodeCall& call = out.emplace_back(found->second);
+      call.open = total.open;
+      call.per_second = static_cast<double>(total.per_second);
+    }
+  };
+}
+
+// ---- The health port, which is compatible with marathon-lb's port 9090 ----
+
+void EdgeModule::add_health_listener(const Endpoint& endpoint) {
+  metrics::HttpOptions options{.listen = endpoint,
+                               .allowed_hosts = runtime_.config.metrics.allowed_hosts,
+                               .machine_name = true,
+                               .any_host_paths = {"/_haproxy_health_check"}};
+  options.allowed_hosts.push_back('.' + runtime_.config.dns.domain);
+  auto server = std::make_unique<metrics::HttpServer>(
+      runtime_.control(), runtime_.responses, std::move(options), runtime_.registry,
+      [this](const metrics::HttpRequest& request) { return handle_health_request({request}); });
+  health_listeners_.push_back({std::move(server), endpoint});
+}
+
+Reply EdgeModule::handle_health_request(const Request& request) const {
+  if (request.path == "/haproxy" && request.has("stats;csv")) return haproxy_stats_reply(*edge_);
+  if (request.path != "/_haproxy_health_check")
+    return text_reply(404, "not found: " + request.path);
+  if (!state_.is_complete() || !edge_->status().responsive) return text_reply(503, "not ready");
+  if (edge_->is_ready()) return text_reply(200, "ok");
+  return text_reply(503, "another process is using port " +
+                             std::to_string(edge_->unavailable_http_ports().front().number()));
+}
+
+/// Returns true if the health port is open on all addresses.
+bool EdgeModule::open_health_port(TaskGroup& tasks) {
+  health_port_error_.clear();
+  for (HealthListener& listener : health_listeners_) {
+    if (listener.open) continue;
+    const std::string endpoint = to_string(listener.endpoint);
+    const auto done = listener.server->start();
+    listener.open = done.has_value();
+    if (listener.open) {
+      if (listener.error) {
+        spdlog::info("edge: the health port is available again; listening on {}", endpoint);
+      }
+      tasks.spawn(listener.server->run());
+      continue;
+    }
+    // Look up the port's owner only once, because that reads all of /proc.
+    if (std::exchange(listener.error, done.error()) != done.error()) {
+      listener.message = "cannot listen on " + endpoint + ": " + done.error().message() +
+                         host::bind_advice(done.error(), {listener.endpoint}, "edge.health_port");
+      spdlog::warn("edge: {}", listener.message);
+    }
+    health_port_error_ = listener.message;
+  }
+  return health_port_error_.empty();
+}
+
+/// Retries until the port is free. Other software, such as Prometheus, has the same default port.
+asio::awaitable<void> EdgeModule::serve_health_port(TaskGroup* tasks) {
+  while (!open_health_port(*tasks)) {
+    co_await sleep_for(kHealthPortRetry);
+    co_await leave_if_cancelled();
+  }
+}
+
+// ---- API and health ----
+
+void EdgeModule::add_routes(Router& router) {
+  router.get("/v1/edge", {.needs_state = true, .watchable = true}, [this](const Request&) {
+    if (edge_ != nullptr)
+      return edge_reply(*edge_, *certificates_, health_port_error_, state_.view());
+    return text_reply(404,
+                      "this node is not an edge node: its configuration has no [edge] section");
+  });
+}
+
+void EdgeModule::add_status(json::object& status, TimePoint /*now*/) const {
+  status["edge"] = edge_ != nullptr;
+}
+
+/// Returns the publisher's address if no source of HAPROXY_ labels exists because of its version.
+std::string EdgeModule::outdated_publisher() const {
+  if (scheduler_.connection() == Scheduler::Connection::connected) return {};
+  const gossip::MemberList members = gossip_.advertised_members();
+  const auto publisher = std::ranges::find(*members, gossip_.status().publisher, &Member::id);
+  if (publisher == members->end() || has_capability(*publisher, kLabelCapability)) return {};
+  return gossip_.status().publisher_address;
+}
+
+void EdgeModule::check_health(HealthReport& report) {
+  if (edge_ == nullptr) return;
+  const edge::Edge::Status& status = edge_->status();
+  EdgeHealth health{.responsive = status.responsive,
+                    .error = status.error,
+                    .disk_error = status.disk_error,
+                    .unavailable_ports = edge_->unavailable_http_ports(),
+                    .health_port_error = health_port_error_,
+                    .outdated_publisher = outdated_publisher()};
+  for (const auto& entry : edge_->proxy().excluded_ports()) {
+    health.rejected_apps.insert(entry.first.app);
+  }
+  for (const auto& entry : edge_->proxy().closed_ports())
+    health.closed_apps.insert(entry.first.app);
+  for (const auto& [file, reason] : status.rejected_files) health.rejected_files.insert(file);
+  check_edge(health, report);
+
+  if (!certificates_->report()) return;
+  for (const auto& one : certificates_->report()->certificates) {
+    report.certificates.push_back(
+        {"The ingress certificate " + one.file, one.not_before, one.not_after});
+  }
+  for (const auto& one : certificates_->report()->rejected) {
+    report.rejected_certificates.push_back(one.file + ": " + one.reason);
+  }
+}
+
+}  // namespace muster::daemon

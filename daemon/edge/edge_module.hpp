@@ -1,0 +1,77 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "daemon/http/router.hpp"
+#include "daemon/queries/local_calls.hpp"
+#include "daemon/runtime.hpp"
+#include "edge/core/dns_names.hpp"
+
+namespace muster::edge {
+class CertificateWatch;
+class Edge;
+}  // namespace muster::edge
+
+namespace muster::daemon {
+
+class ClusterState;
+class DnsModule;
+class GossipModule;
+class QueryModule;
+class Scheduler;
+
+/// The ingress: HAProxy and its certificates and health port on edge nodes, and the DNS names of
+/// the edge nodes on all nodes.
+class EdgeModule final : public Module {
+ public:
+  EdgeModule(Runtime& runtime, const ClusterState& state, GossipModule& gossip,
+             const Scheduler& scheduler, DnsModule& dns, QueryModule& queries);
+  ~EdgeModule() override;
+
+  /// Keeps HAProxy from starting at every boot with stale routes after [edge] was removed.
+  void remove_stale_config() const;
+  void add_routes(Router& router) override;
+  void start(TaskGroup& tasks) override;
+  void poll() override;
+  void add_status(boost::json::object& status, TimePoint now) const override;
+  void check_health(HealthReport& report) override;
+
+  /// Does the bookkeeping for a delta, before apply() passes it to HAProxy.
+  void record(const ClusterDelta& delta) { dns_names_.apply(delta); }
+  void apply(const ClusterDelta& delta);
+
+ private:
+  struct HealthListener {
+    std::unique_ptr<metrics::HttpServer> server;
+    Endpoint endpoint;
+    bool open = false;
+    ErrorCode error = {};
+    std::string message = {};  // for `error`; names the process that has the port
+  };
+
+  void add_health_listener(const Endpoint& endpoint);
+  bool open_health_port(TaskGroup& tasks);
+  asio::awaitable<void> serve_health_port(TaskGroup* tasks);
+  Reply handle_health_request(const Request& request) const;
+  void update_knowledge();
+  void update_dns_names();
+  std::string outdated_publisher() const;
+  LocalCalls::Reader call_reader() const;
+
+  Runtime& runtime_;
+  const ClusterState& state_;
+  GossipModule& gossip_;
+  const Scheduler& scheduler_;
+  DnsModule& dns_;
+  edge::DnsNames dns_names_;
+  std::unique_ptr<edge::Edge> edge_;  // null without an [edge] section
+  std::unique_ptr<edge::CertificateWatch> certificates_;
+  std::vector<HealthListener> health_listeners_;
+  std::string health_port_error_;
+  TimePoint serving_since_{};
+  TimePoint first_update_{};  // when the first fresh cluster state arrived
+};
+
+}  // namespace muster::daemon

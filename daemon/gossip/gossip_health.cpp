@@ -1,0 +1,88 @@
+#include "daemon/gossip/gossip_health.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/text.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// Replicas converge well within this time.
+constexpr std::chrono::seconds kMaxStateAge{60};
+
+void check_down_nodes(const DownNodes::Addresses& down, HealthReport& report) {
+  std::vector<std::string> parts;
+  if (!down.hosts.empty()) {
+    parts.push_back(plural(down.hosts.size(), "host is", "hosts are") +
+                    " unreachable: " + some_of(down.hosts, kMaxListed));
+  }
+  if (!down.daemons.empty()) {
+    parts.push_back(plural(down.daemons.size(), "daemon is unreachable although its host is up",
+                           "daemons are unreachable although their hosts are up") +
+                    ": " + some_of(down.daemons, kMaxListed));
+  }
+  if (!parts.empty()) report.warn("nodes_down", join(parts, "; "));
+}
+
+}  // namespace
+
+DownNodes::Addresses DownNodes::update(const std::vector<Member>& members, TimePoint now) {
+  Addresses down;
+  std::map<NodeId, TimePoint> down_since;
+  for (const Member& member : members) {
+    if (member.status == MemberStatus::daemon_down) down.daemons.push_back(member.address());
+    if (member.status != MemberStatus::host_down) continue;
+    const auto previous = down_since_.find(member.id);
+    const TimePoint since = previous == down_since_.end() ? now : previous->second;
+    down_since.emplace(member.id, since);
+    if (now - since < kRemovedAfter) down.hosts.push_back(member.address());
+  }
+  down_since_ = std::move(down_since);
+  return down;
+}
+
+std::string partition_text(const GossipHealth& gossip) {
+  if (gossip.duplicate_id) return {};
+  const std::size_t reachable = gossip.alive - std::min<std::size_t>(gossip.alive, 1);
+  const std::size_t hosts = gossip.down.hosts.size();
+  const std::size_t unreachable = hosts + gossip.down.daemons.size();
+  const std::string fix =
+      "; check that UDP and TCP port " + std::to_string(gossip.port) + " is open between the nodes";
+  if (gossip.isolated || (reachable == 0 && unreachable > 1)) {
+    return "This node is partitioned from the cluster: all other nodes are unreachable" + fix;
+  }
+  if (reachable == 0 && unreachable == 0 && !gossip.error.empty()) {
+    return "This node has not joined the cluster: " + gossip.error + fix;
+  }
+  if (hosts <= 2 || hosts <= gossip.alive) return {};
+  return "Possible network partition: this node reaches only " + std::to_string(reachable) +
+         " of " + std::to_string(reachable + unreachable) + " other nodes" + fix;
+}
+
+void check_gossip(const GossipHealth& gossip, HealthReport& report) {
+  if (gossip.duplicate_id) {
+    return report.fail("gossip", "This node has stopped participating in gossip: " + gossip.error);
+  }
+  const std::string partition = partition_text(gossip);
+  const bool stale = gossip.state_age > kMaxStateAge;
+  if (!partition.empty()) {
+    report.fail("cut_off", partition);
+  } else if (!gossip.error.empty()) {
+    report.add("gossip", stale || !gossip.has_state ? Level::bad : Level::warn,
+               "This node cannot synchronize state with the other nodes: " + gossip.error);
+  } else if (stale) {
+    report.fail("gossip",
+                "This node's state differs from that of the other nodes; restart the daemon to "
+                "resynchronize (connections are not interrupted)");
+  }
+  if (gossip.held_hosts > 0) {
+    report.warn("hosts_held",
+                plural(gossip.held_hosts, "host", "hosts") +
+                    " failed simultaneously, which suggests a network partition: hold-down keeps "
+                    "the affected backends in service, and connections to them may fail");
+  }
+  if (partition.empty()) check_down_nodes(gossip.down, report);
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,51 @@
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "base/member.hpp"
+#include "base/time.hpp"
+#include "daemon/health/health.hpp"
+
+namespace muster::daemon {
+
+/// Tracks which other nodes are down.
+class DownNodes {
+ public:
+  /// A host that is down for this long counts as removed, although gossip lists it for a day.
+  static constexpr std::chrono::hours kRemovedAfter{1};
+
+  struct Addresses {
+    std::vector<std::string> hosts;
+    std::vector<std::string> daemons;  // whose host is up
+  };
+  Addresses update(const std::vector<Member>& members, TimePoint now);
+
+ private:
+  std::map<NodeId, TimePoint> down_since_;
+};
+
+struct GossipHealth {
+  bool has_state = true;
+  std::size_t alive = 1;  // includes this node
+  std::uint16_t port = 0;
+  DownNodes::Addresses down = {};
+  bool isolated = false;       // none of several other nodes is reachable
+  bool duplicate_id = false;   // another node has this node's ID
+  std::size_t held_hosts = 0;  // host failures that hold-down ignores
+  std::string error = {};      // GossipModule::error()
+  std::chrono::nanoseconds state_age{0};
+  bool is_publisher = false;
+  std::string publisher = {};  // the address of another node that publishes, if one is known
+  bool publisher_has_no_master = false;
+};
+
+/// Describes how this node is separated from the cluster, or returns an empty string if it is not.
+std::string partition_text(const GossipHealth& gossip);
+void check_gossip(const GossipHealth& gossip, HealthReport& report);
+
+}  // namespace muster::daemon

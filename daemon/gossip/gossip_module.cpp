@@ -1,0 +1,468 @@
+#include "daemon/gossip/gossip_module.hpp"
+
+#include <algorithm>
+#include <spdlog/spdlog.h>
+#include <stdexcept>
+#include <utility>
+
+#include <boost/asio/post.hpp>
+
+#include "base/hash.hpp"
+#include "base/io/local_addresses.hpp"
+#include "base/io/periodic.hpp"
+#include "base/io/task_group.hpp"
+#include "base/text.hpp"
+#include "config/own_address.hpp"
+#include "daemon/capabilities.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/gossip/agent_address.hpp"
+#include "daemon/gossip/gossip_api.hpp"
+#include "daemon/http/router.hpp"
+#include "gossip/core/key_rings.hpp"
+#include "host/port_owner.hpp"
+#include "mesos/io/observer.hpp"
+#include "metrics/instruments.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr Duration kElectionInterval{500};
+constexpr unsigned kSaveMembersTicks = 60;
+constexpr unsigned kFindAgentTicks = 10;
+/// Members that appear within this time after the start were there before, and have not joined.
+constexpr Duration kInitialSyncTime{10'000};
+
+std::string describe_member_change(const Member& member, bool is_new) {
+  switch (member.status) {
+    case MemberStatus::alive:
+      return is_new ? " joined" : " rejoined";
+    case MemberStatus::left:
+      return " stopped";
+    case MemberStatus::daemon_down:
+      return ": its daemon is down, but its host is up";
+    case MemberStatus::host_down:
+      break;
+  }
+  return ": its host is down";
+}
+
+}  // namespace
+
+GossipModule::GossipModule(Runtime& runtime, ClusterState& state)
+    : runtime_{runtime}, state_{state} {
+  const Config& config = runtime.config;
+  if (!config.gossip.enabled) {
+    const IpAddress unspecified{IpAddress::V4{}};
+    state.cluster().set_self(
+        {}, locate_agent(config.node.agent, unspecified, config.node.v4, config.node.v6).local);
+    return;
+  }
+  publishers_.emplace(config, self());
+  Tags tags = publishers_->endorsement();
+  tags.emplace("version", kVersion);
+  tags.emplace(kCapabilitiesTag, kCapabilities);
+  if (const std::string boot = boot_id(); !boot.empty()) tags.emplace(cluster::kBootKey, boot);
+  const bool is_candidate = config.mesos.has_masters() && signing_error().empty();
+  const bool alone = !config.mesos.has_masters() && config.gossip.join.empty() &&
+                     load_members(config.state.directory).empty();
+  participant_.emplace(state.cluster(), self(), is_candidate ? config.mesos.observer : "no", alone,
+                       std::move(tags), Clock::now());
+  is_publisher_gauge_ = &metrics::gauge(runtime.registry, "muster_cluster_publisher",
+                                        "1 while this node is the publisher");
+  held_hosts_gauge_ = &metrics::gauge(runtime.registry, "muster_cluster_held_host_deaths",
+                                      "Failed hosts whose backends are kept by hold-down because "
+                                      "too many hosts failed simultaneously");
+  read_keys();  // reports an invalid key file before anything runs
+  identity_.store_initial();
+  if (const std::string error = election_error(); !error.empty()) {
+    const auto level = config.mesos.observer == "yes" ? spdlog::level::warn : spdlog::level::info;
+    spdlog::log(level, "cluster: this node cannot become the publisher: {}", error);
+  }
+}
+
+GossipModule::~GossipModule() {
+  stop();
+}
+
+/// Returns why this node cannot publish although it is configured to, or an empty string.
+std::string GossipModule::election_error() const {
+  const Config& config = runtime_.config;
+  return config.mesos.has_masters() && config.mesos.observer != "no" ? signing_error() : "";
+}
+
+void GossipModule::set_observer(mesos::Observer& observer) {
+  observer_ = &observer;
+  if (enabled()) observer.set_active(false);
+}
+
+// ---- Starting and stopping ----
+
+/// Also passes this node's addresses to the components that depend on them.
+gossip::NodeOptions GossipModule::node_options() {
+  const Config& config = runtime_.config;
+  gossip::NodeOptions options;
+  options.id = self();
+  options.epoch = identity_.epoch();
+  options.cluster = config.gossip.cluster;
+  options.keys = read_keys();
+  options.insecure = config.gossip.insecure;
+  options.notary = publishers_->notary();
+  const std::vector<Endpoint> listen = config::gossip_listen(config);
+  options.listen = listen.front();
+  options.listen_also.assign(listen.begin() + 1, listen.end());
+  const bool has_node_address = config.node.v4 || config.node.v6;
+  if (!config.gossip.listen && !has_node_address && (options.insecure || has_keys())) {
+    address_watcher_.enable(config.node.own());
+  }
+  options.advertised = config.gossip.advertise;
+  if (options.advertised.empty() && !options.listen.address.is_unicast()) {
+    const bool dual_stack = options.listen.address.is_v6();  // [::] also accepts IPv4
+    for (const auto& address : {config.node.v4, config.node.v6, config.node.found}) {
+      if (!address || (!dual_stack && !address->is_v4())) continue;
+      options.advertised.push_back({*address, options.listen.port});
+    }
+  }
+  const std::vector<Endpoint> own = options.advertised.empty() ? listen : options.advertised;
+  discovery_.add_seeds(options, own);
+  const IpAddress& address = own.front().address;
+  if (observer_ != nullptr && address.is_unicast()) observer_->set_own_address(address);
+  const AgentAddress agent =
+      locate_agent(config.node.agent, address,
+                   has_node_address ? config.node.v4 : config.node.own(), config.node.v6);
+  state_.cluster().set_self(self(), agent.local);
+  options.agent_endpoint = agent.advertised;
+  election_tags_ = participant_->metadata();
+  options.metadata = metadata();
+  return options;
+}
+
+gossip::NodeCallbacks GossipModule::node_callbacks() {
+  gossip::NodeCallbacks callbacks;
+  callbacks.on_members_changed = [this](const auto& changed) { on_members(changed); };
+  callbacks.on_records = [this](auto records) { replicator_.receive(std::move(records)); };
+  callbacks.on_superseded = [this] {
+    perform(participant_->superseded(*members(), reaches_master(), Clock::now()));
+  };
+  callbacks.on_shard_lost = [this](const std::string& shard) { replicator_.on_shard_lost(shard); };
+  callbacks.on_yield = [this](const Endpoint& other) { identity_.replace(other); };
+  callbacks.on_epoch = [this](std::uint32_t epoch) {
+    if (identity_.duplicate()) return;
+    for (const auto& attached : replicator_.owners()) attached.owner->set_epoch(epoch);
+    identity_.set_epoch(epoch);
+  };
+  callbacks.on_question = [this](const std::string& query, ClusterQueries::Respond respond) {
+    queries_.handle(query, std::move(respond));
+  };
+  callbacks.on_problem = [](const std::string& problem) { spdlog::warn("gossip: {}", problem); };
+  return callbacks;
+}
+
+bool GossipModule::listen() {
+  if (!enabled()) return true;
+  gossip::NodeOptions options = node_options();
+  for (const auto& attached : replicator_.owners()) {
+    attached.owner->set_identity(self(), identity_.epoch(), signing_error().empty());
+  }
+  const Endpoint first = options.listen;
+  std::string addresses = to_string(first);
+  for (const Endpoint& other : options.listen_also) addresses += ", " + to_string(other);
+  const bool has_no_address = options.advertised.empty() && !first.address.is_unicast();
+  auto node = gossip::Node::start(std::move(options), node_callbacks(), runtime_.control(),
+                                  runtime_.registry);
+  if (!node) {
+    const bool has_no_key = node.error() == boost::system::errc::permission_denied;
+    spdlog::error("gossip: cannot listen on {}: {}{}", to_string(first), node.error().message(),
+                  has_no_key ? "; addresses other than loopback require gossip.key_file (64 "
+                               "hexadecimal digits, the same on every node) or gossip.insecure = "
+                               "true"
+                  : has_no_address
+                      ? "; there is no address to advertise to other nodes, so set node.address"
+                      : host::bind_advice(node.error(), {first}, "gossip.listen"));
+    return false;
+  }
+  node_ = std::move(*node);
+  queries_.set_node(*node_);
+  listening_since_ = Clock::now();
+  spdlog::info("gossip: listening on {} as node {}", addresses, self().str());
+  return true;
+}
+
+void GossipModule::start(TaskGroup& tasks) {
+  if (!enabled()) return;
+  tasks.spawn(every(
+      kElectionInterval, [this] { tick(); }, FirstRun::immediately));
+  tasks.spawn(discovery_.run(*node_, observer_));
+}
+
+void GossipModule::stop() {
+  if (node_ != nullptr) node_->stop();
+}
+
+// ---- Tags, keys and records ----
+
+GossipModule::Tags GossipModule::metadata() const {
+  Tags all = tags_;
+  all.insert(election_tags_.begin(), election_tags_.end());
+  return all;
+}
+
+void GossipModule::set_tag(std::string_view key, std::string_view value) {
+  set_tags({{std::string{key}, std::string{value}}});
+}
+
+void GossipModule::set_tags(const Tags& tags) {
+  const Tags before = tags_;
+  for (const auto& [key, value] : tags) {
+    if (value.empty()) {
+      tags_.erase(key);
+    } else {
+      tags_[key] = value;
+    }
+  }
+  if (node_ != nullptr && tags_ != before) node_->set_metadata(metadata());
+}
+
+/// Gossip and Mesos may use different networks. Other nodes then need the agent's ID to find the
+/// tasks of this host.
+void GossipModule::advertise_agent_id() {
+  const auto local = local_addresses();
+  const auto is_local = [&local](const IpAddress& address) {
+    return !address.is_loopback() && std::ranges::find(local, address) != local.end();
+  };
+  const auto& view = state_.view();
+  for (const auto& [id, agent] : view.agents()) {
+    if (view.unseen().contains(id) || std::ranges::none_of(agent->addresses, is_local)) continue;
+    if (id.str().size() <= gossip::kMaxMetadataText) set_tag(cluster::kAgentKey, id.str());
+    return;
+  }
+}
+
+std::vector<gossip::Key> GossipModule::read_keys() {
+  auto keys = read_key_file(runtime_.config.gossip.key_file, "gossip.key_file", gossip::kMaxKeys);
+  key_ids_.clear();
+  for (const gossip::Key& key : keys) key_ids_.push_back(gossip::key_id(key));
+  if (node_ == nullptr) set_tag(gossip::kKeysTag, join(key_ids_, ","));
+  return keys;
+}
+
+std::string GossipModule::reload_keys() {
+  if (!has_keys()) return {};
+  try {
+    if (!node_->set_keys(read_keys())) return "the gossip keys could not be applied";
+    spdlog::info("gossip: loaded {} keys; encrypting with key {}", key_ids_.size(),
+                 key_ids_.front());
+    set_tag(gossip::kKeysTag, join(key_ids_, ","));
+    return {};
+  } catch (const std::runtime_error& error) {  // ConfigError or Unavailable
+    spdlog::error("{}; keeping the current gossip keys", error.what());
+    return error.what();
+  }
+}
+
+void GossipModule::flush() {
+  if (node_ != nullptr) replicator_.flush(*node_);
+}
+
+void GossipModule::write(cluster::OwnShards shards) {
+  if (node_ != nullptr) Replicator::write(*node_, std::move(shards));
+}
+
+// ---- Membership and election ----
+
+gossip::MemberList GossipModule::advertised_members() const {
+  return node_ != nullptr ? node_->members() : std::make_shared<const std::vector<Member>>();
+}
+
+gossip::MemberList GossipModule::members() const {
+  gossip::MemberList all = advertised_members();
+  if (!publishers_ || publishers_->notary() == nullptr) return all;
+  return std::make_shared<const std::vector<Member>>(publishers_->vetted(*all));
+}
+
+std::vector<Member> GossipModule::members_with_tag(std::string_view key) const {
+  std::vector<Member> tagged;
+  const gossip::MemberList all = advertised_members();
+  for (const Member& member : *all) {
+    if (member.status == MemberStatus::alive && member.tag(key)) tagged.push_back(member);
+  }
+  return tagged;
+}
+
+bool GossipModule::reaches_master() const {
+  if (observer_ == nullptr) return false;
+  const mesos::Observer::Status& master = observer_->status();
+  return !master.blind && (master.state == "subscribed" || master.state == "polling");
+}
+
+void GossipModule::tick() {
+  elect();
+  ++ticks_;
+  if (ticks_ % kSaveMembersTicks == 0) discovery_.save_members(*node_);
+  if (ticks_ % kFindAgentTicks == 0) advertise_agent_id();
+}
+
+void GossipModule::elect() {
+  const gossip::MemberList all = members();
+  perform(participant_->decide(*all, reaches_master(), Clock::now()));
+  update_status(*all);
+  // A publisher of an older release does not maintain instance records. While no publisher is
+  // known, the last decision stays.
+  const auto publisher = std::ranges::find(*all, status_.publisher, &Member::id);
+  if (publisher != all->end()) {
+    const ClusterDelta delta =
+        state_.cluster().set_instances_frozen(!has_capability(*publisher, kExclusionsCapability));
+    if (!delta.empty()) state_.deliver(delta);
+  }
+  for (const auto& attached : replicator_.owners()) attached.owner->update(*all);
+  address_watcher_.poll(*node_, status_.alive <= 1);
+  is_publisher_gauge_->Set(participant_->role() == cluster::Role::publisher ? 1 : 0);
+  held_hosts_gauge_->Set(static_cast<double>(status_.held_hosts));
+}
+
+void GossipModule::perform(cluster::Steps steps) {
+  if (steps.observe) spdlog::info("cluster: this node is now {}", to_string(participant_->role()));
+  if (steps.stop_publishing) node_->stop_publishing();
+  if (steps.begin_publishing) node_->begin_publishing(cluster::published_prefixes());
+  if (steps.read_replica) {
+    node_->snapshot([this](auto records) { replicator_.receive(std::move(records)); });
+  }
+  if (observer_ != nullptr) {
+    if (steps.observe) observer_->set_active(*steps.observe);
+    if (steps.observe_anew) observer_->restart();
+  }
+  if (steps.metadata) {
+    election_tags_ = std::move(*steps.metadata);
+    node_->set_metadata(metadata());
+  }
+  if (steps.former != nullptr) {
+    asio::post(runtime_.workers, [former = std::move(steps.former)]() mutable { former.reset(); });
+  }
+}
+
+bool GossipModule::admit(const Observation& observation) {
+  if (!enabled()) return true;
+  cluster::Steps steps;
+  const bool admitted = participant_->admit(observation, Clock::now(), steps);
+  perform(std::move(steps));
+  return admitted;
+}
+
+void GossipModule::update_status(const std::vector<Member>& members) {
+  Status status;
+  status.role = participant_->role();
+  status.held_hosts = state_.cluster().held_hosts();
+  status.known = members.size();
+  for (const Member& member : members) {
+    if (member.status != MemberStatus::alive) continue;
+    ++status.alive;
+    const bool publishes = member.tag(cluster::kRoleKey) == to_string(cluster::Role::publisher);
+    if (!publishes || member.id == self()) continue;
+    status.publisher = member.id;
+    status.publisher_address = member.address();
+    status.publisher_has_no_master = member.tag(cluster::kReachKey) == "no";
+  }
+  if (status.role == cluster::Role::publisher) status.publisher = self();
+  status_ = std::move(status);
+}
+
+void GossipModule::on_members(const std::vector<Member>& changed) {
+  record_member_changes(changed);
+  state_.deliver(state_.cluster().set_members(changed, Clock::now()));
+  std::vector<ShardOwner*> waiting;
+  for (const auto& attached : replicator_.owners()) {
+    if (attached.owner->members_changed(changed)) waiting.push_back(attached.owner);
+  }
+  // An election visits all members, so it is skipped if only live followers have changed.
+  const bool affects_roles = std::ranges::any_of(changed, [](const Member& member) {
+    const auto role = member.tag(cluster::kRoleKey);
+    return member.status != MemberStatus::alive ||
+           (role && role != to_string(cluster::Role::follower));
+  });
+  if (affects_roles) return elect();
+  for (ShardOwner* owner : waiting) owner->update(*members());
+}
+
+void GossipModule::record_member_changes(const std::vector<Member>& changed) {
+  std::vector<std::string> lines;
+  const bool synchronized = Clock::now() - listening_since_ > kInitialSyncTime;
+  for (const Member& member : changed) {
+    if (member.id == self()) continue;
+    const std::string endpoint = member.address_and_port();
+    spdlog::debug("gossip: node {} at {} is {}", member.id.str(), endpoint,
+                  to_string(member.status));
+    const Member* before = state_.cluster().liveness().find(member.id);
+    if (before == nullptr ? !synchronized : before->status == member.status) continue;
+    lines.push_back("node " + endpoint + describe_member_change(member, before == nullptr));
+  }
+  state_.changes().note_members(std::move(lines), std::chrono::system_clock::now());
+}
+
+// ---- API and health ----
+
+void GossipModule::add_routes(Router& router) {
+  router.get("/v1/nodes", {.watchable = true}, [this](const Request&) {
+    return cacheable(
+        [all = members(), id = self()] { return json_response(nodes_json(*all, id)); });
+  });
+  static constexpr const char* kDisabled = "gossip is disabled on this node, so it has no keys";
+  router.command("keys", [this](const json::object&, Control::Peer) {
+    if (!enabled()) return command_error(kDisabled);
+    const gossip::MemberList all = advertised_members();
+    return keys_json(runtime_.config.gossip.key_file.string(), status_.alive,
+                     gossip::key_rings(key_ids_, *all), publishers_->seats(*all));
+  });
+  router.command("reload-keys", [this](const json::object&, Control::Peer peer) {
+    if (!enabled()) return command_error(kDisabled);
+    spdlog::info("control: user {} (pid {}) requested a reload of the gossip keys", peer.uid,
+                 peer.pid);
+    const std::string failure = reload_keys();
+    return failure.empty() ? json::object{{"ok", true}} : command_error(failure);
+  });
+}
+
+std::string GossipModule::error() const {
+  if (const auto& other = identity_.duplicate()) {
+    return "the node at " + to_string(*other) + " has the same node ID as this node";
+  }
+  if (discovery_.join_failed() && status_.alive <= 1) {
+    return "no address in gossip.join is reachable";
+  }
+  return node_ == nullptr ? std::string{} : node_->stats().sync_problem;
+}
+
+void GossipModule::add_status(json::object& status, TimePoint /*now*/) const {
+  status["gossip"] = gossip_status_json(*this, election_error());
+}
+
+void GossipModule::check_health(HealthReport& report) {
+  if (!enabled()) return;
+  const gossip::MemberList all = advertised_members();
+  const auto own = std::ranges::find(*all, self(), &Member::id);
+  const bool has_endpoint = own != all->end() && !own->endpoints.empty();
+  const gossip::NodeStats stats = node_->stats();
+  health_ = {.has_state = state_.is_complete(),
+             .alive = status_.alive,
+             .port = has_endpoint ? own->endpoints.front().port.number() : std::uint16_t{0},
+             .down = down_nodes_.update(*all, report.now),
+             .isolated = stats.isolated,
+             .duplicate_id = identity_.duplicate().has_value(),
+             .held_hosts = status_.held_hosts,
+             .error = error(),
+             .state_age = stats.state_age,
+             .is_publisher = !is_follower(),
+             .publisher = status_.publisher_address,
+             .publisher_has_no_master = status_.publisher_has_no_master};
+  check_gossip(health_, report);
+}
+
+void GossipModule::check_readiness(std::vector<std::string>& reasons) const {
+  if (identity_.duplicate() && state_.is_complete()) {
+    reasons.push_back("this node no longer receives state updates: " + error());
+  }
+}
+
+std::uint64_t GossipModule::revision() const {
+  return mix(mix(status_.alive, status_.known), gossip::hash_text(status_.publisher.str()));
+}
+
+}  // namespace muster::daemon

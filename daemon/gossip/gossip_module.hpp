@@ -1,0 +1,141 @@
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cluster/core/participant.hpp"
+#include "daemon/gossip/address_watcher.hpp"
+#include "daemon/gossip/cluster_query.hpp"
+#include "daemon/gossip/gossip_health.hpp"
+#include "daemon/gossip/node_identity.hpp"
+#include "daemon/gossip/peer_discovery.hpp"
+#include "daemon/gossip/publishers.hpp"
+#include "daemon/gossip/replicator.hpp"
+#include "daemon/runtime.hpp"
+#include "gossip/io/node.hpp"
+
+namespace muster::daemon {
+
+/// Connects this node to the others: membership, the publisher election, this node's tags, and
+/// replication. Without gossip, there are no members, and tags and records go nowhere.
+class GossipModule final : public Module {
+ public:
+  using Tags = std::map<std::string, std::string>;
+
+  /// The result of the last election, which is at most half a second old.
+  struct Status {
+    cluster::Role role = cluster::Role::follower;
+    NodeId publisher;               // empty if none is known
+    std::string publisher_address;  // of another node that publishes
+    bool publisher_has_no_master = false;
+    std::size_t alive = 0;
+    std::size_t known = 0;
+    std::size_t held_hosts = 0;  // host failures that hold-down ignores
+  };
+
+  GossipModule(Runtime& runtime, ClusterState& state);
+  ~GossipModule() override;
+
+  /// Opens the sockets and joins the cluster. Returns false after logging an error.
+  bool listen();
+  /// Leaves the cluster gracefully. Call it after the control thread has stopped.
+  void stop();
+  void add_routes(Router& router) override;
+  void start(TaskGroup& tasks) override;
+  void add_status(boost::json::object& status, TimePoint now) const override;
+  void check_health(HealthReport& report) override;
+  void check_readiness(std::vector<std::string>& reasons) const override;
+  std::uint64_t revision() const override;
+
+  /// Routes the records of one shard kind to `owner`. Call it from a module's constructor.
+  void attach(cluster::ShardKind kind, ShardOwner& owner) { replicator_.attach(kind, owner); }
+  /// Advertises a key and value to all nodes. An empty value removes the tag.
+  void set_tag(std::string_view key, std::string_view value);
+  /// Like set_tag(), but other nodes see all the changes together.
+  void set_tags(const Tags& tags);
+  /// Replicates the pending records of the cluster state and of all owners.
+  void flush();
+  void write(cluster::OwnShards shards);
+  ClusterQueries& queries() noexcept { return queries_; }
+
+  /// Lets the election start and stop the connection to the Mesos master.
+  void set_observer(mesos::Observer& observer);
+  /// Returns true if the cluster state should apply this observation of the master.
+  bool admit(const Observation& observation);
+
+  bool has_keys() const { return !key_ids_.empty(); }
+  /// Reads the key file again. Returns an error, in which case the keys stay unchanged.
+  std::string reload_keys();
+
+  bool enabled() const noexcept { return participant_.has_value(); }
+  /// Returns true if this node depends on another node for the master's state.
+  bool is_follower() const noexcept {
+    return enabled() && status_.role != cluster::Role::publisher;
+  }
+  const NodeId& self() const noexcept { return identity_.id(); }
+  const Status& status() const noexcept { return status_; }
+  /// Returns the input of the last health check, or null without gossip.
+  const GossipHealth* health() const noexcept { return enabled() ? &health_ : nullptr; }
+  /// Returns all members, without the role tags of nodes that may not publish. Never null.
+  gossip::MemberList members() const;
+  /// Returns all members with unverified role tags. The pointer changes only with the list.
+  gossip::MemberList advertised_members() const;
+  /// Returns the live members that advertise the tag.
+  std::vector<Member> members_with_tag(std::string_view key) const;
+  /// Returns true if nodes accept the records of this member.
+  bool may_write(const Member& member) const {
+    return !publishers_ || publishers_->may_write(member);
+  }
+  /// Returns why other nodes reject this node's records, or an empty string if they accept them.
+  std::string signing_error() const { return publishers_ ? publishers_->hindrance() : ""; }
+  /// Returns why this node cannot join or synchronize, or an empty string.
+  std::string error() const;
+  /// Returns how long this node's replica has differed from the others. Requires gossip.
+  std::chrono::nanoseconds state_age() const { return node_->stats().state_age; }
+
+ private:
+  std::string election_error() const;
+  std::vector<gossip::Key> read_keys();
+  gossip::NodeOptions node_options();
+  gossip::NodeCallbacks node_callbacks();
+  Tags metadata() const;
+  void advertise_agent_id();
+  bool reaches_master() const;
+  void tick();
+  void elect();
+  void perform(cluster::Steps steps);
+  void update_status(const std::vector<Member>& members);
+  void on_members(const std::vector<Member>& changed);
+  void record_member_changes(const std::vector<Member>& changed);
+
+  Runtime& runtime_;
+  ClusterState& state_;
+  NodeIdentity identity_{runtime_};
+  Replicator replicator_{runtime_, state_};
+  PeerDiscovery discovery_{runtime_};
+  AddressWatcher address_watcher_{runtime_};
+  ClusterQueries queries_{runtime_.control(), *this};
+  mesos::Observer* observer_ = nullptr;  // null if no masters are configured
+  // These are empty or null without gossip.
+  std::optional<Publishers> publishers_;
+  std::optional<cluster::Participant> participant_;
+  prometheus::Gauge* is_publisher_gauge_ = nullptr;
+  prometheus::Gauge* held_hosts_gauge_ = nullptr;
+  std::unique_ptr<gossip::Node> node_;  // null until listen()
+
+  Tags election_tags_;
+  Tags tags_;
+  std::vector<std::string> key_ids_;  // the first key encrypts
+  Status status_;
+  DownNodes down_nodes_;
+  GossipHealth health_;
+  TimePoint listening_since_{};
+  unsigned ticks_ = 0;
+};
+
+}  // namespace muster::daemon

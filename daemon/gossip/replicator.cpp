@@ -1,0 +1,106 @@
+#include "daemon/gossip/replicator.hpp"
+
+#include <algorithm>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include <boost/asio/post.hpp>
+
+#include "base/io/bulk.hpp"
+#include "daemon/cluster_state.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr std::size_t kInboxSlice = 500;  // records; about 10 ms of work
+static_assert(cluster::kMaxVips <= gossip::kMaxShardRecords, "all VIPs are in one shard");
+
+std::vector<gossip::RecordWrite> encode_records(std::vector<cluster::RecordWrite> records) {
+  std::vector<gossip::RecordWrite> encoded;
+  encoded.reserve(records.size());
+  for (cluster::RecordWrite& record : records) {
+    encoded.push_back({cluster::to_octets(record.shard), cluster::to_octets(record.key),
+                       std::move(record.value)});
+  }
+  return encoded;
+}
+
+}  // namespace
+
+void Replicator::write(gossip::Node& node, cluster::OwnShards shards) {
+  for (const cluster::ShardId& shard : shards.take) node.own(cluster::to_octets(shard));
+  if (!shards.writes.empty()) node.publish(encode_records(std::move(shards.writes)));
+  for (const cluster::ShardId& shard : shards.leave) node.disown(cluster::to_octets(shard));
+}
+
+void Replicator::flush(gossip::Node& node) {
+  cluster::Cluster& cluster = state_.cluster();
+  if (auto records = cluster.take_writes(); !records.empty()) {
+    node.publish(encode_records(std::move(records)));
+  }
+  write(node, cluster.take_own());
+  for (const Attachment& attached : owners_) write(node, attached.owner->take_writes());
+  if (auto claims = cluster.take_claims(); !claims.empty()) {
+    spdlog::info(
+        "cluster: {} VIP addresses assigned on this node differ from the cluster state; reporting "
+        "them to the publisher",
+        claims.size());
+    node.offer(cluster::to_octets(cluster::ShardId{cluster::ShardKind::claims, {}}),
+               encode_records(std::move(claims)));
+  }
+}
+
+/// Returns owners_.size() for the kinds of the cluster state.
+std::size_t Replicator::owner_index(cluster::ShardKind kind) const {
+  return static_cast<std::size_t>(std::ranges::find(owners_, kind, &Attachment::kind) -
+                                  owners_.begin());
+}
+
+void Replicator::receive(std::vector<gossip::RecordWrite> records) {
+  if (!records.empty()) inbox_.push_back({std::move(records)});
+  if (!applying_) apply_slice();
+}
+
+void Replicator::apply_slice() {
+  applying_ = !inbox_.empty();
+  if (!applying_) return;
+  Batch& batch = inbox_.front();
+  const std::size_t end = std::min(batch.records.size(), batch.next + kInboxSlice);
+  std::vector<std::vector<cluster::RecordWrite>> by_owner(owners_.size() + 1);
+  by_owner.back().reserve(end - batch.next);
+  for (; batch.next < end; ++batch.next) {
+    gossip::RecordWrite& record = batch.records[batch.next];
+    auto parsed = cluster::parse_write(record.shard, record.key, std::move(record.value));
+    if (parsed) {
+      by_owner[owner_index(parsed->shard.kind)].push_back(std::move(*parsed));
+    } else {
+      log_once_.warn("cluster: skipped a replicated record: " +
+                     std::string{to_string(parsed.error())});
+    }
+  }
+  if (end == batch.records.size()) {
+    // Freeing thousands of strings would stall the control thread.
+    asio::post(runtime_.workers, [done = std::move(batch.records)]() mutable { done.clear(); });
+    inbox_.pop_front();
+  }
+  state_.deliver(state_.cluster().replicate(by_owner.back(), Clock::now()));
+  for (std::size_t i = 0; i < owners_.size(); ++i) {
+    if (!by_owner[i].empty()) owners_[i].owner->receive(by_owner[i]);
+  }
+  post_bulk(runtime_.control(), [this] { apply_slice(); });
+}
+
+void Replicator::on_shard_lost(const std::string& encoded_shard) {
+  const auto shard = cluster::parse_shard(encoded_shard);
+  if (!shard || shard->kind == cluster::ShardKind::drain) return;
+  const std::size_t index = owner_index(shard->kind);
+  if (index < owners_.size() && owners_[index].owner->lost(*shard)) return;
+  log_once_.warn("cluster: another node is also publishing the tasks of Mesos agent " +
+                 shard->agent.str() +
+                 "; this node reclaims them at most every 30 s. Check that only one node polls "
+                 "this Mesos agent");
+  state_.cluster().own_lost(*shard, Clock::now());
+  state_.deliver(state_.cluster().replicate({}, Clock::now()));
+}
+
+}  // namespace muster::daemon

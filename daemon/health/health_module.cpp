@@ -1,0 +1,111 @@
+#include "daemon/health/health_module.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "daemon/cluster_state.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/health/node_rules.hpp"
+#include "daemon/http/responses.hpp"
+#include "daemon/mesos/mesos_module.hpp"
+#include "metrics/instruments.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// Estimates the share of open descriptors from the lowest free number, because counting is slow.
+double descriptor_usage() {
+  rlimit limit{};
+  if (::getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == 0) return 0;
+  const int lowest = ::fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+  if (lowest < 0) return errno == EMFILE ? 1 : 0;
+  ::close(lowest);
+  return static_cast<double>(lowest) / static_cast<double>(limit.rlim_cur);
+}
+
+json::object cluster_status_json(const ClusterState& state, const MesosModule& mesos,
+                                 TimePoint now) {
+  const auto status = state.cluster().status(now);
+  const auto& view = state.view();
+  const std::size_t external = cluster::has_external(view) ? 1 : 0;
+  return {
+      {"complete", status.complete},
+      {"recovering", is_recovering(status, mesos.master_status())},
+      {"age_seconds", seconds_since(state.confirmed_at(), now)},
+      {"held_tasks", status.held_tasks},
+      {"held_seconds", seconds_since(status.held_since.value_or(TimePoint{}), now)},
+      {"tasks", view.tasks().size()},
+      {"agents", view.agents().size() - external},
+      {"frameworks", view.frameworks().size() - external},
+      {"masters", view.masters().size()},
+      {"vips", view.vips().size()},
+      {"speaking_agents", status.speakers},
+      {"unseen_agents", view.unseen().size()},
+      {"silent_agents", json_array(mesos.nodes_with_silent_agent())},
+  };
+}
+
+}  // namespace
+
+HealthModule::HealthModule(Runtime& runtime, const ClusterState& state, const GossipModule& gossip,
+                           const MesosModule& mesos)
+    : runtime_{runtime},
+      state_{state},
+      gossip_{gossip},
+      mesos_{mesos},
+      gauges_{metrics::gauge_family(
+          runtime.registry, "muster_problem",
+          "1 while this node has a problem of this kind, as listed in /v1/status")} {}
+
+void HealthModule::add_status(json::object& status, TimePoint now) const {
+  status["cluster"] = cluster_status_json(state_, mesos_, now);
+}
+
+void HealthModule::check_readiness(std::vector<std::string>& reasons) const {
+  if (state_.is_complete()) return;
+  const auto* const master = mesos_.master_status();
+  reasons.push_back("no complete state from a Mesos master yet" +
+                    reason_suffix(master == nullptr ? "" : master->last_error) +
+                    reason_suffix(gossip_.error()));
+}
+
+HealthReport HealthModule::collect() const {
+  HealthReport report{.now = Clock::now()};
+  for (Module* module : runtime_.modules) module->check_health(report);
+  check_state_source(state_.cluster().status(report.now), mesos_.master_status(), gossip_.health(),
+                     report);
+  check_certificates(std::chrono::system_clock::to_time_t(std::chrono::system_clock::now()),
+                     report);
+  check_descriptors(descriptor_usage(), report);
+  return report;
+}
+
+void HealthModule::evaluate() {
+  HealthReport report = collect();
+  const HealthTracker::Changes changes = tracker_.update(std::move(report.findings), report.now);
+  for (const auto& problem : changes.started) {
+    spdlog::warn("problem ({}): {}", problem.kind, problem.text);
+  }
+  for (const auto& problem : changes.resolved) {
+    const auto lasted =
+        std::chrono::duration_cast<std::chrono::seconds>(report.now - problem.since);
+    spdlog::info("problem ({}) resolved after {} s", problem.kind, lasted.count());
+  }
+  const auto& problems = tracker_.problems();
+  for (const Kind& kind : kKinds) {
+    const bool present = std::ranges::find(problems, kind.name, &Finding::kind) != problems.end();
+    gauges_.Add({{"kind", std::string{kind.name}}}).Set(present ? 1 : 0);
+  }
+  // Only the first readiness is logged, because later failures are logged as problems.
+  if (logged_ready_ || !runtime_.readiness_failures().empty()) return;
+  logged_ready_ = true;
+  spdlog::info("node is ready: {} tasks, {} named VIPs", state_.view().tasks().size(),
+               state_.view().vips().size());
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,38 @@
+#pragma once
+
+#include "daemon/health/health.hpp"
+#include "daemon/runtime.hpp"
+
+namespace muster::daemon {
+
+class ClusterState;
+class GossipModule;
+class MesosModule;
+
+/// Collects the findings of all modules, and logs and exports the resulting problems. It also
+/// reports on the cluster state as a whole, which depends on both Mesos and gossip.
+class HealthModule final : public Module {
+ public:
+  HealthModule(Runtime& runtime, const ClusterState& state, const GossipModule& gossip,
+               const MesosModule& mesos);
+
+  void add_status(boost::json::object& status, TimePoint now) const override;
+  void check_readiness(std::vector<std::string>& reasons) const override;
+
+  /// Runs the health rules of all modules. Call it once a second.
+  void evaluate();
+  const HealthTracker& tracker() const noexcept { return tracker_; }
+
+ private:
+  HealthReport collect() const;
+
+  Runtime& runtime_;
+  const ClusterState& state_;
+  const GossipModule& gossip_;
+  const MesosModule& mesos_;
+  HealthTracker tracker_;
+  prometheus::Family<prometheus::Gauge>& gauges_;
+  bool logged_ready_ = false;
+};
+
+}  // namespace muster::daemon

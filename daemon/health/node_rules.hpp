@@ -1,0 +1,29 @@
+#pragma once
+
+#include <cstdint>
+
+#include "cluster/core/cluster.hpp"
+#include "daemon/gossip/gossip_health.hpp"
+#include "daemon/health/health.hpp"
+#include "mesos/io/observer.hpp"
+
+// The health rules that belong to no single feature.
+namespace muster::daemon {
+
+/// Reports a missing or stale cluster state. `master` is null if no masters are configured, and
+/// `gossip` if gossip is disabled.
+void check_state_source(const cluster::Cluster::Status& cluster,
+                        const mesos::Observer::Status* master, const GossipHealth* gossip,
+                        HealthReport& report);
+
+/// Returns true if the master is waiting for its agents. The cluster also holds its state while
+/// credentials hide all tasks, but that does not end by itself. `master` may be null.
+bool is_recovering(const cluster::Cluster::Status& cluster, const mesos::Observer::Status* master);
+
+/// Evaluates the certificates that the modules have added to the report.
+void check_certificates(std::int64_t unix_time, HealthReport& report);
+
+/// `used` is the share of the process's file descriptors that are open, from 0 to 1.
+void check_descriptors(double used, HealthReport& report);
+
+}  // namespace muster::daemon

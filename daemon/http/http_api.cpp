@@ -1,0 +1,175 @@
+#include "daemon/http/http_api.hpp"
+
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "base/hash.hpp"
+#include "base/io/task_group.hpp"
+#include "config/own_address.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/health/health_module.hpp"
+#include "daemon/http/blocking_queries.hpp"
+#include "host/port_owner.hpp"
+#include "metrics/page/page.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// Identifies this process. The value grows with every start.
+const std::string& start_id() {
+  static const std::string id = std::to_string(
+      std::chrono::duration_cast<Duration>(std::chrono::system_clock::now().time_since_epoch())
+          .count());
+  return id;
+}
+
+json::array problems_json(const HealthTracker& tracker, TimePoint now) {
+  return json_array(tracker.problems(), [now](const HealthTracker::Problem& problem) {
+    return json::object{{"kind", problem.kind},
+                        {"level", to_string(problem.level)},
+                        {"text", problem.text},
+                        {"since_seconds", seconds_since(problem.since, now)}};
+  });
+}
+
+json::object own_node_json(const Config& config) {
+  json::array addresses;
+  for (const auto& address : {config.node.v4, config.node.v6, config.node.found}) {
+    if (address) addresses.emplace_back(address->to_string());
+  }
+  if (addresses.empty()) {
+    const auto found = host::find_own_address(config::route_targets(config), Duration{0});
+    if (found) addresses.emplace_back(found->address.to_string());
+  }
+  return {{"addresses", std::move(addresses)}};
+}
+
+}  // namespace
+
+HttpApi::HttpApi(Runtime& runtime, const ClusterState& state, const HealthModule& health,
+                 const Router& router)
+    : runtime_{runtime}, state_{state}, health_{health}, router_{router} {
+  const Config& config = runtime.config;
+  // muster's own DNS names are safe from DNS rebinding, because no one else controls them.
+  std::vector<std::string> hosts = config.metrics.allowed_hosts;
+  hosts.emplace_back("thisnode.thisdcos.directory");
+  for (const Endpoint& at : config.metrics.listen) add_listener("metrics.listen", at, hosts, false);
+  if (!config.dns.enabled) return;
+  hosts.insert(hosts.end(), {'.' + config.dns.domain, ".thisdcos.directory"});
+  for (const Endpoint& at : config.dns.http_listen)
+    add_listener("dns.http_listen", at, hosts, true);
+}
+
+void HttpApi::add_listener(const char* key, const Endpoint& endpoint,
+                           std::vector<std::string> hosts, bool mesos_dns_only) {
+  auto blocking = std::make_shared<BlockingQueries>(runtime_.responses, [this] {
+    std::uint64_t revision = 0;
+    for (const Module* module : runtime_.modules) {
+      revision = mix(revision, module->revision());
+    }
+    return revision;
+  });
+  auto server = std::make_unique<metrics::HttpServer>(
+      runtime_.control(), runtime_.responses,
+      metrics::HttpOptions{
+          .listen = endpoint, .allowed_hosts = std::move(hosts), .machine_name = true},
+      runtime_.registry, [this, mesos_dns_only, blocking](const metrics::HttpRequest& request) {
+        return dispatch(Request{request}, mesos_dns_only, *blocking);
+      });
+  listeners_.push_back({std::move(server), endpoint, key});
+}
+
+bool HttpApi::listen() {
+  for (const auto& [server, endpoint, key] : listeners_) {
+    if (const auto done = server->start(); !done) {
+      spdlog::error("http: cannot listen on {}: {}{}", to_string(endpoint), done.error().message(),
+                    host::bind_advice(done.error(), {endpoint}, key));
+      return false;
+    }
+  }
+  return true;
+}
+
+void HttpApi::log_startup() const {
+  for (const Listener& listener : listeners_) {
+    spdlog::info("http: listening on {} ({})", to_string(listener.server->bound()), listener.key);
+  }
+}
+
+void HttpApi::start(TaskGroup& tasks) {
+  for (const Listener& listener : listeners_) tasks.spawn(listener.server->run());
+}
+
+void HttpApi::add_routes(Router& router) {
+  router.get("/healthz", {}, [](const Request&) { return text_reply(200, "ok"); });
+  router.get("/readyz", {}, [this](const Request&) {
+    const std::vector<std::string> reasons = runtime_.readiness_failures();
+    return reasons.empty() ? text_reply(200, "ready") : text_reply(503, join(reasons, "\n"));
+  });
+  router.get("/v1/status", {}, [this](const Request&) {
+    return Reply{[status = status_json()] { return json_response(status); }, Cost::none};
+  });
+}
+
+Reply HttpApi::dispatch(const Request& request, bool mesos_dns_only,
+                        BlockingQueries& blocking) const {
+  if (!mesos_dns_only) {
+    if (auto page = metrics::page_response(request.path)) {
+      return [page = *std::move(page)] { return page; };
+    }
+    if (request.path == "/metrics") return [this] { return runtime_.exposition.render(); };
+  }
+  const Router::Route* const route = router_.find(request);
+  Reply reply;
+  if (route != nullptr && (route->options.mesos_dns || !mesos_dns_only)) {
+    auto handle = [this, route, request] {
+      const bool available = !route->options.needs_state || state_.is_complete();
+      return available ? route->handler(request) : not_ready_reply(runtime_);
+    };
+    reply = route->options.watchable ? blocking.serve(request, std::move(handle)) : handle();
+  }
+  return reply ? with_headers(std::move(reply)) : text_reply(404, "not found: " + request.path);
+}
+
+/// Adds the headers that identify the process and give the age of the cluster state.
+Reply HttpApi::with_headers(Reply reply) const {
+  if (reply.wait) {
+    reply.wait = [this, wait = std::move(reply.wait)] { return with_headers_later(wait); };
+  } else if (reply.make) {
+    std::string age;
+    if (state_.confirmed_at() != TimePoint{}) {
+      const auto elapsed = Clock::now() - state_.confirmed_at();
+      age = std::to_string(std::chrono::floor<std::chrono::seconds>(elapsed).count());
+    }
+    reply.make = [make = std::move(reply.make), age = std::move(age)] {
+      HttpResponse response = make();
+      response.headers.emplace_back("Muster-Start", start_id());
+      if (!age.empty()) response.headers.emplace_back("Muster-Age", age);
+      return response;
+    };
+  }
+  return reply;
+}
+
+asio::awaitable<Reply> HttpApi::with_headers_later(
+    std::function<asio::awaitable<Reply>()> wait) const {
+  Reply reply = co_await wait();
+  co_return with_headers(std::move(reply));
+}
+
+json::object HttpApi::status_json() const {
+  const TimePoint now = Clock::now();
+  const std::vector<std::string> reasons = runtime_.readiness_failures();
+  json::object status{
+      {"version", kVersion},
+      {"uptime_seconds", seconds_since(runtime_.started, now)},
+      {"problems", problems_json(health_.tracker(), now)},
+      {"ready", reasons.empty()},
+      {"not_ready", json_array(reasons)},
+      {"node", own_node_json(runtime_.config)},
+  };
+  for (const Module* module : runtime_.modules) module->add_status(status, now);
+  return status;
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,102 @@
+#include "daemon/lb/drain.hpp"
+
+#include <chrono>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "daemon/capabilities.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/http/router.hpp"
+
+namespace muster::daemon {
+namespace {
+
+std::string drain_argument(const json::object& request, const char* key) {
+  const json::value* const value = request.if_contains(key);
+  return value != nullptr && value->is_string() ? std::string{value->get_string()} : std::string{};
+}
+
+/// Task IDs are unique only within a framework. An empty `framework` matches all frameworks.
+std::vector<TaskKey> find_drain_targets(const cluster::Table& view, const TaskId& id,
+                                        const std::string& framework, bool drain) {
+  std::vector<TaskKey> found;
+  for (const auto& [framework_id, known] : view.frameworks()) {
+    if (!framework.empty() && framework != known->name && framework != framework_id.str()) continue;
+    TaskKey key{framework_id, id};
+    // A drain can be undone while its task is missing, so that the task serves when it returns.
+    if (view.tasks().contains(key) || (!drain && view.drains().contains(key))) {
+      found.push_back(std::move(key));
+    }
+  }
+  return found;
+}
+
+json::object drain_json(const std::string& task, bool drained, const GossipModule& gossip) {
+  json::array ignored_by;
+  for (const UndrainedNode& node : undrained_nodes(*gossip.advertised_members())) {
+    ignored_by.push_back(json::object{{"address", node.address},
+                                      {"reason", node.outdated ? "outdated" : "daemon_down"}});
+  }
+  return {{"ok", true},
+          {"task", task},
+          {"drained", drained},
+          {"gossip", gossip.enabled()},
+          {"ignored_by", std::move(ignored_by)}};
+}
+
+json::object set_drained(ClusterState& state, const GossipModule& gossip,
+                         const json::object& request, bool drain, Control::Peer peer) {
+  const std::string id = drain_argument(request, "task");
+  if (id.empty()) return command_error("the request needs a task ID in the string field \"task\"");
+  if (const std::string error = gossip.signing_error(); !error.empty()) {
+    return command_error("other nodes would reject the change: " + error +
+                         "; run the command on a node that has a listed signing key");
+  }
+  const std::string framework = drain_argument(request, "framework");
+  const auto keys = find_drain_targets(state.view(), TaskId{id}, framework, drain);
+  if (keys.empty()) {
+    return command_error(!state.delivered_complete()
+                             ? "this node has not received the cluster state yet; try again"
+                             : "no task " + (framework.empty() ? "" : "of " + framework + ' ') +
+                                   "has the ID " + id + "; `muster tasks` lists the IDs");
+  }
+  if (keys.size() > 1) {
+    return command_error("several frameworks have a task " + id + "; select one with --framework");
+  }
+  const auto delta = state.cluster().set_drained(keys.front(), drain, Clock::now(),
+                                                 std::chrono::system_clock::now());
+  if (!delta) {
+    return command_error("the limit of " + std::to_string(cluster::kMaxDrains) +
+                         " drained and undrained tasks is reached; stop some of these tasks first");
+  }
+  spdlog::info("control: user {} (pid {}) {} task {}", peer.uid, peer.pid,
+               drain ? "drained" : "undrained", id);
+  state.deliver(*delta);
+  state.schedule_save();  // the delta is empty if the task is already out of service
+  return drain_json(id, drain, gossip);
+}
+
+}  // namespace
+
+std::vector<UndrainedNode> undrained_nodes(std::span<const Member> members) {
+  std::vector<UndrainedNode> nodes;
+  for (const Member& member : members) {
+    if (member.status == MemberStatus::left || member.status == MemberStatus::host_down) continue;
+    const bool outdated = !has_capability(member, kExclusionsCapability);
+    if (outdated || member.status != MemberStatus::alive)
+      nodes.push_back({member.address(), outdated});
+  }
+  return nodes;
+}
+
+void add_drain_commands(Router& router, ClusterState& state, const GossipModule& gossip) {
+  for (const bool drain : {true, false}) {
+    router.command(drain ? "drain" : "undrain",
+                   [&state, &gossip, drain](const json::object& request, Control::Peer peer) {
+                     return set_drained(state, gossip, request, drain, peer);
+                   });
+  }
+}
+
+}  // namespace muster::daemon

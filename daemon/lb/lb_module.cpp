@@ -1,0 +1,263 @@
+#include "daemon/lb/lb_module.hpp"
+
+#include <algorithm>
+#include <set>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include <boost/asio/post.hpp>
+
+#include "base/io/periodic.hpp"
+#include "base/io/worker.hpp"
+#include "base/text.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/config.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/lb/drain.hpp"
+#include "host/namespace_directories.hpp"
+#include "host/upstreams.hpp"
+#include "lb/io/driver_choice.hpp"
+#include "metrics/instruments.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr Duration kMaintenanceInterval{10'000};
+
+std::set<AgentId> unreachable_agents_on_live_hosts(const cluster::Cluster& cluster) {
+  std::set<AgentId> agents = cluster.view().unseen();
+  std::erase_if(agents, [&cluster](const AgentId& id) {
+    const auto agent = cluster.view().agent(id);
+    return agent != nullptr && cluster.liveness().down().covers(*agent);
+  });
+  return agents;
+}
+
+bool can_open_driver(const Config& config) {
+  lb::DriverConfig options = config::driver_config(config.lb);
+  options.needed = config::needed_addresses(config);
+  const auto driver = lb::make_driver(config.lb.driver, options.table, config.lb.ipset_helper);
+  return driver && (*driver)->open(options);
+}
+
+}  // namespace
+
+LbModule::LbModule(Runtime& runtime, ClusterState& state, GossipModule& gossip)
+    : runtime_{runtime},
+      state_{state},
+      gossip_{gossip},
+      static_vips_{runtime, state, gossip},
+      guard_{runtime, state.static_vips(), gossip,
+             [this](lb::ReservedAddresses reserved) {
+               if (running_) balancer_->set_reserved(std::move(reserved));
+             }},
+      balancer_{make_balancer()},
+      resets_{runtime.control(), runtime.conntrack, state.view()},
+      api_{state, balancer_.get()},
+      unserved_family_{metrics::gauge_family(
+          runtime.registry, "muster_vip_without_backends",
+          "1 for a declared VIP that has no usable backend; the number of series is limited")} {}
+
+std::unique_ptr<lb::Balancer> LbModule::make_balancer() {
+  const Config& config = runtime_.config;
+  if (!config.lb.enabled) return nullptr;
+  auto driver = lb::make_driver(config.lb.driver, "muster", config.lb.ipset_helper);
+  if (!driver) throw ConfigError{"lb.driver: " + driver.error().message()};
+  lb::BalancerOptions options = config::balancer_options(config);
+  options.on_verdict = [this](std::string what, std::string text) {
+    state_.changes().note(std::move(what), std::move(text), std::chrono::system_clock::now());
+  };
+  auto balancer = std::make_unique<lb::Balancer>(runtime_.control(), std::move(*driver), options,
+                                                 runtime_.registry);
+  runtime_.exposition.add(balancer->connections());
+  return balancer;
+}
+
+// ---- Startup ----
+
+bool LbModule::acquire_lock() {
+  if (balancer_ == nullptr) return true;
+  auto lock = host::OnlyOne::acquire();
+  if (!lock) {
+    spdlog::error(
+        "lb: another muster daemon is already load balancing on this node; stop it, or set "
+        "lb.enabled = false for this daemon");
+    return false;
+  }
+  lock_.emplace(std::move(*lock));
+  if (!lock_->taken()) {
+    spdlog::warn("lb: cannot check whether another muster daemon is load balancing on this node");
+  }
+  return true;
+}
+
+bool LbModule::take_over_kernel() {
+  if (balancer_ == nullptr) return true;
+  const auto done = balancer_->start();
+  running_ = done.has_value();
+  if (running_) return true;
+  const std::string detail = balancer_->status().last_error;
+  const std::string reason = (detail.empty() ? "" : detail + ": ") + done.error().message();
+  // Only a start with other privileges or another configuration can fix these errors.
+  if (done.error() == lb::Errc::not_permitted || done.error() == lb::Errc::bad_range) {
+    spdlog::error("lb: {}", reason);
+    return false;
+  }
+  // DNS and gossip remain useful, and maintain() tries the driver again.
+  spdlog::error("lb: load balancing is unavailable, so this node does not resolve VIP names: {}",
+                reason);
+  return true;
+}
+
+void LbModule::check_previous_run() {
+  if (running_) {
+    asio::post(runtime_.disk, [config = runtime_.config] {
+      host::record_namespace_directories(config.state.directory, config.lb.namespace_folders);
+    });
+    return clean_former_namespaces();
+  }
+  if (lb::present() == 0) return;
+  if (!lock_ && !host::OnlyOne::acquire()) return;  // the rules belong to another running daemon
+  stale_rules_ =
+      "rules from a previous run still route traffic using stale state; run `muster cleanup` to "
+      "remove them";
+  spdlog::warn("lb: load balancing is off, but {}", stale_rules_);
+}
+
+/// Removes the rules from the namespaces that lb.namespace_folders no longer includes.
+void LbModule::clean_former_namespaces() {
+  asio::post(runtime_.workers, [config = runtime_.config] {
+    const std::vector<std::string> former =
+        host::former_namespace_directories(config.state.directory, config.lb.namespace_folders);
+    const lb::Beside done =
+        lb::cleanup_beside(former, config.lb.namespace_folders, config.lb.namespace_helper);
+    const std::string prefix = "lb: lb.namespace_folders does not include " + join(former) +
+                               "; in the network namespaces listed there, ";
+    if (!done.removed.empty()) spdlog::info("{}rules from a previous run were removed", prefix);
+    if (done.problem.empty()) return;
+    spdlog::info(
+        "{}rules from a previous run may still be active ({}); stop muster and run `muster "
+        "cleanup` to remove them",
+        prefix, done.problem);
+  });
+}
+
+void LbModule::declare_initial_vips() {
+  set_name_servers(host::system_upstreams(runtime_.config.dns.listen).servers);
+  static_vips_.declare_initial();
+}
+
+void LbModule::restore(const ClusterDelta& saved) {
+  if (running_) balancer_->restore(saved);
+}
+
+void LbModule::log_startup() const {
+  if (running_) {
+    spdlog::info("lb: using the {} driver", balancer_->status().driver);
+  } else if (balancer_ == nullptr) {
+    spdlog::info("lb: disabled (lb.enabled = false)");
+  }
+}
+
+void LbModule::start(TaskGroup& tasks) {
+  if (running_) {
+    tasks.spawn(balancer_->run());
+    tasks.spawn(resets_.run());
+  }
+  tasks.spawn(every(
+      kMaintenanceInterval, [this] { return maintain(); }, FirstRun::immediately));
+}
+
+void LbModule::start_static_vips(TaskGroup& tasks) {
+  static_vips_.start(tasks);
+  guard_.start(tasks);
+}
+
+// ---- Operation ----
+
+/// Notices an operator's fixes: `muster cleanup`, a loaded kernel module or a released iptables
+/// lock.
+asio::awaitable<void> LbModule::maintain() {
+  // Failed starts queue on the lock's socket, whose backlog holds about 100 connections.
+  if (lock_) lock_->dismiss();
+  if (!stale_rules_.empty()) {
+    auto checking =
+        on_worker_abandonable<bool>(runtime_.workers, [] { return lb::present() == 0; });
+    if (co_await std::move(checking)) stale_rules_.clear();
+  }
+  if (balancer_ == nullptr || running_) co_return;
+  auto probe = [config = runtime_.config] { return can_open_driver(config); };
+  auto probing = on_worker_abandonable<bool>(runtime_.workers, std::move(probe));
+  if (!co_await std::move(probing)) co_return;
+  spdlog::warn("lb: a load balancer driver is now available; restarting");
+  runtime_.restart();
+}
+
+void LbModule::reload() {
+  static_vips_.reload();
+  set_name_servers(host::system_upstreams(runtime_.config.dns.listen).servers);
+}
+
+void LbModule::record(const ClusterDelta& delta) {
+  guard_.record(delta);
+  resets_.record(delta);
+  unserved_.apply(delta, Clock::now());
+}
+
+void LbModule::apply(const ClusterDelta& delta) {
+  if (running_) balancer_->apply(delta);
+}
+
+void LbModule::set_overlay(lb::forward::OverlayTraffic traffic) {
+  if (balancer_ != nullptr) balancer_->set_overlay(std::move(traffic));
+}
+
+// ---- API and health ----
+
+void LbModule::add_routes(Router& router) {
+  router.get("/v1/vips", {.needs_state = true, .parameter = "since"},
+             [this](const Request& request) { return api_.changes(request); });
+  router.get("/v1/vips", {.needs_state = true, .watchable = true},
+             [this](const Request& request) { return api_.list(request); });
+  add_drain_commands(router, state_, gossip_);
+}
+
+void LbModule::add_status(json::object& status, TimePoint now) const {
+  status["lb"] = lb_status_json(balancer_.get(), stale_rules_, now);
+}
+
+void LbModule::check_health(HealthReport& report) {
+  LbHealth health{.stale_rules = stale_rules_, .static_vip_problems = static_vips_.problems()};
+  lb::UnservedVips::ConnectionOutages outages;
+  if (balancer_ != nullptr) {
+    health.balancer = balancer_->status();
+    health.foreign_changes = foreign_changes_.update(health.balancer->foreign_changes, report.now);
+    outages = balancer_->check_outages();
+  }
+  health.unserved =
+      unserved_.check(report.now, outages, unreachable_agents_on_live_hosts(state_.cluster()));
+  export_unserved(health.unserved.names);
+  check_lb(health, report);
+}
+
+void LbModule::export_unserved(const std::vector<std::string>& names) {
+  std::erase_if(unserved_gauges_, [&](const auto& entry) {
+    const bool recovered = std::ranges::find(names, entry.first) == names.end();
+    if (recovered) unserved_family_.Remove(entry.second);
+    return recovered;
+  });
+  for (const std::string& name : names) {
+    prometheus::Gauge& gauge = unserved_family_.Add({{"name", name}});
+    gauge.Set(1);
+    unserved_gauges_.emplace(name, &gauge);
+  }
+}
+
+void LbModule::check_readiness(std::vector<std::string>& reasons) const {
+  if (balancer_ == nullptr) return;
+  if (const auto status = balancer_->status(); !status.healthy) {
+    reasons.push_back("the kernel's load balancer rules are out of sync: " + status.last_error);
+  }
+}
+
+}  // namespace muster::daemon

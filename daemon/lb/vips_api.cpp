@@ -1,0 +1,154 @@
+#include "daemon/lb/vips_api.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string_view>
+
+#include "base/io/local_addresses.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/lb/dry_run.hpp"
+#include "metrics/http_encoding.hpp"
+
+namespace muster::daemon {
+namespace {
+
+// The interval between refreshes is a multiple of their cost. It is longer in a quiet cluster,
+// where only connection counts change.
+constexpr Duration kMinRefreshInterval{2'000};
+constexpr int kRefreshFactor = 50;
+constexpr int kQuietRefreshFactor = 500;
+constexpr Duration kMaxQuietInterval{10'000};
+/// After a change, the kernel update, slow start and related changes follow within this time.
+constexpr Duration kSettleTime{5'000};
+constexpr std::size_t kMaxOpenVips = 20;
+/// Active clients have one of the last few versions.
+constexpr std::size_t kMaxCachedResponses = 8;
+
+/// Returns nothing unless `text` is a comma-separated list of at most kMaxOpenVips numbers.
+std::optional<std::set<std::uint64_t>> parse_vip_ids(std::string_view text) {
+  std::set<std::uint64_t> ids;
+  while (!text.empty()) {
+    const std::string_view part = text.substr(0, text.find(','));
+    text.remove_prefix(std::min(part.size() + 1, text.size()));
+    const auto id = parse_number<std::uint64_t>(part);
+    if (!id || ids.size() == kMaxOpenVips) return std::nullopt;
+    ids.insert(*id);
+  }
+  return ids;
+}
+
+/// Exceeds all versions of the previous run, because each version lasts over a millisecond.
+std::uint64_t initial_feed_version() {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return static_cast<std::uint64_t>(std::chrono::duration_cast<Duration>(now).count());
+}
+
+json::array vips_json(const VipFeed::Vips& vips, const VipFilter& filter, bool planned) {
+  json::array list;
+  for (const auto& vip : vips) {
+    if (!filter.matches(vip)) continue;
+    json::object entry = vip_json(vip);
+    if (planned) entry.emplace("planned", true);
+    list.push_back(std::move(entry));
+  }
+  return list;
+}
+
+}  // namespace
+
+/// The part of a VIP list that the control thread provides. Another thread completes it.
+struct VipsApi::Sample {
+  VipFeed::Vips vips = {};
+  std::function<void(VipFeed::Vips&)> count_connections = {};
+  std::function<ClusterDelta()> cluster = {};  // set instead if load balancing is disabled
+  VipFeed::Tasks tasks = {};
+  Duration cost{0};
+
+  VipFeed::Vips plan() const {
+    const std::vector<IpAddress> node = local_addresses();
+    return plan_vips(cluster(), {node.begin(), node.end()});
+  }
+};
+
+VipsApi::VipsApi(const ClusterState& state, const lb::Balancer* balancer)
+    : state_{state}, balancer_{balancer}, feed_{initial_feed_version()} {}
+
+VipsApi::Sample VipsApi::take_sample() const {
+  if (balancer_ == nullptr) return {.cluster = deferred_snapshot(state_.view())};
+  return {.vips = balancer_->vips(), .count_connections = balancer_->recount()};
+}
+
+Reply VipsApi::list(const Request& request) const {
+  return {
+      [sample = take_sample(), filter = VipFilter{request.text("vip"), state_.view()}]() mutable {
+        if (sample.cluster) return list_response(vips_json(sample.plan(), filter, true));
+        if (sample.count_connections) sample.count_connections(sample.vips);
+        return list_response(vips_json(sample.vips, filter, false));
+      },
+      Cost::listing};
+}
+
+/// Returns true if a refresh is due, and then counts it as done.
+bool VipsApi::start_refresh(TimePoint now) {
+  const auto& history = state_.changes().all();
+  const std::uint64_t latest = history.empty() ? 0 : history.front().id;
+  if (std::exchange(latest_change_, latest) != latest) changed_at_ = now;
+  const Duration cost = refresh_cost_.load();
+  Duration interval = std::max(kMinRefreshInterval, cost * kRefreshFactor);
+  if (now - changed_at_ > kSettleTime) {
+    interval = std::max(interval, std::min(kMaxQuietInterval, cost * kQuietRefreshFactor));
+  }
+  if (now - refreshed_at_ < interval) return false;
+  refreshed_at_ = now;
+  return true;
+}
+
+void VipsApi::refresh_feed(const Sample& sample) {
+  VipFeed::Vips vips = sample.vips;
+  if (sample.count_connections) sample.count_connections(vips);
+  const TimePoint started = Clock::now();
+  feed_.update(sample.cluster ? sample.plan() : std::move(vips), sample.tasks);
+  cache_.clear();
+  refresh_cost_ = sample.cost + std::chrono::ceil<Duration>(Clock::now() - started);
+}
+
+HttpResponse VipsApi::feed_response(const Selection& selection) {
+  const std::uint64_t since = feed_.has_history_since(selection.since) ? selection.since : 0;
+  const std::size_t first = selection.since == 0 ? selection.first : 0;
+  const bool shared = selection.open.empty() && selection.filter.empty();
+  if (const auto cached = cache_.find({since, first}); shared && cached != cache_.end()) {
+    return cached->second;
+  }
+  HttpResponse response{.body = first > 0 ? feed_.first(first, selection.filter)
+                                          : feed_.changes(since, selection.open, selection.filter)};
+  if (!shared || cache_.size() >= kMaxCachedResponses) return response;
+  metrics::compress(response);
+  return cache_.emplace(std::pair{since, first}, std::move(response)).first->second;
+}
+
+Reply VipsApi::changes(const Request& request) {
+  const auto since = request.number<std::uint64_t>("since");
+  const auto open = parse_vip_ids(request.text("open"));
+  const auto first = request.number<std::size_t>("first");
+  if (!since) return text_reply(400, "since: expected a number, 0 for everything");
+  if (!open) return text_reply(400, "open: expected up to 20 VIP IDs, like 3,17");
+  if (!first && request.has("first")) return text_reply(400, "first: expected a number of VIPs");
+  std::shared_ptr<Sample> sample;
+  if (const TimePoint now = Clock::now(); start_refresh(now)) {
+    sample = std::make_shared<Sample>(take_sample());
+    sample->tasks = state_.view().list();
+    sample->cost = std::chrono::ceil<Duration>(Clock::now() - now);
+  }
+  Selection selection{*since, first.value_or(0), *open,
+                      VipFilter{request.text("vip"), state_.view()}};
+  return {[this, sample = std::move(sample), selection = std::move(selection)] {
+            if (sample) refresh_feed(*sample);
+            if (feed_.is_loaded()) return feed_response(selection);
+            return text_response("the VIP list is still loading; retry the request\n", 503);
+          },
+          Cost::listing};
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,58 @@
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "daemon/http/router.hpp"
+#include "daemon/lb/vip_feed.hpp"
+
+namespace muster::daemon {
+
+class ClusterState;
+
+/// Serves /v1/vips. `balancer` is null if load balancing is disabled, and the responses then show
+/// the VIPs that the node would serve.
+class VipsApi {
+ public:
+  VipsApi(const ClusterState& state, const lb::Balancer* balancer);
+
+  Reply list(const Request& request) const;
+  /// Serves `?since=N&open=ID,ID`, the changes after version N, and `?since=0&first=M`, the first M
+  /// VIPs. All clients share one sample of the VIPs, which is refreshed at most every 2 s and only
+  /// on request. Clients that have the same version also share the response.
+  Reply changes(const Request& request);
+
+ private:
+  struct Sample;
+  struct Selection {
+    std::uint64_t since = 0;
+    std::size_t first = 0;  // 0 selects all VIPs
+    std::set<std::uint64_t> open = {};
+    VipFilter filter;
+  };
+
+  Sample take_sample() const;
+  bool start_refresh(TimePoint now);
+  void refresh_feed(const Sample& sample);
+  HttpResponse feed_response(const Selection& selection);
+
+  const ClusterState& state_;
+  const lb::Balancer* balancer_;
+  std::atomic<Duration> refresh_cost_{Duration{0}};
+
+  // The control thread owns these members.
+  std::uint64_t latest_change_ = 0;
+  TimePoint changed_at_{};
+  TimePoint refreshed_at_{};
+
+  // The response thread owns these members.
+  VipFeed feed_;
+  std::map<std::pair<std::uint64_t, std::size_t>, HttpResponse> cache_;  // by `since` and `first`
+};
+
+}  // namespace muster::daemon

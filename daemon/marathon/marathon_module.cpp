@@ -1,0 +1,232 @@
+#include "daemon/marathon/marathon_module.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <set>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "base/io/periodic.hpp"
+#include "base/io/task_group.hpp"
+#include "cluster/core/join_deltas.hpp"
+#include "daemon/capabilities.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/config.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr Duration kHoldCheckInterval{1'000};  // precise enough for timeouts of 10 s and more
+
+std::int64_t current_unix_time() {
+  return std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
+}
+
+}  // namespace
+
+MarathonModule::MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip)
+    : state_{state}, gossip_{gossip} {
+  gossip.attach(cluster::ShardKind::marathon, *this);
+  if (runtime.config.marathon.urls.empty()) return;
+  status_.configured = true;
+  client_ = std::make_unique<marathon::Client>(
+      runtime.control(), runtime.workers, config::marathon_options(runtime.config.marathon),
+      runtime.registry,
+      [this](const MarathonUpdate& update) { deliver(checks_.observe(update, Clock::now())); },
+      [this](const FrameworkId& framework) { return checks_.known(framework); },
+      [this](const std::vector<TaskId>& tasks) { return find_framework(tasks); });
+  if (gossip.enabled()) return;  // update() activates the client
+  checks_.elect(true);
+  client_->set_active(true);
+}
+
+void MarathonModule::start(TaskGroup& tasks) {
+  if (client_ == nullptr) return;
+  tasks.spawn(client_->run());
+  // Without gossip, nothing calls update().
+  tasks.spawn(every(kHoldCheckInterval, [this] { release_held_tasks(); }));
+}
+
+void MarathonModule::release_held_tasks() {
+  const auto changes = gate_.release(checks_, Clock::now());
+  if (!changes.empty()) state_.deliver(state_.cluster().set_checked(changes));
+}
+
+std::optional<ClusterDelta> MarathonModule::hold_new_tasks(const ClusterDelta& delta) {
+  restart_times_.note(delta, current_unix_time());
+  const auto changes = gate_.hold(delta, checks_, Clock::now());
+  if (changes.empty()) return std::nullopt;
+  ClusterDelta held = delta;
+  cluster::join(held, state_.cluster().set_checked(changes));
+  return held;
+}
+
+FrameworkId MarathonModule::find_framework(const std::vector<TaskId>& tasks) const {
+  const cluster::Table& view = state_.view();
+  for (const auto& framework : view.frameworks()) {
+    for (const TaskId& task : tasks) {
+      if (view.rows().contains({framework.first, task})) return framework.first;
+    }
+  }
+  return {};
+}
+
+void MarathonModule::deliver(cluster::Checks::Changes changes) {
+  for (auto& released : gate_.release(checks_, Clock::now())) {
+    changes.push_back(std::move(released));
+  }
+  for (const Problem& problem : checks_.take_problems()) {
+    log_once_.warn(problem.where + ": " + problem.what);
+  }
+  state_.deliver(state_.cluster().set_checked(changes));
+  const auto apps = checks_.take_apps();
+  if (!apps.empty()) state_.deliver(state_.cluster().set_apps(apps));
+}
+
+// ---- Gossip ----
+
+void MarathonModule::set_identity(const NodeId& self, std::uint32_t epoch, bool may_write) {
+  checks_.set_self(self, epoch);
+  if (client_ == nullptr) return;
+  if (may_write) {
+    election_ = std::make_unique<cluster::Watch>(self, Clock::now());
+  } else {
+    spdlog::warn(
+        "marathon: this node will not connect to Marathon: gossip.publishers is set, and this node "
+        "has no signing key from that list");
+  }
+}
+
+void MarathonModule::set_epoch(std::uint32_t epoch) {
+  checks_.set_self(gossip_.self(), epoch);
+}
+
+void MarathonModule::receive(std::span<const cluster::RecordWrite> records) {
+  deliver(checks_.hear(records, Clock::now()));
+}
+
+bool MarathonModule::lost(const cluster::ShardId& shard) {
+  checks_.lost(shard, Clock::now());
+  return true;
+}
+
+bool MarathonModule::members_changed(std::span<const Member> changed) {
+  const auto changes = checks_.set_members(changed, Clock::now());
+  if (!changes.empty()) deliver(changes);
+  return false;
+}
+
+/// Runs the election of the node that connects to Marathon.
+void MarathonModule::update(std::span<const Member> members) {
+  const TimePoint now = Clock::now();
+  if (const auto changes = checks_.on_timer(now); !changes.empty()) deliver(changes);
+  release_held_tasks();
+  if (election_ != nullptr) {
+    NodeId watcher;
+    for (const auto& [framework, marathon] : checks_.marathons()) {
+      if (marathon.counts) watcher = NodeId{marathon.watcher.node};
+    }
+    checks_.elect(election_->decide(
+        members, {gossip_.status().publisher, watcher, client_->status().reachable}, now));
+    if (checks_.take_wants_snapshot(now)) client_->set_active(false);
+    client_->set_active(checks_.is_watching());
+    gossip_.set_tag(cluster::kMarathonKey, election_->says());
+  }
+  update_status(members);
+}
+
+// ---- Status ----
+
+/// A remote watcher counts as connected only once it has also written records, because a node
+/// advertises "yes" before its first request.
+void MarathonModule::update_status(std::span<const Member> members) {
+  MarathonStatus status{.configured = election_ != nullptr};
+  for (const Member& member : members) {
+    if (member.status != MemberStatus::alive) continue;
+    if (const auto advertised = member.tag(cluster::kMarathonKey)) {
+      status.configured = true;
+      const bool watches = std::ranges::any_of(checks_.marathons(), [&member](const auto& entry) {
+        return entry.second.watcher.node == member.id.str() && !entry.second.own;
+      });
+      status.reachable = status.reachable || (watches && advertised == "yes");
+    }
+    if (!member.tag(kCapabilitiesTag)) status.outdated_nodes.push_back(member.address());
+  }
+  std::ranges::sort(status.outdated_nodes);
+  status_ = std::move(status);
+}
+
+MarathonStatus MarathonModule::current_status() const {
+  MarathonStatus status = status_;
+  if (client_ == nullptr) return status;
+  status.reachable = status.reachable || client_->status().reachable;
+  for (const auto& server : client_->status().servers) {
+    if (status.error.empty()) status.error = server.last_error;
+  }
+  return status;
+}
+
+void MarathonModule::add_status(boost::json::object& status, TimePoint now) const {
+  status["marathon"] = marathon_status_json(current_status(), checks_, client_.get(), state_.view(),
+                                            *gossip_.advertised_members(), now);
+}
+
+void MarathonModule::check_health(HealthReport& report) {
+  check_marathon(current_status(), report);
+}
+
+// ---- Scheduler ----
+
+Scheduler::Connection MarathonModule::connection() const {
+  const MarathonStatus status = current_status();
+  if (status.reachable) return Connection::connected;
+  return status.configured ? Connection::unreachable : Connection::unconfigured;
+}
+
+AppName MarathonModule::parse_app(const std::string& text) const {
+  AppName name{text};
+  for (const auto& [id, marathon] : checks_.marathons()) {
+    if (marathon.find_app_status(name.prefix()) != nullptr) name.note_app_exists();
+  }
+  return name;
+}
+
+std::optional<std::size_t> MarathonModule::configured_instances(
+    std::span<const std::shared_ptr<const Task>> tasks) const {
+  std::set<const MarathonAppStatus*> apps;
+  std::size_t total = 0;
+  for (const auto& task : tasks) {
+    const auto marathon = checks_.marathons().find(task->framework_id);
+    if (marathon == checks_.marathons().end()) return std::nullopt;
+    const MarathonAppStatus* const app = marathon->second.find_app_status(task_prefix(task->id));
+    if (app == nullptr || !app->instances) return std::nullopt;
+    if (apps.insert(app).second) total += *app->instances;
+  }
+  return total;
+}
+
+std::map<TaskKey, std::string> MarathonModule::health_reasons() const {
+  const std::int64_t now = current_unix_time();
+  std::map<TaskKey, std::string> reasons;
+  for (const auto& [key, since] : gate_.held()) {
+    reasons.emplace(key, "waiting for Marathon to report the task");
+  }
+  for (const auto& [framework, marathon] : checks_.marathons()) {
+    if (!marathon.counts) continue;
+    for (const auto& [id, task] : marathon.tasks) {
+      if (task.health == Health::pending) {
+        reasons.emplace(task.key, task.cause == kReadinessCause
+                                      ? "waiting for the Marathon readiness check"
+                                      : "waiting for the first Marathon health check");
+      } else if (task.health == Health::unhealthy) {
+        const auto ago = std::max<std::int64_t>(now - task.since_seconds, 0);
+        reasons.emplace(task.key, "Marathon health check failed " + std::to_string(ago) + " s ago" +
+                                      reason_suffix(task.cause));
+      }
+    }
+  }
+  return reasons;
+}
+
+}  // namespace muster::daemon

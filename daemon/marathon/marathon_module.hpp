@@ -1,0 +1,69 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "base/io/log_once.hpp"
+#include "cluster/core/task_gate.hpp"
+#include "cluster/core/watch.hpp"
+#include "daemon/gossip/shard_owner.hpp"
+#include "daemon/marathon/marathon_status.hpp"
+#include "daemon/marathon/restart_times.hpp"
+#include "daemon/runtime.hpp"
+#include "daemon/scheduler.hpp"
+
+namespace muster::daemon {
+
+class ClusterState;
+class GossipModule;
+
+/// Applies Marathon's state to the cluster view, from the local client if this node is the watcher
+/// and from replicated records otherwise.
+class MarathonModule final : public Module, public Scheduler, private ShardOwner {
+ public:
+  MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip);
+
+  void start(TaskGroup& tasks) override;
+  void add_status(boost::json::object& status, TimePoint now) const override;
+  void check_health(HealthReport& report) override;
+
+  /// Call this with every delta before applying it. If it adds tasks that must wait for Marathon,
+  /// returns a replacement in which they are pending.
+  std::optional<ClusterDelta> hold_new_tasks(const ClusterDelta& delta);
+
+  Connection connection() const override;
+  AppName parse_app(const std::string& text) const override;
+  std::map<TaskKey, std::string> health_reasons() const override;
+  std::optional<std::size_t> configured_instances(
+      std::span<const std::shared_ptr<const Task>> tasks) const override;
+  std::optional<std::int64_t> restart_time(const TaskKey& task) const override {
+    return restart_times_.find(task);
+  }
+
+ private:
+  void set_identity(const NodeId& self, std::uint32_t epoch, bool may_write) override;
+  void set_epoch(std::uint32_t epoch) override;
+  void receive(std::span<const cluster::RecordWrite> records) override;
+  bool lost(const cluster::ShardId& shard) override;
+  cluster::OwnShards take_writes() override { return checks_.take_own(); }
+  bool members_changed(std::span<const Member> changed) override;
+  void update(std::span<const Member> members) override;
+
+  MarathonStatus current_status() const;
+  void update_status(std::span<const Member> members);
+  void deliver(cluster::Checks::Changes changes);
+  void release_held_tasks();
+  FrameworkId find_framework(const std::vector<TaskId>& tasks) const;
+
+  ClusterState& state_;
+  GossipModule& gossip_;
+  cluster::Checks checks_;
+  cluster::TaskGate gate_;
+  RestartTimes restart_times_;
+  std::unique_ptr<marathon::Client> client_;  // null without a [marathon] section
+  std::unique_ptr<cluster::Watch> election_;  // null without gossip or without a client
+  MarathonStatus status_;                     // without the local client's part
+  LogOnce log_once_;
+};
+
+}  // namespace muster::daemon

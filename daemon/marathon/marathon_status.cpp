@@ -1,0 +1,78 @@
+#include "daemon/marathon/marathon_status.hpp"
+
+#include <algorithm>
+
+#include "base/text.hpp"
+#include "daemon/http/responses.hpp"
+
+namespace muster::daemon {
+namespace {
+
+json::array servers_json(const marathon::Client* client, TimePoint now) {
+  if (client == nullptr) return {};
+  return json_array(client->status().servers, [now](const auto& server) {
+    return json::object{{"url", server.url},
+                        {"framework_id", server.framework.str()},
+                        {"version", server.version},
+                        {"state", server.state},
+                        {"last_answer_seconds", seconds_since(server.last_answer, now)},
+                        {"last_error", server.last_error}};
+  });
+}
+
+/// Returns the address of the node that is connected to this Marathon.
+std::string watcher_name(const cluster::Checks::Marathon& marathon,
+                         const std::vector<Member>& members) {
+  if (marathon.own) return "this node";
+  const auto node = std::ranges::find_if(members, [&marathon](const Member& member) {
+    return member.id.str() == marathon.watcher.node && member.status == MemberStatus::alive;
+  });
+  return node == members.end() ? "nobody" : node->address();
+}
+
+}  // namespace
+
+json::object marathon_status_json(const MarathonStatus& status, const cluster::Checks& checks,
+                                  const marathon::Client* client, const cluster::Table& view,
+                                  const std::vector<Member>& members, TimePoint now) {
+  json::array marathons;
+  for (const auto& [id, marathon] : checks.marathons()) {
+    const auto framework = view.frameworks().get(id);
+    const auto unhealthy = std::ranges::count_if(
+        marathon.tasks, [](const auto& task) { return task.second.health == Health::unhealthy; });
+    const auto checked = std::ranges::count_if(
+        marathon.tasks, [](const auto& task) { return task.second.health != Health::unchecked; });
+    const std::string polling_reason =
+        marathon.has_status() ? marathon.connection.connection.polling_reason : std::string{};
+    marathons.push_back(json::object{{"framework_id", id.str()},
+                                     {"framework", framework == nullptr ? "" : framework->name},
+                                     {"asked_by", watcher_name(marathon, members)},
+                                     {"apps", marathon.apps.size()},
+                                     {"checked_tasks", checked},
+                                     {"unhealthy_tasks", unhealthy},
+                                     {"polling_reason", polling_reason}});
+  }
+  return {{"wanted", status.configured},
+          {"answered", status.reachable},
+          {"asks", client != nullptr && checks.is_watching()},
+          {"marathons", std::move(marathons)},
+          {"servers", servers_json(client, now)},
+          {"nodes_without", json_array(status.outdated_nodes)}};
+}
+
+void check_marathon(const MarathonStatus& status, HealthReport& report) {
+  if (!status.configured) return;
+  std::vector<std::string> parts;
+  if (!status.reachable) {
+    parts.push_back("Marathon is unreachable, so its health check results are stale" +
+                    reason_suffix(status.error));
+  }
+  if (!status.outdated_nodes.empty()) {
+    parts.push_back("Marathon health checks are ignored on " +
+                    some_of(status.outdated_nodes, kMaxListed) +
+                    " because muster is too old there; upgrade it");
+  }
+  if (!parts.empty()) report.warn("marathon", join(parts, "; "));
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,31 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include <boost/json/object.hpp>
+
+#include "cluster/core/checks.hpp"
+#include "cluster/core/table.hpp"
+#include "daemon/health/health.hpp"
+#include "marathon/io/client.hpp"
+
+// The Marathon module's status section and health rule.
+namespace muster::daemon {
+
+struct MarathonStatus {
+  bool configured = false;                       // some node has a [marathon] section
+  bool reachable = false;                        // such a node can reach a Marathon
+  std::string error = {};                        // of this node's client
+  std::vector<std::string> outdated_nodes = {};  // too old to use the results
+};
+
+/// `client` is null if this node has no [marathon] section.
+boost::json::object marathon_status_json(const MarathonStatus& status,
+                                         const cluster::Checks& checks,
+                                         const marathon::Client* client, const cluster::Table& view,
+                                         const std::vector<Member>& members, TimePoint now);
+
+void check_marathon(const MarathonStatus& status, HealthReport& report);
+
+}  // namespace muster::daemon

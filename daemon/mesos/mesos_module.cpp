@@ -1,0 +1,162 @@
+#include "daemon/mesos/mesos_module.hpp"
+
+#include <algorithm>
+#include <map>
+#include <spdlog/spdlog.h>
+#include <string_view>
+#include <utility>
+
+#include "base/io/periodic.hpp"
+#include "base/io/task_group.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/config.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/mesos/mesos_status.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr Duration kSilenceCheckInterval{5'000};
+constexpr Duration kAgentSilence{30'000};  // longer than a restart of the Mesos agent
+
+/// The gossip tag that says who reports the node's tasks: "agent" or "master".
+constexpr std::string_view kSourceTag = "source";
+/// The gossip tag that is "yes" while the node's local Mesos agent does not respond.
+constexpr std::string_view kAgentSilentTag = "agent_silent";
+
+void add_certificates(const std::map<std::string, http::Validity>& certificates,
+                      const std::string& peer, const std::string& key, HealthReport& report) {
+  for (const auto& [owner, validity] : certificates) {
+    report.certificates.push_back({owner == "client"
+                                       ? "This node's client certificate (" + key + ')'
+                                       : "The Mesos " + peer + "'s certificate",
+                                   validity.begins, validity.ends});
+  }
+}
+
+}  // namespace
+
+MesosModule::MesosModule(Runtime& runtime, ClusterState& state, GossipModule& gossip)
+    : runtime_{runtime}, state_{state}, gossip_{gossip} {
+  const Config& config = runtime.config;
+  if (config.mesos.has_masters()) {
+    observer_ = std::make_unique<mesos::Observer>(
+        runtime.control(), runtime.workers, config::observer_options(config.mesos),
+        runtime.registry, [this](Observation observation) {
+          if (!gossip_.admit(observation)) return;
+          report_master_activity();
+          state_.observe(std::move(observation));
+        });
+    gossip.set_observer(*observer_);
+  }
+  if (config.mesos.source_is_agent) {
+    agent_ = std::make_unique<mesos::AgentPoller>(
+        runtime.control(), runtime.workers, config::agent_options(config), runtime.registry,
+        [this](const Observation& observation) {
+          state_.deliver_and_continue(state_.cluster().observe_agent(
+              observation, Clock::now(), std::chrono::system_clock::now()));
+        });
+  }
+  gossip.set_tag(kSourceTag, agent_ != nullptr ? "agent" : "master");
+}
+
+void MesosModule::start(TaskGroup& tasks) {
+  if (observer_ != nullptr) tasks.spawn(observer_->run());
+  if (agent_ == nullptr) return;
+  spdlog::info("cluster: polling the local Mesos agent at {} for tasks", agent_->status().agent);
+  tasks.spawn(agent_->run());
+  tasks.spawn(every(kSilenceCheckInterval, [this] { check_agent_silence(); }));
+}
+
+/// While the local agent does not respond, the master reports its tasks instead.
+void MesosModule::check_agent_silence() {
+  const auto& status = agent_->status();
+  const TimePoint now = Clock::now();
+  const TimePoint last_response = std::max(status.last_answer, runtime_.started);
+  const bool silent = status.state != "polling" && now - last_response > kAgentSilence;
+  if (silent) state_.deliver(state_.cluster().agent_silent(now));
+  gossip_.set_tag(kAgentSilentTag, silent ? "yes" : "");
+}
+
+/// Updates the age of the state, from the master's last event or from the publisher's.
+void MesosModule::poll() {
+  if (!state_.is_complete()) return;
+  const GossipModule::Status& roles = gossip_.status();
+  if (!gossip_.is_follower()) {
+    if (observer_ != nullptr) state_.confirm(observer_->status().last_event);
+  } else if (roles.alive > 1 && !roles.publisher.empty() && !roles.publisher_has_no_master) {
+    state_.confirm(Clock::now() - gossip_.state_age());
+  }
+}
+
+/// The polling interval of a slow master can exceed the silence that the cluster tolerates, so a
+/// polled master always counts as active. A master that hides all tasks never does.
+void MesosModule::report_master_activity() {
+  const auto* const master = master_status();
+  if (master == nullptr || master->blind) return;
+  state_.cluster().hear_master(master->state == "polling" ? Clock::now() : master->last_event);
+}
+
+void MesosModule::request_snapshot_if_needed() {
+  if (observer_ != nullptr && state_.cluster().take_wants_snapshot(Clock::now())) {
+    observer_->restart();
+  }
+}
+
+const mesos::Observer::Status* MesosModule::master_status() const {
+  return observer_ == nullptr ? nullptr : &observer_->status();
+}
+
+std::vector<std::string> MesosModule::nodes_with_silent_agent() const {
+  std::vector<std::string> addresses;
+  for (const Member& member : gossip_.members_with_tag(kAgentSilentTag)) {
+    addresses.push_back(member.address());
+  }
+  return addresses;
+}
+
+std::string MesosModule::label_error(const TaskId& task) const {
+  std::string error;
+  if (observer_ != nullptr) error = observer_->label_errors().find(task);
+  if (error.empty() && agent_ != nullptr) error = agent_->label_errors().find(task);
+  return error;
+}
+
+void MesosModule::add_status(boost::json::object& status, TimePoint now) const {
+  status["observation"] = observation_json(master_status(), gossip_, now);
+  status["agent"] = agent_json(agent_ == nullptr ? nullptr : &agent_->status(),
+                               state_.cluster().status(now), now);
+}
+
+void MesosModule::check_health(HealthReport& report) {
+  // An idle observer remembers certificates that may have been replaced since.
+  if (observer_ != nullptr && is_active(observer_->status())) {
+    add_certificates(observer_->certificates(), "master", "mesos.cert_file", report);
+  }
+  if (agent_ != nullptr) {
+    add_certificates(agent_->certificates(), "agent", "mesos.agent_cert_file", report);
+  }
+  check_agents(agent_ == nullptr ? nullptr : &agent_->status(), stopped_reporters(), report);
+}
+
+/// Returns the gracefully stopped nodes that still own the task list of a running Mesos agent.
+std::vector<std::string> MesosModule::stopped_reporters() const {
+  std::map<std::string_view, const Member*> stopped;
+  const gossip::MemberList members = gossip_.advertised_members();
+  for (const Member& member : *members) {
+    if (member.status == MemberStatus::left) stopped.emplace(member.id.str(), &member);
+  }
+  std::vector<std::string> addresses;
+  if (stopped.empty()) return addresses;
+  const cluster::Table& view = state_.view();
+  for (const auto& [agent, reporter] : view.speakers()) {
+    const auto node = stopped.find(reporter.node);
+    const bool running = view.agent(agent) != nullptr && !view.unseen().contains(agent);
+    if (running && !reporter.resigned && node != stopped.end()) {
+      addresses.push_back(node->second->address());
+    }
+  }
+  return addresses;
+}
+
+}  // namespace muster::daemon

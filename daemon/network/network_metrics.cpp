@@ -1,0 +1,45 @@
+#include "daemon/network/network_metrics.hpp"
+
+#include <algorithm>
+
+#include "daemon/network/overlay_state.hpp"
+
+namespace muster::daemon {
+
+NetworkMetrics::NetworkMetrics(prometheus::Registry& registry)
+    : peers_{metrics::gauge(registry, "muster_network_nodes",
+                            "Other nodes that this node routes overlay network traffic to")},
+      reduced_paths_{metrics::gauge(registry, "muster_network_smaller_paths",
+                                    "Nodes whose path MTU is smaller than the interface MTU")},
+      repairs_{metrics::counter(registry, "muster_network_mended_total",
+                                "Repairs of the overlay network's kernel entries")},
+      capacity_{metrics::gauge_family(registry, "muster_network_addresses",
+                                      "Container addresses in this node's subnets")},
+      used_{metrics::gauge_family(registry, "muster_network_addresses_used",
+                                  "Container addresses in use on this node")} {}
+
+void NetworkMetrics::update(const OverlayState& state, std::size_t peers) {
+  const network::Overlay::Status& kernel = state.overlay->status();
+  peers_.Set(static_cast<double>(peers));
+  reduced_paths_.Set(static_cast<double>(state.prober.reduced_mtus().size()));
+  repairs_.Increment(static_cast<double>(kernel.repairs) - repairs_.Value());
+  const auto& networks = state.config.networks.all;
+  std::erase_if(by_network_, [&](const auto& entry) {
+    if (std::ranges::find(networks, entry.first, &ContainerNetwork::name) != networks.end()) {
+      return false;
+    }
+    capacity_.Remove(entry.second.first);
+    used_.Remove(entry.second.second);
+    return true;
+  });
+  for (const ContainerNetwork& network : networks) {
+    auto& [capacity, used] = by_network_[network.name];
+    capacity = &capacity_.Add({{"network", network.name}});
+    used = &used_.Add({{"network", network.name}});
+    const auto count = kernel.container_counts.find(network.name);
+    capacity->Set(static_cast<double>(state.capacity(network)));
+    used->Set(count == kernel.container_counts.end() ? 0 : count->second);
+  }
+}
+
+}  // namespace muster::daemon

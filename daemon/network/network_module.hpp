@@ -1,0 +1,100 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/steady_timer.hpp>
+
+#include "base/io/log_once.hpp"
+#include "daemon/gossip/shard_owner.hpp"
+#include "daemon/network/container_settings.hpp"
+#include "daemon/network/network_metrics.hpp"
+#include "daemon/network/overlay_state.hpp"
+#include "daemon/runtime.hpp"
+
+namespace muster::daemon {
+
+class ClusterState;
+class GossipModule;
+class LbModule;
+
+/// Connects the parts of the overlay: subnet allocation, the kernel state that follows from it, and
+/// the file that muster-cni reads. Does nothing if no network is configured.
+class NetworkModule final : public Module, private ShardOwner {
+ public:
+  /// The constructor does not call these.
+  struct DnsHooks {
+    /// Starts serving DNS on a local address. Returns the error, or an empty string on success.
+    std::function<std::string(const IpAddress&)> listen;
+    std::function<void(const std::vector<Prefix>&)> set_ranges;
+  };
+
+  NetworkModule(Runtime& runtime, const ClusterState& cluster, GossipModule& gossip, LbModule& lb,
+                DnsHooks dns);
+
+  void add_routes(Router& router) override;
+  void start(TaskGroup& tasks) override;
+  void reload() override;
+  void add_status(boost::json::object& status, TimePoint now) const override;
+  void check_health(HealthReport& report) override;
+
+  /// Returns the address ranges of all networks, including previous ranges that are still in use.
+  std::vector<Prefix> ranges() const { return state_.traffic().ranges; }
+
+ private:
+  using MemberList = std::shared_ptr<const std::vector<Member>>;
+
+  void set_identity(const NodeId& self, std::uint32_t epoch, bool may_write) override;
+  void receive(std::span<const cluster::RecordWrite> records) override;
+  bool lost(const cluster::ShardId& shard) override;
+  bool members_changed(std::span<const Member> changed) override;
+  void update(std::span<const Member> members) override;
+
+  void restore();
+  void remove_previous_overlay() const;
+  asio::awaitable<void> run();
+  asio::awaitable<void> adopt();
+  asio::awaitable<void> watch_agent();
+  void reconcile(const MemberList& members);
+  bool has_agent(const IpAddress& address) const;
+  void log_lost_subnets(const cluster::SubnetMap& before);
+  void apply();
+  void update_probed_paths(const network::TunnelInput& input, const network::TunnelPlan& plan);
+  void serve_dns();
+  void write_files();
+
+  Runtime& runtime_;
+  const Config& config_;
+  const ClusterState& cluster_;
+  GossipModule& gossip_;
+  LbModule& lb_;
+  DnsHooks dns_;
+  OverlayState state_;
+  ContainerSettings container_settings_;
+  std::optional<NetworkMetrics> metrics_;  // empty until a network is configured
+  // reload() ends the waits of these timers.
+  asio::steady_timer standalone_timer_{runtime_.context};
+  asio::steady_timer adoption_timer_{runtime_.context};
+  asio::steady_timer agent_timer_{runtime_.context};
+
+  MemberList members_;                       // at the last reconcile()
+  cluster::SubnetMap allocations_;           // at the last reconcile()
+  std::map<std::string, std::string> tags_;  // this node's announcement
+  bool dirty_ = true;
+  bool stopped_ = false;
+  TimePoint next_update_{};
+
+  network::NodeFile node_file_;  // the latest contents for node.json; initially the previous run's
+  network::NodeFile written_;
+  bool saved_ = true;  // the allocations are saved or being saved
+  bool writing_ = false;
+  bool write_pending_ = false;  // the files changed during a write
+  TimePoint next_file_check_{};
+  LogOnce log_once_;
+};
+
+}  // namespace muster::daemon

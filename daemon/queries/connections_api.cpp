@@ -1,0 +1,248 @@
+// /v1/connections: the open TCP connections to backends, from all nodes. Autoscalers read it, and
+// `muster drained` waits until there are none.
+
+#include <map>
+#include <set>
+#include <utility>
+
+#include "base/io/worker.hpp"
+#include "base/text.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/http/router.hpp"
+#include "daemon/lb/drain.hpp"
+#include "daemon/lb/listings.hpp"
+#include "daemon/queries/connection_sums.hpp"
+#include "daemon/queries/query_module.hpp"
+#include "daemon/scheduler.hpp"
+#include "lb/io/calls/open_connections.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr const char* kConnectionsTopic = "connections";
+constexpr std::size_t kEndpointsPerQuery = 20;  // fits into one query with the longest addresses
+constexpr std::size_t kMaxQueriedBackends = 200;
+constexpr std::size_t kMaxCountsBytes = 2'000;
+/// Reading a million connections takes a second, and may have to wait for another node's query.
+constexpr Duration kCountTimeout{5'000};
+
+struct TaskLocation {
+  std::vector<Endpoint> endpoints;
+  std::vector<IpAddress> agent_addresses;
+};
+
+/// Remembers the tasks that clients have requested by ID, because a task's connections can outlive
+/// its entry in the cluster state.
+class RecentTasks {
+ public:
+  static constexpr Duration kRetention{3'600'000};
+  static constexpr std::size_t kMaxTasks = 1'000;
+
+  void add(const std::string& id, TaskLocation location) {
+    const TimePoint now = Clock::now();
+    std::erase_if(tasks_,
+                  [now](const auto& entry) { return now - entry.second.first > kRetention; });
+    if (tasks_.size() < kMaxTasks) tasks_[id] = {now, std::move(location)};
+  }
+  const TaskLocation* find(const std::string& id) const {
+    const auto found = tasks_.find(id);
+    return found == tasks_.end() ? nullptr : &found->second.second;
+  }
+
+ private:
+  std::map<std::string, std::pair<TimePoint, TaskLocation>> tasks_;
+};
+
+struct TaskSelector {
+  AppName app;
+  VipFilter vip;
+  std::set<std::string> ids;  // take precedence
+};
+
+struct SelectedBackends {
+  BackendOwners owners;
+  std::map<std::string, TaskLocation> by_id;  // the tasks that were selected by ID
+  std::set<Endpoint> of_other_tasks;
+  std::vector<std::string> in_service;  // the IDs of the tasks that receive new connections
+  std::vector<std::string> drained;     // the IDs of those that would, but for a drain
+};
+
+TaskLocation locate_task(const Task& task, const VipFilter& vip) {
+  TaskLocation location{{}, task.agent_addresses};
+  for (const TaskPort& port : task.ports) {
+    if (port.protocol == "udp" || !vip.matches(port)) continue;
+    location.endpoints.insert(location.endpoints.end(), port.endpoints.begin(),
+                              port.endpoints.end());
+  }
+  return location;
+}
+
+SelectedBackends select_backends(const std::vector<cluster::StoredTask::Ptr>& tasks,
+                                 TaskSelector selector) {
+  SelectedBackends found;
+  const bool by_id = !selector.ids.empty();
+  if (by_id) selector.vip = VipFilter{""};
+  for (const auto& stored : tasks) selector.app.note(stored->id());
+  for (const auto& stored : tasks) {
+    Task task = stored->task();
+    const std::string& id = task.id.str();
+    TaskLocation location = locate_task(task, selector.vip);
+    const bool selected =
+        by_id ? selector.ids.contains(id)
+              : selector.app.matches(task.id, task.name) && selector.vip.matches(task);
+    if (!selected) {
+      found.of_other_tasks.insert(location.endpoints.begin(), location.endpoints.end());
+      continue;
+    }
+    for (const Endpoint& endpoint : location.endpoints) {
+      found.owners.emplace(endpoint, BackendOwner{id, location.agent_addresses});
+    }
+    if (by_id) found.by_id[id] = std::move(location);
+    const bool drained = task.exclusion == Exclusion::drained;
+    if (drained) task.exclusion = Exclusion::none;
+    if (backend_weight(task).value_or(0) > 0)
+      (drained ? found.drained : found.in_service).push_back(id);
+  }
+  return found;
+}
+
+/// Returns this node's response in the format of ConnectionSums::add(). `argument` lists endpoints.
+std::string encode_counts(const lb::OpenConnections& open, const std::string& argument) {
+  std::set<Endpoint> endpoints;
+  for (const auto& word : split(argument)) {
+    if (const auto endpoint = Endpoint::parse(word)) endpoints.insert(*endpoint);
+  }
+  std::string text;
+  for (const Endpoint& endpoint : endpoints) {
+    const auto found = open.find(endpoint);
+    if (found == open.end()) continue;
+    text += to_string(endpoint) + ' ' + std::to_string(found->second.outgoing) + ' ' +
+            std::to_string(found->second.incoming) + '\n';
+  }
+  return text;
+}
+
+/// Lists the selected tasks that can still receive new connections, with the reason.
+json::array receiving_json(const SelectedBackends& backends, const std::vector<Member>& members) {
+  json::array tasks;
+  for (const std::string& id : backends.in_service) {
+    tasks.push_back(json::object{{"task", id}, {"why", "it is not drained; run `muster drain`"}});
+  }
+  const std::string addresses =
+      join(undrained_nodes(members), ", ", [](const UndrainedNode& node) { return node.address; });
+  if (addresses.empty()) return tasks;
+  for (const std::string& id : backends.drained) {
+    tasks.push_back(json::object{
+        {"task", id}, {"why", "the daemon is down or too old to drain it on " + addresses}});
+  }
+  return tasks;
+}
+
+json::object connections_json(const SelectedBackends& selected, const std::vector<Member>& members,
+                              const std::vector<ClusterQueries::Responses>& rounds) {
+  ConnectionSums sums{selected.owners};
+  std::map<std::string, const NodeResponse*> by_address;  // a failure, if the node had any
+  for (const auto& responses : rounds) {
+    for (const NodeResponse& response : *responses) {
+      if (response.status == MemberStatus::host_down) continue;  // it has no connections
+      const NodeResponse*& node = by_address[response.address];
+      if (node == nullptr || response.result != QueryResult::ok) node = &response;
+      sums.add(response.address, response.text);
+    }
+  }
+  std::size_t open = 0;
+  json::array backends;
+  for (const auto& [endpoint, owner] : selected.owners) {
+    open += sums.to(endpoint);
+    backends.push_back(json::object{
+        {"endpoint", to_string(endpoint)}, {"task", owner.task}, {"open", sums.to(endpoint)}});
+  }
+  bool complete = true;
+  json::array nodes;
+  for (const auto& [address, node] : by_address) {
+    const std::string failure = failure_reason(*node);
+    const std::size_t count = sums.from(address);
+    complete = complete && (failure.empty() || node->status == MemberStatus::left);
+    if (failure.empty() && count == 0) continue;
+    nodes.push_back(json::object{{"address", address}, {"open", count}, {"why", failure}});
+  }
+  return {{"open", open},
+          {"complete", complete},
+          {"backends", std::move(backends)},
+          {"receiving", receiving_json(selected, members)},
+          {"nodes", std::move(nodes)}};
+}
+
+asio::awaitable<Reply> query_connections(const QueryModule::Dependencies* modules,
+                                         std::shared_ptr<RecentTasks> recent,
+                                         TaskSelector selector) {
+  auto select = [tasks = modules->state.view().list(), selector] {
+    return select_backends(tasks, selector);
+  };
+  auto selecting = on_worker<SelectedBackends>(modules->runtime.responses, std::move(select));
+  SelectedBackends selected = co_await std::move(selecting);
+  BackendOwners& owners = selected.owners;
+  for (auto& [id, location] : selected.by_id) recent->add(id, std::move(location));
+  for (const std::string& id : selector.ids) {
+    if (selected.by_id.contains(id)) continue;
+    const TaskLocation* const location = recent->find(id);
+    if (location == nullptr) co_return text_reply(404, "no task has the ID " + id);
+    for (const Endpoint& endpoint : location->endpoints) {
+      if (selected.of_other_tasks.contains(endpoint)) continue;
+      owners.emplace(endpoint, BackendOwner{id, location->agent_addresses});
+    }
+  }
+  if (owners.size() > kMaxQueriedBackends) {
+    co_return text_reply(400, "the query matches more than " + std::to_string(kMaxQueriedBackends) +
+                                  " backends; select fewer with ?task=");
+  }
+  const gossip::MemberList members = modules->gossip.advertised_members();
+  std::vector<ClusterQueries::Responses> rounds;
+  for (auto next = owners.begin(); next != owners.end();) {
+    ClusterQueries::Query query{.topic = kConnectionsTopic,
+                                .max_response_bytes = kMaxCountsBytes,
+                                .timeout = kCountTimeout};
+    for (std::size_t n = 0; n < kEndpointsPerQuery && next != owners.end(); ++n, ++next) {
+      query.argument += (n == 0 ? "" : " ") + to_string(next->first);
+    }
+    ClusterQueries::Responses responses = co_await modules->gossip.queries().run(std::move(query));
+    rounds.push_back(std::move(responses));
+  }
+  const json::object body = connections_json(selected, *members, rounds);
+  co_return [body] { return json_response(body); };
+}
+
+Reply connections_reply(const QueryModule::Dependencies& modules,
+                        const std::shared_ptr<RecentTasks>& recent, const Request& request) {
+  TaskSelector selector{modules.scheduler.parse_app(request.text("app")),
+                        VipFilter{request.text("vip"), modules.state.view()},
+                        {}};
+  const std::string ids = request.text("task");
+  for (const auto& id : split(ids, ",")) selector.ids.emplace(id);
+  if (selector.app.empty() && selector.vip.empty() && selector.ids.empty()) {
+    return text_reply(400,
+                      "missing parameter: specify ?vip=web.marathon:80, ?app=web or ?task=ID,ID");
+  }
+  return metrics::work_after(
+      [&modules, recent, selector] { return query_connections(&modules, recent, selector); });
+}
+
+}  // namespace
+
+void add_connections_route(Router& router, const QueryModule::Dependencies& modules) {
+  const auto reader =
+      std::make_shared<lb::ConnectionReader>(modules.runtime.control(), modules.runtime.conntrack);
+  modules.gossip.queries().add(kConnectionsTopic, [reader](const std::string& argument,
+                                                           const ClusterQueries::Respond& respond) {
+    reader->read([argument, respond](const lb::OpenConnections& open) {
+      respond(encode_counts(open, argument));
+    });
+  });
+  router.get("/v1/connections", {.needs_state = true},
+             [&modules, recent = std::make_shared<RecentTasks>()](const Request& request) {
+               return connections_reply(modules, recent, request);
+             });
+}
+
+}  // namespace muster::daemon

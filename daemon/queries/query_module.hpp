@@ -1,0 +1,58 @@
+#pragma once
+
+#include <utility>
+
+#include "daemon/queries/local_calls.hpp"
+#include "daemon/runtime.hpp"
+
+namespace muster::daemon {
+
+class ClusterState;
+class DnsModule;
+class GossipModule;
+class LbModule;
+class MesosModule;
+class Scheduler;
+
+/// The read-only routes that combine several features or query all nodes.
+class QueryModule final : public Module {
+ public:
+  struct Dependencies {
+    Runtime& runtime;
+    const ClusterState& state;
+    GossipModule& gossip;
+    const MesosModule& mesos;
+    const Scheduler& scheduler;
+    const LbModule& lb;
+    const DnsModule& dns;
+  };
+
+  explicit QueryModule(const Dependencies& modules) : modules_{modules} {}
+
+  void add_routes(Router& router) override;
+  void poll() override { calls_.release_if_idle(); }
+  /// Adds traffic that conntrack does not show to the service map.
+  void add_call_source(LocalCalls::Source source) { calls_.add_source(std::move(source)); }
+
+ private:
+  Dependencies modules_;
+  LocalCalls calls_;
+};
+
+// Each function adds one route, and the handler of the cluster-wide query behind it. They are
+// defined in the *_api.cpp files of this directory, and keep references to their arguments.
+void add_tasks_route(Router& router, const QueryModule::Dependencies& modules);
+void add_rollout_route(Router& router, const QueryModule::Dependencies& modules);
+void add_connections_route(Router& router, const QueryModule::Dependencies& modules);
+void add_connectivity_route(Router& router, const QueryModule::Dependencies& modules);
+void add_calls_route(Router& router, const QueryModule::Dependencies& modules, LocalCalls& calls);
+
+inline void QueryModule::add_routes(Router& router) {
+  add_tasks_route(router, modules_);
+  add_rollout_route(router, modules_);
+  add_connections_route(router, modules_);
+  add_connectivity_route(router, modules_);
+  add_calls_route(router, modules_, calls_);
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,63 @@
+// /v1/tasks: the tasks of the cluster.
+
+#include <functional>
+#include <string_view>
+
+#include <boost/json/serialize.hpp>
+
+#include "base/hash.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/http/router.hpp"
+#include "daemon/lb/listings.hpp"
+#include "daemon/queries/query_module.hpp"
+#include "daemon/scheduler.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// Serializes task by task, because a JSON tree of 100,000 tasks is many times larger than its
+/// text.
+HttpResponse tasks_response(const std::vector<cluster::StoredTask::Ptr>& tasks, TaskFilter filter,
+                            const std::set<AgentId>& unreachable_agents,
+                            const std::map<TaskKey, std::string>& health_reasons) {
+  for (const auto& stored : tasks) filter.app.note(stored->id());
+  std::string body = "[";
+  std::uint64_t hash = 0;
+  for (const auto& stored : tasks) {
+    // Each blocking query rebuilds its list after every change, so skip other apps cheaply.
+    if (!filter.app.matches(stored->id(), stored->name())) continue;
+    const Task task = stored->task();
+    if (!filter.matches(task)) continue;
+    if (body.size() > 1) body += ",\n";
+    json::object entry = task_json(task, unreachable_agents.contains(task.agent_id));
+    const std::size_t begin = body.size();
+    body += json::serialize(entry);
+    hash = mix(hash, std::hash<std::string_view>{}(std::string_view{body}.substr(begin)));
+    // The reason is not hashed, because it contains an age that changes every second.
+    const auto reason = health_reasons.find(key_of(task));
+    if (reason == health_reasons.end()) continue;
+    entry["health_reason"] = reason->second;
+    body.replace(begin, std::string::npos, json::serialize(entry));
+  }
+  return {.body = std::move(body) + "]\n", .content = hash};
+}
+
+}  // namespace
+
+void add_tasks_route(Router& router, const QueryModule::Dependencies& modules) {
+  const auto list_tasks = [&modules](const Request& request) {
+    const cluster::Table& view = modules.state.view();
+    TaskFilter filter{.vip = VipFilter{request.text("vip"), view},
+                      .node = request.text("node"),
+                      .app = modules.scheduler.parse_app(request.text("app")),
+                      .id = request.text("id")};
+    return cacheable({[tasks = view.list(), filter = std::move(filter), agents = view.unseen(),
+                       reasons = modules.scheduler.health_reasons()] {
+                        return tasks_response(tasks, filter, agents, reasons);
+                      },
+                      Cost::listing});
+  };
+  router.get("/v1/tasks", {.needs_state = true, .watchable = true}, list_tasks);
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,55 @@
+#pragma once
+
+#include <csignal>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/thread_pool.hpp>
+#include <prometheus/registry.h>
+
+#include "base/time.hpp"
+#include "daemon/config.hpp"
+#include "daemon/module.hpp"
+#include "daemon/version.hpp"
+#include "metrics/exposition.hpp"
+
+namespace muster::daemon {
+
+namespace asio = boost::asio;
+
+/// The configuration, metrics and threads that all modules share. It outlives the modules.
+struct Runtime {
+  explicit Runtime(Config initial) : config{std::move(initial)} {}
+
+  asio::any_io_executor control() { return context.get_executor(); }
+
+  /// Returns the reasons why /readyz fails, or nothing if the node is ready.
+  std::vector<std::string> readiness_failures() const {
+    std::vector<std::string> reasons;
+    for (const Module* module : modules) module->check_readiness(reasons);
+    return reasons;
+  }
+
+  /// Shuts the daemon down gracefully, and has it start again.
+  void restart() {
+    restart_requested = true;
+    std::raise(SIGTERM);
+  }
+
+  Config config;  // a reload updates it in place
+  prometheus::Registry registry;
+  metrics::Exposition exposition{registry, {kVersion, kRevision}};
+  asio::io_context context{1};     // the control thread
+  asio::thread_pool workers{2};    // parse large documents; more threads would only add memory
+  asio::thread_pool responses{1};  // builds HTTP responses, which must not wait for parsing
+  asio::thread_pool conntrack{1};  // reads conntrack, which can take a second
+  asio::thread_pool disk{1};       // accesses files, so that a hung disk blocks nothing else
+  const TimePoint started = Clock::now();
+  std::vector<Module*> modules;  // in the order of their sections in /v1/status
+  bool restart_requested = false;
+};
+
+}  // namespace muster::daemon

@@ -1,0 +1,39 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+
+#include "base/app_name.hpp"
+#include "base/task.hpp"
+
+namespace muster::daemon {
+
+/// The information about apps that only their scheduler has. Control thread only.
+class Scheduler {
+ public:
+  enum class Connection : std::uint8_t {
+    unconfigured,  // on all nodes
+    unreachable,
+    connected,  // through this node or another
+  };
+
+  virtual ~Scheduler() = default;
+
+  virtual Connection connection() const = 0;
+  /// Parses an `app` parameter, taking into account apps that have no tasks.
+  virtual AppName parse_app(const std::string& text) const = 0;
+  /// Returns the reason for each task that the scheduler's checks exclude from new connections.
+  virtual std::map<TaskKey, std::string> health_reasons() const = 0;
+  /// Returns the total number of instances that the apps of these tasks should have, if known.
+  virtual std::optional<std::size_t> configured_instances(
+      std::span<const std::shared_ptr<const Task>> tasks) const = 0;
+  /// Returns the Unix time at which this node first saw the task, if it restarts an instance.
+  virtual std::optional<std::int64_t> restart_time(const TaskKey& task) const = 0;
+};
+
+}  // namespace muster::daemon

@@ -1,0 +1,468 @@
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+#include "daemon/cluster_state.hpp"
+#include "daemon/dns/dns_status.hpp"
+#include "daemon/edge/edge_health.hpp"
+#include "daemon/gossip/gossip_health.hpp"
+#include "daemon/health/node_rules.hpp"
+#include "daemon/lb/lb_status.hpp"
+#include "daemon/marathon/marathon_status.hpp"
+#include "daemon/mesos/mesos_status.hpp"
+#include "daemon/network/network_health.hpp"
+#include "tests/support/golden.hpp"
+#include "tests/unit/daemon/message_checks.hpp"
+
+namespace muster::daemon {
+namespace {
+
+using std::chrono::hours;
+using std::chrono::minutes;
+using std::chrono::seconds;
+
+constexpr TimePoint kStart{hours{1000}};
+
+constexpr std::int64_t kUnixTime = 1'800'000'000;
+
+/// The inputs of all health rules.
+struct Inputs {
+  cluster::Cluster::Status cluster = {};
+  StateHealth state = {.file = "/var/lib/muster/state"};
+  mesos::Observer::Status master = {};
+  std::optional<mesos::AgentPoller::Status> agent = mesos::AgentPoller::Status{};
+  std::vector<std::string> stopped_reporters = {};
+  std::optional<GossipHealth> gossip =
+      GossipHealth{.alive = 3, .port = 61420, .publisher = "10.0.0.2"};
+  MarathonStatus marathon = {};
+  LbHealth lb = {.balancer = lb::Balancer::Status{}};
+  DnsHealth dns = {};
+  EdgeHealth edge = {.responsive = true};
+  std::vector<std::string> network_problems = {};
+  double descriptors_used = 0;
+  std::vector<Certificate> certificates = {};
+  std::vector<std::string> rejected_certificates = {};
+};
+
+std::vector<Finding> check_all(const Inputs& in) {
+  HealthReport report{kStart, {}, in.certificates, in.rejected_certificates};
+  check_state(in.state, report);
+  check_agents(in.agent ? &*in.agent : nullptr, in.stopped_reporters, report);
+  check_marathon(in.marathon, report);
+  if (in.gossip) check_gossip(*in.gossip, report);
+  check_lb(in.lb, report);
+  check_dns(in.dns, report);
+  check_edge(in.edge, report);
+  check_networks(in.network_problems, report);
+  check_state_source(in.cluster, &in.master, in.gossip ? &*in.gossip : nullptr, report);
+  check_certificates(kUnixTime, report);
+  check_descriptors(in.descriptors_used, report);
+  return report.findings;
+}
+
+/// Returns a follower in a cluster of three nodes.
+Inputs healthy() {
+  Inputs in;
+  in.cluster.complete = true;
+  in.master.state = "idle";
+  in.agent->state = "polling";
+  in.lb.balancer->driver = "nft";
+  in.lb.balancer->healthy = true;
+  in.lb.balancer->limits = {{.name = "ports", .used = 10, .most = 28'000}};
+  in.dns.server.ready = true;
+  in.dns.server.upstreams = 2;
+  return in;
+}
+
+std::string golden_line(const Finding& finding) {
+  return std::string{finding.kind} + " (" + std::string{to_string(finding.level)} +
+         "): " + finding.text + '\n';
+}
+
+TEST_CASE("a healthy node has no problem") {
+  CHECK(check_all(healthy()).empty());
+
+  Inputs alone = healthy();  // without gossip, the node connects to the master
+  alone.gossip.reset();
+  alone.agent.reset();
+  alone.master.state = "subscribed";
+  alone.master.last_event = kStart - seconds{15};
+  CHECK(check_all(alone).empty());
+
+  Inputs first = healthy();  // with gossip, but no other node
+  first.gossip->alive = 1;
+  first.gossip->publisher.clear();
+  first.gossip->is_publisher = true;
+  first.master.state = "polling";
+  first.master.last_event = kStart - minutes{2};
+  first.master.poll_interval = minutes{2};
+  CHECK(check_all(first).empty());
+}
+
+TEST_CASE("each problem kind is reported with its cause") {
+  struct Row {
+    void (*inject)(Inputs&);
+    std::string kind;
+    Level level;
+    std::vector<std::string> identifiers;  // inputs and commands that the text must contain
+  };
+  const std::vector<Row> rows{
+      {[](Inputs& p) { p.gossip->isolated = true; }, "cut_off", Level::bad, {"61420"}},
+      {[](Inputs& p) {
+         p.gossip->alive = 1;
+         p.gossip->down.hosts = {"10.0.0.2", "10.0.0.3"};
+       },
+       "cut_off",
+       Level::bad,
+       {"61420"}},
+      {[](Inputs& p) {  // a firewall that rejects packets looks like a live host
+         p.gossip->alive = 1;
+         p.gossip->down.daemons = {"10.0.0.2", "10.0.0.3"};
+       },
+       "cut_off",
+       Level::bad,
+       {"61420"}},
+      {[](Inputs& p) {
+         p.gossip->alive = 5;
+         p.gossip->down.hosts = std::vector<std::string>(15, "10.0.0.9");
+       },
+       "cut_off",
+       Level::bad,
+       {"4 of 19"}},
+      {[](Inputs& p) {
+         p.gossip->alive = 1;
+         p.gossip->error = "no address in gossip.join is reachable";
+       },
+       "cut_off",
+       Level::bad,
+       {"no address in gossip.join is reachable"}},
+      {[](Inputs& p) { p.gossip->down.hosts = {"10.0.0.2"}; },
+       "nodes_down",
+       Level::warn,
+       {"1 ", "10.0.0.2"}},
+      {[](Inputs& p) {
+         p.gossip->down.daemons = {"a", "b", "c", "d", "e"};
+       },
+       "nodes_down",
+       Level::warn,
+       {"5 ", "a, b, c", "2 "}},
+      {[](Inputs& p) { p.gossip->error = "no state from 10.0.0.2: TCP port 61420 refuses"; },
+       "gossip",
+       Level::warn,
+       {"no state from 10.0.0.2: TCP port 61420 refuses"}},
+      {[](Inputs& p) { p.gossip->state_age = minutes{2}; }, "gossip", Level::bad, {}},
+      {[](Inputs& p) {
+         p.gossip->duplicate_id = true;
+         p.gossip->error = "the node at 10.0.0.3 has the same node ID as this node";
+       },
+       "gossip",
+       Level::bad,
+       {"10.0.0.3"}},
+      {[](Inputs& p) { p.gossip->held_hosts = 4; }, "hosts_held", Level::warn, {"4 "}},
+      {[](Inputs& p) { p.gossip->publisher_has_no_master = true; },
+       "state_old",
+       Level::warn,
+       {"10.0.0.2"}},
+      {[](Inputs& p) { p.gossip->publisher.clear(); }, "state_old", Level::warn, {}},
+      {[](Inputs& p) {
+         p.master.state = "waiting";
+         p.master.last_error = "cannot connect: Connection refused";
+       },
+       "state_old",
+       Level::warn,
+       {"Connection refused"}},
+      {[](Inputs& p) {
+         p.master.state = "subscribed";
+         p.master.master = "10.0.0.9:5050";
+         p.master.last_event = kStart - minutes{2};
+       },
+       "state_old",
+       Level::warn,
+       {"10.0.0.9:5050"}},
+      {[](Inputs& p) {
+         p.master.state = "polling";
+         p.master.blind = true;
+         p.master.last_error = "resources are in use, and no task is shown";
+       },
+       "state_old",
+       Level::warn,
+       {"no task is shown"}},
+      {[](Inputs& p) {
+         p.cluster.complete = p.dns.has_state = false;
+         p.dns.server.ready = false;
+         p.master.state = "waiting";
+         p.master.last_error = "cannot connect: Connection refused";
+       },
+       "no_state",
+       Level::bad,
+       {"Connection refused"}},
+      {[](Inputs& p) {
+         p.agent->state = "waiting";
+         p.agent->last_error = "http://10.0.0.1:5051: no answer";
+       },
+       "agent_silent",
+       Level::warn,
+       {"http://10.0.0.1:5051: no answer"}},
+      {[](Inputs& p) {
+         p.marathon = MarathonStatus{.configured = true, .reachable = false, .error = "it refused"};
+       },
+       "marathon",
+       Level::warn,
+       {"it refused"}},
+      {[](Inputs& p) {
+         p.marathon = MarathonStatus{
+             .configured = true, .reachable = true, .outdated_nodes = {"10.0.0.2", "10.0.0.3"}};
+       },
+       "marathon",
+       Level::warn,
+       {"10.0.0.2, 10.0.0.3"}},
+      {[](Inputs& p) { p.edge = EdgeHealth{.responsive = false, .error = "HAProxy does not run"}; },
+       "edge",
+       Level::bad,
+       {"HAProxy does not run"}},
+      {[](Inputs& p) { p.edge = EdgeHealth{.responsive = true, .error = "it refuses"}; },
+       "edge",
+       Level::warn,
+       {"it refuses"}},
+      {[](Inputs& p) { p.edge = EdgeHealth{.responsive = true, .disk_error = "no space"}; },
+       "edge",
+       Level::warn,
+       {"no space"}},
+      {[](Inputs& p) {
+         p.edge = EdgeHealth{.responsive = true, .rejected_apps = {"/a", "/b"}};
+       },
+       "edge",
+       Level::warn,
+       {"/a, /b"}},
+      {[](Inputs& p) {
+         p.edge = EdgeHealth{.responsive = true,
+                             .unavailable_ports = {*Port::from(80), *Port::from(443)}};
+       },
+       "edge",
+       Level::bad,
+       {"80 443"}},
+      {[](Inputs& p) {
+         p.edge = EdgeHealth{.responsive = true, .health_port_error = "cannot listen"};
+       },
+       "edge",
+       Level::warn,
+       {"cannot listen"}},
+      {[](Inputs& p) { p.edge = EdgeHealth{.responsive = true, .outdated_publisher = "10.0.0.2"}; },
+       "edge",
+       Level::warn,
+       {"10.0.0.2", "marathon.urls"}},
+      {[](Inputs& p) { p.state.held_tasks = 1; }, "tasks_held", Level::warn, {"1 "}},
+      {[](Inputs& p) { p.state.unreachable_agents = 2; }, "agents_unseen", Level::warn, {"2 "}},
+      {[](Inputs& p) { p.stopped_reporters = {"10.0.0.2"}; },
+       "agents_untold",
+       Level::warn,
+       {"10.0.0.2"}},
+      {[](Inputs& p) {
+         p.lb.static_vip_problems = {"db.external:5432 is declared differently on a, b"};
+       },
+       "vips_declared",
+       Level::warn,
+       {"db.external:5432"}},
+      {[](Inputs& p) { p.network_problems = {"network dcos has no free subnet"}; },
+       "networks",
+       Level::warn,
+       {"dcos"}},
+      {[](Inputs& p) { p.lb.foreign_changes = 3; }, "rules_changed", Level::warn, {"nft monitor"}},
+      {[](Inputs& p) { p.descriptors_used = 0.9; }, "descriptors", Level::warn, {}},
+      {[](Inputs& p) {
+         p.lb.balancer->healthy = false;
+         p.lb.balancer->last_error = "this machine does not have 10.0.0.7: see node.address";
+       },
+       "kernel",
+       Level::bad,
+       {"10.0.0.7"}},
+      {[](Inputs& p) {
+         p.lb.balancer = lb::Balancer::Status{};
+         p.lb.balancer->last_error = "this kernel has no nf_tables";
+       },
+       "kernel",
+       Level::bad,
+       {"nf_tables"}},
+      {[](Inputs& p) {
+         p.lb.balancer.reset();
+         p.lb.stale_rules = "rules from a previous run are active; run `muster cleanup`";
+       },
+       "left_behind",
+       Level::warn,
+       {"muster cleanup"}},
+      {[](Inputs& p) {
+         p.lb.balancer->limits = {
+             {"ports", 27'990, 28'000, "source ports towards 11.0.0.1:80", "widen"}};
+       },
+       "ports",
+       Level::bad,
+       {"11.0.0.1:80", "widen"}},
+      {[](Inputs& p) {
+         p.lb.balancer->limits = {{"conntrack", 81, 100, "the table", "raise it"},
+                                  {"orphans", 99, 100, "orphans", "find them"}};
+       },
+       "limits",
+       Level::bad,
+       {"the table", "raise it", "orphans", "find them"}},
+      {[](Inputs& p) {
+         p.lb.balancer->namespaces = lb::Balancer::NamespaceStatus{};
+         p.lb.balancer->namespaces->trouble = {{"/run/netns/a", "it is gone"}};
+         p.lb.balancer->namespaces->more = 4;
+       },
+       "namespaces",
+       Level::warn,
+       {"/run/netns/a", "4 "}},
+      {[](Inputs& p) { p.dns.server.ready = false; }, "dns", Level::bad, {}},
+      {[](Inputs& p) {
+         p.dns.server.upstreams_failing = 1;
+         p.dns.server.last_error = "upstream 10.0.0.53: timed out";
+       },
+       "upstreams",
+       Level::warn,
+       {"10.0.0.53"}},
+      {[](Inputs& p) {
+         p.dns.server.upstreams_failing = 2;
+         p.dns.server.last_error = "upstream tls://a: refused; upstream tls://b: refused";
+       },
+       "upstreams",
+       Level::bad,
+       {"tls://a", "tls://b"}},
+      {[](Inputs& p) { p.dns.resolver_error = "/etc/resolv.conf was overwritten"; },
+       "resolver",
+       Level::warn,
+       {"/etc/resolv.conf"}},
+      {[](Inputs& p) { p.state.save_error = "No space left on device"; },
+       "not_saved",
+       Level::warn,
+       {"/var/lib/muster/state", "No space left on device"}},
+      {[](Inputs& p) { p.state.disk_hangs = true; },
+       "not_saved",
+       Level::warn,
+       {"/var/lib/muster/state"}},
+      {[](Inputs& p) {
+         p.lb.unserved = {{"a:80", "b:80", "c:80"}, 5};
+       },
+       "vips_empty",
+       Level::warn,
+       {"5 ", "a:80, b:80, c:80", "2 "}},
+  };
+  std::set<std::string_view> kinds{"certificates"};  // tested below
+  std::string report;
+  for (const Row& row : rows) {
+    CAPTURE(row.kind);
+    Inputs inputs = healthy();
+    row.inject(inputs);
+    const std::vector<Finding> found = check_all(inputs);
+    REQUIRE(found.size() == 1);
+    CHECK(found.front().kind == row.kind);
+    CHECK(found.front().level == row.level);
+    testing::check_mentions(found.front().text, row.identifiers);
+    kinds.insert(found.front().kind);
+    report += golden_line(found.front());
+  }
+  CHECK(kinds.size() == kKinds.size());
+
+  Inputs inputs = healthy();
+  inputs.certificates = {{"Certificate A", 0, kUnixTime + 1}, {"Certificate B", 0, kUnixTime - 1}};
+  inputs.rejected_certificates = {"www.pem: no private key"};
+  for (const Finding& finding : check_all(inputs)) report += golden_line(finding);
+  testing::check_golden("problem_texts", report);
+}
+
+TEST_CASE("a certificate is reported shortly before it expires") {
+  struct Row {
+    int days, left;
+    std::string expiry_date;  // empty if no problem is expected
+  };
+  const std::vector<Row> rows{
+      {365, 15, ""},         {365, 13, "2027-01-28"}, {90, 10, ""},
+      {90, 8, "2027-01-23"}, {365, -1, "2027-01-14"},
+  };
+  for (const Row& row : rows) {
+    CAPTURE(row.days);
+    CAPTURE(row.left);
+    Inputs inputs = healthy();
+    constexpr std::int64_t kDay = 86'400;
+    const std::int64_t ends = kUnixTime + row.left * kDay;
+    inputs.certificates = {{"the Mesos master's certificate", ends - row.days * kDay, ends}};
+    const std::vector<Finding> found = check_all(inputs);
+    REQUIRE(found.size() == (row.expiry_date.empty() ? 0 : 1));
+    if (row.expiry_date.empty()) continue;
+    CHECK(found.front().kind == "certificates");
+    testing::check_mentions(found.front().text,
+                            {inputs.certificates.front().name, row.expiry_date});
+    CHECK(found.front().level == (row.left < 0 ? Level::bad : Level::warn));
+  }
+}
+
+TEST_CASE("a finding becomes a problem after its delay, and its start and end are reported once") {
+  HealthTracker tracker;
+  const Finding old{"state_old", Level::warn, "old"};
+  const Finding cut{"cut_off", Level::bad, "cut"};
+  CHECK(tracker.update({old}, kStart).started.empty());
+  CHECK(tracker.update({}, kStart + seconds{5}).resolved.empty());
+  CHECK(tracker.update({old}, kStart + seconds{21}).started.empty());  // the delay has restarted
+  CHECK(tracker.problems().empty());
+
+  CHECK(tracker.update({old}, kStart + seconds{41}).started.size() == 1);
+  CHECK(tracker.update({old}, kStart + seconds{42}).started.empty());
+  REQUIRE(tracker.problems().size() == 1);
+  CHECK(tracker.problems().front().since == kStart + seconds{21});
+
+  tracker.update({cut, old}, kStart + seconds{50});
+  tracker.update({old, cut}, kStart + seconds{60});
+  REQUIRE(tracker.problems().size() == 2);
+  CHECK(tracker.problems().front().kind == "cut_off");  // the most serious first
+
+  const auto resolved = tracker.update({cut}, kStart + seconds{61}).resolved;
+  REQUIRE(resolved.size() == 1);
+  CHECK(resolved.front().kind == "state_old");
+}
+
+TEST_CASE("a host that is down for an hour counts as removed") {
+  const auto member = [](const char* id, MemberStatus status) {
+    Member out;
+    out.id = NodeId{id};
+    out.status = status;
+    out.endpoints = {*Endpoint::parse("10.0.0.2:61420")};
+    return out;
+  };
+  DownNodes down;
+  const std::vector<Member> members{
+      member("a", MemberStatus::host_down), member("b", MemberStatus::daemon_down),
+      member("c", MemberStatus::alive), member("d", MemberStatus::left)};
+  for (const auto after : {minutes{0}, minutes{59}, minutes{60}, minutes{90}}) {
+    CAPTURE(after.count());
+    const DownNodes::Addresses found = down.update(members, kStart + after);
+    CHECK(found.hosts.size() == (after < hours{1} ? 1 : 0));
+    CHECK(found.daemons == std::vector<std::string>{"10.0.0.2"});
+  }
+}
+
+TEST_CASE("foreign rule changes are counted within a window, and a burst counts once") {
+  ForeignChanges changes;
+  CHECK(changes.update(7, kStart) == 1);
+  CHECK(changes.update(7, kStart + seconds{1}) == 1);
+  CHECK(changes.update(8, kStart + seconds{2}) == 1);  // the same restart of a firewall
+  CHECK(changes.update(9, kStart + minutes{20}) == 2);
+  CHECK(changes.update(10, kStart + minutes{31}) == 2);  // the first has left the window
+  CHECK(changes.update(11, kStart + minutes{32}) == 3);
+  CHECK(changes.update(12, kStart + minutes{33}) == 3);
+  CHECK(changes.update(12, kStart + minutes{90}) == 0);
+}
+
+TEST_CASE("a master that hides its tasks from the credentials is not recovering") {
+  cluster::Cluster::Status cluster;
+  cluster.recovering = true;
+  mesos::Observer::Status master;
+  CHECK(is_recovering(cluster, &master));
+  master.blind = true;
+  CHECK_FALSE(is_recovering(cluster, &master));
+}
+
+}  // namespace
+}  // namespace muster::daemon
