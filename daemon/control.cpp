@@ -1,6 +1,5 @@
 #include "daemon/control.hpp"
 
-#include <cerrno>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -17,6 +16,7 @@
 #include <boost/system/errc.hpp>
 
 #include "base/io/async.hpp"
+#include "base/io/unique_fd.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -27,10 +27,6 @@ namespace errc = boost::system::errc;
 
 constexpr Duration kLimit{5'000};      // for a line to come, and for the answer to go
 constexpr Duration kAcceptPause{100};  // when descriptors ran out: until some are closed
-
-ErrorCode last_error() {
-  return {errno, boost::system::system_category()};
-}
 
 asio::awaitable<Result<std::string>> read_line(asio::local::stream_protocol::socket& socket) {
   std::string text;
@@ -81,7 +77,7 @@ Result<void> Control::start() {
     ErrorCode error;
     probe.connect(Protocol::endpoint{path_.string()}, error);
     if (error != errc::connection_refused) return make_error_code(errc::address_in_use);
-    if (::unlink(path_.c_str()) != 0) return last_error();
+    if (::unlink(path_.c_str()) != 0) return errno_code();
   }
   ErrorCode error;
   acceptor_.open(Protocol{}, error);
@@ -89,7 +85,7 @@ Result<void> Control::start() {
   if (error) return error;
   bound_ = true;
   // Nobody else can connect before this: it takes the right to write, which no umask leaves them.
-  if (::chmod(path_.c_str(), 0660) != 0) return last_error();
+  if (::chmod(path_.c_str(), 0660) != 0) return errno_code();
   acceptor_.listen(static_cast<int>(kMaxControlConnections), error);
   if (error) return error;
   return {};

@@ -6,10 +6,9 @@
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <prometheus/gauge.h>
-#include <prometheus/registry.h>
 
 #include "base/io/bulk.hpp"
+#include "metrics/instruments.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -33,12 +32,9 @@ Saver::Saver(asio::any_io_executor control, asio::any_io_executor disk, Duration
       disk_{std::move(disk)},
       delay_{delay},
       rng_{seed},
-      waiting_since_{prometheus::BuildGauge()
-                         .Name("muster_cluster_unsaved_since_timestamp_seconds")
-                         .Help("Unix time of the oldest change that is not yet saved to the state "
-                               "directory, or 0 if there is none")
-                         .Register(registry)
-                         .Add({})},
+      waiting_since_{metrics::gauge(registry, "muster_cluster_unsaved_since_timestamp_seconds",
+                                    "Unix time of the oldest change that is not yet saved to the "
+                                    "state directory, or 0 if there is none")},
       begin_{std::move(begin)},
       ready_{std::move(ready)},
       on_error_{std::move(on_error)},

@@ -45,12 +45,12 @@ void require_gossip_key(const Config& config) {
                     "every node, or set gossip.insecure = true"};
 }
 
-void try_start(const Config& config, const std::function<void(const std::string&)>& later) {
+void try_start(const Config& config, const std::function<void(const std::string&)>& warn) {
   const auto attempt = [&](auto part) {
     try {
       part();
     } catch (const Unavailable& error) {
-      later(error.what());
+      warn(error.what());
     }
   };
   attempt([&] { (void)config::observer_options(config.mesos); });
@@ -69,7 +69,7 @@ void try_start(const Config& config, const std::function<void(const std::string&
 }
 
 void try_restart(const Config& running, const Config& next,
-                 const std::function<void(const std::string&)>& later) {
+                 const std::function<void(const std::string&)>& warn) {
   for (const config::Listener& listener : next.listeners) {
     if (!is_required(listener)) continue;
     const bool is_own_port = std::ranges::any_of(running.listeners, [&listener](const auto& open) {
@@ -78,14 +78,14 @@ void try_restart(const Config& running, const Config& next,
     for (const Endpoint& endpoint : config::endpoints_of(listener, next.node)) {
       const ErrorCode error = try_bind(endpoint);
       if (!error || (is_own_port && error == boost::asio::error::address_in_use)) continue;
-      later(listener.key + ": cannot listen on " + to_string(endpoint) + ": " + error.message());
+      warn(listener.key + ": cannot listen on " + to_string(endpoint) + ": " + error.message());
     }
   }
   if (!next.lb.enabled) return;
   for (const std::string& range : {next.lb.vip_range_v4, next.lb.vip_range_v6}) {
     const std::string conflict =
         lb::find_range_conflict(config::needed_addresses(next), *Prefix::parse(range));
-    if (!conflict.empty()) later("lb: " + conflict);
+    if (!conflict.empty()) warn("lb: " + conflict);
   }
 }
 

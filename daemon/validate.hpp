@@ -7,18 +7,18 @@
 
 namespace muster::daemon {
 
-/// What a start does with a configuration that was read, before it opens anything: secrets and keys
-/// are read, and drivers found. Whoever checks a configuration, or takes a new one while it runs,
-/// calls this, so that what passes is what starts. Throws ConfigError for what would end every
-/// start; what is merely not there yet is given to `later`, a line each.
-void try_start(const Config& config, const std::function<void(const std::string&)>& later);
+/// Performs the checks of a start that need no sockets: reads secrets and keys, and finds the
+/// driver. `check-config` and reloads call it, so that they accept exactly what a start accepts.
+/// Throws ConfigError for a permanent error, and passes each temporary one, such as a missing file,
+/// to `warn`.
+void try_start(const Config& config, const std::function<void(const std::string&)>& warn);
 
-/// For a reload: reports to `later` what a start with `next` would find only when it opens its
-/// sockets and its load balancer driver.
+/// For a reload: passes to `warn` the errors that a start with `next` would find only when it opens
+/// its sockets and its load balancer driver.
 void try_restart(const Config& running, const Config& next,
-                 const std::function<void(const std::string&)>& later);
+                 const std::function<void(const std::string&)>& warn);
 
-/// Throws ConfigError where gossip would have to listen beyond loopback without a key.
+/// Throws ConfigError if gossip would listen on a non-loopback address without a key.
 void require_gossip_key(const Config& config);
 
 }  // namespace muster::daemon

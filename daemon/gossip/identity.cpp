@@ -2,7 +2,6 @@
 
 #include <charconv>
 #include <chrono>
-#include <fstream>
 #include <optional>
 #include <span>
 #include <sstream>
@@ -13,6 +12,7 @@
 #include <boost/uuid/uuid_io.hpp>
 
 #include "base/io/state_file.hpp"
+#include "base/text.hpp"
 #include "cluster/core/records.hpp"
 #include "gossip/core/types.hpp"
 
@@ -21,12 +21,6 @@ namespace {
 
 constexpr std::size_t kMaxFile = std::size_t{64} * 1024;
 constexpr std::size_t kMaxMembersKept = 256;
-
-Result<std::string> read_text(const std::filesystem::path& path) {
-  const auto bytes = read_file(path, kMaxFile);
-  if (!bytes) return bytes.error();
-  return std::string{reinterpret_cast<const char*>(bytes->data()), bytes->size()};
-}
 
 std::string identity_text(const Identity& identity) {
   return "id " + identity.id.str() + "\nepoch " + std::to_string(identity.epoch) + '\n';
@@ -67,7 +61,7 @@ FoundIdentity load_identity(const std::filesystem::path& directory) {
   FoundIdentity found;
   const std::string path = (directory / "node").string();
   if (!directory.empty()) {
-    const auto text = read_text(directory / "node");
+    const auto text = read_text(directory / "node", kMaxFile);
     const auto parsed = text ? parse_identity(*text) : std::nullopt;
     if (parsed && parsed->epoch + 1 >= gossip::kLastNumber) {
       found.problem =
@@ -92,13 +86,13 @@ Result<void> store_identity(const std::filesystem::path& directory, const Identi
   if (directory.empty()) return {};
   std::string text = identity_text(identity);
   text += "check " + check_of(text) + '\n';
-  return replace_file(directory / "node", std::as_bytes(std::span{text}));
+  return replace_file(directory / "node", text);
 }
 
 std::vector<Endpoint> load_members(const std::filesystem::path& directory) {
   std::vector<Endpoint> members;
   if (directory.empty()) return members;
-  const auto text = read_text(directory / "members");
+  const auto text = read_text(directory / "members", kMaxFile);
   if (!text) return members;
   std::istringstream in{*text};
   for (std::string word; in >> word && members.size() < kMaxMembersKept;) {
@@ -111,14 +105,12 @@ Result<void> store_members(const std::filesystem::path& directory,
                            const std::vector<Endpoint>& members) {
   std::string text;
   for (const Endpoint& member : members) text += to_string(member) + '\n';
-  return replace_file(directory / "members", std::as_bytes(std::span{text}));
+  return replace_file(directory / "members", text);
 }
 
 std::string boot_id() {
-  std::ifstream file{"/proc/sys/kernel/random/boot_id"};
-  std::string id;
-  file >> id;
-  return id;
+  const auto text = read_text("/proc/sys/kernel/random/boot_id", kMaxFile);
+  return text ? std::string{trim(*text)} : std::string{};
 }
 
 }  // namespace muster::daemon

@@ -1,13 +1,12 @@
 #include "daemon/gossip/publishers.hpp"
 
 #include <algorithm>
-#include <fstream>
-#include <iterator>
 #include <optional>
 #include <sstream>
 #include <utility>
 
 #include "base/file_text.hpp"
+#include "base/io/state_file.hpp"
 #include "cluster/core/election.hpp"
 #include "config/secrets.hpp"
 
@@ -25,8 +24,8 @@ std::vector<gossip::Key> read_key_file(const std::filesystem::path& path, std::s
   const std::string wanted = std::to_string(most) + (most == 1 ? " key" : " keys") +
                              " of 64 hexadecimal digits, one per line";
   config::require_private(path, option);
-  std::ifstream file{path, std::ios::binary};
-  std::istringstream in{text_of_file(std::string{std::istreambuf_iterator<char>{file}, {}})};
+  const auto text = read_text(path);
+  std::istringstream in{text_of_file(text ? *text : std::string{})};
   unsigned number = 0;
   for (std::string line; std::getline(in, line);) {
     ++number;
@@ -104,8 +103,7 @@ std::vector<std::pair<std::string, std::vector<std::string>>> Publishers::seats(
     std::vector<std::string> nodes;
     for (const Member& member : members) {
       if (member.status != MemberStatus::alive || signer(member) != name) continue;
-      nodes.push_back(member.endpoints.empty() ? member.id.str()
-                                               : to_string(member.endpoints.front()));
+      nodes.push_back(member.address_and_port());
     }
     seats.emplace_back(name, std::move(nodes));
   }

@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/io/unique_fd.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/node_rules.hpp"
@@ -22,10 +23,9 @@ namespace {
 double descriptor_usage() {
   rlimit limit{};
   if (::getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == 0) return 0;
-  const int lowest = ::fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
-  if (lowest < 0) return errno == EMFILE ? 1 : 0;
-  ::close(lowest);
-  return static_cast<double>(lowest) / static_cast<double>(limit.rlim_cur);
+  const UniqueFd lowest{::fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0)};
+  if (!lowest.valid()) return errno == EMFILE ? 1 : 0;
+  return static_cast<double>(lowest.get()) / static_cast<double>(limit.rlim_cur);
 }
 
 json::object cluster_status_json(const ClusterState& state, const MesosModule& mesos,

@@ -1,4 +1,4 @@
-// What nodes tell of their calls, added up, and the names by which people ask.
+// Tests the service map: encoding and summing the nodes' reports, and looking up names.
 
 #include "daemon/queries/calls.hpp"
 
@@ -42,7 +42,7 @@ NodeCall call(std::string from, std::string to, std::uint64_t open, double per_s
           .per_second = per_second};
 }
 
-TEST_CASE("an app is found as people type it") {
+TEST_CASE("an app is found by any common form of its name") {
   const CallNames known = names();
   CallTable table;
   table.add("10.0.0.1", encode_report({{.kind = "process",
@@ -84,7 +84,7 @@ TEST_CASE("an app is found as people type it") {
   CHECK(table.find("zzzzzzzzz", known).hint.empty());
 }
 
-TEST_CASE("calls of all nodes are added up, the busiest first") {
+TEST_CASE("the calls of all nodes are summed and sorted by traffic") {
   const CallNames known = names();
   CallTable table;
   table.add("10.0.0.1", encode_report({call("web", "db", 3, 1.5), call("worker", "db", 1, 90)}, 2));
@@ -103,7 +103,7 @@ TEST_CASE("calls of all nodes are added up, the busiest first") {
   CHECK(json::serialize(one.at("vips")) == R"([{"vip":"shopweb.marathon:80/tcp","serves":true}])");
 }
 
-TEST_CASE("a node tells the busiest, and how many connections it leaves out") {
+TEST_CASE("a node's report keeps the busiest calls and counts the omitted connections") {
   std::vector<NodeCall> calls;
   calls.reserve(3000);
   for (int i = 0; i < 3000; ++i) calls.push_back(call("app" + std::to_string(i), "db", 2, i));
@@ -114,12 +114,12 @@ TEST_CASE("a node tells the busiest, and how many connections it leaves out") {
   CallTable table;
   table.add("10.0.0.1", text);
   const json::object all = table.json(names(), {});
-  const std::size_t told = all.at("calls").as_array().size();
-  CHECK(told > 1000);
-  CHECK(all.at("more").as_uint64() == 2 * (3000 - told));
+  const std::size_t reported = all.at("calls").as_array().size();
+  CHECK(reported > 1000);
+  CHECK(all.at("more").as_uint64() == 2 * (3000 - reported));
 }
 
-TEST_CASE("a program whose name is no UTF-8 hides no call of its node") {
+TEST_CASE("a process name with invalid UTF-8 does not invalidate its node's report") {
   CallTable table;
   table.add("10.0.0.1", encode_report({call("caf\xE9", "db", 1, 1), call("web", "db", 1, 0)}, 0));
   const json::object all = table.json(names(), {});
@@ -128,7 +128,7 @@ TEST_CASE("a program whose name is no UTF-8 hides no call of its node") {
   CHECK(calls[0].at("from").as_string() == "caf\xEF\xBF\xBD");
 }
 
-TEST_CASE("so many calls of all nodes are added up, and the connections of others are counted") {
+TEST_CASE("the service map has a size limit and counts the connections beyond it") {
   CallTable table;
   for (std::size_t i = 0; i < CallTable::kMaxCalls + 3; i += 500) {
     std::vector<NodeCall> calls;
@@ -142,7 +142,7 @@ TEST_CASE("so many calls of all nodes are added up, and the connections of other
   CHECK(all.at("more").as_uint64() == 3 * 5);
 }
 
-TEST_CASE("what is no such text of a node counts for nothing") {
+TEST_CASE("a malformed report is ignored") {
   CallTable table;
   for (const char* text :
        {"", "[]", "{}", "{\"calls\":3}", "{\"calls\":[1,[],[\"app\"],null],\"more\":-1}",

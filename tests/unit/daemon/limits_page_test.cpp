@@ -1,5 +1,4 @@
-// docs/limits.md and the code agree: each bound that the page names is the one that holds, and a
-// test tries what is just below and just above it.
+// Checks that each limit in docs/limits.md matches the code and has a boundary test.
 
 #include <algorithm>
 #include <filesystem>
@@ -54,26 +53,26 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// 1,000,000
-std::string count(std::size_t number) {
+/// Formats a number like 1,000,000.
+std::string format_count(std::size_t number) {
   std::string text = std::to_string(number);
   for (std::size_t at = text.size(); at > 3;) text.insert(at -= 3, ",");
   return text;
 }
 
-/// 64 KB, 1 MiB, 1 GiB: as the page has them.
-std::string octets(std::size_t number) {
+/// Formats a size as the page does: 64 KB, 1 MiB, 1 GiB.
+std::string format_bytes(std::size_t number) {
   const char* const units[] = {" bytes", " KB", " MiB", " GiB"};
   std::size_t unit = 0;
   for (; unit < 3 && number % 1024 == 0; ++unit) number /= 1024;
-  return count(number) + units[unit];
+  return format_count(number) + units[unit];
 }
 
 struct Line {
-  std::string_view what;  // its first cell
-  std::size_t bound;      // in its second; 0: the test has it
-  std::size_t other;      // likewise, if it has two
-  std::string_view test;  // of what is just below and just above
+  std::string_view name;     // the first cell of the row
+  std::size_t limit;         // must appear in the second cell; 0 if only the test checks it
+  std::size_t second_limit;  // 0 if the row has only one
+  std::string_view test;     // the name of the boundary test
 };
 
 constexpr Line kLines[] = {
@@ -145,11 +144,10 @@ constexpr Line kLines[] = {
     {"Service map pairs counted per node", lb::Flows::kMaxPairs, lb::Flows::kMaxOwn,
      "so many callers are counted, and the connections of others are told as such"},
     {"Service map report per node", daemon::kMaxNodeReportBytes, 0,
-     "a node tells the busiest, and how many connections it leaves out"},
+     "a node's report keeps the busiest calls and counts the omitted connections"},
     {"Service map pairs per cluster", daemon::CallTable::kMaxCalls, 0,
-     "so many calls of all nodes are added up, and the connections of others are counted"},
-    {"Records in `/v1/records`", 100'000, 0,
-     "so many records are listed, and no more are asked for than there may be"},
+     "the service map has a size limit and counts the connections beyond it"},
+    {"Records in `/v1/records`", 100'000, 0, "the record limit has a default and a maximum"},
     {"Subdomain levels that an ingress suffix template matches", edge::kMaxSubdomainDepth, 0,
      "edge recipes: a suffix pattern matches a limited number of subdomain levels"},
     {"Previous overlay ranges that stay routed", network::kMaxPreviousRanges, 0,
@@ -201,18 +199,18 @@ std::vector<std::vector<std::string>> rows_below(const std::string& heading) {
     rows.push_back(std::move(cells));
   }
   REQUIRE(rows.size() > 1);
-  rows.erase(rows.begin());  // the head
+  rows.erase(rows.begin());  // the header
   return rows;
 }
 
-/// All C++ tests, with names that go over two lines joined.
+/// Returns the source of all C++ tests, with adjacent string literals joined.
 std::string all_tests() {
   std::string text;
   for (const char* folder : {"tests/unit", "tests/sim", "tests/scenarios"}) {
     for (const auto& file :
          fs::recursive_directory_iterator{fs::path{testing::source_dir()} / folder}) {
       if (file.path().extension() != ".cpp") continue;
-      if (file.path().filename() == "limits_page_test.cpp") continue;  // it names them all
+      if (file.path().filename() == "limits_page_test.cpp") continue;  // it lists every name
       text += read(file.path());
     }
   }
@@ -232,30 +230,30 @@ std::size_t static_vip_limit(const std::string& constant) {
   return std::stoul(match[1].str());
 }
 
-TEST_CASE("docs/limits.md has the bounds that hold, and each has a test") {
+TEST_CASE("docs/limits.md lists the limits in the code, and each has a test") {
   const std::string tests = all_tests();
   std::map<std::string, std::string> page;
   for (const auto& row : rows_below("Size limits")) page[row[0]] = row[1];
   for (const Line& line : kLines) {
-    CAPTURE(line.what);
-    const std::string cell = page[std::string{line.what}];
-    page.erase(std::string{line.what});
-    for (const std::size_t bound : {line.bound, line.other}) {
+    CAPTURE(line.name);
+    const std::string cell = page[std::string{line.name}];
+    page.erase(std::string{line.name});
+    for (const std::size_t bound : {line.limit, line.second_limit}) {
       CAPTURE(bound);
-      const bool there = cell.find(count(bound)) != std::string::npos ||
-                         cell.find(octets(bound)) != std::string::npos;
+      const bool there = cell.find(format_count(bound)) != std::string::npos ||
+                         cell.find(format_bytes(bound)) != std::string::npos;
       CHECK((there || bound == 0));
     }
     CHECK(tests.find('"' + std::string{line.test} + '"') != std::string::npos);
   }
   for (const auto& [row, constant] : kStaticVipRows) {
-    CHECK(page[row] == count(static_vip_limit(constant)));
+    CHECK(page[row] == format_count(static_vip_limit(constant)));
     page.erase(row);
   }
-  for (const auto& [what, bound] : page) FAIL_CHECK("no test is named for: " << what);
+  for (const auto& [what, bound] : page) FAIL_CHECK("no test is listed for: " << what);
 }
 
-TEST_CASE("bounds that options have are those of docs/limits.md") {
+TEST_CASE("the default limits in options match docs/limits.md") {
   const Port port = *Port::from(1);
   const metrics::HttpOptions http{.listen = {IpAddress{IpAddress::V4{}}, port}};
   CHECK(http.max_connections == 64);
@@ -269,7 +267,7 @@ TEST_CASE("bounds that options have are those of docs/limits.md") {
                                                                                          << 20);
 }
 
-TEST_CASE("docs/limits.md names the limits of a node that are watched") {
+TEST_CASE("docs/limits.md lists all monitored kernel limits") {
   std::vector<std::string> named;
   for (const auto& row : rows_below("Kernel limits")) named.push_back(row[0]);
   for (const lb::Limit& limit : lb::read_limits()) {

@@ -1,4 +1,4 @@
-// What the balancer, the API and the client call a VIP, from a task's label to `muster vip`.
+// Tests the naming and filtering of VIPs, from a task's label to `muster vip`.
 
 #include "daemon/lb/listings.hpp"
 
@@ -24,7 +24,7 @@ namespace {
 namespace json = boost::json;
 using namespace testing;
 
-/// One task behind VIPs of every kind, as a daemon with a kernel in memory shows them.
+/// A load balancer with an in-memory kernel, and one task behind VIPs of every kind.
 class Node {
  public:
   Node() {
@@ -42,17 +42,17 @@ class Node {
     for (const auto& vip : balancer_.vips()) vips_.push_back(vip_json(vip));
   }
 
-  /// Of the VIPs that people may mean by `name`: what they are called, and how each backend is.
+  /// Returns the label and backend states of each VIP that matches `name`.
   std::vector<std::string> about(const std::string& name) const {
-    std::vector<std::string> said;
+    std::vector<std::string> lines;
     for (const api::Vip& vip : cli::find_vips(api::from_json<api::Vips>(vips_), name)) {
       std::string line = cli::label_of(vip);
       for (const auto& row : cli::backend_states(vip, api::from_json<api::Tasks>(tasks_))) {
         line += ", " + row.endpoint + ' ' + row.state + ' ' + row.task;
       }
-      said.push_back(line);
+      lines.push_back(line);
     }
-    return said;
+    return lines;
   }
   std::vector<std::string> names(const std::string& filter = {}) const {
     std::vector<std::string> found;
@@ -77,9 +77,9 @@ class Node {
   json::array tasks_;
 };
 
-TEST_CASE("a VIP has the name that its label gives it, wherever it is shown") {
+TEST_CASE("a VIP has the same name in the balancer, the API and the CLI") {
   const Node node;
-  const std::string web = "web.marathon.l4lb.thisdcos.directory:80";  // of each family
+  const std::string web = "web.marathon.l4lb.thisdcos.directory:80";  // one for each address family
   CHECK(node.names() ==
         std::vector<std::string>{"10.1.2.3:53", "10.1.2.3:5432", "[fd01::77]:8080", web, web});
   const std::string v4 = ", 192.168.0.1:31000 in web.1";
@@ -102,8 +102,7 @@ TEST_CASE("a VIP has the name that its label gives it, wherever it is shown") {
   }
 }
 
-TEST_CASE(
-    "why a task takes no connections: its host is gone, or Mesos has lost sight of its agent") {
+TEST_CASE("a task distinguishes a dead host from an unreachable Mesos agent") {
   Task web = task("web.1", {named("web.marathon", 80)}, {"192.168.0.1:31000"});
   web.host_down = true;
   const json::object vip{{"vip", "web.marathon.l4lb.thisdcos.directory:80"},
@@ -122,12 +121,12 @@ TEST_CASE(
   CHECK(why(true).find("agent") != std::string::npos);
 }
 
-TEST_CASE("tasks are found by node, app and id, and by all of them together") {
+TEST_CASE("tasks are filtered by node, app and ID") {
   Task web = task("web.1", {named("web.marathon", 80)}, {"192.168.0.1:31000"});
   web.agent_addresses = {ip("192.168.0.1"), ip("fd00::1")};
   struct Row {
     TaskFilter filter;
-    bool takes;
+    bool matches;
   };
   const std::vector<Row> rows{
       {{VipFilter{""}, "192.168.0.2", AppName{""}, ""}, false},
@@ -141,11 +140,11 @@ TEST_CASE("tasks are found by node, app and id, and by all of them together") {
   };
   for (std::size_t i = 0; i < rows.size(); ++i) {
     CAPTURE(i);
-    CHECK(rows[i].filter.matches(web) == rows[i].takes);
+    CHECK(rows[i].filter.matches(web) == rows[i].matches);
   }
 }
 
-TEST_CASE("so many records are listed, and no more are asked for than there may be") {
+TEST_CASE("the record limit has a default and a maximum") {
   CHECK(record_limit("") == 1000);
   CHECK(record_limit("0") == 0);
   CHECK(record_limit("99999") == 99'999);
@@ -156,7 +155,7 @@ TEST_CASE("so many records are listed, and no more are asked for than there may 
   }
 }
 
-TEST_CASE("?vip= takes whatever a VIP is called") {
+TEST_CASE("?vip= accepts every form of a VIP's name") {
   const Node node;
   const std::vector<std::string> postgres{"10.1.2.3:5432"};
   CHECK(node.names("10.1.2.3:5432") == postgres);
@@ -176,7 +175,7 @@ TEST_CASE("?vip= takes whatever a VIP is called") {
   CHECK_FALSE(VipFilter{"web.marathon:8"}.matches(web));
 }
 
-TEST_CASE("a node that does not balance shows what it would do, as one that does") {
+TEST_CASE("a node without load balancing lists the VIPs that it would serve") {
   ClusterDelta all;
   all.complete = true;
   Agent machine{};
@@ -190,7 +189,7 @@ TEST_CASE("a node that does not balance shows what it would do, as one that does
                added(std::move(sick)),
                added(task("grab.1", {literal("10.0.0.1", 22)}, {"10.0.0.2:31001"}))};
   const auto planned = plan_vips(all, {ip("10.0.0.9")});
-  REQUIRE(planned.size() == 1);  // nobody may have a machine's address
+  REQUIRE(planned.size() == 1);  // a VIP must not have a node's address
   const json::object vip = vip_json(planned[0]);
   CHECK(vip.at("vip") == "web.marathon.l4lb.thisdcos.directory:80");
   CHECK(vip.at("address") == "11.0.0.1:80");

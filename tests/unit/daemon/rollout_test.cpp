@@ -1,4 +1,4 @@
-// Which tasks and VIPs a name selects, and when a deployment counts as finished.
+// Tests the selection of tasks and VIPs by name, and the conditions for a complete deployment.
 
 #include "daemon/queries/rollout.hpp"
 

@@ -26,28 +26,28 @@ Status vip(const std::string& name, std::string_view address, std::uint64_t conn
           .connections = connections};
 }
 
-/// What a viewer knows who follows the feed.
-class Viewer {
+/// A client that polls the feed and keeps its own copy.
+class FeedClient {
  public:
-  /// How many VIPs the answer told in full.
-  std::size_t ask(const VipFeed& feed) {
-    const json::value answer = json::parse(feed.changes(since, {}));
-    if (answer.at("all").as_bool()) vips.clear();
-    for (const json::value& one : answer.at("vips").as_array()) {
+  /// Returns the number of VIPs that the response includes in full.
+  std::size_t poll(const VipFeed& feed) {
+    const json::value response = json::parse(feed.changes(since, {}));
+    if (response.at("all").as_bool()) vips.clear();
+    for (const json::value& one : response.at("vips").as_array()) {
       vips[one.at("id").to_number<std::uint64_t>()] = std::string{one.at("vip").as_string()};
     }
-    for (const json::value& id : answer.at("gone").as_array()) {
+    for (const json::value& id : response.at("gone").as_array()) {
       vips.erase(id.to_number<std::uint64_t>());
       connections.erase(id.to_number<std::uint64_t>());
     }
-    const json::array& counts = answer.at("connections").as_array();
+    const json::array& counts = response.at("connections").as_array();
     std::uint64_t id = 0;
     for (std::size_t i = 0; i + 1 < counts.size(); i += 2) {
       id += counts[i].to_number<std::uint64_t>();
       connections[id] = counts[i + 1].to_number<std::uint64_t>();
     }
-    since = answer.at("since").to_number<std::uint64_t>();
-    return answer.at("vips").as_array().size();
+    since = response.at("since").to_number<std::uint64_t>();
+    return response.at("vips").as_array().size();
   }
 
   std::uint64_t since = 0;
@@ -55,52 +55,52 @@ class Viewer {
   std::map<std::uint64_t, std::uint64_t> connections;
 };
 
-TEST_CASE("a viewer gets all VIPs once, and then only what changed") {
+TEST_CASE("a client receives all VIPs once, and then only changes") {
   VipFeed feed{kFirst};
   CHECK_FALSE(feed.is_loaded());
   feed.update({vip("a", "11.0.0.1:80"), vip("b", "11.0.0.2:80", 5), vip("c", "11.0.0.3:80")}, {});
   CHECK(feed.is_loaded());
-  Viewer viewer;
-  CHECK(viewer.ask(feed) == 3);
-  CHECK(viewer.ask(feed) == 0);
-  CHECK(viewer.connections == std::map<std::uint64_t, std::uint64_t>{{1, 0}, {2, 5}, {3, 0}});
+  FeedClient client;
+  CHECK(client.poll(feed) == 3);
+  CHECK(client.poll(feed) == 0);
+  CHECK(client.connections == std::map<std::uint64_t, std::uint64_t>{{1, 0}, {2, 5}, {3, 0}});
 
-  SUBCASE("connections are numbers, and nothing else is told again") {
+  SUBCASE("a changed connection count does not resend the VIP") {
     feed.update({vip("a", "11.0.0.1:80"), vip("b", "11.0.0.2:80", 9), vip("c", "11.0.0.3:80", 2)},
                 {});
-    CHECK(viewer.ask(feed) == 0);
-    CHECK(viewer.connections == std::map<std::uint64_t, std::uint64_t>{{1, 0}, {2, 9}, {3, 2}});
+    CHECK(client.poll(feed) == 0);
+    CHECK(client.connections == std::map<std::uint64_t, std::uint64_t>{{1, 0}, {2, 9}, {3, 2}});
   }
-  SUBCASE("a backend that drains tells its VIP again") {
+  SUBCASE("a draining backend resends its VIP") {
     Status drains = vip("b", "11.0.0.2:80", 5);
     drains.backends.front().weight = 0;
     feed.update({vip("a", "11.0.0.1:80"), drains, vip("c", "11.0.0.3:80")}, {});
-    CHECK(viewer.ask(feed) == 1);
+    CHECK(client.poll(feed) == 1);
   }
-  SUBCASE("what is gone goes, and a VIP that comes back is a new one") {
+  SUBCASE("a removed VIP is reported, and gets a new ID if it returns") {
     feed.update({vip("a", "11.0.0.1:80")}, {});
     feed.update({vip("a", "11.0.0.1:80"), vip("b", "11.0.0.2:80")}, {});
-    CHECK(viewer.ask(feed) == 1);
-    CHECK(viewer.vips.size() == 2);
-    CHECK(viewer.vips.contains(4));
+    CHECK(client.poll(feed) == 1);
+    CHECK(client.vips.size() == 2);
+    CHECK(client.vips.contains(4));
   }
-  SUBCASE("who knows a state of another daemon, or none, gets everything") {
+  SUBCASE("a client with an unknown version receives the full list") {
     for (const std::uint64_t since : {std::uint64_t{0}, kFirst - 3, kFirst, kFirst + 50}) {
       CAPTURE(since);
-      Viewer other;
+      FeedClient other;
       other.since = since;
       other.vips[77] = "of the daemon before";
-      CHECK(other.ask(feed) == 3);
+      CHECK(other.poll(feed) == 3);
       CHECK(other.vips.size() == 3);
     }
   }
 }
 
-TEST_CASE("a viewer who missed more VIPs that went than are remembered gets everything") {
+TEST_CASE("a client that missed too many removals receives the full list") {
   VipFeed feed{kFirst};
   feed.update({vip("a", "11.0.0.1:80")}, {});
-  Viewer late;
-  late.ask(feed);
+  FeedClient late;
+  late.poll(feed);
   VipFeed::Vips many;
   for (std::size_t i = 0; i <= VipFeed::kMaxGone; ++i) {
     const std::string address =
@@ -109,11 +109,11 @@ TEST_CASE("a viewer who missed more VIPs that went than are remembered gets ever
   }
   feed.update(many, {});
   feed.update({}, {});
-  CHECK(late.ask(feed) == 0);
+  CHECK(late.poll(feed) == 0);
   CHECK(late.vips.empty());
 }
 
-TEST_CASE("a VIP is told with the apps and nodes behind it, and again when those change") {
+TEST_CASE("a VIP lists its apps and nodes, and is resent when they change") {
   Task web = task("web.1", {named("a", 80)}, {"10.0.0.1:31000"});
   web.agent_addresses = {ip("10.0.0.1")};
   Task api = task("api.1", {named("a", 80)}, {"10.0.0.2:31000"});
@@ -133,16 +133,16 @@ TEST_CASE("a VIP is told with the apps and nodes behind it, and again when those
   feed.update(vips, {of(web)});
   const std::uint64_t before = kFirst + 1;
   feed.update(vips, {of(web), of(api)});
-  const json::value answer = json::parse(feed.changes(before, {}));
-  REQUIRE(answer.at("vips").as_array().size() == 1);
-  const json::value& told = answer.at("vips").at(0);
-  CHECK(told.at("apps") == json::array{"<b>api</b>", "web"});
-  CHECK(told.at("nodes") == json::array{"10.0.0.2"});  // the other one is that of its backend
-  CHECK(told.at("backend") ==
+  const json::value response = json::parse(feed.changes(before, {}));
+  REQUIRE(response.at("vips").as_array().size() == 1);
+  const json::value& entry = response.at("vips").at(0);
+  CHECK(entry.at("apps") == json::array{"<b>api</b>", "web"});
+  CHECK(entry.at("nodes") == json::array{"10.0.0.2"});  // the other node has the backend's address
+  CHECK(entry.at("backend") ==
         json::array{json::object{{"endpoint", "10.0.0.1:31000"}, {"weight", 1}}});
 }
 
-TEST_CASE("of very many VIPs those come first that the page shows first") {
+TEST_CASE("a partial list starts with the unhealthy VIPs") {
   VipFeed feed{kFirst};
   Status drains = vip("c", "11.0.0.3:80", 9);
   drains.backends.push_back({.endpoint = at("10.0.0.2:31000"), .weight = 0});
@@ -152,24 +152,25 @@ TEST_CASE("of very many VIPs those come first that the page shows first") {
   Status empty = vip("e", "11.0.0.5:80");
   empty.backends.clear();
   feed.update({vip("b", "11.0.0.1:80"), vip("a", "11.0.0.2:80"), drains, rests, empty}, {});
-  const json::value answer = json::parse(feed.first(3));
+  const json::value response = json::parse(feed.first(3));
   std::string order;
-  for (const json::value& one : answer.at("vips").as_array()) order += one.at("vip").as_string()[0];
+  for (const json::value& one : response.at("vips").as_array())
+    order += one.at("vip").as_string()[0];
   CHECK(order == "eca");
-  CHECK(answer.at("more") == 2);
-  CHECK(answer.at("since") == 0);
-  CHECK(answer.at("connections") == json::array{2, 0, 1, 9, 2, 0});
+  CHECK(response.at("more") == 2);
+  CHECK(response.at("since") == 0);
+  CHECK(response.at("connections") == json::array{2, 0, 1, 9, 2, 0});
   CHECK(json::parse(feed.first(5)) == json::parse(feed.changes(0, {})));
 }
 
-TEST_CASE("an open VIP comes whole each time, with the connections of its backends") {
+TEST_CASE("an open VIP is always sent in full, with its backends' connection counts") {
   VipFeed feed{kFirst};
   feed.update({vip("a", "11.0.0.1:80", 7), vip("b", "11.0.0.2:80", 8)}, {});
-  const json::value answer = json::parse(feed.changes(kFirst + 1, {2, 99}));
-  CHECK(answer.at("vips").as_array().empty());
-  REQUIRE(answer.at("open").as_array().size() == 1);
-  CHECK(answer.at("open").at(0).at("id") == 2);
-  CHECK(answer.at("open").at(0).at("backend").at(0).at("connections") == 8);
+  const json::value response = json::parse(feed.changes(kFirst + 1, {2, 99}));
+  CHECK(response.at("vips").as_array().empty());
+  REQUIRE(response.at("open").as_array().size() == 1);
+  CHECK(response.at("open").at(0).at("id") == 2);
+  CHECK(response.at("open").at(0).at("backend").at(0).at("connections") == 8);
 }
 
 }  // namespace
