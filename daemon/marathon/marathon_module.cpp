@@ -125,7 +125,7 @@ void MarathonModule::update(std::span<const Member> members) {
   if (election_ != nullptr) {
     NodeId watcher;
     for (const auto& [framework, marathon] : checks_.marathons()) {
-      if (marathon.counts) watcher = NodeId{marathon.watcher.node};
+      if (marathon.results_valid) watcher = NodeId{marathon.watcher.node};
     }
     checks_.elect(election_->decide(
         members, {gossip_.status().publisher, watcher, client_->status().reachable}, now));
@@ -213,7 +213,7 @@ std::map<TaskKey, std::string> MarathonModule::health_reasons() const {
     reasons.emplace(key, "waiting for Marathon to report the task");
   }
   for (const auto& [framework, marathon] : checks_.marathons()) {
-    if (!marathon.counts) continue;
+    if (!marathon.results_valid) continue;
     for (const auto& [id, task] : marathon.tasks) {
       if (task.health == Health::pending) {
         reasons.emplace(task.key, task.cause == kReadinessCause

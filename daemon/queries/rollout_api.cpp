@@ -34,7 +34,7 @@ AppTasks tasks_of_app(const QueryModule::Dependencies& modules, const std::strin
   AppTasks found;
   for (const auto& [key, row] : rows) {
     if (row.visible && name.matches(key.task, row.value->name())) {
-      found.push_back(cluster::shown(row));
+      found.push_back(cluster::value_of(row));
     }
   }
   return found;
