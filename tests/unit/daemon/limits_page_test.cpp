@@ -141,7 +141,7 @@ constexpr Line kLines[] = {
      "a node has so many questions under way, and the next one is refused"},
     {"Queued HTTP list requests", 32, 0,
      "short answers wait neither for listings nor for clients that want too many"},
-    {"Service map pairs counted per node", lb::Flows::kMaxPairs, lb::Flows::kMaxOwn,
+    {"Service map pairs counted per node", lb::Flows::kMaxPairs, lb::Flows::kMaxLocalFlows,
      "so many callers are counted, and the connections of others are told as such"},
     {"Service map report per node", daemon::kMaxNodeReportBytes, 0,
      "a node's report keeps the busiest calls and counts the omitted connections"},

@@ -121,7 +121,7 @@ TEST_CASE("a VIP lists its apps and nodes, and is resent when they change") {
   api.agent_addresses = {ip("10.0.0.2")};
   const auto of = [](const Task& one) {
     return cluster::StoredTask::join(
-        cluster::StoredTask::keep(one, *cluster::encode(one)),
+        cluster::StoredTask::from_record(one, *cluster::encode(one)),
         {.id = one.id,
          .agent = std::make_shared<const Agent>(Agent{
              .id = one.agent_id, .hostname = {}, .addresses = one.agent_addresses, .port = {}}),
