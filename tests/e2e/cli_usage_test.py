@@ -3,12 +3,16 @@
 import json
 import os
 import re
+import socket
+import ssl
 import subprocess
+import threading
 import urllib.parse
 
 import pytest
 
-from testkit import LIMIT, MUSTER, run
+from testkit import LIMIT, MUSTER, has_step, require_programs, run
+from testkit.certificates import self_signed
 from testkit.web import Handler, Server
 
 SUCCESS, FAILURE, USAGE, PROBLEM = 0, 1, 2, 3
@@ -181,6 +185,23 @@ class TestOutput:
             assert re.findall(r"10\.0\.0\.\d+", error) == ["10.0.0.7"]
             assert not re.search(r"\b404\b", error)
         assert "404" in stub.query(FAILURE, "changes").stderr
+
+    def test_json_keeps_the_keys_of_a_newer_daemon(self, stub):
+        stub.responses["/v1/status"]["added_later"] = {"count": 1}
+        assert json.loads(stub.query(SUCCESS, "status", "--json").stdout) == stub.responses["/v1/status"]
+
+    def test_trace_reports_the_certificate_of_a_server_that_never_responds(self, stub, directory):
+        require_programs("openssl")
+        (directory / "server.pem").write_text(self_signed("www.example.org").pem)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(directory / "server.pem")
+        with context.wrap_socket(socket.create_server(("127.0.0.1", 0)), server_side=True) as server:
+            port, open_connections = server.getsockname()[1], []
+            threading.Thread(target=lambda: open_connections.append(server.accept()), daemon=True).start()
+            stub.responses["/v1/edge"] = {"haproxy": {"answers": True, "https_port": port, "addresses": ["127.0.0.1"]},
+                                          "apps": [{"app": "/web", "mode": "http", "hosts": ["www.example.org"]}]}
+            trace = json.loads(stub.query(PROBLEM, "trace", f"https://www.example.org:{port}/", "--json").stdout)
+        assert has_step(trace, "tls", True) and has_step(trace, "answer", False), trace
 
     def test_write_error_is_a_failure(self, stub):
         for arguments in (["keys", "new"], ["version"], ["vips", "--json", "--address", stub.address]):
