@@ -13,7 +13,7 @@ add_dependencies(muster_version muster_revision)
 
 muster_library(daemon
   DIRECTORIES . dns edge gossip health http lb marathon mesos network queries
-  DEPENDS muster_version muster::config muster::host
+  DEPENDS muster_version muster::api muster::config muster::host
     muster::cluster::core muster::dns::io muster::edge::io muster::gossip::io muster::lb::calls muster::lb::io
     muster::marathon::io muster::mesos::io muster::network::overlay muster::metrics muster::metrics::page
     Boost::json prometheus-cpp::core spdlog::spdlog)

@@ -7,6 +7,7 @@
 
 #include <boost/asio/post.hpp>
 
+#include "api/cluster.hpp"
 #include "base/io/bulk.hpp"
 #include "base/io/cluster_parts.hpp"
 #include "base/io/either.hpp"
@@ -35,14 +36,11 @@ constexpr std::size_t kSliceRecords = 125;
 constexpr std::size_t kFirstSliceRecords = 1'000;  // while the node serves nothing yet
 constexpr std::size_t kSliceTasks = 2'000;
 
-json::object changes_json(const RecentChanges& changes) {
-  json::array list;
-  for (const auto& change : changes.all()) {
-    const std::chrono::duration<double> at = change.at.time_since_epoch();
-    list.push_back(json::object{
-        {"id", change.id}, {"at", at.count()}, {"what", change.what}, {"text", change.text}});
-  }
-  return {{"changes", std::move(list)}};
+api::Changes describe_changes(const RecentChanges& changes) {
+  return {convert_all(changes.all(), [](const auto& change) {
+    const std::chrono::duration<double> unix_time = change.at.time_since_epoch();
+    return api::Change{change.id, unix_time.count(), change.what, change.text};
+  })};
 }
 
 }  // namespace
@@ -75,7 +73,7 @@ ClusterState::ClusterState(Runtime& runtime, Hooks hooks)
 
 void ClusterState::add_routes(Router& router) {
   router.get("/v1/changes", {.watchable = true}, [this](const Request&) {
-    return cacheable([body = changes_json(changes_)] { return json_response(body); });
+    return cacheable([body = describe_changes(changes_)] { return json_response(body); });
   });
 }
 

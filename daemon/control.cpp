@@ -15,6 +15,7 @@
 #include <boost/json/serialize.hpp>
 #include <boost/system/errc.hpp>
 
+#include "api/control.hpp"
 #include "base/io/async.hpp"
 #include "base/io/unique_fd.hpp"
 
@@ -48,8 +49,8 @@ asio::awaitable<Result<std::size_t>> write_all(asio::local::stream_protocol::soc
   co_return size;
 }
 
-json::object refusal(const std::string& why) {
-  return {{"ok", false}, {"error", why}};
+json::value refusal(const std::string& why) {
+  return api::to_json(api::ControlResult{false, why});
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
 #include <boost/json/object.hpp>
+#include <boost/json/value.hpp>
 
 #include "base/io/task_group.hpp"
 #include "base/result.hpp"
@@ -28,7 +29,7 @@ class Control {
     int pid = 0;
   };
   /// `request` has a text `do`. The answer is sent as it is; {"ok": false, "error": TEXT} says no.
-  using Handler = std::function<boost::json::object(const boost::json::object& request, Peer)>;
+  using Handler = std::function<boost::json::value(const boost::json::object& request, Peer)>;
 
   Control(boost::asio::any_io_executor executor, std::filesystem::path path, Handler handler);
   ~Control();

@@ -4,12 +4,14 @@
 #include <string>
 #include <vector>
 
-#include <boost/json/object.hpp>
-
 #include "base/time.hpp"
 
 namespace muster {
 class TaskGroup;
+}
+
+namespace muster::api {
+struct Status;
 }
 
 namespace muster::daemon {
@@ -37,8 +39,8 @@ class Module {
   /// Does light periodic work. It runs once a second, before the health check.
   virtual void poll() {}
 
-  /// Appends the module's keys to /v1/status.
-  virtual void add_status(boost::json::object& /*status*/, TimePoint /*now*/) const {}
+  /// Sets the module's section of /v1/status.
+  virtual void add_status(api::Status& /*status*/, TimePoint /*now*/) const {}
   /// Reports the current problems. It runs once a second.
   virtual void check_health(HealthReport&) {}
   /// Appends the reasons why /readyz must fail.

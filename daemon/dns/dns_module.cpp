@@ -208,13 +208,13 @@ Reply DnsModule::list_records(const Request& request) const {
   const auto snapshot = server_->snapshot();
   if (!snapshot->complete()) return not_ready_reply(runtime_);
   return {[snapshot, part = request.text("contains"), limit = *limit] {
-            return list_response(records_json(*snapshot, part, limit));
+            return list_response(describe_records(*snapshot, part, limit));
           },
           Cost::listing};
 }
 
-void DnsModule::add_status(json::object& status, TimePoint /*now*/) const {
-  status["dns"] = dns_status_json(server_.get(), resolver_error_);
+void DnsModule::add_status(api::Status& status, TimePoint /*now*/) const {
+  status.dns = dns_status(server_.get(), resolver_error_);
 }
 
 void DnsModule::check_health(HealthReport& report) {

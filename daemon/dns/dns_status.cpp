@@ -22,28 +22,24 @@ void check_dns(const DnsHealth& dns, HealthReport& report) {
   }
 }
 
-json::object dns_status_json(const dns::Server* server, const std::string& resolver_error) {
-  if (server == nullptr) return {{"listen", "off"}};
+api::DnsStatus dns_status(const dns::Server* server, const std::string& resolver_error) {
+  if (server == nullptr) return {.listen = "off"};
   const auto status = server->status();
-  return {
-      {"listen", json_array(server->bound(), [](const Endpoint& e) { return to_string(e); })},
-      {"ready", status.ready},
-      {"names", status.names},
-      {"records", status.records},
-      {"serial", status.serial},
-      {"last_error", status.last_error.empty() ? resolver_error : status.last_error},
-  };
+  return {.listen = to_strings(server->bound()),
+          .ready = status.ready,
+          .names = status.names,
+          .records = status.records,
+          .serial = status.serial,
+          .last_error = status.last_error.empty() ? resolver_error : status.last_error};
 }
 
-json::object records_json(const dns::ZoneSnapshot& zones, const std::string& part,
-                          std::size_t limit) {
+api::Records describe_records(const dns::ZoneSnapshot& zones, const std::string& part,
+                              std::size_t limit) {
   const dns::Listing found = dns::list_records(zones, part, limit);
   const auto row = [](const dns::RecordView& record) {
-    return json::object{{"name", record.name}, {"type", record.type}, {"data", record.data}};
+    return api::Record{record.name, record.type, record.data};
   };
-  return {{"serial", zones.serial()},
-          {"more", found.more},
-          {"records", json_array(found.records, row)}};
+  return {.serial = zones.serial(), .more = found.more, .records = convert_all(found.records, row)};
 }
 
 }  // namespace muster::daemon

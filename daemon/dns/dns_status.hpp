@@ -2,8 +2,8 @@
 
 #include <string>
 
-#include <boost/json/object.hpp>
-
+#include "api/cluster.hpp"
+#include "api/status.hpp"
 #include "daemon/health/health.hpp"
 #include "dns/io/server.hpp"
 
@@ -18,9 +18,9 @@ struct DnsHealth {
 void check_dns(const DnsHealth& dns, HealthReport& report);
 
 /// `server` is null if DNS is disabled.
-boost::json::object dns_status_json(const dns::Server* server, const std::string& resolver_error);
+api::DnsStatus dns_status(const dns::Server* server, const std::string& resolver_error);
 /// The body of /v1/records: up to `limit` records whose name contains `part`.
-boost::json::object records_json(const dns::ZoneSnapshot& zones, const std::string& part,
-                                 std::size_t limit);
+api::Records describe_records(const dns::ZoneSnapshot& zones, const std::string& part,
+                              std::size_t limit);
 
 }  // namespace muster::daemon

@@ -3,6 +3,7 @@
 #include <map>
 #include <utility>
 
+#include "api/edge.hpp"
 #include "edge/core/stats_csv.hpp"
 #include "edge/io/certificate_watch.hpp"
 #include "edge/io/certs/fields.hpp"
@@ -45,107 +46,91 @@ const char* state_of(const edge::Instance& instance, const ServedPort& served,
   return !instance.healthy ? "unfit" : "host down";
 }
 
-json::array instances(const ServedPort& served, const OutOfService& out) {
-  return json_array(served.instances, [&](const edge::Instance& instance) {
-    return json::object{{"endpoint", to_string(instance.endpoint)},
-                        {"state", state_of(instance, served, out)},
-                        {"task", instance.task.task.str()}};
+std::vector<api::EdgeInstance> describe_instances(const ServedPort& served,
+                                                  const OutOfService& out) {
+  return convert_all(served.instances, [&](const edge::Instance& instance) {
+    return api::EdgeInstance{to_string(instance.endpoint), state_of(instance, served, out),
+                             instance.task.task.str()};
   });
 }
 
-json::array paths_of(const edge::PortRules& rules, bool any_case) {
-  json::array out;
+api::Strings paths_of(const edge::PortRules& rules, bool any_case) {
+  api::Strings out;
   for (const edge::PathPrefix& path : rules.paths) {
     if (path.any_case == any_case) out.emplace_back(path.text);
   }
   return out;
 }
 
-json::object port_json(const AppPort& port, const ServedPort& served,
-                       const edge::Proxy::Placement& place, const std::string& exclusion_reason,
-                       const std::string& port_error, const edge::TrafficTotals& totals,
-                       const OutOfService& out) {
+api::EdgeApp describe_app_port(const AppPort& port, const ServedPort& served,
+                               const edge::Proxy::Placement& place,
+                               const std::string& exclusion_reason, const std::string& port_error,
+                               const edge::TrafficTotals& totals, const OutOfService& out) {
   const edge::PortRules& rules = served.rules;
-  json::object responses;
-  for (const auto& [code, count] : totals.responses) responses[code] = count;
   return {
-      {"app", port.app},
-      {"port", port.index},
-      {"service_port", rules.port ? json::value(rules.port->number()) : json::value(nullptr)},
-      {"mode", rules.mode == edge::Mode::http ? "http" : "tcp"},
-      {"hosts", json_array(rules.hosts)},
-      {"paths", paths_of(rules, false)},
-      {"any_case_paths", paths_of(rules, true)},
-      {"weight", rules.weight},
-      {"redirect_to_https", rules.redirect_to_https},
-      {"root_redirect", rules.root_redirect},
-      {"cut_path", rules.dedicated.strip_path},
-      {"certificate", rules.dedicated.certificate},
-      {"bind_address",
-       rules.dedicated.bind_address ? rules.dedicated.bind_address->to_string() : ""},
-      {"canary_percent",
-       rules.canary_percent ? json::value(*rules.canary_percent) : json::value(nullptr)},
-      {"tls_passthrough", rules.dedicated.tls_passthrough},
-      {"server_options", json::value_from(rules.dedicated.server_options)},
-      {"backend", place.backend},
-      {"waits_for_reload", place.waiting},
-      {"without_slot", place.missing},
-      {"left_out", exclusion_reason},
-      {"service_port_error", port_error},
-      {"instances", instances(served, out)},
-      {"sessions", totals.sessions},
-      {"open_sessions", totals.open},
-      {"responses", std::move(responses)},
-      {"connect_errors", totals.connect_errors},
-      {"retries", totals.retries},
-  };
+      .app = port.app,
+      .port = port.index,
+      .service_port = rules.port ? std::optional{rules.port->number()} : std::nullopt,
+      .mode = rules.mode == edge::Mode::http ? "http" : "tcp",
+      .hosts = rules.hosts,
+      .paths = paths_of(rules, false),
+      .any_case_paths = paths_of(rules, true),
+      .weight = rules.weight,
+      .redirect_to_https = rules.redirect_to_https,
+      .root_redirect = rules.root_redirect,
+      .cut_path = rules.dedicated.strip_path,
+      .certificate = rules.dedicated.certificate,
+      .bind_address = rules.dedicated.bind_address ? rules.dedicated.bind_address->to_string() : "",
+      .canary_percent = rules.canary_percent,
+      .tls_passthrough = rules.dedicated.tls_passthrough,
+      .server_options = rules.dedicated.server_options,
+      .backend = place.backend,
+      .waits_for_reload = place.waiting,
+      .without_slot = place.missing,
+      .left_out = exclusion_reason,
+      .service_port_error = port_error,
+      .instances = describe_instances(served, out),
+      .sessions = totals.sessions,
+      .open_sessions = totals.open,
+      .responses = totals.responses,
+      .connect_errors = totals.connect_errors,
+      .retries = totals.retries};
 }
 
-json::object haproxy_json(const edge::Edge& edge, TimePoint now) {
+api::HaproxyStatus haproxy_status(const edge::Edge& edge, TimePoint now) {
   const edge::Edge::Status& status = edge.status();
   const edge::MainSettings& settings = edge.proxy().settings();
-  json::array custom_files;
+  api::Strings custom_files;
   if (!settings.additions.http.empty()) custom_files.emplace_back("http.cfg");
   if (!settings.additions.tcp.empty()) custom_files.emplace_back("tcp.cfg");
-  return {{"answers", status.responsive},
-          {"version", status.version},
-          {"pid", status.pid},
-          {"addresses",
-           json_array(settings.addresses, [](const IpAddress& at) { return at.to_string(); })},
-          {"http_port", settings.http},
-          {"https_port", settings.https},
-          {"own_lines", std::move(custom_files)},
-          {"wants_reload", status.pending_reload},
-          {"last_reload_seconds", seconds_since(status.last_reload, now)},
-          {"last_error", status.error.empty() ? status.disk_error : status.error}};
+  return {.answers = status.responsive,
+          .version = status.version,
+          .pid = status.pid,
+          .addresses = to_strings(settings.addresses),
+          .http_port = settings.http,
+          .https_port = settings.https,
+          .own_lines = std::move(custom_files),
+          .wants_reload = status.pending_reload,
+          .last_reload_seconds = seconds_since(status.last_reload, now),
+          .last_error = status.error.empty() ? status.disk_error : status.error};
 }
 
-json::array shadowed_json(const edge::Apps& apps) {
-  return json_array(apps.routes().shadowed(), [](const edge::Shadowed& one) {
-    return json::object{{"app", one.loser.app},
-                        {"port", one.loser.index},
-                        {"what", one.what},
-                        {"goes_to", one.winner.app}};
-  });
+api::ShadowedRoute describe_shadowed(const edge::Shadowed& route) {
+  return {route.loser.app, route.loser.index, route.what, route.winner.app};
 }
 
-json::object certificates_json(const edge::CertificateWatch& certificates) {
-  json::array served;
-  json::array refused;
-  if (const auto& report = certificates.report()) {
-    for (const auto& one : report->certificates) {
-      served.push_back(json::object{{"file", one.file},
-                                    {"hosts", json::value_from(one.hosts)},
-                                    {"ends", edge::certs::format_date(one.not_after)}});
-    }
-    for (const auto& one : report->rejected) {
-      refused.push_back(json::object{{"file", one.file}, {"why", one.reason}});
-    }
+api::Certificates describe_certificates(const edge::CertificateWatch& certificates) {
+  const auto& report = certificates.report();
+  if (!report) return {};
+  api::Certificates out;
+  for (const auto& served : report->certificates) {
+    out.served.push_back({served.file, served.hosts, edge::certs::format_date(served.not_after)});
   }
-  return {{"served", std::move(served)}, {"refused", std::move(refused)}};
+  for (const auto& file : report->rejected) out.refused.push_back({file.file, file.reason});
+  return out;
 }
 
-void add_port_problems(const edge::Edge& edge, json::array& out) {
+void add_port_problems(const edge::Edge& edge, std::vector<api::EdgeProblem>& out) {
   for (const auto& [port, reason] : edge.proxy().closed_ports()) {
     const auto served = edge.apps().ports().find(port);
     if (served == edge.apps().ports().end() || !served->second.rules.port) continue;
@@ -154,24 +139,23 @@ void add_port_problems(const edge::Edge& edge, json::array& out) {
         !rules.dedicated.certificate.empty() &&
         !edge.proxy().settings().certificate_files.contains(rules.dedicated.certificate);
     const std::string name = "service port " + std::to_string(rules.port->number());
-    out.push_back(json::object{
-        {"app", port.app},
-        {"label", certificate_missing ? "SSL_CERT" : name},
-        {"what",
-         (certificate_missing ? "is unusable, so " + name + ' ' : "") + "is closed: " + reason}});
+    out.push_back({.app = port.app,
+                   .label = certificate_missing ? "SSL_CERT" : name,
+                   .what = (certificate_missing ? "is unusable, so " + name + ' ' : "") +
+                           "is closed: " + reason});
   }
   for (const auto& [port, excluded] : edge.proxy().excluded_ports()) {
-    out.push_back(json::object{{"app", port.app},
-                               {"label", "port " + std::to_string(port.index)},
-                               {"what", "is not served: " + excluded.reason}});
+    out.push_back({.app = port.app,
+                   .label = "port " + std::to_string(port.index),
+                   .what = "is not served: " + excluded.reason});
   }
   for (const auto& [port, wildcard] : edge.apps().routes().uninherited()) {
-    out.push_back(json::object{
-        {"app", port.app},
-        {"label", "HAPROXY_" + std::to_string(port.index) + "_PATH"},
-        {"what",
-         "has too many paths for the hosts below " + wildcard +
-             ", so its AUTH and redirect apply only to the app's own requests; use fewer paths"}});
+    out.push_back(
+        {.app = port.app,
+         .label = "HAPROXY_" + std::to_string(port.index) + "_PATH",
+         .what =
+             "has too many paths for the hosts below " + wildcard +
+             ", so its AUTH and redirect apply only to the app's own requests; use fewer paths"});
   }
 }
 
@@ -181,31 +165,29 @@ std::string setting_of(Port port, const edge::MainSettings& settings) {
   return "edge.app_id_port";
 }
 
-json::array problems_json(const edge::Edge& edge, const std::string& health_error) {
-  json::array out;
+std::vector<api::EdgeProblem> describe_problems(const edge::Edge& edge,
+                                                const std::string& health_error) {
+  std::vector<api::EdgeProblem> out;
   if (!health_error.empty()) {
-    out.push_back(json::object{
-        {"app", ""}, {"label", "edge.health_port"}, {"what", "is not open: " + health_error}});
+    out.push_back({.app = "", .label = "edge.health_port", .what = "is not open: " + health_error});
   }
   const edge::MainSettings& settings = edge.proxy().settings();
   for (const auto& [bind, reason] : edge.status().unavailable_binds) {
     if (!settings.is_ingress_port(bind.port))
       continue;  // service ports are reported for their apps
-    out.push_back(json::object{
-        {"app", ""},
-        {"label", setting_of(bind.port, settings) + ' ' + std::to_string(bind.port.number())},
-        {"what", "is skipped because " + reason}});
+    out.push_back(
+        {.app = "",
+         .label = setting_of(bind.port, settings) + ' ' + std::to_string(bind.port.number()),
+         .what = "is skipped because " + reason});
   }
   for (const auto& [file, why] : edge.status().rejected_files) {
-    out.push_back(json::object{{"app", ""}, {"label", file}, {"what", "is ignored: " + why}});
+    out.push_back({.app = "", .label = file, .what = "is ignored: " + why});
   }
   add_port_problems(edge, out);
   for (const auto& [app, problems] : edge.apps().problems()) {
-    for (const edge::LabelProblem& one : problems) {
-      out.push_back(json::object{{"app", app},
-                                 {"label", one.label},
-                                 {"what", one.what},
-                                 {"hosts", json::value_from(one.hosts)}});
+    for (const edge::LabelProblem& problem : problems) {
+      out.push_back(
+          {.app = app, .label = problem.label, .what = problem.what, .hosts = problem.hosts});
     }
   }
   return out;
@@ -239,20 +221,20 @@ Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certifica
   for (const auto& [port, served] : edge.apps().ports()) {
     places.emplace(port, edge.proxy().placement_of(port));
   }
-  json::object out{{"haproxy", haproxy_json(edge, Clock::now())},
-                   {"certificates", certificates_json(certificates)},
-                   {"shadowed", shadowed_json(edge.apps())},
-                   {"problems", problems_json(edge, health_port_error)}};
+  api::Edge out{.haproxy = haproxy_status(edge, Clock::now()),
+                .certificates = describe_certificates(certificates),
+                .shadowed = convert_all(edge.apps().routes().shadowed(), describe_shadowed),
+                .problems = describe_problems(edge, health_port_error),
+                .apps = {}};
   return {[out = std::move(out), ports = edge.apps().ports(), places = std::move(places),
            exclusion_reason = std::move(exclusion_reason), closed = edge.proxy().closed_ports(),
            counter = edge.stats_collector(), states = out_of_service(edge, view)]() mutable {
             auto totals = counter->read();
-            json::array apps;
             for (const auto& [port, served] : ports) {
-              apps.push_back(port_json(port, served, places.at(port), exclusion_reason[port],
-                                       closed[port], totals[port], states));
+              out.apps.push_back(describe_app_port(port, served, places.at(port),
+                                                   exclusion_reason[port], closed[port],
+                                                   totals[port], states));
             }
-            out.emplace("apps", std::move(apps));
             return list_response(out);
           },
           Cost::listing};

@@ -6,6 +6,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "api/status.hpp"
 #include "base/io/either.hpp"
 #include "base/io/task_group.hpp"
 #include "daemon/capabilities.hpp"
@@ -219,8 +220,8 @@ void EdgeModule::add_routes(Router& router) {
   });
 }
 
-void EdgeModule::add_status(json::object& status, TimePoint /*now*/) const {
-  status["edge"] = edge_ != nullptr;
+void EdgeModule::add_status(api::Status& status, TimePoint /*now*/) const {
+  status.edge = edge_ != nullptr;
 }
 
 /// Returns the publisher's address if no source of HAPROXY_ labels exists because of its version.

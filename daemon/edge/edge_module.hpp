@@ -35,7 +35,7 @@ class EdgeModule final : public Module {
   void add_routes(Router& router) override;
   void start(TaskGroup& tasks) override;
   void poll() override;
-  void add_status(boost::json::object& status, TimePoint now) const override;
+  void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
 
   /// Does the bookkeeping for a delta, before apply() passes it to HAProxy.

@@ -5,8 +5,9 @@
 #include <utility>
 #include <vector>
 
-#include <boost/json/object.hpp>
-
+#include "api/cluster.hpp"
+#include "api/control.hpp"
+#include "api/status.hpp"
 #include "base/member.hpp"
 #include "gossip/core/key_rings.hpp"
 
@@ -16,12 +17,11 @@ namespace muster::daemon {
 class GossipModule;
 
 /// The body of /v1/nodes.
-boost::json::object nodes_json(const std::vector<Member>& members, const NodeId& self);
+api::Nodes describe_nodes(const std::vector<Member>& members, const NodeId& self);
 /// The `gossip` section of /v1/status.
-boost::json::object gossip_status_json(const GossipModule& gossip,
-                                       const std::string& election_error);
+api::GossipStatus gossip_status(const GossipModule& gossip, const std::string& election_error);
 /// The response to the control command `keys`. `signers` lists the nodes of each publisher key.
-boost::json::object keys_json(
+api::Keys describe_keys(
     const std::string& file, std::size_t alive, const gossip::KeyRings& rings,
     const std::vector<std::pair<std::string, std::vector<std::string>>>& signers);
 

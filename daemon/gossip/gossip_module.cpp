@@ -402,21 +402,21 @@ void GossipModule::record_member_changes(const std::vector<Member>& changed) {
 void GossipModule::add_routes(Router& router) {
   router.get("/v1/nodes", {.watchable = true}, [this](const Request&) {
     return cacheable(
-        [all = members(), id = self()] { return json_response(nodes_json(*all, id)); });
+        [all = members(), id = self()] { return json_response(describe_nodes(*all, id)); });
   });
   static constexpr const char* kDisabled = "gossip is disabled on this node, so it has no keys";
-  router.command("keys", [this](const json::object&, Control::Peer) {
+  router.command("keys", [this](const api::ControlRequest&, Control::Peer) {
     if (!enabled()) return command_error(kDisabled);
     const gossip::MemberList all = advertised_members();
-    return keys_json(runtime_.config.gossip.key_file.string(), status_.alive,
-                     gossip::key_rings(key_ids_, *all), publishers_->seats(*all));
+    return api::to_json(describe_keys(runtime_.config.gossip.key_file.string(), status_.alive,
+                                      gossip::key_rings(key_ids_, *all), publishers_->seats(*all)));
   });
-  router.command("reload-keys", [this](const json::object&, Control::Peer peer) {
+  router.command("reload-keys", [this](const api::ControlRequest&, Control::Peer peer) {
     if (!enabled()) return command_error(kDisabled);
     spdlog::info("control: user {} (pid {}) requested a reload of the gossip keys", peer.uid,
                  peer.pid);
     const std::string failure = reload_keys();
-    return failure.empty() ? json::object{{"ok", true}} : command_error(failure);
+    return failure.empty() ? api::to_json(api::ControlResult{true}) : command_error(failure);
   });
 }
 
@@ -430,8 +430,8 @@ std::string GossipModule::error() const {
   return node_ == nullptr ? std::string{} : node_->stats().sync_problem;
 }
 
-void GossipModule::add_status(json::object& status, TimePoint /*now*/) const {
-  status["gossip"] = gossip_status_json(*this, election_error());
+void GossipModule::add_status(api::Status& status, TimePoint /*now*/) const {
+  status.gossip = gossip_status(*this, election_error());
 }
 
 void GossipModule::check_health(HealthReport& report) {

@@ -47,7 +47,7 @@ class GossipModule final : public Module {
   void stop();
   void add_routes(Router& router) override;
   void start(TaskGroup& tasks) override;
-  void add_status(boost::json::object& status, TimePoint now) const override;
+  void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
   void check_readiness(std::vector<std::string>& reasons) const override;
   std::uint64_t revision() const override;

@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "api/status.hpp"
 #include "base/io/unique_fd.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
@@ -28,26 +29,24 @@ double descriptor_usage() {
   return static_cast<double>(lowest.get()) / static_cast<double>(limit.rlim_cur);
 }
 
-json::object cluster_status_json(const ClusterState& state, const MesosModule& mesos,
-                                 TimePoint now) {
+api::ClusterStatus cluster_status(const ClusterState& state, const MesosModule& mesos,
+                                  TimePoint now) {
   const auto status = state.cluster().status(now);
   const auto& view = state.view();
   const std::size_t external = cluster::has_external(view) ? 1 : 0;
-  return {
-      {"complete", status.complete},
-      {"recovering", is_recovering(status, mesos.master_status())},
-      {"age_seconds", seconds_since(state.confirmed_at(), now)},
-      {"held_tasks", status.held_tasks},
-      {"held_seconds", seconds_since(status.held_since.value_or(TimePoint{}), now)},
-      {"tasks", view.tasks().size()},
-      {"agents", view.agents().size() - external},
-      {"frameworks", view.frameworks().size() - external},
-      {"masters", view.masters().size()},
-      {"vips", view.vips().size()},
-      {"speaking_agents", status.speakers},
-      {"unseen_agents", view.unseen().size()},
-      {"silent_agents", json_array(mesos.nodes_with_silent_agent())},
-  };
+  return {.complete = status.complete,
+          .recovering = is_recovering(status, mesos.master_status()),
+          .age_seconds = seconds_since(state.confirmed_at(), now),
+          .held_tasks = status.held_tasks,
+          .held_seconds = seconds_since(status.held_since.value_or(TimePoint{}), now),
+          .tasks = view.tasks().size(),
+          .agents = view.agents().size() - external,
+          .frameworks = view.frameworks().size() - external,
+          .masters = view.masters().size(),
+          .vips = view.vips().size(),
+          .speaking_agents = status.speakers,
+          .unseen_agents = view.unseen().size(),
+          .silent_agents = mesos.nodes_with_silent_agent()};
 }
 
 }  // namespace
@@ -62,8 +61,8 @@ HealthModule::HealthModule(Runtime& runtime, const ClusterState& state, const Go
           runtime.registry, "muster_problem",
           "1 while this node has a problem of this kind, as listed in /v1/status")} {}
 
-void HealthModule::add_status(json::object& status, TimePoint now) const {
-  status["cluster"] = cluster_status_json(state_, mesos_, now);
+void HealthModule::add_status(api::Status& status, TimePoint now) const {
+  status.cluster = cluster_status(state_, mesos_, now);
 }
 
 void HealthModule::check_readiness(std::vector<std::string>& reasons) const {

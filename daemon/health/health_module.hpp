@@ -16,7 +16,7 @@ class HealthModule final : public Module {
   HealthModule(Runtime& runtime, const ClusterState& state, const GossipModule& gossip,
                const MesosModule& mesos);
 
-  void add_status(boost::json::object& status, TimePoint now) const override;
+  void add_status(api::Status& status, TimePoint now) const override;
   void check_readiness(std::vector<std::string>& reasons) const override;
 
   /// Runs the health rules of all modules. Call it once a second.

@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "api/status.hpp"
 #include "base/hash.hpp"
 #include "base/io/task_group.hpp"
 #include "config/own_address.hpp"
@@ -23,17 +24,8 @@ const std::string& start_id() {
   return id;
 }
 
-json::array problems_json(const HealthTracker& tracker, TimePoint now) {
-  return json_array(tracker.problems(), [now](const HealthTracker::Problem& problem) {
-    return json::object{{"kind", problem.kind},
-                        {"level", to_string(problem.level)},
-                        {"text", problem.text},
-                        {"since_seconds", seconds_since(problem.since, now)}};
-  });
-}
-
-json::object own_node_json(const Config& config) {
-  json::array addresses;
+api::NodeStatus own_node_status(const Config& config) {
+  api::Strings addresses;
   for (const auto& address : {config.node.v4, config.node.v6, config.node.found}) {
     if (address) addresses.emplace_back(address->to_string());
   }
@@ -41,7 +33,7 @@ json::object own_node_json(const Config& config) {
     const auto found = host::find_own_address(config::route_targets(config), Duration{0});
     if (found) addresses.emplace_back(found->address.to_string());
   }
-  return {{"addresses", std::move(addresses)}};
+  return {std::move(addresses)};
 }
 
 }  // namespace
@@ -107,7 +99,7 @@ void HttpApi::add_routes(Router& router) {
     return reasons.empty() ? text_reply(200, "ready") : text_reply(503, join(reasons, "\n"));
   });
   router.get("/v1/status", {}, [this](const Request&) {
-    return Reply{[status = status_json()] { return json_response(status); }, Cost::none};
+    return Reply{[status = current_status()] { return json_response(status); }, Cost::none};
   });
 }
 
@@ -157,17 +149,18 @@ asio::awaitable<Reply> HttpApi::with_headers_later(
   co_return with_headers(std::move(reply));
 }
 
-json::object HttpApi::status_json() const {
+api::Status HttpApi::current_status() const {
   const TimePoint now = Clock::now();
-  const std::vector<std::string> reasons = runtime_.readiness_failures();
-  json::object status{
-      {"version", kVersion},
-      {"uptime_seconds", seconds_since(runtime_.started, now)},
-      {"problems", problems_json(health_.tracker(), now)},
-      {"ready", reasons.empty()},
-      {"not_ready", json_array(reasons)},
-      {"node", own_node_json(runtime_.config)},
-  };
+  api::Status status;
+  status.version = kVersion;
+  status.uptime_seconds = seconds_since(runtime_.started, now);
+  for (const HealthTracker::Problem& problem : health_.tracker().problems()) {
+    status.problems.push_back({std::string{problem.kind}, std::string{to_string(problem.level)},
+                               problem.text, seconds_since(problem.since, now)});
+  }
+  status.not_ready = runtime_.readiness_failures();
+  status.ready = status.not_ready.empty();
+  status.node = own_node_status(runtime_.config);
   for (const Module* module : runtime_.modules) module->add_status(status, now);
   return status;
 }

@@ -38,7 +38,7 @@ class HttpApi final : public Module {
   Reply dispatch(const Request& request, bool mesos_dns_only, BlockingQueries& blocking) const;
   Reply with_headers(Reply reply) const;
   asio::awaitable<Reply> with_headers_later(std::function<asio::awaitable<Reply>()> wait) const;
-  json::object status_json() const;
+  api::Status current_status() const;
 
   Runtime& runtime_;
   const ClusterState& state_;

@@ -2,12 +2,13 @@
 
 #include <chrono>
 #include <string>
+#include <type_traits>
 #include <utility>
+#include <vector>
 
-#include <boost/json/array.hpp>
-#include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
 
+#include "api/json.hpp"
 #include "base/time.hpp"
 #include "metrics/http_server.hpp"
 
@@ -24,8 +25,19 @@ struct Runtime;
 using Reply = metrics::Work;
 
 HttpResponse json_response(const json::value& value);
+/// `Document` is a type of api/.
+template <class Document>
+HttpResponse json_response(const Document& document) {
+  return json_response(api::to_json(document));
+}
+
 /// Like json_response(), for a watchable route. Changes of counters do not end a blocking query.
 HttpResponse list_response(const json::value& value);
+template <class Document>
+HttpResponse list_response(const Document& document) {
+  return list_response(api::to_json(document));
+}
+
 HttpResponse text_response(std::string body, unsigned status = 200);
 
 /// Replies with one line of plain text.
@@ -35,22 +47,31 @@ Reply not_ready_reply(const Runtime& runtime);
 /// Lets clients cache the response and revalidate it.
 Reply cacheable(Reply reply);
 
-/// Returns the whole seconds since `then`, or null if `then` is unset.
-inline json::value seconds_since(TimePoint then, TimePoint now) {
-  if (then == TimePoint{}) return nullptr;
+/// Returns the whole seconds since `then`, or nothing if `then` is unset.
+inline api::Age seconds_since(TimePoint then, TimePoint now) {
+  if (then == TimePoint{}) return std::nullopt;
   return std::chrono::duration_cast<std::chrono::seconds>(now - then).count();
 }
 
+/// Returns a vector of `convert(item)` for all items.
 template <class Range, class Convert>
-json::array json_array(const Range& range, Convert convert) {
-  json::array list;
-  for (const auto& item : range) list.emplace_back(convert(item));
+auto convert_all(const Range& items, Convert convert) {
+  std::vector<std::decay_t<decltype(convert(*items.begin()))>> list;
+  list.reserve(items.size());
+  for (const auto& item : items) list.push_back(convert(item));
   return list;
 }
 
+/// Formats addresses, prefixes or endpoints.
 template <class Range>
-json::array json_array(const Range& strings) {
-  return json::array(strings.begin(), strings.end());
+api::Strings to_strings(const Range& items) {
+  return convert_all(items, [](const auto& item) {
+    if constexpr (requires { item.to_string(); }) {
+      return item.to_string();
+    } else {
+      return to_string(item);
+    }
+  });
 }
 
 }  // namespace muster::daemon

@@ -16,15 +16,15 @@ const Router::Route* Router::find(const Request& request) const {
   return nullptr;
 }
 
-void Router::command(std::string name, Control::Handler handler) {
+void Router::command(std::string name, CommandHandler handler) {
   commands_.emplace(std::move(name), std::move(handler));
 }
 
-json::object Router::run_command(const json::object& request, Control::Peer peer) const {
-  const std::string name{request.at("do").get_string()};
-  const auto found = commands_.find(name);
-  if (found == commands_.end()) return command_error("unknown request: " + name);
-  return found->second(request, peer);
+json::value Router::run_command(const json::object& request, Control::Peer peer) const {
+  const auto command = api::from_json<api::ControlRequest>(request);
+  const auto found = commands_.find(command.do_);
+  if (found == commands_.end()) return command_error("unknown request: " + command.do_);
+  return found->second(command, peer);
 }
 
 }  // namespace muster::daemon

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "api/control.hpp"
 #include "base/text.hpp"
 #include "daemon/control.hpp"
 #include "daemon/http/responses.hpp"
@@ -55,18 +56,19 @@ class Router {
   /// Returns null if no route matches. Add no routes afterwards.
   const Route* find(const Request& request) const;
 
+  using CommandHandler = std::function<json::value(const api::ControlRequest&, Control::Peer)>;
   /// Registers the handler for control requests whose field `do` is `name`.
-  void command(std::string name, Control::Handler handler);
-  json::object run_command(const json::object& request, Control::Peer peer) const;
+  void command(std::string name, CommandHandler handler);
+  json::value run_command(const json::object& request, Control::Peer peer) const;
 
  private:
   std::vector<Route> routes_;
-  std::map<std::string, Control::Handler> commands_;
+  std::map<std::string, CommandHandler> commands_;
 };
 
 /// Returns the response to a control request that failed.
-inline json::object command_error(const std::string& message) {
-  return {{"ok", false}, {"error", message}};
+inline json::value command_error(const std::string& message) {
+  return api::to_json(api::ControlResult{false, message});
 }
 
 }  // namespace muster::daemon

@@ -12,11 +12,6 @@
 namespace muster::daemon {
 namespace {
 
-std::string drain_argument(const json::object& request, const char* key) {
-  const json::value* const value = request.if_contains(key);
-  return value != nullptr && value->is_string() ? std::string{value->get_string()} : std::string{};
-}
-
 /// Task IDs are unique only within a framework. An empty `framework` matches all frameworks.
 std::vector<TaskKey> find_drain_targets(const cluster::Table& view, const TaskId& id,
                                         const std::string& framework, bool drain) {
@@ -32,28 +27,23 @@ std::vector<TaskKey> find_drain_targets(const cluster::Table& view, const TaskId
   return found;
 }
 
-json::object drain_json(const std::string& task, bool drained, const GossipModule& gossip) {
-  json::array ignored_by;
+api::Drain describe_drain(const std::string& task, bool drained, const GossipModule& gossip) {
+  api::Drain result{true, task, drained, gossip.enabled(), {}};
   for (const UndrainedNode& node : undrained_nodes(*gossip.advertised_members())) {
-    ignored_by.push_back(json::object{{"address", node.address},
-                                      {"reason", node.outdated ? "outdated" : "daemon_down"}});
+    result.ignored_by.push_back({node.address, node.outdated ? "outdated" : "daemon_down"});
   }
-  return {{"ok", true},
-          {"task", task},
-          {"drained", drained},
-          {"gossip", gossip.enabled()},
-          {"ignored_by", std::move(ignored_by)}};
+  return result;
 }
 
-json::object set_drained(ClusterState& state, const GossipModule& gossip,
-                         const json::object& request, bool drain, Control::Peer peer) {
-  const std::string id = drain_argument(request, "task");
+json::value set_drained(ClusterState& state, const GossipModule& gossip,
+                        const api::ControlRequest& request, bool drain, Control::Peer peer) {
+  const std::string& id = *request.task;
   if (id.empty()) return command_error("the request needs a task ID in the string field \"task\"");
   if (const std::string error = gossip.signing_error(); !error.empty()) {
     return command_error("other nodes would reject the change: " + error +
                          "; run the command on a node that has a listed signing key");
   }
-  const std::string framework = drain_argument(request, "framework");
+  const std::string& framework = *request.framework;
   const auto keys = find_drain_targets(state.view(), TaskId{id}, framework, drain);
   if (keys.empty()) {
     return command_error(!state.delivered_complete()
@@ -74,7 +64,7 @@ json::object set_drained(ClusterState& state, const GossipModule& gossip,
                drain ? "drained" : "undrained", id);
   state.deliver(*delta);
   state.schedule_save();  // the delta is empty if the task is already out of service
-  return drain_json(id, drain, gossip);
+  return api::to_json(describe_drain(id, drain, gossip));
 }
 
 }  // namespace
@@ -92,10 +82,11 @@ std::vector<UndrainedNode> undrained_nodes(std::span<const Member> members) {
 
 void add_drain_commands(Router& router, ClusterState& state, const GossipModule& gossip) {
   for (const bool drain : {true, false}) {
-    router.command(drain ? "drain" : "undrain",
-                   [&state, &gossip, drain](const json::object& request, Control::Peer peer) {
-                     return set_drained(state, gossip, request, drain, peer);
-                   });
+    router.command(
+        drain ? "drain" : "undrain",
+        [&state, &gossip, drain](const api::ControlRequest& request, Control::Peer peer) {
+          return set_drained(state, gossip, request, drain, peer);
+        });
   }
 }
 

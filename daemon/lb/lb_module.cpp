@@ -222,8 +222,8 @@ void LbModule::add_routes(Router& router) {
   add_drain_commands(router, state_, gossip_);
 }
 
-void LbModule::add_status(json::object& status, TimePoint now) const {
-  status["lb"] = lb_status_json(balancer_.get(), stale_rules_, now);
+void LbModule::add_status(api::Status& status, TimePoint now) const {
+  status.lb = lb_status(balancer_.get(), stale_rules_, now);
 }
 
 void LbModule::check_health(HealthReport& report) {

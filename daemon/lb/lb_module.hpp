@@ -36,7 +36,7 @@ class LbModule final : public Module {
 
   void add_routes(Router& router) override;
   void reload() override;
-  void add_status(boost::json::object& status, TimePoint now) const override;
+  void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
   void check_readiness(std::vector<std::string>& reasons) const override;
   std::uint64_t revision() const override { return balancer_ && balancer_->is_settled() ? 1 : 0; }

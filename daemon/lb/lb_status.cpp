@@ -10,17 +10,12 @@ namespace {
 
 constexpr double kLimitReached = 0.98;  // of a kernel limit
 
-json::value namespaces_json(const std::optional<lb::Balancer::NamespaceStatus>& status) {
-  if (!status) return nullptr;
-  json::array not_served;
-  for (const auto& one : status->trouble) {
-    not_served.push_back(json::object{{"where", one.where}, {"why", one.why}});
-  }
-  return json::object{{"served", status->served},
-                      {"opening", status->opening},
-                      {"not_served", std::move(not_served)},
-                      {"more", status->more},
-                      {"error", status->error}};
+std::optional<api::NamespaceStatus> namespace_status(const lb::Balancer::Status& balancer) {
+  const auto& status = balancer.namespaces;
+  if (!status) return std::nullopt;
+  api::NamespaceStatus out{status->served, status->opening, {}, status->more, status->error};
+  for (const auto& [path, reason] : status->trouble) out.not_served.push_back({path, reason});
+  return out;
 }
 
 void check_limits(const std::vector<lb::Limit>& limits, HealthReport& report) {
@@ -88,21 +83,19 @@ void check_lb(const LbHealth& lb, HealthReport& report) {
   if (lb.balancer->namespaces) check_namespaces(*lb.balancer->namespaces, report);
 }
 
-json::object lb_status_json(const lb::Balancer* balancer, const std::string& stale_rules,
-                            TimePoint now) {
-  if (balancer == nullptr) return {{"driver", "off"}, {"last_error", stale_rules}};
+api::LoadBalancerStatus lb_status(const lb::Balancer* balancer, const std::string& stale_rules,
+                                  TimePoint now) {
+  if (balancer == nullptr) return {.driver = "off", .last_error = stale_rules};
   const auto status = balancer->status();
-  return {
-      {"driver", status.driver.empty() ? "off" : status.driver},
-      {"guard", status.guard},
-      {"healthy", status.healthy},
-      {"vips", status.applied_vips},
-      {"backends", status.applied_backends},
-      {"last_reconcile_seconds", seconds_since(status.last_reconcile, now)},
-      {"last_error", status.last_error.empty() ? stale_rules : status.last_error},
-      {"dropping", json_array(status.dropping)},
-      {"namespaces", namespaces_json(status.namespaces)},
-  };
+  return {.driver = status.driver.empty() ? "off" : status.driver,
+          .guard = status.guard,
+          .healthy = status.healthy,
+          .vips = status.applied_vips,
+          .backends = status.applied_backends,
+          .last_reconcile_seconds = seconds_since(status.last_reconcile, now),
+          .last_error = status.last_error.empty() ? stale_rules : status.last_error,
+          .dropping = status.dropping,
+          .namespaces = namespace_status(status)};
 }
 
 }  // namespace muster::daemon

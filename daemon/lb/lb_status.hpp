@@ -7,8 +7,7 @@
 #include <string>
 #include <vector>
 
-#include <boost/json/object.hpp>
-
+#include "api/status.hpp"
 #include "daemon/health/health.hpp"
 #include "lb/core/unserved_vips.hpp"
 #include "lb/io/balancer.hpp"
@@ -43,7 +42,7 @@ struct LbHealth {
 void check_lb(const LbHealth& lb, HealthReport& report);
 
 /// `balancer` is null if load balancing is disabled.
-boost::json::object lb_status_json(const lb::Balancer* balancer, const std::string& stale_rules,
-                                   TimePoint now);
+api::LoadBalancerStatus lb_status(const lb::Balancer* balancer, const std::string& stale_rules,
+                                  TimePoint now);
 
 }  // namespace muster::daemon

@@ -4,8 +4,6 @@
 #include <utility>
 #include <variant>
 
-#include <boost/json/array.hpp>
-
 #include "base/marathon_id.hpp"
 #include "base/text.hpp"
 #include "daemon/http/responses.hpp"
@@ -31,18 +29,12 @@ std::string host_and_port(const lb::Balancer::VipStatus& vip) {
                    vip.vip.endpoint.port);
 }
 
-json::array address_list(const std::vector<IpAddress>& addresses) {
-  return json_array(addresses, [](const IpAddress& address) { return address.to_string(); });
-}
-
-json::object port_json(const TaskPort& port) {
-  return {
-      {"name", port.name},
-      {"protocol", port.protocol},
-      {"number", port.number.number()},
-      {"endpoints", json_array(port.endpoints, [](const Endpoint& e) { return to_string(e); })},
-      {"vips", json_array(port.vips, [](const VipLabel& label) { return vip_label(label); })},
-  };
+api::TaskPort describe_port(const TaskPort& port) {
+  return {.name = port.name,
+          .protocol = port.protocol,
+          .number = port.number.number(),
+          .endpoints = to_strings(port.endpoints),
+          .vips = convert_all(port.vips, [](const VipLabel& label) { return vip_label(label); })};
 }
 
 }  // namespace
@@ -55,57 +47,52 @@ std::string vip_label(const VipLabel& label) {
   return with_port(host_text(label), label.port) + '/' + std::string{to_string(label.protocol)};
 }
 
-json::object vip_json(const lb::Balancer::VipStatus& vip) {
+api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
   const std::string endpoint = to_string(vip.vip.endpoint);
   const std::string name = name_of(vip);
-  json::array backends;
+  std::vector<api::Backend> backends;
+  backends.reserve(vip.backends.size());
   for (const auto& backend : vip.backends) {
-    backends.push_back(json::object{
-        {"ip", backend.endpoint.address.to_string()},
-        {"port", backend.endpoint.port.number()},
-        {"endpoint", to_string(backend.endpoint)},
-        {"weight", backend.weight},
-        {"connections", backend.connections},
-        {"ejected", backend.rests},
-        {"starting", backend.starts},
-        {"standby", backend.stands_by},
-        {"pending", backend.pending},
-    });
+    backends.push_back({.ip = backend.endpoint.address.to_string(),
+                        .port = backend.endpoint.port.number(),
+                        .endpoint = to_string(backend.endpoint),
+                        .weight = backend.weight,
+                        .connections = backend.connections,
+                        .ejected = backend.rests,
+                        .starting = backend.starts,
+                        .standby = backend.stands_by,
+                        .pending = backend.pending});
   }
-  return {
-      {"vip",
-       name.empty() ? endpoint : with_port(name + std::string{kVipSuffix}, vip.vip.endpoint.port)},
-      {"protocol", to_string(vip.vip.protocol)},
-      {"address", endpoint},
-      {"connections", vip.connections},
-      {"quarantined", vip.quarantined},
-      {"backend", std::move(backends)},
-      {"policy", to_string(vip.policy)},
-      {"affinity_seconds", vip.affinity_seconds},
-  };
+  return {.vip = name.empty() ? endpoint
+                              : with_port(name + std::string{kVipSuffix}, vip.vip.endpoint.port),
+          .protocol = std::string{to_string(vip.vip.protocol)},
+          .address = endpoint,
+          .connections = vip.connections,
+          .quarantined = vip.quarantined,
+          .backend = std::move(backends),
+          .policy = std::string{to_string(vip.policy)},
+          .affinity_seconds = vip.affinity_seconds};
 }
 
-json::object task_json(const Task& task, bool unseen, std::string reason) {
+api::Task describe_task(const Task& task, bool unseen) {
   const auto created_ms = uuid_time_ms(task.id);
-  return {
-      {"id", task.id.str()},
-      {"name", task.name},
-      {"made_at", created_ms ? json::value(*created_ms / 1000) : json::value(nullptr)},
-      {"discovery_name", task.discovery_name},
-      {"framework", task.framework_name},
-      {"framework_id", task.framework_id.str()},
-      {"agent_id", task.agent_id.str()},
-      {"agent_addresses", address_list(task.agent_addresses)},
-      {"agent_zone", task.agent_zone},
-      {"state", to_string(task.state)},
-      {"health", to_string(health_of(task))},
-      {"health_reason", std::move(reason)},
-      {"host_down", task.host_down},
-      {"agent_unseen", unseen},
-      {"exclusion", to_string(task.exclusion)},
-      {"addresses", address_list(task.addresses)},
-      {"ports", json_array(task.ports, port_json)},
-  };
+  return {.id = task.id.str(),
+          .name = task.name,
+          .made_at = created_ms ? std::optional{*created_ms / 1000} : std::nullopt,
+          .discovery_name = task.discovery_name,
+          .framework = task.framework_name,
+          .framework_id = task.framework_id.str(),
+          .agent_id = task.agent_id.str(),
+          .agent_addresses = to_strings(task.agent_addresses),
+          .agent_zone = task.agent_zone,
+          .state = std::string{to_string(task.state)},
+          .health = std::string{to_string(health_of(task))},
+          .health_reason = {},
+          .host_down = task.host_down,
+          .agent_unseen = unseen,
+          .exclusion = std::string{to_string(task.exclusion)},
+          .addresses = to_strings(task.addresses),
+          .ports = convert_all(task.ports, describe_port)};
 }
 
 std::optional<std::size_t> record_limit(std::string_view text) {

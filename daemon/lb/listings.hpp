@@ -5,8 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include <boost/json/object.hpp>
-
+#include "api/cluster.hpp"
 #include "base/app_name.hpp"
 #include "base/task.hpp"
 #include "base/vip_query.hpp"
@@ -17,10 +16,9 @@
 /// `10.1.2.3:80/tcp` for an address VIP.
 namespace muster::daemon {
 
-/// A superset of DC/OS's format ("vip", "protocol", "backend": [{"ip", "port"}]).
-boost::json::object vip_json(const lb::Balancer::VipStatus&);
-/// `unseen` is true if the master cannot reach the task's agent. `reason` explains its health.
-boost::json::object task_json(const Task&, bool unseen = false, std::string reason = {});
+api::Vip describe_vip(const lb::Balancer::VipStatus&);
+/// `unseen` is true if the master cannot reach the task's agent. Leaves `health_reason` empty.
+api::Task describe_task(const Task&, bool unseen = false);
 
 std::string vip_label(const lb::Balancer::VipStatus&);
 std::string vip_label(const VipLabel&);

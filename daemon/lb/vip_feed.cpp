@@ -72,7 +72,7 @@ void VipFeed::index_tasks(const Tasks& tasks) {
 }
 
 std::string VipFeed::text_of(const Row& row) {
-  boost::json::object text = vip_json(row.vip);
+  boost::json::object text = api::to_json(describe_vip(row.vip)).as_object();
   text.erase("connections");
   for (auto& backend : text.at("backend").as_array()) {
     backend = brief_backend(backend.as_object());
@@ -156,7 +156,7 @@ std::string VipFeed::changes(std::uint64_t since, const std::set<std::uint64_t>&
     if (row.changed > since) append(vips, row.text);
     if (row.counted > since) counted.push_back(&row);
     if (!open.contains(row.id)) continue;
-    boost::json::object text = vip_json(row.vip);
+    boost::json::object text = api::to_json(describe_vip(row.vip)).as_object();
     text.emplace("id", row.id);
     append(details, boost::json::serialize(text));
   }

@@ -45,15 +45,14 @@ std::uint64_t initial_feed_version() {
   return static_cast<std::uint64_t>(std::chrono::duration_cast<Duration>(now).count());
 }
 
-json::array vips_json(const VipFeed::Vips& vips, const VipFilter& filter, bool planned) {
-  json::array list;
+HttpResponse vips_response(const VipFeed::Vips& vips, const VipFilter& filter, bool planned) {
+  api::Vips list;
   for (const auto& vip : vips) {
     if (!filter.matches(vip)) continue;
-    json::object entry = vip_json(vip);
-    if (planned) entry.emplace("planned", true);
-    list.push_back(std::move(entry));
+    list.push_back(describe_vip(vip));
+    if (planned) list.back().planned = true;
   }
-  return list;
+  return list_response(list);
 }
 
 }  // namespace
@@ -83,9 +82,9 @@ VipsApi::Sample VipsApi::take_sample() const {
 Reply VipsApi::list(const Request& request) const {
   return {
       [sample = take_sample(), filter = VipFilter{request.text("vip"), state_.view()}]() mutable {
-        if (sample.cluster) return list_response(vips_json(sample.plan(), filter, true));
+        if (sample.cluster) return vips_response(sample.plan(), filter, true);
         if (sample.count_connections) sample.count_connections(sample.vips);
-        return list_response(vips_json(sample.vips, filter, false));
+        return vips_response(sample.vips, filter, false);
       },
       Cost::listing};
 }

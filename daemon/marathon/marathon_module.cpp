@@ -167,9 +167,9 @@ MarathonStatus MarathonModule::current_status() const {
   return status;
 }
 
-void MarathonModule::add_status(boost::json::object& status, TimePoint now) const {
-  status["marathon"] = marathon_status_json(current_status(), checks_, client_.get(), state_.view(),
-                                            *gossip_.advertised_members(), now);
+void MarathonModule::add_status(api::Status& status, TimePoint now) const {
+  status.marathon = marathon_status(current_status(), checks_, client_.get(), state_.view(),
+                                    *gossip_.advertised_members(), now);
 }
 
 void MarathonModule::check_health(HealthReport& report) {

@@ -24,7 +24,7 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   MarathonModule(Runtime& runtime, ClusterState& state, GossipModule& gossip);
 
   void start(TaskGroup& tasks) override;
-  void add_status(boost::json::object& status, TimePoint now) const override;
+  void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
 
   /// Call this with every delta before applying it. If it adds tasks that must wait for Marathon,

@@ -8,15 +8,15 @@
 namespace muster::daemon {
 namespace {
 
-json::array servers_json(const marathon::Client* client, TimePoint now) {
+std::vector<api::MarathonServer> describe_servers(const marathon::Client* client, TimePoint now) {
   if (client == nullptr) return {};
-  return json_array(client->status().servers, [now](const auto& server) {
-    return json::object{{"url", server.url},
-                        {"framework_id", server.framework.str()},
-                        {"version", server.version},
-                        {"state", server.state},
-                        {"last_answer_seconds", seconds_since(server.last_answer, now)},
-                        {"last_error", server.last_error}};
+  return convert_all(client->status().servers, [now](const auto& server) {
+    return api::MarathonServer{.url = server.url,
+                               .framework_id = server.framework.str(),
+                               .version = server.version,
+                               .state = server.state,
+                               .last_answer_seconds = seconds_since(server.last_answer, now),
+                               .last_error = server.last_error};
   });
 }
 
@@ -32,10 +32,10 @@ std::string watcher_name(const cluster::Checks::Marathon& marathon,
 
 }  // namespace
 
-json::object marathon_status_json(const MarathonStatus& status, const cluster::Checks& checks,
-                                  const marathon::Client* client, const cluster::Table& view,
-                                  const std::vector<Member>& members, TimePoint now) {
-  json::array marathons;
+api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster::Checks& checks,
+                                    const marathon::Client* client, const cluster::Table& view,
+                                    const std::vector<Member>& members, TimePoint now) {
+  std::vector<api::MarathonFramework> marathons;
   for (const auto& [id, marathon] : checks.marathons()) {
     const auto framework = view.frameworks().get(id);
     const auto unhealthy = std::ranges::count_if(
@@ -44,20 +44,20 @@ json::object marathon_status_json(const MarathonStatus& status, const cluster::C
         marathon.tasks, [](const auto& task) { return task.second.health != Health::unchecked; });
     const std::string polling_reason =
         marathon.has_status() ? marathon.connection.connection.polling_reason : std::string{};
-    marathons.push_back(json::object{{"framework_id", id.str()},
-                                     {"framework", framework == nullptr ? "" : framework->name},
-                                     {"asked_by", watcher_name(marathon, members)},
-                                     {"apps", marathon.apps.size()},
-                                     {"checked_tasks", checked},
-                                     {"unhealthy_tasks", unhealthy},
-                                     {"polling_reason", polling_reason}});
+    marathons.push_back({.framework_id = id.str(),
+                         .framework = framework == nullptr ? "" : framework->name,
+                         .asked_by = watcher_name(marathon, members),
+                         .apps = marathon.apps.size(),
+                         .checked_tasks = static_cast<std::size_t>(checked),
+                         .unhealthy_tasks = static_cast<std::size_t>(unhealthy),
+                         .polling_reason = polling_reason});
   }
-  return {{"wanted", status.configured},
-          {"answered", status.reachable},
-          {"asks", client != nullptr && checks.is_watching()},
-          {"marathons", std::move(marathons)},
-          {"servers", servers_json(client, now)},
-          {"nodes_without", json_array(status.outdated_nodes)}};
+  return {.wanted = status.configured,
+          .answered = status.reachable,
+          .asks = client != nullptr && checks.is_watching(),
+          .marathons = std::move(marathons),
+          .servers = describe_servers(client, now),
+          .nodes_without = status.outdated_nodes};
 }
 
 void check_marathon(const MarathonStatus& status, HealthReport& report) {

@@ -3,8 +3,7 @@
 #include <string>
 #include <vector>
 
-#include <boost/json/object.hpp>
-
+#include "api/status.hpp"
 #include "cluster/core/checks.hpp"
 #include "cluster/core/table.hpp"
 #include "daemon/health/health.hpp"
@@ -21,10 +20,9 @@ struct MarathonStatus {
 };
 
 /// `client` is null if this node has no [marathon] section.
-boost::json::object marathon_status_json(const MarathonStatus& status,
-                                         const cluster::Checks& checks,
-                                         const marathon::Client* client, const cluster::Table& view,
-                                         const std::vector<Member>& members, TimePoint now);
+api::MarathonStatus marathon_status(const MarathonStatus& status, const cluster::Checks& checks,
+                                    const marathon::Client* client, const cluster::Table& view,
+                                    const std::vector<Member>& members, TimePoint now);
 
 void check_marathon(const MarathonStatus& status, HealthReport& report);
 

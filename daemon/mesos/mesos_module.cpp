@@ -122,10 +122,10 @@ std::string MesosModule::label_error(const TaskId& task) const {
   return error;
 }
 
-void MesosModule::add_status(boost::json::object& status, TimePoint now) const {
-  status["observation"] = observation_json(master_status(), gossip_, now);
-  status["agent"] = agent_json(agent_ == nullptr ? nullptr : &agent_->status(),
-                               state_.cluster().status(now), now);
+void MesosModule::add_status(api::Status& status, TimePoint now) const {
+  status.observation = observation_status(master_status(), gossip_, now);
+  status.agent = agent_status(agent_ == nullptr ? nullptr : &agent_->status(),
+                              state_.cluster().status(now), now);
 }
 
 void MesosModule::check_health(HealthReport& report) {

@@ -21,7 +21,7 @@ class MesosModule final : public Module {
 
   void start(TaskGroup& tasks) override;
   void poll() override;
-  void add_status(boost::json::object& status, TimePoint now) const override;
+  void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
 
   /// Passes the time of the master's last message to the cluster, whose hold-down depends on it.

@@ -12,8 +12,8 @@ std::string publisher_outage_text(const std::string& publisher_address) {
          "permissions; run `muster status` on that node";
 }
 
-json::object observation_json(const mesos::Observer::Status* master, const GossipModule& gossip,
-                              TimePoint now) {
+api::ObservationStatus observation_status(const mesos::Observer::Status* master,
+                                          const GossipModule& gossip, TimePoint now) {
   const GossipModule::Status& roles = gossip.status();
   std::string source = "this node";
   const char* reason = "elected publisher for the cluster";
@@ -36,33 +36,29 @@ json::object observation_json(const mesos::Observer::Status* master, const Gossi
     status.poll_interval = Duration{0};
     status.last_error = relayed_error;
   }
-  return {
-      {"source", source},
-      {"reason", reason},
-      {"state", status.state},
-      {"master", status.master},
-      {"polls_because", status.polls_because},
-      {"last_event_seconds", seconds_since(status.last_event, now)},
-      {"last_snapshot_seconds", seconds_since(status.last_snapshot, now)},
-      {"poll_interval_seconds", std::chrono::duration<double>(status.poll_interval).count()},
-      {"last_error", status.last_error},
-  };
+  return {.source = source,
+          .reason = reason,
+          .state = status.state,
+          .master = status.master,
+          .polls_because = status.polls_because,
+          .last_event_seconds = seconds_since(status.last_event, now),
+          .last_snapshot_seconds = seconds_since(status.last_snapshot, now),
+          .poll_interval_seconds = std::chrono::duration<double>(status.poll_interval).count(),
+          .last_error = status.last_error};
 }
 
-json::object agent_json(const mesos::AgentPoller::Status* agent,
-                        const cluster::Cluster::Status& cluster, TimePoint now) {
-  if (agent == nullptr) return {{"source", "master"}};
-  return {
-      {"source", "agent"},
-      {"state", agent->state},
-      {"agent", agent->agent},
-      {"id", agent->id.str()},
-      {"tasks", cluster.own_tasks},
-      {"held_tasks", cluster.own_held},
-      {"last_answer_seconds", seconds_since(agent->last_answer, now)},
-      {"last_change_seconds", seconds_since(agent->last_change, now)},
-      {"last_error", agent->last_error},
-  };
+api::AgentStatus agent_status(const mesos::AgentPoller::Status* agent,
+                              const cluster::Cluster::Status& cluster, TimePoint now) {
+  if (agent == nullptr) return {.source = "master"};
+  return {.source = "agent",
+          .state = agent->state,
+          .agent = agent->agent,
+          .id = agent->id.str(),
+          .tasks = cluster.own_tasks,
+          .held_tasks = cluster.own_held,
+          .last_answer_seconds = seconds_since(agent->last_answer, now),
+          .last_change_seconds = seconds_since(agent->last_change, now),
+          .last_error = agent->last_error};
 }
 
 void check_agents(const mesos::AgentPoller::Status* local_agent,

@@ -3,8 +3,7 @@
 #include <string>
 #include <vector>
 
-#include <boost/json/object.hpp>
-
+#include "api/status.hpp"
 #include "cluster/core/cluster.hpp"
 #include "daemon/health/health.hpp"
 #include "mesos/io/agent_poller.hpp"
@@ -23,10 +22,10 @@ inline bool is_active(const mesos::Observer::Status& master) {
 /// Explains a publisher without Mesos updates. A follower cannot distinguish the two causes.
 std::string publisher_outage_text(const std::string& publisher_address);
 
-boost::json::object observation_json(const mesos::Observer::Status* master,
-                                     const GossipModule& gossip, TimePoint now);
-boost::json::object agent_json(const mesos::AgentPoller::Status* agent,
-                               const cluster::Cluster::Status& cluster, TimePoint now);
+api::ObservationStatus observation_status(const mesos::Observer::Status* master,
+                                          const GossipModule& gossip, TimePoint now);
+api::AgentStatus agent_status(const mesos::AgentPoller::Status* agent,
+                              const cluster::Cluster::Status& cluster, TimePoint now);
 
 /// `stopped_reporters` are the addresses of stopped nodes whose Mesos agent is still running.
 void check_agents(const mesos::AgentPoller::Status* local_agent,

@@ -10,6 +10,7 @@
 
 #include <boost/asio/post.hpp>
 
+#include "api/status.hpp"
 #include "base/io/local_addresses.hpp"
 #include "base/io/state_file.hpp"
 #include "base/io/token.hpp"
@@ -453,14 +454,14 @@ void NetworkModule::write_files() {
 void NetworkModule::add_routes(Router& router) {
   router.get("/v1/networks", {.watchable = true}, [this](const Request&) {
     return Reply{[status = network_status(state_), problems = network_problems(state_)] {
-                   return list_response(networks_json(status, problems));
+                   return list_response(describe_networks(status, problems));
                  },
                  Cost::listing};
   });
 }
 
-void NetworkModule::add_status(json::object& status, TimePoint /*now*/) const {
-  status["networks"] = state_.is_configured();
+void NetworkModule::add_status(api::Status& status, TimePoint /*now*/) const {
+  status.networks = state_.is_configured();
 }
 
 void NetworkModule::check_health(HealthReport& report) {

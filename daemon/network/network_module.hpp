@@ -39,7 +39,7 @@ class NetworkModule final : public Module, private ShardOwner {
   void add_routes(Router& router) override;
   void start(TaskGroup& tasks) override;
   void reload() override;
-  void add_status(boost::json::object& status, TimePoint now) const override;
+  void add_status(api::Status& status, TimePoint now) const override;
   void check_health(HealthReport& report) override;
 
   /// Returns the address ranges of all networks, including previous ranges that are still in use.

@@ -73,10 +73,8 @@ std::string host_of(const std::string& label) {
   return label.substr(0, label.rfind(':'));
 }
 
-json::array strings(const std::set<std::string>& all) {
-  json::array out;
-  for (const std::string& one : all) out.emplace_back(one);
-  return out;
+api::Strings strings(const std::set<std::string>& all) {
+  return {all.begin(), all.end()};
 }
 
 bool has_any(const std::set<std::string>& all, const std::set<std::string>& some) {
@@ -207,7 +205,7 @@ NameMatches CallTable::find(std::string_view text, const CallNames& known) const
   return matches;
 }
 
-json::object CallTable::json(const CallNames& known, const std::set<std::string>& about) const {
+api::Calls CallTable::describe(const CallNames& known, const std::set<std::string>& about) const {
   struct Entry {
     const Key* key;
     const Row* row;
@@ -224,25 +222,24 @@ json::object CallTable::json(const CallNames& known, const std::set<std::string>
   std::ranges::stable_sort(shown, [](const Entry& a, const Entry& b) {
     return std::tie(b.row->per_second, b.row->open) < std::tie(a.row->per_second, a.row->open);
   });
-  json::array calls;
-  for (const Entry& one : shown) {
-    calls.push_back(json::object{{"from", one.key->from},
-                                 {"kind", one.key->kind},
-                                 {"to", one.key->to},
-                                 {"apps", strings(one.apps)},
-                                 {"open", one.row->open},
-                                 {"per_second", rounded(one.row->per_second)},
-                                 {"nodes", strings(one.row->nodes)}});
+  api::Calls out;
+  for (const Entry& entry : shown) {
+    out.calls.push_back({.from = entry.key->from,
+                         .kind = entry.key->kind,
+                         .to = entry.key->to,
+                         .apps = strings(entry.apps),
+                         .open = entry.row->open,
+                         .per_second = rounded(entry.row->per_second),
+                         .nodes = strings(entry.row->nodes)});
   }
-  json::object out{{"calls", std::move(calls)}, {"more", more_}};
+  out.more = more_;
   if (about.empty()) return out;
-  json::array vips;
+  std::vector<api::CalledVip> vips;
   for (const auto& [label, called] : known.vips) {
-    if (!has_any(called->apps, about)) continue;
-    vips.push_back(json::object{{"vip", label}, {"serves", called->has_healthy_backend}});
+    if (has_any(called->apps, about)) vips.push_back({label, called->has_healthy_backend});
   }
-  out.emplace("apps", strings(about));
-  out.emplace("vips", std::move(vips));
+  out.apps = strings(about);
+  out.vips = std::move(vips);
   return out;
 }
 

@@ -14,8 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include <boost/json/object.hpp>
-
+#include "api/queries.hpp"
 #include "lb/core/address_book.hpp"
 #include "lb/core/calls.hpp"
 
@@ -63,9 +62,9 @@ class CallTable {
   /// Accepts `web`, `/shop/web`, `Web.Marathon` and `web.marathon.l4lb.thisdcos.directory:80`.
   NameMatches find(std::string_view text, const CallNames& known) const;
 
-  /// Returns `{"calls": […], "more"}`, busiest first. If `about` is not empty, returns only the
+  /// Returns the calls, busiest first. If `about` is not empty, returns only the
   /// calls from and to these apps, and adds their `vips`.
-  boost::json::object json(const CallNames& known, const std::set<std::string>& about) const;
+  api::Calls describe(const CallNames& known, const std::set<std::string>& about) const;
 
  private:
   struct Key {

@@ -19,12 +19,12 @@ constexpr Duration kCallsTimeout{3'000};
 HttpResponse calls_response(const std::vector<NodeResponse>& nodes, const CallNames& names,
                             const std::string& app) {
   CallTable table;
-  json::array failed;
+  std::vector<api::UnreachableNode> failed;
   for (const NodeResponse& node : nodes) {
     if (node.result == QueryResult::ok) {
       table.add(node.address, node.text);
     } else if (node.status != MemberStatus::left) {
-      failed.push_back(json::object{{"node", node.address}, {"why", failure_reason(node)}});
+      failed.push_back({.node = node.address, .why = failure_reason(node)});
     }
   }
   const NameMatches matches = app.empty() ? NameMatches{} : table.find(app, names);
@@ -34,8 +34,8 @@ HttpResponse calls_response(const std::vector<NodeResponse>& nodes, const CallNa
                              '\n',
                          404);
   }
-  json::object body = table.json(names, matches.names);
-  body.emplace("unheard", std::move(failed));
+  api::Calls body = table.describe(names, matches.names);
+  body.unheard = std::move(failed);
   return json_response(body);
 }
 

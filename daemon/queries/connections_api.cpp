@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "api/queries.hpp"
 #include "base/io/worker.hpp"
 #include "base/text.hpp"
 #include "daemon/cluster_state.hpp"
@@ -124,23 +125,25 @@ std::string encode_counts(const lb::OpenConnections& open, const std::string& ar
 }
 
 /// Lists the selected tasks that can still receive new connections, with the reason.
-json::array receiving_json(const SelectedBackends& backends, const std::vector<Member>& members) {
-  json::array tasks;
+std::vector<api::ReceivingTask> receiving_tasks(const SelectedBackends& backends,
+                                                const std::vector<Member>& members) {
+  std::vector<api::ReceivingTask> tasks;
   for (const std::string& id : backends.in_service) {
-    tasks.push_back(json::object{{"task", id}, {"why", "it is not drained; run `muster drain`"}});
+    tasks.push_back({.task = id, .why = "it is not drained; run `muster drain`"});
   }
   const std::string addresses =
       join(undrained_nodes(members), ", ", [](const UndrainedNode& node) { return node.address; });
   if (addresses.empty()) return tasks;
   for (const std::string& id : backends.drained) {
-    tasks.push_back(json::object{
-        {"task", id}, {"why", "the daemon is down or too old to drain it on " + addresses}});
+    tasks.push_back(
+        {.task = id, .why = "the daemon is down or too old to drain it on " + addresses});
   }
   return tasks;
 }
 
-json::object connections_json(const SelectedBackends& selected, const std::vector<Member>& members,
-                              const std::vector<ClusterQueries::Responses>& rounds) {
+api::Connections sum_connections(const SelectedBackends& selected,
+                                 const std::vector<Member>& members,
+                                 const std::vector<ClusterQueries::Responses>& rounds) {
   ConnectionSums sums{selected.owners};
   std::map<std::string, const NodeResponse*> by_address;  // a failure, if the node had any
   for (const auto& responses : rounds) {
@@ -152,26 +155,26 @@ json::object connections_json(const SelectedBackends& selected, const std::vecto
     }
   }
   std::size_t open = 0;
-  json::array backends;
+  std::vector<api::BackendConnections> backends;
   for (const auto& [endpoint, owner] : selected.owners) {
     open += sums.to(endpoint);
-    backends.push_back(json::object{
-        {"endpoint", to_string(endpoint)}, {"task", owner.task}, {"open", sums.to(endpoint)}});
+    backends.push_back(
+        {.endpoint = to_string(endpoint), .task = owner.task, .open = sums.to(endpoint)});
   }
   bool complete = true;
-  json::array nodes;
+  std::vector<api::NodeConnections> nodes;
   for (const auto& [address, node] : by_address) {
     const std::string failure = failure_reason(*node);
     const std::size_t count = sums.from(address);
     complete = complete && (failure.empty() || node->status == MemberStatus::left);
     if (failure.empty() && count == 0) continue;
-    nodes.push_back(json::object{{"address", address}, {"open", count}, {"why", failure}});
+    nodes.push_back({.address = address, .open = count, .why = failure});
   }
-  return {{"open", open},
-          {"complete", complete},
-          {"backends", std::move(backends)},
-          {"receiving", receiving_json(selected, members)},
-          {"nodes", std::move(nodes)}};
+  return {.open = open,
+          .complete = complete,
+          .backends = std::move(backends),
+          .receiving = receiving_tasks(selected, members),
+          .nodes = std::move(nodes)};
 }
 
 asio::awaitable<Reply> query_connections(const QueryModule::Dependencies* modules,
@@ -209,7 +212,7 @@ asio::awaitable<Reply> query_connections(const QueryModule::Dependencies* module
     ClusterQueries::Responses responses = co_await modules->gossip.queries().run(std::move(query));
     rounds.push_back(std::move(responses));
   }
-  const json::object body = connections_json(selected, *members, rounds);
+  const api::Connections body = sum_connections(selected, *members, rounds);
   co_return [body] { return json_response(body); };
 }
 

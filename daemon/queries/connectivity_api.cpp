@@ -6,6 +6,7 @@
 #include <sstream>
 #include <utility>
 
+#include "api/queries.hpp"
 #include "daemon/capabilities.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
@@ -106,8 +107,8 @@ void parse_failures(const NodeResponse& node, const std::string& vip,
   }
 }
 
-json::object connectivity_json(const std::string& vip, const std::vector<NodeResponse>& nodes,
-                               const std::vector<Member>& members) {
+api::Connectivity summarize_probes(const std::string& vip, const std::vector<NodeResponse>& nodes,
+                                   const std::vector<Member>& members) {
   const std::string& self = std::ranges::find(nodes, true, &NodeResponse::self)->address;
   std::vector<FailedCheck> checks;
   std::size_t responded = 0;
@@ -120,19 +121,15 @@ json::object connectivity_json(const std::string& vip, const std::vector<NodeRes
           {.from = self, .what = "answer", .to = node.address, .why = failure_reason(node)});
     }
   }
-  json::array failed;
+  std::vector<api::FailedPath> failed;
   for (const FailedCheck& check : explain_failures(checks, members)) {
-    failed.push_back(json::object{{"from", check.from},
-                                  {"to", check.to},
-                                  {"what", check.what},
-                                  {"why", check.why},
-                                  {"remedy", check.remedy}});
+    failed.push_back({check.from, check.to, check.what, check.why, check.remedy});
   }
-  return {{"good", checks.empty()},
-          {"nodes", responded},
-          {"tries", kMaxProbedNodes},
-          {"vip", vip},
-          {"failed", std::move(failed)}};
+  return {.good = checks.empty(),
+          .nodes = responded,
+          .tries = kMaxProbedNodes,
+          .vip = vip,
+          .failed = std::move(failed)};
 }
 
 asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip) {
@@ -142,7 +139,7 @@ asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip)
                               .timeout = kProbeTimeout,
                               .max_age = ProbeCache::kMaxAge};
   const ClusterQueries::Responses responses = co_await gossip->queries().run(std::move(query));
-  const json::object body = connectivity_json(vip, *responses, *gossip->advertised_members());
+  const auto body = summarize_probes(vip, *responses, *gossip->advertised_members());
   co_return [body] { return json_response(body); };
 }
 

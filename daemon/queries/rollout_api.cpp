@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "api/queries.hpp"
 #include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "daemon/cluster_state.hpp"
@@ -119,28 +120,25 @@ struct Rollout {
   std::string digest = {};
 };
 
-json::object rollout_json(const Rollout& rollout, const std::vector<NodeResponse>& responses) {
-  json::array nodes;
+api::Rollout describe_rollout(const Rollout& rollout, const std::vector<NodeResponse>& responses) {
+  std::vector<api::NodeRollout> nodes;
   std::size_t outdated = 0;
   for (const NodeResponse& node : responses) {
     // A stopped node or a dead host has no clients to wait for, but a crashed daemon's host may.
     if (node.status == MemberStatus::left || node.status == MemberStatus::host_down) continue;
     const std::string reason = outdated_reason(node, rollout.digest);
     if (!reason.empty()) ++outdated;
-    nodes.push_back(json::object{{"node", node.node.str()},
-                                 {"address", node.address},
-                                 {"arrived", reason.empty()},
-                                 {"why", reason}});
+    nodes.push_back({node.node.str(), node.address, reason.empty(), reason});
   }
   const std::string reason = outdated == 0
                                  ? rollout.unfinished_reason
                                  : std::to_string(outdated) + " of " +
                                        std::to_string(nodes.size()) + " nodes are not up to date";
-  return {{"app", rollout.app},
-          {"arrived", reason.empty()},
-          {"why", reason},
-          {"tasks", rollout.tasks},
-          {"nodes", std::move(nodes)}};
+  return {.app = rollout.app,
+          .arrived = reason.empty(),
+          .why = reason,
+          .tasks = rollout.tasks,
+          .nodes = std::move(nodes)};
 }
 
 asio::awaitable<Reply> query_rollout(ClusterQueries* queries, std::string argument,
@@ -148,7 +146,7 @@ asio::awaitable<Reply> query_rollout(ClusterQueries* queries, std::string argume
   ClusterQueries::Query query{
       .topic = kRolloutTopic, .argument = argument, .max_response_bytes = kMaxRolloutResponse};
   const ClusterQueries::Responses responses = co_await queries->run(std::move(query));
-  co_return [rollout, responses] { return json_response(rollout_json(rollout, *responses)); };
+  co_return [rollout, responses] { return json_response(describe_rollout(rollout, *responses)); };
 }
 
 Reply rollout_reply(const QueryModule::Dependencies& modules, const Request& request) {
@@ -178,7 +176,7 @@ Reply rollout_reply(const QueryModule::Dependencies& modules, const Request& req
   rollout.unfinished_reason =
       unfinished_reason(tasks, app + (framework.empty() ? "" : " in framework " + framework), goal);
   if (!rollout.unfinished_reason.empty()) {
-    return {[rollout] { return json_response(rollout_json(rollout, {})); }, Cost::none};
+    return {[rollout] { return json_response(describe_rollout(rollout, {})); }, Cost::none};
   }
   rollout.digest = digest_of(selected);
   // Older releases do not understand a framework, so it is sent only if it makes a difference.

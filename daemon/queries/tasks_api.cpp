@@ -1,8 +1,10 @@
 // /v1/tasks: the tasks of the cluster.
 
+#include <array>
 #include <functional>
 #include <string_view>
 
+#include <boost/json/monotonic_resource.hpp>
 #include <boost/json/serialize.hpp>
 
 #include "base/hash.hpp"
@@ -14,6 +16,12 @@
 
 namespace muster::daemon {
 namespace {
+
+std::string serialize_task(const api::Task& task) {
+  std::array<unsigned char, 4096> buffer;  // holds the JSON tree of a typical task
+  json::monotonic_resource memory{buffer.data(), buffer.size()};
+  return json::serialize(api::to_json(task, &memory));
+}
 
 /// Serializes task by task, because a JSON tree of 100,000 tasks is many times larger than its
 /// text.
@@ -29,15 +37,15 @@ HttpResponse tasks_response(const std::vector<cluster::StoredTask::Ptr>& tasks, 
     const Task task = stored->task();
     if (!filter.matches(task)) continue;
     if (body.size() > 1) body += ",\n";
-    json::object entry = task_json(task, unreachable_agents.contains(task.agent_id));
+    api::Task entry = describe_task(task, unreachable_agents.contains(task.agent_id));
     const std::size_t begin = body.size();
-    body += json::serialize(entry);
+    body += serialize_task(entry);
     hash = mix(hash, std::hash<std::string_view>{}(std::string_view{body}.substr(begin)));
     // The reason is not hashed, because it contains an age that changes every second.
     const auto reason = health_reasons.find(key_of(task));
     if (reason == health_reasons.end()) continue;
-    entry["health_reason"] = reason->second;
-    body.replace(begin, std::string::npos, json::serialize(entry));
+    entry.health_reason = reason->second;
+    body.replace(begin, std::string::npos, serialize_task(entry));
   }
   return {.body = std::move(body) + "]\n", .content = hash};
 }

@@ -89,7 +89,7 @@ TEST_CASE("the calls of all nodes are summed and sorted by traffic") {
   CallTable table;
   table.add("10.0.0.1", encode_report({call("web", "db", 3, 1.5), call("worker", "db", 1, 90)}, 2));
   table.add("10.0.0.2", encode_report({call("web", "db", 4, 2), call("web", "shopweb", 1, 0)}, 0));
-  const json::object all = table.json(known, {});
+  const json::value all = api::to_json(table.describe(known, {}));
   const json::array& calls = all.at("calls").as_array();
   REQUIRE(calls.size() == 3);
   CHECK(calls[0].at("from").as_string() == "worker");
@@ -98,7 +98,7 @@ TEST_CASE("the calls of all nodes are summed and sorted by traffic") {
         R"("per_second":3.5E0,"nodes":["10.0.0.1","10.0.0.2"]})");
   CHECK(all.at("more").as_uint64() == 2);
 
-  const json::object one = table.json(known, {"web.shop"});
+  const json::value one = api::to_json(table.describe(known, {"web.shop"}));
   CHECK(one.at("calls").as_array().size() == 1);
   CHECK(json::serialize(one.at("vips")) == R"([{"vip":"shopweb.marathon:80/tcp","serves":true}])");
 }
@@ -113,7 +113,7 @@ TEST_CASE("a node's report keeps the busiest calls and counts the omitted connec
   CHECK(text.starts_with(R"({"calls":[["app","app2999","db.marathon:80/tcp",2,2.999E3,""],)"));
   CallTable table;
   table.add("10.0.0.1", text);
-  const json::object all = table.json(names(), {});
+  const json::value all = api::to_json(table.describe(names(), {}));
   const std::size_t reported = all.at("calls").as_array().size();
   CHECK(reported > 1000);
   CHECK(all.at("more").as_uint64() == 2 * (3000 - reported));
@@ -122,7 +122,7 @@ TEST_CASE("a node's report keeps the busiest calls and counts the omitted connec
 TEST_CASE("a process name with invalid UTF-8 does not invalidate its node's report") {
   CallTable table;
   table.add("10.0.0.1", encode_report({call("caf\xE9", "db", 1, 1), call("web", "db", 1, 0)}, 0));
-  const json::object all = table.json(names(), {});
+  const json::value all = api::to_json(table.describe(names(), {}));
   const json::array& calls = all.at("calls").as_array();
   REQUIRE(calls.size() == 2);
   CHECK(calls[0].at("from").as_string() == "caf\xEF\xBF\xBD");
@@ -137,7 +137,7 @@ TEST_CASE("the service map has a size limit and counts the connections beyond it
     }
     table.add("10.0.0.1", encode_report(calls, 0));
   }
-  const json::object all = table.json(names(), {});
+  const json::value all = api::to_json(table.describe(names(), {}));
   CHECK(all.at("calls").as_array().size() == CallTable::kMaxCalls);
   CHECK(all.at("more").as_uint64() == 3 * 5);
 }
@@ -150,7 +150,7 @@ TEST_CASE("a malformed report is ignored") {
     CAPTURE(text);
     table.add("10.0.0.1", text);
   }
-  CHECK(table.json(names(), {}).at("more").as_uint64() == 0);
+  CHECK(table.describe(names(), {}).more == 0);
 }
 
 }  // namespace

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include <boost/asio/io_context.hpp>
-#include <boost/json.hpp>
 #include <doctest/doctest.h>
 
 #include "cli/show/backend_states.hpp"
@@ -21,7 +20,6 @@
 namespace muster::daemon {
 namespace {
 
-namespace json = boost::json;
 using namespace testing;
 
 /// A load balancer with an in-memory kernel, and one task behind VIPs of every kind.
@@ -33,21 +31,21 @@ class Node {
                     {literal("10.1.2.3", 5432), literal("fd01::77", 8080),
                      named("web.marathon", 80), literal("10.1.2.3", 53, Protocol::udp)},
                     {"192.168.0.1:31000", "[fd00::1]:31000"});
-    tasks_.push_back(task_json(web));
+    tasks_.push_back(describe_task(web));
     ClusterDelta delta;
     delta.complete = true;
     delta.vips = {added(allocation("web.marathon", "11.0.0.1", "fd01:c::1"))};
     delta.tasks = {added(std::move(web))};
     balancer_.apply(delta);
-    for (const auto& vip : balancer_.vips()) vips_.push_back(vip_json(vip));
+    for (const auto& vip : balancer_.vips()) vips_.push_back(describe_vip(vip));
   }
 
   /// Returns the label and backend states of each VIP that matches `name`.
   std::vector<std::string> about(const std::string& name) const {
     std::vector<std::string> lines;
-    for (const api::Vip& vip : cli::find_vips(api::from_json<api::Vips>(vips_), name)) {
+    for (const api::Vip& vip : cli::find_vips(vips_, name)) {
       std::string line = cli::label_of(vip);
-      for (const auto& row : cli::backend_states(vip, api::from_json<api::Tasks>(tasks_))) {
+      for (const auto& row : cli::backend_states(vip, tasks_)) {
         line += ", " + row.endpoint + ' ' + row.state + ' ' + row.task;
       }
       lines.push_back(line);
@@ -57,7 +55,7 @@ class Node {
   std::vector<std::string> names(const std::string& filter = {}) const {
     std::vector<std::string> found;
     for (const auto& vip : balancer_.vips()) {
-      if (VipFilter{filter}.matches(vip)) found.emplace_back(vip_json(vip).at("vip").as_string());
+      if (VipFilter{filter}.matches(vip)) found.emplace_back(describe_vip(vip).vip);
     }
     std::ranges::sort(found);
     return found;
@@ -73,8 +71,8 @@ class Node {
   prometheus::Registry registry_;
   lb::Balancer balancer_{
       context_.get_executor(), std::make_unique<FakeDriver>(kernel_), {}, registry_};
-  json::array vips_;
-  json::array tasks_;
+  api::Vips vips_;
+  api::Tasks tasks_;
 };
 
 TEST_CASE("a VIP has the same name in the balancer, the API and the CLI") {
@@ -105,13 +103,12 @@ TEST_CASE("a VIP has the same name in the balancer, the API and the CLI") {
 TEST_CASE("a task distinguishes a dead host from an unreachable Mesos agent") {
   Task web = task("web.1", {named("web.marathon", 80)}, {"192.168.0.1:31000"});
   web.host_down = true;
-  const json::object vip{{"vip", "web.marathon.l4lb.thisdcos.directory:80"},
-                         {"protocol", "tcp"},
-                         {"address", "11.0.0.1:80"},
-                         {"backend", json::array{}}};
+  api::Vip vip;
+  vip.vip = "web.marathon.l4lb.thisdcos.directory:80";
+  vip.protocol = "tcp";
+  vip.address = "11.0.0.1:80";
   const auto why = [&](bool unseen) {
-    const auto rows = cli::backend_states(api::from_json<api::Vip>(vip),
-                                          {api::from_json<api::Task>(task_json(web, unseen))});
+    const auto rows = cli::backend_states(vip, {describe_task(web, unseen)});
     return rows.size() == 1 ? rows.front().state + ": " + rows.front().why : "not one row";
   };
   CHECK(why(false).starts_with("out: "));
@@ -190,14 +187,14 @@ TEST_CASE("a node without load balancing lists the VIPs that it would serve") {
                added(task("grab.1", {literal("10.0.0.1", 22)}, {"10.0.0.2:31001"}))};
   const auto planned = plan_vips(all, {ip("10.0.0.9")});
   REQUIRE(planned.size() == 1);  // a VIP must not have a node's address
-  const json::object vip = vip_json(planned[0]);
-  CHECK(vip.at("vip") == "web.marathon.l4lb.thisdcos.directory:80");
-  CHECK(vip.at("address") == "11.0.0.1:80");
-  const auto& backends = vip.at("backend").get_array();
+  const api::Vip vip = describe_vip(planned[0]);
+  CHECK(vip.vip == "web.marathon.l4lb.thisdcos.directory:80");
+  CHECK(vip.address == "11.0.0.1:80");
+  const auto& backends = vip.backend;
   REQUIRE(backends.size() == 2);
-  CHECK(backends[0].at("weight") == 1);
-  CHECK(backends[1].at("weight") == 0);
-  CHECK(cli::state_of(api::from_json<api::Vip>(vip).backend[0]) == "in");
+  CHECK(backends[0].weight == 1);
+  CHECK(backends[1].weight == 0);
+  CHECK(cli::state_of(vip.backend[0]) == "in");
 }
 
 TEST_CASE("a VIP reports its policy, whether or not the node balances") {
@@ -211,8 +208,8 @@ TEST_CASE("a VIP reports its policy, whether or not the node balances") {
   for (const auto& vips : {plan_vips(all, {}), Node{}.vips_after(all)}) {
     const auto web = std::ranges::find(vips, "web.marathon", &lb::Balancer::VipStatus::name);
     REQUIRE(web != vips.end());
-    CHECK(vip_json(*web).at("policy") == "round_robin");
-    CHECK(vip_json(*web).at("affinity_seconds") == 600);
+    CHECK(describe_vip(*web).policy == "round_robin");
+    CHECK(describe_vip(*web).affinity_seconds == 600);
   }
 }
 

@@ -110,14 +110,14 @@ TEST_CASE("any text is a valid app name and VIP query, and selects a task of tha
 }
 
 TEST_CASE("a task's creation time comes from the UUID in a Marathon task ID") {
-  const auto made_at = [](const char* id) { return task_json(*task(id)).at("made_at"); };
+  const auto made_at = [](const char* id) { return describe_task(*task(id)).made_at; };
   CHECK(made_at("calico.01cffedd-61b2-11e6-9ba0-70b3d5800001") == 1471132784);
   CHECK(made_at("a-b.instance-2cb50f32-3df0-11ea-a2b1-0242ac110002._app.3") == 1579791233);
   for (const char* const other :
        {"web.instance-7f9c2f0e-2b6f-4f0a-9d1b-3c1d2e4f5a6b._app.1", "web-1", "", "-", "a-b-c-d-e",
         "01cffedd-61b2-11e6-9ba0-70b3d58000", "01cffedd-61b2-11e6-9ba0-70b3d580000x"}) {
     CAPTURE(other);
-    CHECK(made_at(other).is_null());
+    CHECK_FALSE(made_at(other).has_value());
   }
 }
 
