@@ -18,20 +18,20 @@
 
 using namespace muster;
 using namespace muster::marathon;
-using muster::testing::MarathonLife;
+using muster::testing::MarathonDriver;
 
 namespace {
 
 /// Follows the emulated Marathon as the client does: all apps once, then those that events name.
 class Watcher {
  public:
-  explicit Watcher(MarathonLife& life) : life_{life} {
-    life_.marathon.take_events();
+  explicit Watcher(MarathonDriver& driver) : driver_{driver} {
+    driver_.marathon.take_events();
     hear_all(true);
   }
 
   void hear_all(bool interrupted) {
-    auto apps = parse_apps(dev::marathon_apps(life_.marathon, true));
+    auto apps = parse_apps(dev::marathon_apps(driver_.marathon, true));
     REQUIRE(apps.has_value());
     CHECK(apps->problems.empty());
     take(tracker_.apply_all(std::move(apps->list), interrupted));
@@ -42,7 +42,7 @@ class Watcher {
   }
   void hear_events() {
     SseDecoder decoder;
-    for (const std::string& text : life_.marathon.take_events()) {
+    for (const std::string& text : driver_.marathon.take_events()) {
       decoder.feed(text);
       while (const auto event = decoder.next()) {
         const Hint hint = parse_hint(*event);
@@ -58,7 +58,7 @@ class Watcher {
 
  private:
   void read(const std::string& id) {
-    auto app = parse_app(dev::marathon_app(life_.marathon.apps().at(id)));
+    auto app = parse_app(dev::marathon_app(driver_.marathon.apps().at(id)));
     REQUIRE(app.has_value());
     REQUIRE(app->list.size() == 1);
     CHECK(app->problems.empty());
@@ -72,7 +72,7 @@ class Watcher {
     for (const TaskKey& key : news.tasks_gone) told_.erase(key.task.str());
   }
 
-  MarathonLife& life_;
+  MarathonDriver& driver_;
   HealthTracker tracker_{FrameworkId{"F"}, {}};
   std::map<std::string, Health> told_;
 };
@@ -88,16 +88,16 @@ class Hour {
  public:
   explicit Hour(std::uint64_t seed) : rng_{seed} {
     for (const char* name : {"a", "b", "c"}) {
-      life_.add(R"({"id": "/)" + std::string{name} + R"(", "cmd": "x", "instances": 1,
+      driver_.add(R"({"id": "/)" + std::string{name} + R"(", "cmd": "x", "instances": 1,
         "healthChecks": [{"protocol": "HTTP", "gracePeriodSeconds": 10, "intervalSeconds": 10,
                           "maxConsecutiveFailures": 0}]})");
       for (int i = 0; i < 3; ++i) start("/" + std::string{name});
     }
-    watcher_.emplace(life_);
+    watcher_.emplace(driver_);
   }
 
   void second() {
-    life_.pass(1);
+    driver_.advance(1);
     ++now_;
     if (away_ > 0) return be_away();
     if (one_in(40)) start(std::string{"/"} + "abc"[rng_.below(3)]);
@@ -105,12 +105,12 @@ class Hour {
       if (one_in(300)) instance.well = !instance.well;
     }
     if (one_in(35)) end_one();
-    for (const dev::Marathon::Job& job : life_.marathon.due(life_.now)) check(job);
+    for (const dev::Marathon::Job& job : driver_.marathon.due_checks(driver_.now)) check(job);
     if (one_in(300)) {
       away_ = 1 + static_cast<int>(rng_.below(60));
-      life_.marathon.take_events();
+      driver_.marathon.take_events();
     } else if (one_in(20)) {
-      life_.marathon.take_events();  // lost
+      driver_.marathon.take_events();  // lost
     } else {
       watcher_->hear_events();
     }
@@ -134,21 +134,21 @@ class Hour {
 
   void start(const std::string& app) {
     std::string number = std::to_string(100'000 + made_++);
-    const std::string task = life_.run(app, 1, "4a8baa1c-e5f3-41f1-a6b8-02fc00" + number);
+    const std::string task = driver_.run(app, 1, "4a8baa1c-e5f3-41f1-a6b8-02fc00" + number);
     instances_[task] = {.well = !one_in(10), .began = now_};
   }
   void end_one() {
     if (instances_.size() < 5) return;
     const auto gone =
         std::next(instances_.begin(), static_cast<int>(rng_.below(instances_.size())));
-    life_.update(gone->first, dev::MesosState::killed);
-    life_.marathon.expunge(gone->first, life_.now);
+    driver_.update(gone->first, dev::MesosState::killed);
+    driver_.marathon.expunge(gone->first, driver_.now);
     instances_.erase(gone);
   }
   void check(const dev::Marathon::Job& job) {
     Instance& instance = instances_.at(job.task_id);
-    life_.marathon.result(
-        job, instance.well ? std::nullopt : std::optional{std::string{"no answer"}}, life_.now);
+    driver_.marathon.record_result(
+        job, instance.well ? std::nullopt : std::optional{std::string{"no answer"}}, driver_.now);
     if (instance.well) {
       if (!instance.passed || instance.failed_at != 0) instance.passed_at = now_;
       instance.passed = true;
@@ -161,7 +161,7 @@ class Hour {
   void be_away() {
     judge();
     if (--away_ > 0) return;
-    if (one_in(2)) life_.marathon.lose_results(life_.now);
+    if (one_in(2)) driver_.marathon.discard_results(driver_.now);
     back_ = now_;
     watcher_->hear_all(true);
   }
@@ -183,7 +183,7 @@ class Hour {
   }
 
   Rng rng_;
-  MarathonLife life_;
+  MarathonDriver driver_;
   std::optional<Watcher> watcher_;
   std::map<std::string, Instance> instances_;
   int made_ = 0;
@@ -199,40 +199,40 @@ constexpr const char* kChecked = R"({"id": "/shop/web", "cmd": "x", "instances":
 }  // namespace
 
 TEST_CASE("an instance of the emulated Marathon waits, serves, fails, and outlives its leader") {
-  MarathonLife life;
-  life.add(kChecked);
-  const std::string old = life.run("/shop/web", 1);
-  Watcher watcher{life};
+  MarathonDriver driver;
+  driver.add(kChecked);
+  const std::string old = driver.run("/shop/web", 1);
+  Watcher watcher{driver};
   CHECK(watcher.says(old) == "nothing");  // it may have served for days
 
-  life.pass(1);
-  const std::string task = life.run("/shop/web", 1, "4a8baa1c-e5f3-41f1-a6b8-02fc00000002");
+  driver.advance(1);
+  const std::string task = driver.run("/shop/web", 1, "4a8baa1c-e5f3-41f1-a6b8-02fc00000002");
   watcher.hear_events();
   CHECK(watcher.says(task) == "pending");
   const dev::Marathon::Job job{.app_id = "/shop/web", .task_id = task, .check = 0};
-  life.pass(5);
-  life.marathon.result(job, "503 Service Unavailable", life.now);  // in the grace period
+  driver.advance(5);
+  driver.marathon.record_result(job, "503 Service Unavailable", driver.now);  // in the grace period
   watcher.hear_events();
   CHECK(watcher.says(task) == "pending");
-  life.pass(1);
-  life.marathon.result(job, std::nullopt, life.now);
+  driver.advance(1);
+  driver.marathon.record_result(job, std::nullopt, driver.now);
   watcher.hear_events();
   CHECK(watcher.says(task) == "healthy");
-  life.pass(20);
-  life.marathon.result(job, "no answer", life.now);
+  driver.advance(20);
+  driver.marathon.record_result(job, "no answer", driver.now);
   watcher.hear_events();
   CHECK(watcher.says(task) == "unhealthy");
 
-  life.marathon.lose_results(life.now);
+  driver.marathon.discard_results(driver.now);
   watcher.hear_all(true);
   CHECK(watcher.says(task) == "unhealthy");
   CHECK(watcher.says(old) == "nothing");
-  life.pass(5);
-  life.marathon.result(job, std::nullopt, life.now);
+  driver.advance(5);
+  driver.marathon.record_result(job, std::nullopt, driver.now);
   watcher.hear_events();
   CHECK(watcher.says(task) == "healthy");
 
-  life.update(task, dev::MesosState::killed);
+  driver.update(task, dev::MesosState::killed);
   watcher.hear_events();
   CHECK(watcher.says(task) == "nothing");
 }
