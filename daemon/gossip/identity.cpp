@@ -22,6 +22,13 @@ namespace {
 constexpr std::size_t kMaxFile = std::size_t{64} * 1024;
 constexpr std::size_t kMaxMembersKept = 256;
 
+/// Unlike read_text(), this rejects anything but a regular file, so a pipe cannot block the start.
+Result<std::string> read_saved_text(const std::filesystem::path& path) {
+  const auto bytes = read_file(path, kMaxFile);
+  if (!bytes) return bytes.error();
+  return std::string{reinterpret_cast<const char*>(bytes->data()), bytes->size()};
+}
+
 std::string identity_text(const Identity& identity) {
   return "id " + identity.id.str() + "\nepoch " + std::to_string(identity.epoch) + '\n';
 }
@@ -61,7 +68,7 @@ FoundIdentity load_identity(const std::filesystem::path& directory) {
   FoundIdentity found;
   const std::string path = (directory / "node").string();
   if (!directory.empty()) {
-    const auto text = read_text(directory / "node", kMaxFile);
+    const auto text = read_saved_text(directory / "node");
     const auto parsed = text ? parse_identity(*text) : std::nullopt;
     if (parsed && parsed->epoch + 1 >= gossip::kLastNumber) {
       found.problem =
@@ -92,7 +99,7 @@ Result<void> store_identity(const std::filesystem::path& directory, const Identi
 std::vector<Endpoint> load_members(const std::filesystem::path& directory) {
   std::vector<Endpoint> members;
   if (directory.empty()) return members;
-  const auto text = read_text(directory / "members", kMaxFile);
+  const auto text = read_saved_text(directory / "members");
   if (!text) return members;
   std::istringstream in{*text};
   for (std::string word; in >> word && members.size() < kMaxMembersKept;) {

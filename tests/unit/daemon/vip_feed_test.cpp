@@ -126,7 +126,7 @@ TEST_CASE("a VIP lists its apps and nodes, and is resent when they change") {
          .agent = std::make_shared<const Agent>(Agent{
              .id = one.agent_id, .hostname = {}, .addresses = one.agent_addresses, .port = {}}),
          .framework = {},
-         .of_app = {}});
+         .app_data = {}});
   };
   const VipFeed::Vips vips{vip("a", "11.0.0.1:80"), vip("b", "11.0.0.2:80")};
   VipFeed feed{kFirst};
