@@ -205,19 +205,26 @@ class TestConnectivity:
 
 class TestDebugReport:
     def test_has_status_metrics_and_log_but_no_secrets(self, cluster, directory):
-        secrets = {"password": "hunter2-of-mesos", "token": "tok-3n-of-marathon", "key": "5e" * 32}
-        for name, secret in secrets.items():
-            (directory / name).write_text(secret + "\n")
-            (directory / name).chmod(0o600)
-        (directory / "muster.toml").write_text(f"""
-mesos.zookeeper = "zk://reader:zk-s3cret@10.66.0.1:2181/mesos"
+        # The secrets are strings that the daemon's responses contain, as if it had leaked them.
+        wait_until(lambda: len(cluster.get(1, "/v1/tasks?app=shop/pair")) == 2, "the app has two tasks")
+        first, second = cluster.get(1, "/v1/tasks?app=shop/pair")
+        secrets = {"password": first["id"], "token": second["id"], "key": first["framework_id"]}
+        expect(cluster, ["debug", "--output", "-"], SUCCESS, *map(re.escape, secrets.values()))
+
+        files = {**secrets, "muster.toml": """
+mesos.masters = "zk://reader:zk-s3cret@10.66.0.1:2181/mesos"
 mesos.username = "muster"
-mesos.password_file = "{directory}/password"
-marathon.token_file = "{directory}/token"
-gossip.key_file = "{directory}/key"
-""")
+mesos.password_file = "password"
+marathon.urls = "http://10.66.0.1:8080"
+marathon.token_file = "token"
+gossip.key_file = "key"
+"""}
+        for name, text in files.items():
+            (directory / name).write_text(text + "\n")
+            (directory / name).chmod(0o600)
         report = expect(cluster, ["debug", "--config", directory / "muster.toml", "--output", "-"], SUCCESS,
-                        "==== status ====", "muster_lb_vips", "web.marathon", "==== log ====", "password_file")
+                        "==== status ====", "muster_lb_vips", "web.marathon", "==== log ====",
+                        r"masters = .zk://.*10\.66\.0\.1:2181/mesos", "password_file")
         assert [secret for secret in [*secrets.values(), "zk-s3cret"] if secret in report] == []
 
     def test_file_is_private_and_never_overwritten(self, cluster, directory):
