@@ -45,12 +45,14 @@ std::uint64_t initial_feed_version() {
   return static_cast<std::uint64_t>(std::chrono::duration_cast<Duration>(now).count());
 }
 
+/// Converts VIP by VIP, so that the whole list never exists both as structs and as a JSON tree.
 HttpResponse vips_response(const VipFeed::Vips& vips, const VipFilter& filter, bool planned) {
-  api::Vips list;
+  json::value list(json::array_kind);
   for (const auto& vip : vips) {
     if (!filter.matches(vip)) continue;
-    list.push_back(describe_vip(vip));
-    if (planned) list.back().planned = true;
+    api::Vip entry = describe_vip(vip);
+    if (planned) entry.planned = true;
+    list.get_array().push_back(api::to_json(entry));
   }
   return list_response(list);
 }
