@@ -379,7 +379,7 @@ void GossipModule::on_members(const std::vector<Member>& changed) {
            (role && role != to_string(cluster::Role::follower));
   });
   if (affects_roles) return elect();
-  for (ShardOwner* owner : waiting) owner->update(*members());
+  for (ShardOwner* owner : waiting) owner->refresh();
 }
 
 void GossipModule::record_member_changes(const std::vector<Member>& changed) {

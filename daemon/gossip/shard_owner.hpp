@@ -29,8 +29,10 @@ class ShardOwner {
   /// at other times, call GossipModule::write().
   virtual cluster::OwnShards take_writes() { return {}; }
 
-  /// Called with the members that have changed. Returns true to request an immediate update().
+  /// Called with the members that have changed. Returns true to request an immediate refresh().
   virtual bool members_changed(std::span<const Member> /*changed*/) { return false; }
+  /// Called after members_changed() has returned true, unless a role change causes an update().
+  virtual void refresh() {}
   /// Called twice a second and after role changes, with GossipModule::members().
   virtual void update(std::span<const Member> members) = 0;
 };

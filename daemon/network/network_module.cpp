@@ -220,7 +220,7 @@ void NetworkModule::set_identity(const NodeId& self, std::uint32_t /*epoch*/, bo
 void NetworkModule::receive(std::span<const cluster::RecordWrite> records) {
   state_.subnets.hear(records);
   dirty_ = true;
-  update({});
+  refresh();
 }
 
 bool NetworkModule::lost(const cluster::ShardId& shard) {
@@ -234,8 +234,8 @@ bool NetworkModule::members_changed(std::span<const Member> changed) {
       changed, [](const Member& member) { return member.tag(cluster::kNetworkKey).has_value(); });
 }
 
-/// Uses the advertised members instead of the argument, to detect changes by pointer.
-void NetworkModule::update(std::span<const Member> /*members*/) {
+/// Uses the advertised members, whose changes can be detected by pointer.
+void NetworkModule::refresh() {
   reconcile(gossip_.advertised_members());
   gossip_.write(state_.subnets.take_own());
   GossipModule::Tags tags = tags_;

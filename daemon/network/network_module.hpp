@@ -52,7 +52,8 @@ class NetworkModule final : public Module, private ShardOwner {
   void receive(std::span<const cluster::RecordWrite> records) override;
   bool lost(const cluster::ShardId& shard) override;
   bool members_changed(std::span<const Member> changed) override;
-  void update(std::span<const Member> members) override;
+  void refresh() override;
+  void update(std::span<const Member> /*members*/) override { refresh(); }
 
   void restore();
   void remove_previous_overlay() const;
