@@ -2,7 +2,7 @@ cmake_minimum_required(VERSION 3.25)
 project(muster VERSION 0.3.0 LANGUAGES CXX)
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
-set(MUSTER_REVISION "" CACHE STRING "The commit that this is of, where git cannot tell")
+set(MUSTER_REVISION "" CACHE STRING "The source commit, for builds outside a Git checkout")
 option(MUSTER_WERROR "Treat warnings as errors" OFF)
 option(MUSTER_HARDEN "Check the stack and C functions' bounds at run time" OFF)
 option(MUSTER_FUZZ "Build libFuzzer targets (Clang only)" OFF)
@@ -21,9 +21,9 @@ find_package(PkgConfig REQUIRED)
 # Prefers the system's Python to one from pyenv or conda, because the tests import Debian's modules.
 find_program(Python3_EXECUTABLE python3 HINTS /usr/bin REQUIRED)
 
-foreach(folder base mesos marathon gossip cluster lb dns edge network metrics dev host config api daemon cli)
-  if(EXISTS ${PROJECT_SOURCE_DIR}/${folder}/CMakeLists.txt)
-    add_subdirectory(${folder})
+foreach(directory base mesos marathon gossip cluster lb dns edge network metrics dev host config api daemon cli)
+  if(EXISTS ${PROJECT_SOURCE_DIR}/${directory}/CMakeLists.txt)
+    add_subdirectory(${directory})
   endif()
 endforeach()
 

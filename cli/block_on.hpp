@@ -15,13 +15,13 @@ namespace muster::cli {
 using Operation = boost::asio::awaitable<ErrorCode>;
 
 struct Completion {
-  ErrorCode error;  // timed_out if the limit expired
-  double milliseconds = 0;
+  ErrorCode error;          // timed_out if the limit expired
+  double milliseconds = 0;  // elapsed time
 };
 
 /// Runs the operation on this thread until it ends or `limit` expires.
 Completion block_on(Operation operation, Duration limit);
-/// Runs the operations concurrently. The results have the same order.
+/// Runs the operations concurrently, each with `limit`. The results have the same order.
 std::vector<Completion> block_on(std::vector<Operation> operations, Duration limit);
 
 }  // namespace muster::cli

@@ -1,7 +1,7 @@
 # A program that needs nothing of a system but the kernel: every library is linked into it, the C library too, and it is
 # position-independent all the same. deploy/archives fills MUSTER_ARCHIVES with the static libraries that Debian lacks;
 # their headers are those of Debian's packages, so that objects are the same as in the preset `release`.
-set(MUSTER_ARCHIVES ${PROJECT_SOURCE_DIR}/build/archives CACHE PATH "What deploy/archives has made")
+set(MUSTER_ARCHIVES ${PROJECT_SOURCE_DIR}/build/archives CACHE PATH "The output directory of deploy/archives")
 set(MUSTER_BPF_DRIVER OFF CACHE BOOL "" FORCE)  # libelf, which it needs, is LGPL
 set(CMAKE_SKIP_RPATH ON)
 set(CMAKE_FIND_LIBRARY_SUFFIXES .a)

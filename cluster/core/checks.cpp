@@ -20,7 +20,7 @@ MarathonApp with_edge_labels_only(MarathonApp app) {
 
 // ---- records from other nodes ----
 
-Checks::Changes Checks::hear(std::span<const RecordWrite> writes, TimePoint now) {
+Checks::Changes Checks::receive(std::span<const RecordWrite> writes, TimePoint now) {
   Changes changes;
   std::set<FrameworkId> updated;
   for (const RecordWrite& write : writes) {

@@ -68,7 +68,7 @@ class Checks {
   void set_self(NodeId self, std::uint32_t epoch);
 
   /// Applies replicated records from shards of kind `marathon`.
-  Changes hear(std::span<const RecordWrite>, TimePoint now);
+  Changes receive(std::span<const RecordWrite>, TimePoint now);
   /// Takes the members whose status or epoch changed.
   Changes set_members(std::span<const Member>, TimePoint now);
   Changes on_timer(TimePoint now);

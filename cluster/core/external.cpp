@@ -123,20 +123,20 @@ void External::note_withdrawal(const VipLabel& vip) {
 
 // ---- other nodes -----------------------------------------------------------------------------
 
-void External::hear(std::span<const RecordWrite> writes) {
+void External::receive(std::span<const RecordWrite> writes) {
   for (const RecordWrite& write : writes) {
     if (write.shard.kind != ShardKind::external) continue;
     if (write.shard.agent.str() == self_) {
       withdraw_if_stale(write);
     } else if (write.key.kind == RecordKind::node_address) {
-      node_addresses_.hear(write);
+      node_addresses_.receive(write);
     } else {
-      hear_backend(write);
+      receive_backend(write);
     }
   }
 }
 
-void External::hear_backend(const RecordWrite& write) {
+void External::receive_backend(const RecordWrite& write) {
   const auto key = backend_key_of(write);
   if (!key) return;
   std::optional<StaticBackend> backend;

@@ -64,7 +64,7 @@ class External {
   OwnShards take_own() { return std::exchange(own_out_, {}); }
 
   /// Applies replicated records from shards of kind `external`.
-  void hear(std::span<const RecordWrite>);
+  void receive(std::span<const RecordWrite>);
   /// Takes the complete member list. Call it periodically.
   void set_members(std::span<const Member>, TimePoint now);
   /// Takes every change of the view.
@@ -102,7 +102,7 @@ class External {
   void write_changes(const VipLabel& vip, const StaticBackends& before,
                      const StaticBackends& after);
   void withdraw_if_stale(const RecordWrite&);
-  void hear_backend(const RecordWrite&);
+  void receive_backend(const RecordWrite&);
   void note_withdrawal(const VipLabel&);
   Presence presence_of(Declarer&, const Member* member, TimePoint now) const;
   const Declarers::value_type* select(const VipLabel&, const StaticBackends& served) const;

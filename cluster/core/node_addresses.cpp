@@ -28,7 +28,7 @@ bool NodeAddresses::is_own(const RecordKey& key) const {
   return key.kind == RecordKind::node_address && address && own_.contains(*address);
 }
 
-void NodeAddresses::hear(const RecordWrite& write) {
+void NodeAddresses::receive(const RecordWrite& write) {
   const auto address = IpAddress::parse(write.key.id);
   const NodeId node{write.shard.agent.str()};
   if (!address || (reported_.size() >= kMaxNodes && !reported_.contains(node))) return;

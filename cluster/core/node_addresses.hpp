@@ -24,7 +24,7 @@ class NodeAddresses {
   /// Returns true if this node currently reports the address in `key`.
   bool is_own(const RecordKey& key) const;
   /// Applies another node's record of kind `node_address`.
-  void hear(const RecordWrite& write);
+  void receive(const RecordWrite& write);
   /// Returns the addresses that `members` report.
   std::set<IpAddress> reported_by(std::span<const Member> members) const;
 

@@ -48,7 +48,7 @@ void Subnets::set_self(const NodeId& self, bool may_write) {
   may_write_ = may_write;
 }
 
-void Subnets::hear(std::span<const RecordWrite> writes) {
+void Subnets::receive(std::span<const RecordWrite> writes) {
   for (const RecordWrite& write : writes) {
     if (write.shard.kind != ShardKind::networks) continue;
     const auto key = parse_subnet_key(write.key);
@@ -66,9 +66,9 @@ void Subnets::lost(const ShardId& shard) {
   if (shard.agent.str() == self_) owns_shard_ = false;
 }
 
-Subnets::Parts Subnets::parts_of(const Seen& seen) {
+Subnets::Parts Subnets::parts_of(const Inputs& inputs) {
   Parts parts;
-  for (const Member& member : seen.members) {
+  for (const Member& member : inputs.members) {
     if (auto part = network_part(member)) parts.push_back({&member, *std::move(part)});
   }
   return parts;
@@ -103,15 +103,15 @@ bool Subnets::has_records(const std::string& node, const std::string& network) c
 }
 
 /// Returns the network's allocator, or an empty ID if no node is eligible.
-NodeId Subnets::allocator(const std::string& network, const Parts& parts, const Seen& seen,
+NodeId Subnets::allocator(const std::string& network, const Parts& parts, const Inputs& inputs,
                           TimePoint now) const {
   if (self_.empty()) return {};
   std::optional<std::tuple<bool, bool, NodeId>> first;
   for (const auto& [member, part] : parts) {
     const bool self = member->id.str() == self_;
     if (part.find(network) == nullptr || member->status != MemberStatus::alive) continue;
-    if (self ? !may_write_ || now < listen_until_ : !seen.may_write(*member)) continue;
-    const std::tuple rank{!has_records(member->id.str(), network), member->id != seen.publisher,
+    if (self ? !may_write_ || now < listen_until_ : !inputs.may_write(*member)) continue;
+    const std::tuple rank{!has_records(member->id.str(), network), member->id != inputs.publisher,
                           member->id};
     if (!first || rank < *first) first = rank;
   }
@@ -135,26 +135,26 @@ void Subnets::leave(const std::string& network, const Parts& parts) {
   });
 }
 
-void Subnets::decide(const Seen& seen, TimePoint now, std::int64_t wall_seconds) {
+void Subnets::decide(const Inputs& inputs, TimePoint now, std::int64_t wall_seconds) {
   // Take over the records that this node's previous run wrote.
   if (const auto before = shards_.find(self_); may_write_ && before != shards_.end()) {
     if (!owns_shard_) merge_into(own_, before->second);
   }
   merge_shards(now);
-  const Parts parts = parts_of(seen);
+  const Parts parts = parts_of(inputs);
   allocated_here_.clear();
   full_.clear();
   conflicts_.clear();
   for (const ContainerNetwork& network : networks_) {
-    if (allocator(network.name, parts, seen, now).str() == self_) {
+    if (allocator(network.name, parts, inputs, now).str() == self_) {
       allocated_here_.insert(network.name);
-      allocate(network, parts, seen, wall_seconds);
+      allocate(network, parts, inputs, wall_seconds);
     } else {
       leave(network.name, parts);
     }
   }
   write();
-  if (!self_.empty()) take_over_dead(seen);
+  if (!self_.empty()) take_over_dead(inputs);
 }
 
 }  // namespace muster::cluster

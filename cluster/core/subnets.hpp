@@ -75,11 +75,11 @@ class Subnets {
   void restore(const SubnetMap& known) { all_ = known; }
 
   /// Applies replicated writes to the network shards.
-  void hear(std::span<const RecordWrite>);
+  void receive(std::span<const RecordWrite>);
   /// Notes that another node has taken over a shard.
   void lost(const ShardId&);
 
-  struct Seen {
+  struct Inputs {
     std::span<const Member> members;  // including this node
     NodeId publisher;                 // empty if unknown
     /// Returns true if the member's records are accepted.
@@ -88,8 +88,8 @@ class Subnets {
     std::function<bool(const IpAddress&)> has_agent;
   };
   /// Allocates and releases subnets, and recomputes all(). Call it when membership changes, after
-  /// hear(), and every few seconds.
-  void decide(const Seen& seen, TimePoint now, std::int64_t wall_seconds);
+  /// receive(), and every few seconds.
+  void decide(const Inputs& inputs, TimePoint now, std::int64_t wall_seconds);
   /// Returns the pending shard writes.
   OwnShards take_own() { return std::exchange(pending_writes_, {}); }
 
@@ -98,9 +98,9 @@ class Subnets {
   /// Returns the networks in which a node is waiting for a subnet and none is free.
   const std::set<std::string>& full() const noexcept { return full_; }
   /// Returns the imported subnets that already had another owner.
-  const std::set<SubnetKey>& twice() const noexcept { return conflicts_; }
+  const std::set<SubnetKey>& conflicts() const noexcept { return conflicts_; }
   /// Returns true if this node is the network's allocator.
-  bool gives(const std::string& network) const { return allocated_here_.contains(network); }
+  bool is_allocator(const std::string& network) const { return allocated_here_.contains(network); }
 
  private:
   struct Part {
@@ -109,25 +109,25 @@ class Subnets {
   };
   using Parts = std::vector<Part>;
 
-  static Parts parts_of(const Seen& seen);
+  static Parts parts_of(const Inputs& inputs);
   void merge_shards(TimePoint now);
-  NodeId allocator(const std::string& network, const Parts& parts, const Seen& seen,
+  NodeId allocator(const std::string& network, const Parts& parts, const Inputs& inputs,
                    TimePoint now) const;
   bool has_records(const std::string& node, const std::string& network) const;
   void leave(const std::string& network, const Parts& parts);
 
   // The allocator's functions, in subnets_allocator.cpp.
-  void allocate(const ContainerNetwork& network, const Parts& parts, const Seen& seen,
+  void allocate(const ContainerNetwork& network, const Parts& parts, const Inputs& inputs,
                 std::int64_t wall_seconds);
   void take_adopted(const std::string& network);
-  void release_unused(const std::string& network, const Parts& parts, const Seen& seen,
+  void release_unused(const std::string& network, const Parts& parts, const Inputs& inputs,
                       std::int64_t wall_seconds);
   void release_previous_range(const ContainerNetwork& network, const Parts& parts,
                               std::int64_t wall_seconds);
   bool is_in_other_shard(const SubnetKey& key) const;
   std::optional<Prefix> choose(const ContainerNetwork& network, const IpAddress& node,
                                bool first) const;
-  void take_over_dead(const Seen& seen);
+  void take_over_dead(const Inputs& inputs);
   void write();
 
   std::vector<ContainerNetwork> networks_;

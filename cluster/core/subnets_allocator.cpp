@@ -25,13 +25,13 @@ Prefix subnet_at(const Prefix& network, std::uint32_t index) {
 
 }  // namespace
 
-void Subnets::allocate(const ContainerNetwork& network, const Parts& parts, const Seen& seen,
+void Subnets::allocate(const ContainerNetwork& network, const Parts& parts, const Inputs& inputs,
                        std::int64_t wall_seconds) {
   for (const auto& [key, record] : all_) {
     if (key.network == network.name) own_.insert_or_assign(key, record);
   }
   if (adopts_) take_adopted(network.name);
-  release_unused(network.name, parts, seen, wall_seconds);
+  release_unused(network.name, parts, inputs, wall_seconds);
   release_previous_range(network, parts, wall_seconds);
   if (adopts_ && !adopted_) return;
   std::map<IpAddress, unsigned> subnet_counts;
@@ -79,7 +79,7 @@ void Subnets::take_adopted(const std::string& network) {
   }
 }
 
-void Subnets::release_unused(const std::string& network, const Parts& parts, const Seen& seen,
+void Subnets::release_unused(const std::string& network, const Parts& parts, const Inputs& inputs,
                              std::int64_t wall_seconds) {
   std::set<IpAddress> present;
   for (const auto& [member, part] : parts) {
@@ -92,7 +92,7 @@ void Subnets::release_unused(const std::string& network, const Parts& parts, con
       continue;
     }
     auto& unused = record.unused_since_seconds;
-    if (present.contains(record.node) || seen.has_agent(record.node)) {
+    if (present.contains(record.node) || inputs.has_agent(record.node)) {
       unused.reset();
     } else if (!unused) {
       unused = wall_seconds;
@@ -169,11 +169,11 @@ std::optional<Prefix> Subnets::choose(const ContainerNetwork& network, const IpA
 }
 
 /// Deletes the records of departed allocators, which this node has already copied.
-void Subnets::take_over_dead(const Seen& seen) {
+void Subnets::take_over_dead(const Inputs& inputs) {
   for (auto entry = shards_.begin(); entry != shards_.end();) {
     auto& [node, published] = *entry;
-    const auto member = std::ranges::find(seen.members, NodeId{node}, &Member::id);
-    const bool gone = member == seen.members.end() || member->status == MemberStatus::host_down;
+    const auto member = std::ranges::find(inputs.members, NodeId{node}, &Member::id);
+    const bool gone = member == inputs.members.end() || member->status == MemberStatus::host_down;
     const bool due =
         gone && node != self_ && std::ranges::any_of(published, [this](const auto& one) {
           return allocated_here_.contains(one.first.network);

@@ -7,8 +7,8 @@
 
 namespace muster::cluster {
 
-void Watch::update_reachability(const Seen& seen, TimePoint now) {
-  if (seen.answers) {
+void Watch::update_reachability(const Inputs& inputs, TimePoint now) {
+  if (inputs.reachable) {
     unanswered_since_.reset();
     unreachable_since_.reset();
   } else if (elected_) {
@@ -20,8 +20,8 @@ void Watch::update_reachability(const Seen& seen, TimePoint now) {
   }
 }
 
-bool Watch::decide(std::span<const Member> members, const Seen& seen, TimePoint now) {
-  update_reachability(seen, now);
+bool Watch::decide(std::span<const Member> members, const Inputs& inputs, TimePoint now) {
+  update_reachability(inputs, now);
   // The nodes that advertise "yes", and those that advertise "no".
   std::array<std::vector<NodeId>, 2> configured;
   configured[unreachable_since_ ? 1 : 0].push_back(self_);
@@ -33,8 +33,8 @@ bool Watch::decide(std::span<const Member> members, const Seen& seen, TimePoint 
   const std::vector<NodeId>& candidates = configured[0].empty() ? configured[1] : configured[0];
   NodeId best = candidates.front();
   for (const NodeId& node : candidates) {
-    const auto rank = [&seen](const NodeId& id) {
-      return std::tuple{id != seen.publisher, id != seen.watcher, id};
+    const auto rank = [&inputs](const NodeId& id) {
+      return std::tuple{id != inputs.publisher, id != inputs.watcher, id};
     };
     if (rank(node) < rank(best)) best = node;
   }

@@ -31,18 +31,18 @@ class Watch {
 
   Watch(NodeId self, TimePoint now) : self_{std::move(self)}, listen_until_{now + kListen} {}
 
-  struct Seen {
-    NodeId publisher;      // empty if unknown
-    NodeId watcher;        // the current watcher of any Marathon; empty if unknown
-    bool answers = false;  // at least one Marathon responds to this node
+  struct Inputs {
+    NodeId publisher;        // empty if unknown
+    NodeId watcher;          // the current watcher of any Marathon; empty if unknown
+    bool reachable = false;  // at least one Marathon responds to this node
   };
   /// Returns true if this node is the watcher. Call it twice a second on configured nodes.
-  bool decide(std::span<const Member> members, const Seen& seen, TimePoint now);
+  bool decide(std::span<const Member> members, const Inputs& inputs, TimePoint now);
   /// Returns this node's value for kMarathonKey.
-  std::string_view says() const noexcept { return unreachable_since_ ? "no" : "yes"; }
+  std::string_view tag_value() const noexcept { return unreachable_since_ ? "no" : "yes"; }
 
  private:
-  void update_reachability(const Seen&, TimePoint now);
+  void update_reachability(const Inputs&, TimePoint now);
 
   NodeId self_;
   TimePoint listen_until_;

@@ -30,7 +30,9 @@ class StaticVips final : private ShardOwner {
 
  private:
   void set_identity(const NodeId& self, std::uint32_t epoch, bool may_write) override;
-  void receive(std::span<const cluster::RecordWrite> records) override { external_.hear(records); }
+  void receive(std::span<const cluster::RecordWrite> records) override {
+    external_.receive(records);
+  }
   cluster::OwnShards take_writes() override { return external_.take_own(); }
   void update(std::span<const Member> members) override;
 

@@ -71,7 +71,7 @@ void VipFeed::index_tasks(const Tasks& tasks) {
   }
 }
 
-std::string VipFeed::text_of(const Row& row) {
+std::string VipFeed::serialize_row(const Row& row) {
   boost::json::object text = api::to_json(describe_vip(row.vip)).as_object();
   text.erase("connections");
   for (auto& backend : text.at("backend").as_array()) {
@@ -105,7 +105,7 @@ void VipFeed::update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t ve
   }
   if (!changed) return;
   row.changed = version;
-  row.text = text_of(row);
+  row.text = serialize_row(row);
 }
 
 void VipFeed::update(Vips vips, Tasks tasks) {
@@ -126,11 +126,12 @@ void VipFeed::update(Vips vips, Tasks tasks) {
     row.vip.backends.clear();
     removed_.push_back({row.id, version, row.vip});
   }
-  for (; removed_.size() > kMaxGone; removed_.pop_front()) oldest_version_ = removed_.front().since;
+  for (; removed_.size() > kMaxRemoved; removed_.pop_front())
+    oldest_version_ = removed_.front().version;
   version_ = version;
 }
 
-std::string VipFeed::counts(std::span<const Row* const> rows) {
+std::string VipFeed::serialize_counts(std::span<const Row* const> rows) {
   std::vector<std::pair<std::uint64_t, std::uint64_t>> changed;
   changed.reserve(rows.size());
   for (const Row* row : rows) changed.emplace_back(row->id, row->vip.connections);
@@ -162,14 +163,15 @@ std::string VipFeed::changes(std::uint64_t since, const std::set<std::uint64_t>&
   }
   std::string gone;
   for (const Removed& one : removed_) {
-    if (!all && one.since > since && filter.matches(one.vip)) append(gone, std::to_string(one.id));
+    if (!all && one.version > since && filter.matches(one.vip))
+      append(gone, std::to_string(one.id));
   }
   return "{\"since\":" + std::to_string(version_) + ",\"all\":" + (all ? "true" : "false") +
-         ",\"vips\":[" + vips + "],\"gone\":[" + gone + "],\"connections\":[" + counts(counted) +
-         "],\"open\":[" + details + "]}\n";
+         ",\"vips\":[" + vips + "],\"gone\":[" + gone + "],\"connections\":[" +
+         serialize_counts(counted) + "],\"open\":[" + details + "]}\n";
 }
 
-std::string VipFeed::first(std::size_t limit, const VipFilter& filter) const {
+std::string VipFeed::first_page(std::size_t limit, const VipFilter& filter) const {
   std::vector<std::pair<int, const Row*>> ranked;
   ranked.reserve(rows_.size());
   for (const auto& [vip, row] : rows_) {
@@ -187,7 +189,7 @@ std::string VipFeed::first(std::size_t limit, const VipFilter& filter) const {
     included.push_back(one->second);
   }
   return "{\"since\":0,\"all\":true,\"more\":" + std::to_string(ranked.size() - limit) +
-         ",\"vips\":[" + vips + "],\"gone\":[],\"connections\":[" + counts(included) +
+         ",\"vips\":[" + vips + "],\"gone\":[],\"connections\":[" + serialize_counts(included) +
          "],\"open\":[]}\n";
 }
 

@@ -19,34 +19,37 @@ namespace muster::daemon {
 /// An incremental list of VIPs for clients that poll. Each update creates a version, and a client
 /// receives the changes since the version that it has. Not thread-safe.
 ///
-/// A VIP keeps its `id` while it exists. Only changed connection counts are sent again, and those
-/// of backends only for the VIPs that the client lists as `open`.
+/// A VIP keeps its `id` while it exists. A VIP's connection count is sent only when it changes.
+/// Counts per backend are sent only for the `open` VIPs, whose rows the status page has expanded.
 class VipFeed {
  public:
   using Vips = std::vector<lb::Balancer::VipStatus>;
   using Tasks = std::vector<cluster::StoredTask::Ptr>;
 
   /// The number of removed VIPs to remember. A client that has missed more receives the full list.
-  static constexpr std::size_t kMaxGone = 10'000;
+  static constexpr std::size_t kMaxRemoved = 10'000;
 
-  /// `first` must exceed all versions of earlier runs on this node.
-  explicit VipFeed(std::uint64_t first)
-      : first_{first}, version_{first}, oldest_version_{first + 1} {}
+  /// `initial_version` must exceed all versions of earlier runs on this node.
+  explicit VipFeed(std::uint64_t initial_version)
+      : initial_version_{initial_version},
+        version_{initial_version},
+        oldest_version_{initial_version + 1} {}
 
   /// Replaces the list. Compares all VIPs, and serializes those that have changed.
   void update(Vips vips, Tasks tasks);
 
   /// Returns true after the first update.
-  bool is_loaded() const noexcept { return version_ > first_; }
+  bool is_loaded() const noexcept { return version_ > initial_version_; }
 
   /// Returns the JSON object `{"since", "all", "vips", "gone", "connections", "open"}`.
+  /// `since` is the version for the next request, and `all` is true if `vips` is the full list.
   /// `connections` is a flat list of pairs: the difference to the previous VIP ID, and the count.
   std::string changes(std::uint64_t since, const std::set<std::uint64_t>& open,
                       const VipFilter& filter = VipFilter{""}) const;
 
   /// Returns at most `limit` VIPs, unhealthy ones first, for a page that loads over a slow link.
   /// `more` counts the rest, and `since` is 0, so the next request returns all VIPs.
-  std::string first(std::size_t limit, const VipFilter& filter = VipFilter{""}) const;
+  std::string first_page(std::size_t limit, const VipFilter& filter = VipFilter{""}) const;
 
   /// Returns true if changes() can send less than the full list.
   bool has_history_since(std::uint64_t since) const noexcept {
@@ -71,17 +74,17 @@ class VipFeed {
   };
   struct Removed {
     std::uint64_t id;
-    std::uint64_t since;
+    std::uint64_t version;        // the version that removed the VIP
     lb::Balancer::VipStatus vip;  // without backends, for filters
   };
 
   void index_tasks(const Tasks& tasks);
   /// `tasks_changed` is true if the VIP may have other tasks than before.
   void update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t version, bool tasks_changed);
-  static std::string text_of(const Row& row);
-  static std::string counts(std::span<const Row* const> rows);
+  static std::string serialize_row(const Row& row);
+  static std::string serialize_counts(std::span<const Row* const> rows);
 
-  std::uint64_t first_;
+  std::uint64_t initial_version_;
   std::uint64_t version_;
   std::uint64_t oldest_version_;  // a client with an older version receives the full list
   std::uint64_t last_id_ = 0;

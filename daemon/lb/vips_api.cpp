@@ -122,7 +122,7 @@ HttpResponse VipsApi::feed_response(const Selection& selection) {
   if (const auto cached = cache_.find({since, first}); shared && cached != cache_.end()) {
     return cached->second;
   }
-  HttpResponse response{.body = first > 0 ? feed_.first(first, selection.filter)
+  HttpResponse response{.body = first > 0 ? feed_.first_page(first, selection.filter)
                                           : feed_.changes(since, selection.open, selection.filter)};
   if (!shared || cache_.size() >= kMaxCachedResponses) return response;
   metrics::compress(response);

@@ -103,7 +103,7 @@ void MarathonModule::set_epoch(std::uint32_t epoch) {
 }
 
 void MarathonModule::receive(std::span<const cluster::RecordWrite> records) {
-  deliver(checks_.hear(records, Clock::now()));
+  deliver(checks_.receive(records, Clock::now()));
 }
 
 bool MarathonModule::lost(const cluster::ShardId& shard) {
@@ -131,7 +131,7 @@ void MarathonModule::update(std::span<const Member> members) {
         members, {gossip_.status().publisher, watcher, client_->status().reachable}, now));
     if (checks_.take_wants_snapshot(now)) client_->set_active(false);
     client_->set_active(checks_.is_watching());
-    gossip_.set_tag(cluster::kMarathonKey, election_->says());
+    gossip_.set_tag(cluster::kMarathonKey, election_->tag_value());
   }
   update_status(members);
 }

@@ -53,7 +53,7 @@ asio::awaitable<void> NetworkAdoption::run(cluster::Subnets& subnets,
     const std::string url = config_.networks.adopt;
     const bool polls =
         !url.empty() && std::ranges::any_of(config_.networks.all, [&](const auto& one) {
-          return subnets.gives(one.name);
+          return subnets.is_allocator(one.name);
         });
     if (!polls) error_.clear();
     if (polls) {

@@ -53,7 +53,7 @@ void add_local_problems(const OverlayState& state, std::vector<std::string>& pro
 
 void add_subnet_problems(const OverlayState& state, std::vector<std::string>& problems) {
   if (!state.adoption_error.empty()) problems.push_back(state.adoption_error);
-  for (const cluster::SubnetKey& key : state.subnets.twice()) {
+  for (const cluster::SubnetKey& key : state.subnets.conflicts()) {
     problems.push_back(
         "DC/OS and muster assigned " + key.subnet.to_string() + " of network " + key.network +
         " to different nodes, so containers on the node that DC/OS chose are unreachable");

@@ -218,7 +218,7 @@ void NetworkModule::set_identity(const NodeId& self, std::uint32_t /*epoch*/, bo
 }
 
 void NetworkModule::receive(std::span<const cluster::RecordWrite> records) {
-  state_.subnets.hear(records);
+  state_.subnets.receive(records);
   dirty_ = true;
   refresh();
 }

@@ -11,14 +11,11 @@
 #include <vector>
 
 #include "base/endpoint.hpp"
-#include "base/io/local_addresses.hpp"
 #include "base/io/unique_fd.hpp"
 #include "base/result.hpp"
 #include "dns/core/upstream.hpp"
 
 namespace muster::dns {
-
-using muster::local_addresses;
 
 struct SocketAddress {
   sockaddr_storage storage{};

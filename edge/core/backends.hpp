@@ -39,14 +39,16 @@ struct SparePool {
 /// Returns all kinds of pooled backends.
 std::span<const SparePool> spare_pools() noexcept;
 
-/// The size of a spare backend.
+/// The number of server slots in a spare backend.
 inline constexpr std::size_t kSpareSlots = 10;
 
 /// The backend that an app port requires.
 struct BackendSpec {
   std::optional<BackendKind> kind;  // unset for a dedicated backend
   std::string dedicated_name;       // name of the dedicated backend
-  bool restricted = false;          // has access rules, so a pooled backend must not serve it
+  /// The port has access rules, so it must not keep a pooled backend while it waits for the reload
+  /// that adds its dedicated backend.
+  bool restricted = false;
   friend auto operator<=>(const BackendSpec&, const BackendSpec&) = default;
 };
 BackendSpec backend_spec_of(const AppPort&, const PortRules&);

@@ -43,8 +43,6 @@ struct NodeUid {
   friend constexpr auto operator<=>(const NodeUid&, const NodeUid&) noexcept = default;
 };
 
-using muster::mix;
-
 /// FNV-1a with a strong finish.
 constexpr std::uint64_t hash_text(std::string_view text, std::uint64_t seed = 0) noexcept {
   std::uint64_t h = 0xCBF29CE484222325ULL ^ seed;

@@ -102,7 +102,7 @@ class Sim {
     }
   }
   void step(std::size_t i, Subnets& subnets) {
-    subnets.hear(std::exchange(inbox_[i], {}));
+    subnets.receive(std::exchange(inbox_[i], {}));
     for (const auto& all = net.node(i).lost; lost_[i] < all.size(); ++lost_[i]) {
       subnets.lost(*parse_shard(all[lost_[i]]));
     }

@@ -51,7 +51,7 @@ struct Pair {
   Checks::Changes replicate(Checks& from, Checks& to, TimePoint now = kStart) {
     const OwnShards own = from.take_own();
     for (const ShardId& shard : own.take) to.lost(shard, now);
-    return to.hear(own.writes, now);
+    return to.receive(own.writes, now);
   }
   Checks a;
   Checks b;
@@ -175,7 +175,7 @@ TEST_CASE("a watcher deletes stale records that predate its takeover") {
   auto old = encode(checked("gone", Health::unhealthy));
   REQUIRE(old.has_value());
   const RecordWrite write{marathon_shard(kMarathon), checked_key(TaskId{"gone"}), std::move(*old)};
-  CHECK(node.hear(std::vector{write}, kStart).empty());
+  CHECK(node.receive(std::vector{write}, kStart).empty());
   const OwnShards own = node.take_own();
   REQUIRE(own.writes.size() == 1);
   CHECK(own.writes[0].key == write.key);
@@ -198,13 +198,13 @@ TEST_CASE("invalid Marathon records are reported and change nothing") {
   const std::vector<std::byte> damaged{std::byte{1}, std::byte{9}};
   for (const RecordKey& key :
        {watcher_key(), checked_key(TaskId{"one"}), RecordKey{RecordKind::marathon_app, "/web"}}) {
-    CHECK(node.hear(std::vector{RecordWrite{shard, key, damaged}}, kStart).empty());
+    CHECK(node.receive(std::vector{RecordWrite{shard, key, damaged}}, kStart).empty());
   }
   CHECK(node.take_problems().size() == 3);
   CHECK(node.marathons().empty());
   // A record kind from a later release is not an error.
   const RecordKey later{static_cast<RecordKind>(99), "x"};
-  CHECK(node.hear(std::vector{RecordWrite{shard, later, damaged}}, kStart).empty());
+  CHECK(node.receive(std::vector{RecordWrite{shard, later, damaged}}, kStart).empty());
   CHECK(node.take_problems().empty());
 }
 

@@ -51,10 +51,10 @@ struct Publisher {
     Observation due = external.difference(cluster.view(), now);
     if (due != Observation{}) cluster.observe(std::move(due), now, kWall);
   }
-  void hear(const std::string& node, const std::vector<ExternalVip>& declared) {
+  void receive(const std::string& node, const std::vector<ExternalVip>& declared) {
     External other{declared, kStart};
     other.set_self(NodeId{node}, true);
-    external.hear(other.take_own().writes);
+    external.receive(other.take_own().writes);
   }
   External external{{vip("db", {kOne, kOther})}, kStart};
   Cluster cluster;
@@ -79,7 +79,7 @@ TEST_CASE("a declared static VIP appears alongside the Mesos VIPs") {
 
 TEST_CASE("other nodes' declarations are added and removed between snapshots") {
   Publisher node;
-  node.hear("b", {vip("cache", {kOne})});
+  node.receive("b", {vip("cache", {kOne})});
   node.reconcile(kSettled);
   CHECK(backends(node.cluster, "cache") == std::vector<std::string>{"10.0.0.9:5432"});
 
@@ -108,10 +108,10 @@ TEST_CASE("other nodes' declarations are added and removed between snapshots") {
 TEST_CASE("static VIPs from nodes above the limit are ignored") {
   Publisher node;  // The publisher is the first declaring node.
   for (std::size_t index = 2; index < External::kMaxNodes; ++index) {
-    node.hear("node" + std::to_string(index), {vip("cache", {kOne})});
+    node.receive("node" + std::to_string(index), {vip("cache", {kOne})});
   }
-  node.hear("last", {vip("last", {kOne})});
-  node.hear("excess", {vip("excess", {kOne})});
+  node.receive("last", {vip("last", {kOne})});
+  node.receive("excess", {vip("excess", {kOne})});
   node.reconcile(kSettled);
   CHECK(backends(node.cluster, "last").size() == 1);
   CHECK(backends(node.cluster, "excess").empty());
@@ -146,8 +146,8 @@ TEST_CASE("without gossip, an undeclared VIP is removed with the next snapshot")
 TEST_CASE("conflicting declarations keep the current backends and are reported") {
   Publisher node;
   node.external.set_self(NodeId{"b"}, true);
-  node.hear("a", {vip("db", {kOne})});
-  node.hear("c", {vip("db", {kOne, kOther})});
+  node.receive("a", {vip("db", {kOne})});
+  node.receive("c", {vip("db", {kOne, kOther})});
   node.reconcile(kSettled);
   CHECK(backends(node.cluster, "db").size() == 2);
   const auto& disputes = node.external.disputes();
@@ -163,7 +163,7 @@ TEST_CASE("a node withdraws the declarations of its previous run") {
   External now{{vip("db", {kOne})}, kStart};
   now.set_self(NodeId{"a"}, true);
   (void)now.take_own();
-  now.hear(written.writes);
+  now.receive(written.writes);
   const OwnShards own = now.take_own();
   REQUIRE(own.writes.size() == 1);
   CHECK(own.writes[0].key == written.writes[0].key);
@@ -184,7 +184,7 @@ TEST_CASE("a record that is not a static backend is ignored") {
   REQUIRE(value.has_value());
   const ShardId shard{ShardKind::external, AgentId{"b"}};
   const RecordWrite write{shard, record_key(key_of(task)), *value};
-  node.external.hear(std::vector{write});
+  node.external.receive(std::vector{write});
   node.reconcile(kSettled);
   CHECK(node.external.disputes().empty());
   CHECK(node.cluster.view().tasks().size() == 5);

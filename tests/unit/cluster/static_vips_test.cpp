@@ -50,7 +50,7 @@ struct TwoNodes {
     peer.set_self(NodeId{"b"}, true);
   }
   Addresses apply(TimePoint now = kStart) {
-    own.hear(peer.take_own().writes);
+    own.receive(peer.take_own().writes);
     own.set_members(members, now);
     own.note(cluster.observe(own.difference(cluster.view(), now), now, kWall));
     own.update(cluster.view(), now);

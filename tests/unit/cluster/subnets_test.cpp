@@ -161,7 +161,7 @@ TEST_CASE("in a conflict, the older allocation wins and the other node gets a ne
   node.members.push_back(member("b", "10.9.2.3"));
   node.decide();
   CHECK(node.subnets_of("10.1.2.3") == "9.2.3.0/24 ");
-  node.subnets.hear(std::vector{subnet_write("z", "9.2.3.0/24", "10.9.2.3", kWall - 5)});
+  node.subnets.receive(std::vector{subnet_write("z", "9.2.3.0/24", "10.9.2.3", kWall - 5)});
   node.decide();
   CHECK(node.subnets_of("10.9.2.3").starts_with("9.2.3.0/24 "));
   CHECK(node.subnets_of("10.1.2.3") == "9.130.4.0/24 ");
@@ -172,15 +172,15 @@ TEST_CASE("a deleted record stays in effect for a minute, or indefinitely if no 
   node.members = {member("z", "10.0.0.9")};  // this node does not participate in the network
   const auto row = subnet_write("z", "9.0.9.0/24", "10.0.0.9", kWall);
   const auto other = subnet_write("z", "9.0.8.0/24", "10.0.0.8", kWall);
-  node.subnets.hear(std::vector{row, other});
+  node.subnets.receive(std::vector{row, other});
   node.decide();
   CHECK(node.subnets_of("10.0.0.8") == "9.0.8.0/24 ");
-  node.subnets.hear(std::vector{RecordWrite{other.shard, other.key, std::nullopt}});
+  node.subnets.receive(std::vector{RecordWrite{other.shard, other.key, std::nullopt}});
   node.decide();
   CHECK(node.subnets_of("10.0.0.8") == "9.0.8.0/24 ");
   node.decide(kReady + Subnets::kForget);
   CHECK(node.subnets_of("10.0.0.8").empty());
-  node.subnets.hear(std::vector{RecordWrite{row.shard, row.key, std::nullopt}});
+  node.subnets.receive(std::vector{RecordWrite{row.shard, row.key, std::nullopt}});
   node.decide(kReady + 2 * Subnets::kForget);
   node.decide(kReady + 9 * Subnets::kForget);
   CHECK(node.subnets_of("10.0.0.9") == "9.0.9.0/24 ");
@@ -215,7 +215,7 @@ TEST_CASE("DC/OS's allocations are imported, and nothing is allocated before the
   CHECK(node.subnets.all().at(key).mac == 7);
   // DC/OS allocates from the low end, so muster uses the upper half.
   CHECK(node.subnets_of("10.1.2.3") == "9.130.3.0/24 ");
-  CHECK(node.subnets.twice().empty());
+  CHECK(node.subnets.conflicts().empty());
   node.members.push_back(member("z", "10.1.200.3"));
   node.decide();
   CHECK(node.subnets_of("10.1.200.3") == "9.200.3.0/24 ");
@@ -224,7 +224,7 @@ TEST_CASE("DC/OS's allocations are imported, and nothing is allocated before the
   node.subnets.adopt({{taken, {ip("10.1.0.9"), 0, {}, 9}}});
   node.decide();
   CHECK(node.subnets_of("10.1.2.3") == "9.130.3.0/24 ");
-  CHECK(node.subnets.twice() == std::set{taken});
+  CHECK(node.subnets.conflicts() == std::set{taken});
 }
 
 TEST_CASE("saved allocations round-trip, and a corrupt file yields none") {
@@ -248,7 +248,7 @@ TEST_CASE("corrupt records do not disturb the allocator") {
     }
     if (rng.chance(30)) write.value->resize(rng.below(write.value->size()));
     if (rng.chance(30)) write.key.id.resize(rng.below(write.key.id.size()));
-    node.subnets.hear(std::vector{write});
+    node.subnets.receive(std::vector{write});
     node.decide();
   }
   CHECK(node.subnets_of("10.1.2.3") != "");

@@ -37,7 +37,7 @@ struct Nodes {
   Checks::Changes publish() {
     update.framework = FrameworkId{"F"};
     watcher.observe(std::exchange(update, {}), kStart);
-    reader.hear(watcher.take_own().writes, kStart);
+    reader.receive(watcher.take_own().writes, kStart);
     return gate.release(reader, kStart);
   }
   bool holds(const TaskKey& task_key) {
@@ -112,6 +112,6 @@ TEST_CASE("the gate ignores records that remain after an older release became th
   Nodes nodes;
   const RecordWrite takeover{marathon_shard(FrameworkId{"F"}), watcher_key(),
                              *encode(WatcherRecord{"old", 1})};
-  nodes.reader.hear(std::vector{takeover}, kStart);
+  nodes.reader.receive(std::vector{takeover}, kStart);
   CHECK_FALSE(nodes.holds(key("web")));
 }

@@ -54,13 +54,13 @@ TEST_CASE("a watcher that cannot reach Marathon steps down, and retries later") 
   CHECK(watch.decide(others, {}, now));
   now += Watch::kPatience;
   CHECK_FALSE(watch.decide(others, {}, now));
-  CHECK(watch.says() == "no");
+  CHECK(watch.tag_value() == "no");
   // The other node cannot reach Marathon either.
   CHECK(watch.decide(std::vector{member_with("b", "no")}, {}, now));
   CHECK_FALSE(watch.decide(others, {}, now));
   now += Watch::kTryAgain;
   CHECK(watch.decide(others, {}, now));
-  CHECK(watch.says() == "yes");
+  CHECK(watch.tag_value() == "yes");
 }
 
 TEST_CASE("a node is eligible again as soon as Marathon responds") {
@@ -69,9 +69,9 @@ TEST_CASE("a node is eligible again as soon as Marathon responds") {
   for (int i = 0; i < 2; ++i) watch.decide({}, {}, now);
   now += Watch::kPatience;
   CHECK(watch.decide({}, {}, now));  // the only candidate stays the watcher
-  CHECK(watch.says() == "no");
+  CHECK(watch.tag_value() == "no");
   watch.decide({}, {{}, {}, true}, now);
-  CHECK(watch.says() == "yes");
+  CHECK(watch.tag_value() == "yes");
 }
 
 }  // namespace muster::cluster

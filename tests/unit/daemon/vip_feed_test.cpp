@@ -102,7 +102,7 @@ TEST_CASE("a client that missed too many removals receives the full list") {
   FeedClient late;
   late.poll(feed);
   VipFeed::Vips many;
-  for (std::size_t i = 0; i <= VipFeed::kMaxGone; ++i) {
+  for (std::size_t i = 0; i <= VipFeed::kMaxRemoved; ++i) {
     const std::string address =
         "11.1." + std::to_string(i / 250) + '.' + std::to_string(i % 250 + 1) + ":80";
     many.push_back(vip("m", address));
@@ -152,7 +152,7 @@ TEST_CASE("a partial list starts with the unhealthy VIPs") {
   Status empty = vip("e", "11.0.0.5:80");
   empty.backends.clear();
   feed.update({vip("b", "11.0.0.1:80"), vip("a", "11.0.0.2:80"), drains, rests, empty}, {});
-  const json::value response = json::parse(feed.first(3));
+  const json::value response = json::parse(feed.first_page(3));
   std::string order;
   for (const json::value& one : response.at("vips").as_array())
     order += one.at("vip").as_string()[0];
@@ -160,7 +160,7 @@ TEST_CASE("a partial list starts with the unhealthy VIPs") {
   CHECK(response.at("more") == 2);
   CHECK(response.at("since") == 0);
   CHECK(response.at("connections") == json::array{2, 0, 1, 9, 2, 0});
-  CHECK(json::parse(feed.first(5)) == json::parse(feed.changes(0, {})));
+  CHECK(json::parse(feed.first_page(5)) == json::parse(feed.changes(0, {})));
 }
 
 TEST_CASE("an open VIP is always sent in full, with its backends' connection counts") {

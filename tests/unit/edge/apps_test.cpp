@@ -38,20 +38,20 @@ TEST_CASE("edge apps: tasks with labels are served under the id that Marathon gi
   CHECK(apps.routes().find("www.example.org", "/")->to == kPort);
 }
 
-TEST_CASE("edge apps: a task keeps its labels when a node tells of it that knows none") {
+TEST_CASE("edge apps: a task keeps its labels when a node reports it without labels") {
   Cluster cluster;
   cluster.put(task_of("/shop/web", 1, kWeb));
   Apps apps = apps_of(cluster);
-  Task told = task_of("/shop/web", 1, {});
-  told.edge_labels = {};
+  Task reported = task_of("/shop/web", 1, {});
+  reported.edge_labels = {};
   for (const TaskState state : {TaskState::running, TaskState::killing}) {
-    told.state = state;
-    cluster.put(told);
+    reported.state = state;
+    cluster.put(reported);
     apps.apply(cluster.take());
     REQUIRE(apps.ports().size() == 1);
     CHECK(apps.ports().at(kPort).serving.size() == (state == TaskState::running ? 1 : 0));
   }
-  cluster.erase(told);
+  cluster.erase(reported);
   apps.apply(cluster.take());
   CHECK(apps.ports().empty());
 }
@@ -68,7 +68,7 @@ TEST_CASE("edge apps: only instances that can serve get requests") {
   lost.host_down = true;
   for (const Task& task : {sick, killed, young, lost}) cluster.put(task);
   Apps apps = apps_of(cluster);
-  // More likely the look is wrong than that nobody is left.
+  // If no other instance remains, the failure detection is more likely to be wrong.
   CHECK(apps.ports().at(kPort).serving == std::set{at(4, 31000)});
 
   cluster.put(task_of("/shop/web", 5, kWeb));
@@ -76,8 +76,7 @@ TEST_CASE("edge apps: only instances that can serve get requests") {
   CHECK(apps.ports().at(kPort).serving == std::set{at(5, 31000)});
 }
 
-TEST_CASE(
-    "edge apps: without an instance that can serve there is no route, and the next app has it") {
+TEST_CASE("edge apps: an app without usable instances loses its route to the next app") {
   Cluster cluster;
   Task one = task_of("/shop/web", 1, kWeb);
   cluster.put(one);
@@ -96,7 +95,7 @@ TEST_CASE(
   CHECK_FALSE(apps.ports().contains(kPort));
 }
 
-TEST_CASE("edge apps: in a deploy the labels of most instances hold") {
+TEST_CASE("edge apps: during a deployment, the labels of the majority of instances apply") {
   Cluster cluster;
   Labels next = kWeb;
   next["HAPROXY_0_VHOST"] = "new.example.org";
@@ -108,15 +107,15 @@ TEST_CASE("edge apps: in a deploy the labels of most instances hold") {
   CHECK(apps.ports().at(kPort).serving.size() == 3);
   cluster.erase(task_of("/shop/web", 1, kWeb));
   apps.apply(cluster.take());
-  // One each: the greater ones, wherever they are looked at.
+  // In a tie, every node selects the greater labels.
   CHECK(apps.routes().find("www.example.org", "/") != nullptr);
 
-  Task told = task_of("/shop/web", 2, kWeb);
-  told.app = Shared{MarathonApp{"/shop/web", {port(10005)}, next}};
-  cluster.put(told);
-  told = task_of("/shop/web", 3, next);
-  told.app = Shared{MarathonApp{"/shop/web", {port(10005)}, next}};
-  cluster.put(told);
+  Task reported = task_of("/shop/web", 2, kWeb);
+  reported.app = Shared{MarathonApp{"/shop/web", {port(10005)}, next}};
+  cluster.put(reported);
+  reported = task_of("/shop/web", 3, next);
+  reported.app = Shared{MarathonApp{"/shop/web", {port(10005)}, next}};
+  cluster.put(reported);
   apps.apply(cluster.take());
   CHECK(apps.routes().find("new.example.org", "/") != nullptr);
   CHECK(apps.ports().at(kPort).rules.port == port(10005));
@@ -141,7 +140,7 @@ TEST_CASE("edge apps: an app and its next version share a backend") {
   CHECK(served.serving == std::set{at(2, 31000), at(3, 31000)});
 }
 
-TEST_CASE("edge apps: two frameworks may have an app of one id, and a pod's containers are apart") {
+TEST_CASE("edge apps: frameworks may share an app ID, and a pod's containers are separate") {
   Cluster cluster;
   cluster.put(task_of("/shop/web", 1, kWeb));
   Task other = task_of("/shop/web", 2, kWeb);
@@ -162,7 +161,8 @@ TEST_CASE("edge apps: two frameworks may have an app of one id, and a pod's cont
         std::vector<std::string>{"/blog", "/pod/nginx", "/shop/web", "/shop/web@marathon-user"});
 }
 
-TEST_CASE("edge names: those of living edges, unless a framework or an app is called so") {
+TEST_CASE(
+    "edge names: DNS names list the live edge nodes, unless a framework or app has the name") {
   const IpAddress one{IpAddress::V4{10, 0, 0, 1}};
   const IpAddress two{IpAddress::V4{10, 0, 0, 2}};
   DnsNames names;

@@ -16,7 +16,7 @@ inline Endpoint at(unsigned host, std::uint16_t number) {
           port(number)};
 }
 
-/// A task of Marathon's with one port, at an address of its own.
+/// Returns a Marathon task with one port and a unique address.
 inline Task task_of(const std::string& app, unsigned number, Labels labels) {
   Task task;
   std::string prefix = app.substr(1);
@@ -34,7 +34,7 @@ inline Task task_of(const std::string& app, unsigned number, Labels labels) {
   return task;
 }
 
-/// A cluster that tells what changes, as a view of it does.
+/// A fake cluster view that records its changes.
 class Cluster {
  public:
   void put(Task task) {
@@ -52,7 +52,7 @@ class Cluster {
     delta_.complete = true;
     return std::exchange(delta_, {});
   }
-  /// As a node hears it that starts now.
+  /// Returns the full state, as a newly started node receives it.
   ClusterDelta all() const {
     ClusterDelta delta;
     delta.complete = true;

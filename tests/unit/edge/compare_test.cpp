@@ -12,7 +12,7 @@ namespace {
 
 using namespace edge::testing;
 
-// As marathon-lb 1.15 answers to /_haproxy_getconfig, with four apps.
+// The response of marathon-lb 1.15 to /_haproxy_getconfig, with four apps.
 const std::string kConfig = R"(global
   maxconn 50000
 listen stats
@@ -82,7 +82,7 @@ std::string shown(const std::vector<Difference>& differences) {
   return out;
 }
 
-TEST_CASE("edge compare: marathon-lb's configuration says which app gets what") {
+TEST_CASE("edge compare: routes are read from marathon-lb's configuration") {
   const MarathonLbConfig old = parse_marathon_lb_config(kConfig, "");
   CHECK(old.unparsed_backends == std::vector<std::string>{"odd_10004"});
   CHECK(old.routes.find("www.example.org", "/api/x")->to.app == "api_10002");
@@ -91,7 +91,7 @@ TEST_CASE("edge compare: marathon-lb's configuration says which app gets what") 
   CHECK(shown(compare(old, ours())) == ":10002:  → api_10002\n");
 }
 
-TEST_CASE("edge compare: what differs is named once, with both apps") {
+TEST_CASE("edge compare: each difference is reported once, with both apps") {
   Routes routes = ours();
   routes.erase("/db");
   routes.set(rules_of("/new", {{"HAPROXY_0_VHOST", "www.example.org"},
@@ -104,14 +104,14 @@ TEST_CASE("edge compare: what differs is named once, with both apps") {
   CHECK(compare(parse_marathon_lb_config("", ""), Routes{}).empty());
 }
 
-TEST_CASE("edge compare: hosts may stand in a map") {
+TEST_CASE("edge compare: hosts may be listed in a map") {
   const MarathonLbConfig old = parse_marathon_lb_config(
       "frontend marathon_http_in\r\n  use_backend "
       "%[req.hdr(host),lower,regsub(:.*$,,),map(/x/domain2backend.map)]\r\n",
       "a.org web_10000\r\nb.org api_10001\r\n");
   CHECK(old.routes.find("a.org", "/")->to.app == "web_10000");
   CHECK(old.routes.find("b.org", "/")->to.app == "api_10001");
-  // Without Marathon nobody here knows service ports.
+  // Service ports are unknown without Marathon.
   Routes routes;
   for (const char* app : {"/web", "/api"}) {
     const std::string host = app == std::string{"/web"} ? "a.org" : "b.org";

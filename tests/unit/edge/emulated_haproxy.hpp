@@ -11,11 +11,11 @@
 
 namespace muster::edge::testing {
 
-/// HAProxy as muster sees it: it reads files when it starts, and then does what it is told. What a
-/// real one would refuse, or what would lead connections to a wrong place, fails the test.
+/// Emulates HAProxy: reads files at startup, then runs commands. A command fails the test if the
+/// real HAProxy would reject it, or if it would misroute connections.
 class EmulatedHaproxy {
  public:
-  /// Reads what a process finds that is started now.
+  /// Starts a new process with these files.
   void start(const std::map<std::string, std::string>& files) {
     state_ = {};
     for (const auto& [name, text] : files) {
@@ -25,13 +25,13 @@ class EmulatedHaproxy {
     mark_ = config_digest_of(files.at(std::string{kMainFile}));
   }
 
-  /// While it does not run nobody hears them.
-  void tell(const std::vector<std::string>& commands) {
+  /// Runs the commands. They are lost if HAProxy is not running.
+  void execute(const std::vector<std::string>& commands) {
     if (mark_.empty()) return;
     for (const std::string& command : commands) run(command);
   }
 
-  /// What it would say of itself.
+  /// Returns the state that the runtime API would report.
   HaproxyState found() const {
     HaproxyState out = state_;
     for (auto& [backend, slots] : out.backends) {
@@ -42,7 +42,7 @@ class EmulatedHaproxy {
   const std::string& mark() const { return mark_; }
   HaproxyState& state() { return state_; }
 
-  /// Who gets requests that a route or a service port leads to.
+  /// Returns the endpoints of the backend's enabled servers.
   std::set<Endpoint> serving(const std::string& backend) const {
     std::set<Endpoint> out;
     for (const Slot& slot : state_.backends.at(backend)) {
@@ -74,7 +74,7 @@ class EmulatedHaproxy {
       REQUIRE((value == "ready" || value == "maint"));
       slot.enabled = value == "ready";
       REQUIRE((!slot.enabled || slot.endpoint));
-      if (!slot.enabled) slot.busy = true;  // until a test says otherwise
+      if (!slot.enabled) slot.busy = true;  // until a test clears it
       return;
     }
     REQUIRE(field == "addr");

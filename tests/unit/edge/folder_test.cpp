@@ -8,14 +8,14 @@
 namespace muster::edge {
 namespace {
 
-TEST_CASE("of a former edge the file that HAProxy starts with is deleted, if muster wrote it") {
-  const muster::testing::TestFolder folder;
-  CHECK(!remove_main_file(folder.path()));
-  const std::string file = folder.put("haproxy.cfg", "global\n  maxconn 10\n");
-  CHECK(!remove_main_file(folder.path()));
+TEST_CASE("remove_main_file deletes haproxy.cfg only if muster wrote it") {
+  const muster::testing::TestFolder directory;
+  CHECK(!remove_main_file(directory.path()));
+  const std::string file = directory.put("haproxy.cfg", "global\n  maxconn 10\n");
+  CHECK(!remove_main_file(directory.path()));
   CHECK(std::filesystem::exists(file));
-  folder.put("haproxy.cfg", main_config_text({}, {}, {}));
-  CHECK(remove_main_file(folder.path()));
+  directory.put("haproxy.cfg", main_config_text({}, {}, {}));
+  CHECK(remove_main_file(directory.path()));
   CHECK(!std::filesystem::exists(file));
 }
 

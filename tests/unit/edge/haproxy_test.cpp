@@ -1,4 +1,4 @@
-// What this folder writes, in a real HAProxy.
+// Runs the generated configuration in a real HAProxy.
 
 #include "tests/unit/edge/haproxy.hpp"
 
@@ -53,7 +53,7 @@ std::string path_test(const PlainRule& rule) {
   return test + " }";
 }
 
-/// marathon-lb's own way: a rule for each port that has hosts.
+/// Generates rules as marathon-lb does: one for each port that has hosts.
 std::string old_rules(const std::vector<PlainRule>& rules) {
   std::string marks = "  acl matched var(txn.matched) -m found\n";
   std::string redirects;
@@ -106,22 +106,22 @@ TEST_CASE("edge in HAProxy: maps send requests where marathon-lb's own rules do"
     }
     Haproxy haproxy;
     put_maps(haproxy, routes);
-    haproxy.start(kHead + "frontend old\n  mode http\n  bind unix@" + haproxy.path() + "/old\n" +
-                  old_rules(in_order(apps)) + "frontend new\n  mode http\n  bind unix@" +
+    haproxy.start(kPreamble + "frontend old\n  mode http\n  bind unix@" + haproxy.path() +
+                  "/old\n" + old_rules(in_order(apps)) + "frontend new\n  mode http\n  bind unix@" +
                   haproxy.path() + "/new\n" + route_lookup_lines(haproxy.path()) +
                   route_dispatch_lines() + backends);
     for (int i = 0; i < 60; ++i) {
       const std::string request =
           "GET " + random.path() + " HTTP/1.1\r\nHost: " + random.host() + "\r\n";
       INFO(request);
-      const std::string expected = haproxy.ask("old", request);
+      const std::string expected = haproxy.send_request("old", request);
       REQUIRE(expected.starts_with("HTTP/1.1 "));
-      REQUIRE(haproxy.ask("new", request) == expected);
+      REQUIRE(haproxy.send_request("new", request) == expected);
     }
   });
 }
 
-/// An app with these labels, in a HAProxy whose servers say what they were asked.
+/// An app with these labels, in an HAProxy whose servers echo the request.
 struct Served {
   explicit Served(Labels labels) {
     const AppRules rules = rules_of("/app", std::move(labels));
@@ -129,7 +129,7 @@ struct Served {
     REQUIRE(rules.ports.size() == 1);
     Routes routes;
     routes.set(rules);
-    // An app beneath the same host that has no labels but for its place.
+    // A second app on the same host, with routing labels only.
     routes.set(rules_of("/other", {{"HAPROXY_0_VHOST", "a.org"}, {"HAPROXY_0_PATH", "/other"}}));
     put_maps(haproxy, routes);
     const PortRules& port = rules.ports.front();
@@ -137,7 +137,7 @@ struct Served {
     const std::string mode = port.mode == Mode::http ? "  mode http\n" : "  mode tcp\n";
     const std::string server = "  server s1 unix@" + haproxy.path() + "/server\n";
     haproxy.start(
-        kHead + text.userlist + "frontend web\n  mode http\n  bind unix@" + haproxy.path() +
+        kPreamble + text.userlist + "frontend web\n  mode http\n  bind unix@" + haproxy.path() +
         "/web\n" + route_lookup_lines(haproxy.path()) + text.frontend + route_dispatch_lines() +
         "frontend port\n" + mode + "  bind unix@" + haproxy.path() +
         "/port\n  default_backend app_0\nbackend app_0\n" + mode + text.backend + server +
@@ -146,9 +146,9 @@ struct Served {
         "/server\n  http-request return status 200 hdr Location %[req.hdr(x-go)] "
         "content-type text/plain lf-string '%[req.hdr(host)] %[path] %[req.hdr(x-set)]'\n");
   }
-  std::string ask(const std::string& path, const std::string& headers = {},
-                  const std::string& socket = "web") const {
-    return haproxy.ask(socket, "GET " + path + " HTTP/1.1\r\nHost: a.org\r\n" + headers);
+  std::string send_request(const std::string& path, const std::string& headers = {},
+                           const std::string& socket = "web") const {
+    return haproxy.send_request(socket, "GET " + path + " HTTP/1.1\r\nHost: a.org\r\n" + headers);
   }
 
   Haproxy haproxy;
@@ -158,27 +158,30 @@ bool has(const std::string& text, const std::string& part) {
   return text.find(part) != std::string::npos;
 }
 
-TEST_CASE("edge in HAProxy: passwords are asked for on each way in") {
+TEST_CASE("edge in HAProxy: every frontend requires the password") {
   if (skipped()) return;
   const Served served{
       {{"HAPROXY_0_VHOST", "a.org"}, {"HAPROXY_0_AUTH", "Only for us:bob:saHW9GdxihkGQ"}}};
   const std::string good = "Authorization: Basic Ym9iOnNlY3JldA==\r\n";  // bob:secret
   for (const char* socket : {"web", "port"}) {
     CAPTURE(socket);
-    CHECK(has(served.ask("/x", {}, socket), "401 Unauthorized"));
-    CHECK(has(served.ask("/x", {}, socket), "realm=\"Only for us\""));
-    CHECK(has(served.ask("/x", "Authorization: Basic Ym9iOnB1YmxpYw==\r\n", socket), "401 "));
+    CHECK(has(served.send_request("/x", {}, socket), "401 Unauthorized"));
+    CHECK(has(served.send_request("/x", {}, socket), "realm=\"Only for us\""));
+    CHECK(has(served.send_request("/x", "Authorization: Basic Ym9iOnB1YmxpYw==\r\n", socket),
+              "401 "));
   }
-  CHECK(has(served.ask("/other"), "401 "));  // as marathon-lb has it: a rule for all of the host
+  CHECK(has(served.send_request("/other"),
+            "401 "));  // as in marathon-lb, the rule covers the whole host
   for (const std::string host : {"A.ORG", "a.org:80", "a.org/x", "a.org>", "a.org>/x>"}) {
     CAPTURE(host);
-    CHECK(has(served.haproxy.ask("web", "GET /other HTTP/1.1\r\nHost: " + host + "\r\n"), "401 "));
+    CHECK(has(served.haproxy.send_request("web", "GET /other HTTP/1.1\r\nHost: " + host + "\r\n"),
+              "401 "));
   }
-  CHECK(has(served.ask("/x", good), "a.org /x"));
-  CHECK(has(served.ask("/other", good), "a.org /other"));
+  CHECK(has(served.send_request("/x", good), "a.org /x"));
+  CHECK(has(served.send_request("/other", good), "a.org /other"));
 }
 
-TEST_CASE("edge in HAProxy: only networks that are allowed get an answer") {
+TEST_CASE("edge in HAProxy: only allowed networks receive a response") {
   if (skipped()) return;
   const std::string proxy = "PROXY TCP4 10.1.2.3 10.0.0.1 1 80\r\n";
   for (const char* mode : {"http", "tcp"}) {
@@ -190,31 +193,31 @@ TEST_CASE("edge in HAProxy: only networks that are allowed get an answer") {
     REQUIRE(rules.ports.size() == 1);
     const std::string mode_line = std::string{"  mode "} + mode + '\n';
     Haproxy haproxy;
-    haproxy.start(kHead + "frontend port\n" + mode_line + "  bind unix@" + haproxy.path() +
+    haproxy.start(kPreamble + "frontend port\n" + mode_line + "  bind unix@" + haproxy.path() +
                   "/port accept-proxy\n  default_backend app\nbackend app\n" + mode_line +
                   section_text(rules.ports.front(), "app").backend + "  server s1 unix@" +
                   haproxy.path() + "/server\nfrontend server\n  mode http\n  bind unix@" +
                   haproxy.path() + "/server\n  http-request return status 200\n");
     const std::string request = "GET / HTTP/1.1\r\nHost: a.org\r\n";
-    CHECK(has(haproxy.ask("port", proxy + request), "200 OK"));
+    CHECK(has(haproxy.send_request("port", proxy + request), "200 OK"));
     const std::string refused =
-        haproxy.ask("port", "PROXY TCP4 10.2.2.3 10.0.0.1 1 80\r\n" + request);
+        haproxy.send_request("port", "PROXY TCP4 10.2.2.3 10.0.0.1 1 80\r\n" + request);
     CHECK(has(refused, "403 ") == (rules.ports.front().mode == Mode::http));
     CHECK_FALSE(has(refused, "200 OK"));
   }
 }
 
-TEST_CASE("edge in HAProxy: paths are cut off, put in front, and redirected") {
+TEST_CASE("edge in HAProxy: paths are stripped, prefixed and redirected") {
   if (skipped()) return;
   const Served served{{{"HAPROXY_0_VHOST", "a.org"},
                        {"HAPROXY_0_HTTP_BACKEND_PROXYPASS_PATH", "/my.app"},
                        {"HAPROXY_0_HTTP_BACKEND_REVPROXY_PATH", "/my.app/"},
                        {"HAPROXY_0_HTTP_BACKEND_REDIR", "/my.app/start?x=%20"}}};
-  CHECK(has(served.ask("/my.app/a/b"), "a.org /a/b"));
-  CHECK(has(served.ask("/My.App"), "a.org / "));
-  CHECK(has(served.ask("/myXapp/a"), "a.org /myXapp/a"));
-  CHECK(has(served.ask("/"), "301 "));
-  CHECK(has(served.ask("/"), "location: /my.app/start?x=%20"));
+  CHECK(has(served.send_request("/my.app/a/b"), "a.org /a/b"));
+  CHECK(has(served.send_request("/My.App"), "a.org / "));
+  CHECK(has(served.send_request("/myXapp/a"), "a.org /myXapp/a"));
+  CHECK(has(served.send_request("/"), "301 "));
+  CHECK(has(served.send_request("/"), "location: /my.app/start?x=%20"));
   struct Row {
     std::string from;
     std::string to;
@@ -226,11 +229,12 @@ TEST_CASE("edge in HAProxy: paths are cut off, put in front, and redirected") {
                                          {"http://b.org/login", "http://b.org/login"},
                                          {"//b.org/login", "//b.org/login"}}) {
     CAPTURE(row.from);
-    CHECK(has(served.ask("/x", "X-Go: " + row.from + "\r\n"), "location: " + row.to + "\r\n"));
+    CHECK(has(served.send_request("/x", "X-Go: " + row.from + "\r\n"),
+              "location: " + row.to + "\r\n"));
   }
 }
 
-TEST_CASE("edge in HAProxy: all that labels can ask for is good configuration") {
+TEST_CASE("edge in HAProxy: all labels produce valid configuration") {
   if (skipped()) return;
   const std::vector<Labels> rows{
       {{"HAPROXY_0_BALANCE", "source"}},
@@ -286,7 +290,7 @@ TEST_CASE("edge in HAProxy: all that labels can ask for is good configuration") 
     const std::string binds = dedicated_bind_lines(
         port, {IpAddress{IpAddress::V4{}}, IpAddress{IpAddress::V6{}}}, haproxy.path());
     const std::string mode = port.mode == Mode::http ? "  mode http\n" : "  mode tcp\n";
-    CHECK(haproxy.check(kHead + text.userlist + "frontend port\n" + mode +
+    CHECK(haproxy.check(kPreamble + text.userlist + "frontend port\n" + mode +
                         (binds.empty() ? "  bind *:10000\n" : binds) +
                         (port.mode == Mode::http ? text.frontend : "") +
                         "  default_backend app\nbackend app\n" + mode + text.backend +

@@ -16,15 +16,15 @@ using fs::perms;
 constexpr perms kForAll{0755};
 constexpr perms kForGroup{0750};
 
-TEST_CASE("what HAProxy reads and makes follows from the rights of its user") {
-  const muster::testing::TestFolder folder;
-  const std::string file = folder.put("503.http", "x");
+TEST_CASE("HAProxy's file access follows its user's permissions") {
+  const muster::testing::TestFolder directory;
+  const std::string file = directory.put("503.http", "x");
   const HaproxyUser stranger{::getuid() + 7, {::getgid() + 7}};
   const HaproxyUser member{::getuid() + 7, {::getgid() + 7, ::getgid()}};
   const HaproxyUser owner{::getuid(), {}};
-  const auto set = [&](perms of_folder, perms of_file) {
-    fs::permissions(folder.path(), of_folder);
-    fs::permissions(file, of_file);
+  const auto set = [&](perms directory_mode, perms file_mode) {
+    fs::permissions(directory.path(), directory_mode);
+    fs::permissions(file, file_mode);
   };
   set(kForAll, perms{0644});
   CHECK(permissions_of(stranger, "/edge").can_read(file));
@@ -39,7 +39,7 @@ TEST_CASE("what HAProxy reads and makes follows from the rights of its user") {
   CHECK(permissions_of(owner, "/edge").can_read(file));
 }
 
-TEST_CASE("of muster's own folders HAProxy sees the one that is made for it") {
+TEST_CASE("HAProxy can read only its dedicated directories among muster's") {
   const HaproxyPermissions reach = permissions_of(HaproxyUser{1, {1}}, "/var/lib/muster/edge");
   CHECK(!reach.can_change_user);
   CHECK(!reach.can_read("/etc/muster/edge.d/503.http"));
@@ -51,7 +51,7 @@ TEST_CASE("of muster's own folders HAProxy sees the one that is made for it") {
   CHECK(!reach.can_create("/no/such/folder/admin.sock"));
 }
 
-TEST_CASE("a HAProxy that runs as muster does reads what muster reads") {
+TEST_CASE("an HAProxy that runs as muster's user has muster's read access") {
   const HaproxyPermissions reach = permissions_of(std::nullopt, "/var/lib/muster/edge");
   CHECK(reach.can_read("/etc/muster/edge.d/503.http"));
   CHECK(!reach.can_create("/no/such/folder/admin.sock"));

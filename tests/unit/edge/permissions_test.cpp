@@ -17,7 +17,7 @@ std::string complaint(const std::string& text, bool can_change_user = false) {
   return find_permission_error(text, reach);
 }
 
-TEST_CASE("an operator's line is cut into words as HAProxy does") {
+TEST_CASE("an operator's line is split into words as HAProxy splits it") {
   using Words = std::vector<std::string>;
   struct Row {
     std::string line;
@@ -42,7 +42,7 @@ TEST_CASE("an operator's line is cut into words as HAProxy does") {
   }
 }
 
-TEST_CASE("an operator's lines that would end HAProxy are named, with what to do instead") {
+TEST_CASE("an operator's lines that would crash HAProxy are reported with a remedy") {
   struct Row {
     std::string text;
     std::vector<std::string> identifiers;  // the directives, or the path and a usable directory
@@ -77,7 +77,7 @@ TEST_CASE("an operator's lines that would end HAProxy are named, with what to do
   muster::testing::check_golden("edge-config-errors", messages);
 }
 
-TEST_CASE("an operator's lines that HAProxy can follow are left to its own trial") {
+TEST_CASE("an operator's other lines are left to HAProxy's validation") {
   for (const std::string text :
        {"", "# chroot /x\nlog /dev/log local0 # user x",
         "userlist a\n  group staff users joe\n  user joe insecure-password x\n\n  user ann",

@@ -1,8 +1,7 @@
 #pragma once
 
-// Random apps, and which of them gets a request by a plain reading of marathon-lb's documentation:
-// all rules in a list, larger weights first, then by app, then by service port; the first that
-// matches.
+// Random apps, and a reference router that follows marathon-lb's documentation: rules are sorted by
+// descending weight, then by app, then by service port, and the first matching rule applies.
 
 #include <algorithm>
 #include <cctype>
@@ -45,33 +44,33 @@ struct PlainRule {
   }
 };
 
-struct Answer {
+struct RouteMatch {
   AppPort to;
   bool to_https = false;
   std::optional<AppPort> guard;
-  bool operator==(const Answer&) const = default;
+  bool operator==(const RouteMatch&) const = default;
 };
 
-/// marathon-lb knows no wildcards. Their rules come behind those of the name itself.
-inline std::optional<Answer> first_match(const std::vector<PlainRule>& rules,
-                                         const std::string& host, const std::string& path) {
-  std::optional<Answer> answer;
-  bool asks = false;
+/// marathon-lb has no wildcards. Wildcard rules follow the rules for the exact host.
+inline std::optional<RouteMatch> first_match(const std::vector<PlainRule>& rules,
+                                             const std::string& host, const std::string& path) {
+  std::optional<RouteMatch> match;
+  bool requires_auth = false;
   const std::string wildcard = "*" + host.substr(std::min(host.find('.'), host.size()));
   for (const std::string& name : {host, wildcard, std::string{"*"}}) {
-    if (name == "*" && answer) break;  // paths without a host are only a fallback
+    if (name == "*" && match) break;  // paths without a host are only a fallback
     for (const PlainRule& rule : rules) {
       if (!rule.matches(name, path)) continue;
       const AppPort port{rule.app, rule.index};
-      if (!answer) {
-        answer.emplace().to = port;
-        asks = rule.auth;
+      if (!match) {
+        match.emplace().to = port;
+        requires_auth = rule.auth;
       }
-      answer->to_https = answer->to_https || rule.to_https;
-      if (!asks && !answer->guard && rule.auth) answer->guard = port;
+      match->to_https = match->to_https || rule.to_https;
+      if (!requires_auth && !match->guard && rule.auth) match->guard = port;
     }
   }
-  return answer;
+  return match;
 }
 
 class Random {
@@ -150,7 +149,7 @@ inline PlainApp random_app(const std::string& id, Random& random) {
   return out;
 }
 
-/// Of all apps, in marathon-lb's order.
+/// Returns the rules of all apps, in marathon-lb's order.
 inline std::vector<PlainRule> in_order(const std::map<std::string, PlainApp>& apps) {
   std::vector<PlainRule> rules;
   for (const auto& [id, app] : apps) rules.insert(rules.end(), app.rules.begin(), app.rules.end());

@@ -1,4 +1,4 @@
-// One HAProxy is driven through all that can happen to a cluster, and to HAProxy, and to muster.
+// Drives an emulated HAProxy through cluster changes, HAProxy failures and daemon restarts.
 
 #include "edge/core/proxy.hpp"
 
@@ -32,19 +32,19 @@ Labels labels_of(const std::string& host) {
   return {{"HAPROXY_GROUP", "external"}, {"HAPROXY_0_VHOST", host}};
 }
 
-/// A muster and its HAProxy.
+/// A Proxy and its emulated HAProxy.
 struct Node {
   Apps apps{{{"external"}}};
   Proxy proxy{settings()};
   EmulatedHaproxy haproxy;
   std::map<std::string, std::string> files;
-  std::size_t last_made = 0;  // files, whether they say something new or not
+  std::size_t last_made = 0;  // number of generated files, including unchanged ones
   std::size_t last_written = 0;
 
   std::vector<std::string> reconcile(const ClusterDelta& delta) {
     apps.apply(delta);
     auto commands = proxy.reconcile(apps, false);
-    haproxy.tell(commands);
+    haproxy.execute(commands);
     write();
     return commands;
   }
@@ -86,7 +86,7 @@ struct Node {
   }
 };
 
-/// With so many apps of two instances.
+/// Creates the given number of apps, with two instances each.
 Node started(Cluster& cluster, unsigned apps) {
   Node node;
   for (unsigned i = 0; i < apps; ++i) {
@@ -154,7 +154,7 @@ TEST_CASE("edge: HAProxy knows all maps, whatever it listens to") {
 
 }  // namespace
 
-TEST_CASE("edge proxy: what HAProxy starts with is what it should have") {
+TEST_CASE("edge proxy: HAProxy starts in the desired state") {
   Cluster cluster;
   Node node = started(cluster, 3);
   CHECK(node.read_haproxy_state().empty());
@@ -163,7 +163,7 @@ TEST_CASE("edge proxy: what HAProxy starts with is what it should have") {
         std::set{at(11, 31000), at(12, 31000)});
 }
 
-TEST_CASE("edge proxy: a HAProxy that is as it was told costs no new layout and no file") {
+TEST_CASE("edge proxy: an HAProxy in the known state causes no new layout or file") {
   Cluster cluster;
   Node node = started(cluster, 3);
   cluster.erase(task_of("/app1", 11, {}));
@@ -177,8 +177,7 @@ TEST_CASE("edge proxy: a HAProxy that is as it was told costs no new layout and 
   CHECK(!node.read_haproxy_state().empty());
 }
 
-TEST_CASE(
-    "edge proxy: backends are asked for their connections when slots run out, or the app is gone") {
+TEST_CASE("edge proxy: connections are queried when slots run out or the app is removed") {
   Cluster cluster;
   Node node = started(cluster, 2);
   const std::string first = node.backend_of("app0.example.org");
@@ -197,7 +196,8 @@ TEST_CASE(
 }
 
 TEST_CASE(
-    "edge proxy: the configuration of an older muster is told nothing of maps that it has not") {
+    "edge proxy: an older release's configuration receives no commands for maps that it does not "
+    "have") {
   Cluster cluster;
   Node node = started(cluster, 1);
   for (const std::string_view map : {kHostsMap, kTlsHostsMap, kAppsMap}) {
@@ -245,7 +245,7 @@ TEST_CASE("edge proxy: an app is found by its id, and a host that has one app by
             {"/two", node.proxy.placement_of({"/two", 1}).backend}});
 }
 
-TEST_CASE("edge proxy: an instance that changes is a few commands and one small file") {
+TEST_CASE("edge proxy: an instance change takes a few commands and one small file") {
   Cluster cluster;
   Node node = started(cluster, 3);
   cluster.put(task_of("/app1", 13, labels_of("app1.example.org")));
@@ -260,7 +260,7 @@ TEST_CASE("edge proxy: an instance that changes is a few commands and one small 
         std::vector<std::string>{"set server " + backend + "/s1 state maint"});
 }
 
-TEST_CASE("edge proxy: among 1,000 apps an instance costs its own app's file and slot") {
+TEST_CASE("edge proxy: among 1,000 apps, an instance changes only its app's file and slot") {
   Cluster cluster;
   for (unsigned i = 0; i < 4'000; ++i) {
     const std::string name = "app" + std::to_string(i / 4);
@@ -297,7 +297,7 @@ TEST_CASE("edge proxy: thirty new apps need no reload") {
   CHECK(node.proxy.short_of_spares());
 }
 
-TEST_CASE("edge proxy: a new muster finds all as it should be, with HAProxy or without") {
+TEST_CASE("edge proxy: a restarted daemon changes nothing, whether or not HAProxy runs") {
   Cluster cluster;
   Node node = started(cluster, 5);
   cluster.put(task_of("/late", 77, labels_of("late.example.org")));
@@ -316,7 +316,7 @@ TEST_CASE("edge proxy: a new muster finds all as it should be, with HAProxy or w
   }
 }
 
-TEST_CASE("edge proxy: an app that wants a section of its own gets it with the next reload") {
+TEST_CASE("edge proxy: an app gets its dedicated section with the next reload") {
   Cluster cluster;
   Node node = started(cluster, 2);
   Labels labels = labels_of("app1.example.org");
@@ -324,7 +324,7 @@ TEST_CASE("edge proxy: an app that wants a section of its own gets it with the n
   const std::string before = node.backend_of("app1.example.org");
   for (const unsigned j : {11U, 12U}) cluster.put(task_of("/app1", j, labels));
   node.reconcile(cluster.take());
-  CHECK(node.backend_of("app1.example.org") == before);  // until then it serves as it did
+  CHECK(node.backend_of("app1.example.org") == before);  // the old backend serves until then
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "apps");
   node.reload();
   CHECK(node.proxy.reload_reason(node.haproxy.mark()).empty());
@@ -333,7 +333,7 @@ TEST_CASE("edge proxy: an app that wants a section of its own gets it with the n
   CHECK(node.files.at("backends/" + after + ".cfg").find("balance source") != std::string::npos);
 }
 
-TEST_CASE("edge proxy: an app that HAProxy refuses is left out until it wants something else") {
+TEST_CASE("edge proxy: an app that HAProxy rejects is excluded until its settings change") {
   Cluster cluster;
   Node node = started(cluster, 3);
   Labels labels = labels_of("app1.example.org");
@@ -366,7 +366,7 @@ TEST_CASE("edge proxy: an app that HAProxy refuses is left out until it wants so
   CHECK(node.haproxy.serving(node.backend_of("app1.example.org")).size() == 3);
 }
 
-TEST_CASE("edge proxy: an app that has no backend keeps no other from its requests") {
+TEST_CASE("edge proxy: an app without a backend does not shadow other apps") {
   Cluster cluster;
   Node node = started(cluster, 2);
   const std::string host = "app1.example.org";
@@ -380,7 +380,7 @@ TEST_CASE("edge proxy: an app that has no backend keeps no other from its reques
   put("/other", 60, {{"HAPROXY_GROUP", "external"}});
   const std::string other = node.proxy.placement_of({"/other", 0}).backend;
   Labels labels = labels_of(host);
-  labels["HAPROXY_0_BACKEND_WEIGHT"] = "9";  // all requests of the host are its own
+  labels["HAPROXY_0_BACKEND_WEIGHT"] = "9";  // the app takes all requests for the host
   labels["HAPROXY_0_AUTH"] = "Shop:joe:$5$saltsalt$0IyaXrmV7.sGNS6tirgqHLqX/G.FBvgkYA.lpPdS5sA";
   put("/best", 50, labels);
   const auto leads = [&](std::string_view map, const std::string& key) {
@@ -407,7 +407,8 @@ TEST_CASE("edge proxy: an app that has no backend keeps no other from its reques
   }
 }
 
-TEST_CASE("edge proxy: with more instances than slots the first serve, and a reload makes room") {
+TEST_CASE(
+    "edge proxy: with more instances than slots, the first ones serve until a reload adds slots") {
   Cluster cluster;
   Node node = started(cluster, 1);
   for (unsigned i = 0; i < 20; ++i) {
@@ -435,7 +436,7 @@ TEST_CASE("edge proxy: a slot is used again once its last connection has ended")
         std::set{at(2, 31000), at(139, 31000)});
 }
 
-TEST_CASE("edge proxy: no service port goes while Marathon has yet to say which there are") {
+TEST_CASE("edge proxy: service ports stay open until Marathon has reported them") {
   Cluster cluster;
   Node node;
   Task task = task_of("/db", 1, {{"HAPROXY_GROUP", "external"}});
@@ -453,11 +454,11 @@ TEST_CASE("edge proxy: no service port goes while Marathon has yet to say which 
   cluster.put(task);
   next.apps.apply(cluster.all());
   CHECK(next.proxy.reconcile(next.apps, true).empty());
-  next.haproxy.tell(next.proxy.reconcile(next.apps, false));
+  next.haproxy.execute(next.proxy.reconcile(next.apps, false));
   CHECK(next.haproxy.found().maps.at(std::string{kPortsMap}).empty());
 }
 
-TEST_CASE("edge proxy: a service port beyond the range is opened, unless another program has it") {
+TEST_CASE("edge proxy: a service port outside the range is opened unless it is in use") {
   Cluster cluster;
   Node node = started(cluster, 1);
   Task task = task_of("/db", 90, {{"HAPROXY_GROUP", "external"}});
@@ -476,7 +477,7 @@ TEST_CASE("edge proxy: a service port beyond the range is opened, unless another
   CHECK(!bound_ports(node.files.at("haproxy.cfg")).contains(port(5432)));
 }
 
-TEST_CASE("edge proxy: a port of the range that another program has is left out alone") {
+TEST_CASE("edge proxy: only the port that is in use is skipped in the range") {
   Cluster cluster;
   Node node = started(cluster, 1);
   const auto opens = [&node](std::uint16_t number) {
@@ -491,7 +492,7 @@ TEST_CASE("edge proxy: a port of the range that another program has is left out 
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "settings");
 }
 
-TEST_CASE("edge proxy: a way in for hosts that another program has is left out alone") {
+TEST_CASE("edge proxy: only the virtual host listener whose port is in use is skipped") {
   Cluster cluster;
   Node node = started(cluster, 1);
   MainSettings secure = settings();
@@ -513,7 +514,7 @@ TEST_CASE("edge proxy: a way in for hosts that another program has is left out a
   }
 }
 
-TEST_CASE("edge proxy: an app's own port is opened where the edge listens, unless it says where") {
+TEST_CASE("edge proxy: an app's port binds to the edge's address unless the app specifies one") {
   Cluster cluster;
   Node node;
   MainSettings two = settings();
@@ -538,7 +539,7 @@ TEST_CASE("edge proxy: an app's own port is opened where the edge listens, unles
   CHECK(bound_ports(text()).contains(port(7000)));
 }
 
-TEST_CASE("edge proxy: a port that an app opens by itself is opened once, and by one app") {
+TEST_CASE("edge proxy: an app's dedicated port is opened once, for one app") {
   Cluster cluster;
   Node node = started(cluster, 1);
   const auto put = [&](const std::string& app, unsigned number, std::uint16_t at, Labels labels) {
@@ -574,7 +575,7 @@ TEST_CASE("edge proxy: a port that an app opens by itself is opened once, and by
   CHECK(node.proxy.reload_reason(node.haproxy.mark()) == "settings");
 }
 
-TEST_CASE("edge proxy: whatever happens, HAProxy serves what there is") {
+TEST_CASE("edge proxy: HAProxy matches the cluster after any sequence of events") {
   muster::testing::for_each_seed(60, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     std::mt19937_64 random{seed};

@@ -20,7 +20,7 @@ TEST_CASE("edge routes: 10,000 random sets of labels go where marathon-lb's rule
     Random random{seed};
     Routes routes;
     std::map<std::string, PlainApp> apps;
-    std::map<std::string, Route> followed;  // by what changes said
+    std::map<std::string, Route> followed;  // built from the reported changes
     for (int step = 2 + random.below(3); step > 0; --step) {
       const std::string id = "/app" + std::to_string(random.below(5));
       if (random.chance(15)) {
@@ -46,9 +46,9 @@ TEST_CASE("edge routes: 10,000 random sets of labels go where marathon-lb's rule
       const std::string path = random.path();
       const auto expected = first_match(rules, host, path);
       const Route* route = routes.find(random.chance(20) ? host + ":80" : host, path);
-      std::optional<Answer> answer;
-      if (route != nullptr) answer = Answer{route->to, route->to_https, route->guard};
-      if (answer != expected) FAIL_CHECK(host, path, " goes elsewhere");
+      std::optional<RouteMatch> match;
+      if (route != nullptr) match = RouteMatch{route->to, route->to_https, route->guard};
+      if (match != expected) FAIL_CHECK(host, path, " goes elsewhere");
     }
   });
 }

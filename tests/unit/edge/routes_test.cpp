@@ -27,13 +27,13 @@ std::string shown(const Routes& routes) {
   return out;
 }
 
-TEST_CASE("edge routes: each prefix has what the first rule says that matches there") {
+TEST_CASE("edge routes: each prefix follows the first matching rule") {
   Routes routes;
   routes.set(at("/web", "a.org"));
   routes.set(at("/api", "a.org", "/api", "2"));
   CHECK(shown(routes) == "a.org/ → /web\na.org/api → /api\n");
   CHECK(routes.zones() == std::map<std::string, std::string>{{"a.org/", "a.org"}});
-  // All that is not beneath /api/v2 goes to a rule that comes before the others.
+  // Paths outside /api/v2 match a rule that precedes the others.
   routes.set(at("/all", "a.org", "/", "3"));
   CHECK(shown(routes) == "a.org/ → /all\na.org/api → /all\n");
   CHECK((routes.shadowed() == std::vector<Shadowed>{{{"/api", 0}, {"/all", 0}, "a.org/api"},
@@ -60,7 +60,7 @@ TEST_CASE("edge routes: paths of any letter case have zones") {
   CHECK(routes.find("a.org", "/API/old/x")->to.app == "/old");
 }
 
-TEST_CASE("edge routes: a name goes before the wildcard that covers it") {
+TEST_CASE("edge routes: an exact host takes precedence over a wildcard") {
   Routes routes;
   routes.set(at("/any", "*.a.org", "/", "9"));
   routes.set(at("/www", "www.a.org", "/x"));
@@ -74,7 +74,7 @@ TEST_CASE("edge routes: a name goes before the wildcard that covers it") {
   CHECK(routes.consume_changes().paths == std::set<std::string>{"*.a.org/"});
 }
 
-TEST_CASE("edge routes: changes name what is new, another, or gone") {
+TEST_CASE("edge routes: changes list added, modified and removed routes") {
   Routes routes;
   routes.set(at("/web", "a.org"));
   routes.set(at("/api", "b.org"));
@@ -88,7 +88,8 @@ TEST_CASE("edge routes: changes name what is new, another, or gone") {
   CHECK(changes.ports.empty());
 }
 
-TEST_CASE("edge routes: a service port is one app's, unless they have addresses of their own") {
+TEST_CASE(
+    "edge routes: a service port belongs to one app, unless the apps bind different addresses") {
   Routes routes;
   const auto tcp = [](const std::string& app, const std::string& address) {
     return rules_of(app, {{"HAPROXY_0_PORT", "5432"}, {"HAPROXY_0_BIND_ADDR", address}});
@@ -106,7 +107,7 @@ TEST_CASE("edge routes: a service port is one app's, unless they have addresses 
   CHECK(routes.ports().at(all).app == "/b");
 }
 
-TEST_CASE("edge routes: their text has no more than there is to say") {
+TEST_CASE("edge routes: the text form omits defaults") {
   CHECK(route_text({{"/a", 0}, false, {}, {}}, "a_0") == "a_0");
   CHECK(route_text({{"/a", 0}, true, {}, {}}, "a_0") == "a_0|s");
   CHECK(route_text({{"/a", 0}, true, AppPort{"/b", 0}, "/x"}, "a_0", "b_0") == "a_0|s|b_0|/x");
@@ -119,7 +120,7 @@ std::vector<TaskId> tasks(const std::string& ids) {
   return out;
 }
 
-TEST_CASE("edge routes: the old instances of a deployment group rest as new ones can serve") {
+TEST_CASE("edge routes: old instances of a deployment group drain as new ones become ready") {
   struct Row {
     std::string old;
     std::string young;
@@ -143,7 +144,7 @@ TEST_CASE("edge routes: the old instances of a deployment group rest as new ones
   }
 }
 
-TEST_CASE("edge routes: of two versions that stay, the one that was scaled last is the newer one") {
+TEST_CASE("edge routes: of two remaining versions, the last one scaled is the newer") {
   const auto green = [](std::string scaled) {
     return AppVersion{"/green", {"2020-01-01", 3, true, std::move(scaled)}, tasks("ab"), 2};
   };

@@ -13,7 +13,7 @@ namespace {
 
 using namespace edge::testing;
 
-/// What differs from a port without labels.
+/// Formats the differences from a port without labels.
 std::string shown(const PortRules& port) {
   std::string out = port.mode == Mode::http ? "http" : "tcp";
   if (port.port) out += " :" + std::to_string(port.port->number());
@@ -46,7 +46,7 @@ std::string shown(const AppRules& rules) {
 
 const std::string kGood = "$6$abc$" + std::string(86, 'x');
 
-TEST_CASE("edge rules: labels that are all right") {
+TEST_CASE("edge rules: valid labels") {
   struct Row {
     Labels labels;
     std::string expected;
@@ -99,7 +99,7 @@ TEST_CASE("edge rules: labels that are all right") {
   }
 }
 
-TEST_CASE("edge rules: what is wrong is named, and costs what is safe") {
+TEST_CASE("edge rules: invalid labels are reported and fail safely") {
   struct Row {
     Labels labels;
     std::string expected;
@@ -147,12 +147,12 @@ TEST_CASE("edge rules: what is wrong is named, and costs what is safe") {
   muster::testing::check_golden("edge-label-errors", messages);
 }
 
-TEST_CASE("edge rules: what keeps clients away is read whole, or keeps all away") {
+TEST_CASE("edge rules: an invalid access rule denies all clients") {
   const std::string cut = "10.0.0.0/8 1…";
   const std::vector<Labels> rows{
       {{"HAPROXY_0_AUTH", ""}},
       {{"HAPROXY_0_AUTH", "realm:bob"}},
-      {{"HAPROXY_0_AUTH", "realm:bob:secret"}},  // in clear text: nobody could log in
+      {{"HAPROXY_0_AUTH", "realm:bob:secret"}},  // a plaintext password would never match
       {{"HAPROXY_0_AUTH", "re:alm:bob:" + kGood}},
       {{"HAPROXY_0_AUTH", "realm:bob smith:" + kGood}},
       {{"HAPROXY_0_AUTH", "re'alm:bob:" + kGood}},
@@ -196,7 +196,7 @@ TEST_CASE("edge rules: ports are counted as the app declares them") {
 
   const Labels labels{{"HAPROXY_1_VHOST", "a.org"}, {"HAPROXY_2_VHOST", "b.org"}};
   const AppRules rules = read_rules("/app", labels, {}, ports, {{"*"}});
-  CHECK(shown(rules) == "tcp | http a.org");  // without Marathon nobody knows service ports
+  CHECK(shown(rules) == "tcp | http a.org");  // service ports are unknown without Marathon
   CHECK(problems(rules).find("HAPROXY_2_") != std::string::npos);
 
   const AppRules strict =
@@ -222,7 +222,7 @@ TEST_CASE("edge rules: a deployment group names the app") {
   CHECK(rules_of("/web", {{"HAPROXY_DEPLOYMENT_GROUP", ""}}).name == "/web");
 }
 
-TEST_CASE("edge rules: a port has so many hosts and paths, and with one more it is not served") {
+TEST_CASE("edge rules: a port that exceeds the host or path limit is not served") {
   const auto list = [](std::size_t count, const std::string& before, const std::string& after) {
     std::string out;
     for (std::size_t i = 0; i < count; ++i) out += before + std::to_string(i) + after + ' ';

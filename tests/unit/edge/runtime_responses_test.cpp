@@ -7,9 +7,9 @@
 using namespace muster;
 using namespace muster::edge;
 
-// As HAProxy 2.6.12 said them.
+// Responses recorded from HAProxy 2.6.12.
 
-TEST_CASE("edge answers: servers, but for those of other backends") {
+TEST_CASE("edge responses: servers of unrelated backends are skipped") {
   const Backends found = parse_server_state(
       "1\n# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state srv_uweight "
       "srv_iweight srv_time_since_last_change srv_check_status srv_check_result srv_check_health "
@@ -27,7 +27,7 @@ TEST_CASE("edge answers: servers, but for those of other backends") {
   CHECK(slots[2] == Slot{Endpoint::parse("10.0.0.9:80"), false, true});
 }
 
-TEST_CASE("edge answers: maps, the process, reloads") {
+TEST_CASE("edge responses: maps, the process, reloads") {
   CHECK(parse_map_response("0x5631d729b520 a.example/x;y=1 http_1|s\n\nnothing\n") ==
         Map{{"a.example/x;y=1", "http_1|s"}});
   const auto info = parse_process_info(
@@ -43,7 +43,7 @@ TEST_CASE("edge answers: maps, the process, reloads") {
   CHECK_FALSE(parse_reload_counts("Permission denied\n"));
 }
 
-TEST_CASE("edge answers: counts by the names of their columns") {
+TEST_CASE("edge responses: counters are read by column name") {
   const auto counts = parse_stats(
       "# pxname,svname,qcur,scur,stot,bin,bout,econ,wretr,hrsp_2xx,hrsp_5xx,rtime,\n"
       "http_1,BACKEND,1,2,30,158,370,4,5,6,7,8,\n\nshort,BACKEND\n");
@@ -55,7 +55,7 @@ TEST_CASE("edge answers: counts by the names of their columns") {
   CHECK(counts[1].total == 0);
 }
 
-TEST_CASE("edge answers: what HAProxy has not done is seen") {
+TEST_CASE("edge responses: failed commands are detected") {
   CHECK(first_command_error(
             "IP changed from '0.0.0.0' to '10.0.0.1', port changed from '+0' to '80' by "
             "'stats socket command'\n\n\n")
@@ -64,7 +64,7 @@ TEST_CASE("edge answers: what HAProxy has not done is seen") {
   CHECK(first_command_error("\n\nNo such server.\n\n") == "No such server.");
 }
 
-TEST_CASE("edge commands: keys stand as they are, and lines fit HAProxy's buffer") {
+TEST_CASE("edge commands: keys are preserved, and lines fit HAProxy's buffer") {
   std::vector<std::string> commands;
   append_map("/f", {{"a/old", "x"}}, {{"a/p;q\\", "http_1"}}, commands);
   CHECK(commands == std::vector<std::string>{"add map /f a/p\\;q\\\\ http_1", "del map /f a/old"});
@@ -74,7 +74,7 @@ TEST_CASE("edge commands: keys stand as they are, and lines fit HAProxy's buffer
   for (const std::string& line : lines) CHECK(line.size() < 8192);
 }
 
-TEST_CASE("edge config: an app's name survives the way to HAProxy and back") {
+TEST_CASE("edge config: an app's name survives a round trip through HAProxy") {
   for (const char* app : {"/shop/web", "/a b|c;d:1", "/\xC3\xA4\n"}) {
     const AppPort port{app, 3};
     const std::string text = owner_text(port, true);

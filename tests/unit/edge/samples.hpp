@@ -17,7 +17,7 @@ inline TaskPort task_port(std::uint16_t number, std::string name = {},
   return {std::move(name), std::move(protocol), port(number), true, {}, {}, {}};
 }
 
-/// Of an app of the group "external" with so many ports; its service ports are 10000 and up.
+/// Uses an app in the group "external", whose service ports start at 10000.
 inline AppRules rules_of(std::string app, Labels labels, std::size_t ports = 1) {
   labels.emplace("HAPROXY_GROUP", "external");
   std::vector<Port> service_ports;
@@ -29,7 +29,7 @@ inline AppRules rules_of(std::string app, Labels labels, std::size_t ports = 1) 
   return read_rules(app, labels, service_ports, task_ports, {{"external"}});
 }
 
-/// All problems, one a line.
+/// Returns all problems, one per line.
 inline std::string problems(const AppRules& rules) {
   std::string out;
   for (const LabelProblem& one : rules.problems) out += one.label + ' ' + one.what + '\n';

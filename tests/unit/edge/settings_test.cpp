@@ -19,7 +19,7 @@ namespace {
 namespace asio = boost::asio;
 namespace fs = std::filesystem;
 
-/// An edge whose HAProxy refuses a configuration that names a file which is not there.
+/// An edge whose HAProxy rejects configurations that refer to a missing file.
 class Rig {
  public:
   Rig() {
@@ -47,7 +47,7 @@ class Rig {
     return none ? 0 : size;
   }
 
-  /// Runs it until `done`, or for 20 s. False: it never was.
+  /// Runs until `done`. Returns false after a timeout of 20 s.
   bool run(const std::function<bool(const Edge&)>& done) {
     asio::io_context context;
     asio::thread_pool disk{1};
@@ -86,7 +86,7 @@ class Rig {
   std::string path_;
 };
 
-TEST_CASE("an operator's file that HAProxy could not read is named, and never tried") {
+TEST_CASE("an operator's file that HAProxy cannot read is reported without validation") {
   Rig rig;
   rig.put("edge.d/defaults.cfg", "errorfile 503 /etc/503.secret\n");
   rig.put("edge.d/global.cfg", "maxconn 7\n");
@@ -98,7 +98,7 @@ TEST_CASE("an operator's file that HAProxy could not read is named, and never tr
   }));
 }
 
-TEST_CASE("an operator's file that was refused is tried again, though no file there has changed") {
+TEST_CASE("an operator's rejected file is validated again, even if unchanged") {
   Rig rig;
   rig.put("edge.d/defaults.cfg", "errorfile 503 " + rig.path("503.http") + '\n');
   bool refused = false;

@@ -1,4 +1,4 @@
-// An app that HAProxy refuses costs itself alone.
+// An app that HAProxy rejects does not affect other apps.
 
 #include "edge/core/validation.hpp"
 
@@ -29,7 +29,7 @@ std::vector<ConfigFragment> parts_of(std::size_t count) {
   return parts;
 }
 
-TEST_CASE("edge refused: the bad ones among many are found in a few tries") {
+TEST_CASE("edge validation: a few validations find the invalid apps among many") {
   const std::vector<ConfigFragment> parts = parts_of(1'000);
   for (const std::set<std::string>& bad :
        {std::set<std::string>{}, {"/app0"}, {"/app999"}, {"/app17", "/app18", "/app700"}}) {
@@ -52,8 +52,7 @@ TEST_CASE("edge refused: the bad ones among many are found in a few tries") {
   }
 }
 
-TEST_CASE(
-    "edge refused: nobody is blamed for a HAProxy that says nothing, or for what is no app's") {
+TEST_CASE("edge validation: no app is blamed for a silent HAProxy or an unrelated error") {
   const std::vector<ConfigFragment> parts = parts_of(10);
   const Rejections silent = find_rejected_fragments(parts, [](auto) { return std::nullopt; });
   CHECK((silent.fragments.empty() && silent.base_error.empty()));
@@ -68,7 +67,7 @@ TEST_CASE(
 }
 
 TEST_CASE(
-    "edge refused: HAProxy itself names a time that is too long, and takes what else apps ask") {
+    "edge validation: HAProxy rejects an excessive timeout and accepts the other app settings") {
   if (!has_haproxy()) return muster::testing::skip("HAProxy is not installed");
   const Haproxy haproxy;
   MainSettings settings;
@@ -103,7 +102,7 @@ TEST_CASE(
             validation_config_text(settings, some, haproxy.path() + "/trial.pem");
         CHECK(text.find("/a.pem") == std::string::npos);
         CHECK(text.find(" replace-") == std::string::npos);
-        return haproxy.refuses(text) ? "[x] : refused" : "";
+        return haproxy.rejects(text) ? "[x] : refused" : "";
       });
   CHECK(found.base_error.empty());
   CHECK(found.fragments.size() == 2);

@@ -53,7 +53,7 @@ TEST_CASE("times are read with any number of decimals") {
   }
 }
 
-TEST_CASE("/v2/info says whose a server is") {
+TEST_CASE("/v2/info identifies the server's framework") {
   const auto info = parse_info(
       R"({"name":"marathon","version":"1.4.8","elected":true,"leader":"h:8080","frameworkId":"F-0000"})");
   REQUIRE(info.has_value());
@@ -67,7 +67,7 @@ TEST_CASE("/v2/info says whose a server is") {
   CHECK(parse_info(R"({"message":"x"})").error() == ParseError::unexpected_shape);
 }
 
-TEST_CASE("service ports are where each version and network mode has them, in their order") {
+TEST_CASE("service ports are read in order for each version and network mode") {
   struct Row {
     const char* members;
     const char* ports;
@@ -93,7 +93,7 @@ TEST_CASE("service ports are where each version and network mode has them, in th
   }
 }
 
-TEST_CASE("checks that Marathon runs itself are told from those that Mesos runs") {
+TEST_CASE("Marathon's checks are distinguished from Mesos's checks") {
   struct Row {
     const char* checks;
     std::size_t count;
@@ -103,7 +103,7 @@ TEST_CASE("checks that Marathon runs itself are told from those that Mesos runs"
       {R"([{"protocol":"HTTP"}])", 1, true},
       {R"([{"protocol":"HTTPS"}])", 1, true},
       {R"([{"protocol":"TCP"}])", 1, true},
-      {R"([{"path":"/"}])", 1, true},  // HTTP is what a check is unless it says otherwise
+      {R"([{"path":"/"}])", 1, true},  // the default protocol is HTTP
       {R"([{"protocol":"COMMAND"}])", 1, false},
       {R"([{"protocol":"MESOS_HTTP"},{"protocol":"MESOS_TCP"}])", 2, false},
       {R"([{"protocol":"MESOS_HTTP"},{"protocol":"TCP"}])", 2, true},
@@ -119,15 +119,15 @@ TEST_CASE("checks that Marathon runs itself are told from those that Mesos runs"
   }
 }
 
-TEST_CASE("no result yet reads as such in the spelling of every version") {
+TEST_CASE("a missing result is recognized in every version's format") {
   for (
       const char* none :
       {R"("x":0)", R"("healthCheckResults":null)", R"("healthCheckResults":[null])",
        R"("healthCheckResults":[])",
-       // A failure in the grace period, to 1.5 and later.
+       // A failure in the grace period, as 1.5 and later report it.
        R"("healthCheckResults":[{"alive":false,"consecutiveFailures":0,"firstSuccess":null,"lastFailure":null,"lastSuccess":null,"lastFailureCause":null,"instanceId":"x"}])",
        R"("healthCheckResults":[{"alive":false,"consecutiveFailures":0,"instanceId":"x"}])",
-       // Of the instance before this one.
+       // A result of the previous instance.
        R"("startedAt":"2019-01-01T00:00:10Z","healthCheckResults":[{"alive":false,"consecutiveFailures":3,"lastFailure":"2019-01-01T00:00:09.999Z"}])"}) {
     CAPTURE(none);
     CHECK(results(none).empty());
@@ -149,7 +149,7 @@ TEST_CASE("the newest result of a check is a success or a failure") {
   CHECK_FALSE(failing[1].failing);
 }
 
-TEST_CASE("tasks that have ended are left out, and those that can come back are not") {
+TEST_CASE("terminated tasks are skipped, and tasks that can return are kept") {
   const App read = app(
       R"("tasks":[{"id":"finished","state":"TASK_FINISHED"},{"id":"killed","state":"TASK_KILLED"},
         {"id":"running","state":"TASK_RUNNING"},{"id":"lost","state":"TASK_UNREACHABLE"},
@@ -160,7 +160,7 @@ TEST_CASE("tasks that have ended are left out, and those that can come back are 
   CHECK(shown == "running + lost + staging - killing + old + old staging - ");
 }
 
-TEST_CASE("what is wrong costs itself alone, and is named") {
+TEST_CASE("an invalid entry is reported and does not affect the others") {
   const auto read = parse_apps(R"({"apps":[
     {"id":"/good","tasks":[{"id":7},{"id":"t","state":"TASK_WHAT","healthCheckResults":7},"x"],
      "labels":{"a":"1","b":2},"healthChecks":[{"protocol":"TCP"},0]},
@@ -181,7 +181,7 @@ TEST_CASE("what is wrong costs itself alone, and is named") {
   CHECK(read->problems.kept().size() == 12);
 }
 
-TEST_CASE("an answer that is cut short or something else is refused as a whole") {
+TEST_CASE("a truncated or unexpected response is rejected entirely") {
   const std::string whole = R"({"apps":[{"id":"/a"},{"id":"/b"}]})";
   CHECK(parse_apps(whole)->list.size() == 2);
   for (std::size_t size = 0; size < whole.size(); ++size) {
@@ -193,13 +193,13 @@ TEST_CASE("an answer that is cut short or something else is refused as a whole")
   CHECK(parse_app(R"({"tasks":[]})").error() == ParseError::unexpected_shape);
 }
 
-TEST_CASE("only Marathon's own 404 says that there is no such app") {
+TEST_CASE("only a 404 from Marathon itself means that the app does not exist") {
   CHECK(is_app_not_found(R"({"message":"App '/a' does not exist"})"));
   CHECK_FALSE(is_app_not_found("<html>404</html>"));
   CHECK_FALSE(is_app_not_found(R"({"message":"no route"})"));
 }
 
-TEST_CASE("an app has so many labels, each as long as that, and whole packages are left out") {
+TEST_CASE("labels are limited in number and length, and package labels are skipped") {
   const std::string fits(kMaxLabel - 4, 'x');
   const auto read = parse_app(R"({"app":{"id":"/a","labels":{"fits":")" + fits + R"(","more":"x)" +
                               fits + R"(","DCOS_PACKAGE_METADATA":")" + fits + "\"}}}");
@@ -215,7 +215,7 @@ TEST_CASE("an app has so many labels, each as long as that, and whole packages a
   }
 }
 
-TEST_CASE("an app behind marathon-lb speaks http where Marathon checks it by that") {
+TEST_CASE("a marathon-lb port uses HTTP mode if it has an HTTP health check") {
   struct Row {
     std::string checks;
     std::string labels;
@@ -224,7 +224,7 @@ TEST_CASE("an app behind marathon-lb speaks http where Marathon checks it by tha
   const std::string group = R"("HAPROXY_GROUP":"external")";
   const Row rows[] = {
       {R"({"protocol":"HTTP","portIndex":1})", group, "- http"},
-      {R"({})", group, "http -"},  // HTTP and the first port, where nothing is said
+      {R"({})", group, "http -"},  // defaults: HTTP and the first port
       {R"({"protocol":"HTTP","port":8080})", group, "http http"},
       {R"({"protocol":"HTTP","portIndex":0})", group + R"(,"haproxy_0_mode":"tcp")", "- -"},
       {R"({"protocol":"HTTP","portIndex":0})", R"("owner":"me")", "- -"},
@@ -249,7 +249,7 @@ TEST_CASE("an app behind marathon-lb speaks http where Marathon checks it by tha
   }
 }
 
-TEST_CASE("an app of a deployment group says when it was scaled") {
+TEST_CASE("an app in a deployment group reports when it was scaled") {
   const std::string versions = R"("versionInfo":{"lastScalingAt":"2026-12-22T10:00:00.000Z"})";
   const auto labels = [&](const std::string& text) {
     return app(R"("labels":{)" + text + "}," + versions).definition.labels;

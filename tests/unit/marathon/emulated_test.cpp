@@ -14,7 +14,7 @@
 #include "tests/support/seeds.hpp"
 #include "tests/unit/dev/marathon_driver.hpp"
 
-// The emulated Marathon shares nothing with what reads it, and is held to recordings of real ones.
+// The emulated Marathon shares no code with the client, and is tested against real recordings.
 
 using namespace muster;
 using namespace muster::marathon;
@@ -27,20 +27,20 @@ class Watcher {
  public:
   explicit Watcher(MarathonDriver& driver) : driver_{driver} {
     driver_.marathon.take_events();
-    hear_all(true);
+    refresh_all(true);
   }
 
-  void hear_all(bool interrupted) {
+  void refresh_all(bool interrupted) {
     auto apps = parse_apps(dev::marathon_apps(driver_.marathon, true));
     REQUIRE(apps.has_value());
     CHECK(apps->problems.empty());
     take(tracker_.apply_all(std::move(apps->list), interrupted));
   }
-  /// Those that have instances waiting, whatever the events say.
-  void look_at_pending() {
+  /// Refreshes the apps with pending instances, regardless of events.
+  void refresh_pending() {
     for (const std::string& id : std::set<std::string>{tracker_.pending()}) read(id);
   }
-  void hear_events() {
+  void process_events() {
     SseDecoder decoder;
     for (const std::string& text : driver_.marathon.take_events()) {
       decoder.feed(text);
@@ -51,9 +51,9 @@ class Watcher {
       }
     }
   }
-  std::string says(const std::string& task) const {
-    const auto found = told_.find(task);
-    return found == told_.end() ? "nothing" : std::string{to_string(found->second)};
+  std::string health_of(const std::string& task) const {
+    const auto found = health_.find(task);
+    return found == health_.end() ? "nothing" : std::string{to_string(found->second)};
   }
 
  private:
@@ -65,28 +65,28 @@ class Watcher {
     CHECK(app->list.front().definition.service_ports.size() == 1);
     take(tracker_.apply(std::move(app->list.front())));
   }
-  void take(const MarathonUpdate& news) {
-    for (const CheckedTask& task : news.tasks) {
-      told_.insert_or_assign(task.key.task.str(), task.health);
+  void take(const MarathonUpdate& update) {
+    for (const CheckedTask& task : update.tasks) {
+      health_.insert_or_assign(task.key.task.str(), task.health);
     }
-    for (const TaskKey& key : news.tasks_gone) told_.erase(key.task.str());
+    for (const TaskKey& key : update.tasks_gone) health_.erase(key.task.str());
   }
 
   MarathonDriver& driver_;
   HealthTracker tracker_{FrameworkId{"F"}, {}};
-  std::map<std::string, Health> told_;
+  std::map<std::string, Health> health_;
 };
 
-/// Whether the watcher takes it out.
-bool is_out(const std::string& verdict) {
-  return verdict == "pending" || verdict == "unhealthy";
+/// Returns true if an instance with this health receives no traffic.
+bool is_excluded(const std::string& health) {
+  return health == "pending" || health == "unhealthy";
 }
 
-/// An hour of a cluster whose instances come, go and fall ill, and whose Marathon is away now and
-/// then, and forgets.
-class Hour {
+/// Simulates a cluster whose instances start, stop and fail, and whose Marathon has outages and
+/// loses its results.
+class Simulation {
  public:
-  explicit Hour(std::uint64_t seed) : rng_{seed} {
+  explicit Simulation(std::uint64_t seed) : rng_{seed} {
     for (const char* name : {"a", "b", "c"}) {
       driver_.add(R"({"id": "/)" + std::string{name} + R"(", "cmd": "x", "instances": 1,
         "healthChecks": [{"protocol": "HTTP", "gracePeriodSeconds": 10, "intervalSeconds": 10,
@@ -99,35 +99,35 @@ class Hour {
   void second() {
     driver_.advance(1);
     ++now_;
-    if (away_ > 0) return be_away();
+    if (outage_seconds_ > 0) return continue_outage();
     if (one_in(40)) start(std::string{"/"} + "abc"[rng_.below(3)]);
     for (auto& [task, instance] : instances_) {
-      if (one_in(300)) instance.well = !instance.well;
+      if (one_in(300)) instance.healthy = !instance.healthy;
     }
     if (one_in(35)) end_one();
     for (const dev::Marathon::Job& job : driver_.marathon.due_checks(driver_.now)) check(job);
     if (one_in(300)) {
-      away_ = 1 + static_cast<int>(rng_.below(60));
+      outage_seconds_ = 1 + static_cast<int>(rng_.below(60));
       driver_.marathon.take_events();
     } else if (one_in(20)) {
       driver_.marathon.take_events();  // lost
     } else {
-      watcher_->hear_events();
+      watcher_->process_events();
     }
-    if (now_ % 60 == 0) watcher_->hear_all(false);
-    if (now_ % 5 == 0) watcher_->look_at_pending();
-    judge();
+    if (now_ % 60 == 0) watcher_->refresh_all(false);
+    if (now_ % 5 == 0) watcher_->refresh_pending();
+    check_invariants();
   }
 
  private:
   static constexpr int kSettled = 75;
   struct Instance {
-    bool well = true;
+    bool healthy = true;
     int began = 0;
-    bool passed = false;  // a check, whoever led then
+    bool passed = false;  // has passed a check under any leader
     int passed_at = 0;    // for the first time since the last failure
     int failed_at = 0;    // of the failure that no success has followed; 0: there is none
-    std::string verdict = "nothing";
+    std::string health = "nothing";
   };
 
   bool one_in(std::uint64_t times) { return rng_.below(times) == 0; }
@@ -135,7 +135,7 @@ class Hour {
   void start(const std::string& app) {
     std::string number = std::to_string(100'000 + made_++);
     const std::string task = driver_.run(app, 1, "4a8baa1c-e5f3-41f1-a6b8-02fc00" + number);
-    instances_[task] = {.well = !one_in(10), .began = now_};
+    instances_[task] = {.healthy = !one_in(10), .began = now_};
   }
   void end_one() {
     if (instances_.size() < 5) return;
@@ -148,8 +148,9 @@ class Hour {
   void check(const dev::Marathon::Job& job) {
     Instance& instance = instances_.at(job.task_id);
     driver_.marathon.record_result(
-        job, instance.well ? std::nullopt : std::optional{std::string{"no answer"}}, driver_.now);
-    if (instance.well) {
+        job, instance.healthy ? std::nullopt : std::optional{std::string{"no answer"}},
+        driver_.now);
+    if (instance.healthy) {
       if (!instance.passed || instance.failed_at != 0) instance.passed_at = now_;
       instance.passed = true;
       instance.failed_at = 0;
@@ -157,21 +158,21 @@ class Hour {
       instance.failed_at = now_;
     }
   }
-  /// Half of the times it is another leader that comes back.
-  void be_away() {
-    judge();
-    if (--away_ > 0) return;
+  /// Half of the outages end with a new leader.
+  void continue_outage() {
+    check_invariants();
+    if (--outage_seconds_ > 0) return;
     if (one_in(2)) driver_.marathon.discard_results(driver_.now);
-    back_ = now_;
-    watcher_->hear_all(true);
+    recovered_at_ = now_;
+    watcher_->refresh_all(true);
   }
-  void judge() {
+  void check_invariants() {
     // Events get lost; then all is read again within a minute.
-    const bool settled = away_ == 0 && now_ - back_ > kSettled;
+    const bool settled = outage_seconds_ == 0 && now_ - recovered_at_ > kSettled;
     for (auto& [task, instance] : instances_) {
-      const std::string before = std::exchange(instance.verdict, watcher_->says(task));
-      const bool was_out = is_out(before);
-      const bool out = is_out(instance.verdict);
+      const std::string before = std::exchange(instance.health, watcher_->health_of(task));
+      const bool was_out = is_excluded(before);
+      const bool out = is_excluded(instance.health);
       const bool good = instance.passed && instance.failed_at == 0;
       const int since = good ? instance.passed_at : std::max(instance.failed_at, instance.began);
       const bool must_be_in = good && (!was_out || (settled && now_ - since > kSettled));
@@ -188,8 +189,8 @@ class Hour {
   std::map<std::string, Instance> instances_;
   int made_ = 0;
   int now_ = 0;
-  int away_ = 0;
-  int back_ = 0;  // when it was away last
+  int outage_seconds_ = 0;
+  int recovered_at_ = 0;  // end of the last outage
 };
 
 constexpr const char* kChecked = R"({"id": "/shop/web", "cmd": "x", "instances": 2,
@@ -203,44 +204,44 @@ TEST_CASE("an instance of the emulated Marathon waits, serves, fails, and outliv
   driver.add(kChecked);
   const std::string old = driver.run("/shop/web", 1);
   Watcher watcher{driver};
-  CHECK(watcher.says(old) == "nothing");  // it may have served for days
+  CHECK(watcher.health_of(old) == "nothing");  // it may have served for days
 
   driver.advance(1);
   const std::string task = driver.run("/shop/web", 1, "4a8baa1c-e5f3-41f1-a6b8-02fc00000002");
-  watcher.hear_events();
-  CHECK(watcher.says(task) == "pending");
+  watcher.process_events();
+  CHECK(watcher.health_of(task) == "pending");
   const dev::Marathon::Job job{.app_id = "/shop/web", .task_id = task, .check = 0};
   driver.advance(5);
   driver.marathon.record_result(job, "503 Service Unavailable", driver.now);  // in the grace period
-  watcher.hear_events();
-  CHECK(watcher.says(task) == "pending");
+  watcher.process_events();
+  CHECK(watcher.health_of(task) == "pending");
   driver.advance(1);
   driver.marathon.record_result(job, std::nullopt, driver.now);
-  watcher.hear_events();
-  CHECK(watcher.says(task) == "healthy");
+  watcher.process_events();
+  CHECK(watcher.health_of(task) == "healthy");
   driver.advance(20);
   driver.marathon.record_result(job, "no answer", driver.now);
-  watcher.hear_events();
-  CHECK(watcher.says(task) == "unhealthy");
+  watcher.process_events();
+  CHECK(watcher.health_of(task) == "unhealthy");
 
   driver.marathon.discard_results(driver.now);
-  watcher.hear_all(true);
-  CHECK(watcher.says(task) == "unhealthy");
-  CHECK(watcher.says(old) == "nothing");
+  watcher.refresh_all(true);
+  CHECK(watcher.health_of(task) == "unhealthy");
+  CHECK(watcher.health_of(old) == "nothing");
   driver.advance(5);
   driver.marathon.record_result(job, std::nullopt, driver.now);
-  watcher.hear_events();
-  CHECK(watcher.says(task) == "healthy");
+  watcher.process_events();
+  CHECK(watcher.health_of(task) == "healthy");
 
   driver.update(task, dev::MesosState::killed);
-  watcher.hear_events();
-  CHECK(watcher.says(task) == "nothing");
+  watcher.process_events();
+  CHECK(watcher.health_of(task) == "nothing");
 }
 
-TEST_CASE("in an hour of restarts and lost events no instance goes out whose checks pass") {
+TEST_CASE("in an hour of restarts and lost events no healthy instance is excluded") {
   muster::testing::for_each_seed(3, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
-    Hour hour{seed};
-    for (int i = 0; i < 3600; ++i) hour.second();
+    Simulation simulation{seed};
+    for (int i = 0; i < 3600; ++i) simulation.second();
   });
 }

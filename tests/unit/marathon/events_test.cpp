@@ -15,7 +15,7 @@ namespace {
 
 using Lines = std::vector<std::string>;
 
-/// Each event as `type|data`, the stream fed in pieces of at most `piece` octets.
+/// Returns each event as `type|data`. Feeds the stream in pieces of at most `piece` bytes.
 Lines decode(std::string_view stream, std::size_t piece, SseDecoder decoder = SseDecoder{}) {
   Lines out;
   for (std::size_t at = 0; at < stream.size(); at += piece) {
@@ -37,7 +37,7 @@ std::string shown(const Hint& hint) {
 
 TEST_SUITE_BEGIN("marathon/core/events");
 
-TEST_CASE("events are taken apart, however the stream is cut") {
+TEST_CASE("events are parsed wherever the stream is split") {
   struct Row {
     const char* stream;
     Lines events;
@@ -51,7 +51,7 @@ TEST_CASE("events are taken apart, however the stream is cut") {
       {"event:a\r\ndata:1\r\ndata: 2\r\n\r\n", {"a|1\n2"}},
       {"event: a\r\n\r\ndata: 1\r\n\r\n", {"|1"}},
       {": a comment\r\nid: 7\r\nretry: 1\r\nevent: a\r\ndata: 1\r\n\r\n", {"a|1"}},
-      {"event: a\r\ndata: 1\r\n", {}},  // not whole yet
+      {"event: a\r\ndata: 1\r\n", {}},  // incomplete
       {"event: a\r\ndata\r\n\r\n", {"a|"}},
       {"nonsense\r\n\r\n", {}},
       {"", {}},
@@ -62,7 +62,7 @@ TEST_CASE("events are taken apart, however the stream is cut") {
   }
 }
 
-TEST_CASE("an event that is too long costs itself alone, and no memory") {
+TEST_CASE("an oversized event is dropped without being buffered") {
   const std::string stream = "event: a\r\ndata: " + std::string(100, 'x') + "\r\n\r\n" +
                              "event: b\r\ndata: " + std::string(20, 'y') + "\r\n\r\n" +
                              "event: c\r\ndata: 12345678901\r\ndata: 1234567890\r\n\r\n";
@@ -96,7 +96,7 @@ TEST_CASE("any stream gives the same events in any pieces") {
   });
 }
 
-TEST_CASE("an event names the apps that are to be read again, in the spelling of each version") {
+TEST_CASE("an event lists the apps to refresh, in every version's format") {
   struct Row {
     SseEvent event;
     const char* hint;
@@ -133,7 +133,7 @@ TEST_CASE("an event names the apps that are to be read again, in the spelling of
   }
 }
 
-TEST_CASE("a deployment of very many apps is one of all") {
+TEST_CASE("a deployment of very many apps refreshes all apps") {
   std::string steps;
   for (int i = 0; i < 200; ++i)
     steps += (i > 0 ? "," : "") + (R"({"app":"/a)" + std::to_string(i)) + "\"}";

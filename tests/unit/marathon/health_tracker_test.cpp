@@ -16,7 +16,7 @@ namespace {
 
 const FrameworkId kMarathon{"F"};
 
-/// Times are seconds, as they stand in the verdicts.
+/// Times are in seconds, as in CheckedTask.
 CheckResult passed(std::int64_t first, std::int64_t last = 0, std::int64_t failure = 0) {
   return {first * 1000, (last == 0 ? first : last) * 1000, failure * 1000, false, {}};
 }
@@ -35,17 +35,17 @@ App app(const std::string& id, std::vector<AppTask> tasks) {
   return out;
 }
 
-/// `task health since cause` of each, then who is gone, then apps.
-std::string shown(const MarathonUpdate& news) {
-  std::string out = news.snapshot ? "all:" : "";
-  for (const CheckedTask& each : news.tasks) {
+/// Formats `task health since cause` for each task, then the removed tasks, then the apps.
+std::string shown(const MarathonUpdate& update) {
+  std::string out = update.snapshot ? "all:" : "";
+  for (const CheckedTask& each : update.tasks) {
     CHECK(each.key.framework == kMarathon);
     out += " " + each.key.task.str() + "=" + std::string{to_string(each.health)} + "@" +
            std::to_string(each.since_seconds) + each.cause;
   }
-  for (const TaskKey& key : news.tasks_gone) out += " -" + key.task.str();
-  for (const MarathonApp& each : news.apps) out += " " + each.id;
-  for (const std::string& id : news.apps_gone) out += " -" + id;
+  for (const TaskKey& key : update.tasks_gone) out += " -" + key.task.str();
+  for (const MarathonApp& each : update.apps) out += " " + each.id;
+  for (const std::string& id : update.apps_gone) out += " -" + id;
   return out;
 }
 
@@ -53,7 +53,7 @@ std::string shown(const MarathonUpdate& news) {
 
 TEST_SUITE_BEGIN("marathon/core/health_tracker");
 
-TEST_CASE("the first reading tells what checks say, and takes out nothing that has no result") {
+TEST_CASE("the first response reports check results and excludes no task without a result") {
   HealthTracker tracker{kMarathon, {}};
   App unchecked = app("/plain", {task("p", 1, {failed(2)})});
   unchecked.checked = false;
@@ -67,7 +67,7 @@ TEST_CASE("the first reading tells what checks say, and takes out nothing that h
       app("/a", {task("good", 1, {passed(5, 9)}), task("bad", 1, {failed(9)}), task("none", 1)}))));
 }
 
-TEST_CASE("a task that starts while Marathon is followed is pending until its check answers") {
+TEST_CASE("a task that starts while Marathon is monitored is pending until its first result") {
   HealthTracker tracker{kMarathon, {}};
   tracker.apply_all({app("/a", {task("old", 10)})}, true);
   CHECK(shown(tracker.apply(app("/a", {task("old", 10), task("new", 20)}))) == " new=pending@20");
@@ -86,7 +86,7 @@ TEST_CASE("a task that was there but not running yet at the first reading is pen
   CHECK(is_empty(tracker.apply(app("/a", {task("t", 10)}))));
 }
 
-TEST_CASE("a failure takes a task out, and only a new result brings it back") {
+TEST_CASE("a failure excludes a task, and only a new result restores it") {
   HealthTracker tracker{kMarathon, {}};
   tracker.apply_all({app("/a", {task("t", 1, {passed(5)})})}, true);
   CHECK(shown(tracker.apply(app("/a", {task("t", 1, {failed(9, "500", 8)})}))) ==
@@ -107,12 +107,12 @@ TEST_CASE("a new leader without results leaves healthy, failing and pending task
   SUBCASE("after an interruption") {
     CHECK(shown(tracker.apply_all(lost, true)).empty());
     CHECK(is_empty(tracker.apply_all(lost, false)));
-    // It was not followed when they started, but from now on the new one is.
+    // Only tasks that start after the interruption are pending.
     CHECK(shown(tracker.apply(app("/a", {task("good", 1), task("bad", 1), task("new", 20),
                                          task("unseen", 30), task("next", 40)}))) ==
           " next=pending@40");
   }
-  SUBCASE("or with none, as seen by polls") {
+  SUBCASE("without an interruption, as when polling") {
     CHECK(shown(tracker.apply_all(lost, false)).empty());
     CHECK(shown(tracker.apply(app("/a", {task("good", 1), task("bad", 1),
                                          task("new", 20, {passed(50)})}))) == " new=healthy@50");
@@ -121,12 +121,12 @@ TEST_CASE("a new leader without results leaves healthy, failing and pending task
     CHECK(shown(tracker.apply_all({app("/a", {task("bad", 1), task("new", 20)})}, true)) ==
           " -new -good");
   }
-  SUBCASE("the same leader is followed on, and what started meanwhile is pending") {
+  SUBCASE("with the same leader, tasks that started meanwhile are pending") {
     std::vector<App> same = before;
     same.front().tasks.push_back(task("unseen", 30));
     CHECK(shown(tracker.apply_all(same, true)) == " unseen=pending@30");
   }
-  SUBCASE("a leader that had no result to be known by may be another one") {
+  SUBCASE("a leader without results cannot be identified and may have changed") {
     HealthTracker young{kMarathon, {}};
     young.apply_all({}, true);
     CHECK(shown(young.apply(app("/a", {task("new", 20)}))) == " new=pending@20 /a");
@@ -135,7 +135,7 @@ TEST_CASE("a new leader without results leaves healthy, failing and pending task
   }
 }
 
-TEST_CASE("what another node was told is gone on with") {
+TEST_CASE("the tracker resumes from another node's results") {
   const auto known = [](const char* id, Health health, std::int64_t since) {
     return CheckedTask{{kMarathon, TaskId{id}}, health, since, ""};
   };
@@ -146,12 +146,12 @@ TEST_CASE("what another node was told is gone on with") {
       known("over", Health::unhealthy, 3),
       {{FrameworkId{"G"}, TaskId{"none"}}, Health::unhealthy, 3, ""}};
   HealthTracker tracker{kMarathon, before};
-  SUBCASE("the leader is another one: who was pending is let in") {
+  SUBCASE("pending tasks are admitted after a leader change") {
     CHECK(shown(tracker.apply_all(
               {app("/a", {task("bad", 1), task("good", 1), task("new", 20), task("none", 1)})},
               true)) == "all: bad=unhealthy@3 good=healthy@5 /a");
   }
-  SUBCASE("the leader is the same one") {
+  SUBCASE("the leader is unchanged") {
     CHECK(shown(tracker.apply_all(
               {app("/a", {task("bad", 1, {failed(30)}), task("good", 1, {passed(5, 31)}),
                           task("new", 20), task("none", 1)})},
@@ -159,7 +159,7 @@ TEST_CASE("what another node was told is gone on with") {
   }
 }
 
-TEST_CASE("of several checks all have to succeed") {
+TEST_CASE("all of a task's checks must pass") {
   HealthTracker tracker{kMarathon, {}};
   const auto two = [](std::vector<CheckResult> results, std::int64_t version = 0) {
     App out = app("/a", {task("t", 10, std::move(results))});
@@ -173,7 +173,7 @@ TEST_CASE("of several checks all have to succeed") {
   CHECK(is_empty(tracker.apply(two({passed(11)}))));
   CHECK(shown(tracker.apply(two({passed(11), passed(12)}))) == " t=healthy@12");
   CHECK(shown(tracker.apply(two({passed(11), failed(13)}))) == " t=unhealthy@13refused");
-  CHECK(is_empty(tracker.apply(two({passed(20)}))));  // the other one has not answered
+  CHECK(is_empty(tracker.apply(two({passed(20)}))));  // the other check has no result
   // An older version had one check, and is checked by that one.
   CHECK(shown(tracker.apply(two({passed(20)}, -1))) == " t=healthy@20");
 }
@@ -192,7 +192,7 @@ TEST_CASE("an app that gets a check keeps the instances it has") {
   CHECK(shown(tracker.apply(newer)) == " /b");
 }
 
-TEST_CASE("instances that an answer forgot, and the next one has again, serve on") {
+TEST_CASE("instances that are missing from one response keep receiving traffic") {
   HealthTracker tracker{kMarathon, {}};
   const std::vector<App> all{app("/a", {task("t", 10), task("u", 11, {passed(12)})})};
   tracker.apply_all(all, true);
@@ -200,7 +200,7 @@ TEST_CASE("instances that an answer forgot, and the next one has again, serve on
   CHECK(shown(tracker.apply_all(all, false)) == " u=healthy@12 /a");
 }
 
-TEST_CASE("an app that is gone takes its verdicts along") {
+TEST_CASE("removing an app removes its results") {
   HealthTracker tracker{kMarathon, {}};
   tracker.apply_all({app("/a", {task("t", 1, {failed(7)}), task("none", 1)})}, true);
   CHECK(is_empty(tracker.remove("/b")));
@@ -208,7 +208,7 @@ TEST_CASE("an app that is gone takes its verdicts along") {
   CHECK(tracker.checked() == 0);
 }
 
-TEST_CASE("what waits for its check is let in where nobody answers, and stays in") {
+TEST_CASE("pending tasks are admitted permanently while Marathon is unreachable") {
   HealthTracker tracker{kMarathon, {}};
   const App all = app("/a", {task("good", 1, {passed(5)}), task("bad", 1, {failed(7)})});
   tracker.apply_all({all}, true);
@@ -224,25 +224,25 @@ TEST_CASE("what waits for its check is let in where nobody answers, and stays in
   CHECK(is_empty(tracker.apply_all({with_new}, true)));
 }
 
-TEST_CASE("what an app declares is told when it changes") {
+TEST_CASE("a changed app definition is published") {
   HealthTracker tracker{kMarathon, {}};
   App one = app("/a", {});
   one.definition.labels = {{"HAPROXY_GROUP", "external"}};
   tracker.apply_all({one}, true);
   CHECK(is_empty(tracker.apply(one)));
   one.definition.service_ports = {*Port::from(10'000)};
-  const MarathonUpdate news = tracker.apply(one);
-  CHECK(news.apps == std::vector{one.definition});
+  const MarathonUpdate update = tracker.apply(one);
+  CHECK(update.apps == std::vector{one.definition});
 }
 
-// Whatever Marathon answers, its consumer has in the end what the last reading says, and no task
-// that was served without a verdict is taken out but by a failure.
-TEST_CASE("whatever is read, the news add up, and only failures take out what serves") {
+// For any sequence of responses, the consumer ends up with the state of the last one. Only a
+// failure excludes a task that received traffic without a result.
+TEST_CASE("updates add up to the last response, and only failures exclude serving tasks") {
   muster::testing::for_each_seed(200, [](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
     HealthTracker tracker{kMarathon, {}};
-    std::map<TaskId, Health> told;
+    std::map<TaskId, Health> published;
     std::int64_t now = 100;
     const auto random_app = [&rng, &now](std::uint64_t name) {
       std::vector<AppTask> tasks;
@@ -259,21 +259,21 @@ TEST_CASE("whatever is read, the news add up, and only failures take out what se
       out.checked = rng.below(5) > 0;
       return out;
     };
-    const auto hear = [&told](const MarathonUpdate& news, const std::vector<App>& apps) {
-      if (news.snapshot) told.clear();
-      for (const CheckedTask& each : news.tasks) {
-        const auto before = told.find(each.key.task);
-        const bool served = before != told.end() && before->second == Health::healthy;
+    const auto consume = [&published](const MarathonUpdate& update, const std::vector<App>& apps) {
+      if (update.snapshot) published.clear();
+      for (const CheckedTask& each : update.tasks) {
+        const auto before = published.find(each.key.task);
+        const bool served = before != published.end() && before->second == Health::healthy;
         CHECK_FALSE((served && each.health == Health::pending));
-        told.insert_or_assign(each.key.task, each.health);
+        published.insert_or_assign(each.key.task, each.health);
       }
-      for (const TaskKey& key : news.tasks_gone) CHECK(told.erase(key.task) == 1);
+      for (const TaskKey& key : update.tasks_gone) CHECK(published.erase(key.task) == 1);
       for (const App& app : apps) {
         for (const AppTask& task : app.tasks) {
-          const auto verdict = told.find(task.id);
+          const auto entry = published.find(task.id);
           const bool fails = !task.results.empty() && task.results.back().failing;
-          if (app.checked && fails) CHECK(verdict->second == Health::unhealthy);
-          if (!app.checked) CHECK(verdict == told.end());
+          if (app.checked && fails) CHECK(entry->second == Health::unhealthy);
+          if (!app.checked) CHECK(entry == published.end());
         }
       }
     };
@@ -283,14 +283,14 @@ TEST_CASE("whatever is read, the news add up, and only failures take out what se
         std::vector<App> all;
         all.reserve(3);
         for (std::uint64_t i = 0; i < 3; ++i) all.push_back(random_app(i));
-        hear(tracker.apply_all(all, rng.below(2) == 0), all);
+        consume(tracker.apply_all(all, rng.below(2) == 0), all);
       } else if (rng.below(6) == 0) {
-        hear(tracker.remove("/" + std::to_string(name)), {});
+        consume(tracker.remove("/" + std::to_string(name)), {});
       } else {
         const App one = random_app(name);
-        hear(tracker.apply(one), {one});
+        consume(tracker.apply(one), {one});
       }
-      CHECK(told.size() == tracker.checked());
+      CHECK(published.size() == tracker.checked());
     }
   });
 }

@@ -21,13 +21,13 @@
 
 namespace muster::marathon::testing {
 
-inline std::string answer(std::string_view status, std::string_view body,
-                          std::string_view headers = {}) {
+inline std::string http_response(std::string_view status, std::string_view body,
+                                 std::string_view headers = {}) {
   return "HTTP/1.1 " + std::string{status} + "\r\nContent-Length: " + std::to_string(body.size()) +
          "\r\n" + std::string{headers} + "\r\n" + std::string{body};
 }
 
-/// A Marathon on loopback that says byte for byte what the test wants.
+/// A fake Marathon on loopback, whose responses a test can override byte for byte.
 class MarathonServer {
  public:
   explicit MarathonServer(boost::asio::io_context& context)
@@ -42,32 +42,33 @@ class MarathonServer {
 
   std::string info = R"({"frameworkId":"F","version":"1.8.222","elected":true})";
   std::map<std::string, std::string> apps;  // id → the app's JSON
-  /// What is said instead to a question for this target; "": nothing, until the client leaves.
-  std::function<std::optional<std::string>(const std::string& target)> instead;
+  /// Returns the raw response for a request target, or nullopt for the default response. An empty
+  /// string makes the server hang until the client disconnects.
+  std::function<std::optional<std::string>(const std::string& target)> override_response;
   std::string prefix;  // of all paths; other requests get a 404
   std::vector<std::string> requests;
-  std::size_t streams = 0;  // that are open
+  std::size_t streams = 0;  // number of open event streams
 
-  /// How many questions there were whose target begins so.
-  std::size_t asked(std::string_view target) const {
+  /// Counts the GET requests whose target starts with `target`.
+  std::size_t request_count(std::string_view target) const {
     std::size_t count = 0;
     for (const std::string& request : requests) {
       if (request.starts_with("GET " + std::string{target})) ++count;
     }
     return count;
   }
-  /// Sends to all who follow the events.
-  void say(const std::string& text) {
-    said_ += text;
-    more_.cancel();
+  /// Sends raw text on the event stream. With several open streams, only one receives it.
+  void send_to_stream(const std::string& text) {
+    unsent_ += text;
+    wakeup_.cancel();
   }
   void event(const std::string& type, const std::string& app) {
-    say("event: " + type + "\r\ndata: {\"appId\":\"" + app + "\"}\r\n\r\n");
+    send_to_stream("event: " + type + "\r\ndata: {\"appId\":\"" + app + "\"}\r\n\r\n");
   }
   /// Ends all event streams.
-  void cut() {
-    ++cuts_;
-    more_.cancel();
+  void close_streams() {
+    ++generation_;
+    wakeup_.cancel();
   }
 
   void stop() {
@@ -94,55 +95,56 @@ class MarathonServer {
     requests.push_back(text);
     std::string target = text.substr(4, text.find(' ', 4) - 4);
     target = target.starts_with(prefix) ? target.substr(prefix.size()) : "/v2/apps/outside-prefix";
-    const std::optional<std::string> other = instead ? instead(target) : std::nullopt;
-    if (other && other->empty()) {
-      char octet = 0;
-      co_await socket.async_read_some(boost::asio::buffer(&octet, 1), kToken);
-    } else if (!other && target.starts_with("/v2/events")) {
+    const std::optional<std::string> custom =
+        override_response ? override_response(target) : std::nullopt;
+    if (custom && custom->empty()) {
+      char byte = 0;
+      co_await socket.async_read_some(boost::asio::buffer(&byte, 1), kToken);
+    } else if (!custom && target.starts_with("/v2/events")) {
       co_await stream(socket);
     } else {
-      const std::string said = other ? *other : told(target);
-      co_await boost::asio::async_write(socket, boost::asio::buffer(said), kToken);
+      const std::string response = custom ? *custom : default_response(target);
+      co_await boost::asio::async_write(socket, boost::asio::buffer(response), kToken);
     }
   }
 
-  /// As Jetty has it: neither a length nor chunks, and one's own event at once.
+  /// Streams as Jetty does, without Content-Length or chunks. Starts with event_stream_attached.
   boost::asio::awaitable<void> stream(Socket& socket) {
-    std::string more =
+    std::string text =
         "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream;charset=UTF-8\r\nConnection: "
         "close\r\n\r\n\r\nevent: event_stream_attached\r\ndata: {}\r\n\r\n";
-    const unsigned cuts = cuts_;
+    const unsigned generation = generation_;
     ++streams;
     for (;;) {
       const auto [error, written] =
-          co_await boost::asio::async_write(socket, boost::asio::buffer(more), kToken);
+          co_await boost::asio::async_write(socket, boost::asio::buffer(text), kToken);
       if (error) break;
-      if (said_.empty()) co_await more_.async_wait(kToken);
-      if (cuts != cuts_) break;
-      more = std::exchange(said_, {});
+      if (unsent_.empty()) co_await wakeup_.async_wait(kToken);
+      if (generation != generation_) break;
+      text = std::exchange(unsent_, {});
     }
     --streams;
   }
 
-  std::string told(const std::string& target) const {
+  std::string default_response(const std::string& target) const {
     const std::string path = target.substr(0, target.find('?'));
-    if (path == "/v2/info") return answer("200 OK", info);
+    if (path == "/v2/info") return http_response("200 OK", info);
     if (path == "/v2/apps") {
       std::string all;
       for (const auto& [id, app] : apps) all += (all.empty() ? "" : ",") + app;
-      return answer("200 OK", "{\"apps\":[" + all + "]}");
+      return http_response("200 OK", "{\"apps\":[" + all + "]}");
     }
     const std::string id = path.substr(std::string_view{"/v2/apps"}.size());
     const auto app = apps.find(id);
-    if (app != apps.end()) return answer("200 OK", "{\"app\":" + app->second + "}");
-    return answer("404 Not Found", "{\"message\":\"App '" + id + "' does not exist\"}");
+    if (app != apps.end()) return http_response("200 OK", "{\"app\":" + app->second + "}");
+    return http_response("404 Not Found", "{\"message\":\"App '" + id + "' does not exist\"}");
   }
 
   boost::asio::ip::tcp::acceptor acceptor_;
-  boost::asio::steady_timer more_{acceptor_.get_executor(),
-                                  boost::asio::steady_timer::time_point::max()};
-  std::string said_;
-  unsigned cuts_ = 0;
+  boost::asio::steady_timer wakeup_{acceptor_.get_executor(),
+                                    boost::asio::steady_timer::time_point::max()};
+  std::string unsent_;
+  unsigned generation_ = 0;
   TaskGroup group_;
 };
 

@@ -14,7 +14,7 @@
 #include "marathon/core/hints.hpp"
 #include "tests/support/skip.hpp"
 
-// What real Marathons said, where MUSTER_FIXTURES names a folder of recordings.
+// Responses of real Marathon servers, from the directory in MUSTER_FIXTURES.
 
 using namespace muster;
 using namespace muster::marathon;
@@ -100,7 +100,7 @@ std::set<std::string> apps_named(const std::string& stream) {
 
 TEST_SUITE_BEGIN("marathon/recordings");
 
-TEST_CASE("every recorded app is read without a complaint") {
+TEST_CASE("every recorded app is parsed without problems") {
   if (skip_without_recordings()) return;
   std::size_t apps = 0;
   std::size_t tasks = 0;
@@ -121,11 +121,11 @@ TEST_CASE("every recorded app is read without a complaint") {
   CHECK(tasks > 20);
 }
 
-TEST_CASE("where there is no result yet nothing is said, whatever the version") {
+TEST_CASE("a task without a result has no reported health, in every version") {
   if (skip_without_recordings()) return;
   const fs::path under = recordings() / "issue-recordings";
   CHECK(verdicts_of({app_with(read(under / "health-results-null-0.8.json"))}).empty());
-  // Staged and not running yet: it is not served before its check answers.
+  // A staged task receives no traffic before its first result.
   const App staged = app_with(read(under / "task-staged-no-health-field-1.1.json"));
   REQUIRE(staged.tasks.size() == 1);
   CHECK_FALSE(staged.tasks.front().started);
@@ -140,7 +140,7 @@ TEST_CASE("an old failure does not make a healthy task unhealthy") {
         Health::healthy);
 }
 
-TEST_CASE("what Mesos checks is not told as Marathon's verdict") {
+TEST_CASE("results of Mesos's checks are not reported as Marathon's") {
   if (skip_without_recordings()) return;
   const std::vector<App> apps =
       apps_of(recordings() / "mesosphere-dcos-docs-site" / "app-show.json");
@@ -175,7 +175,7 @@ TEST_CASE("service ports are found in the form of every version") {
   }
 }
 
-TEST_CASE("recorded streams are taken apart, in whatever pieces they come") {
+TEST_CASE("recorded streams are parsed in pieces of any size") {
   if (skip_without_recordings()) return;
   for (const fs::path& path : files(".sse")) {
     const std::string name = path.string();
@@ -199,7 +199,7 @@ TEST_CASE("heartbeats and CR LF change nothing in a rolling upgrade") {
   CHECK(apps_named(sent) == std::set<std::string>{"/zdd/base-min-over"});
 }
 
-TEST_CASE("the stream of an app's whole life names that app") {
+TEST_CASE("the events of an app's whole lifecycle refer to that app") {
   if (skip_without_recordings()) return;
   CHECK(apps_named(read(recordings() / "GalacticFog-gestalt-dcos" / "deploy-run-delete.sse")) ==
         std::set<std::string>{"/test-container"});

@@ -13,10 +13,10 @@ TimePoint at(int milliseconds) {
   return TimePoint{} + std::chrono::hours{1} + Duration{milliseconds};
 }
 
-/// How often something is asked until `end`, each question taking `takes`, while `events` come.
+/// Counts the requests until `end` while `events` arrive. Each request lasts for `takes`.
 template <class Events>
-int questions(RefreshQueue& queue, int end, int takes, Events events) {
-  int asked = 0;
+int count_requests(RefreshQueue& queue, int end, int takes, Events events) {
+  int requests = 0;
   int busy_until = 0;
   for (int now = 0; now < end; ++now) {
     events(now);
@@ -24,16 +24,17 @@ int questions(RefreshQueue& queue, int end, int takes, Events events) {
     if (!next || next->due > at(now) || now < busy_until) continue;
     queue.start(next->app, at(now));
     busy_until = now + takes;
-    ++asked;
+    ++requests;
   }
-  return asked;
+  return requests;
 }
 
 }  // namespace
 
 TEST_SUITE_BEGIN("marathon/core/refresh_queue");
 
-TEST_CASE("an app is read at once after an event, and again after one that comes meanwhile") {
+TEST_CASE(
+    "an app is refreshed immediately after an event, and again if another arrives meanwhile") {
   RefreshQueue queue;
   CHECK_FALSE(queue.next().has_value());
   queue.add("/a", at(0));
@@ -49,14 +50,14 @@ TEST_CASE("an app is read at once after an event, and again after one that comes
   CHECK(queue.next()->app == "/b");
 }
 
-TEST_CASE("a burst of events costs few questions, and an event now and then is never late") {
+TEST_CASE("a burst of events causes few requests, and occasional events are not delayed") {
   RefreshQueue burst;
-  CHECK(questions(burst, 2000, 3, [&](int now) {
+  CHECK(count_requests(burst, 2000, 3, [&](int now) {
           for (int i = 0; i < 50; ++i) burst.add("/a", at(now));
         }) < 12);
   RefreshQueue now_and_then;
   int late = 0;
-  CHECK(questions(now_and_then, 5000, 3, [&](int now) {
+  CHECK(count_requests(now_and_then, 5000, 3, [&](int now) {
           if (now % 100 == 0) now_and_then.add("/a", at(now));
           const auto next = now_and_then.next();
           if (next && next->due > at(now) + Duration{50}) ++late;
@@ -64,10 +65,10 @@ TEST_CASE("a burst of events costs few questions, and an event now and then is n
   CHECK(late == 0);
 }
 
-TEST_CASE("where many apps are due all are read at once, however many events there are") {
+TEST_CASE("one full refresh replaces the requests for many due apps") {
   RefreshQueue queue;
   int made = 0;
-  CHECK(questions(queue, 1000, 3, [&](int now) {
+  CHECK(count_requests(queue, 1000, 3, [&](int now) {
           for (int i = 0; i < 100; ++i) queue.add("/" + std::to_string(made++), at(now));
         }) < 200);
   RefreshQueue second;
@@ -82,14 +83,14 @@ TEST_CASE("where many apps are due all are read at once, however many events the
   CHECK_FALSE(second.next().has_value());
 }
 
-TEST_CASE("a server that needs long to tell all of it is asked for all less often") {
+TEST_CASE("a slow server receives fewer full refreshes") {
   RefreshQueue queue;
   queue.add_all(at(0));
   queue.start("", at(0));
   queue.record_list_duration(Duration{500});
   queue.add_all(at(500));
   CHECK(queue.next()->due == at(5000));
-  queue.add("/a", at(600));  // one app is not held up by that
+  queue.add("/a", at(600));  // a single app is not delayed
   CHECK(queue.next()->app == "/a");
 }
 

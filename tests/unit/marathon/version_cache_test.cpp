@@ -36,7 +36,7 @@ Hint deployed(const char* version) {
 
 TEST_SUITE_BEGIN("marathon/core/version_cache");
 
-TEST_CASE("what happens to instances of a version that was read is Mesos's to say") {
+TEST_CASE("instance events of a cached version need no refresh") {
   const VersionCache settled = read("");
   struct Row {
     const char* type;
@@ -53,14 +53,14 @@ TEST_CASE("what happens to instances of a version that was read is Mesos's to sa
   }
 }
 
-TEST_CASE("a deployment is news unless its very version was read") {
+TEST_CASE("a deployment needs a refresh unless its exact version is cached") {
   const VersionCache settled = read("");
   CHECK(settled.covers("/a", deployed(kRead)));
   CHECK_FALSE(settled.covers("/a", deployed(kOld)));  // by the clock of the next leader
   CHECK_FALSE(settled.covers("/a", deployed(kNew)));
 }
 
-TEST_CASE("all else is news, and so is everything of an app that Marathon checks") {
+TEST_CASE("other events need a refresh, as do all events of an app with Marathon checks") {
   const VersionCache settled = read("");
   for (const char* type :
        {"app_terminated_event", "health_status_changed_event", "failed_health_check_event"}) {
@@ -72,7 +72,7 @@ TEST_CASE("all else is news, and so is everything of an app that Marathon checks
   CHECK(by_mesos.covers("/a", deployed(kRead)));
 }
 
-TEST_CASE("an app that gets checks is no longer settled") {
+TEST_CASE("an app that gains checks leaves the cache") {
   VersionCache settled = read("");
   settled.update("/a", read(R"(,"healthChecks":[{"protocol":"TCP"}])"));
   CHECK_FALSE(settled.covers("/a", deployed(kRead)));

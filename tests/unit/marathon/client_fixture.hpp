@@ -20,20 +20,21 @@
 
 namespace muster::marathon::testing {
 
-enum class Says { nothing, yes, no };
+enum class CheckOutcome { none, passed, failed };
 
-/// An app `/name` with one task `name` that has an HTTP check. `leader` tells results of one leader
-/// from those of the next.
-inline std::string app_text(const std::string& name, Says says, int staged = 10, int leader = 1) {
+/// Returns the JSON of an app `/name` with one task `name` that has an HTTP check. `leader` shifts
+/// the result's timestamp, which distinguishes the results of successive leaders.
+inline std::string app_text(const std::string& name, CheckOutcome outcome, int staged = 10,
+                            int leader = 1) {
   const auto at = [](int second) {
     return "\"2019-01-01T00:0" + std::to_string(second / 60) + ":" +
            std::to_string(100 + second % 60).substr(1) + ".000Z\"";
   };
   const std::string when = at(100 + leader);
   std::string result;
-  if (says == Says::yes) {
+  if (outcome == CheckOutcome::passed) {
     result = R"({"alive":true,"firstSuccess":)" + when + R"(,"lastSuccess":)" + when + "}";
-  } else if (says == Says::no) {
+  } else if (outcome == CheckOutcome::failed) {
     result = R"({"alive":false,"lastFailure":)" + when + R"(,"lastFailureCause":"refused"})";
   }
   return R"({"id":"/)" + name +
@@ -42,10 +43,10 @@ inline std::string app_text(const std::string& name, Says says, int staged = 10,
          R"(,"healthCheckResults":[)" + result + "]}]}";
 }
 
-/// A Client with its Marathons on one io_context, and what a consumer of its news has.
-class Followed {
+/// A Client and its fake servers on one io_context, with the state that its updates produce.
+class ClientFixture {
  public:
-  explicit Followed(std::size_t count = 1) {
+  explicit ClientFixture(std::size_t count = 1) {
     for (std::size_t i = 0; i < count; ++i) {
       servers.push_back(std::make_unique<MarathonServer>(context));
     }
@@ -55,7 +56,7 @@ class Followed {
     options.denied_max = Duration{200};
     options.poll_interval = Duration{5};
   }
-  ~Followed() {
+  ~ClientFixture() {
     bool joined = false;
     boost::asio::co_spawn(context, stop_all(), [&](std::exception_ptr failure) {
       joined = true;
@@ -65,16 +66,16 @@ class Followed {
     workers.join();
   }
 
-  /// With all servers in the list, unless the test has put others there.
+  /// Starts the client. Uses all servers unless the test has set `options.urls`.
   void start(bool active = true) {
     if (options.urls.empty()) {
       for (const auto& each : servers) options.urls.push_back(*http::Url::parse(each->url()));
     }
     client = std::make_unique<Client>(
         context.get_executor(), workers, options, registry,
-        [this](const MarathonUpdate& news) { hear(news); },
+        [this](const MarathonUpdate& update) { apply(update); },
         [this](const FrameworkId& framework) {
-          asked_for.push_back(framework.str());
+          queried_frameworks.push_back(framework.str());
           return known;
         },
         [this](const std::vector<TaskId>& tasks) {
@@ -104,20 +105,20 @@ class Followed {
       context.run_one_for(std::chrono::milliseconds{5});
     }
   }
-  /// Until the verdicts are these: `task=health` each.
-  bool comes_to(const std::string& wanted) {
-    const bool there = until([&] { return shown() == wanted; });
-    CHECK(shown() == wanted);
-    return there;
+  /// Runs until health_summary() equals `wanted`, a list of `task=health`.
+  bool wait_for_health(const std::string& wanted) {
+    const bool reached = until([&] { return health_summary() == wanted; });
+    CHECK(health_summary() == wanted);
+    return reached;
   }
-  std::string shown() const {
+  std::string health_summary() const {
     std::string out;
-    for (const auto& [key, task] : verdicts) {
+    for (const auto& [key, task] : results) {
       out += (out.empty() ? "" : " ") + key.task.str() + "=" + std::string{to_string(task.health)};
     }
     return out;
   }
-  bool counts(const std::string& line) const {
+  bool has_metric(const std::string& line) const {
     return prometheus::TextSerializer{}.Serialize(registry.Collect()).find(line + "\n") !=
            std::string::npos;
   }
@@ -128,32 +129,32 @@ class Followed {
   ClientOptions options;
   std::vector<std::unique_ptr<MarathonServer>> servers;
   std::vector<CheckedTask> known;
-  std::vector<std::string> asked_for;
-  std::map<TaskKey, CheckedTask> verdicts;
+  std::vector<std::string> queried_frameworks;
+  std::map<TaskKey, CheckedTask> results;
   std::map<std::string, MarathonApp> apps;
   FrameworkId framework_in_mesos;
   MarathonConnection connection;
   std::size_t snapshots = 0;
-  std::size_t news_heard = 0;
+  std::size_t updates = 0;
   std::unique_ptr<Client> client;
   TaskGroup group{context.get_executor()};
 
  private:
-  void hear(const MarathonUpdate& news) {
-    if (news.connection) {
-      connection = *news.connection;
+  void apply(const MarathonUpdate& update) {
+    if (update.connection) {
+      connection = *update.connection;
       return;
     }
-    ++news_heard;
-    if (news.snapshot) {
+    ++updates;
+    if (update.snapshot) {
       ++snapshots;
-      std::erase_if(verdicts,
-                    [&](const auto& entry) { return entry.first.framework == news.framework; });
+      std::erase_if(results,
+                    [&](const auto& entry) { return entry.first.framework == update.framework; });
     }
-    for (const CheckedTask& task : news.tasks) verdicts.insert_or_assign(task.key, task);
-    for (const TaskKey& key : news.tasks_gone) verdicts.erase(key);
-    for (const MarathonApp& app : news.apps) apps.insert_or_assign(app.id, app);
-    for (const std::string& id : news.apps_gone) apps.erase(id);
+    for (const CheckedTask& task : update.tasks) results.insert_or_assign(task.key, task);
+    for (const TaskKey& key : update.tasks_gone) results.erase(key);
+    for (const MarathonApp& app : update.apps) apps.insert_or_assign(app.id, app);
+    for (const std::string& id : update.apps_gone) apps.erase(id);
   }
   boost::asio::awaitable<void> stop_all() {
     group.stop();
