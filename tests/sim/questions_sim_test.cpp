@@ -14,33 +14,33 @@ using sim::NetworkOptions;
 
 namespace {
 
-std::vector<Cluster::Index> others_than(const Cluster& cluster, Cluster::Index self) {
+std::vector<Cluster::Index> all_except(const Cluster& cluster, Cluster::Index self) {
   std::vector<Cluster::Index> all(cluster.size());
   std::iota(all.begin(), all.end(), Cluster::Index{0});
   std::erase(all, self);
   return all;
 }
 
-/// Returns an answer of the given size that repeats the node's number.
-std::string text_of(Cluster::Index node, std::size_t bytes) {
+/// Returns a response of the given size that repeats the node's number.
+std::string response_text(Cluster::Index node, std::size_t bytes) {
   std::string text;
   while (text.size() < bytes) text += std::to_string(node) + ' ';
   text.resize(bytes);
   return text;
 }
 
-std::size_t count_results(const Cluster& cluster, Heard what) {
+std::size_t count_results(const Cluster& cluster, Heard result) {
   const auto& outcomes = cluster.node(0).outcomes;
   REQUIRE(outcomes.size() == 1);
   return static_cast<std::size_t>(
-      std::ranges::count(outcomes.front().answers, what, &NodeAnswer::heard));
+      std::ranges::count(outcomes.front().answers, result, &NodeAnswer::heard));
 }
 
 }  // namespace
 
 TEST_SUITE_BEGIN("gossip/sim");
 
-TEST_CASE("all nodes answer a query, short or long, with 10% packet loss") {
+TEST_CASE("short and long query responses arrive from all nodes despite 10% packet loss") {
   for (const std::size_t bytes : {std::size_t{0}, std::size_t{40}, std::size_t{60'000}}) {
     CAPTURE(bytes);
     NetworkOptions network;
@@ -49,21 +49,21 @@ TEST_CASE("all nodes answer a query, short or long, with 10% packet loss") {
     network.late_percent = 5;
     Cluster cluster{60, 5, network};
     std::size_t computed = 0;
-    cluster.answer = [&](Cluster::Index node, const std::string& question) {
-      CHECK(question == "which");
+    cluster.answer = [&](Cluster::Index node, const std::string& query) {
+      CHECK(query == "which");
       ++computed;
-      return std::optional{text_of(node, bytes)};
+      return std::optional{response_text(node, bytes)};
     };
     cluster.start_warm();
     cluster.run_for(1s);
-    REQUIRE(cluster.ask(0, others_than(cluster, 0), {"which", 64'000, 20s}));
-    const auto took =
+    REQUIRE(cluster.ask(0, all_except(cluster, 0), {"which", 64'000, 20s}));
+    const auto elapsed =
         cluster.run_until([&] { return !cluster.node(0).outcomes.empty(); }, Duration{20'000});
-    REQUIRE(took);
-    MESSAGE(bytes, " bytes from each of 59 nodes: ", took->count(), " ms");
+    REQUIRE(elapsed);
+    MESSAGE(bytes, " bytes from each of 59 nodes: ", elapsed->count(), " ms");
     CHECK(count_results(cluster, Heard::answer) == 59);
     for (const NodeAnswer& answer : cluster.node(0).outcomes.front().answers) {
-      CHECK(answer.text == text_of(*cluster.find(answer.node), bytes));
+      CHECK(answer.text == response_text(*cluster.find(answer.node), bytes));
     }
     CHECK(computed == 59);  // computed once per node, despite retries
     CHECK(cluster.false_deaths() == 0);
@@ -72,19 +72,19 @@ TEST_CASE("all nodes answer a query, short or long, with 10% packet loss") {
 }
 
 TEST_CASE(
-    "a query distinguishes silent nodes, unknown queries and oversized answers within its "
+    "a query distinguishes silent nodes, unknown queries and oversized responses within its "
     "timeout") {
   Cluster cluster{12, 6};
   cluster.answer = [](Cluster::Index node, const std::string&) -> std::optional<std::string> {
     if (node == 3) return std::nullopt;
-    return text_of(node, node == 4 ? 101 : 100);
+    return response_text(node, node == 4 ? 101 : 100);
   };
   cluster.start_warm();
   cluster.run_for(1s);
   cluster.unhealthy = {5, 6};
   cluster.cut([](Cluster::Index from, Cluster::Index to) { return from == 0 && to == 5; });
   cluster.pause(6, 1h);
-  REQUIRE(cluster.ask(0, others_than(cluster, 0), {"which", 100, 300ms}));
+  REQUIRE(cluster.ask(0, all_except(cluster, 0), {"which", 100, 300ms}));
   CHECK(cluster.run_until([&] { return !cluster.node(0).outcomes.empty(); }, 400ms));
   CHECK(count_results(cluster, Heard::answer) == 7);
   CHECK(count_results(cluster, Heard::silence) == 2);
@@ -106,7 +106,7 @@ TEST_CASE("a query above the concurrency limit is refused") {
   CHECK(cluster.node(0).outcomes.size() == kMaxAsked + 1);
 }
 
-TEST_CASE("a node that switches to another answer midway is not queried again") {
+TEST_CASE("a node that switches to another response midway is not queried again") {
   const NodeUid other{1, 2};
   const TimePoint now{1h};
   Asker asker{7};

@@ -10,7 +10,7 @@ TEST_CASE("shown_character reports the code point, length, safety and width") {
   struct Row {
     std::string_view text;
     char32_t code;
-    std::size_t octets;
+    std::size_t bytes;
     bool plain;
     unsigned columns;
   };
@@ -27,7 +27,7 @@ TEST_CASE("shown_character reports the code point, length, safety and width") {
     CAPTURE(row.text);
     const ShownCharacter found = shown_character(row.text);
     CHECK(found.code == row.code);
-    CHECK(found.octets == row.octets);
+    CHECK(found.octets == row.bytes);
     CHECK(found.plain == row.plain);
     CHECK(found.columns == row.columns);
   }

@@ -45,28 +45,28 @@ TEST_CASE("any node can undo a drain, even if its clock is behind") {
   follower.clock_error = -1h;
   publisher.cluster.lead();
   publisher.snapshot({task});
-  follower.hear(publisher.cluster.take_writes());
+  follower.receive(publisher.cluster.take_writes());
   publisher.drain("web");
   const auto drain = publisher.cluster.take_own().writes;
-  follower.hear(drain);
+  follower.receive(drain);
   CHECK(follower.state_of(task) == "drained");
   follower.drain("web", false);
   const auto undo = follower.cluster.take_own().writes;
-  publisher.hear(undo);
+  publisher.receive(undo);
   CHECK(publisher.state_of(task) == "serving");
 
   // The older record comes back, as after a network partition, and is overwritten.
-  follower.hear(drain);
+  follower.receive(drain);
   CHECK(follower.state_of(task) == "serving");
   follower.pass(10s);
   CHECK(follower.cluster.take_own().writes == undo);
 
   publisher.end(task);
-  follower.hear(publisher.cluster.take_own().writes);
+  follower.receive(publisher.cluster.take_own().writes);
   CHECK(follower.cluster.view().drains().empty());
 }
 
-TEST_CASE("a restarted node publishes a saved drain only if gossip lacks it") {
+TEST_CASE("a restarted node publishes a saved drain only if it is missing from gossip") {
   const Task task = task_on(1, "web");
   TestNode before{true};
   before.cluster.lead();
@@ -83,7 +83,7 @@ TEST_CASE("a restarted node publishes a saved drain only if gossip lacks it") {
   TestNode rejoining{true};
   rejoining.restore_from(before);
   before.drain("web", false);
-  rejoining.hear(before.cluster.take_own().writes);
+  rejoining.receive(before.cluster.take_own().writes);
   rejoining.pass(10s);
   CHECK(rejoining.state_of(task) == "serving");
   CHECK(rejoining.cluster.take_own().writes.empty());

@@ -49,7 +49,7 @@ class TestNode {
     member.id = NodeId{"n" + std::to_string(number)};
     member.status = status;
     member.endpoints = {{host_address(number), port(61420)}};
-    take(cluster.set_members({&member, 1}, now));
+    record_eligible(cluster.set_members({&member, 1}, now));
   }
   /// Observes a snapshot, one record at a time, that omits the `unreachable` agents.
   void snapshot(std::vector<Task> tasks, const std::set<int>& unreachable = {}) {
@@ -60,42 +60,42 @@ class TestNode {
       if (!unreachable.contains(number)) state->agents.push_back(numbered_agent(number));
     }
     state->tasks = std::move(tasks);
-    take(cluster.begin(std::move(state), now, wall()));
-    while (cluster.busy()) take(cluster.advance(1, now, wall()));
+    record_eligible(cluster.begin(std::move(state), now, wall()));
+    while (cluster.busy()) record_eligible(cluster.advance(1, now, wall()));
   }
   void update(const Task& task) {
     Observation event;
     event.tasks = {task};
-    take(cluster.observe(event, now, wall()));
+    record_eligible(cluster.observe(event, now, wall()));
   }
   void agent_returns(int number, const Task& task) {
     Observation event;
     event.agents = {numbered_agent(number)};
     event.tasks = {task};
-    take(cluster.observe(event, now, wall()));
+    record_eligible(cluster.observe(event, now, wall()));
   }
   void end(const Task& task, GoneReason reason = GoneReason::terminal) {
-    take(cluster.observe(gone(task.id.str(), reason), now, wall()));
+    record_eligible(cluster.observe(gone(task.id.str(), reason), now, wall()));
   }
   bool drain(const std::string& id, bool drained = true) {
     const auto delta = cluster.set_drained(key(id), drained, now, wall());
-    if (delta) take(*delta);
+    if (delta) record_eligible(*delta);
     return delta.has_value();
   }
   void restore_from(const TestNode& other) {
     const auto delta = cluster.restore(other.cluster.save(), now, wall(),
-                                       [this](const ClusterDelta& part) { take(part); });
+                                       [this](const ClusterDelta& part) { record_eligible(part); });
     REQUIRE(delta.has_value());
   }
-  void hear(const std::vector<cluster::RecordWrite>& writes) {
-    take(cluster.replicate(writes, now));
+  void receive(const std::vector<cluster::RecordWrite>& writes) {
+    record_eligible(cluster.replicate(writes, now));
   }
   void pass(Duration time) {
     const TimePoint until = now + time;
     for (auto due = cluster.next_deadline(); due && *due <= until; due = cluster.next_deadline()) {
       now = std::max(now, *due);
       cluster.take_wants_snapshot(now);  // An unanswered request stays due.
-      take(cluster.on_timer(now, wall()));
+      record_eligible(cluster.on_timer(now, wall()));
     }
     now = until;
   }
@@ -108,7 +108,7 @@ class TestNode {
     return found->host_down ? "last resort" : "serving";
   }
   /// Records which tasks a delta leaves eligible for connections.
-  void take(const ClusterDelta& delta) {
+  void record_eligible(const ClusterDelta& delta) {
     for (const Change<Task>& change : delta.tasks) {
       if (change.after && backend_weight(*change.after).value_or(0) > 0) {
         ever_eligible.insert(change.after->id.str());

@@ -85,7 +85,7 @@ struct Overridden {
 
 TEST_SUITE_BEGIN("cluster/core/static_vips");
 
-TEST_CASE("a living node outvotes one that is down, but not one that restarts") {
+TEST_CASE("a live node's declaration overrides that of a dead node, but not a restarting one") {
   TwoNodes nodes;
   nodes.peer.declare({db_at("10.0.0.1")});
   REQUIRE(nodes.apply() == Addresses{"10.0.0.1"});
@@ -156,7 +156,7 @@ TEST_CASE("a Mesos snapshot neither carries nor removes unchanged static backend
   CHECK(status.held_tasks + status.held_agents + status.held_frameworks == 0);
 }
 
-TEST_CASE("local changes of a follower end without leaving a trace") {
+TEST_CASE("a follower matches the publisher after its local overrides end") {
   Overridden nodes;
   CHECK(served(nodes.follower) == Addresses{"10.0.0.2"});
   SUBCASE("the publisher makes the same change") {

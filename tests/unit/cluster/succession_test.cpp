@@ -1,4 +1,4 @@
-// A task that has been replaced does not serve again: the rule for all apps, and MUSTER_SINGLE.
+// The exclusion of replaced tasks from traffic, with and without MUSTER_SINGLE.
 
 #include <chrono>
 #include <set>
@@ -39,7 +39,8 @@ void fail_over(TestNode& node, const Task& old, const Task& successor) {
 
 TEST_SUITE_BEGIN("cluster/core/succession");
 
-TEST_CASE("an unreachable task stays out after its successor crashes, until Mesos reports it") {
+TEST_CASE(
+    "an unreachable task stays excluded after its successor crashes, until Mesos reports it") {
   for (const std::int64_t single : {0, 1}) {
     CAPTURE(single);
     TestNode node;
@@ -61,7 +62,7 @@ TEST_CASE("an unreachable task stays out after its successor crashes, until Meso
   }
 }
 
-TEST_CASE("only a task of the same app that begins to serve later is a successor") {
+TEST_CASE("only a task of the same app that becomes ready later is a successor") {
   TestNode node;
   const Task old = task_on(1, "old");
   const Task peer = task_on(2, "peer");
@@ -80,8 +81,8 @@ TEST_CASE("only a task of the same app that begins to serve later is a successor
 
   const Task successor = task_on(3, "new");
   const auto check_result = [&](Health health) {
-    const std::pair verdict{key_of(successor), health};
-    node.cluster.set_checked({&verdict, 1});
+    const std::pair result{key_of(successor), health};
+    node.cluster.set_checked({&result, 1});
   };
   check_result(Health::pending);
   node.update(successor);
@@ -123,7 +124,7 @@ TEST_CASE("when many agents are lost, tasks are held and a successor replaces on
   CHECK(states.count("serving") == 11);
 }
 
-TEST_CASE("a superseded task that returns stays out until no newer instance is left") {
+TEST_CASE("a superseded task that returns stays excluded until no newer instance is left") {
   for (const bool host_fails : {false, true}) {
     CAPTURE(host_fails);
     TestNode node;
@@ -210,7 +211,7 @@ TEST_CASE("an exclusion reaches followers, and survives a new publisher and a re
     first.end(successor);
 
     TestNode second{true};
-    second.hear(first.cluster.take_writes());
+    second.receive(first.cluster.take_writes());
     CHECK(second.state_of(old) == excluded);
     second.cluster.lead();
     second.snapshot({}, {1});
@@ -228,7 +229,7 @@ TEST_CASE("an exclusion reaches followers, and survives a new publisher and a re
     TestNode third{true};
     third.cluster.lead();
     third.snapshot({old});
-    follower.hear(third.cluster.take_writes());
+    follower.receive(third.cluster.take_writes());
     follower.pass(10s);
     CHECK(follower.state_of(old) == "serving");
   }
@@ -240,11 +241,11 @@ TEST_CASE("under a publisher of an earlier release, an exclusion ends when the a
   const Task old = task_on(1, "old", 1000);
   fail_over(publisher, old, task_on(2, "new", 2000));
   TestNode follower{true};
-  follower.hear(publisher.cluster.take_writes());
+  follower.receive(publisher.cluster.take_writes());
   follower.cluster.set_instances_frozen(true);
   CHECK(follower.state_of(old) == "superseded");
   const Agent agent = numbered_agent(1);
-  follower.hear(
+  follower.receive(
       {{cluster::shard_of(agent), cluster::record_key(agent.id), *cluster::encode(agent)}});
   CHECK(follower.state_of(old) == "serving");
   follower.cluster.set_instances_frozen(false);

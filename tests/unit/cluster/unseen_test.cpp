@@ -201,9 +201,9 @@ TEST_CASE("tasks are not kept after a reboot, or after the agent registers with 
 
   nodes.lose(3);
   CHECK(nodes.task("t3-0") == "last");
-  Observation another;
-  another.agents = {nodes.mesos.agent(3, "new")};
-  nodes.observe(another);
+  Observation reregistered;
+  reregistered.agents = {nodes.mesos.agent(3, "new")};
+  nodes.observe(reregistered);
   nodes.pass(0s);
   CHECK(nodes.task("t3-0") == "gone");
 }
@@ -252,7 +252,7 @@ TEST_CASE("the tasks of one lost agent become last resorts immediately, however 
   }
 }
 
-TEST_CASE("when many agents are missing at once, their tasks are held and take connections") {
+TEST_CASE("when many agents disappear together, their tasks are held and receive traffic") {
   std::map<int, int> agents;
   for (int number = 1; number <= 11; ++number) agents[number] = 1;
   Fixture nodes{agents};
@@ -282,7 +282,7 @@ TEST_CASE("locally reported tasks also become last resorts") {
   CHECK(nodes.task("t2-0") == "gone");
 }
 
-TEST_CASE("a speaker whose agent is down keeps its tasks until the master reports them") {
+TEST_CASE("if the local Mesos agent is down, its tasks are kept until the master reports them") {
   ClusterOptions options;
   options.speaks = true;
   Fixture nodes{{{1, 1}, {2, 1}, {3, 1}}, options};

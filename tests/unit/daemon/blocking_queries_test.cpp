@@ -53,10 +53,10 @@ TEST_CASE("`wait` accepts Consul's durations, up to ten minutes") {
   CHECK(parse_wait("10") == 10s);
   CHECK(parse_wait("87600h") == kMaxWait);  // ten years
   CHECK(parse_wait("99999999999999999999999999h") == kMaxWait);
-  for (const char* const wrong :
+  for (const char* const invalid :
        {"", "s", "soon", "-5s", "5x", "5s5", "nan", "inf", "1e9s", " 5s"}) {
-    CAPTURE(wrong);
-    CHECK_FALSE(parse_wait(wrong));
+    CAPTURE(invalid);
+    CHECK_FALSE(parse_wait(invalid));
   }
 }
 
@@ -71,11 +71,11 @@ TEST_CASE("a blocking query returns when its list changes, and not before") {
   CHECK(watched.get({{"index", "soon"}}).make().status == 400);
   CHECK(watched.get({{"index", index}, {"wait", "soon"}}).make().status == 400);
 
-  const metrics::Work waits = watched.get({{"index", index}, {"wait", "60s"}});
-  REQUIRE(waits.wait);
+  const metrics::Work pending = watched.get({{"index", index}, {"wait", "60s"}});
+  REQUIRE(pending.wait);
   metrics::HttpResponse received;
   asio::co_spawn(
-      watched.control, waits.wait(),
+      watched.control, pending.wait(),
       [&](const std::exception_ptr&, const metrics::Work& work) { received = work.make(); });
   const auto run = [&](int milliseconds) {
     watched.control.restart();
@@ -100,10 +100,10 @@ TEST_CASE("a blocking query returns when its list changes, and not before") {
 TEST_CASE("a blocking query that times out returns the unchanged list") {
   WatchedList watched;
   const std::string index = WatchedList::index_of(watched.get({}).make());
-  const metrics::Work waits = watched.get({{"index", index}, {"wait", "150ms"}});
+  const metrics::Work pending = watched.get({{"index", index}, {"wait", "150ms"}});
   metrics::HttpResponse received;
   asio::co_spawn(
-      watched.control, waits.wait(),
+      watched.control, pending.wait(),
       [&](const std::exception_ptr&, const metrics::Work& work) { received = work.make(); });
   watched.control.run_for(std::chrono::seconds{5});
   CHECK(received.body == "one");

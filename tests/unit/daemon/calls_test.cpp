@@ -53,7 +53,7 @@ TEST_CASE("an app is found by any common form of its name") {
                                         .per_second = 0}},
                                       0));
   struct Row {
-    const char* typed;
+    const char* query;
     std::set<std::string> names;
   };
   for (const Row& row : {
@@ -76,8 +76,8 @@ TEST_CASE("an app is found by any common form of its name") {
            Row{"/", {}},
            Row{":80", {}},
        }) {
-    CAPTURE(row.typed);
-    CHECK(table.find(row.typed, known).names == row.names);
+    CAPTURE(row.query);
+    CHECK(table.find(row.query, known).names == row.names);
   }
   CHECK(table.find("webb.marathon", known).hint == "web.marathon");
   CHECK(table.find("worke", known).hint == "worker");

@@ -25,14 +25,14 @@ TEST_CASE("a connection counts once, whether one or both of its nodes report it"
   const Row rows[] = {
       {"to the host, seen by both", kOnHost, "10.0.0.1:31000 1 2", "10.0.0.1:31000 2 0", 3, 1, 2},
       {"to the host, bypassing conntrack", kOnHost, "", "10.0.0.1:31000 2 0", 2, 0, 2},
-      {"to the host, from outside", kOnHost, "10.0.0.1:31000 0 3", "", 3, 0, 0},
+      {"to the host, from an external client", kOnHost, "10.0.0.1:31000 0 3", "", 3, 0, 0},
       {"to another address of the host", kOther, "10.1.0.1:31000 1 0", "10.1.0.1:31000 2 0", 3, 1,
        2},
       {"to a container, seen by both", kContainer, "9.0.1.2:80 2 0", "9.0.1.2:80 2 0", 2, 0, 2},
       {"to a container, plus a local client", kContainer, "9.0.1.2:80 3 0", "9.0.1.2:80 2 0", 3, 1,
        2},
       {"to a container, bypassing conntrack", kContainer, "", "9.0.1.2:80 2 0", 2, 0, 2},
-      {"to a container, on its node alone", kContainer, "9.0.1.2:80 2 0", "", 2, 2, 0},
+      {"to a container, from its own node only", kContainer, "9.0.1.2:80 2 0", "", 2, 2, 0},
       {"to an endpoint that was not queried", kContainer, "9.0.1.3:80 2 0", "nonsense", 0, 0, 0},
   };
   for (const Row& row : rows) {

@@ -375,7 +375,7 @@ TEST_CASE("each problem kind is reported with its cause") {
 
 TEST_CASE("a certificate is reported shortly before it expires") {
   struct Row {
-    int days, left;
+    int validity_days, days_left;
     std::string expiry_date;  // empty if no problem is expected
   };
   const std::vector<Row> rows{
@@ -383,19 +383,20 @@ TEST_CASE("a certificate is reported shortly before it expires") {
       {90, 8, "2027-01-23"}, {365, -1, "2027-01-14"},
   };
   for (const Row& row : rows) {
-    CAPTURE(row.days);
-    CAPTURE(row.left);
+    CAPTURE(row.validity_days);
+    CAPTURE(row.days_left);
     Inputs inputs = healthy();
     constexpr std::int64_t kDay = 86'400;
-    const std::int64_t ends = kUnixTime + row.left * kDay;
-    inputs.certificates = {{"the Mesos master's certificate", ends - row.days * kDay, ends}};
+    const std::int64_t expiry = kUnixTime + row.days_left * kDay;
+    inputs.certificates = {
+        {"the Mesos master's certificate", expiry - row.validity_days * kDay, expiry}};
     const std::vector<Finding> found = check_all(inputs);
     REQUIRE(found.size() == (row.expiry_date.empty() ? 0 : 1));
     if (row.expiry_date.empty()) continue;
     CHECK(found.front().kind == "certificates");
     testing::check_mentions(found.front().text,
                             {inputs.certificates.front().name, row.expiry_date});
-    CHECK(found.front().level == (row.left < 0 ? Level::bad : Level::warn));
+    CHECK(found.front().level == (row.days_left < 0 ? Level::bad : Level::warn));
   }
 }
 

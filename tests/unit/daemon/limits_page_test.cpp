@@ -206,9 +206,9 @@ std::vector<std::vector<std::string>> rows_below(const std::string& heading) {
 /// Returns the source of all C++ tests, with adjacent string literals joined.
 std::string all_tests() {
   std::string text;
-  for (const char* folder : {"tests/unit", "tests/sim", "tests/scenarios"}) {
+  for (const char* directory : {"tests/unit", "tests/sim", "tests/scenarios"}) {
     for (const auto& file :
-         fs::recursive_directory_iterator{fs::path{testing::source_dir()} / folder}) {
+         fs::recursive_directory_iterator{fs::path{testing::source_dir()} / directory}) {
       if (file.path().extension() != ".cpp") continue;
       if (file.path().filename() == "limits_page_test.cpp") continue;  // it lists every name
       text += read(file.path());
@@ -238,11 +238,11 @@ TEST_CASE("docs/limits.md lists the limits in the code, and each has a test") {
     CAPTURE(line.name);
     const std::string cell = page[std::string{line.name}];
     page.erase(std::string{line.name});
-    for (const std::size_t bound : {line.limit, line.second_limit}) {
-      CAPTURE(bound);
-      const bool there = cell.find(format_count(bound)) != std::string::npos ||
-                         cell.find(format_bytes(bound)) != std::string::npos;
-      CHECK((there || bound == 0));
+    for (const std::size_t limit : {line.limit, line.second_limit}) {
+      CAPTURE(limit);
+      const bool listed = cell.find(format_count(limit)) != std::string::npos ||
+                          cell.find(format_bytes(limit)) != std::string::npos;
+      CHECK((listed || limit == 0));
     }
     CHECK(tests.find('"' + std::string{line.test} + '"') != std::string::npos);
   }
@@ -250,7 +250,7 @@ TEST_CASE("docs/limits.md lists the limits in the code, and each has a test") {
     CHECK(page[row] == format_count(static_vip_limit(constant)));
     page.erase(row);
   }
-  for (const auto& [what, bound] : page) FAIL_CHECK("no test is listed for: " << what);
+  for (const auto& [name, cell] : page) FAIL_CHECK("no test is listed for: " << name);
 }
 
 TEST_CASE("the default limits in options match docs/limits.md") {

@@ -41,7 +41,7 @@ class Node {
   }
 
   /// Returns the label and backend states of each VIP that matches `name`.
-  std::vector<std::string> about(const std::string& name) const {
+  std::vector<std::string> describe_matches(const std::string& name) const {
     std::vector<std::string> lines;
     for (const api::Vip& vip : cli::find_vips(vips_, name)) {
       std::string line = cli::label_of(vip);
@@ -96,7 +96,7 @@ TEST_CASE("a VIP has the same name in the balancer, the API and the CLI") {
   };
   for (const Row& row : rows) {
     CAPTURE(row.name);
-    CHECK(node.about(row.name) == row.expected);
+    CHECK(node.describe_matches(row.name) == row.expected);
   }
 }
 
@@ -107,15 +107,15 @@ TEST_CASE("a task distinguishes a dead host from an unreachable Mesos agent") {
   vip.vip = "web.marathon.l4lb.thisdcos.directory:80";
   vip.protocol = "tcp";
   vip.address = "11.0.0.1:80";
-  const auto why = [&](bool unseen) {
+  const auto state_and_reason = [&](bool unseen) {
     const auto rows = cli::backend_states(vip, {describe_task(web, unseen)});
     return rows.size() == 1 ? rows.front().state + ": " + rows.front().why : "not one row";
   };
-  CHECK(why(false).starts_with("out: "));
-  CHECK(why(true).starts_with("out: "));
-  CHECK(why(false).find("host") != std::string::npos);
-  CHECK(why(false).find("agent") == std::string::npos);
-  CHECK(why(true).find("agent") != std::string::npos);
+  CHECK(state_and_reason(false).starts_with("out: "));
+  CHECK(state_and_reason(true).starts_with("out: "));
+  CHECK(state_and_reason(false).find("host") != std::string::npos);
+  CHECK(state_and_reason(false).find("agent") == std::string::npos);
+  CHECK(state_and_reason(true).find("agent") != std::string::npos);
 }
 
 TEST_CASE("tasks are filtered by node, app and ID") {
@@ -180,10 +180,10 @@ TEST_CASE("a node without load balancing lists the VIPs that it would serve") {
   machine.addresses = {ip("10.0.0.1")};
   all.agents = {added(std::move(machine))};
   all.vips = {added(allocation("web.marathon", "11.0.0.1"))};
-  Task sick = task("web.2", {named("web.marathon", 80)}, {"10.0.0.2:31000"});
-  sick.health = Health::unhealthy;
+  Task unhealthy_task = task("web.2", {named("web.marathon", 80)}, {"10.0.0.2:31000"});
+  unhealthy_task.health = Health::unhealthy;
   all.tasks = {added(task("web.1", {named("web.marathon", 80)}, {"10.0.0.1:31000"})),
-               added(std::move(sick)),
+               added(std::move(unhealthy_task)),
                added(task("grab.1", {literal("10.0.0.1", 22)}, {"10.0.0.2:31001"}))};
   const auto planned = plan_vips(all, {ip("10.0.0.9")});
   REQUIRE(planned.size() == 1);  // a VIP must not have a node's address
@@ -197,7 +197,7 @@ TEST_CASE("a node without load balancing lists the VIPs that it would serve") {
   CHECK(cli::state_of(vip.backend[0]) == "in");
 }
 
-TEST_CASE("a VIP reports its policy, whether or not the node balances") {
+TEST_CASE("a VIP reports its policy, with or without load balancing on the node") {
   VipLabel label = named("web.marathon", 80);
   label.policy = {.spread = VipPolicy::Spread::round_robin, .affinity_seconds = 600};
   ClusterDelta all;

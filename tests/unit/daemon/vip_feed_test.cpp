@@ -72,9 +72,9 @@ TEST_CASE("a client receives all VIPs once, and then only changes") {
     CHECK(client.connections == std::map<std::uint64_t, std::uint64_t>{{1, 0}, {2, 9}, {3, 2}});
   }
   SUBCASE("a draining backend resends its VIP") {
-    Status drains = vip("b", "11.0.0.2:80", 5);
-    drains.backends.front().weight = 0;
-    feed.update({vip("a", "11.0.0.1:80"), drains, vip("c", "11.0.0.3:80")}, {});
+    Status draining_vip = vip("b", "11.0.0.2:80", 5);
+    draining_vip.backends.front().weight = 0;
+    feed.update({vip("a", "11.0.0.1:80"), draining_vip, vip("c", "11.0.0.3:80")}, {});
     CHECK(client.poll(feed) == 1);
   }
   SUBCASE("a removed VIP is reported, and gets a new ID if it returns") {
@@ -89,7 +89,7 @@ TEST_CASE("a client receives all VIPs once, and then only changes") {
       CAPTURE(since);
       FeedClient other;
       other.since = since;
-      other.vips[77] = "of the daemon before";
+      other.vips[77] = "from the previous daemon";
       CHECK(other.poll(feed) == 3);
       CHECK(other.vips.size() == 3);
     }
@@ -119,7 +119,7 @@ TEST_CASE("a VIP lists its apps and nodes, and is resent when they change") {
   Task api = task("api.1", {named("a", 80)}, {"10.0.0.2:31000"});
   api.name = "<b>api</b>";
   api.agent_addresses = {ip("10.0.0.2")};
-  const auto of = [](const Task& one) {
+  const auto stored = [](const Task& one) {
     return cluster::StoredTask::join(
         cluster::StoredTask::from_record(one, *cluster::encode(one)),
         {.id = one.id,
@@ -130,9 +130,9 @@ TEST_CASE("a VIP lists its apps and nodes, and is resent when they change") {
   };
   const VipFeed::Vips vips{vip("a", "11.0.0.1:80"), vip("b", "11.0.0.2:80")};
   VipFeed feed{kFirst};
-  feed.update(vips, {of(web)});
+  feed.update(vips, {stored(web)});
   const std::uint64_t before = kFirst + 1;
-  feed.update(vips, {of(web), of(api)});
+  feed.update(vips, {stored(web), stored(api)});
   const json::value response = json::parse(feed.changes(before, {}));
   REQUIRE(response.at("vips").as_array().size() == 1);
   const json::value& entry = response.at("vips").at(0);
@@ -144,14 +144,15 @@ TEST_CASE("a VIP lists its apps and nodes, and is resent when they change") {
 
 TEST_CASE("a partial list starts with the unhealthy VIPs") {
   VipFeed feed{kFirst};
-  Status drains = vip("c", "11.0.0.3:80", 9);
-  drains.backends.push_back({.endpoint = at("10.0.0.2:31000"), .weight = 0});
-  Status rests = vip("d", "11.0.0.4:80");
-  rests.backends.push_back(
+  Status draining_vip = vip("c", "11.0.0.3:80", 9);
+  draining_vip.backends.push_back({.endpoint = at("10.0.0.2:31000"), .weight = 0});
+  Status standby_vip = vip("d", "11.0.0.4:80");
+  standby_vip.backends.push_back(
       {.endpoint = at("10.0.0.2:31000"), .weight = 0, .rests = false, .stands_by = true});
   Status empty = vip("e", "11.0.0.5:80");
   empty.backends.clear();
-  feed.update({vip("b", "11.0.0.1:80"), vip("a", "11.0.0.2:80"), drains, rests, empty}, {});
+  feed.update({vip("b", "11.0.0.1:80"), vip("a", "11.0.0.2:80"), draining_vip, standby_vip, empty},
+              {});
   const json::value response = json::parse(feed.first_page(3));
   std::string order;
   for (const json::value& one : response.at("vips").as_array())

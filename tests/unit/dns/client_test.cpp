@@ -13,11 +13,11 @@ TEST_SUITE_BEGIN("dns/client");
 TEST_CASE("the client ignores mismatched replies and retries a truncated one over TCP") {
   ScriptedUpstream upstream{
       [](const Bytes& query, int) {
-        Bytes wrong = reply_of(query, 66);
-        wrong[1] ^= std::byte{1};
-        Bytes cut = reply_of(query, 1);
-        cut[2] |= std::byte{0x02};
-        return std::vector<Bytes>{wrong, cut};
+        Bytes mismatched = reply_of(query, 66);
+        mismatched[1] ^= std::byte{1};
+        Bytes truncated_reply = reply_of(query, 1);
+        truncated_reply[2] |= std::byte{0x02};
+        return std::vector<Bytes>{mismatched, truncated_reply};
       },
       [](const Bytes& query, int) { return std::vector<Bytes>{reply_of(query, 2)}; }};
   boost::asio::io_context context;

@@ -14,19 +14,19 @@ namespace {
 
 constexpr std::uint16_t kSilent = 0xFFFF;
 
-/// A server that answers queries without OPT, and returns the RCODE `to_opt` for queries with it.
+/// A server that answers queries without OPT, and returns `opt_rcode` for queries with OPT.
 struct LegacyServer {
-  std::uint16_t to_opt;
-  bool repeats_opt = false;  // echoes OPT in its error reply
+  std::uint16_t opt_rcode;
+  bool echoes_opt = false;  // echoes OPT in its error reply
   bool header_only = false;
 };
 
 std::optional<Bytes> legacy_reply(const LegacyServer& server, const Bytes& query) {
   if (!has_opt(query)) return reply_of(query);
-  if (server.to_opt == kSilent) return std::nullopt;
-  if (server.header_only) return bare(query, server.to_opt);
-  Bytes out = reply_of(query, server.to_opt, 0);
-  if (server.repeats_opt) return out;
+  if (server.opt_rcode == kSilent) return std::nullopt;
+  if (server.header_only) return bare(query, server.opt_rcode);
+  Bytes out = reply_of(query, server.opt_rcode, 0);
+  if (server.echoes_opt) return out;
   out.resize(skip_name(query, kHeaderSize) + 4);
   out[11] = std::byte{0};
   return out;
@@ -34,7 +34,7 @@ std::optional<Bytes> legacy_reply(const LegacyServer& server, const Bytes& query
 
 struct Outcome {
   Reply reply;
-  Duration took;
+  Duration elapsed;
   std::size_t sent_with_opt = 0;
 };
 
@@ -57,7 +57,7 @@ Outcome query_legacy(Scene& scene, const std::vector<LegacyServer>& servers, std
     scene.now = std::max(scene.now, *scene.forwarder.next_deadline());
     scene.forwarder.on_time(scene.now, scene.actions);
   }
-  out.took = std::chrono::duration_cast<Duration>(scene.now - start);
+  out.elapsed = std::chrono::duration_cast<Duration>(scene.now - start);
   out.reply = scene.only_reply();
   scene.sends();
   return out;
@@ -69,7 +69,7 @@ TEST_CASE("an upstream without EDNS is retried without OPT, and the client gets 
   struct Row {
     std::string what;
     LegacyServer server;
-    Duration within;
+    Duration time_limit;
   };
   const Row rows[] = {
       {"FORMERR", {rcode::kFormErr}, 2ms},
@@ -87,11 +87,11 @@ TEST_CASE("an upstream without EDNS is retried without OPT, and the client gets 
     CHECK(first.reply.rcode == rcode::kNoError);
     CHECK(first.reply.data(1) == std::vector<std::string>{"192.0.2.0"});
     CHECK(first.reply.edns);  // muster still uses EDNS with the client
-    CHECK(first.took <= row.within);
+    CHECK(first.elapsed <= row.time_limit);
     // The next query takes only one round trip.
     const Outcome next = query_legacy(scene, {row.server}, "next.example.com");
     CHECK(next.reply.rcode == rcode::kNoError);
-    CHECK(next.took <= 2ms);
+    CHECK(next.elapsed <= 2ms);
     CHECK(scene.forwarder.in_flight() == 0);
   }
 }

@@ -1,4 +1,4 @@
-// Which tasks a name returns when some are unreachable, drained or replaced.
+// The DNS records of unreachable, drained and replaced tasks.
 
 #include <algorithm>
 #include <string>
@@ -38,7 +38,7 @@ Addresses addresses_after(Catalog& catalog, const std::vector<Change<Task>>& cha
 
 }  // namespace
 
-TEST_CASE("a name omits an unreachable or drained task while it has any other task") {
+TEST_CASE("DNS omits an unreachable or drained task while its app has any other task") {
   const Task first = numbered_task(1);
   Task unreachable = first;
   unreachable.host_down = unreachable.agent_unreachable = true;
@@ -60,7 +60,7 @@ TEST_CASE("a name omits an unreachable or drained task while it has any other ta
   }
 }
 
-TEST_CASE("a name omits a replaced or superseded task even if it has no other task") {
+TEST_CASE("DNS omits a replaced or superseded task even if its app has no other task") {
   for (const Exclusion exclusion : {Exclusion::replaced, Exclusion::superseded}) {
     const Task task = numbered_task(1);
     Task excluded = task;

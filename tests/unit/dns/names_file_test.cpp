@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::uint64_t kState = 7;
 
-std::shared_ptr<const ZoneSnapshot> names_of(std::size_t tasks, CatalogOptions options = {}) {
+std::shared_ptr<const ZoneSnapshot> build_snapshot(std::size_t tasks, CatalogOptions options = {}) {
   options.hash_seed = 3;
   Catalog catalog{std::move(options)};
   ClusterDelta delta;
@@ -29,7 +29,7 @@ std::shared_ptr<const ZoneSnapshot> names_of(std::size_t tasks, CatalogOptions o
   return catalog.apply(delta);
 }
 
-Bytes file_of(const std::shared_ptr<const ZoneSnapshot>& names) {
+Bytes serialize_zones(const std::shared_ptr<const ZoneSnapshot>& names) {
   NamesWriter writer{names, hash_of_options({}), kState};
   Bytes out;
   for (auto piece = writer.next(); !piece.empty(); piece = writer.next()) {
@@ -50,18 +50,18 @@ std::shared_ptr<const ZoneSnapshot> read(Bytes file, const ZoneSnapshot& like,
 TEST_CASE("a zone snapshot round-trips through the cache file") {
   for (const std::size_t tasks : {std::size_t{0}, std::size_t{3}, std::size_t{5'000}}) {
     CAPTURE(tasks);
-    const auto names = names_of(tasks);
-    const auto again = read(file_of(names), *names);
-    REQUIRE(again != nullptr);
-    CHECK(again->complete());
-    CHECK(again->size() == names->size());
-    CHECK(again->serial() == names->serial());
+    const auto names = build_snapshot(tasks);
+    const auto loaded = read(serialize_zones(names), *names);
+    REQUIRE(loaded != nullptr);
+    CHECK(loaded->complete());
+    CHECK(loaded->size() == names->size());
+    CHECK(loaded->serial() == names->serial());
     std::size_t found = 0;
     names->for_each([&](const NodeView node) {
       std::string padded{node.name()};
       const std::size_t size = padded.size();
       padded.append(8, '\0');
-      const std::byte* const same = again->find(padded.data(), size);
+      const std::byte* const same = loaded->find(padded.data(), size);
       if (same == nullptr || NodeView{same}.zone() != node.zone()) return;
       std::size_t records = 0;
       node.each_set([&](const RecordSet& set) { records += set.rows(); });
@@ -73,14 +73,14 @@ TEST_CASE("a zone snapshot round-trips through the cache file") {
 }
 
 TEST_CASE("a truncated or corrupt cache file is rejected") {
-  const auto names = names_of(20);
-  const Bytes file = file_of(names);
+  const auto names = build_snapshot(20);
+  const Bytes file = serialize_zones(names);
   muster::testing::for_each_seed(50, [&](std::uint64_t seed) {
     MUSTER_SHOW_SEED(seed);
     Rng rng{seed};
-    Bytes cut = file;
-    cut.resize(rng.below(file.size()));
-    CHECK(read(std::move(cut), *names) == nullptr);
+    Bytes truncated_file = file;
+    truncated_file.resize(rng.below(file.size()));
+    CHECK(read(std::move(truncated_file), *names) == nullptr);
     Bytes changed = file;
     changed[rng.below(file.size())] ^= std::byte{1} << rng.below(8);
     CHECK(read(std::move(changed), *names) == nullptr);
@@ -92,8 +92,8 @@ TEST_CASE("a truncated or corrupt cache file is rejected") {
 }
 
 TEST_CASE("a cache file for another state or other options is rejected") {
-  const auto names = names_of(20);
-  const Bytes file = file_of(names);
+  const auto names = build_snapshot(20);
+  const Bytes file = serialize_zones(names);
   CHECK(read(file, *names) != nullptr);
   CHECK(read(file, *names, hash_of_options({}), kState + 1) == nullptr);
   CatalogOptions all[5];

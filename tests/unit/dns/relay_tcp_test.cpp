@@ -64,7 +64,7 @@ TEST_CASE("a TCP client is disconnected if its pending replies exceed the buffer
     all.insert(all.end(), one.begin(), one.end());
   }
   transmit(client, all);
-  const auto until = [&](const char* metric, double value) {
+  const auto wait_for_metric = [&](const char* metric, double value) {
     const TimePoint start = Clock::now();
     while (counter_value(running.server, metric) != value &&
            Clock::now() - start < std::chrono::seconds{60}) {
@@ -72,15 +72,17 @@ TEST_CASE("a TCP client is disconnected if its pending replies exceed the buffer
     }
     return counter_value(running.server, metric) == value;
   };
-  CHECK(until("muster_dns_forward_coalesced_total", TcpConnections::kMaxForwarding - 1));
+  CHECK(wait_for_metric("muster_dns_forward_coalesced_total", TcpConnections::kMaxForwarding - 1));
   all_pending = true;
-  CHECK(until("muster_dns_tcp_connections", 0));
+  CHECK(wait_for_metric("muster_dns_tcp_connections", 0));
   CHECK(counter_value(running.server, "muster_dns_tcp_idle_closed_total") == 0);
   // Replies below 1 MiB in total are buffered.
-  const UniqueFd patient = open_client(running.at(), SOCK_STREAM);
+  const UniqueFd second_client = open_client(running.at(), SOCK_STREAM);
   all.resize(16 * one.size());
-  transmit(patient, all);
-  for (int i = 0; i < 16; ++i) CHECK(read_message(patient).size() > std::size_t{16} * kRecords);
+  transmit(second_client, all);
+  for (int i = 0; i < 16; ++i) {
+    CHECK(read_message(second_client).size() > std::size_t{16} * kRecords);
+  }
 }
 
 TEST_CASE("a TCP connection forwards 100 queries at a time, and further queries wait") {
@@ -97,20 +99,20 @@ TEST_CASE("a TCP connection forwards 100 queries at a time, and further queries 
     all.insert(all.end(), one.begin(), one.end());
   }
   transmit(client, all);
-  const auto shared = [&] {
+  const auto coalesced = [&] {
     return counter_value(running.server, "muster_dns_forward_coalesced_total");
   };
   const TimePoint start = Clock::now();
-  while (shared() < 99 && Clock::now() - start < std::chrono::seconds{60}) {
+  while (coalesced() < 99 && Clock::now() - start < std::chrono::seconds{60}) {
     std::this_thread::sleep_for(std::chrono::milliseconds{1});
   }
   // A later query on another connection is forwarded before this connection's 101st.
   const UniqueFd other = open_client(running.at(), SOCK_STREAM);
   transmit(other, one);
-  while (shared() < 100 && Clock::now() - start < std::chrono::seconds{60}) {
+  while (coalesced() < 100 && Clock::now() - start < std::chrono::seconds{60}) {
     std::this_thread::sleep_for(std::chrono::milliseconds{1});
   }
-  CHECK(shared() == 100);
+  CHECK(coalesced() == 100);
   all_pending = true;
   for (std::size_t i = 0; i < TcpConnections::kMaxForwarding + 1; ++i) {
     CHECK_FALSE(read_message(client).empty());

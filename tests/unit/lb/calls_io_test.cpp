@@ -20,15 +20,15 @@ namespace {
 namespace fs = std::filesystem;
 
 TEST_CASE("removing a directory during the walk does not hide the others") {
-  const testing::TestFolder folder;
+  const testing::TestFolder directory;
   for (const char* name : {"a/1", "b/1", "c/1", "d/1"}) {
-    fs::create_directories(folder.path() / name);
+    fs::create_directories(directory.path() / name);
   }
   std::set<std::string> seen;
   std::string removed;
-  for_each_directory(folder.path().string(), [&](const std::string& path) {
-    const std::string name = fs::relative(path, folder.path()).string();
-    if (removed.empty() && name != ".") fs::remove_all(folder.path() / (removed = name));
+  for_each_directory(directory.path().string(), [&](const std::string& path) {
+    const std::string name = fs::relative(path, directory.path()).string();
+    if (removed.empty() && name != ".") fs::remove_all(directory.path() / (removed = name));
     seen.insert(name);
     return true;
   });
@@ -36,7 +36,7 @@ TEST_CASE("removing a directory during the walk does not hide the others") {
   CHECK_FALSE(seen.contains(removed + "/1"));
 
   std::size_t count = 0;
-  for_each_directory(folder.path().string(), [&](const std::string&) { return ++count < 3; });
+  for_each_directory(directory.path().string(), [&](const std::string&) { return ++count < 3; });
   CHECK(count == 3);
 }
 

@@ -27,16 +27,16 @@ SharedTask task_on_agent(std::string name, const char* agent, const char* addres
 }
 
 AddressBook book() {
-  Task outside =
+  Task external_task =
       task("db.external:5432-tcp-10.9.9.9:5432", {named("db.external", 5432)}, {"10.9.9.9:5432"});
-  outside.name = "db";
-  outside.framework_name = "external";
-  outside.addresses = {ip("10.9.9.9")};
+  external_task.name = "db";
+  external_task.framework_name = "external";
+  external_task.addresses = {ip("10.9.9.9")};
   return AddressBook{{task_on_agent("shop", "10.0.0.1", "172.17.0.2"),
                       task_on_agent("other", "10.0.0.2", "172.17.0.2", {}, "10.0.0.2:31000"),
                       task_on_agent("cart", "10.0.0.1", "10.0.0.1", {}, "10.0.0.1:31007"),
                       task_on_agent("mail", "10.0.0.1", "10.0.0.1", {}, "10.0.0.1:31008"),
-                      std::make_shared<const Task>(outside)},
+                      std::make_shared<const Task>(external_task)},
                      {std::make_shared<const VipAllocation>(VipAllocation{
                          .name = VipName{"db.external"}, .v4 = ip("11.0.0.5"), .v6 = {}})},
                      {kNode, ip("172.17.0.1")}};
@@ -84,26 +84,30 @@ TEST_CASE("a host process is identified by its task, its cgroup or its name") {
     Caller caller;
   };
   for (const Row& row : {
-           Row{"its environment", {.task = "mail.1", .program = "python3"}, app("mail")},
-           Row{"a task elsewhere", {.task = "other.1", .program = "python3"}, process("python3")},
-           Row{"its cgroup listens",
+           Row{"a task ID in the environment",
+               {.task = "mail.1", .program = "python3"},
+               app("mail")},
+           Row{"a task on another node",
+               {.task = "other.1", .program = "python3"},
+               process("python3")},
+           Row{"a cgroup that listens on an app's port",
                {.cgroup = scope, .listening_ports = {port(31007)}},
                app("cart")},
-           Row{"two apps listen there",
+           Row{"a cgroup that listens on two apps' ports",
                {.cgroup = scope, .listening_ports = {port(31007), port(31008)}},
                process("docker container")},
-           Row{"a container that only calls", {.cgroup = scope}, process("docker container")},
-           Row{"the same without systemd",
+           Row{"a container without listeners", {.cgroup = scope}, process("docker container")},
+           Row{"a Docker container without systemd",
                {.cgroup = "/docker/" + id},
                process("docker container")},
-           Row{"Mesos's own",
+           Row{"a Mesos container",
                {.cgroup = "/mesos/0d1f5a7e-2b3c-4d5e-8f90-a1b2c3d4e5f6"},
                process("mesos container")},
-           Row{"one whose program is known", {.program = "curl", .cgroup = scope}, process("curl")},
-           Row{"all of Docker's containers are in one",
+           Row{"a known process name", {.program = "curl", .cgroup = scope}, process("curl")},
+           Row{"the cgroup shared by all Docker containers",
                {.cgroup = "/system.slice/docker.service", .listening_ports = {port(31007)}},
                process("docker.service")},
-           Row{"so are Mesos's",
+           Row{"the cgroup shared by all Mesos containers",
                {.program = "curl",
                .cgroup = "/system.slice/mesos-slave.service",
                .listening_ports = {port(31007)}},
@@ -111,9 +115,7 @@ TEST_CASE("a host process is identified by its task, its cgroup or its name") {
            Row{"a service",
                {.program = "python3", .cgroup = "/system.slice/backup.service"},
                process("backup.service")},
-           Row{"the root of all cgroups",
-               {.cgroup = "/", .listening_ports = {port(31007)}},
-               process("")},
+           Row{"the root cgroup", {.cgroup = "/", .listening_ports = {port(31007)}}, process("")},
            Row{"nothing is known", {}, process("")},
        }) {
     CAPTURE(row.what);

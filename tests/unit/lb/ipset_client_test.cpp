@@ -26,7 +26,7 @@ class FakeHelper {
  public:
   using Handler = std::function<std::string(const std::string&)>;
 
-  explicit FakeHelper(Handler handler) : path_{(folder_.path() / "helper").string()} {
+  explicit FakeHelper(Handler handler) : path_{(directory_.path() / "helper").string()} {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     std::memcpy(&address.sun_path[0], path_.data(), path_.size());
@@ -63,7 +63,7 @@ class FakeHelper {
     }
   }
 
-  TestFolder folder_;
+  TestFolder directory_;
   std::string path_;
   int listener_ = -1;
   std::atomic<int> connections_ = 0;

@@ -125,14 +125,15 @@ Task backend(const std::string& id, const Endpoint& where, VipPolicy policy = {}
   return task(id, {label}, {to_string(where)});
 }
 
-/// A VIP table whose probes succeed only for the backends in `listens`.
+/// A VIP table whose probes succeed only for the backends in `listening_backends`.
 struct Node {
   void run_probes(TimePoint now) {
     for (Due due = table.take_due_probes(now); !due.empty(); due = table.take_due_probes(now)) {
       for (const auto& [vip, one] : due) {
         probed.push_back(one);
         table.record_probe(
-            vip, one, listens.contains(one) ? ProbeResult::accepted : ProbeResult::refused, now);
+            vip, one,
+            listening_backends.contains(one) ? ProbeResult::accepted : ProbeResult::refused, now);
       }
     }
   }
@@ -145,7 +146,7 @@ struct Node {
     return found;
   }
   VipTable table;
-  std::set<Endpoint> listens;
+  std::set<Endpoint> listening_backends;
   std::vector<Endpoint> probed;
 };
 
@@ -155,7 +156,7 @@ TEST_CASE("refusing backends get no connections during a deployment without heal
     Node node;
     const VipPolicy policy{.eject = eject};
     node.table.apply(tasks({added(backend("1", kOne, policy)), added(backend("2", kTwo, policy))}));
-    node.listens = {kTwo};
+    node.listening_backends = {kTwo};
     // One refusal ejects the backend, and further refusals do not extend the ejection.
     for (int i = 0; i < 20; ++i) node.table.failed(kVip, kOne, kStart);
     node.run_probes(kStart);
@@ -164,14 +165,14 @@ TEST_CASE("refusing backends get no connections during a deployment without heal
     TimePoint now = kStart;
     for (int steps = 0; node.active_backends() != std::set{kOne, kTwo}; ++steps) {
       REQUIRE(steps < 1000);
-      if (now >= kStart + seconds{2}) node.listens.insert(kOne);
+      if (now >= kStart + seconds{2}) node.listening_backends.insert(kOne);
       REQUIRE(node.table.next());
       now = *node.table.next();
       node.table.advance(now);
       node.run_probes(now);
     }
     CHECK(now < kStart + milliseconds{2500});
-    node.listens.erase(kTwo);
+    node.listening_backends.erase(kTwo);
     node.table.failed(kVip, kTwo, now);
     node.run_probes(now);
     CHECK(node.active_backends() == std::set{kOne});
@@ -200,9 +201,9 @@ TEST_CASE("if all backends refuse, one stays in service until a new backend repl
   healthy.table.apply(tasks({added(backend("1", kOne))}));
   for (const Endpoint& one : endpoints) {
     healthy.table.apply(tasks({added(backend("t" + to_string(one), one))}));
-    healthy.listens.insert(one);
+    healthy.listening_backends.insert(one);
   }
-  healthy.listens.erase(endpoints[20]);
+  healthy.listening_backends.erase(endpoints[20]);
   healthy.table.failed(kVip, endpoints[20], kStart);
   healthy.run_probes(kStart);
   CHECK(healthy.probed.size() == 1 + VipTable::kNeighbours);
@@ -212,7 +213,7 @@ TEST_CASE("if all backends refuse, one stays in service until a new backend repl
 TEST_CASE("a backend that refuses clients but accepts probes is ejected by outlier detection") {
   Node node;
   node.table.apply(tasks({added(backend("1", kOne)), added(backend("2", kTwo))}));
-  node.listens = {kOne, kTwo};
+  node.listening_backends = {kOne, kTwo};
   CHECK_FALSE(node.table.failed(kVip, kOne, kStart));
   node.run_probes(kStart);
   CHECK(node.active_backends() == std::set{kOne, kTwo});
