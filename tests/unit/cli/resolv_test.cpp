@@ -203,12 +203,12 @@ TEST_CASE("a drop-in of a version that knew no trust anchors is not all there is
   const ResolvOptions options{.root = root.path};
   root.write("nameserver 127.0.0.53\n");
   REQUIRE(resolv_install(options) == 0);
-  CHECK(is_in_resolved(options, "127.0.0.1"));
+  CHECK(is_resolved_up_to_date(options, "127.0.0.1"));
   fs::remove(root.path / kAnchors);
-  CHECK_FALSE(is_in_resolved(options, "127.0.0.1"));
+  CHECK_FALSE(is_resolved_up_to_date(options, "127.0.0.1"));
   REQUIRE(resolv_install(options) == 0);
-  CHECK(is_in_resolved(options, "127.0.0.1"));
-  CHECK_FALSE(is_in_resolved(options, "127.0.0.2"));
+  CHECK(is_resolved_up_to_date(options, "127.0.0.1"));
+  CHECK_FALSE(is_resolved_up_to_date(options, "127.0.0.2"));
 }
 
 TEST_CASE("resolv install: an administrator's own trust anchors hold") {
