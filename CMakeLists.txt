@@ -28,9 +28,9 @@ foreach(directory base mesos marathon gossip cluster lb dns edge network metrics
 endforeach()
 
 if(PROJECT_IS_TOP_LEVEL)
-  set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)  # the package needs the program, not every test
+  set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)  # packaging does not need the tests to be built
   add_subdirectory(deploy/package)
-  find_package(doctest)  # whoever only builds does not need it
+  find_package(doctest)  # needed only for the tests
   if(doctest_FOUND)
     enable_testing()
     add_subdirectory(tests)

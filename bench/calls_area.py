@@ -29,13 +29,13 @@ CLIENT = f"""
 import json, socket, time, urllib.request
 # Avoid /v1/vips, because requesting it enables connection counting.
 with urllib.request.urlopen("{one_daemon.HTTP}/v1/records?contains=l4lb") as reply:
-    places = sorted({{(one["data"], 80) for one in json.load(reply)["records"] if one["data"].startswith("11.")}})
+    endpoints = sorted({{(one["data"], 80) for one in json.load(reply)["records"] if one["data"].startswith("11.")}})
 due = time.monotonic()
 for i in range(1 << 60):
     with socket.socket() as client:
         client.settimeout(1)
         try:
-            client.connect(places[i % len(places)])
+            client.connect(endpoints[i % len(endpoints)])
             client.recv(1)
         except OSError:
             pass
@@ -70,10 +70,10 @@ def median(values: list[float]) -> float:
 def run(bench: Any) -> list:
     bench.build("muster")
     seconds = bench.seconds * 20
-    with tempfile.TemporaryDirectory(prefix="muster-calls.") as folder, one_daemon.Namespace():
+    with tempfile.TemporaryDirectory(prefix="muster-calls.") as directory, one_daemon.Namespace():
         backends = page.start_backends()
         master = masters.StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS)
-        daemon = one_daemon.Daemon(str(bench.build_dir / "muster"), folder)
+        daemon = one_daemon.Daemon(str(bench.build_dir / "muster"), directory)
         client = None
         try:
             daemon.until(one_daemon.READY)

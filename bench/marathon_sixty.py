@@ -61,11 +61,11 @@ def propagation_delays(cluster: Any, events: pathlib.Path, task: pathlib.Path, h
 
 def run(bench: Any, row: Any) -> list[Any]:
     bench.build("muster", "muster-dev")
-    with tempfile.TemporaryDirectory(prefix="muster-health.") as files, tempfile.TemporaryDirectory() as folder, \
+    with tempfile.TemporaryDirectory(prefix="muster-health.") as files, tempfile.TemporaryDirectory() as directory, \
             DebugCluster(bench.build_dir, [checked_app(files)], config=f'[marathon]\nurls = ["{MARATHON}"]\n') as cluster:
         cluster.settle()
         time.sleep(5)
-        events = pathlib.Path(folder) / "events"
+        events = pathlib.Path(directory) / "events"
         with events.open("w") as out:
             stream = subprocess.Popen([cluster.dev, "exec", "--name", cluster.name, "1", "--", "curl", "-sN", "-H", "Accept: text/event-stream",
                                        MARATHON + "/v2/events"], stdout=out)

@@ -28,15 +28,15 @@ class Namespace:
 
 
 class Daemon:
-    """A daemon that follows the master at 127.0.0.1:5050 and keeps its files in `folder`. `mesos` holds extra keys for [mesos]."""
+    """A daemon that follows the master at 127.0.0.1:5050 and keeps its files in `directory`. `mesos` holds extra keys for [mesos]."""
 
-    def __init__(self, muster: str | pathlib.Path, folder: str | pathlib.Path, sections: str = "", mesos: str = "") -> None:
-        self.folder = pathlib.Path(folder)
-        config = self.folder / "muster.toml"
+    def __init__(self, muster: str | pathlib.Path, directory: str | pathlib.Path, sections: str = "", mesos: str = "") -> None:
+        self.directory = pathlib.Path(directory)
+        config = self.directory / "muster.toml"
         config.write_text(f'[node]\naddress = "10.77.0.1"\n[mesos]\nmasters = ["http://127.0.0.1:5050"]\n{mesos}\n[dns]\nupstreams = []\n'
-                          f'[state]\ndirectory = "{folder}/state"\n{sections}')
-        (self.folder / "state").mkdir(exist_ok=True)
-        self.log = open(self.folder / "log", "ab")
+                          f'[state]\ndirectory = "{directory}/state"\n{sections}')
+        (self.directory / "state").mkdir(exist_ok=True)
+        self.log = open(self.directory / "log", "ab")
         self.begun = time.monotonic()
         self.process = subprocess.Popen([muster, "agent", "--config", str(config)], stdout=self.log, stderr=self.log)
 
@@ -47,7 +47,7 @@ class Daemon:
     def until(self, path: str, seconds: float = 60, every: float = 0.05) -> None:
         """Waits until `path` responds, for at most `seconds` after the daemon's start."""
         wait_until(lambda: fetch(HTTP + path, timeout=5) is not None, f"{path} responds", timeout=self.begun + seconds - time.monotonic(),
-                   interval=every, detail=lambda: (self.folder / "log").read_text()[-2000:])
+                   interval=every, detail=lambda: (self.directory / "log").read_text()[-2000:])
 
     def memory_megabytes(self) -> float:
         for line in pathlib.Path(f"/proc/{self.process.pid}/smaps_rollup").read_text().splitlines():

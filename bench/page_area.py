@@ -42,10 +42,10 @@ while True:
 CLIENTS = """
 import json, random, socket, time, urllib.request
 with urllib.request.urlopen("http://127.0.0.1:61421/v1/vips") as reply:
-    places = [one["address"].rsplit(":", 1) for one in json.load(reply)]
+    endpoints = [one["address"].rsplit(":", 1) for one in json.load(reply)]
 while True:
     began = time.monotonic()
-    for host, port in random.sample(places, len(places) * 2 // 3):
+    for host, port in random.sample(endpoints, len(endpoints) * 2 // 3):
         with socket.socket() as client:
             client.setblocking(False)
             client.connect_ex((host, int(port)))
@@ -144,10 +144,10 @@ def time_to_first_vip(bench: Any) -> float | None:
 
 def run(bench: Any) -> list:
     bench.build("muster")
-    with tempfile.TemporaryDirectory(prefix="muster-page.") as folder, footprint.Namespace():
+    with tempfile.TemporaryDirectory(prefix="muster-page.") as directory, footprint.Namespace():
         backends = start_backends()
         master = masters.StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS)
-        daemon = footprint.Daemon(str(bench.build_dir / "muster"), folder)
+        daemon = footprint.Daemon(str(bench.build_dir / "muster"), directory)
         try:
             daemon.until(footprint.READY)
             time.sleep(10)

@@ -20,8 +20,8 @@ SERVER_CPU, LOAD_CPU = 0, 1
 BURSTS = 6  # bursts per round
 
 
-def stripped_megabytes(program: pathlib.Path, folder: str) -> float:
-    out = pathlib.Path(folder, "stripped")
+def stripped_megabytes(program: pathlib.Path, directory: str) -> float:
+    out = pathlib.Path(directory, "stripped")
     subprocess.run(["strip", "-o", out, program], check=True)
     return out.stat().st_size / 1e6
 
@@ -70,10 +70,10 @@ def run(bench: Any) -> list[Any]:
     if not static.exists():
         bench.skip(ROWS, "the static binary is not built; run deploy/portable")
         return []
-    with tempfile.TemporaryDirectory(prefix="muster-portable.") as folder, Namespace():
-        size = stripped_megabytes(static, folder)
+    with tempfile.TemporaryDirectory(prefix="muster-portable.") as directory, Namespace():
+        size = stripped_megabytes(static, directory)
         starts = {program: start_milliseconds(program) for program in (dynamic, static)}
-        queries, config = pathlib.Path(folder, "queries"), pathlib.Path(folder, "muster.toml")
+        queries, config = pathlib.Path(directory, "queries"), pathlib.Path(directory, "muster.toml")
         queries.write_text("".join(f"app{i}.marathon.mesos A\n" for i in range(500)))
         config.write_text('[node]\naddress = "10.77.0.1"\n[mesos]\nmasters = ["http://127.0.0.1:5050"]\n[dns]\nupstreams = []\n')
         master = StreamingMaster(("127.0.0.1", 5050), 1_000, 500)

@@ -72,13 +72,13 @@ def settle(daemon: Daemon) -> None:
 
 def cost(program: str, tasks: int) -> Cost:
     time.sleep(1)  # let the kernel finish destroying the previous namespace
-    with Namespace(), tempfile.TemporaryDirectory(prefix="muster-scale.") as folder:
+    with Namespace(), tempfile.TemporaryDirectory(prefix="muster-scale.") as directory:
         master = subprocess.Popen([sys.executable, str(pathlib.Path(__file__).with_name("polled_master.py")), "5050", str(tasks),
                                    str(tasks // BACKENDS)], stdout=subprocess.PIPE)
         try:
             assert master.stdout is not None
             master.stdout.readline()
-            daemon = Daemon(program, folder, mesos='mode = "poll"\npoll_interval = "1h"')
+            daemon = Daemon(program, directory, mesos='mode = "poll"\npoll_interval = "1h"')
             daemon.until(READY, 600, every=0.01)
             ready, cpu = time.monotonic() - daemon.begun, daemon.cpu_seconds()
             settle(daemon)
@@ -87,7 +87,7 @@ def cost(program: str, tasks: int) -> Cost:
             master.kill()
             master.wait()
         daemon.end(signal.SIGKILL)
-        restarted = Daemon(program, folder, mesos='mode = "poll"')
+        restarted = Daemon(program, directory, mesos='mode = "poll"')
         disk = time_to_first_response(restarted.begun, "app7.marathon.mesos")
         restarted.end(signal.SIGKILL)
     return Cost(cpu, ready, memory, disk)

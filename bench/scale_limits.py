@@ -50,16 +50,16 @@ def reset_peak(daemon: Daemon) -> None:
 
 
 def await_log(daemon: Daemon, text: str) -> None:
-    log = daemon.folder / "log"
+    log = daemon.directory / "log"
     wait_until(lambda: text in log.read_text(), f"the log has {text!r}", timeout=TIMEOUT, interval=0.5, detail=lambda: log.read_text()[-2000:])
 
 
 def run(bench: Any, row: Any) -> list[Any]:
     rows = []
-    with Namespace(), tempfile.TemporaryDirectory(prefix="muster-limits.") as folder:
+    with Namespace(), tempfile.TemporaryDirectory(prefix="muster-limits.") as directory:
         program = bench.build_dir / "muster"
         with master(LIMIT):
-            daemon = Daemon(program, folder, mesos='mode = "poll"\npoll_interval = "30s"')
+            daemon = Daemon(program, directory, mesos='mode = "poll"\npoll_interval = "30s"')
             daemon.until(READY, TIMEOUT)
             at_limit = peak(daemon)
         bench.note(f"{LIMIT:,} tasks: peak memory {at_limit:.0f} MB, ready after {time.monotonic() - daemon.begun:.0f} s")
@@ -74,8 +74,8 @@ def run(bench: Any, row: Any) -> list[Any]:
         subprocess.run([program, "cleanup"], check=True, stdout=subprocess.DEVNULL)  # so that the next daemon also starts with an empty kernel
         rows.append(row(ROWS[1], "peak memory while rejecting a state over 1 GiB, versus 1,000,000 tasks", f"{oversized_peak:.0f} MB",
                         f"{at_limit:.0f} MB", oversized_peak / at_limit, TARGET))
-        with master(EXCESS_TASKS), tempfile.TemporaryDirectory(prefix="muster-limits.") as another:
-            daemon = Daemon(program, another, mesos='mode = "poll"\npoll_interval = "1h"')
+        with master(EXCESS_TASKS), tempfile.TemporaryDirectory(prefix="muster-limits.") as second_directory:
+            daemon = Daemon(program, second_directory, mesos='mode = "poll"\npoll_interval = "1h"')
             daemon.until(READY, TIMEOUT)
             tasks = peak(daemon)
             daemon.end(signal.SIGKILL)

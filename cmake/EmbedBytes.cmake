@@ -1,4 +1,4 @@
-# cmake -DOUT=x.cpp -DIN=x.o -P EmbedBytes.cmake: a file's bytes as bpf::object_bytes().
+# Embeds a binary file as bpf::object_bytes(): cmake -DOUT=x.cpp -DIN=x.o -P EmbedBytes.cmake
 file(READ ${IN} bytes HEX)
 string(REGEX REPLACE "(................................)" "\\1\n" bytes "${bytes}")
 string(REGEX REPLACE "([0-9a-f][0-9a-f])" "0x\\1," bytes "${bytes}")

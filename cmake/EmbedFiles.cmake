@@ -1,5 +1,5 @@
-# cmake -DOUT=x.cpp -DHEADER=x.hpp -DFILES=a;b -P EmbedFiles.cmake: text files as the table
-# `kEmbedded` of {name, content}, declared in HEADER. A literal has at most 64 KiB by the standard.
+# Embeds text files: cmake -DOUT=x.cpp -DHEADER=x.hpp -DFILES=a;b -P EmbedFiles.cmake
+# HEADER declares embedded_files(), which returns each name and content. C++ guarantees string literals only up to 64 KiB.
 set(text "// Made from the files named below; do not edit.\n#include \"${HEADER}\"\n\n${OPEN}\n")
 set(rows "")
 foreach(file ${FILES})

@@ -1,13 +1,13 @@
-# A program that needs nothing of a system but the kernel: every library is linked into it, the C library too, and it is
-# position-independent all the same. deploy/archives fills MUSTER_ARCHIVES with the static libraries that Debian lacks;
-# their headers are those of Debian's packages, so that objects are the same as in the preset `release`.
+# Builds static, position-independent binaries that include the C library and depend only on the kernel.
+# deploy/archives fills MUSTER_ARCHIVES with the static libraries that Debian does not ship. The headers come from
+# Debian's packages, so the object files are identical to those of the `release` preset.
 set(MUSTER_ARCHIVES ${PROJECT_SOURCE_DIR}/build/archives CACHE PATH "The output directory of deploy/archives")
-set(MUSTER_BPF_DRIVER OFF CACHE BOOL "" FORCE)  # libelf, which it needs, is LGPL
+set(MUSTER_BPF_DRIVER OFF CACHE BOOL "" FORCE)  # the driver needs libelf, which is LGPL
 set(CMAKE_SKIP_RPATH ON)
 set(CMAKE_FIND_LIBRARY_SUFFIXES .a)
 set(OPENSSL_USE_STATIC_LIBS ON)
 set(Boost_USE_STATIC_LIBS ON)
-set(CMAKE_FIND_PACKAGE_TARGETS_GLOBAL ON)  # what a folder finds again is what is changed here
+set(CMAKE_FIND_PACKAGE_TARGETS_GLOBAL ON)  # so that the changes below also apply in subdirectories
 
 find_package(Threads REQUIRED)
 find_package(spdlog REQUIRED)

@@ -1,5 +1,5 @@
-# cmake -DOUT=x.cpp -DSOURCE=folder -DGIVEN=text -P Revision.cmake: the commit that a build is of, written
-# only when it is another. GIVEN is for sources without their history.
+# Writes the build's commit to a source file: cmake -DOUT=x.cpp -DSOURCE=directory -DGIVEN=text -P Revision.cmake
+# The file is rewritten only if the commit changed. GIVEN sets the commit for sources without Git history.
 set(revision "${GIVEN}")
 if(NOT revision)
   execute_process(COMMAND git -C ${SOURCE} describe --always --abbrev=12 --exclude=* --dirty

@@ -1,12 +1,12 @@
-# Most of the time that a test takes to compile goes into headers. tests_together(<variable> <name> <source>...)
-# writes units of several sources each, as CMake's unity builds do, and puts what is to be compiled into the variable.
+# Unity builds for tests, whose compile time is mostly spent in headers. tests_together(<variable> <name> <source>...)
+# generates units of several sources each, and sets the variable to the files to compile.
 #
-# Tests name their helpers alike, so each source gets a namespace of its own. Headers must stay outside of it: each
-# unit begins with all that its sources include, and `#pragma once` does the rest. Where a source opens a namespace
-# of the project, its own one of that name sees into the project's.
+# Tests use the same helper names, so each source is wrapped in a separate namespace. Headers must stay outside that
+# namespace: each unit first includes all headers of its sources, and `#pragma once` skips the later includes. If a source
+# opens a project namespace, a using-directive makes the real namespace visible in the wrapped one.
 #
-# That does not go where names of an inner namespace hide an outer one's, so a source that opens one three deep stays
-# by itself; so does any with the property SKIP_UNITY_BUILD_INCLUSION, set before muster_test().
+# This fails if names in an inner namespace hide those of an outer one, so a source that opens a namespace three levels
+# deep is compiled separately. So is a source whose SKIP_UNITY_BUILD_INCLUSION property is set before muster_test().
 function(tests_together variable name)
   set(apart)
   set(together)
@@ -22,7 +22,7 @@ function(tests_together variable name)
 
   set(unit 0)
   while(together)
-    list(SUBLIST together 0 8 part)  # enough units for two compilers, each of some 0.7 GB
+    list(SUBLIST together 0 8 part)  # leaves enough units for two compilers, which need about 0.7 GB each
     list(REMOVE_ITEM together ${part})
     _tests_unit(${name}_${unit} ${part})
     list(APPEND apart ${CMAKE_CURRENT_BINARY_DIR}/Unity/${name}_${unit}.cpp)

@@ -8,7 +8,7 @@ muster_library(gossip::core
   DEPENDS muster::base)
 # Optimised in every build: simulations run it for hours of virtual time.
 muster_always_optimize(muster_gossip_core)
-# A thousand sums for each record: twice as fast in vectors.
+# Each record needs about a thousand additions, which run twice as fast when vectorized.
 set_source_files_properties(core/notary.cpp PROPERTIES COMPILE_OPTIONS "-O2;-ftree-vectorize" SKIP_PRECOMPILE_HEADERS ON)
 
 find_package(prometheus-cpp REQUIRED)

@@ -15,7 +15,7 @@ muster_library(metrics
   SOURCES exposition.cpp http_encoding.cpp http_exchange.cpp http_reply.cpp http_request.cpp http_server.cpp markdown.cpp
   DEPENDS muster::base muster::base::io muster::metrics::gzip muster::metrics::instruments)
 
-# The status page's files become part of the program: nothing to install, nothing to go missing.
+# The status page's files are embedded in the binary, so they need no installation.
 set(page_files)
 foreach(name index.html page.css calls.css runbook.css icon.svg calls.js calls_model.js dom.js edge.js feed.js model.js networks.js nodes.js page.js place.js problems.js rates.js task_list.js tasks.js view.js vips.js)
   list(APPEND page_files ${CMAKE_CURRENT_SOURCE_DIR}/page/${name})
@@ -28,7 +28,7 @@ add_custom_command(OUTPUT ${page_source}
     -P ${PROJECT_SOURCE_DIR}/cmake/EmbedFiles.cmake
   DEPENDS ${page_files} ${PROJECT_SOURCE_DIR}/cmake/EmbedFiles.cmake
   VERBATIM)
-# By itself: clang-tidy reads page.cpp before anything is built.
+# Keep the generated file out of the unity unit, because clang-tidy reads that unit before anything is built.
 set_source_files_properties(${page_source} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 muster_library(metrics::page
   HEADERS page/page.hpp page/runbook.hpp

@@ -24,7 +24,7 @@ muster_pytest("gossip: node failures, publisher takeovers and a node with the wr
   LABELS e2e asan TIMEOUT 500)
 muster_pytest("gossip: cloned nodes, unset addresses, absent nodes and closed ports" e2e/identity_test.py TIMEOUT 500)
 
-# Takes minutes at 1,000 nodes: built on demand, never by ctest.
+# Built on demand and not run by CTest, because it takes minutes with 1,000 nodes.
 add_executable(gossip_sim_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/gossip_sim_bench.cpp)
 target_link_libraries(gossip_sim_bench PRIVATE muster_gossip_sim muster_options)
 add_executable(gossip_join_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/gossip_join_bench.cpp)

@@ -1,11 +1,11 @@
-# What a package holds: the one list, from which `pack` makes each kind. Everything goes below the prefix.
+# Lists the files of all package formats, which `pack` builds. All files are installed below the prefix.
 #   cmake --build build/release --target deb         for Debian 12
 #   cmake --build build/portable --target packages   for every Linux: .deb, .rpm, .tar.gz (deploy/portable)
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 find_program(GZIP gzip REQUIRED)
 include(GNUInstallDirs)
 
-# deploy/release names the person who answers for a package; one that is built for oneself names its builder.
+# deploy/release sets the maintainer. Other builds use the name of the build host.
 set(MUSTER_MAINTAINER "" CACHE STRING "NAME <ADDRESS> of the packages' maintainer")
 set(maintainer "${MUSTER_MAINTAINER}")
 if(NOT maintainer)
@@ -17,7 +17,7 @@ set(linking dynamic)
 if(MUSTER_PORTABLE)
   set(linking static)
 endif()
-string(REPLACE "'" "" maintainer "${maintainer}")  # a shell reads it
+string(REPLACE "'" "" maintainer "${maintainer}")  # the value goes into a single-quoted shell string
 configure_file(settings.in settings @ONLY)
 
 set(gzipped)
@@ -35,7 +35,7 @@ muster_gzip(muster.toml.5 ${manual})
 muster_gzip(changelog ${CMAKE_CURRENT_BINARY_DIR}/changelog)
 add_custom_target(muster_manuals ALL DEPENDS ${gzipped})
 
-# COMPONENT server: muster-dev and the libraries are not for servers.
+# The component `server` excludes muster-dev and the libraries.
 install(TARGETS muster DESTINATION bin COMPONENT server)
 install(TARGETS muster-netns DESTINATION libexec COMPONENT server)
 install(FILES muster.service muster-netns.service muster-netns.socket DESTINATION lib/systemd/system COMPONENT server)
@@ -49,9 +49,9 @@ if(TARGET muster-ipset)
   install(TARGETS muster-ipset DESTINATION libexec COMPONENT server)
   install(FILES muster-ipset.service muster-ipset.socket DESTINATION lib/systemd/system COMPONENT server)
 endif()
-# `cmake --install` must not replace what an operator wrote; a package is made in an empty folder. It
-# holds no more than each node needs, and so stays as it is: dpkg asks about a file that both sides
-# changed, and an upgrade without a terminal ends there.
+# `cmake --install` must not overwrite the operator's configuration; packages are staged in an empty
+# directory. muster.toml is minimal so that it never has to change: if both the package and the operator
+# changed it, dpkg prompts, and an unattended upgrade fails.
 install(CODE "set(folder \"\${CMAKE_INSTALL_PREFIX}/etc/muster\")
 if(NOT EXISTS \"\$ENV{DESTDIR}\${folder}/muster.toml\")
   file(INSTALL DESTINATION \"\${folder}\" TYPE FILE FILES \"${CMAKE_CURRENT_SOURCE_DIR}/muster.toml\")
@@ -63,13 +63,13 @@ install(FILES lintian-overrides DESTINATION share/lintian/overrides RENAME muste
 install(FILES completion.bash DESTINATION share/bash-completion/completions RENAME muster COMPONENT server)
 install(FILES completion.zsh DESTINATION share/zsh/vendor-completions RENAME _muster COMPONENT server)
 install(FILES completion.fish DESTINATION share/fish/vendor_completions.d RENAME muster.fish COMPONENT server)
-# For whom an alert wakes: the manuals are where the trouble is, as text.
+# The manual is installed as text, so that on-call operators can read it on the affected node.
 file(GLOB manuals CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/docs/*.md)
 install(FILES ${manuals} ${PROJECT_SOURCE_DIR}/docs/openapi.yaml DESTINATION share/doc/muster COMPONENT server)
 install(FILES example.toml DESTINATION share/doc/muster/examples RENAME muster.toml COMPONENT server)
 install(FILES bpf.conf ../grafana-dashboard.json ../alerts.yml DESTINATION share/doc/muster/examples COMPONENT server)
 
-# What is linked into a static program, and under which licences.
+# The SBOM and the licenses of the libraries in the static binaries.
 if(MUSTER_PORTABLE)
   set(inside ${PROJECT_BINARY_DIR}/inside)
   add_custom_command(OUTPUT ${inside}/muster.cdx.json

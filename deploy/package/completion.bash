@@ -36,7 +36,7 @@ _muster() {
   if [[ $current != -* && $command == @(vip|calls|trace) ]]; then
     local names
     names=$(muster top --count 1 --json 2>/dev/null | grep -oE '"vip":"[^"]+"' | cut -d'"' -f4)
-    # A colon ends a word for bash: what stands before the last one is not replaced.
+    # Bash splits words at colons, so remove the text up to the last colon from each completion.
     local typed=${COMP_LINE:0:COMP_POINT}
     typed=${typed##* }
     mapfile -t COMPREPLY < <(compgen -W "$names" -- "$typed")

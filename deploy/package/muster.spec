@@ -1,4 +1,4 @@
-# The .rpm, of files that `pack` has laid out in %{root}.
+# The .rpm, built from the files that `pack` has arranged in %{root}.
 Name: muster
 Version: %{version_}
 Release: 1
@@ -11,7 +11,7 @@ AutoReqProv: no
 %global __os_install_post %{nil}
 %global _build_id_links none
 %global debug_package %{nil}
-# What rpm 4.11 of RHEL 7 reads, too.
+# Formats that rpm 4.11 on RHEL 7 can read.
 %global _binary_payload w9.gzdio
 %global _binary_filedigest_algorithm 8
 
@@ -33,19 +33,19 @@ add_users
 
 %post
 #include host.sh
-make_folders
-fit_systemd
+make_directories
+write_systemd_overrides
 if [ "$1" = 1 ]; then
   ! has_systemd || systemctl daemon-reload
   echo "muster: set mesos.masters in /etc/muster/muster.toml, then run: systemctl enable --now muster"
 else
-  take_up
+  restart_if_running
 fi
 
 %preun
 #include host.sh
-[ "$1" != 0 ] || take_down /usr/bin/muster
+[ "$1" != 0 ] || stop_and_clean_up /usr/bin/muster
 
 %postun
 #include host.sh
-[ "$1" != 0 ] || forget_units
+[ "$1" != 0 ] || remove_systemd_overrides

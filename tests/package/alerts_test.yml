@@ -2,7 +2,7 @@
 rule_files: [../../deploy/alerts.yml]
 evaluation_interval: 1m
 tests:
-  - name: a healthy cluster raises nothing, whatever is deployed in an hour
+  - name: a healthy cluster fires no alert during deployments
     interval: 1m
     input_series:
       - {series: 'up{job="nodes",instance="n1"}', values: '1x90'}
@@ -146,7 +146,7 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 25m, exp_samples: [{labels: '{}', value: 0}]}
       - {expr: 'count(count_over_time(ALERTS{alertstate="firing"}[90m])) or vector(0)', eval_time: 90m, exp_samples: [{labels: '{}', value: 0}]}
-  - name: every kind of trouble raises its alert, and what concerns all nodes comes once
+  - name: each problem fires its alert, and cluster-wide alerts fire once
     interval: 1m
     input_series:
       - {series: 'up{job="nodes",instance="n1"}', values: '1x90'}
@@ -237,7 +237,7 @@ tests:
               runbook_url: "http://n1/runbook#the-state-is-old"
               __dashboardUid__: muster
               __panelId__: "2"
-  - name: an edge that serves, but not all that it should, is a problem like others
+  - name: a degraded edge node fires the generic problem alert
     interval: 1m
     input_series:
       - {series: 'up{job="nodes",instance="n1"}', values: '1x20'}
@@ -248,7 +248,7 @@ tests:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 15m
         exp_samples: [{labels: 'ALERTS{alertname="MusterProblem", alertstate="firing", job="nodes", kind="edge", severity="warning"}', value: 1}]
-  - name: a cluster that is split into equal halves says so
+  - name: a partition into equal halves fires an alert
     interval: 1m
     input_series:
       - {series: 'muster_gossip_members_alive{job="nodes",instance="n1"}', values: '4x10 2x20'}
@@ -261,7 +261,7 @@ tests:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 17m
         exp_samples: [{labels: 'ALERTS{alertname="MusterNodesDisagree", alertstate="firing", job="nodes", severity="warning"}', value: 1}]
-  - name: daemons that do not answer are told one by one, and many at once together
+  - name: unreachable daemons fire one alert each, or a single alert if there are many
     interval: 1m
     input_series:
       - {series: 'up{job="nodes",instance="n1"}', values: '1x10 0x60'}
@@ -279,7 +279,7 @@ tests:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 34m
         exp_samples: [{labels: 'ALERTS{alertname="MusterManyDown", alertstate="firing", job="nodes", severity="critical"}', value: 1}]
-  - name: a Prometheus that scrapes no muster says so, and one whose musters are all down says that
+  - name: a missing scrape job and unreachable daemons fire different alerts
     interval: 1m
     input_series:
       - {series: 'up{job="others",instance="o1"}', values: '1x70'}

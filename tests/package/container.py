@@ -1,4 +1,4 @@
-"""A Debian under its own systemd, for tests of packages: a copy of what tests/package/root has made."""
+"""A Debian container that runs systemd, for package tests. It boots a copy of a root file system from tests/package/root."""
 
 import contextlib
 import os
@@ -18,29 +18,29 @@ CLEAN = pathlib.Path(os.environ.get("MUSTER_CLEAN_BUILD", HERE.parents[1] / "bui
 
 
 class Stop(Exception):
-    """What follows would fail, too."""
+    """Stops the test after a failure that would also make the remaining checks fail."""
 
 
 class Skip(Exception):
-    """This machine cannot do it."""
+    """Skips the test because a prerequisite is missing on this machine."""
 
 
 def clean_root(suite):
-    """The folder of a clean `suite`, which is made once."""
+    """Returns the root directory of a clean Debian `suite`, and creates it on first use."""
     CLEAN.mkdir(parents=True, exist_ok=True)
-    folder = CLEAN.resolve() / suite
-    done = subprocess.run([HERE / "root", suite, folder], capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise Skip(done.stdout.strip() or done.stderr.strip()[-300:])
-    return folder
+    directory = CLEAN.resolve() / suite
+    result = subprocess.run([HERE / "root", suite, directory], capture_output=True, text=True, check=False)
+    if result.returncode:
+        raise Skip(result.stdout.strip() or result.stderr.strip()[-300:])
+    return directory
 
 
 class Container:
-    """Boots a copy of `root`, with `files` in /root, an address 10.0.0.11, a Mesos master and the backend of its one VIP."""
+    """Boots a copy of `root` at 10.0.0.11, with `files` in /root. Also runs a Mesos master and the backend of its only VIP."""
 
     def __init__(self, root, files):
         self.root = pathlib.Path(tempfile.mkdtemp(prefix="run.", dir=CLEAN.resolve()))
-        self.leader, self.beside = 0, []
+        self.leader, self.helpers = 0, []
         subprocess.run(["cp", "-a", f"{root}/.", self.root], check=True)
         for file in files:
             shutil.copy(file, self.root / "root")
@@ -55,15 +55,15 @@ class Container:
             self.until("systemd starts", self.is_up, 60)
             for line in ("link set lo up", "link add eth0 type veth peer name eth1", "addr add 10.0.0.11/24 dev eth0", "link set eth1 up", "link set eth0 up"):
                 self.run("ip", *line.split())
-            self.start_beside(HERE / "fake_master.py")
-            self.start_beside(HERE / "load.py", "serve")
+            self.start_helper(HERE / "fake_master.py")
+            self.start_helper(HERE / "load.py", "serve")
         except BaseException:
             self.__exit__()
             raise
         return self
 
     def __exit__(self, *_):
-        for process in self.beside:
+        for process in self.helpers:
             process.kill()
             process.wait()
         if self.leader:
@@ -83,37 +83,37 @@ class Container:
             raise Skip(f"systemd-nspawn does not work here: {self.root.with_suffix('.log').read_text()[-300:]}")
         children = subprocess.run(["pgrep", "-P", str(self.nspawn.pid)], capture_output=True, text=True, check=False).stdout.split()
         self.leader = int(children[0]) if children else 0
-        return self.leader and self.ask("systemctl", "is-system-running").strip() in ("running", "degraded")
+        return self.leader and self.output("systemctl", "is-system-running").strip() in ("running", "degraded")
 
-    def start_beside(self, *command):
-        """With this machine's Python, in the container's network."""
+    def start_helper(self, *command):
+        """Starts a script with the host's Python in the container's network namespace."""
         process = subprocess.Popen(["nsenter", "-t", str(self.leader), "-n", sys.executable, "-B", *command], stdout=subprocess.PIPE, text=True)
-        self.beside.append(process)
+        self.helpers.append(process)
         return process
 
-    def do(self, *command, seconds=120):
+    def execute(self, *command, seconds=120):
         inside = ["nsenter", "-t", str(self.leader), "-m", "-u", "-i", "-n", "-p", "-r", "--", "env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"]
         return subprocess.run([*inside, *command], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=seconds, check=False)
 
-    def ask(self, *command):
-        return self.do(*command).stdout
+    def output(self, *command):
+        return self.execute(*command).stdout
 
     def run(self, *command, seconds=120):
-        """Must succeed. Returns what it prints."""
-        done = self.do(*command, seconds=seconds)
-        if done.returncode:
-            check(" ".join(map(str, command)), False, f"status {done.returncode}: {(done.stdout + done.stderr)[-2000:]}")
+        """Runs a command in the container and returns its output. Stops the test if the command fails."""
+        result = self.execute(*command, seconds=seconds)
+        if result.returncode:
+            check(" ".join(map(str, command)), False, f"status {result.returncode}: {(result.stdout + result.stderr)[-2000:]}")
             raise Stop
-        return done.stdout + done.stderr
+        return result.stdout + result.stderr
 
     def until(self, what, condition, seconds=30):
         if not poll(condition, seconds):
-            check(what, False, self.ask("journalctl", "-u", "muster", "-n", "20", "--no-pager") if self.leader else "")
+            check(what, False, self.output("journalctl", "-u", "muster", "-n", "20", "--no-pager") if self.leader else "")
             raise Stop
 
     def ready(self):
-        return self.do("muster", "status", "--ready").returncode == 0
+        return self.execute("muster", "status", "--ready").returncode == 0
 
     def start(self):
         self.run("systemctl", "enable", "-q", "--now", "muster")
-        self.until("it becomes ready", self.ready)
+        self.until("the daemon becomes ready", self.ready)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The alerts lead to what they name, and the dashboard is one that Grafana shows as meant: dashboard_test.py SOURCE"""
+"""Checks the alerts' links and the layout of the Grafana dashboard: dashboard_test.py SOURCE"""
 
 import json
 import pathlib
@@ -27,28 +27,28 @@ def anchors(text):
     return headings | set(re.findall(r'^<a id="([^"]+)"></a>$', text, re.M))
 
 
-def alerts(panels):
+def check_alerts(panels):
     sections = anchors((SOURCE / "docs/runbook.md").read_text())
     released = re.findall(r"^[a-z].*", (SOURCE / "tests/page/runbook_anchors.txt").read_text(), re.M)
     check_none(f"the runbook keeps its {len(released)} released anchors", sorted(set(released) - sections))
     rules = re.split(r"^ +- alert: ", (SOURCE / "deploy/alerts.yml").read_text(), flags=re.M)[1:]
-    lost, strangers, jobs = [], [], []
+    broken_links, wrong_panels, job_dependent = [], [], []
     for rule in rules:
         name = rule.split("\n", 1)[0]
         expression = rule[:rule.index("labels:")]
-        book, url, panel = (re.search(pattern, rule) for pattern in
+        runbook_link, url, panel = (re.search(pattern, rule) for pattern in
                             [r'runbook: "runbook\.md#([a-z-]+)"', r"runbook_url: '.*/runbook#([a-z-]+)'", r'__panelId__: "(\d+)"'])
-        if not (book and url and book[1] == url[1] and book[1] in sections):
-            lost.append(name)
+        if not (runbook_link and url and runbook_link[1] == url[1] and runbook_link[1] in sections):
+            broken_links.append(name)
         queries = " ".join(t["expr"] for t in panels.get(int(panel[1]) if panel else 0, {}).get("targets", []))
-        # A verdict of the daemon's stands for the figures that its panel has.
+        # muster_problem is derived from other metrics, so its panel may show those metrics instead.
         if not queries or not ("muster_problem" in expression or metrics_of(expression) & metrics_of(queries)):
-            strangers.append(name)
+            wrong_panels.append(name)
         if re.search(r"job(=|=~|!=)\"", expression):
-            jobs.append(name)
-    check_none(f"{len(rules)} alerts: each links to a runbook section", lost)
-    check_none("each alert links to a panel that shows its metrics", strangers)
-    check_none("no alert depends on the job name", jobs)
+            job_dependent.append(name)
+    check_none(f"{len(rules)} alerts: each links to a runbook section", broken_links)
+    check_none("each alert links to a panel that shows its metrics", wrong_panels)
+    check_none("no alert depends on the job name", job_dependent)
 
 
 def cells(panel):
@@ -56,37 +56,37 @@ def cells(panel):
     return {(x, y) for x in range(at["x"], at["x"] + at["w"]) for y in range(at["y"], at["y"] + at["h"])}
 
 
-def layout(panels):
-    taken, wrong = {}, []
+def check_layout(panels):
+    occupied, violations = {}, []
     for panel in panels:
         at = panel["gridPos"]
         if at["x"] + at["w"] > 24:
-            wrong.append(f"{panel['title']} is wider than the page")
-        wrong += sorted({f"{panel['title']} overlaps {taken[cell]}" for cell in cells(panel) if cell in taken})
-        taken.update(dict.fromkeys(cells(panel), panel["title"]))
-    check_none(f"dashboard: {len(panels)} panels do not overlap", wrong)
+            violations.append(f"{panel['title']} is wider than the page")
+        violations += sorted({f"{panel['title']} overlaps {occupied[cell]}" for cell in cells(panel) if cell in occupied})
+        occupied.update(dict.fromkeys(cells(panel), panel["title"]))
+    check_none(f"dashboard: {len(panels)} panels do not overlap", violations)
 
 
-def shape(panels):
-    """What Grafana would fill in: red from 80 on, and "No data" where all is well."""
-    wrong = []
+def check_panel_defaults(panels):
+    """Checks the fields whose Grafana defaults mislead: red above 80, and "No data" on a healthy cluster."""
+    violations = []
     for panel in panels:
         defaults = panel.get("fieldConfig", {}).get("defaults", {})
         steps = defaults.get("thresholds", {}).get("steps", [])
         if not steps or steps[0]["value"] is not None or not defaults.get("unit") or not defaults.get("noValue"):
-            wrong.append(f"{panel['title']}: thresholds, unit or noValue is missing")
+            violations.append(f"{panel['title']}: thresholds, unit or noValue is missing")
         for target in panel["targets"]:
             if 'job="$job"' not in target["expr"] and 'job=~"$job|"' not in target["expr"]:
-                wrong.append(f"{panel['title']}: no job filter: {target['expr']}")
+                violations.append(f"{panel['title']}: no job filter: {target['expr']}")
             if re.search(r"\[\d+[smh]\]", target["expr"]):
-                wrong.append(f"{panel['title']}: a fixed range may be shorter than two scrapes: {target['expr']}")
-    check_none("dashboard: each panel has thresholds, a unit, noValue and a job filter", wrong)
+                violations.append(f"{panel['title']}: a fixed range may be shorter than two scrapes: {target['expr']}")
+    check_none("dashboard: each panel has thresholds, a unit, noValue and a job filter", violations)
 
 
-board = json.loads((SOURCE / "deploy/grafana-dashboard.json").read_text())
-by_id = {panel["id"]: panel for panel in board["panels"]}
-check_none("dashboard: panel ids are unique", [] if len(by_id) == len(board["panels"]) else ["duplicate id"])
-alerts(by_id)
-layout(board["panels"])
-shape([panel for panel in board["panels"] if panel["type"] != "row"])
+dashboard = json.loads((SOURCE / "deploy/grafana-dashboard.json").read_text())
+by_id = {panel["id"]: panel for panel in dashboard["panels"]}
+check_none("dashboard: panel ids are unique", [] if len(by_id) == len(dashboard["panels"]) else ["duplicate id"])
+check_alerts(by_id)
+check_layout(dashboard["panels"])
+check_panel_defaults([panel for panel in dashboard["panels"] if panel["type"] != "row"])
 finish()

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""What stands behind the VIP of fake_master.py, and who calls it: load.py serve | load.py call AT-LEAST END
+"""The backend and the client for the VIP of fake_master.py: load.py serve | load.py call MINIMUM STOP-FILE
 
-call: connects to VIP web:80 again and again until AT-LEAST connections were made and the file END is there; prints how
-many there were, and how many of them failed.
+`call` connects to the VIP web:80 repeatedly, until it has made MINIMUM connections and STOP-FILE exists. It prints the
+number of connections, the number of failures, and the errors.
 """
 
 import os
@@ -26,8 +26,8 @@ def serve():
             pass
 
 
-def vip():
-    """Its address, as muster's DNS says: asked until it is known."""
+def resolve_vip():
+    """Returns the VIP's address. Queries muster's DNS server until the name resolves."""
     wire = b"".join(bytes([len(label)]) + label for label in b"web.marathon.l4lb.thisdcos.directory".split(b".")) + b"\0"
     while True:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
@@ -43,16 +43,16 @@ def vip():
         time.sleep(0.1)
 
 
-def call(least, end):
-    address, lock, counts, problems = vip(), threading.Lock(), [0, 0], set()
+def call(minimum, stop_file):
+    address, lock, counts, problems = resolve_vip(), threading.Lock(), [0, 0], set()
 
     def work():
-        while counts[0] < least or not os.path.exists(end):
+        while counts[0] < minimum or not os.path.exists(stop_file):
             problem = None
             try:
                 with socket.create_connection((address, 80), timeout=5) as client:
                     if client.recv(2) != b"hi":
-                        problem = "closed without an answer"
+                        problem = "closed without a response"
             except OSError as error:
                 problem = str(error)
             with lock:

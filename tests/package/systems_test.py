@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Systems that are not Debian 12: systems_test.py MUSTER SOURCE kernels|certificates|names
+"""Tests muster in simulated environments other than Debian 12: systems_test.py MUSTER SOURCE kernels|certificates|names
 
-kernels: a daemon serves names and VIPs (within 2 s if MUSTER_TIMING=1) where calls newer than Linux 3.10 and 4.18 fail.
-certificates: masters with https are believed by whom the system believes, wherever that has them.
-names: every command ends by itself, whatever nsswitch.conf says.
+kernels: the daemon serves DNS and VIPs (within 2 s if MUSTER_TIMING=1) without system calls newer than Linux 3.10 or 4.18.
+certificates: HTTPS masters are verified with the system's CA bundle, at each of its usual paths.
+names: no command crashes, whatever nsswitch.conf contains.
 
-In namespaces of its own, beside a master of a few lines. MUSTER may be the dynamic program or the static one.
+The test runs in private namespaces with a stub master. MUSTER may be the dynamic or the static binary.
 """
 
 import contextlib
@@ -43,7 +43,7 @@ directory = ""
 """
 
 
-def address_of(name):
+def resolve_name(name):
     wire = b"".join(bytes([len(label)]) + label.encode() for label in name.split(".")) + b"\0"
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
         client.settimeout(0.2)
@@ -56,8 +56,8 @@ def address_of(name):
     return socket.inet_ntoa(reply[12 + len(wire) + 4 + 12:][:4]) if reply[6:8] != b"\0\0" else ""
 
 
-def vip_answers():
-    address = address_of(VIP_NAME)
+def vip_responds():
+    address = resolve_name(VIP_NAME)
     if not address:
         return False
     with contextlib.suppress(OSError), socket.create_connection((address, 80), timeout=0.2) as client:
@@ -88,27 +88,27 @@ def process(*command, log=None):
 
 
 @contextlib.contextmanager
-def agent(folder, *before, master="http://127.0.0.1:5050", mesos=""):
-    config = folder / "muster.toml"
+def agent(directory, *before, master="http://127.0.0.1:5050", mesos=""):
+    config = directory / "muster.toml"
     config.write_text(CONFIG.format(master=master, mesos=mesos))
-    with open(folder / "log", "w") as log, process(*before, MUSTER, "agent", "--config", str(config), log=log) as daemon:
+    with open(directory / "log", "w") as log, process(*before, MUSTER, "agent", "--config", str(config), log=log) as daemon:
         yield daemon
 
 
-def kernels(folder):
+def kernels(directory):
     threading.Thread(target=serve_backend, daemon=True).start()
     with process(sys.executable, "-B", str(SOURCE / "tests/package/fake_master.py")):
         poll(lambda: socket.socket().connect_ex(("127.0.0.1", 5050)) == 0, 10)
         for version in ("3.10", "4.18"):
-            with agent(folder, sys.executable, "-B", str(SOURCE / "tests/support/older_kernel.py"), version) as daemon:
-                served = seconds_until(lambda: address_of("web.marathon.mesos") == BACKEND and vip_answers(), 60, interval=0.02)
-                check(f"with no call newer than Linux {version}: names and VIPs are served within {SECONDS} s ({served and round(served, 2)} s)",
-                      served is not None and served <= SECONDS and daemon.poll() is None, (folder / "log").read_text()[-2000:])
+            with agent(directory, sys.executable, "-B", str(SOURCE / "tests/support/older_kernel.py"), version) as daemon:
+                served = seconds_until(lambda: resolve_name("web.marathon.mesos") == BACKEND and vip_responds(), 60, interval=0.02)
+                check(f"without system calls newer than Linux {version}: DNS and VIPs are served within {SECONDS} s ({served and round(served, 2)} s)",
+                      served is not None and served <= SECONDS and daemon.poll() is None, (directory / "log").read_text()[-2000:])
 
 
-class Refusing(http.server.BaseHTTPRequestHandler):
+class ForbiddenHandler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        self.server.asked.set()
+        self.server.requested.set()
         self.send_error(403)
 
     do_POST = do_GET
@@ -117,55 +117,54 @@ class Refusing(http.server.BaseHTTPRequestHandler):
         pass
 
 
-def certificates(folder):
-    """/etc and /usr/lib/ssl are this test's own: it has a mount namespace."""
-    for name in ("SSL_CERT_FILE", "SSL_CERT_DIR"):  # which go before any place
+def certificates(directory):
+    """Mounts over /etc and /usr/lib/ssl, which is safe in the test's private mount namespace."""
+    for name in ("SSL_CERT_FILE", "SSL_CERT_DIR"):  # they take precedence over the default paths
         os.environ.pop(name, None)
     subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2", "-subj", "/CN=127.0.0.1", "-addext", "subjectAltName=IP:127.0.0.1",
-                    "-keyout", folder / "key.pem", "-out", folder / "cert.pem"], check=True, capture_output=True)
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", 5443), Refusing)
+                    "-keyout", directory / "key.pem", "-out", directory / "cert.pem"], check=True, capture_output=True)
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 5443), ForbiddenHandler)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(folder / "cert.pem", folder / "key.pem")
+    context.load_cert_chain(directory / "cert.pem", directory / "key.pem")
     server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
-    server.handle_error = lambda *_: None  # who does not believe it hangs up
+    server.handle_error = lambda *_: None  # a client that rejects the certificate closes the connection
     threading.Thread(target=server.serve_forever, daemon=True).start()
-    authority = (folder / "cert.pem").read_bytes()
-    for place in ("", "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"):
+    authority = (directory / "cert.pem").read_bytes()
+    for bundle_path in ("", "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"):
         for mounted in ("/etc", "/usr/lib/ssl"):
             subprocess.run(["mount", "-t", "tmpfs", "none", mounted], check=True)
-        if place:
-            pathlib.Path(place).parent.mkdir(parents=True, exist_ok=True)
-            pathlib.Path(place).write_bytes(authority)
-        server.asked = threading.Event()
-        with agent(folder, master="https://127.0.0.1:5443"):
-            poll(lambda: server.asked.is_set() or "certificate verify failed" in (folder / "log").read_text(), 20)
-        believed, log = server.asked.is_set(), (folder / "log").read_text()
-        if place:
-            check(f"a master is believed by the certificates in {place}", believed, log[-2000:])
+        if bundle_path:
+            pathlib.Path(bundle_path).parent.mkdir(parents=True, exist_ok=True)
+            pathlib.Path(bundle_path).write_bytes(authority)
+        server.requested = threading.Event()
+        with agent(directory, master="https://127.0.0.1:5443"):
+            poll(lambda: server.requested.is_set() or "certificate verify failed" in (directory / "log").read_text(), 20)
+        trusted, log = server.requested.is_set(), (directory / "log").read_text()
+        if bundle_path:
+            check(f"a master is trusted through the CA bundle {bundle_path}", trusted, log[-2000:])
         else:
-            check("a master that no certificate speaks for is not believed", not believed and "certificate verify failed" in log, log[-2000:])
+            check("a master is not trusted without a CA bundle", not trusted and "certificate verify failed" in log, log[-2000:])
         for mounted in ("/etc", "/usr/lib/ssl"):
             subprocess.run(["umount", mounted], check=True)
 
 
-def names(folder):
-    """Modules of name services are looked for, and most are not there: what a module does to another C library is
-    tried where there are some, by tests/package/systems."""
-    (folder / "password").write_text("secret\n")
-    os.chmod(folder / "password", 0o640)
-    commands = [["--version"], ["check"], ["check-config", folder / "muster.toml"], ["status"], ["vips"], ["trace", "web:80"],
+def names(directory):
+    """Lists NSS modules of which most are not installed. portable_test.py covers installed modules."""
+    (directory / "password").write_text("secret\n")
+    os.chmod(directory / "password", 0o640)
+    commands = [["--version"], ["check"], ["check-config", directory / "muster.toml"], ["status"], ["vips"], ["trace", "web:80"],
                 ["resolve", "web.marathon.mesos"], ["resolv", "check"], ["compare", "http://localhost:8123"], ["cleanup"]]
     threading.Thread(target=serve_backend, daemon=True).start()
     with process(sys.executable, "-B", str(SOURCE / "tests/package/fake_master.py")):
-        secret = f'username = "muster"\npassword_file = "{folder}/password"'
-        with agent(folder, mesos=secret):
-            poll(vip_answers, 10)
+        secret = f'username = "muster"\npassword_file = "{directory}/password"'
+        with agent(directory, mesos=secret):
+            poll(vip_responds, 10)
             for line in ("files", "sss files systemd", "compat winbind ldap"):
-                conf = folder / "nsswitch.conf"
+                conf = directory / "nsswitch.conf"
                 conf.write_text(f"passwd: {line}\ngroup: {line}\nhosts: files mymachines myhostname resolve [!UNAVAIL=return] dns\n")
                 subprocess.run(["mount", "--bind", conf, "/etc/nsswitch.conf"], check=True)
-                ends = {" ".join(map(str, command[:2])): subprocess.run([MUSTER, *command], capture_output=True, timeout=60, check=False).returncode for command in commands}
-                check(f"passwd: {line}: every command ends by itself", all(0 <= status < 128 for status in ends.values()), ends)
+                statuses = {" ".join(map(str, command[:2])): subprocess.run([MUSTER, *command], capture_output=True, timeout=60, check=False).returncode for command in commands}
+                check(f"passwd: {line}: no command crashes", all(0 <= status < 128 for status in statuses.values()), statuses)
                 subprocess.run(["umount", "/etc/nsswitch.conf"], check=True)
 
 

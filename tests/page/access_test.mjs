@@ -19,10 +19,10 @@ const violations = async (page) => {
 
 for (const [name, options] of [['desktop, light', {colorScheme: 'light'}], ['phone, dark', {colorScheme: 'dark', viewport: {width: 360, height: 740}}]]) {
   test(`axe-core reports no violations: ${name}`, () => {
-    const answers = {...cluster(), '/v1/tasks': [task('web.marathon'), task('web.marathon', {id: 'web.2', health: 'unhealthy'})]};
+    const responses = {...cluster(), '/v1/tasks': [task('web.marathon'), task('web.marathon', {id: 'web.2', health: 'unhealthy'})]};
     const problems = [{kind: 'nodes_down', level: 'warn', text: "1 node's daemon is down: 10.66.0.11", since_seconds: 40}];
-    answers['/v1/status'] = {...status(), edge: true, networks: true, problems};
-    return onPage(answers, options, async (page) => {
+    responses['/v1/status'] = {...status(), edge: true, networks: true, problems};
+    return onPage(responses, options, async (page) => {
       await healthIs(page, 'degraded');
       await page.locator('#edge-rows tr').first().waitFor();
       await page.locator('#networks-rows tr').first().waitFor();
@@ -40,19 +40,19 @@ for (const [name, options] of [['desktop, light', {colorScheme: 'light'}], ['pho
 test('the focus stays on a VIP that moves, and goes to the heading when the VIP is removed', () => {
   const vips = (weight, many = 0) => [vip('web.marathon', [weight]), vip('api.marathon', [1], {id: 2}),
     ...Array.from({length: many}, (_, i) => vip(`a${i}.marathon`, [], {id: i + 3}))];
-  const answers = minimalApi(vips(1));
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi(vips(1));
+  return onPage(responses, {}, async (page) => {
     const summary = page.locator('details[data-name^="web"] summary');
     const focused = () => page.evaluate(() => document.activeElement.closest('details')?.dataset.name.split('.')[0] ?? document.activeElement.id);
     await summary.focus();
     await page.evaluate(() => document.activeElement.addEventListener('blur', () => { window.lost = true; }));
-    answers['/v1/vips'] = vips(0);  // an unhealthy VIP sorts first
+    responses['/v1/vips'] = vips(0);  // an unhealthy VIP sorts first
     await page.locator('#vips-list li:first-child details[data-name^="web"]').waitFor();
-    answers['/v1/vips'] = vips(1, 150);  // 150 worse VIPs push it off the first page
+    responses['/v1/vips'] = vips(1, 150);  // 150 worse VIPs push it off the first page
     await page.locator('details[data-name^="a2."]').waitFor();
     assert.equal(await focused(), 'web');
     assert.equal(await page.evaluate(() => window.lost), undefined);
-    answers['/v1/vips'] = vips(1).slice(1);
+    responses['/v1/vips'] = vips(1).slice(1);
     await summary.waitFor({state: 'detached'});
     assert.equal(await focused(), 'vips');
   });
@@ -61,28 +61,28 @@ test('the focus stays on a VIP that moves, and goes to the heading when the VIP 
 test('a screen reader announces changes, but not elapsed time', () => {
   let age = 100;
   const problem = {kind: 'state_old', level: 'warn', text: 'The last good state is served'};
-  const answers = minimalApi(undefined, {'/v1/status': () => ({...status(), uptime_seconds: age, problems: [{...problem, since_seconds: age += 7}]})});
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi(undefined, {'/v1/status': () => ({...status(), uptime_seconds: age, problems: [{...problem, since_seconds: age += 7}]})});
+  return onPage(responses, {}, async (page) => {
     // The service map announces its first result, so listen only after that.
     await page.locator('#calls-note', {hasText: 'VIP'}).waitFor({state: 'attached'});
     await page.evaluate(() => {
-      window.heard = [];
+      window.announcements = [];
       const live = document.querySelectorAll('[role=status], [aria-live], [role=alert]');
-      for (const one of live) new MutationObserver(() => window.heard.push(one.textContent)).observe(one, {subtree: true, childList: true, characterData: true});
+      for (const one of live) new MutationObserver(() => window.announcements.push(one.textContent)).observe(one, {subtree: true, childList: true, characterData: true});
     });
     const shown = await page.textContent('#health small');
     await page.locator('#health small', {hasNotText: shown}).waitFor();
-    assert.deepEqual(await page.evaluate(() => window.heard), []);
+    assert.deepEqual(await page.evaluate(() => window.announcements), []);
     problem.text = 'Nothing is known';
     await page.getByText('Nothing is known').first().waitFor();
-    assert.deepEqual(await page.evaluate(() => window.heard), [`${await page.textContent('#health-title')}. Nothing is known`]);
+    assert.deepEqual(await page.evaluate(() => window.announcements), [`${await page.textContent('#health-title')}. Nothing is known`]);
   });
 });
 
 test('the DNS lookup is reachable by keyboard, and long lists scroll by keyboard', () => {
   const changes = Array.from({length: 200}, (_, i) => ({id: 200 - i, at: Date.now() / 1000 - i, what: 'other', text: `change ${i}`}));
-  const answers = minimalApi(Array.from({length: 100}, (_, i) => vip(`app${i}.marathon`, [1], {id: i})), {'/v1/changes': {changes}, '/v1/nodes': {nodes: [node(1)]}});
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi(Array.from({length: 100}, (_, i) => vip(`app${i}.marathon`, [1], {id: i})), {'/v1/changes': {changes}, '/v1/nodes': {nodes: [node(1)]}});
+  return onPage(responses, {}, async (page) => {
     await page.locator('#changes-list li').nth(199).waitFor();
     for (let i = 0; i < 4; ++i) await page.keyboard.press('Tab');
     await page.keyboard.press('Enter');
@@ -101,15 +101,15 @@ test('the DNS lookup is reachable by keyboard, and long lists scroll by keyboard
 });
 
 test('every state marker is visible in forced-colors mode', () => {
-  const answers = minimalApi([vip('good.marathon', [1, 0]), vip('bad.marathon', [], {id: 2})], {'/v1/nodes': {nodes: [node(1), node(2, {status: 'left'})]}});
-  return onPage(answers, {forcedColors: 'active'}, async (page) => {
+  const responses = minimalApi([vip('good.marathon', [1, 0]), vip('bad.marathon', [], {id: 2})], {'/v1/nodes': {nodes: [node(1), node(2, {status: 'left'})]}});
+  return onPage(responses, {forcedColors: 'active'}, async (page) => {
     await page.locator('#nodes-list li').nth(1).waitFor();
-    const unseen = await page.evaluate(() => [...document.querySelectorAll('.dot, .blocks i')].filter((mark) => {
+    const invisible = await page.evaluate(() => [...document.querySelectorAll('.dot, .blocks i')].filter((mark) => {
       const {backgroundColor, borderTopColor, borderTopWidth} = getComputedStyle(mark);
       const background = getComputedStyle(document.documentElement).backgroundColor;
       return backgroundColor === background && (borderTopWidth === '0px' || borderTopColor === background);
     }).map((mark) => mark.outerHTML));
-    assert.deepEqual(unseen, []);
+    assert.deepEqual(invisible, []);
   });
 });
 

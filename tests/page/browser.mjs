@@ -15,13 +15,13 @@ before(async () => { browser = await chromium.launch({executablePath: process.en
 after(() => browser?.close());
 
 /**
- * Runs `check` on a page whose API responses are `answers`. A request to another origin, or a console error, fails the
+ * Runs `check` on a page whose API responses are `responses`. A request to another origin, or a console error, fails the
  * test.
  */
-export async function onPage(answers, options, check) {
-  const server = await standIn(answers);
+export async function onPage(responses, options, check) {
+  const server = await standIn(responses);
   try {
-    await visit(server.url, options, (page) => check(page, answers, server));
+    await visit(server.url, options, (page) => check(page, responses, server));
   } finally {
     server.close();
   }

@@ -55,9 +55,9 @@ test('a static VIP has the same name in the map and in links to it', () => {
   assert.deepEqual(callNames(vip('web.marathon')), []);
 });
 
-const answers = () => minimalApi([{...vip('db.marathon', []), apps: ['db']}, {...vip('cart.marathon', [1], {id: 2}), apps: ['cart']}], {'/v1/calls': {calls: shop, more: 0}});
+const responses = () => minimalApi([{...vip('db.marathon', []), apps: ['db']}, {...vip('cart.marathon', [1], {id: 2}), apps: ['cart']}], {'/v1/calls': {calls: shop, more: 0}});
 
-test('the page stops querying connections while the service map is hidden', () => onPage(answers(), {}, async (page) => {
+test('the page stops querying connections while the service map is hidden', () => onPage(responses(), {}, async (page) => {
   await page.locator('.box', {hasText: 'db'}).waitFor();
   await page.click('#calls-open');
   const requests = [];
@@ -69,7 +69,7 @@ test('the page stops querying connections while the service map is hidden', () =
 }));
 
 for (const [name, options] of [['desktop, light', {colorScheme: 'light'}], ['phone, dark', {colorScheme: 'dark', viewport: {width: 360, height: 740}}]]) {
-  test(`the service map is accessible: ${name}`, () => onPage(answers(), options, async (page) => {
+  test(`the service map is accessible: ${name}`, () => onPage(responses(), options, async (page) => {
     await page.focus('#calls-open');
     await page.keyboard.press('Enter');
     assert.equal(await page.isVisible('#calls-inside'), false);

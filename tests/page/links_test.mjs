@@ -25,8 +25,8 @@ test('the page works behind a proxy that adds a path prefix', () =>
 
 test('the page requests only changes, and connection counts only for expanded VIPs', () => {
   const feed = incrementalVips([vip('web.marathon', [1, 1], {connections: 7}), vip('api.marathon', [1], {id: 2})]);
-  return onPage(minimalApi(feed.answer), {}, async (page, answers) => {
-    answers['/v1/vips'] = feed.answer;
+  return onPage(minimalApi(feed.respond), {}, async (page, responses) => {
+    responses['/v1/vips'] = feed.respond;
     await page.locator('details[data-name^="web"] summary').click();
     await page.locator('.inside tbody td:nth-child(6)', {hasText: '7'}).first().waitFor();
     assert.equal(feed.requests[0].since, '0');
@@ -43,13 +43,13 @@ test('the first VIPs of a long list appear immediately, and none is reported mis
   const feed = incrementalVips(Array.from({length: 300}, (_, i) => vip(`app${String(i).padStart(3, '0')}.marathon`, [1], {id: i, port: 1 + i})));
   let release;
   const whole = new Promise((done) => { release = done; });
-  const answer = async (query) => {
-    const all = feed.answer(query);
+  const respond = async (query) => {
+    const all = feed.respond(query);
     if (query.has('first')) return {...all, since: 0, more: 200, vips: all.vips.slice(0, Number(query.get('first')))};
     await whole;
     return all;
   };
-  return onPage(minimalApi(answer), {}, async (page) => {
+  return onPage(minimalApi(respond), {}, async (page) => {
     await page.locator('summary').nth(99).waitFor();
     assert.equal(await page.textContent('#vips-count'), '300');
     assert.deepEqual((await page.textContent('#vips-more')).match(/\d+/g), ['100', '200']);
@@ -63,8 +63,8 @@ test('the first VIPs of a long list appear immediately, and none is reported mis
 
 test('a link opens its VIP in a list of a thousand', () => {
   const vips = Array.from({length: 1000}, (_, i) => vip(`app${String(i).padStart(3, '0')}.marathon`, [1], {id: i}));
-  const answers = minimalApi(vips, {'/v1/tasks': (query) => (query.get('vip') === 'app990.marathon:80/tcp' ? [task('app990.marathon')] : [])});
-  return onPage(answers, {}, async (page, _, server) => {
+  const responses = minimalApi(vips, {'/v1/tasks': (query) => (query.get('vip') === 'app990.marathon:80/tcp' ? [task('app990.marathon')] : [])});
+  return onPage(responses, {}, async (page, _, server) => {
     await page.goto(`${server.url}#vip=app990.marathon:80/tcp`);
     await page.reload();
     await page.locator('.inside a', {hasText: 'app990.marathon.1'}).waitFor();
@@ -80,11 +80,11 @@ test('a node links to its tasks and VIPs, and names are rendered as text', () =>
   feed.served[1].nodes = [];
   const tasks = [task('web.marathon'), task(evil, {health: 'pending', ports: [{endpoints: [], vips: [evil]}]})];
   const requests = [];
-  const answers = minimalApi(feed.answer, {
+  const responses = minimalApi(feed.respond, {
     '/v1/nodes': {nodes: [node(1, {self: true}), node(9)]},
     '/v1/tasks': (query) => { requests.push(String(query)); return query.get('id') ? tasks.filter(({id}) => id === query.get('id')) : tasks; },
   });
-  return onPage(answers, {}, async (page) => {
+  return onPage(responses, {}, async (page) => {
     await page.locator('#nodes-list a', {hasText: '10.66.0.9'}).click();
     const rows = page.locator('#tasks-rows tr');
     await rows.nth(1).waitFor();

@@ -29,14 +29,14 @@ test('without a node list, the page reports that gossip is disabled', () => onPa
 }));
 
 test('an empty node list without gossip also reports that gossip is disabled', () => {
-  const answers = minimalApi([], {'/v1/nodes': {nodes: []}, '/v1/status': {...status(), gossip: {enabled: false}}});
-  return onPage(answers, {}, (page) => page.locator('#nodes-empty[data-reason=gossip_disabled]').waitFor());
+  const responses = minimalApi([], {'/v1/nodes': {nodes: []}, '/v1/status': {...status(), gossip: {enabled: false}}});
+  return onPage(responses, {}, (page) => page.locator('#nodes-empty[data-reason=gossip_disabled]').waitFor());
 });
 
 test('a follower shows its publisher', () => {
-  const answers = minimalApi([], {'/v1/nodes': {nodes: [node(1, {self: true}), node(2, {publisher: true, observer: true})]}});
-  answers['/v1/status'].observation = {source: 'node x', state: '', master: '', last_event_seconds: null, last_error: ''};
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi([], {'/v1/nodes': {nodes: [node(1, {self: true}), node(2, {publisher: true, observer: true})]}});
+  responses['/v1/status'].observation = {source: 'node x', state: '', master: '', last_event_seconds: null, last_error: ''};
+  return onPage(responses, {}, async (page) => {
     await healthIs(page, 'healthy');
     assert.match((await details(page))[0], /10\.66\.0\.2/);
     await page.locator('#figures div', {hasText: '10.66.0.2'}).waitFor();
@@ -45,8 +45,8 @@ test('a follower shows its publisher', () => {
 
 test('a node that is not ready shows the reasons', () => {
   const cluster = {...status().cluster, complete: false};
-  const answers = minimalApi([], {'/v1/status': {...status(), cluster, ready: false, not_ready: ['no complete state from a master yet: connection refused']}});
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi([], {'/v1/status': {...status(), cluster, ready: false, not_ready: ['no complete state from a master yet: connection refused']}});
+  return onPage(responses, {}, async (page) => {
     await healthIs(page, 'not_ready');
     assert.deepEqual(await details(page), ['No complete state from a master yet: connection refused']);
     await page.locator('#vips-empty[data-reason=no_state]').waitFor();
@@ -56,17 +56,17 @@ test('a node that is not ready shows the reasons', () => {
 test('problems determine the headline, and each shows its text and duration', () => {
   const problems = [{kind: 'cut_off', level: 'bad', text: 'This node is cut off: <b>no</b> other answers', since_seconds: 600},
     {kind: 'tasks_held', level: 'warn', text: '40 tasks are held', since_seconds: null}];
-  const answers = minimalApi([vip('web.marathon'), vip('mail.marathon', [], {id: 2})], {'/v1/status': {...status(), problems}});
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi([vip('web.marathon'), vip('mail.marathon', [], {id: 2})], {'/v1/status': {...status(), problems}});
+  return onPage(responses, {}, async (page) => {
     await healthIs(page, 'unhealthy');
     assert.equal(await page.getAttribute('#health', 'data-level'), 'bad');
     assert.deepEqual(await details(page), ['This node is cut off: <b>no</b> other answers', '40 tasks are held']);
     assert.deepEqual((await durations(page)).map((text) => text.includes('10 min')), [true, false]);
     assert.deepEqual(await names(page), ['mail', 'web']);
-    answers['/v1/status'].problems = problems.slice(1);
+    responses['/v1/status'].problems = problems.slice(1);
     await healthIs(page, 'degraded');
     assert.equal(await page.getAttribute('#health', 'data-level'), 'warn');
-    answers['/v1/status'].problems = [];
+    responses['/v1/status'].problems = [];
     await healthIs(page, 'healthy');
   });
 });
@@ -82,8 +82,8 @@ test('nodes that are down come first, and nodes that left are not counted', () =
 });
 
 test('the page detects an unreachable daemon and its recovery', () => {
-  const answers = minimalApi();
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi();
+  return onPage(responses, {}, async (page) => {
     await healthIs(page, 'healthy');
     await page.route('**/v1/*', (route) => route.abort());
     await healthIs(page, 'unreachable');
@@ -95,10 +95,10 @@ test('the page detects an unreachable daemon and its recovery', () => {
 
 test('changes after a daemon restart replace the old ones, although their IDs repeat', () => {
   const at = Date.now() / 1000;
-  const answers = minimalApi([], {'/v1/changes': {changes: [{id: 1, at: at - 600, what: 'other', text: 'before the restart'}]}});
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi([], {'/v1/changes': {changes: [{id: 1, at: at - 600, what: 'other', text: 'before the restart'}]}});
+  return onPage(responses, {}, async (page) => {
     await page.getByText('before the restart').waitFor();
-    answers['/v1/changes'] = {changes: [{id: 1, at, what: 'other', text: 'after it'}]};
+    responses['/v1/changes'] = {changes: [{id: 1, at, what: 'other', text: 'after it'}]};
     await page.getByText('after it').waitFor();
     assert.equal(await page.locator('#changes-list li').count(), 1);
   });
@@ -112,13 +112,13 @@ test('a long Mesos poll interval is not a problem', () => {
 
 test('markup in names is rendered as text', () => {
   const evil = '<img src=x onerror=alert(1)><script>alert(2)</script>';
-  const answers = minimalApi([{...vip('x'), vip: evil, address: '"><svg onload=alert(3)>'}], {
+  const responses = minimalApi([{...vip('x'), vip: evil, address: '"><svg onload=alert(3)>'}], {
     '/v1/status': {...status(), observation: {...status().observation, master: evil}, node: {addresses: [evil]}},
     '/v1/nodes': {nodes: [node(1, {id: evil, endpoints: [evil], status: evil, version: evil})]},
     '/v1/changes': {changes: [{id: 1, at: Date.now() / 1000, what: evil, text: evil}]},
     '/v1/records': {records: [{name: evil, type: evil, data: evil}], more: false},
   });
-  return onPage(answers, {}, async (page) => {
+  return onPage(responses, {}, async (page) => {
     await page.fill('#lookup-name', 'x');
     await page.locator('#lookup-rows tr').waitFor();
     for (const place of ['.vip b', '#changes-list li', '#lookup-rows td', '#nodes-list .mono', '#health-details']) {
@@ -182,10 +182,10 @@ test('standby backends of a VIP that prefers near ones do not degrade it', () =>
 });
 
 test('an open VIP stays open, and keeps the focus, while its backends change', () => {
-  const answers = minimalApi();
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi();
+  return onPage(responses, {}, async (page) => {
     await page.locator('summary').click();
-    answers['/v1/vips'] = [vip('api.marathon', [1], {id: 2}), vip('web.marathon', [1, 1, 1, 1])];
+    responses['/v1/vips'] = [vip('api.marathon', [1], {id: 2}), vip('web.marathon', [1, 1, 1, 1])];
     await page.locator('.inside tbody tr').nth(3).waitFor();
     assert.deepEqual(await names(page), ['api', 'web']);
     assert.equal(await page.evaluate(() => document.activeElement.closest('details').dataset.name.split('.')[0]), 'web');
@@ -220,8 +220,8 @@ test('ten thousand VIPs are paginated and can be filtered', () => {
 
 test('a DNS lookup lists exact matches first, and explains an empty result', () => {
   const records = [{name: 'a-web.mesos.', type: 'A', data: '10.0.0.9'}, {name: 'web.mesos.', type: 'A', data: '10.0.0.1'}];
-  const answers = minimalApi([], {'/v1/records': (query) => ({records: records.filter((r) => r.name.includes(query.get('contains'))), more: false})});
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi([], {'/v1/records': (query) => ({records: records.filter((r) => r.name.includes(query.get('contains'))), more: false})});
+  return onPage(responses, {}, async (page) => {
     await page.fill('#lookup-name', 'web.mesos');
     await page.keyboard.press('Enter');
     await page.locator('#lookup-note', {hasText: /^2 /}).waitFor();

@@ -19,8 +19,8 @@ test('each problem links to its VIPs or nodes and to its runbook section', () =>
     problem('constructor', 'a kind that this page does not know')];
   const vips = [vip('web.marathon', []), vip('mail.marathon', [], {id: 2}), vip('b.marathon', [1], {id: 3})];
   const nodes = [node(1), node(2, {self: true}), node(12, {status: 'host_down'}), node(3, {endpoints: ['10.66.0.3:61420', '[fd66::3]:61420']})];
-  const answers = minimalApi(vips, {'/v1/status': {...status(), problems}, '/v1/nodes': {nodes}, '/v1/tasks': []});
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi(vips, {'/v1/status': {...status(), problems}, '/v1/nodes': {nodes}, '/v1/tasks': []});
+  return onPage(responses, {}, async (page) => {
     await page.locator('#health-details li').nth(4).waitFor();
     assert.deepEqual(await linksPerProblem(page), [
       ['#vip=web.marathon:80/tcp', '#vip=mail.marathon:80/tcp', 'runbook#a-vip-refuses-connections'],
@@ -35,8 +35,8 @@ test('each problem links to its VIPs or nodes and to its runbook section', () =>
 
 test('a focused problem link keeps the focus across polls', () => {
   let seconds = 10;
-  const answers = minimalApi(undefined, {'/v1/status': () => ({...status(), problems: [{...problem('dns', 'text'), since_seconds: ++seconds}]})});
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi(undefined, {'/v1/status': () => ({...status(), problems: [{...problem('dns', 'text'), since_seconds: ++seconds}]})});
+  return onPage(responses, {}, async (page) => {
     await page.focus('#health-details a[href^="runbook"]');
     await page.locator('#health-details small', {hasText: String(seconds + 1)}).waitFor();
     assert.equal(await page.evaluate(() => document.activeElement.hash), '#a-name-is-not-found');
@@ -62,8 +62,8 @@ test('a VIP whose only backends are ejected is not shown as healthy', () => {
 });
 
 test('a VIP that the daemon reports as unserved is not shown as healthy', () => {
-  const answers = minimalApi([vip('api.marathon', [1], {id: 2}), vip('web.marathon')], {'/v1/status': {...status(), problems: [problem('vips_empty', 'web.marathon:80/tcp')]}});
-  return onPage(answers, {}, async (page) => {
+  const responses = minimalApi([vip('api.marathon', [1], {id: 2}), vip('web.marathon')], {'/v1/status': {...status(), problems: [problem('vips_empty', 'web.marathon:80/tcp')]}});
+  return onPage(responses, {}, async (page) => {
     assert.equal(await page.getAttribute('details[data-name^="web"] .dot', 'data-state'), 'bad');
     assert.equal(await page.getAttribute('details[data-name^="api"] .dot', 'data-state'), 'good');
   });

@@ -34,13 +34,13 @@ export function incrementalVips(vips) {
   const requests = [], next = {vips: [], gone: [], connections: []};
   const served = vips.map((one, i) => ({...one, id: i + 1, apps: [one.vip.split('.')[0]], nodes: ['10.66.0.9'],
     backend: one.backend.map(({endpoint, weight}) => ({endpoint, weight}))}));
-  const answer = (query) => {
+  const respond = (query) => {
     requests.push(Object.fromEntries(query));
     const open = (query.get('open') ?? '').split(',').filter(Boolean).map((id) => ({id: Number(id), backend: vips[id - 1].backend}));
     const all = query.get('since') === '0';
     return {since: 7 + requests.length, all, open, ...(all ? {vips: served, gone: [], connections: []} : next)};
   };
-  return {answer, requests, next, served};
+  return {respond, requests, next, served};
 }
 
 /** `/v1/edge` with one unhealthy instance, and certificates that expire in 5 and 60 days. */

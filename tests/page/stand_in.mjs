@@ -17,8 +17,8 @@ async function fileAt(path) {
 export const kPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
   "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/** `answers` maps a path to a JSON value, or to a possibly async function of the query parameters. Other paths return 404. */
-export async function standIn(answers) {
+/** `responses` maps a path to a JSON value, or to a possibly async function of the query parameters. Other paths return 404. */
+export async function standIn(responses) {
   const server = createServer(async (request, reply) => {
     const url = new URL(request.url, 'http://localhost');
     const file = await fileAt(url.pathname);
@@ -26,10 +26,10 @@ export async function standIn(answers) {
       reply.writeHead(200, {'Content-Type': file.type, 'Content-Security-Policy': kPolicy, 'X-Content-Type-Options': 'nosniff'});
       return reply.end(file.content);
     }
-    let answer = answers[url.pathname];
-    if (typeof answer === 'function') answer = await answer(url.searchParams);
-    reply.writeHead(answer === undefined ? 404 : 200, {'Content-Type': 'application/json'});
-    reply.end(answer === undefined ? '' : JSON.stringify(answer));
+    let body = responses[url.pathname];
+    if (typeof body === 'function') body = await body(url.searchParams);
+    reply.writeHead(body === undefined ? 404 : 200, {'Content-Type': 'application/json'});
+    reply.end(body === undefined ? '' : JSON.stringify(body));
   });
   await new Promise((done) => server.listen(0, '127.0.0.1', done));
   return {

@@ -25,18 +25,18 @@ from testkit import poll, require_namespaces  # noqa: E402
 from testkit.cluster import Cluster  # noqa: E402
 
 HERE = pathlib.Path(__file__).resolve().parent
-LIMIT = 60  # seconds for a cluster to say all that it has to say, on a busy machine
-# Keys of these objects are names of the cluster's own.
-OWN_NAMES = re.compile(r"\.Records\.(As|AAAAs|SRVs|PTRs)\.[^.]+")
+LIMIT = 60  # seconds until a cluster exposes all recorded values, even on a busy machine
+# The keys of these objects are DNS names, which vary between clusters.
+DNS_NAME_KEYS = re.compile(r"\.Records\.(As|AAAAs|SRVs|PTRs)\.[^.]+")
 PATHS = ("v1/status", "v1/vips", "v1/tasks", "v1/nodes", "v1/records", "v1/changes", "v1/version", "v1/config", "v1/enumerate",
          "v1/axfr", "v1/hosts/web.marathon.mesos", "v1/services/_web._tcp.marathon.mesos", "healthz", "readyz",
          "v1/networks", "v1/edge", "v1/calls", "v1/connectivity", "v1/connections?app=web", "v1/arrived?app=web")
-# In a namespace of its own, where no daemon answers.
-LONELY = ("--version", "--help", "", "nosuch", "--nosuch", "status", "vips", "tasks", "members", "changes", "records", "keys", "vip", "vip web:80",
+# Commands that run in a private namespace without a daemon.
+COMMANDS_WITHOUT_DAEMON = ("--version", "--help", "", "nosuch", "--nosuch", "status", "vips", "tasks", "members", "changes", "records", "keys", "vip", "vip web:80",
           "trace web:80", "resolve", "agent --config /nonexistent", "check-config /nonexistent", "check-config {good}",
           "check-config {bad}", "import /nonexistent", "cleanup --nosuch")
-# With a daemon that serves.
-SERVED = ("status", "vips", "tasks", "members", "changes", "records", "keys", "vip web:80", "vip nosuch:80", "trace web:80",
+# Commands that run against a ready daemon.
+COMMANDS_WITH_DAEMON = ("status", "vips", "tasks", "members", "changes", "records", "keys", "vip web:80", "vip nosuch:80", "trace web:80",
           "resolve web.marathon.mesos", "resolve nosuch.marathon.mesos", "status --json", "vips --json", "networks", "edge", "calls",
           "connectivity", "wait web")
 APPS = ({"id": "/web", "cmd": "exec muster-dev serve --http $PORT0", "instances": 2,
@@ -45,12 +45,12 @@ APPS = ({"id": "/web", "cmd": "exec muster-dev serve --http $PORT0", "instances"
         {"id": "/echo", "cmd": "exec muster-dev serve --udp $PORT0", "portDefinitions": [{"protocol": "udp", "labels": {"VIP_0": "/echo:7000"}}]})
 
 
-def out(*command, **more):
+def capture(*command, **more):
     return subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=120, **more)
 
 
-def words(text):
-    """Options, positionals and subcommands of a help page, with the values that an option takes."""
+def help_terms(text):
+    """Returns the options, option values, positional arguments and subcommands of a help page."""
     found, section = set(re.findall(r"(?<![\w-])--?[a-z][a-z-]*", text)), ""
     for line in text.splitlines():
         if line and not line[0].isspace():
@@ -64,42 +64,42 @@ def words(text):
 def help_pages(build):
     pages = {}
     for program in ("muster", "muster-dev"):
-        text = out(build / program, "--help").stdout
-        pages[program] = words(text)
+        text = capture(build / program, "--help").stdout
+        pages[program] = help_terms(text)
         for command in set(re.findall(r"^  ([a-z][a-z-]*) {2,}\S", text, re.M)) & set(pages[program]):
-            pages[f"{program} {command}"] = words(out(build / program, command, "--help").stdout)
+            pages[f"{program} {command}"] = help_terms(capture(build / program, command, "--help").stdout)
     return pages
 
 
 def defaults(build):
-    """By key; "" where the reference has words instead of a value."""
-    reference = out(build / "muster", "check-config", "--reference").stdout
+    """Returns the default of each configuration key, or "" if the reference describes the default in prose."""
+    reference = capture(build / "muster", "check-config", "--reference").stdout
     return {key: value if re.fullmatch("`[^`]*`", value) else "" for key, value in re.findall(r"^\| `([^`]+)` \| (.*?) \|", reference, re.M)}
 
 
 def package_files(build):
-    with tempfile.TemporaryDirectory() as folder:
-        done = out("cmake", "--install", build, "--prefix", "/usr", "--component", "server", env={**os.environ, "DESTDIR": folder})
+    with tempfile.TemporaryDirectory() as directory:
+        done = capture("cmake", "--install", build, "--prefix", "/usr", "--component", "server", env={**os.environ, "DESTDIR": directory})
         if done.returncode:
             raise RuntimeError(f"cmake --install: {done.stdout}{done.stderr}")
-        files = ["/" + str(path.relative_to(folder)) for path in pathlib.Path(folder).rglob("*") if path.is_file()]
+        files = ["/" + str(path.relative_to(directory)) for path in pathlib.Path(directory).rglob("*") if path.is_file()]
         files = [re.sub("^/usr(/etc/|/lib/systemd/)", r"\1", file) for file in files]  # as deploy/package/pack lays them out
         return sorted(file for file in files if not re.match("/usr/share/doc/.*[.]md$", file))  # pages are merged and renamed
 
 
 def shape(value, at="", found=None):
-    """Path of each value in a JSON document, with its types; the elements of a list share one path."""
+    """Maps the path of each value in a JSON document to its types. The elements of a list share one path."""
     found = {} if found is None else found
     kind = "number" if isinstance(value, (int, float)) and not isinstance(value, bool) else type(value).__name__
     found.setdefault(at, set()).add(kind)
     for part, child in value.items() if isinstance(value, dict) else (("[]", child) for child in value) if isinstance(value, list) else ():
         path = f"{at}.{part}" if isinstance(value, dict) else at + part
-        shape(child, OWN_NAMES.sub(r".Records.\1.*", path), found)
+        shape(child, DNS_NAME_KEYS.sub(r".Records.\1.*", path), found)
     return found
 
 
 def metrics(text):
-    """Each metric's type, and the label names of its series."""
+    """Returns each metric's type, and the label names of its series."""
     found = dict.fromkeys((f"{name} is a {kind}" for name, kind in re.findall(r"^# TYPE (\S+) (\S+)$", text, re.M)))
     for name, labels in re.findall(r"^([a-z_]+)(\{[^}]*\})? ", text, re.M):
         found[f"{name}{{{','.join(sorted(re.findall(r'([a-z_]+)=', labels)))}}}"] = None
@@ -108,39 +108,39 @@ def metrics(text):
 
 @contextlib.contextmanager
 def daemon(build, state):
-    """On saved state alone, in a namespace without a master; gives what runs a command beside it."""
-    space = f"released{os.getpid()}"
-    with tempfile.TemporaryDirectory() as folder:
+    """Runs a daemon from `state`, if given, in a namespace without a master. Yields a function that runs commands there."""
+    namespace = f"released{os.getpid()}"
+    with tempfile.TemporaryDirectory() as directory:
         if state:
-            shutil.copytree(state, f"{folder}/state")
-        pathlib.Path(folder, "muster.toml").write_text(
+            shutil.copytree(state, f"{directory}/state")
+        pathlib.Path(directory, "muster.toml").write_text(
             '[node]\naddress = "10.66.0.1"\n[mesos]\nmasters = ["http://10.66.0.250:5050"]\n[dns]\nupstreams = []\n[lb]\nenabled = false\n'
-            f'[control]\nsocket = "{folder}/control.sock"\n[state]\ndirectory = "{folder}/state"\n')
-        inside = ("ip", "netns", "exec", space)
-        out("ip", "netns", "add", space)
+            f'[control]\nsocket = "{directory}/control.sock"\n[state]\ndirectory = "{directory}/state"\n')
+        inside = ("ip", "netns", "exec", namespace)
+        capture("ip", "netns", "add", namespace)
         process = None
         try:
             for command in ("link set lo up", "address add 10.66.0.1/32 dev lo"):
-                out(*inside, "ip", *command.split())
+                capture(*inside, "ip", *command.split())
             if state:
-                process = subprocess.Popen([*inside, build / "muster", "agent", "--config", f"{folder}/muster.toml"], stderr=subprocess.DEVNULL)
-            yield lambda *command: out(*inside, *command)
+                process = subprocess.Popen([*inside, build / "muster", "agent", "--config", f"{directory}/muster.toml"], stderr=subprocess.DEVNULL)
+            yield lambda *command: capture(*inside, *command)
         finally:
             if process:
                 process.terminate()
                 process.wait(30)
-            out("ip", "netns", "del", space)
+            capture("ip", "netns", "del", namespace)
 
 
-def served(build, state, wanted=()):
-    """The records that a daemon serves from `state`; waits for those that are `wanted`."""
+def served_records(build, state, wanted=()):
+    """Returns the DNS records that a daemon serves from `state`, after waiting for the `wanted` ones."""
     found = []
 
     def has_wanted_records():
         nonlocal found
         with contextlib.suppress(ValueError, KeyError):
             records = json.loads(run("curl", "-s", "-m", "5", "http://localhost:61421/v1/records?limit=100000").stdout)["records"]
-            # The node's own names follow the configuration.
+            # The local node's records come from the configuration, not from the saved state.
             found = sorted({f"{r['name']} {r['type']} {r['data']}" for r in records if "10.66.0.1" not in str(r["data"])})
         return found and set(wanted) <= set(found)
 
@@ -153,32 +153,32 @@ def statuses(run, muster, commands, **files):
     return {command: run(muster, *command.format(**files).split()).returncode for command in commands}
 
 
-def lonely(build):
-    with tempfile.TemporaryDirectory() as folder, daemon(build, None) as run:
-        good, bad = pathlib.Path(folder, "good.toml"), pathlib.Path(folder, "bad.toml")
+def statuses_without_daemon(build):
+    with tempfile.TemporaryDirectory() as directory, daemon(build, None) as run:
+        good, bad = pathlib.Path(directory, "good.toml"), pathlib.Path(directory, "bad.toml")
         good.write_text('[mesos]\nmasters = ["http://10.0.0.1:5050"]\n')
         bad.write_text('[mesos]\nmasters = 3\n')
-        return statuses(run, build / "muster", LONELY, good=good, bad=bad)
+        return statuses(run, build / "muster", COMMANDS_WITHOUT_DAEMON, good=good, bad=bad)
 
 
-def answers(build, wanted):
-    """What a cluster's first node says: of each route the status and the JSON's shape, and the metrics."""
+def observe_cluster(build, wanted):
+    """Returns the HTTP statuses, JSON shapes, metrics and exit statuses of a cluster's first node."""
     found = {}
 
-    def has_wanted_answers():
+    def has_wanted_interfaces():
         nonlocal found
-        found = look(build, cluster.name, found)
-        return wanted and not missing_answers(wanted, found)
+        found = sample_node(build, cluster.name, found)
+        return wanted and not missing_interfaces(wanted, found)
 
     with Cluster(APPS, nodes=2, build=build) as cluster:
-        poll(has_wanted_answers, LIMIT if wanted else 15, interval=0.5)  # a new recording observes the cluster for 15 s
-        return {**found, "statuses": statuses(lambda *command: cluster.run(1, *command), build / "muster", SERVED)}
+        poll(has_wanted_interfaces, LIMIT if wanted else 15, interval=0.5)  # a new recording observes the cluster for 15 s
+        return {**found, "statuses": statuses(lambda *command: cluster.run(1, *command), build / "muster", COMMANDS_WITH_DAEMON)}
 
 
-def look(build, name, before):
-    """Asks for everything once, and adds it to what was there before: some keys come and go."""
+def sample_node(build, name, before):
+    """Queries every route once and merges the result with `before`, because some keys appear only at times."""
     def on(*command):
-        return out(build / "muster-dev", "exec", "--name", name, "1", "--", *command).stdout
+        return capture(build / "muster-dev", "exec", "--name", name, "1", "--", *command).stdout
     on("curl", "-s", "-m", "5", "http://web.marathon.l4lb.thisdcos.directory/")
     on("dig", "+short", "+tries=1", "web.marathon.mesos")
     routes, shapes = {}, {path: {at: set(kinds) for at, kinds in found.items()} for path, found in before.get("json", {}).items()}
@@ -192,42 +192,42 @@ def look(build, name, before):
             "metrics": sorted(series)}
 
 
-def missing_answers(then, now):
-    gone = [f"/{path} answers {now['routes'].get(path)}, and {code} before" for path, code in then["routes"].items() if now["routes"].get(path) != code]
-    for path, keys in then["json"].items():
+def missing_interfaces(recorded, current):
+    gone = [f"/{path} returns {current['routes'].get(path)}, and {code} before" for path, code in recorded["routes"].items() if current["routes"].get(path) != code]
+    for path, keys in recorded["json"].items():
         for at, kinds in keys.items():
-            kinds_now = set(now["json"].get(path, {}).get(at, ()))
+            kinds_now = set(current["json"].get(path, {}).get(at, ()))
             if not kinds_now:
                 gone.append(f"/{path}: the key {at} is gone")
-            elif (strange := kinds_now - {"NoneType"} - set(kinds)) and set(kinds) != {"NoneType"}:
-                gone.append(f"/{path}: {at} is a {' or '.join(sorted(strange))}, and was a {' or '.join(kinds)}")
-    return gone + [f"metrics: {series} is gone" for series in then["metrics"] if series not in now["metrics"]]
+            elif (new_kinds := kinds_now - {"NoneType"} - set(kinds)) and set(kinds) != {"NoneType"}:
+                gone.append(f"/{path}: {at} is a {' or '.join(sorted(new_kinds))}, and was a {' or '.join(kinds)}")
+    return gone + [f"metrics: {series} is gone" for series in recorded["metrics"] if series not in current["metrics"]]
 
 
-def differing(what, then, now):
-    return [f"{what} {key}: {now.get(key, 'gone')}, and {value} before" for key, value in then.items() if now.get(key) != value]
+def differing(what, recorded, current):
+    return [f"{what} {key}: {current.get(key, 'gone')}, and {value} before" for key, value in recorded.items() if current.get(key) != value]
 
 
 def compare(build, released):
-    then = json.loads((released / "promise.json").read_text())
+    recorded = json.loads((released / "promise.json").read_text())
     pages = help_pages(build)
-    gone = [f"{page}: {word} is gone" for page, known in then["help"].items() for word in known if word not in pages.get(page, ())]
+    gone = [f"{page}: {word} is gone" for page, known in recorded["help"].items() for word in known if word not in pages.get(page, ())]
     known = defaults(build)
-    gone += [f"muster.toml: {key} is gone" for key in then["defaults"] if key not in known]
-    gone += differing("muster.toml: the default of", {key: value for key, value in then["defaults"].items() if value and key in known}, known)
-    gone += differing("exit status without a daemon: muster", then["lonely"], lonely(build))
-    gone += [f"the package: {file} is gone" for file in sorted(set(then["package"]) - set(package_files(build)))]
-    gone += [f"saved state: {record} is gone" for record in sorted(set(then["state"]) - set(served(build, released / "state", then["state"])))]
-    now = answers(build, then)
-    return gone + missing_answers(then, now) + differing("exit status beside a daemon: muster", then["statuses"], now["statuses"])
+    gone += [f"muster.toml: {key} is gone" for key in recorded["defaults"] if key not in known]
+    gone += differing("muster.toml: the default of", {key: value for key, value in recorded["defaults"].items() if value and key in known}, known)
+    gone += differing("exit status without a daemon: muster", recorded["lonely"], statuses_without_daemon(build))
+    gone += [f"the package: {file} is gone" for file in sorted(set(recorded["package"]) - set(package_files(build)))]
+    gone += [f"saved state: {record} is gone" for record in sorted(set(recorded["state"]) - set(served_records(build, released / "state", recorded["state"])))]
+    current = observe_cluster(build, recorded)
+    return gone + missing_interfaces(recorded, current) + differing("exit status with a daemon: muster", recorded["statuses"], current["statuses"])
 
 
 def record(build, released, state):
     released.mkdir()
     shutil.copytree(state, released / "state")
-    said = {"help": help_pages(build), "defaults": defaults(build), "lonely": lonely(build), "package": package_files(build),
-            "state": served(build, released / "state"), **answers(build, None)}
-    (released / "promise.json").write_text(json.dumps(said, indent=1, sort_keys=True) + "\n")
+    recording = {"help": help_pages(build), "defaults": defaults(build), "lonely": statuses_without_daemon(build), "package": package_files(build),
+                 "state": served_records(build, released / "state"), **observe_cluster(build, None)}
+    (released / "promise.json").write_text(json.dumps(recording, indent=1, sort_keys=True) + "\n")
 
 
 def main():
@@ -240,7 +240,7 @@ def main():
     for released in sorted(path.parent for path in HERE.glob("*/promise.json")):
         gone = compare(build, released)
         broken += len(gone)
-        print(f"{released.name}: {len(gone)} promises are broken", *gone, sep="\n  ")
+        print(f"{released.name}: {len(gone)} incompatible changes", *gone, sep="\n  ")
     return 1 if broken else 0
 
 
