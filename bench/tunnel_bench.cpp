@@ -98,7 +98,8 @@ void remove_overlay() {
 }
 
 std::size_t reconcile(OverlayReconciler& kernel, const OverlaySpec& spec, bool verify) {
-  const ReconcileResult outcome = kernel.reconcile(spec, verify);
+  const ReconcileResult outcome =
+      kernel.reconcile(spec, verify ? Reread::everything : Reread::nothing);
   if (!outcome.ready) throw std::runtime_error{outcome.error};
   return outcome.changed;
 }

@@ -28,9 +28,10 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
   void set_desired(OverlaySpec spec) {
     if (desired_ != nullptr && *desired_ == spec) return;
     // A node that joins or leaves needs no full check. Only a change of the checks' inputs does.
-    check_due_ = check_due_ || desired_ == nullptr || desired_->networks != spec.networks ||
-                 desired_->node != spec.node ||
-                 desired_->plan.members.empty() != spec.plan.members.empty();
+    if (desired_ == nullptr || desired_->networks != spec.networks || desired_->node != spec.node ||
+        desired_->plan.members.empty() != spec.plan.members.empty()) {
+      check_due_ = kernel_changed_ = true;
+    }
     desired_ = std::make_shared<const OverlaySpec>(std::move(spec));
     changed_ = true;
     start();
@@ -47,7 +48,8 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
 
  private:
   void start();
-  void run_worker(bool verify, bool repairs);
+  Reread take_due_check();
+  void run_worker(Reread reread, bool repairs);
   void finish(const ReconcileResult& outcome, const std::optional<Inspection>& inspection,
               bool repairs);
   bool record_inspection(const Inspection& inspection);
@@ -66,8 +68,10 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
   std::optional<TunnelWatch> watch_;
   std::vector<std::unique_ptr<asio::posix::stream_descriptor>> descriptors_;
   std::uint32_t device_ = 0;
-  bool changed_ = false;   // the desired state changed since the worker started
-  bool check_due_ = true;  // the next run must reread the kernel state
+  bool changed_ = false;        // the desired state changed since the worker started
+  bool check_due_ = true;       // the next run must reread the kernel state
+  bool kernel_changed_ = true;  // since the last full check
+  TimePoint next_full_check_{};
   bool check_scheduled_ = false;
   bool running_ = false;
   bool stopped_ = false;
@@ -78,11 +82,11 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
 void Overlay::Impl::start() {
   if (running_ || stopped_ || !desired_ || (!changed_ && !check_due_)) return;
   running_ = true;
-  const bool verify = std::exchange(check_due_, false);
+  const Reread reread = take_due_check();
   // If the desired state is the same as before, every change that the worker makes is a repair.
   const bool repairs = !std::exchange(changed_, false);
   try {
-    run_worker(verify, repairs);
+    run_worker(reread, repairs);
   } catch (const std::system_error& error) {
     ReconcileResult outcome;
     outcome.error = std::string{"cannot start the tunnel thread: "} + error.what();
@@ -90,15 +94,28 @@ void Overlay::Impl::start() {
   }
 }
 
+/// Dumping the entries of a large cluster takes milliseconds, so a check skips that unless the
+/// kernel has announced a change.
+Reread Overlay::Impl::take_due_check() {
+  if (!std::exchange(check_due_, false)) return Reread::nothing;
+  const TimePoint now = Clock::now();
+  const bool is_current =
+      watch_ && !kernel_changed_ && status_.error.empty() && now < next_full_check_;
+  if (is_current) return Reread::containers;
+  kernel_changed_ = false;
+  next_full_check_ = now + kFullCheckInterval;
+  return Reread::everything;
+}
+
 /// Uses a new thread each time, because an idle thread would retain more memory than the state of a
 /// thousand nodes.
-void Overlay::Impl::run_worker(bool verify, bool repairs) {
+void Overlay::Impl::run_worker(Reread reread, bool repairs) {
   if (worker_.joinable()) worker_.join();  // it has already posted its result
   worker_ = std::thread{[weak = weak_from_this(), reconciler = reconciler_, control = control_,
-                         spec = desired_, verify, repairs] {
-    const ReconcileResult outcome = reconciler->reconcile(*spec, verify);
+                         spec = desired_, reread, repairs] {
+    const ReconcileResult outcome = reconciler->reconcile(*spec, reread);
     std::optional<Inspection> inspection;
-    if (verify) inspection = inspect_overlay(*spec, outcome.ready);
+    if (reread != Reread::nothing) inspection = inspect_overlay(*spec, outcome.ready);
     asio::post(control, [weak, outcome, inspection = std::move(inspection), repairs] {
       if (const auto self = weak.lock()) self->finish(outcome, inspection, repairs);
     });
@@ -171,6 +188,9 @@ void Overlay::Impl::watch() {
     descriptors_.push_back(std::make_unique<asio::posix::stream_descriptor>(control_, fd));
     wait(*descriptors_.back());
   }
+  // Changes before this point caused no notification.
+  kernel_changed_ = true;
+  schedule_check(kInspectionDelay);
 }
 
 void Overlay::Impl::wait(asio::posix::stream_descriptor& descriptor) {
@@ -180,6 +200,7 @@ void Overlay::Impl::wait(asio::posix::stream_descriptor& descriptor) {
         const auto self = weak.lock();
         if (error || self == nullptr || self->stopped_) return;
         const TunnelWatch::Change change = self->watch_->drain(self->device_);
+        if (change != TunnelWatch::Change::none) self->kernel_changed_ = true;
         if (change == TunnelWatch::Change::overlay) self->schedule_check(kRepairDelay);
         if (change == TunnelWatch::Change::host) self->schedule_check(kInspectionDelay);
         self->wait(descriptor);

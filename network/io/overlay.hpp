@@ -37,6 +37,8 @@ struct OverlaySpec {
 class Overlay {
  public:
   static constexpr Duration kCheckInterval{30'000};
+  /// The longest time without rereading the tunnel's entries if the kernel announces no change.
+  static constexpr Duration kFullCheckInterval{600'000};
   /// The delay between another process's change and the repair.
   static constexpr Duration kRepairDelay{50};
   static constexpr Duration kRetry{2'000};

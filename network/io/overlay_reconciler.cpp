@@ -94,7 +94,8 @@ void OverlayReconciler::reconcile_rules(const OverlaySpec& spec, ReconcileResult
   }
 }
 
-ReconcileResult OverlayReconciler::reconcile(const OverlaySpec& spec, bool verify) {
+ReconcileResult OverlayReconciler::reconcile(const OverlaySpec& spec, Reread reread) {
+  const bool verify = reread == Reread::everything;
   const auto start = std::chrono::steady_clock::now();
   ReconcileResult outcome;
   if (verify || !tunnel_exists_) conflict_ = route_conflict(spec);
@@ -124,7 +125,7 @@ ReconcileResult OverlayReconciler::reconcile(const OverlaySpec& spec, bool verif
   tunnel_exists_ = true;
   outcome.changed = *guard_changes + *changes;
   outcome.device = tunnel_->index();
-  if (verify || applied_rules_ != spec.node) reconcile_rules(spec, outcome);
+  if (reread != Reread::nothing || applied_rules_ != spec.node) reconcile_rules(spec, outcome);
   outcome.ready = applied_rules_.has_value();
   outcome.duration = std::chrono::duration_cast<std::chrono::microseconds>(
       std::chrono::steady_clock::now() - start);

@@ -26,11 +26,18 @@ struct ReconcileResult {
   std::chrono::microseconds duration{0};
 };
 
+/// The kernel state that a reconciliation rereads. It trusts its cache for the rest.
+enum class Reread : std::uint8_t {
+  nothing,
+  containers,  // their files and rules
+  everything,  // also the routes and the tunnel's entries, whose number grows with the cluster
+};
+
 /// The part of Overlay that makes blocking calls to the kernel and the disk.
 class OverlayReconciler {
  public:
-  /// Applies `spec`. If `verify`, rereads the kernel state instead of using the cached state.
-  ReconcileResult reconcile(const OverlaySpec& spec, bool verify);
+  /// Applies `spec`.
+  ReconcileResult reconcile(const OverlaySpec& spec, Reread reread);
   /// Returns the netlink port of the socket that changes the tunnel, or 0. Thread-safe.
   std::uint32_t port() const noexcept { return port_; }
 

@@ -26,7 +26,10 @@ TunnelWatch::Change classify_table_change(const netlink::Message& message) {
       netlink::find(message.attributes(sizeof(nfgenmsg)), NFTA_TABLE_NAME).text();
   const bool is_overlay = table.starts_with("muster_");
   const bool is_foreign = !is_overlay && table != "muster";
+  const auto fallback = table == "muster" ? TunnelWatch::Change::none : TunnelWatch::Change::other;
   switch (type & 0xFF) {
+    case NFT_MSG_NEWGEN:  // ends every transaction, and names no table
+      return TunnelWatch::Change::none;
     case NFT_MSG_DELTABLE:
     case NFT_MSG_DELCHAIN:
     case NFT_MSG_DELRULE:
@@ -35,11 +38,11 @@ TunnelWatch::Change classify_table_change(const netlink::Message& message) {
       [[fallthrough]];
     case NFT_MSG_DELSET:
     case NFT_MSG_DELSETELEM:
-      return is_overlay ? TunnelWatch::Change::overlay : TunnelWatch::Change::none;
+      return is_overlay ? TunnelWatch::Change::overlay : fallback;
     case NFT_MSG_NEWCHAIN:  // also a new policy
-      return is_foreign ? TunnelWatch::Change::host : TunnelWatch::Change::none;
+      return is_foreign ? TunnelWatch::Change::host : fallback;
     default:
-      return TunnelWatch::Change::none;
+      return fallback;
   }
 }
 
@@ -130,7 +133,10 @@ bool TunnelWatch::changes_tunnel(const netlink::Message& message, std::uint32_t 
 TunnelWatch::Change TunnelWatch::drain(std::uint32_t device) {
   const Change routes = drain_socket(routes_, [&](const netlink::Message& message) {
     if (changes_tunnel(message, device)) return Change::overlay;
-    return changes_host(message) ? Change::host : Change::none;
+    if (changes_host(message)) return Change::host;
+    const int type = message.header.nlmsg_type;
+    const bool is_neighbor = type == RTM_NEWNEIGH || type == RTM_DELNEIGH || type == RTM_GETNEIGH;
+    return is_neighbor || message.header.nlmsg_pid == own_port_ ? Change::none : Change::other;
   });
   return std::max(routes, drain_socket(tables_, classify_table_change));
 }

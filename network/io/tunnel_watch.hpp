@@ -20,6 +20,7 @@ class TunnelWatch {
   /// In order of urgency.
   enum class Change : std::uint8_t {
     none,
+    other,    // any other route, link, address or table
     host,     // a container's link, a routing rule, forwarding or the host firewall
     overlay,  // the tunnel or the overlay's tables; also if notifications were lost
   };
