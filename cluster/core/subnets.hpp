@@ -88,8 +88,12 @@ class Subnets {
     std::function<bool(const IpAddress&)> has_agent;
   };
   /// Allocates and releases subnets, and recomputes all(). Call it when membership changes, after
-  /// receive(), and every few seconds.
+  /// receive(), every few seconds while has_short_timers(), and otherwise every minute.
   void decide(const Inputs& inputs, TimePoint now, std::int64_t wall_seconds);
+  /// Returns true if the mere passing of seconds can change the result of decide().
+  bool has_short_timers(TimePoint now) const {
+    return now < listen_until_ || !missing_since_.empty() || !drained_since_.empty();
+  }
   /// Returns the pending shard writes.
   OwnShards take_own() { return std::exchange(pending_writes_, {}); }
 

@@ -33,6 +33,8 @@ namespace {
 constexpr Duration kStandaloneInterval{500};
 /// How often to check for changes that cause no notification.
 constexpr Duration kOverlayUpdateInterval{5'000};
+/// Covers the timers of subnet allocation that last minutes or longer.
+constexpr Duration kAllocationInterval{60'000};
 constexpr Duration kOverlayIdleInterval{3'600'000};
 constexpr Duration kAgentCheckInterval{30'000};
 /// The check interval while the agent is misconfigured or unreachable, because it is probably about
@@ -90,8 +92,9 @@ void NetworkModule::restore() {
   if (config_.state.directory.empty()) return;
   const auto saved = read_file(config_.state.directory / "networks", kMaxAllocationBytes);
   if (!saved) return;
-  allocations_ = cluster::load_subnets(*saved);
-  state_.subnets.restore(allocations_);
+  allocations_ = std::make_shared<cluster::SubnetMap>(cluster::load_subnets(*saved));
+  state_.subnets.restore(*allocations_);
+  state_.find_own_allocations();
   const auto last =
       read_file(config_.state.directory / network::kStateSubdirectory / network::kNodeFile,
                 network::kMaxNodeFileBytes);
@@ -263,18 +266,7 @@ void NetworkModule::reconcile(const MemberList& members) {
   state_.has_node_address = mtu != 0;
   if (state_.has_node_address) state_.link_mtu = mtu;
   if (std::exchange(members_, members) != members) state_.read_announcements(*members);
-  state_.subnets.decide(
-      {.members = *members_,
-       .publisher = gossip_.status().publisher,
-       .may_write = [this](const Member& node) { return gossip_.may_write(node); },
-       .has_agent = [this](const IpAddress& at) { return has_agent(at); }},
-      now, unix_seconds());
-  const bool allocations_changed = state_.subnets.all() != allocations_;
-  if (allocations_changed) {
-    log_lost_subnets(allocations_);
-    allocations_ = state_.subnets.all();
-    saved_ = false;
-  }
+  const bool allocations_changed = update_allocations(inputs_changed, now);
   const bool bridges_changed = container_settings_.refresh(*own);
   if (inputs_changed || allocations_changed || bridges_changed || state_.link_mtu != mtu_before) {
     apply();
@@ -285,6 +277,30 @@ void NetworkModule::reconcile(const MemberList& members) {
   state_.update_used_counts();
   tags_ = state_.is_configured() ? to_metadata(state_.own_announcement())
                                  : std::map<std::string, std::string>{};
+}
+
+/// Returns true if the allocations changed. A pass visits every subnet, so it is skipped while
+/// nothing can change its result.
+bool NetworkModule::update_allocations(bool inputs_changed, TimePoint now) {
+  const NodeId publisher = gossip_.status().publisher;
+  if (!inputs_changed && publisher == publisher_ && now < next_allocation_) return false;
+  publisher_ = publisher;
+  state_.subnets.decide(
+      {.members = *members_,
+       .publisher = publisher,
+       .may_write = [this](const Member& node) { return gossip_.may_write(node); },
+       .has_agent = [this](const IpAddress& at) { return has_agent(at); }},
+      now, unix_seconds());
+  state_.find_own_allocations();
+  const bool changed = state_.subnets.all() != *allocations_;
+  // A pass that hands records over takes effect in the next one.
+  const bool is_settled = !inputs_changed && !changed && !state_.subnets.has_short_timers(now);
+  next_allocation_ = is_settled ? now + kAllocationInterval : now;
+  if (!changed) return false;
+  log_lost_subnets(*allocations_);
+  allocations_ = std::make_shared<cluster::SubnetMap>(state_.subnets.all());
+  saved_ = false;
+  return true;
 }
 
 bool NetworkModule::has_agent(const IpAddress& address) const {
@@ -435,7 +451,7 @@ void NetworkModule::write_files() {
   next_file_check_ = Clock::now() + kOverlayUpdateInterval / 2;
   asio::post(runtime_.disk, [this, node, changed, subnets = allocations_,
                              directory = config_.state.directory] {
-    const auto done = write_overlay_files(directory, node, subnets, changed);
+    const auto done = write_overlay_files(directory, node, *subnets, changed);
     asio::post(runtime_.control(), [this, error = done ? std::string{} : done.error().message()] {
       writing_ = false;
       state_.disk_error = error;

@@ -61,6 +61,7 @@ class NetworkModule final : public Module, private ShardOwner {
   asio::awaitable<void> adopt();
   asio::awaitable<void> watch_agent();
   void reconcile(const MemberList& members);
+  bool update_allocations(bool inputs_changed, TimePoint now);
   bool has_agent(const IpAddress& address) const;
   void log_lost_subnets(const cluster::SubnetMap& before);
   void apply();
@@ -82,8 +83,11 @@ class NetworkModule final : public Module, private ShardOwner {
   asio::steady_timer adoption_timer_{runtime_.context};
   asio::steady_timer agent_timer_{runtime_.context};
 
-  MemberList members_;                       // at the last reconcile()
-  cluster::SubnetMap allocations_;           // at the last reconcile()
+  MemberList members_;  // at the last reconcile()
+  /// At the last reconcile(); shared with the disk thread.
+  std::shared_ptr<const cluster::SubnetMap> allocations_ = std::make_shared<cluster::SubnetMap>();
+  NodeId publisher_;  // at the last allocation
+  TimePoint next_allocation_{};
   std::map<std::string, std::string> tags_;  // this node's announcement
   bool dirty_ = true;
   bool stopped_ = false;

@@ -36,6 +36,14 @@ bool any_contains(const std::vector<Prefix>& ranges, const IpAddress& address) {
 
 }  // namespace
 
+void OverlayState::find_own_allocations() {
+  own_allocations.clear();
+  const auto own = config.node.own();
+  for (const auto& entry : subnets.all()) {
+    if (entry.second.node == own) own_allocations.insert(entry);
+  }
+}
+
 void OverlayState::read_announcements(const std::vector<Member>& members) {
   announcements.clear();
   unconfigured.clear();
@@ -110,9 +118,8 @@ std::vector<ContainerNetwork> OverlayState::active_networks() const {
 std::vector<Prefix> OverlayState::own_subnets(const ContainerNetwork& network) const {
   const std::string_view name = network::configured_name(network.name);
   std::vector<std::pair<std::int64_t, Prefix>> own;
-  for (const auto& [key, record] : subnets.all()) {
-    if (key.network == name && record.node == config.node.own() &&
-        network.subnet.contains(key.subnet.address)) {
+  for (const auto& [key, record] : own_allocations) {
+    if (key.network == name && network.subnet.contains(key.subnet.address)) {
       own.emplace_back(record.since_seconds, key.subnet);
     }
   }
@@ -152,10 +159,10 @@ bool OverlayState::may_have_containers_in(const Prefix& range) const {
 }
 
 bool OverlayState::is_draining(const ContainerNetwork& network) const {
-  return std::ranges::any_of(subnets.all(), [&](const auto& entry) {
-    const auto& [key, record] = entry;
-    return key.network == network.name && record.node == config.node.own() &&
-           !network.subnet.contains(key.subnet.address) && may_have_containers_in(key.subnet);
+  return std::ranges::any_of(own_allocations, [&](const auto& entry) {
+    const cluster::SubnetKey& key = entry.first;
+    return key.network == network.name && !network.subnet.contains(key.subnet.address) &&
+           may_have_containers_in(key.subnet);
   });
 }
 

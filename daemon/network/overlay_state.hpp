@@ -31,6 +31,7 @@ struct OverlayState {
   network::PmtuProber prober;
   std::unique_ptr<network::Overlay> overlay = {};  // null until a network is configured
   std::vector<ContainerNetwork> previous = {};     // see network/core/previous_ranges.hpp
+  cluster::SubnetMap own_allocations = {};         // this node's part of `subnets`
   std::uint32_t link_mtu = 0;
   bool has_node_address = true;                        // a local interface has the node's address
   std::map<std::string, unsigned> announced_use = {};  // address counts, by network
@@ -45,6 +46,8 @@ struct OverlayState {
   std::string disk_error = {};
   std::string adoption_error = {};
 
+  /// Call it after `subnets` has changed.
+  void find_own_allocations();
   void read_announcements(const std::vector<Member>& members);
   /// Updates the announced address counts in steps, because every change is gossiped to all nodes.
   void update_used_counts();
