@@ -17,3 +17,11 @@ muster_library(daemon
     muster::cluster::core muster::dns::io muster::edge::io muster::gossip::io muster::lb::calls muster::lb::io
     muster::marathon::io muster::mesos::io muster::network::overlay muster::metrics muster::metrics::page
     Boost::json prometheus-cpp::core spdlog::spdlog)
+
+# Each unity unit spends about 5 s on the shared headers, so small directories share a unit.
+foreach(group "dns;edge" "health;http" "marathon;mesos")
+  list(JOIN group _ name)
+  list(TRANSFORM group APPEND /*.cpp)
+  file(GLOB sources ${group})
+  set_source_files_properties(${sources} PROPERTIES UNITY_GROUP ${name})
+endforeach()
