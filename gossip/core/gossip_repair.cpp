@@ -233,7 +233,8 @@ void Gossip::on_entries(const NodeUid& from, const Endpoint& at, const Entries& 
   for (const ShardAnnounce& theirs : entries.shards) {
     const auto* mine = shards_.find(theirs.shard);
     const ShardHead head = mine == nullptr ? ShardHead{} : mine->head;
-    if (head < theirs.head) want.shards.push_back({theirs.shard, head.content});
+    const bool streamed = entries.more_shards;  // the full transfer includes this shard
+    if (head < theirs.head && !streamed) want.shards.push_back({theirs.shard, head.content});
     if (head > theirs.head) give_shard(at, theirs.shard, theirs.head.content);
   }
   if (entries.more_shards) {
