@@ -11,6 +11,7 @@
 #include "api/control.hpp"
 #include "api/edge.hpp"
 #include "api/networks.hpp"
+#include "api/policy.hpp"
 #include "api/queries.hpp"
 #include "api/reports.hpp"
 #include "api/status.hpp"
@@ -197,6 +198,8 @@ MUSTER_READ_WRITE(Edge);
 MUSTER_READ_WRITE(Keys);
 MUSTER_READ_WRITE(Networks);
 MUSTER_READ_WRITE(Nodes);
+MUSTER_READ_WRITE(Policy);
+MUSTER_READ_WRITE(PolicyVerdicts);
 MUSTER_READ_WRITE(Records);
 MUSTER_READ_WRITE(Rollout);
 MUSTER_READ_WRITE(Status);

@@ -216,6 +216,12 @@ class CommandTable {
                "List overlay networks and each node's subnets\n"
                "To set up a node, use `muster network`.",
                {"networks"});
+    auto policy = add_client("policy",
+                             "Show network policy: protected apps and denied connections\n"
+                             "Exits with 3 if there is a problem.",
+                             {"policy", "policy suggest db"});
+    policy.action(given_.action, {"suggest"}, "Print a MUSTER_ALLOW from observed connections");
+    policy.positional("app", given_.wanted, "Task name or Marathon app ID, for suggest");
     auto edge = add_client("edge", "Show this edge node's ingress routes and certificates",
                            {"edge", "edge compare http://10.0.0.9:9090"});
     edge.action(given_.action, {"compare"}, "Compare the routes with a running marathon-lb");
@@ -233,10 +239,14 @@ class CommandTable {
   }
 
   void add_troubleshooting() {
-    add_client("trace",
-               "Test each step of a connection to a VIP, container or URL\n"
-               "Run as root to include the kernel state. Exits with 3 if a step fails.",
-               {"trace web.marathon:80", "trace https://www.example.org/api"})
+    auto trace =
+        add_client("trace",
+                   "Test each step of a connection to a VIP, container or URL\n"
+                   "Run as root to include the kernel state. Exits with 3 if a step fails.",
+                   {"trace web.marathon:80", "trace https://www.example.org/api"});
+    trace.option("--from", "APP", given_.from,
+                 "Instead, show which network policy label allows or denies this app");
+    trace
         .positional("name", given_.wanted,
                     "VIP as NAME:PORT or NAME:PORT/udp, container address, or ingress URL")
         ->required();

@@ -26,6 +26,7 @@ struct Arguments {
   std::string action;
   std::string wanted;  // the main positional argument: an app, a VIP, a file or a URL
   std::string line;    // marathon-lb's command line or URL
+  std::string from;    // the calling app, for trace
   std::string dns_server;
   std::string output;
   cli::TopOptions top;

@@ -24,7 +24,9 @@
 #include "cli/setup/network_install.hpp"
 #include "cli/setup/preflight.hpp"
 #include "cli/setup/resolv.hpp"
+#include "cli/show/policy.hpp"
 #include "cli/trace/probe.hpp"
+#include "cli/trace/trace_policy.hpp"
 #include "config/config.hpp"
 #include "config/own_address.hpp"
 #include "config/startup.hpp"
@@ -213,7 +215,13 @@ int network_command(Arguments& given) {
   return cli::network_install(options);
 }
 
+int policy_command(Arguments& given) {
+  return given.action.empty() ? cli::policy(target_of(given))
+                              : cli::suggest_policy(target_of(given), given.wanted);
+}
+
 int trace_command(Arguments& given) {
+  if (!given.from.empty()) return cli::trace_policy(target_of(given), given.from, given.wanted);
   const auto config = config::config_or_defaults(given.config_file).lb;
   const auto kernel = [&](const Vip& vip, const std::string& driver) {
     return look_into_kernel(vip, driver, config);
@@ -268,6 +276,7 @@ int run(int argc, char** argv) {
       {"members", client(cli::members)},
       {"network", network_command},
       {"networks", client(cli::networks)},
+      {"policy", policy_command},
       {"records", client(cli::records)},
       {"resolv", resolv},
       {"resolve", resolve},

@@ -57,6 +57,7 @@ Config read_sections(ConfigDocument& document) {
   read_lb(root.table("lb"), config.lb);
   read_edge(root.table("edge"), root.has("edge"), config.edge);
   read_networks(root, config.networks);
+  read_policy(root.table("policy"), config.policy);
   read_metrics(root.table("metrics"), config.metrics);
   read_state(root.table("state"), config.state);
   read_control(root.table("control"), config.control);

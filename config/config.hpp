@@ -149,6 +149,10 @@ struct Config {
     std::map<std::string, Local> local;  // by network name
     friend bool operator==(const Networks&, const Networks&) = default;
   };
+  struct Policy {
+    std::string mode = "off";    // or "audit", "enforce"
+    std::vector<Prefix> always;  // sources that may connect to every container
+  };
   struct Metrics {
     std::vector<Endpoint> listen{{IpAddress{IpAddress::V4{127, 0, 0, 1}}, *Port::from(61421)}};
     std::vector<std::string> allowed_hosts;
@@ -194,6 +198,7 @@ struct Config {
   Log log;
   std::vector<ExternalVip> vips;
   Networks networks;
+  Policy policy;
 
   // Recorded while the keys are read.
   std::vector<File> files;

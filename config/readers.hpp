@@ -22,6 +22,7 @@ void read_gossip(Section gossip, bool present, Config::Gossip& out);
 void read_lb(Section lb, Config::Lb& out);
 void read_edge(Section edge, bool present, Config::Edge& out);
 void read_networks(Section& root, Config::Networks& out);
+void read_policy(Section policy, Config::Policy& out);
 void read_metrics(Section metrics, Config::Metrics& out);
 void read_state(Section state, Config::State& out);
 void read_control(Section control, Config::Control& out);

@@ -9,12 +9,18 @@ namespace muster::daemon {
 
 /// The gossip tag that lists a node's capabilities, separated by spaces.
 inline constexpr std::string_view kCapabilitiesTag = "can";
-inline constexpr std::string_view kCapabilities = "marathon questions networks edge exclusions";
+inline constexpr std::string_view kCapabilities =
+    "marathon questions networks edge exclusions policy";
 
 /// The node responds to cluster-wide queries.
 inline constexpr std::string_view kQueriesCapability = "questions";
 /// The node applies drain and instance records.
 inline constexpr std::string_view kExclusionsCapability = "exclusions";
+/// The node supports network policy, and publishes the groups of tasks.
+inline constexpr std::string_view kPolicyCapability = "policy";
+// These two depend on the configuration: policy is on, and the node is an edge node.
+inline constexpr std::string_view kFilteringCapability = "filtering";
+inline constexpr std::string_view kIngressCapability = "ingress";
 
 inline bool has_capability(const Member& member, std::string_view capability) {
   return member.tag_contains(kCapabilitiesTag, capability);

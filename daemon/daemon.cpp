@@ -27,6 +27,7 @@
 #include "daemon/marathon/marathon_module.hpp"
 #include "daemon/mesos/mesos_module.hpp"
 #include "daemon/network/network_module.hpp"
+#include "daemon/policy/policy_module.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "daemon/runtime.hpp"
 #include "daemon/validate.hpp"
@@ -78,6 +79,7 @@ class Daemon {
   DnsModule dns_{runtime_, state_, lb_, network_.ranges()};
   QueryModule queries_{{runtime_, state_, gossip_, mesos_, marathon_, lb_, dns_}};
   EdgeModule edge_{runtime_, state_, gossip_, marathon_, dns_, queries_};
+  PolicyModule policy_{runtime_, state_, gossip_, network_, queries_};
   HealthModule health_{runtime_, state_, gossip_, mesos_};
   Router router_;
   HttpApi http_{runtime_, state_, health_, router_};
@@ -87,8 +89,8 @@ class Daemon {
 
 Daemon::Daemon(Config config, std::function<Config()> load_config)
     : runtime_{config::with_own_address(std::move(config))}, load_config_{std::move(load_config)} {
-  runtime_.modules = {&state_, &mesos_, &marathon_, &gossip_,  &health_, &lb_,
-                      &dns_,   &edge_,  &network_,  &queries_, &http_};
+  runtime_.modules = {&state_, &mesos_, &marathon_, &gossip_, &health_,  &lb_,
+                      &dns_,   &edge_,  &network_,  &policy_, &queries_, &http_};
   for (Module* module : runtime_.modules) module->add_routes(router_);
 }
 
@@ -201,6 +203,7 @@ void Daemon::deliver(const ClusterDelta& delta) {
   if (const auto held = marathon_.hold_new_tasks(delta)) return deliver(*held);
   if (!record(delta)) return;
   dns_.withdraw_vips(delta);
+  policy_.apply(delta);
   lb_.apply(delta);
   edge_.apply(delta);
   dns_.publish(delta);

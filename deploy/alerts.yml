@@ -393,6 +393,18 @@ groups:
           __dashboardUid__: muster
           __panelId__: "61"
 
+      - alert: MusterPolicyDenials
+        expr: sum by (job) (rate(muster_policy_packets_total{verdict=~"denied|unknown_source"}[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Network policy denies {{ $value | humanize }} packets per second"
+          description: "An app is missing from a MUSTER_ALLOW label, or is trying to reach apps that it should not. Run `muster policy` on any node to see the callers and their targets."
+          runbook: "runbook.md#network-policy"
+          runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#network-policy'
+          __dashboardUid__: muster
+          __panelId__: "67"
+
       - alert: MusterProblem
         expr: >-
           count by (job, kind) (muster_problem{kind!~"agent_silent|certificates|cut_off|descriptors|dns|edge|gossip|hosts_held|kernel|limits|networks|no_state|nodes_down|not_saved|ports|rules_changed|state_old|upstreams|vips_empty"} == 1

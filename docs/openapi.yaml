@@ -395,6 +395,68 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/ProtocolError"}
 
+  /v1/policy:
+    get:
+      operationId: getPolicy
+      tags: [Cluster-wide queries]
+      summary: List protected apps and denied connections
+      parameters:
+        - name: app
+          in: query
+          description: Task name or Marathon app ID. Selects this target and adds `suggestion`.
+          schema: {type: string, maxLength: 500}
+      responses:
+        "200":
+          description: Network policy of all nodes.
+          headers:
+            Muster-Start: {$ref: "#/components/headers/Muster-Start"}
+            Muster-Age: {$ref: "#/components/headers/Muster-Age"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Policy"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "404":
+          $ref: "#/components/responses/Error"
+          description: No protected container belongs to `app`.
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/ProtocolError"}
+
+  /v1/policy/verdicts:
+    get:
+      operationId: getPolicyVerdicts
+      tags: [Cluster-wide queries]
+      summary: Check whether network policy allows a connection
+      parameters:
+        - name: from
+          in: query
+          required: true
+          description: Task name or Marathon app ID of the caller. One of its running tasks is checked.
+          schema: {type: string}
+        - name: to
+          in: query
+          required: true
+          description: Up to eight container endpoints or host ports, such as `9.0.1.2:80`, separated by commas.
+          schema: {type: string}
+        - name: protocol
+          in: query
+          description: Transport protocol.
+          schema: {type: string, enum: [tcp, udp], default: tcp}
+      responses:
+        "200":
+          description: One verdict for each endpoint.
+          headers:
+            Muster-Start: {$ref: "#/components/headers/Muster-Start"}
+            Muster-Age: {$ref: "#/components/headers/Muster-Age"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/PolicyVerdicts"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "404":
+          $ref: "#/components/responses/Error"
+          description: The caller has no running task.
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/ProtocolError"}
+
   /v1/connectivity:
     get:
       operationId: testConnectivity
@@ -859,7 +921,7 @@ components:
           type: string
           enum: [no_state, kernel, left_behind, rules_changed, dns, cut_off, gossip, state_old, agent_silent, marathon,
             tasks_held, hosts_held, nodes_down, agents_unseen, agents_untold, vips_declared, vips_empty, edge, networks,
-            ports, limits, descriptors, upstreams, resolver, not_saved, certificates, namespaces]
+            policy, ports, limits, descriptors, upstreams, resolver, not_saved, certificates, namespaces]
         level:
           description: "`bad` if service is impaired, `warn` if the node works but needs attention."
           type: string
@@ -1914,9 +1976,9 @@ components:
                 description: Name or address of the client; may be empty for an unidentified process.
                 type: string
               kind:
-                description: "Type of client: an app, a host process outside any known task, an external address routed through a node, or an edge node."
+                description: "Type of client: an app, a host process outside any known task, an external address routed through a node, an edge node, or a caller that network policy denies or audits."
                 type: string
-                enum: [app, process, address, edge]
+                enum: [app, process, address, edge, denied, audited]
               to:
                 description: VIP, such as `web.marathon:80/tcp`, or the host requested from an edge node.
                 type: string
@@ -1967,6 +2029,142 @@ components:
               serves:
                 description: True if at least one of the VIP's tasks can receive connections.
                 type: boolean
+
+    Policy:
+      description: Network policy of the cluster.
+      type: object
+      required: [nodes, apps, denied, problems, unheard]
+      properties:
+        nodes:
+          description: Nodes that responded.
+          type: array
+          items:
+            type: object
+            required: [node, mode, containers]
+            properties:
+              node:
+                description: Address of the node.
+                type: string
+              mode:
+                description: Policy mode; `unsupported` for an older release.
+                type: string
+                enum: ["off", audit, enforce, unsupported]
+              containers:
+                description: Containers that have a group.
+                type: integer
+        apps:
+          description: Protected apps.
+          type: array
+          items:
+            type: object
+            required: [app, group, allow, enforced, containers]
+            properties:
+              app:
+                description: Task name, or the container's address if it has no task.
+                type: string
+              group:
+                description: MUSTER_GROUP.
+                type: string
+              allow:
+                description: Normalized MUSTER_ALLOW.
+                type: string
+              enforced:
+                description: False in audit mode.
+                type: boolean
+              containers:
+                description: Containers with these labels.
+                type: integer
+        denied:
+          description: Connections of the last 24 hours that the labels do not allow, newest first.
+          type: array
+          items:
+            type: object
+            required: [from, source, to, port, protocol, enforced, packets, last_seconds]
+            properties:
+              from:
+                description: App or address of the caller.
+                type: string
+              source:
+                description: MUSTER_ALLOW source that matches the caller; empty for a container without a group.
+                type: string
+              to:
+                description: Target app.
+                type: string
+              port:
+                description: Port in the container.
+                type: integer
+              protocol:
+                description: Transport protocol.
+                type: string
+                enum: [tcp, udp]
+              enforced:
+                description: False in audit mode.
+                type: boolean
+              packets:
+                description: TCP connection attempts, or UDP datagrams.
+                type: integer
+              last_seconds:
+                description: Age of the latest packet.
+                type: integer
+        problems:
+          description: Open containers, unknown groups and other problems.
+          type: array
+          items: {type: string}
+        suggestion:
+          description: MUSTER_ALLOW that also allows the listed callers; present only with the `app` parameter.
+          type: string
+        unheard:
+          description: Nodes whose data is missing.
+          type: array
+          items:
+            type: object
+            required: [node, why]
+            properties:
+              node:
+                description: Address of the node.
+                type: string
+              why:
+                description: Reason why the data is missing.
+                type: string
+
+    PolicyVerdicts:
+      description: Verdicts of network policy.
+      type: object
+      required: [verdicts, unheard]
+      properties:
+        verdicts:
+          description: Verdicts.
+          type: array
+          items:
+            type: object
+            required: [to, source, verdict, reason]
+            properties:
+              to:
+                description: Requested endpoint.
+                type: string
+              source:
+                description: Address of the caller as the target node sees it; empty if no node has the endpoint.
+                type: string
+              verdict:
+                description: Result; `open` if the endpoint is not protected.
+                type: string
+                enum: [allowed, denied, audited, open, unknown]
+              reason:
+                description: Deciding label or setting.
+                type: string
+        unheard:
+          description: Nodes whose data is missing.
+          type: array
+          items:
+            type: object
+            required: [node, why]
+            properties:
+              node:
+                description: Address of the node.
+                type: string
+              why:
+                description: Reason why the data is missing.
+                type: string
 
     Connections:
       description: Open TCP connections to a set of backends.

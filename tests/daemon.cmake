@@ -14,7 +14,7 @@ muster_test(daemon_test LABEL unit
     unit/daemon/saver_test.cpp
   DEPENDS muster::daemon muster_test_netns)
 muster_test(daemon_health_test LABEL unit
-  SOURCES unit/daemon/health_test.cpp
+  SOURCES unit/daemon/health_test.cpp unit/daemon/policy_test.cpp
   DEPENDS muster::daemon)
 muster_test(daemon_listings_test LABEL unit
   SOURCES unit/daemon/calls_test.cpp unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp

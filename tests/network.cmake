@@ -1,10 +1,11 @@
 muster_test(network_core_test LABEL unit
   SOURCES unit/network/address_request_test.cpp unit/network/container_dns_test.cpp
     unit/network/cni_test.cpp unit/network/dcos_overlay_test.cpp unit/network/files_test.cpp unit/network/tunnel_plan_test.cpp
-    unit/network/previous_ranges_test.cpp
+    unit/network/policy_test.cpp unit/network/previous_ranges_test.cpp
   DEPENDS muster::network::core)
 muster_fuzzer(network_cni_fuzz muster::network::core)
 muster_fuzzer(network_files_fuzz muster::network::core)
+muster_fuzzer(network_policy_fuzz muster::network::core)
 
 muster_pytest("network: muster-cni on one node" e2e/cni_test.py LABELS e2e asan TIMEOUT 400)
 muster_pytest("network: muster-cni follows the CNI specification" e2e/cni_spec_test.py LABELS e2e asan TIMEOUT 400)
@@ -24,7 +25,18 @@ muster_pytest("network: containers with two networks resolve names while their d
 muster_pytest("network: a saved nftables ruleset loads and carries traffic" e2e/saved_ruleset_test.py)
 muster_pytest("network: each container gets an IP address, and faults are reported" e2e/own_address_test.py)
 
-# For bench/run network.
+muster_pytest("policy: containers stay closed through launches, restarts and damaged rules" e2e/policy_test.py TIMED TIMEOUT 500)
+muster_pytest("policy: the kernel's verdicts match an independent model" e2e/policy_model_test.py)
+muster_pytest("policy: the example of the manual isolates two tenants" e2e/policy_example_test.py)
+if(MUSTER_BPF)
+  muster_pytest("policy: the example with the bpf driver" e2e/policy_example_test.py LABELS bpf TIMEOUT 500)
+  set_tests_properties("policy: the example with the bpf driver" PROPERTIES ENVIRONMENT_MODIFICATION MUSTER_LB_DRIVER=set:bpf)
+endif()
+muster_script_test("vm: the example of network policy with the ipvs driver" LABELS vm TIMEOUT 1600 PROCESSORS 4
+  COMMAND vm/run -t 1500 "MUSTER_LB_DRIVER=ipvs MUSTER_BUILD='${PROJECT_BINARY_DIR}' exec '${Python3_EXECUTABLE}' -B -m pytest \
+-k 'not ingress' '${CMAKE_CURRENT_SOURCE_DIR}/e2e/policy_example_test.py'")
+
+# For bench/run network and bench/run policy.
 add_executable(network_load EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/network_load.cpp)
 target_link_libraries(network_load PRIVATE muster_options)
 add_executable(tunnel_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/tunnel_bench.cpp)

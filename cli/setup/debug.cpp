@@ -27,7 +27,7 @@ struct ReportPart {
   const char* title;
   const char* source;  // an HTTP path of the daemon, or a command line without quoting
 };
-constexpr std::array<ReportPart, 10> kReportRoutes{{{"status", "/v1/status"},
+constexpr std::array<ReportPart, 11> kReportRoutes{{{"status", "/v1/status"},
                                                     {"nodes", "/v1/nodes"},
                                                     {"changes", "/v1/changes"},
                                                     {"readyz", "/readyz"},
@@ -35,6 +35,7 @@ constexpr std::array<ReportPart, 10> kReportRoutes{{{"status", "/v1/status"},
                                                     {"tasks", "/v1/tasks"},
                                                     {"edge", "/v1/edge"},
                                                     {"networks", "/v1/networks"},
+                                                    {"policy", "/v1/policy"},
                                                     {"names", "/v1/records?limit=2000"},
                                                     {"metrics", "/metrics"}}};
 // All commands are read-only.

@@ -16,6 +16,7 @@ constexpr std::size_t kMaxNodesPerCall = 3;
 
 std::string describe_caller(const api::Call& call) {
   if (call.kind == "edge") return "external client (ingress)";
+  if (call.kind == "denied" || call.kind == "audited") return call.from + " (" + call.kind + ')';
   if (call.kind == "process")
     return call.from.empty() ? "unknown process" : call.from + " (process)";
   return call.kind == "address" ? call.from + " (address)" : call.from;

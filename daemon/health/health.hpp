@@ -47,6 +47,7 @@ inline constexpr std::array kKinds{
     Kind{"vips_empty", Duration{0}},           // VIPs have no usable backend
     Kind{"edge", Duration{10'000}},            // the ingress is down or degraded
     Kind{"networks", Duration{10'000}},        // the overlay is down or degraded
+    Kind{"policy", Duration{10'000}},          // containers with a group may be open
     Kind{"ports", Duration{0}},                // the source ports toward an endpoint run out
     Kind{"limits", Duration{0}},               // another kernel limit is nearly reached
     Kind{"descriptors", Duration{5'000}},      // the daemon runs out of file descriptors

@@ -363,7 +363,10 @@ void NetworkModule::apply() {
   const std::string refusal = checked ? state_.overlay->status().refusal : node_file_.refusal;
   node_file_ = spec.node;
   node_file_.refusal = refusal;
+  node_file_.policy_mode = *network::parse_policy_mode(config_.policy.mode);
+  node_file_.policy_always = config_.policy.always;
   write_files();
+  if (listener_) listener_();
   dns_.set_ranges(ranges());
   lb_.set_overlay(state_.traffic());
   if (state_.overlay == nullptr) {

@@ -44,6 +44,12 @@ class NetworkModule final : public Module, private ShardOwner {
 
   /// Returns the address ranges of all networks, including previous ranges that are still in use.
   std::vector<Prefix> ranges() const { return state_.traffic().ranges; }
+  /// Returns the latest contents of node.json. Before the first update, they are the previous
+  /// run's.
+  const network::NodeFile& node_file() const noexcept { return node_file_; }
+  const cluster::SubnetMap& allocations() const noexcept { return *allocations_; }
+  /// Calls `listener` whenever the node file, the allocations or the members may have changed.
+  void set_listener(std::function<void()> listener) { listener_ = std::move(listener); }
 
  private:
   using MemberList = std::shared_ptr<const std::vector<Member>>;
@@ -75,6 +81,7 @@ class NetworkModule final : public Module, private ShardOwner {
   GossipModule& gossip_;
   LbModule& lb_;
   DnsHooks dns_;
+  std::function<void()> listener_;
   OverlayState state_;
   ContainerSettings container_settings_;
   std::optional<NetworkMetrics> metrics_;  // empty until a network is configured

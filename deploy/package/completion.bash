@@ -1,7 +1,7 @@
 # bash completion of muster(1)
 _muster() {
   local current=${COMP_WORDS[COMP_CWORD]} previous=${COMP_WORDS[COMP_CWORD-1]} command=${COMP_WORDS[1]}
-  local commands='agent check check-config import cleanup network status vips vip calls trace compare tasks members changes edge networks records wait drained drain undrain connectivity debug keys resolve resolv top help version'
+  local commands='agent check check-config import cleanup network status vips vip calls trace compare tasks members changes edge networks policy records wait drained drain undrain connectivity debug keys resolve resolv top help version'
   if [ "$COMP_CWORD" -eq 1 ]; then
     mapfile -t COMPREPLY < <(compgen -W "$commands --help --version" -- "$current")
     return
@@ -10,7 +10,7 @@ _muster() {
   if [ "$current" = = ]; then current=''; elif [ "$previous" = = ]; then previous=${COMP_WORDS[COMP_CWORD-2]}; fi
   case $previous in
     --config | --output | --socket | --folder | import) mapfile -t COMPREPLY < <(compgen -f -- "$current"); return ;;
-    --address | --server | --interval | --count | --rows | --set | --timeout | --time | --instances | --since | --framework) return ;;
+    --address | --server | --interval | --count | --rows | --set | --timeout | --time | --instances | --since | --framework | --from) return ;;
   esac
   local options='--help'
   case $command in
@@ -31,7 +31,9 @@ _muster() {
     drain | undrain) options+=' --config --socket --framework --json' ;;
     debug) options+=' --address --output --config' ;;
     top) options+=' --address --json --interval --count --rows' ;;
-    vips | vip | calls | trace | compare | tasks | members | changes | edge | networks | records | connectivity) options+=' --address --json' ;;
+    policy) options+=' --address --json'; [ "$COMP_CWORD" -gt 2 ] || options+=' suggest' ;;
+    trace) options+=' --address --json --from' ;;
+    vips | vip | calls | compare | tasks | members | changes | edge | networks | records | connectivity) options+=' --address --json' ;;
   esac
   if [[ $current != -* && $command == @(vip|calls|trace) ]]; then
     local names

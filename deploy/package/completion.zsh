@@ -17,6 +17,7 @@ _muster() {
     'tasks:List Mesos tasks'
     'records:List DNS records'
     'networks:List overlay networks and subnets'
+    'policy:Show network policy and denied connections'
     'edge:Show ingress routes and certificates'
     'calls:Show the service map'
     'changes:List recent cluster events'
@@ -58,6 +59,8 @@ _muster() {
     resolv) _arguments $config '1:action:(install remove check)' ;;
     network) _arguments $config '--folder[CNI configuration directory]:directory:_files -/' '1:action:(install remove docker)' '2:network:' ;;
     keys) _arguments $config $json '--socket[Control socket of the daemon]:file:_files' '--force[Proceed even if nodes would lose contact]' '1:action:(list new public add use drop)' '2:key ID:' ;;
+    policy) _arguments $client '1:action:(suggest)' '2:app:' ;;
+    trace) _arguments $client '--from[Calling app]:app:' '1:name:' ;;
     status) _arguments $client '--ready[Base the exit status on readiness only]' ;;
     resolve) _arguments $address '--server[DNS server to query]:host and port:' '*:name and type:' ;;
     wait) _arguments $client $timeout '--instances[Required number of tasks]:number:' '--since[Earliest task creation time]:Unix time:' '--framework[Framework of the app]:name:' '1:app:' ;;

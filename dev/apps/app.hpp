@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -101,7 +102,8 @@ struct App {
   unsigned gpus = 0;
   NetworkMode network = NetworkMode::host;
   std::string network_name;
-  std::vector<std::string> further_networks;  // for eth1, eth2 and so on
+  std::vector<std::string> further_networks;                      // for eth1, eth2 and so on
+  std::map<std::string, std::vector<Label>> network_labels = {};  // by network name
   std::vector<AppPort> ports;
   std::vector<Label> labels;
   std::optional<AppContainer> container;

@@ -16,7 +16,7 @@ std::optional<JsonPlace> member(const std::optional<JsonPlace>& outer, std::stri
 }
 
 void read_further_network(const JsonPlace& app, const JsonPlace& item, App& into) {
-  item.only({"mode", "name"}, {"labels"});
+  item.only({"mode", "name", "labels"});
   const auto mode = item.find_filled("mode");
   const auto name = item.find_filled("name");
   if (into.network != NetworkMode::container || (mode && mode->text() != "container") || !name) {
@@ -36,7 +36,11 @@ bool read_networks(const JsonPlace& app, App& into) {
   const auto networks = app.find_filled("networks");
   if (!networks) return false;
   const std::vector<JsonPlace> items = networks->items();
-  items[0].only({"mode", "name"}, {"labels"});
+  if (items[0].find_filled("name")) {
+    items[0].only({"mode", "name", "labels"});
+  } else {
+    items[0].only({"mode", "name"}, {"labels"});
+  }
   const auto mode = items[0].find_filled("mode");
   const std::string_view keyword =
       mode ? mode->one_of({"host", "container/bridge", "container"}) : "container";
@@ -45,6 +49,11 @@ bool read_networks(const JsonPlace& app, App& into) {
                                           : NetworkMode::bridge;
   if (const auto name = items[0].find_filled("name")) into.network_name = name->text();
   for (std::size_t i = 1; i < items.size(); ++i) read_further_network(app, items[i], into);
+  for (const JsonPlace& item : items) {
+    const auto name = item.find_filled("name");
+    const auto labels = item.find_filled("labels");
+    if (name && labels) into.network_labels[std::string{name->text()}] = labels_field(*labels);
+  }
   return true;
 }
 

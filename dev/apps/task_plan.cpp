@@ -141,6 +141,7 @@ MesosTask mesos_task(const App& app, const Placement& at, std::string task_id,
                          : app.network == NetworkMode::bridge ? "BRIDGE"
                                                               : "USER";
       box.forwards = forwards(app, at, app.network_name);
+      box.network_labels = app.network_labels;
       for (const std::string& name : app.further_networks) {
         if (at.container_host != 0) break;
         box.further_networks.push_back({{}, name, forwards(app, at, name)});

@@ -8,7 +8,10 @@ Said Cni::run(const char* command, const Node& node, const Container& container,
               std::size_t network) const {
   const std::string directory = node.root + "/muster-dev/state/network";
   const MesosNetwork& info = container.networks[network];
-  return ask_tool({program_}, cni_input(info.name, directory, info.forwards), node.spaces.entry(),
+  const auto found = container.labels.find(info.name);
+  const auto labels = found == container.labels.end() ? std::vector<Label>{} : found->second;
+  return ask_tool({program_}, cni_input(info.name, directory, info.forwards, labels),
+                  node.spaces.entry(),
                   {"CNI_COMMAND=" + std::string{command}, "CNI_CONTAINERID=" + container.id,
                    "CNI_NETNS=" + container.sandbox, "CNI_IFNAME=eth" + std::to_string(network),
                    "CNI_PATH=" + std::filesystem::path{program_}.parent_path().string(),

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -14,8 +15,9 @@ class Cni {
  public:
   struct Container {
     std::string id;
-    std::vector<MesosNetwork> networks;  // for eth0, eth1 and so on
-    std::string sandbox;                 // path of its network namespace
+    std::vector<MesosNetwork> networks;                // for eth0, eth1 and so on
+    std::string sandbox;                               // path of its network namespace
+    std::map<std::string, std::vector<Label>> labels;  // by network name
   };
 
   /// If `program` is empty, there is no plugin and therefore no overlay network.

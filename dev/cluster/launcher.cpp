@@ -168,8 +168,10 @@ Cni::Container Launcher::container_of(const App& app, const Task& task) {
   MesosContainer info = *mesos_task(app, task.at, "", "").container;
   std::vector<MesosNetwork> networks = std::move(info.further_networks);
   networks.insert(networks.begin(), {{}, app.network_name, std::move(info.forwards)});
-  return {
-      .id = task.container_id, .networks = std::move(networks), .sandbox = path_of(task.container)};
+  return {.id = task.container_id,
+          .networks = std::move(networks),
+          .sandbox = path_of(task.container),
+          .labels = app.network_labels};
 }
 
 std::string Launcher::attach(const App& app, Task& task) {

@@ -6,6 +6,7 @@
 
 #include "dev/cluster/network_plan.hpp"
 #include "dev/json_writer.hpp"
+#include "dev/mesos/master_json_parts.hpp"
 
 namespace muster::dev {
 
@@ -109,11 +110,13 @@ std::string network_sections(const std::vector<std::string>& networks, bool ipv6
 }
 
 std::string cni_input(const std::string& network, const std::string& directory,
-                      const std::vector<PortForward>& forwards) {
+                      const std::vector<PortForward>& forwards, const std::vector<Label>& labels) {
   JsonWriter out;
   out.begin_object().text("name", network).text("type", "muster-cni").text("folder", directory);
   out.begin_object("args").begin_object("org.apache.mesos").begin_object("network_info");
-  out.text("name", network).begin_array("port_mappings");
+  out.text("name", network);
+  nested_labels(out, labels);
+  out.begin_array("port_mappings");
   for (const PortForward& forward : forwards) {
     out.begin_object()
         .integer("host_port", forward.host_port)

@@ -28,7 +28,8 @@ std::string network_sections(const std::vector<std::string>& networks, bool ipv6
 
 /// Returns the plugin's standard input. `directory` contains the node's node.json.
 std::string cni_input(const std::string& network, const std::string& directory,
-                      const std::vector<PortForward>& forwards);
+                      const std::vector<PortForward>& forwards,
+                      const std::vector<Label>& labels = {});
 
 /// The `dns` section of a plugin's result.
 struct CniDns {

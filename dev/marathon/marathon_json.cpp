@@ -11,13 +11,19 @@ namespace muster::dev {
 namespace {
 
 void networks(JsonWriter& out, const App& app) {
+  const auto labels = [&](const std::string& network) {
+    const auto found = app.network_labels.find(network);
+    if (found != app.network_labels.end()) label_object(out, "labels", found->second);
+  };
   out.begin_array("networks").begin_object();
+  labels(app.network_name);
   if (app.network == NetworkMode::container) out.text("name", app.network_name);
   out.text("mode", app.network == NetworkMode::host     ? "host"
                    : app.network == NetworkMode::bridge ? "container/bridge"
                                                         : "container");
   for (const std::string& name : app.further_networks) {
     out.end_object().begin_object().text("name", name).text("mode", "container");
+    labels(name);
   }
   out.end_object().end_array();
 }

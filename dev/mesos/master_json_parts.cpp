@@ -134,10 +134,16 @@ void container(JsonWriter& out, const MesosContainer& has) {
     port_mappings(out, has.forwards);
     out.boolean("privileged", false).boolean("force_pull_image", false).end_object();
   } else if (!has.network_name.empty()) {
+    const auto labels = [&](const std::string& network) {
+      const auto found = has.network_labels.find(network);
+      if (found != has.network_labels.end()) nested_labels(out, found->second);
+    };
     out.begin_array("network_infos").begin_object().text("name", has.network_name);
+    labels(has.network_name);
     port_mappings(out, has.forwards);
     for (const MesosNetwork& network : has.further_networks) {
       out.end_object().begin_object().text("name", network.name);
+      labels(network.name);
       port_mappings(out, network.forwards);
     }
     out.end_object().end_array();

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -47,7 +48,8 @@ struct MesosContainer {
   std::string image;         // of a Docker container
   std::string network_name;  // of a Mesos container; for Docker "BRIDGE" or "USER"
   std::vector<PortForward> forwards;
-  std::vector<MesosNetwork> further_networks = {};  // without addresses
+  std::vector<MesosNetwork> further_networks = {};                // without addresses
+  std::map<std::string, std::vector<Label>> network_labels = {};  // by network name
 };
 
 struct MesosPort {

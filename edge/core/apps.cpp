@@ -15,6 +15,11 @@ const Labels& labels_of(const Task& task) {
   return task.app ? task.app->labels : *task.edge_labels;
 }
 
+/// A task's labels may also contain its network policy group.
+bool has_edge_labels(const Labels& labels) {
+  return std::ranges::any_of(labels, [](const auto& label) { return is_edge_label(label.first); });
+}
+
 bool can_serve(const Task& task) {
   return backend_weight(task).value_or(0) > 0;
 }
@@ -110,7 +115,7 @@ void Apps::apply(const ClusterDelta& delta) {
     const std::shared_ptr<const Task> task = with_known_labels(change.after);
     if (change.before) remove_task(*change.before, touched);
     if (task == nullptr) continue;
-    if (labels_of(*task).empty() && !(scope_.unlabeled && task->app)) continue;
+    if (!has_edge_labels(labels_of(*task)) && !(scope_.unlabeled && task->app)) continue;
     Key key = app_key_of(*task);
     App& app = apps_[key];
     if (app.name.empty()) {

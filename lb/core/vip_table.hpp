@@ -99,6 +99,9 @@ class VipTable {
   /// What came of such a connection; the Service may differ now if that is news.
   ProbeSchedule::Outcome record_probe(const Vip& vip, const Endpoint& backend, ProbeResult answer,
                                       TimePoint now);
+  /// Returns true if network policy may deny connections to this backend. Failures of clients then
+  /// prove nothing, so only probes eject it.
+  bool is_protected(const Vip& vip, const Endpoint& backend) const;
   /// Returns the VIPs whose backends all fail, with the start of each outage, and schedules the
   /// probes that detect outages and recoveries. Call every second.
   std::map<Vip, TimePoint> check_outages(TimePoint now);
@@ -172,6 +175,7 @@ class VipTable {
     std::optional<Endpoint> inside;  // where its own node reaches it, if that is elsewhere
     std::uint16_t weight = 0;
     bool host_down = false;
+    bool has_group = false;  // network policy may deny some clients
     friend bool operator==(const Offer&, const Offer&) = default;
   };
   using Offers = std::vector<Offer>;  // by framework and task
@@ -273,6 +277,9 @@ class VipTable {
   Places places_;
   Outliers outliers_;
   ProbeSchedule probes_;
+  /// The protected backends that have been probed since `suspects_since_` because a client failed.
+  std::set<std::pair<Vip, Endpoint>> suspects_;
+  TimePoint suspects_since_{};
   VipOutages outages_;
   SlowStart slow_start_;
   bool complete_ = false;  // the first whole state has been taken in

@@ -166,12 +166,28 @@ std::vector<Endpoint> VipTable::serving_backends(const Vip& vip) const {
   return backends;
 }
 
+bool VipTable::is_protected(const Vip& vip, const Endpoint& backend) const {
+  if (!owners_.contains(vip)) return false;
+  return std::ranges::any_of(offers_to(vip), [&backend](const Offer& offer) {
+    return offer.has_group && (offer.at == backend || offer.inside == backend);
+  });
+}
+
 bool VipTable::failed(const Vip& vip, const Endpoint& backend, TimePoint now, bool bypasses) {
   const std::vector<Endpoint> usable = usable_of(vip, bypasses);
   const bool is_usable = std::binary_search(usable.begin(), usable.end(), backend);
   if (is_usable || (usable.empty() && !bypasses)) outages_.record_client_failure(vip, now);
   if (!is_usable) return false;
   if (probes_.ejections(vip).contains(backend)) return false;  // ejected, but the last resort
+  if (is_protected(vip, backend)) {
+    // A denied client that retries in a loop must not cause a flood of probes.
+    if (now - suspects_since_ >= ProbeSchedule::kMinDelay) {
+      suspects_.clear();
+      suspects_since_ = now;
+    }
+    if (suspects_.emplace(vip, backend).second) probes_.request(vip, backend);
+    return false;
+  }
   probes_.request(vip, backend);  // the probe tells a refusal from a timeout
   return policy_of(offers_to(vip)).eject && outliers_.failed(vip, backend, usable, now);
 }
@@ -195,6 +211,16 @@ ProbeSchedule::Outcome VipTable::record_probe(const Vip& vip, const Endpoint& ba
   if (outcome == ProbeSchedule::Outcome::ejected) {
     outliers_.forget(vip, backend);
     probe_neighbours(vip, backend);
+  }
+  const bool is_silent = result == ProbeResult::timed_out || result == ProbeResult::unreachable;
+  if (is_silent && is_protected(vip, backend) && policy_of(offers_to(vip)).eject &&
+      !probes_.ejections(vip).contains(backend)) {
+    // The probe confirms a client's failure, so both count.
+    const std::vector<Endpoint> usable = usable_of(vip, false);
+    if (outliers_.failed(vip, backend, usable, now) ||
+        outliers_.failed(vip, backend, usable, now)) {
+      return ProbeSchedule::Outcome::ejected;
+    }
   }
   return outcome;
 }

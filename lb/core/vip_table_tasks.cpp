@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "base/policy_labels.hpp"
 #include "lb/core/vip_table.hpp"
 
 namespace muster::lb {
@@ -82,7 +83,8 @@ std::vector<std::pair<VipLabel, VipTable::Offer>> VipTable::offers_of(const Task
                                    .at = {},
                                    .inside = {},
                                    .weight = weight.value_or(0),
-                                   .host_down = task.host_down};
+                                   .host_down = task.host_down,
+                                   .has_group = has_group_label(*task.edge_labels)};
       if (!weight || port.endpoints.empty()) found.emplace_back(label, without_endpoint);
       if (!weight) continue;
       for (const Endpoint& endpoint : port.endpoints) {

@@ -4,9 +4,12 @@
 
 #include <boost/asio/error.hpp>
 #include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/ip/unicast.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/io/to_asio.hpp"
+#include "base/policy_labels.hpp"
 #include "base/result.hpp"
 
 namespace muster::lb {
@@ -22,6 +25,25 @@ ProbeResult result_of(const ErrorCode& error) {
   if (error == asio::error::host_unreachable) return ProbeResult::unreachable;
   if (error == asio::error::timed_out) return ProbeResult::timed_out;
   return ProbeResult::accepted;
+}
+
+/// Opens the socket with the source port and TTL that network policy allows.
+bool open_for_policy(tcp::socket& socket, Family family, unsigned& next_port) {
+  constexpr unsigned kPorts = kLastProbePort - kFirstProbePort + 1;
+  const tcp protocol = family == Family::v4 ? tcp::v4() : tcp::v6();
+  ErrorCode error;
+  socket.open(protocol, error);
+  if (!error) socket.set_option(asio::ip::unicast::hops{kProbeTtl}, error);
+  if (!error) socket.set_option(tcp::socket::reuse_address{true}, error);
+  // Closing with a reset keeps the few ports out of TIME_WAIT.
+  if (!error) socket.set_option(tcp::socket::linger{true, 0}, error);
+  if (error) return false;
+  for (unsigned i = 0; i < kPorts; ++i) {
+    const auto port = static_cast<std::uint16_t>(kFirstProbePort + next_port++ % kPorts);
+    socket.bind({protocol, port}, error);
+    if (error != asio::error::address_in_use) break;
+  }
+  return !error;
 }
 
 }  // namespace
@@ -41,9 +63,18 @@ struct BackendProber::Probe {
   bool expired = false;
 };
 
-void BackendProber::start(const Endpoint& backend, std::function<void(ProbeResult)> done) {
+void BackendProber::start(const Endpoint& backend, bool is_protected,
+                          std::function<void(ProbeResult)> done) {
   const auto probe = std::make_shared<Probe>(control_, std::move(done));
   in_flight_.insert(probe);
+  if (is_protected && !open_for_policy(probe->socket, backend.address.family(), next_port_)) {
+    // Policy might deny an ordinary probe, which would eject a healthy backend.
+    asio::post(control_, [weak = weak_from_this(), probe] {
+      const auto self = weak.lock();
+      if (self && self->in_flight_.erase(probe) > 0) probe->done(ProbeResult::accepted);
+    });
+    return;
+  }
   probe->deadline.async_wait([probe](const ErrorCode& error) {
     if (error) return;
     probe->expired = true;

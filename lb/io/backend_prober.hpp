@@ -23,8 +23,9 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
   BackendProber& operator=(const BackendProber&) = delete;
   ~BackendProber() { stop(); }
 
-  /// Calls `done` once, asynchronously, unless stop() is called first.
-  void start(const Endpoint& backend, std::function<void(ProbeResult)> done);
+  /// Calls `done` once, asynchronously, unless stop() is called first. If the backend
+  /// `is_protected`, the probe identifies itself to network policy.
+  void start(const Endpoint& backend, bool is_protected, std::function<void(ProbeResult)> done);
   void stop();
 
  private:
@@ -32,6 +33,7 @@ class BackendProber : public std::enable_shared_from_this<BackendProber> {
 
   boost::asio::any_io_executor control_;
   std::set<std::shared_ptr<Probe>> in_flight_;
+  unsigned next_port_ = 0;  // counts the source ports used for protected backends
 };
 
 }  // namespace muster::lb

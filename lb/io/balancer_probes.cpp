@@ -67,7 +67,8 @@ void Balancer::Impl::reselect(const std::vector<Vip>& vips, TimePoint now) {
 
 void Balancer::Impl::start_due_probes() {
   for (const auto& probe : shared_.table.take_due_probes(Clock::now())) {
-    prober_->start(probe.second, [this, probe](ProbeResult result) {
+    const bool is_protected = shared_.table.is_protected(probe.first, probe.second);
+    prober_->start(probe.second, is_protected, [this, probe](ProbeResult result) {
       record_probe(probe.first, probe.second, result);
     });
   }
@@ -79,7 +80,8 @@ void Balancer::Impl::record_probe(const Vip& vip, const Endpoint& backend, Probe
   if (outcome == ProbeSchedule::Outcome::restored) {
     report_restored(vip, backend);
   } else if (outcome == ProbeSchedule::Outcome::ejected) {
-    ejected(vip, backend, "connection refused");
+    ejected(vip, backend,
+            result == ProbeResult::refused ? "connection refused" : "connection timed out");
   }
   if (outcome != ProbeSchedule::Outcome::unchanged) reselect({vip}, now);
   start_due_probes();

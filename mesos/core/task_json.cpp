@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "base/policy_labels.hpp"
 #include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "mesos/core/json_members.hpp"
@@ -13,6 +14,9 @@ namespace muster::mesos {
 namespace {
 
 namespace dom = simdjson::dom;
+
+/// Longer than any valid name of a network or group, so that truncation cannot produce one.
+constexpr std::size_t kMaxGroupText = 80;
 
 /// One task's parts, with what a Problem needs to name it.
 class TaskReader {
@@ -32,6 +36,7 @@ class TaskReader {
   void read_port(dom::object port, std::size_t index, TaskInfo& info);
   void read_port_label(DeclaredPort& port, std::string_view key, std::string_view value,
                        std::size_t index);
+  void read_group(dom::object network, TaskInfo& info);
   void read_range_text(std::string_view text, TaskInfo& info);
   void add_range(std::uint64_t begin, std::uint64_t end, TaskInfo& info);
   void read_networks(dom::object holder, StatusInfo& status);
@@ -206,16 +211,31 @@ void TaskReader::read_container(dom::element found, TaskInfo& info) {
     if (network == "USER") info.network = NetworkMode::container;
     read_mappings(docker, info.container_mappings);
   }
-  if (text_member(container, "type") == "DOCKER") return;  // mappings are docker's alone there
+  const bool is_docker = text_member(container, "type") == "DOCKER";
   dom::array networks;
   if (!list(container, "network_infos", networks)) return;
   each(networks, "networks", kMaxAddresses, [&](dom::object network, std::size_t) {
+    read_group(network, info);
+    if (is_docker) return;  // its mode and mappings are in `docker`
     // A NetworkInfo without a name leaves the container in the host's network (network/cni).
     const std::string_view name = text_member(network, "name");
     if (!name.empty() && info.network != NetworkMode::container) {
       info.network = name == kMesosBridgeNetwork ? NetworkMode::bridge : NetworkMode::container;
     }
     read_mappings(network, info.container_mappings);
+  });
+}
+
+void TaskReader::read_group(dom::object network, TaskInfo& info) {
+  dom::array labels;
+  if (!list(network, "labels", labels)) return;
+  each(labels, "network labels", kMaxLabels, [&](dom::object label, std::size_t) {
+    const auto [key, value] = members_of(label, "key", "value");
+    if (as_text(key) != kGroupLabel) return;
+    Labels kept = *info.edge_labels;
+    kept.emplace(group_key(cut_text(text_member(network, "name"), kMaxGroupText)),
+                 cut_text(trim(as_text(value)), kMaxGroupText));
+    info.edge_labels = Shared{std::move(kept)};
   });
 }
 
@@ -310,13 +330,16 @@ void TaskReader::read_labels(dom::element found, TaskInfo& info) {
   dom::array labels;
   if (!list(Found{found}, "labels", labels)) return;
   Labels edge_labels;
+  Labels groups = *info.edge_labels;
   each(labels, "task labels", kMaxLabels, [&](dom::object label, std::size_t) {
     const auto [key, value] = members_of(label, "key", "value");
     const std::string_view raw = as_text(key);
     if (is_edge_label(raw)) return keep_edge_label(raw, as_text(value), edge_labels);
+    if (raw == kGroupLabel || raw == kAllowLabel) groups.emplace(group_key(""), "");
     TaskLabelError fault = parse_task_label(raw, as_text(value), info);
     if (!fault.what.empty()) complain(fault.kind, std::move(fault.what));
   });
+  edge_labels.merge(groups);
   if (!edge_labels.empty()) info.edge_labels = Shared{std::move(edge_labels)};
 }
 

@@ -54,7 +54,10 @@ class PortJoiner {
     for (const PortMapping& mapping : mappings_) {
       draft_of(mapping.host_port, mapping.protocol.value_or(Protocol::tcp));
     }
-    if (info_.ports.empty() && info_.edge_labels) number_undeclared_ports();
+    const auto is_for_edge = [](const auto& label) { return is_edge_label(label.first); };
+    if (info_.ports.empty() && std::ranges::any_of(*info_.edge_labels, is_for_edge)) {
+      number_undeclared_ports();
+    }
     std::vector<TaskPort> out;
     out.reserve(drafts_.size());
     std::size_t room = kMaxVips;

@@ -13,6 +13,8 @@ const kDisplayNames = {
   process: (name) => (name ? `${name} (process)` : 'host process'),
   address: (name) => `${name} (address)`,
   edge: () => 'ingress',
+  denied: (name) => `${name} (denied)`,
+  audited: (name) => `${name} (audited)`,
 };
 const displayName = ({kind, from}) => (kDisplayNames[kind] ?? kDisplayNames.app)(String(from));
 

@@ -26,6 +26,7 @@ export const kRunbookSections = new Map(Object.entries({
   vips_empty: 'a-vip-refuses-connections',
   edge: 'nobody-gets-in-from-outside',
   networks: 'a-container-is-not-reached',
+  policy: 'network-policy',
   ports: 'a-node-runs-out-of-ports-or-connections',
   limits: 'a-node-runs-out-of-ports-or-connections',
   descriptors: 'the-daemon-does-not-run',

@@ -6,6 +6,8 @@
 
 #include <boost/json/serialize.hpp>
 
+#include "base/policy_labels.hpp"
+#include "base/problems.hpp"
 #include "base/text.hpp"
 #include "network/core/json_fields.hpp"
 #include "network/core/node_file.hpp"
@@ -162,6 +164,44 @@ void decode_all_dns(const json::object& object, DnsSettings& dns, std::string& p
   }
 }
 
+/// Returns the `{key, value}` objects from Mesos, or those that the CNI conventions define.
+const json::array* network_labels(const json::object& object) {
+  for (const json::object* holder :
+       {object_at(object, {"args", "org.apache.mesos", "network_info", "labels"}),
+        object_at(object, {"args", "cni"})}) {
+    const json::value* list = holder == nullptr ? nullptr : holder->if_contains("labels");
+    if (list != nullptr && list->is_array()) return &list->get_array();
+  }
+  return nullptr;
+}
+
+/// Returns an error message, or an empty string. A misspelled label is an error, because it would
+/// leave the container open.
+std::string decode_policy(const json::array& labels, std::optional<Policy>& policy) {
+  const auto text_at = [](const json::value& label, std::string_view key) {
+    const json::value* text = label.is_object() ? label.get_object().if_contains(key) : nullptr;
+    return text != nullptr && text->is_string() ? std::string_view{text->get_string()} : "";
+  };
+  std::optional<std::string_view> group;
+  std::optional<std::string_view> allow;
+  for (const json::value& label : labels) {
+    const std::string_view key = text_at(label, "key");
+    if (!ascii_lower(trim(key)).starts_with("muster_")) continue;
+    if (key != kGroupLabel && key != kAllowLabel) {
+      return "unknown network label " + in_quotes(key) + ": expected MUSTER_GROUP or MUSTER_ALLOW";
+    }
+    std::optional<std::string_view>& value = key == kGroupLabel ? group : allow;
+    if (value) return "the network label " + std::string{key} + " occurs twice; remove one";
+    value = text_at(label, "value");
+  }
+  if (!group)
+    return allow ? "the label MUSTER_ALLOW requires MUSTER_GROUP on the same network" : "";
+  auto parsed = parse_policy(*group, allow.value_or(""));
+  if (!parsed) return parsed.error();
+  policy = *std::move(parsed);
+  return {};
+}
+
 /// Returns the addresses in `prevResult`, without their prefix lengths.
 std::vector<IpAddress> previous_addresses(const json::object& object) {
   std::vector<IpAddress> out;
@@ -268,6 +308,9 @@ Result<Config, Error> decode_config(std::string_view text) {
   decode_all_ports(*object, config, problem);
   decode_all_requests(*object, config.request, problem);
   decode_all_dns(*object, config.dns, problem);
+  if (const json::array* labels = network_labels(*object)) {
+    config.policy_error = decode_policy(*labels, config.policy);
+  }
   config.addresses = previous_addresses(*object);
   if (const auto* previous = object_at(*object, {"prevResult"})) {
     config.previous_result = json::serialize(*previous);

@@ -14,6 +14,7 @@
 #include "network/core/container_dns.hpp"
 #include "network/core/container_file.hpp"
 #include "network/core/node_file.hpp"
+#include "network/core/policy.hpp"
 
 /// The input and output of a CNI plugin (github.com/containernetworking/cni, SPEC.md).
 ///
@@ -54,7 +55,10 @@ struct Config {
   /// `prevResult` as JSON, which ADD extends. Empty if no plugin precedes this one.
   std::string previous_result = {};
   AddressRequest request = {};
-  DnsSettings dns = {};  // the `dns` section, overridden by `runtimeConfig.dns`
+  DnsSettings dns = {};               // the `dns` section, overridden by `runtimeConfig.dns`
+  std::optional<Policy> policy = {};  // from the network's labels
+  /// Why these labels are invalid. It fails the launch only if policy is on.
+  std::string policy_error = {};
 
   /// Returns true if the version has plugin lists, in which other plugins may follow this one.
   bool supports_chaining() const;

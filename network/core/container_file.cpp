@@ -54,6 +54,9 @@ std::string encode(const ContainerFile& file) {
       {"container", file.container},         {"interface", file.interface},
       {"address", file.address.to_string()}, {"since", file.since.time_since_epoch().count()}};
   if (file.address6) out["address6"] = file.address6->to_string();
+  if (!file.group.empty()) out["group"] = file.group;
+  if (!file.allow.empty()) out["allow"] = file.allow;
+  if (file.delays_reuse) out["delays_reuse"] = true;
   json::array ports;
   for (const HostPort& port : file.ports) ports.push_back(encode_port(port));
   out["ports"] = std::move(ports);
@@ -76,6 +79,9 @@ Result<ContainerFile, std::string> decode_container_file(std::string_view text) 
                      .ports = {},
                      .since = std::chrono::sys_seconds{
                          std::chrono::seconds{fields.number("since", 0, kMaxTimestamp)}}};
+  file.group = fields.optional_text("group", kMaxContainerFileBytes);
+  file.allow = fields.optional_text("allow", kMaxContainerFileBytes);
+  file.delays_reuse = fields.optional_flag("delays_reuse");
   if (file.address6 && file.address6->is_v4()) fields.fail("address6", "an IPv6 address");
   for (const json::value& value : fields.optional_list("ports", kMaxPorts)) {
     const std::string where = "ports[" + std::to_string(file.ports.size()) + "].";

@@ -44,6 +44,11 @@ struct ContainerFile {
   std::optional<IpAddress> address6;
   std::vector<HostPort> ports;
   std::chrono::sys_seconds since;
+  /// The labels of network policy. They are recorded in every mode, so that enabling policy also
+  /// protects running containers.
+  std::string group = {};
+  std::string allow = {};
+  bool delays_reuse = false;  // other nodes may associate the address with this container
   friend bool operator==(const ContainerFile&, const ContainerFile&) = default;
 };
 

@@ -155,6 +155,18 @@ json::object encode_network(const NodeNetwork& network) {
 
 }  // namespace
 
+std::string_view to_string(PolicyMode mode) noexcept {
+  if (mode == PolicyMode::off) return "off";
+  return mode == PolicyMode::audit ? "audit" : "enforce";
+}
+
+std::optional<PolicyMode> parse_policy_mode(std::string_view text) noexcept {
+  for (const PolicyMode mode : {PolicyMode::off, PolicyMode::audit, PolicyMode::enforce}) {
+    if (text == to_string(mode)) return mode;
+  }
+  return std::nullopt;
+}
+
 const NodeNetwork* NodeFile::find(std::string_view name) const noexcept {
   const auto found = std::find_if(networks.begin(), networks.end(),
                                   [name](const NodeNetwork& one) { return one.name == name; });
@@ -189,6 +201,8 @@ std::string encode(const NodeFile& file) {
     out["uplink_bridges"] = json::array(bridges.begin(), bridges.end());
   }
   if (!file.refusal.empty()) out["refusal"] = file.refusal;
+  if (file.policy_mode != PolicyMode::off) out["policy_mode"] = to_string(file.policy_mode);
+  encode_ranges("policy_always", file.policy_always, out);
   return json::serialize(out) + '\n';
 }
 
@@ -207,6 +221,11 @@ Result<NodeFile, std::string> decode_node_file(std::string_view text) {
     file.networks.push_back(decode_network(list[i].get_object(), where + ".", problem));
   }
   file.uplink_bridges = decode_bridges(fields);
+  if (const std::string mode = fields.optional_text("policy_mode", kMaxName); !mode.empty()) {
+    // A mode of a later version must not open containers.
+    file.policy_mode = parse_policy_mode(mode).value_or(PolicyMode::enforce);
+  }
+  file.policy_always = decode_ranges(fields, "policy_always");
   if (problem.empty()) problem = validation_error(file);
   if (!problem.empty()) return problem;
   return file;

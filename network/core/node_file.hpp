@@ -57,6 +57,10 @@ struct NodeNetwork {
   friend bool operator==(const NodeNetwork&, const NodeNetwork&) = default;
 };
 
+enum class PolicyMode : std::uint8_t { off, audit, enforce };
+std::string_view to_string(PolicyMode mode) noexcept;
+std::optional<PolicyMode> parse_policy_mode(std::string_view text) noexcept;
+
 struct NodeFile {
   std::vector<NodeNetwork> networks;
   /// The bridges that connect this node to other hosts. All other bridges have only local
@@ -64,6 +68,9 @@ struct NodeFile {
   std::vector<std::string> uplink_bridges = {};
   /// Why the daemon has not set up the overlay. If it is not empty, muster-cni fails with it.
   std::string refusal = {};
+  PolicyMode policy_mode = PolicyMode::off;
+  /// Sources that network policy allows for every container.
+  std::vector<Prefix> policy_always = {};
 
   const NodeNetwork* find(std::string_view name) const noexcept;
   friend bool operator==(const NodeFile&, const NodeFile&) = default;

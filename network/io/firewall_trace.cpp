@@ -15,7 +15,8 @@ namespace muster::network::firewall {
 namespace {
 
 bool is_muster_table(std::string_view name) {
-  return name == "muster" || name == "muster_net" || name == "muster_tunnel";
+  return name == "muster" || name == "muster_net" || name == "muster_tunnel" ||
+         name == "muster_policy";
 }
 
 std::string family_name(std::uint8_t family) {

@@ -16,6 +16,7 @@
 #include "base/text.hpp"
 #include "network/core/addresses.hpp"
 #include "network/io/links.hpp"
+#include "network/io/policy_table.hpp"
 #include "network/io/rules.hpp"
 #include "network/io/tunnel.hpp"
 #include "network/io/tunnel_guard.hpp"
@@ -100,8 +101,12 @@ Result<Removal> remove_from_kernel() {
   auto guard = TunnelGuard::open();
   auto rules = Rules::open();
   if (!guard || !rules) return guard ? rules.error() : guard.error();
-  for (const auto& [gone, what] : {std::pair{guard->remove(), "nftables table muster_tunnel"},
-                                   std::pair{rules->remove_all(), "nftables table muster_net"}}) {
+  auto tables = netlink::Socket::open(NETLINK_NETFILTER);
+  if (!tables) return tables.error();
+  for (const auto& [gone, what] :
+       {std::pair{guard->remove(), "nftables table muster_tunnel"},
+        std::pair{rules->remove_all(), "nftables table muster_net"},
+        std::pair{remove_tables(*tables, kPolicyTable), "nftables table muster_policy"}}) {
     if (!gone) return gone.error();
     if (*gone > 0) done.removed.emplace_back(what);
   }

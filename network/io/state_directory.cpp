@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <cstdio>
 #include <cstring>
+#include <ctime>
 #include <dirent.h>
 #include <fcntl.h>
 #include <sys/file.h>
@@ -17,6 +18,10 @@ namespace muster::network {
 namespace {
 
 constexpr int kReadFlags = O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
+/// An empty file with this suffix records when an address was released.
+constexpr const char* kReleasedSuffix = ".released";
+/// Gives all nodes time to learn that the address has left its group.
+constexpr std::time_t kReuseDelaySeconds = 60;
 
 /// Serializes the writing and removal of container files.
 class Lock {
@@ -141,7 +146,38 @@ void StateDirectory::remove(const ContainerFile& file, const std::function<bool(
   const auto current = container(name);
   const bool same =
       current && current->container == file.container && current->interface == file.interface;
-  if (same && (!confirm || confirm())) (void)::unlinkat(containers_.get(), name.c_str(), 0);
+  if (!same || (confirm && !confirm())) return;
+  if (current->delays_reuse) {
+    // The marker is created again, because the daemon cannot touch a file that belongs to root.
+    const std::string marker = name + kReleasedSuffix;
+    (void)::unlinkat(containers_.get(), marker.c_str(), 0);
+    (void)::mknodat(containers_.get(), marker.c_str(), S_IFREG | 0644, 0);
+  }
+  (void)::unlinkat(containers_.get(), name.c_str(), 0);
+}
+
+bool StateDirectory::was_released_recently(const IpAddress& address) const {
+  const std::string name = container_interface(address);
+  // The file remains if the container has exited without a DEL.
+  if (const auto file = container(name); file && file->delays_reuse) return true;
+  struct stat info {};
+  const std::string marker = name + kReleasedSuffix;
+  return ::fstatat(containers_.get(), marker.c_str(), &info, AT_SYMLINK_NOFOLLOW) == 0 &&
+         std::time(nullptr) - info.st_mtim.tv_sec <= kReuseDelaySeconds;
+}
+
+std::int64_t StateDirectory::containers_version() const {
+  constexpr std::int64_t kNanosecondsPerSecond = 1'000'000'000;
+  struct stat info {};
+  if (::fstat(containers_.get(), &info) != 0) return 0;
+  return info.st_mtim.tv_sec * kNanosecondsPerSecond + info.st_mtim.tv_nsec;
+}
+
+UniqueFd StateDirectory::lock_policy() const {
+  UniqueFd directory{::openat(fd_.get(), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+  while (directory.valid() && ::flock(directory.get(), LOCK_EX) != 0 && errno == EINTR) {
+  }
+  return directory;
 }
 
 std::uint32_t StateDirectory::last_allocated(const std::string& network) const {

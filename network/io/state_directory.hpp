@@ -40,6 +40,13 @@ class StateDirectory {
   /// directory locked, and can cancel the removal.
   void remove(const ContainerFile& file, const std::function<bool()>& confirm = {}) const;
 
+  /// Returns true if a container with `delays_reuse` had this address within the last minute.
+  bool was_released_recently(const IpAddress& address) const;
+  /// Returns a value that changes when a container file is written or removed.
+  std::int64_t containers_version() const;
+  /// Serializes changes of the policy table. The lock is held until the result is closed.
+  UniqueFd lock_policy() const;
+
   /// Returns the most recently allocated address of a network, or 0. It is only a hint for the next
   /// search.
   std::uint32_t last_allocated(const std::string& network) const;

@@ -11,6 +11,7 @@
 #include <linux/rtnetlink.h>
 
 #include "network/core/addresses.hpp"
+#include "network/io/policy_table.hpp"
 #include "network/io/tunnel.hpp"
 
 namespace muster::network {
@@ -24,6 +25,7 @@ TunnelWatch::Change classify_table_change(const netlink::Message& message) {
   // The table name is attribute 1 in all of the messages below.
   const std::string_view table =
       netlink::find(message.attributes(sizeof(nfgenmsg)), NFTA_TABLE_NAME).text();
+  if (table == kPolicyTable) return TunnelWatch::Change::none;  // see PolicyWatch
   const bool is_overlay = table.starts_with("muster_");
   const bool is_foreign = !is_overlay && table != "muster";
   const auto fallback = table == "muster" ? TunnelWatch::Change::none : TunnelWatch::Change::other;

@@ -33,7 +33,7 @@ ALERT_TIMEOUT = 150 + 600 / SPEEDUP
 UPPER_HALF = range(NODE_COUNT // 2 + 1, NODE_COUNT + 1)
 
 # IDs of the dashboard panels that may be empty in a healthy cluster: they show failures or features that this test does not enable.
-OPTIONAL_PANELS = {10, 12, 16, 20, 27, 31, 32, 33, 34, 38, 41, 42, 43, 48, 52, 54, 58, 60, 61, 62, 64, 65, 66}
+OPTIONAL_PANELS = {10, 12, 16, 20, 27, 31, 32, 33, 34, 38, 41, 42, 43, 48, 52, 54, 58, 60, 61, 62, 64, 65, 66, 67}
 LINGERING_ALERTS = {"MusterForeignChanges", "MusterBackendsGone"}  # these fire for half an hour or more after the fault
 
 UPSTREAM_PORTS = (5301, 5302, 5303)

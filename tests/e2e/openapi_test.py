@@ -21,6 +21,7 @@ API, EDGE = "http://localhost:61421", "http://10.66.0.1"
 HEALTH_PORT, MESOS_DNS_PORT = f"{EDGE}:9090", f"{EDGE}:8123"
 HOST = "www.example.org"
 CERTIFICATES = "/run/muster-dev/certs"
+VERDICTS = "/v1/policy/verdicts?to=9.0.1.2:80"
 JSON = ("-H", "Accept: application/json")
 LOOKUPS = ("/v1/hosts/web.marathon.mesos", "/v1/services/_web._tcp.marathon.mesos")
 CONFIG = f"""
@@ -30,6 +31,8 @@ directory = "{FILES}"
 sockets = "{SOCKETS}"
 additions = "/run/muster-dev/edge.d"
 certificates = "{CERTIFICATES}"
+[policy]
+mode = "enforce"
 [[vip]]
 name = "db:5432"
 backends = ["10.66.0.250:5432"]
@@ -237,7 +240,8 @@ def api(module_directory):
     shadowed = {"id": "/www", "cmd": "exec muster-dev serve --http $PORT0", "labels": {**labels, "HAPROXY_0_UNKNOWN": "true"},
                 "portDefinitions": [{"port": 10002}],
                 "healthChecks": [{"protocol": "HTTP", "path": "/health", "gracePeriodSeconds": 60, "intervalSeconds": 1, "timeoutSeconds": 20}]}
-    overlay = {"id": "/overlay", "cmd": "exec muster-dev serve --http 80", "networks": [{"mode": "container", "name": "dcos"}],
+    overlay = {"id": "/overlay", "cmd": "exec muster-dev serve --http 80",
+               "networks": [{"mode": "container", "name": "dcos", "labels": {"MUSTER_GROUP": "overlay"}}],
                "container": {"type": "MESOS", "portMappings": [{"containerPort": 80, "labels": {"VIP_0": "/overlay:80"}}]}}
     (module_directory / "invalid").touch()  # not a network namespace
     with Cluster([shadowed, overlay, web], options=["--marathon", "--source", "agent"],
@@ -264,6 +268,8 @@ def wait_for_optional_keys(api):
     wait_until(lambda: cluster.get(1, "/v1/status")["marathon"]["marathons"], "Marathon's health checks are known")
     wait_until(lambda: cluster.output(2, "curl", "-sf", "-m", "10", WEB_URL) and cluster.get(1, "/v1/calls?app=web").get("calls"),
                "the service map shows a client of the VIP")
+    wait_until(lambda: [cluster.run(node, "curl", "-s", "-m", "1", "http://overlay.marathon.l4lb.thisdcos.directory/") for node in (1, 2)]
+               and cluster.get(1, "/v1/policy").get("denied"), "network policy lists a denial")
     wait_until(lambda: "certificates" in cluster.problems(1), "the invalid certificate is reported")
     wait_until(lambda: cluster.get(1, "/v1/status")["lb"]["namespaces"]["not_served"], "the invalid namespace file is reported")
 
@@ -274,7 +280,8 @@ def successful_requests(api):
     for target in ("/healthz", "/readyz", "/metrics", "/v1/vips?vip=web.marathon:80", "/v1/vips?since=0&open=1", "/v1/vips?since=0&first=1",
                    f"/v1/tasks?app=web&vip=web.marathon:80/tcp&node={task['agent_id']}&id={task['id']}", "/v1/records?contains=web&limit=1",
                    "/v1/arrived?app=web&instances=3&since=1&framework=marathon", "/v1/arrived?app=unknown", "/v1/connections?app=web&vip=web.marathon:80",
-                   f"/v1/connections?task={task['id']}", "/v1/calls", "/v1/calls?app=web", "/v1/connectivity", "/v1/hosts/unknown.mesos"):
+                   f"/v1/connections?task={task['id']}", "/v1/calls", "/v1/calls?app=web", "/v1/connectivity", "/v1/hosts/unknown.mesos",
+                   "/v1/policy", "/v1/policy?app=overlay", f"{VERDICTS}&from=web&protocol=udp"):
         api.expect(200, target)
     for node in api.cluster.nodes:
         api.expect(200, "/v1/status", node=node)
@@ -305,9 +312,9 @@ def conditional_requests(api):
 
 def invalid_requests(api):
     api.start_all()
-    for target in ("/v1/vips?since=x", "/v1/records?limit=x", "/v1/arrived", "/v1/connections"):
+    for target in ("/v1/vips?since=x", "/v1/records?limit=x", "/v1/arrived", "/v1/connections", VERDICTS, f"/v1/policy?app={'x' * 501}"):
         api.expect(400, target, *JSON)
-    for target in ("/v1/connections?task=unknown", "/v1/calls?app=unknown", "/page/unknown"):
+    for target in ("/v1/connections?task=unknown", "/v1/calls?app=unknown", "/page/unknown", "/v1/policy?app=unknown", f"{VERDICTS}&from=unknown"):
         api.expect(404, target, *JSON)
     api.expect(404, "/haproxy", server=HEALTH_PORT)
     api.expect(501, f"{LOOKUPS[0]}/ports")
@@ -323,7 +330,8 @@ def unreachable_daemon(api):
     api.configure_node_3(None)
     wait_until(lambda: api.cluster.get(1, "/v1/calls").get("unheard"), "the service map lists the unreachable daemon")
     wait_until(lambda: api.cluster.get(1, "/v1/connectivity").get("failed"), "the connectivity test fails")
-    for target in ("/v1/calls", "/v1/connections?app=web", "/v1/connectivity", "/v1/arrived?app=web", "/v1/nodes", "/v1/status"):
+    for target in ("/v1/calls", "/v1/connections?app=web", "/v1/connectivity", "/v1/arrived?app=web", "/v1/nodes", "/v1/status",
+                   "/v1/policy", f"{VERDICTS}&from=web"):
         api.expect(200, target)
 
 
@@ -341,7 +349,7 @@ def missing_state(api):
     for target in ("/healthz", "/v1/status"):
         api.expect(200, target, node=3)
     for target in ("/readyz", "/v1/vips", "/v1/tasks", "/v1/records", "/v1/edge", "/v1/arrived?app=web", "/v1/connections?app=web",
-                   "/v1/calls", "/v1/enumerate", "/v1/axfr", *LOOKUPS):
+                   "/v1/calls", "/v1/policy", f"{VERDICTS}&from=web", "/v1/enumerate", "/v1/axfr", *LOOKUPS):
         api.expect(503, target, *JSON, node=3)
 
 

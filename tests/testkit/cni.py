@@ -76,11 +76,11 @@ class Result(NamedTuple):
 class Plugin:
     """A plugin with the configuration of one network. It gets only the environment and the `args` that Mesos passes."""
 
-    def __init__(self, program: object, config: Json) -> None:
-        self.program, self.config = str(program), config
+    def __init__(self, program: object, config: Json, labels: dict[str, str] | None = None) -> None:
+        self.program, self.config, self.labels = str(program), config, {"group": "shop"} if labels is None else labels
 
     def with_config(self, **changes: Any) -> "Plugin":
-        return Plugin(self.program, {**self.config, **changes})
+        return Plugin(self.program, {**self.config, **changes}, self.labels)
 
     def environment(self, command: str, container: Any, interface: str = "eth0", sandbox: str | None = None) -> dict[str, str]:
         """`sandbox` replaces the path of the container's namespace; an empty string omits it."""
@@ -90,7 +90,7 @@ class Plugin:
                 **({"CNI_NETNS": path} if path else {})}
 
     def input(self, ports: Ports = ()) -> str:
-        info = {"name": self.config["name"], "labels": {"labels": [{"key": "group", "value": "shop"}]}}
+        info = {"name": self.config["name"], "labels": {"labels": [{"key": key, "value": value} for key, value in self.labels.items()]}}
         if ports:
             info["port_mappings"] = [{"host_port": host_port, "container_port": container_port, "protocol": protocol}
                                      for host_port, container_port, protocol in ports]

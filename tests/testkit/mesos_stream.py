@@ -2,6 +2,7 @@
 
 import json
 import queue
+from collections.abc import Iterable
 
 from .mesos import FRAMEWORK_ID, Json, agent_id, port, status
 from .web import Handler, Server
@@ -30,12 +31,13 @@ def task(number: int, vips: int) -> Json:
     }
 
 
-def subscribed(tasks: list[Json]) -> bytes:
+def subscribed(tasks: list[Json], agent_addresses: Iterable[str] = ()) -> bytes:
     """Returns the first event of a stream, which contains the complete state."""
+    addresses = list(agent_addresses) or [f"10.77.0.{number + 1}" for number in range(AGENTS)]
     agents = [{
-        "agent_info": {"hostname": f"10.77.0.{number + 1}", "port": 5051, "id": value(agent_id(number)), "resources": []},
-        "active": True, "deactivated": False, "version": "1.11.0", "pid": f"slave(1)@10.77.0.{number + 1}:5051",
-        "registered_time": {"nanoseconds": 1}} for number in range(AGENTS)]
+        "agent_info": {"hostname": address, "port": 5051, "id": value(agent_id(number)), "resources": []},
+        "active": True, "deactivated": False, "version": "1.11.0", "pid": f"slave(1)@{address}:5051",
+        "registered_time": {"nanoseconds": 1}} for number, address in enumerate(addresses)]
     framework = {
         "framework_info": {"user": "root", "name": "marathon", "id": value(FRAMEWORK_ID), "hostname": "marathon.mesos"},
         "active": True, "connected": True, "recovered": False, "registered_time": {"nanoseconds": 1}}
@@ -52,10 +54,10 @@ class StreamingMaster(Server):
     """Streams the state, then heartbeats and published events. `tasks` is a list, or a count for task()."""
 
     def __init__(self, address: tuple[str, int], tasks: int | list[Json], vips: int = 1) -> None:
-        first_event = subscribed([task(number, vips) for number in range(tasks)] if isinstance(tasks, int) else tasks)
-        self.state_bytes = len(first_event)
+        self._first_event = subscribed([task(number, vips) for number in range(tasks)] if isinstance(tasks, int) else tasks)
+        self.state_bytes = len(self._first_event)
+        master = self
         self.subscribers: list[queue.SimpleQueue[bytes]] = []
-        subscribers = self.subscribers
 
         class StreamHandler(Handler):
             protocol_version = "HTTP/1.1"
@@ -68,9 +70,8 @@ class StreamingMaster(Server):
                 self.send_header("Content-Type", "application/json")
                 self.send_header("Transfer-Encoding", "chunked")
                 self.end_headers()
-                self.send_event(first_event)
                 events: queue.SimpleQueue[bytes] = queue.SimpleQueue()
-                subscribers.append(events)
+                self.send_event(master.subscribe(events))
                 while True:
                     try:
                         self.send_event(events.get(timeout=HEARTBEAT_SECONDS))
@@ -85,6 +86,11 @@ class StreamingMaster(Server):
                 self.wfile.write(b"%x\r\n" % len(record) + record + b"\r\n")
 
         super().__init__(address, StreamHandler)
+
+    def subscribe(self, events: queue.SimpleQueue[bytes]) -> bytes:
+        """Registers a subscriber's queue, and returns the first event of its stream."""
+        self.subscribers.append(events)
+        return self._first_event
 
     def publish(self, event: Json) -> None:
         text = json.dumps(event).encode()

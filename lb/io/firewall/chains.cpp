@@ -78,7 +78,7 @@ Result<std::vector<Table>> read_chains(netlink::Socket& socket, std::string_view
         const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
         const std::string table{netlink::find(attributes, NFTA_CHAIN_TABLE).text()};
         // The overlay replaces its own tables if another rule appears in them.
-        if (table == "muster_net" || table == "muster_tunnel") return;
+        if (table == "muster_net" || table == "muster_tunnel" || table == "muster_policy") return;
         Table& entry = all.try_emplace({*kind, table}, Table{*kind, table, {}}).first->second;
         Chain& chain = entry.chains[std::string{netlink::find(attributes, NFTA_CHAIN_NAME).text()}];
         const netlink::Bytes hook = netlink::find(attributes, NFTA_CHAIN_HOOK).value;

@@ -13,6 +13,7 @@
 #include "network/io/cni/common.hpp"
 #include "network/io/cni/resolver.hpp"
 #include "network/io/listeners.hpp"
+#include "network/io/policy_table.hpp"
 #include "network/io/rules.hpp"
 #include "network/io/state_directory.hpp"
 
@@ -51,6 +52,9 @@ Result<NodeState, Error> load_node_state(const Config& config) {
                                    names_of(state.node)};
   }
   if (!state.node.refusal.empty()) return Error{Code::try_again, state.node.refusal};
+  if (state.node.policy_mode != PolicyMode::off && !config.policy_error.empty()) {
+    return Error{Code::config, config.policy_error};
+  }
   if (state.network->subnets.empty()) {
     return Error{Code::try_again, "this node has no subnet in overlay network '" + config.name +
                                       "' yet; try again later"};
@@ -119,6 +123,11 @@ class AttachOperation {
         rules_{std::move(rules)} {}
 
   Result<Attachment, Error> run(const Sandbox& sandbox) {
+    if (state_.node.policy_mode != PolicyMode::off) {
+      auto table = PolicyTable::open();  // before the process enters the container
+      if (!table) return failure(Code::io, "netlink", table.error());
+      policy_.emplace(std::move(*table));
+    }
     auto inside = sandbox.enter();
     if (!inside) return failure(Code::unknown_container, call_.sandbox, inside.error());
     const auto own = links::find(*inside, call_.interface);
@@ -162,7 +171,10 @@ class AttachOperation {
   }
 
   Result<void, Error> reserve(const Sandbox& sandbox) {
-    if (config_.request.ips.empty()) return reserve_next(sandbox);
+    if (config_.request.ips.empty()) {
+      if (policy_ && reserve_next(sandbox, true)) return {};
+      return reserve_next(sandbox, false);
+    }
     const auto address = address_to_reserve(network_, config_.request.ips);
     if (!address) return Error{Code::refused, address.error()};
     const auto made = create_link(v4_to_number(*address), sandbox);
@@ -182,8 +194,9 @@ class AttachOperation {
   }
 
   /// Reserves the first free address after the most recently allocated one by creating its
-  /// interface.
-  Result<void, Error> reserve_next(const Sandbox& sandbox) {
+  /// interface. With `skip_recent`, skips the addresses that other nodes may still associate with
+  /// the group of a previous container.
+  Result<void, Error> reserve_next(const Sandbox& sandbox, bool skip_recent) {
     const std::uint32_t last = state_.directory.last_allocated(config_.name);
     std::uint32_t taken = 0;
     for (const Prefix& subnet : network_.subnets) {
@@ -192,6 +205,7 @@ class AttachOperation {
       const std::uint32_t start = resumes ? last + 1 - range.first : 0;
       for (std::uint32_t i = 0; i < range.size(); ++i) {
         const std::uint32_t number = range.first + (start + i) % range.size();
+        if (skip_recent && state_.directory.was_released_recently(v4_from_number(number))) continue;
         const auto made = create_link(number, sandbox);
         if (made) {
           state_.directory.set_last_allocated(config_.name, number);
@@ -221,6 +235,11 @@ class AttachOperation {
              .address6 = {},
              .ports = config_.ports,
              .since = std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now())};
+    file_.delays_reuse = policy_.has_value();
+    if (config_.policy) {
+      file_.group = config_.policy->group;
+      file_.allow = allow_label(*config_.policy);
+    }
     if (network_.subnet6) file_.address6 = container_address6(*network_.subnet6, address);
     return {};
   }
@@ -236,6 +255,7 @@ class AttachOperation {
       return failure(Code::io, "cannot set the alias of the container's interface", done.error());
     }
     if (auto done = open_ports(); !done) return done.error();
+    if (auto done = apply_policy(); !done) return done.error();  // while the link is still down
     const std::vector<links::LinkAddresses> ends = link_ends();
     const bool by_loopback = !file_.ports.empty();
     auto done = links::set_up_node(routes_, link_, ends, by_loopback);
@@ -246,6 +266,14 @@ class AttachOperation {
     // On recent kernels, a query makes the interface report its new operational state immediately.
     (void)links::find(inside, call_.interface);
     return attachment();
+  }
+
+  Result<void, Error> apply_policy() {
+    if (!policy_) return {};
+    const auto done = policy_->add(state_.node, file_, state_.directory);
+    if (done) return {};
+    return failure(Code::io, "cannot apply the container's network policy", done.error(),
+                   policy_->socket().detail());
   }
 
   Result<void, Error> open_ports() {
@@ -320,6 +348,7 @@ class AttachOperation {
   const NodeNetwork& network_;
   netlink::Socket routes_;
   Rules rules_;
+  std::optional<PolicyTable> policy_;  // empty if policy is off
   ContainerFile file_{.network = {},
                       .container = {},
                       .interface = {},

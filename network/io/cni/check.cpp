@@ -3,6 +3,7 @@
 #include "network/core/addresses.hpp"
 #include "network/io/cni/attachments.hpp"
 #include "network/io/cni/common.hpp"
+#include "network/io/policy_table.hpp"
 
 namespace muster::network::cni {
 namespace {
@@ -106,6 +107,8 @@ Result<void, Error> check(const AttachmentId& call, const Config& config) {
   if (!routes) return failure(Code::io, "netlink", routes.error());
   auto rules = Rules::open();  // before anything enters the container
   if (!rules) return failure(Code::io, "netlink", rules.error());
+  auto policy = PolicyTable::open();
+  if (!policy) return failure(Code::io, "netlink", policy.error());
   const auto veths = links::veths(*routes);
   if (!veths) return failure(Code::io, "cannot read this node's interfaces", veths.error());
   const auto link = find_link(*veths, call);
@@ -128,6 +131,10 @@ Result<void, Error> check(const AttachmentId& call, const Config& config) {
   const auto closed = rules->find_closed_port(*file, owner_lookup(*routes, *directory, call));
   if (!closed) return failure(Code::io, "nftables", closed.error(), rules->detail());
   if (*closed) return damaged("host port " + to_string(**closed) + " is no longer mapped");
+  const auto node = directory->read_node_file();
+  if (node && node->policy_mode != PolicyMode::off && !policy->protects(*node, *file)) {
+    return damaged("the container's network policy is not in effect");
+  }
   return {};
 }
 

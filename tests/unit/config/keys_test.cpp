@@ -83,6 +83,8 @@ const std::vector<Key>& keys() {
       {"edge.acme_thumbprint", FIELD(edge.settings.acme_thumbprint), std::string(43, 'a'), edge},
       {"edge.additions", FIELD(edge.additions), "/a", edge},
       {"network", FIELD(networks), "{port = 65000, dcos = {subnet = \"9.0.0.0/8\"}}"},
+      {"policy.mode", FIELD(policy.mode), "audit"},
+      {"policy.always", FIELD(policy.always), "10.0.0.0/29"},
       {"dns.enabled", FIELD(dns.enabled), "false"},
       {"dns.listen", FIELD(dns.listen), "127.0.0.2"},
       {"dns.workers", FIELD(dns.workers), "2"},

@@ -15,6 +15,7 @@
 #include "daemon/marathon/marathon_status.hpp"
 #include "daemon/mesos/mesos_status.hpp"
 #include "daemon/network/network_health.hpp"
+#include "daemon/policy/policy_summary.hpp"
 #include "tests/support/golden.hpp"
 #include "tests/unit/daemon/message_checks.hpp"
 
@@ -43,6 +44,7 @@ struct Inputs {
   DnsHealth dns = {};
   EdgeHealth edge = {.responsive = true};
   std::vector<std::string> network_problems = {};
+  std::vector<std::string> policy_problems = {};
   double descriptors_used = 0;
   std::vector<Certificate> certificates = {};
   std::vector<std::string> rejected_certificates = {};
@@ -58,6 +60,7 @@ std::vector<Finding> check_all(const Inputs& in) {
   check_dns(in.dns, report);
   check_edge(in.edge, report);
   check_networks(in.network_problems, report);
+  check_policy(in.policy_problems, false, report);
   check_state_source(in.cluster, &in.master, in.gossip ? &*in.gossip : nullptr, report);
   check_certificates(kUnixTime, report);
   check_descriptors(in.descriptors_used, report);
@@ -271,6 +274,10 @@ TEST_CASE("each problem kind is reported with its cause") {
        "networks",
        Level::warn,
        {"dcos"}},
+      {[](Inputs& p) { p.policy_problems = {"app db is not protected"}; },
+       "policy",
+       Level::warn,
+       {"db"}},
       {[](Inputs& p) { p.lb.foreign_changes = 3; }, "rules_changed", Level::warn, {"nft monitor"}},
       {[](Inputs& p) { p.descriptors_used = 0.9; }, "descriptors", Level::warn, {}},
       {[](Inputs& p) {

@@ -19,6 +19,7 @@
 #include "cluster/core/records.hpp"
 #include "cluster/core/vip_allocator.hpp"
 #include "daemon/changes.hpp"
+#include "daemon/policy/denial_log.hpp"
 #include "daemon/queries/calls.hpp"
 #include "dns/core/catalog.hpp"
 #include "dns/core/forwarder.hpp"
@@ -45,6 +46,7 @@
 #include "mesos/io/agent_poller.hpp"
 #include "mesos/io/observer.hpp"
 #include "metrics/http_server.hpp"
+#include "network/core/policy.hpp"
 #include "network/core/previous_ranges.hpp"
 #include "tests/support/source_dir.hpp"
 
@@ -152,6 +154,12 @@ constexpr Line kLines[] = {
      "edge recipes: a suffix pattern matches a limited number of subdomain levels"},
     {"Previous overlay ranges that stay routed", network::kMaxPreviousRanges, 0,
      "the number of previous ranges is limited"},
+    {"Entries in `MUSTER_ALLOW`", network::kMaxAllowEntries, 0,
+     "the number of entries in MUSTER_ALLOW is limited"},
+    {"Network policy groups", network::kMaxGroups, 0,
+     "members of groups above the limit stay unknown"},
+    {"Listed policy denials per node", daemon::DenialLog::kMaxRows, 0,
+     "a full denial log drops its oldest row"},
     {"Change history", daemon::RecentChanges::kMax, 0,
      "recent changes: masses are one line, that grows while they come, and memory is bounded"},
     {"Per-VIP metric series", lb::ConnectionMetrics::kMaxSeries, 0,

@@ -21,7 +21,7 @@ TEST_CASE("a probe reports whether the backend accepts or refuses connections") 
   const auto prober = std::make_shared<BackendProber>(context.get_executor());
   const auto probe = [&] {
     std::optional<ProbeResult> result;
-    prober->start(backend, [&](ProbeResult received) { result = received; });
+    prober->start(backend, false, [&](ProbeResult received) { result = received; });
     CHECK_FALSE(result);  // the callback is asynchronous
     context.restart();
     context.run();
@@ -32,7 +32,7 @@ TEST_CASE("a probe reports whether the backend accepts or refuses connections") 
   CHECK(probe() == ProbeResult::refused);
   // After stop(), the callback is not called and no work remains.
   std::optional<ProbeResult> result;
-  prober->start(backend, [&](ProbeResult received) { result = received; });
+  prober->start(backend, false, [&](ProbeResult received) { result = received; });
   prober->stop();
   context.restart();
   context.run();

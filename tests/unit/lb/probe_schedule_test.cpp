@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include "base/policy_labels.hpp"
 #include "lb/core/vip_table.hpp"
 #include "tests/support/lb_samples.hpp"
 
@@ -244,6 +245,26 @@ TEST_CASE("a backend that was ejected for timeouts must pass a probe before it i
   REQUIRE(table.take_due_probes(now).size() == 1);
   CHECK(table.record_probe(kVip, kOne, ProbeResult::accepted, now) == Outcome::restored);
   CHECK(is_active());
+}
+
+TEST_CASE("only probes eject a backend that network policy protects") {
+  VipTable table;
+  for (const Endpoint& where : {kOne, kTwo}) {
+    Task protected_task = backend(to_string(where), where);
+    protected_task.edge_labels = Shared{Labels{{group_key("dcos"), "db"}}};
+    table.apply(tasks({testing::added(std::move(protected_task))}), kStart);
+  }
+  const auto fail_repeatedly = [&table](TimePoint now) {
+    for (int i = 0; i < 100; ++i) CHECK_FALSE(table.failed(kVip, kOne, now));
+    return table.take_due_probes(now);
+  };
+  REQUIRE(fail_repeatedly(kStart) == Due{{kVip, kOne}});
+  CHECK(table.record_probe(kVip, kOne, ProbeResult::accepted, kStart) == Outcome::unchanged);
+  CHECK(fail_repeatedly(kStart).empty());
+  const TimePoint later = kStart + seconds{1};
+  REQUIRE(fail_repeatedly(later) == Due{{kVip, kOne}});
+  CHECK(table.record_probe(kVip, kOne, ProbeResult::timed_out, later) == Outcome::ejected);
+  CHECK(table.outliers().resting(kVip).contains(kOne));
 }
 
 }  // namespace

@@ -1,0 +1,64 @@
+#pragma once
+
+#include "api/json.hpp"
+#include "api/queries.hpp"
+
+namespace muster::api {
+
+struct PolicyNode {
+  std::string node;
+  std::string mode;              // off, audit, enforce or unsupported
+  std::uint64_t containers = 0;  // that have a group
+};
+BOOST_DESCRIBE_STRUCT(PolicyNode, (), (node, mode, containers))
+
+/// The containers of one app that have the same labels and mode.
+struct PolicyApp {
+  std::string app;
+  std::string group;
+  std::string allow;
+  bool enforced = false;
+  std::uint64_t containers = 0;
+};
+BOOST_DESCRIBE_STRUCT(PolicyApp, (), (app, group, allow, enforced, containers))
+
+struct PolicyDenial {
+  std::string from;    // an app or an address
+  std::string source;  // the MUSTER_ALLOW source that matches the caller; empty if none can
+  std::string to;
+  std::uint64_t port = 0;
+  std::string protocol;
+  bool enforced = false;
+  std::uint64_t packets = 0;
+  std::int64_t last_seconds = 0;
+};
+BOOST_DESCRIBE_STRUCT(PolicyDenial, (),
+                      (from, source, to, port, protocol, enforced, packets, last_seconds))
+
+/// `/v1/policy`. Each node responds to the query behind it with its own part.
+struct Policy {
+  std::vector<PolicyNode> nodes;
+  std::vector<PolicyApp> apps;
+  std::vector<PolicyDenial> denied;
+  Strings problems;
+  Omittable<std::string> suggestion = {};  // only for one app
+  std::vector<UnreachableNode> unheard = {};
+};
+BOOST_DESCRIBE_STRUCT(Policy, (), (nodes, apps, denied, problems, suggestion, unheard))
+
+struct PolicyVerdict {
+  std::string to;       // ADDRESS:PORT
+  std::string source;   // the caller's address, as the container's node sees it
+  std::string verdict;  // allowed, denied, audited or open
+  std::string reason;
+};
+BOOST_DESCRIBE_STRUCT(PolicyVerdict, (), (to, source, verdict, reason))
+
+/// `/v1/policy/verdicts`
+struct PolicyVerdicts {
+  std::vector<PolicyVerdict> verdicts;
+  std::vector<UnreachableNode> unheard = {};
+};
+BOOST_DESCRIBE_STRUCT(PolicyVerdicts, (), (verdicts, unheard))
+
+}  // namespace muster::api

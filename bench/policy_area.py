@@ -1,0 +1,70 @@
+"""Benchmarks of network policy: correctness under churn, propagation delay, and the cost for connections and launches.
+
+policy_measure.py takes the measurements, on nodes in network namespaces.
+"""
+import json
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+from typing import Any, Callable
+
+Row: Any = None  # set by bench/run
+CONNECTS = 100_000
+NODES, NEW_CALLERS = 60, 30
+TURNS = 4  # paired measurements per round
+
+
+def measure(bench: Any, *arguments: object) -> Any:
+    command = [sys.executable, "-B", str(pathlib.Path(__file__).with_name("policy_measure.py")), *map(str, arguments)]
+    done = subprocess.run(command, env={**os.environ, "MUSTER_BUILD": str(bench.build_dir)}, check=True, stdout=subprocess.PIPE, text=True)
+    return json.loads(done.stdout)
+
+
+def churn(bench: Any) -> list[Any]:
+    seen = measure(bench, "churn", CONNECTS)
+    during = f"{seen['launches']} launches and {seen['restarts']} daemon restarts"
+    return [Row("policy.forbidden", f"forbidden connections that pass, of {seen['forbidden']} during {during}", str(seen["passed"]), "0", seen["passed"], 0),
+            Row("policy.allowed", f"allowed connections that fail, of {seen['allowed']} in that test", str(seen["failed"]), "0", seen["failed"], 0)]
+
+
+def propagation(bench: Any) -> list[Any]:
+    seconds = measure(bench, "propagation", NODES, NEW_CALLERS)
+    p99 = statistics.quantiles(seconds, n=100)[98]
+    return [Row("policy.new-caller", f"TASK_RUNNING until a new caller is allowed on {NODES} nodes, p50 / p99",
+                f"{statistics.median(seconds):.3f} / {p99:.3f} s", "0.3 s", p99 / 0.3, 1)]
+
+
+def cost(bench: Any) -> list[Any]:
+    samples = measure(bench, "cost", TURNS * bench.rounds + 1)
+
+    def row(name: str, figure: str, measured: str, baseline: str, unit: str, target: float | None) -> Any:
+        ratios = [one / other for one, other in zip(samples[measured], samples[baseline])]
+        low, middle, high = statistics.quantiles(ratios, n=4)
+        return Row(f"policy.{name}", f"{figure}; interquartile range {low:.3f} to {high:.3f}", f"{statistics.median(samples[measured]):.2f} {unit}",
+                   f"{statistics.median(samples[baseline]):.2f} {unit}", middle, target)
+
+    return [row("connect", "connect time between containers of two nodes, versus policy off", "connect on", "connect off", "µs", 1.10),
+            row("cpu", "CPU per kB, versus policy off", "cpu on", "cpu off", "ns", 1.03),
+            row("groups", "connect time with 1,000 groups, versus 2", "connect many", "connect on", "µs", 1.05),
+            row("add", "CNI ADD with a group, versus without", "add group", "add on", "ms", 1.5),
+            row("add-off", "CNI ADD with a group, versus policy off", "add group", "add off", "ms", None)]
+
+
+MEASURES: list[tuple[list[str], Callable[[Any], list[Any]]]] = [
+    (["forbidden", "allowed"], churn),
+    (["new-caller"], propagation),
+    (["connect", "cpu", "groups", "add", "add-off"], cost),
+]
+ROWS = [f"policy.{name}" for names, _ in MEASURES for name in names]
+
+
+def run(bench: Any) -> list[Any]:
+    bench.build("muster", "muster-cni", "network_load")
+    rows = []
+    for names, function in MEASURES:
+        if any(bench.only in f"policy.{name}" for name in names):
+            bench.note(f"policy: measuring {', '.join(names)}")
+            rows += function(bench)
+    return rows

@@ -1,0 +1,59 @@
+#pragma once
+
+#include <cstddef>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/cluster_delta.hpp"
+#include "base/time.hpp"
+#include "network/io/policy_table.hpp"
+
+namespace muster::daemon {
+
+/// The app and the group of every overlay address in the cluster, according to the task records.
+class ContainerIndex {
+ public:
+  struct Container {
+    std::string task;
+    std::string app;
+    std::string group;  // empty if it has none
+    bool host_down = false;
+  };
+  /// A running task of this node that has a policy label.
+  struct LabeledTask {
+    std::shared_ptr<const Task> task;
+    TimePoint since;
+  };
+
+  ContainerIndex(network::NodeFile node, std::set<IpAddress> own_addresses)
+      : node_{std::move(node)}, own_addresses_{std::move(own_addresses)} {}
+
+  /// Adds the resulting changes of other nodes' addresses to `changes`.
+  void apply(const Change<Task>& change, TimePoint now, network::MembershipChanges& changes);
+
+  /// Returns null if no task has the address, or if tasks of different groups claim it.
+  const Container* find(const IpAddress& address) const;
+  network::Memberships remote_members() const;
+  bool has_group(const std::string& group) const { return group_sizes_.contains(group); }
+  /// Returns true if some containers are ignored because there are too many groups.
+  bool exceeds_group_limit() const noexcept { return !ignored_.empty(); }
+  const std::map<TaskKey, LabeledTask>& labeled_local_tasks() const noexcept { return labeled_; }
+
+ private:
+  void add(const Task& task, const IpAddress& address);
+  void remove(const Task& task, const IpAddress& address);
+
+  network::NodeFile node_;
+  std::set<IpAddress> own_addresses_;
+  /// An address has several entries while the record of its previous task is still held.
+  std::multimap<IpAddress, Container> containers_;
+  std::map<std::string, std::size_t> group_sizes_;
+  std::set<TaskKey> ignored_;
+  std::map<TaskKey, LabeledTask> labeled_;
+};
+
+}  // namespace muster::daemon

@@ -1,0 +1,266 @@
+#include "daemon/policy/policy_module.hpp"
+
+#include <algorithm>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "base/text.hpp"
+#include "daemon/capabilities.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/health/health.hpp"
+#include "daemon/network/network_module.hpp"
+#include "daemon/policy/policy_api.hpp"
+#include "daemon/policy/policy_summary.hpp"
+#include "daemon/queries/query_module.hpp"
+#include "network/core/addresses.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// A restarted daemon knows all members after this time.
+constexpr Duration kPolicyJoinTime{10'000};
+/// How long a repair remains a problem.
+constexpr Duration kPolicyRepairNotice{60'000};
+
+/// Returns true if every address has the same network and owner under both node files.
+bool has_same_ranges(const network::NodeFile& a, const network::NodeFile& b) {
+  return std::ranges::equal(a.networks, b.networks, [](const auto& x, const auto& y) {
+    return std::tie(x.name, x.cluster, x.cluster6, x.subnets, x.subnet6, x.docker) ==
+           std::tie(y.name, y.cluster, y.cluster6, y.subnets, y.subnet6, y.docker);
+  });
+}
+
+}  // namespace
+
+PolicyModule::PolicyModule(Runtime& runtime, const ClusterState& cluster, GossipModule& gossip,
+                           NetworkModule& network, QueryModule& queries)
+    : runtime_{runtime},
+      cluster_{cluster},
+      gossip_{gossip},
+      network_{network},
+      may_have_table_{network.node_file().policy_mode != network::PolicyMode::off} {
+  advertise();
+  network.set_listener([this] { configure(); });
+  queries.add_call_source([this] {
+    return [denied = denials_.recent_calls(Clock::now())](std::vector<NodeCall>& calls) {
+      calls.insert(calls.end(), denied.begin(), denied.end());
+    };
+  });
+}
+
+/// Extends the capabilities, because a node has no room for further tags.
+void PolicyModule::advertise() {
+  std::string words{kCapabilities};
+  if (runtime_.config.policy.mode != "off") words.append(" ").append(kFilteringCapability);
+  if (runtime_.config.edge.enabled) words.append(" ").append(kIngressCapability);
+  gossip_.set_tag(kCapabilitiesTag, words);
+}
+
+/// A saved state may be older than the kernel's sets.
+bool PolicyModule::has_current_state() const {
+  return cluster_.delivered_complete() && cluster_.confirmed_at() >= runtime_.started;
+}
+
+bool PolicyModule::knows_all_nodes() const {
+  return Clock::now() - runtime_.started >= kPolicyJoinTime;
+}
+
+network::PolicyEnforcer::Settings PolicyModule::current_settings() const {
+  network::PolicyEnforcer::Settings settings;
+  settings.node = network_.node_file();
+  // Without networks or a state directory, muster-cni cannot attach containers.
+  if (settings.node.networks.empty() || runtime_.config.state.directory.empty())
+    settings.node.policy_mode = network::PolicyMode::off;
+  if (settings.node.policy_mode == network::PolicyMode::off) return settings;
+  settings.directory = (runtime_.config.state.directory / network::kStateSubdirectory).string();
+  settings.containers_complete = has_current_state();
+  settings.nodes_complete = knows_all_nodes();
+  add_node_addresses(settings);
+  return settings;
+}
+
+/// A node's connections come from one of its own addresses, or from its address in a network.
+void PolicyModule::add_node_addresses(network::PolicyEnforcer::Settings& settings) const {
+  for (const IpAddress& address : runtime_.config.node.addresses()) {
+    settings.own.insert(address);
+    settings.nodes.insert(address);
+  }
+  const gossip::MemberList members = gossip_.advertised_members();
+  for (const Member& member : *members) {
+    std::vector<IpAddress> addresses;
+    for (const Endpoint& endpoint : member.endpoints) addresses.push_back(endpoint.address);
+    if (member.agent_endpoint) addresses.push_back(member.agent_endpoint->address);
+    if (const auto part = cluster::network_part(member)) addresses.push_back(part->address);
+    std::erase_if(addresses, [](const IpAddress& address) { return address.is_loopback(); });
+    settings.nodes.insert(addresses.begin(), addresses.end());
+    if (member.id == gossip_.self()) settings.own.insert(addresses.begin(), addresses.end());
+    // Older releases have only the tag, which is absent while the edge starts or drains.
+    if (has_capability(member, kIngressCapability) || member.tag("edge")) {
+      settings.edges.insert(addresses.begin(), addresses.end());
+    }
+  }
+  for (const auto& [key, record] : network_.allocations()) {
+    const network::NodeNetwork* const network = network_of(settings.node, key.subnet.address);
+    if (network == nullptr) continue;
+    std::vector<IpAddress> gateways{network::node_address(key.subnet)};
+    if (network->cluster6) {
+      gateways.push_back(network::node_address(subnet6_of(*network->cluster6, key.subnet)));
+    }
+    settings.nodes.insert(gateways.begin(), gateways.end());
+    for (std::set<IpAddress>* const set : {&settings.edges, &settings.own}) {
+      if (set->contains(record.node)) set->insert(gateways.begin(), gateways.end());
+    }
+  }
+}
+
+/// Applies the node file and the member list.
+void PolicyModule::configure() {
+  network::PolicyEnforcer::Settings settings = current_settings();
+  const bool is_on = settings.node.policy_mode != network::PolicyMode::off;
+  if (is_on ? local_ && local_->settings == settings : !may_have_table_) return;
+  may_have_table_ = is_on;
+  if (enforcer_ == nullptr) {
+    enforcer_ = std::make_unique<network::PolicyEnforcer>(
+        runtime_.control(), [this](const auto& report) { on_report(report); });
+  }
+  if (!local_ || local_->settings.node.policy_mode != settings.node.policy_mode) {
+    spdlog::info("policy: the mode is {}", to_string(settings.node.policy_mode));
+  }
+  if (!is_on) {
+    local_.reset();
+    return enforcer_->configure(std::move(settings), {});
+  }
+  if (local_ && has_same_ranges(local_->settings.node, settings.node) &&
+      local_->settings.own == settings.own) {
+    local_->settings = settings;
+    return enforcer_->configure(std::move(settings));
+  }
+  local_.emplace(LocalPolicy{settings, ContainerIndex{settings.node, settings.own}});
+  const TimePoint now = Clock::now();
+  network::MembershipChanges unused;
+  for (const auto& entry : cluster_.view().tasks()) {
+    local_->index.apply({nullptr, entry.second}, now, unused);
+  }
+  enforcer_->configure(std::move(settings), local_->index.remote_members());
+}
+
+void PolicyModule::apply(const ClusterDelta& delta) {
+  if (!local_) return;
+  const TimePoint now = Clock::now();
+  network::MembershipChanges changes;
+  for (const Change<Task>& change : delta.tasks) local_->index.apply(change, now, changes);
+  if (!changes.empty()) enforcer_->update(std::move(changes));
+}
+
+void PolicyModule::poll() {
+  if (local_ && (local_->settings.containers_complete != has_current_state() ||
+                 local_->settings.nodes_complete != knows_all_nodes())) {
+    configure();
+  }
+}
+
+void PolicyModule::on_report(const network::PolicyEnforcer::Report& report) {
+  if (!local_) return;
+  if (packets_ == nullptr) {
+    packets_ = &metrics::counter_family(runtime_.registry, "muster_policy_packets_total",
+                                        "Packets that network policy does not allow, by verdict");
+    repairs_ = &metrics::counter(runtime_.registry, "muster_policy_repairs_total",
+                                 "Times that the policy rules were restored after another process "
+                                 "had changed them");
+  }
+  for (const auto& [verdict, packets] :
+       {std::pair{"denied", report.counts.denied}, std::pair{"audited", report.counts.audited},
+        std::pair{"unknown_source", report.counts.unknown_source}}) {
+    packets_->Add({{"verdict", verdict}}).Increment(static_cast<double>(packets));
+  }
+  const TimePoint now = Clock::now();
+  error_ = report.error;
+  if (!error_.empty()) log_once_.warn("policy: " + error_);
+  if (report.repaired) {
+    repaired_at_ = now;
+    repairs_->Increment();
+    log_once_.warn("policy: restored the rules that another process had changed or flushed");
+  }
+  local_->containers = report.containers;
+  for (const auto& [denial, packets] : report.denials) {
+    if (const auto row = local_->describe(denial)) denials_.add(*row, packets, now);
+  }
+}
+
+std::vector<std::string> PolicyModule::cluster_problems() const {
+  std::vector<std::string> outdated;
+  std::vector<std::string> disabled;
+  std::vector<std::string> found;
+  const gossip::MemberList members = gossip_.advertised_members();
+  for (const Member& member : *members) {
+    if (member.status != MemberStatus::alive) continue;
+    const bool supports_policy = has_capability(member, kPolicyCapability);
+    if (member.id == gossip_.status().publisher && !supports_policy) {
+      found.push_back("the publisher " + member.address() +
+                      " runs an older release that omits groups, so containers on other nodes are "
+                      "denied; upgrade it");
+    }
+    if (!member.tag(cluster::kNetworkKey) || has_capability(member, kFilteringCapability)) continue;
+    (supports_policy ? disabled : outdated).push_back(member.address());
+  }
+  if (!outdated.empty()) {
+    found.push_back("containers on " + some_of(outdated, kMaxListed) +
+                    " are open because of an older release; upgrade muster there");
+  }
+  if (!disabled.empty()) {
+    found.push_back("containers on " + some_of(disabled, kMaxListed) +
+                    " are open because policy.mode is off there");
+  }
+  return found;
+}
+
+std::vector<std::string> PolicyModule::problems(TimePoint now) const {
+  if (!local_) return {};
+  std::vector<std::string> found = cluster_problems();
+  if (!error_.empty()) found.insert(found.begin(), "containers may be open: " + error_);
+  if (repaired_at_ != TimePoint{} && now - repaired_at_ < kPolicyRepairNotice) {
+    found.push_back(
+        "another process changed or flushed the nftables table muster_policy, and containers may "
+        "have been open until it was restored; stop that process from flushing the ruleset");
+  }
+  if (local_->index.exceeds_group_limit()) {
+    found.push_back("the cluster has more than " + std::to_string(network::kMaxGroups) +
+                    " groups, so members of the newest are denied; merge groups and restart them");
+  }
+  for (std::string& text : local_->unprotected_apps(now)) found.push_back(std::move(text));
+  return found;
+}
+
+void PolicyModule::check_health(HealthReport& report) {
+  check_policy(problems(report.now), !error_.empty(), report);
+}
+
+api::Policy PolicyModule::local_part() const {
+  api::Policy part;
+  api::PolicyNode& node = part.nodes.emplace_back(api::PolicyNode{"", "off", 0});
+  if (!local_) return part;
+  const TimePoint now = Clock::now();
+  node.mode = to_string(local_->settings.node.policy_mode);
+  part.apps = local_->apps();
+  for (const api::PolicyApp& app : part.apps) node.containers += app.containers;
+  part.denied = denials_.rows(now);
+  part.problems = problems(now);
+  // An unknown group is no health problem, because its app may only be scaled to zero.
+  if (local_->settings.containers_complete) {
+    for (std::string& text : local_->unknown_groups()) part.problems.push_back(std::move(text));
+  }
+  return part;
+}
+
+void PolicyModule::add_routes(Router& router) {
+  add_policy_routes(router, gossip_.queries(), cluster_,
+                    {.part = [this] { return local_part(); },
+                     .verdicts =
+                         [this](const VerdictRequest& request) {
+                           return local_ ? local_->verdicts(request)
+                                         : std::vector<api::PolicyVerdict>{};
+                         }});
+}
+
+}  // namespace muster::daemon

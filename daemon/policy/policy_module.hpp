@@ -1,0 +1,63 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/io/log_once.hpp"
+#include "daemon/policy/denial_log.hpp"
+#include "daemon/policy/local_policy.hpp"
+#include "daemon/runtime.hpp"
+#include "metrics/instruments.hpp"
+
+namespace muster::daemon {
+
+class ClusterState;
+class GossipModule;
+class NetworkModule;
+class QueryModule;
+
+/// Network policy: tells the kernel the group of every container and the addresses of nodes, and
+/// reports denials. While policy is off, it has no thread and ignores the cluster state.
+class PolicyModule final : public Module {
+ public:
+  PolicyModule(Runtime& runtime, const ClusterState& cluster, GossipModule& gossip,
+               NetworkModule& network, QueryModule& queries);
+
+  void add_routes(Router& router) override;
+  void reload() override { advertise(); }
+  void poll() override;
+  void check_health(HealthReport& report) override;
+
+  void apply(const ClusterDelta& delta);
+
+ private:
+  void advertise();
+  void configure();
+  network::PolicyEnforcer::Settings current_settings() const;
+  void add_node_addresses(network::PolicyEnforcer::Settings& settings) const;
+  bool has_current_state() const;
+  bool knows_all_nodes() const;
+  void on_report(const network::PolicyEnforcer::Report& report);
+  std::vector<std::string> problems(TimePoint now) const;
+  std::vector<std::string> cluster_problems() const;
+  api::Policy local_part() const;
+
+  Runtime& runtime_;
+  const ClusterState& cluster_;
+  GossipModule& gossip_;
+  const NetworkModule& network_;
+  bool may_have_table_;               // the kernel may have a table from this or the previous run
+  std::optional<LocalPolicy> local_;  // empty while policy is off
+  DenialLog denials_;
+  std::string error_;
+  TimePoint repaired_at_{};
+  LogOnce log_once_;
+  // These are null until policy is turned on.
+  metrics::CounterFamily* packets_ = nullptr;
+  prometheus::Counter* repairs_ = nullptr;
+  std::unique_ptr<network::PolicyEnforcer> enforcer_;
+};
+
+}  // namespace muster::daemon

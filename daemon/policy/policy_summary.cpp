@@ -1,0 +1,95 @@
+#include "daemon/policy/policy_summary.hpp"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <tuple>
+
+#include "base/app_name.hpp"
+#include "base/text.hpp"
+#include "daemon/health/health.hpp"
+#include "daemon/policy/denial_log.hpp"
+#include "network/core/policy.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr std::size_t kMaxListedDenials = 1000;
+
+std::string suggested_entry(const api::PolicyDenial& denial) {
+  const bool is_v6 = denial.source.find(':') != std::string::npos;
+  return (is_v6 ? '[' + denial.source + ']' : denial.source) + ':' + std::to_string(denial.port) +
+         (denial.protocol == "udp" ? "/udp" : "");
+}
+
+}  // namespace
+
+void check_policy(std::vector<std::string> problems, bool rules_failed, HealthReport& report) {
+  if (problems.empty()) return;
+  if (problems.size() > kMaxListed) {
+    problems.resize(kMaxListed);
+    problems.emplace_back("run `muster policy` for more");
+  }
+  report.add("policy", rules_failed ? Level::bad : Level::warn, join(problems, ". "));
+}
+
+void keep_policy_of_app(api::Policy& policy, std::string_view app) {
+  const std::string task_name = marathon_task_name(app);
+  const auto is_other = [&](const std::string& name) {
+    return !equals_ignoring_case(name, app) && !equals_ignoring_case(name, task_name);
+  };
+  std::erase_if(policy.apps, [&](const api::PolicyApp& row) { return is_other(row.app); });
+  std::erase_if(policy.denied, [&](const api::PolicyDenial& row) { return is_other(row.to); });
+}
+
+api::Policy merge_policy_parts(const std::vector<api::Policy>& parts) {
+  api::Policy all;
+  std::map<std::tuple<std::string, std::string, std::string, bool>, api::PolicyApp> apps;
+  std::map<DenialKey, api::PolicyDenial> denials;
+  std::set<std::string> problems;
+  for (const api::Policy& part : parts) {
+    all.nodes.insert(all.nodes.end(), part.nodes.begin(), part.nodes.end());
+    problems.insert(part.problems.begin(), part.problems.end());
+    for (const api::PolicyApp& row : part.apps) {
+      const auto [sum, is_new] =
+          apps.try_emplace({row.app, row.group, row.allow, row.enforced}, row);
+      if (!is_new) sum->second.containers += row.containers;
+    }
+    for (const api::PolicyDenial& row : part.denied) {
+      const auto [sum, is_new] = denials.try_emplace(denial_key(row), row);
+      if (is_new) continue;
+      sum->second.packets += row.packets;
+      sum->second.last_seconds = std::min(sum->second.last_seconds, row.last_seconds);
+    }
+  }
+  for (auto& entry : apps) all.apps.push_back(std::move(entry.second));
+  for (auto& entry : denials) all.denied.push_back(std::move(entry.second));
+  std::ranges::stable_sort(all.denied, {}, &api::PolicyDenial::last_seconds);
+  if (all.denied.size() > kMaxListedDenials) all.denied.resize(kMaxListedDenials);
+  all.problems.assign(problems.begin(), problems.end());
+  return all;
+}
+
+void suggest_allow_label(api::Policy& policy) {
+  std::set<std::string> entries;
+  for (const api::PolicyApp& app : policy.apps) {
+    for (const std::string_view entry : split(app.allow, ", ")) entries.emplace(entry);
+  }
+  entries.erase(std::string{network::kAuditEntry});
+  const bool with_ports = entries.size() + policy.denied.size() <= network::kMaxAllowEntries;
+  std::set<std::string> without_group;
+  for (const api::PolicyDenial& denial : policy.denied) {
+    if (denial.source.empty()) {
+      without_group.insert(denial.from);
+    } else if (!entries.contains(denial.source)) {
+      entries.insert(with_ports ? suggested_entry(denial) : denial.source);
+    }
+  }
+  for (const std::string& caller : without_group) {
+    policy.problems.push_back("the caller " + caller +
+                              " cannot be allowed because it has no group; give it a MUSTER_GROUP");
+  }
+  policy.suggestion = join(entries);
+}
+
+}  // namespace muster::daemon
