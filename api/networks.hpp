@@ -6,6 +6,13 @@
 
 namespace muster::api {
 
+struct NetworkPath {
+  std::string type;  // direct or tunnel
+  std::string reason;
+  std::string detail;  // explains the reason
+};
+BOOST_DESCRIBE_STRUCT(NetworkPath, (), (type, reason, detail))
+
 struct NetworkNode {
   std::string address;
   Strings subnets;
@@ -16,10 +23,11 @@ struct NetworkNode {
   bool takes_part = false;
   bool host_down = false;
   bool unresponsive = false;
+  Omittable<NetworkPath> path = {};  // only with `network.direct`, and not for this node
 };
 BOOST_DESCRIBE_STRUCT(NetworkNode, (),
                       (address, subnets, used, mtu, full_sized, differs, takes_part, host_down,
-                       unresponsive))
+                       unresponsive, path))
 
 struct Network {
   std::string name;

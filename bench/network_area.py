@@ -28,6 +28,9 @@ KILL_TEST_CONTAINERS = 10_000
 NEW_CONTAINERS = 100  # new containers, each contacted from 60 nodes
 JOINING_NODES = 5
 MANY_NODES = 1000
+DIRECT_NODES = 100
+PATH_CHANGES = 100
+OUTSIDE_CONNECTS = 10_000
 SETTLE = 5  # seconds after a start
 IDLE = 60  # seconds; covers two of the daemon's reconciliations
 
@@ -76,7 +79,13 @@ def paths(bench: Any) -> list[Any]:
             row("latency", "round trip, p50, versus flannel", polling, "µs", ("muster", "flannel"), 1.05),
             row("cpu-many", "CPU per kB with 1,000 nodes, versus two nodes", kilobyte, "ns", ("many", "muster"), 1.05),
             row("latency-many", "round trip with 1,000 nodes, p50, versus two nodes", polling, "µs", ("many", "muster"), 1.05),
-            row("latency-routed", "round trip between blocking processes, versus plain routing", blocking, "µs", ("muster", "routed"), 1.35)]
+            row("latency-routed", "round trip between blocking processes on direct routes, versus plain routing", blocking, "µs",
+                ("direct", "routed"), 1.35),
+            row("direct-cpu", "CPU per kB on direct routes, versus the tunnel", kilobyte, "ns", ("direct", "muster"), 0.85),
+            row("direct-latency", "round trip on direct routes, p50, versus the tunnel", polling, "µs", ("direct", "muster"), 0.85),
+            row("tracked-cpu", "CPU per kB on direct routes, versus plain routing with conntrack", kilobyte, "ns", ("direct", "tracked"), 1.05),
+            row("tracked-latency", "round trip on direct routes, p50, versus plain routing with conntrack", polling, "µs", ("direct", "tracked"),
+                1.05)]
 
 
 def programmed(bench: Any) -> list[Any]:
@@ -126,6 +135,25 @@ def mtu(bench: Any) -> list[Any]:
                 f"{seen['found_s']:.1f}; {seen['transferred_s']:.1f} s", "30 s", seen["found_s"] / 30, 1)]
 
 
+def routing(bench: Any, what: str, count: int) -> Any:
+    return call(bench, "network_routing.py", bench.build_dir / "muster", bench.build_dir / "muster-cni", what, count)
+
+
+def fallback(bench: Any) -> list[Any]:
+    seconds = routing(bench, "fallback", DIRECT_NODES)["seconds"]
+    return [Row("network.fallback", f"direct packets blocked until {DIRECT_NODES} nodes use the tunnel", f"{seconds:.1f} s", "15 s", seconds / 15, 1)]
+
+
+def switches(bench: Any) -> list[Any]:
+    broken = routing(bench, "changes", PATH_CHANGES)["broken"]
+    return [Row("network.switches", f"streams broken by {PATH_CHANGES} changes between direct routes and the tunnel", str(broken), "0", broken, 0)]
+
+
+def outside(bench: Any) -> list[Any]:
+    failed = routing(bench, "outside", OUTSIDE_CONNECTS)["failed"]
+    return [Row("network.outside", f"failures among {OUTSIDE_CONNECTS} connections from outside through three nodes", str(failed), "0", failed, 0)]
+
+
 def resident_megabytes(daemon: Any) -> float:
     """Returns the RSS. The PSS would vary with the other processes that share the daemon's libraries."""
     output = pathlib.Path(f"/proc/{daemon.process.pid}/smaps_rollup").read_text()
@@ -156,7 +184,10 @@ def memory(bench: Any) -> list[Any]:
 
 MEASURES: list[tuple[list[str], Callable[[Any], list[Any]]]] = [
     (["add", "del", "at-once"], plugins),
-    (["cpu", "latency", "cpu-many", "latency-many", "latency-routed"], paths),
+    (["cpu", "latency", "cpu-many", "latency-many", "latency-routed", "direct-cpu", "direct-latency", "tracked-cpu", "tracked-latency"], paths),
+    (["fallback"], fallback),
+    (["switches"], switches),
+    (["outside"], outside),
     (["install", "change"], programmed),
     (["reach"], reach),
     (["join"], join),

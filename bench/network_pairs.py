@@ -1,7 +1,7 @@
 """Measures container traffic between two nodes, and prints JSON: network_pairs.py BUILD ROUNDS MILLISECONDS
 
-Four pairs of nodes run in network namespaces: muster, muster with routes for 1,000 nodes, flannel's kernel configuration, and plain
-routing. The pairs are measured in rotating order.
+Six pairs of nodes run in network namespaces: muster's tunnel with two and with 1,000 nodes, its direct routes, flannel's kernel
+configuration, and plain routing with and without connection tracking. The pairs are measured in rotating order.
 """
 import importlib
 import json
@@ -72,6 +72,13 @@ class Many(Muster):
     nodes = MANY_NODES
 
 
+class Direct(Muster):
+    def connect(self, node: int, other: int) -> None:
+        super().connect(node, other)
+        self.on(node, f"link set eth0 address 02:76:0a:47:00:0{node}\n")
+        sh(f"ip netns exec {self.name}n{node} {self.build}/tests/tunnel_bench direct {node}")
+
+
 class Routed(Pair):
     """Uses only veth links and routes, without encapsulation."""
 
@@ -84,6 +91,15 @@ route add 9.0.{other}.0/24 via 10.71.0.{other}
 """)
         sh(f"ip -n {self.name}c{node} -b - <<-'.'\naddr add 9.0.{node}.2/32 dev eth0\nlink set eth0 up\n"
            f"route add 9.0.{node}.1 dev eth0\nroute add default via 9.0.{node}.1\n.\n")
+
+
+class Tracked(Routed):
+    """Adds the rule that masquerades egress traffic, which enables connection tracking."""
+
+    def connect(self, node: int, other: int) -> None:
+        super().connect(node, other)
+        sh(f"ip netns exec {self.name}n{node} nft 'table ip egress {{ chain leaving {{ type nat hook postrouting priority srcnat; "
+           "ip saddr 9.0.0.0/8 ip daddr != 9.0.0.0/8 masquerade; }; }'")
 
 
 class Flannel(Pair):
@@ -132,7 +148,7 @@ def main() -> None:
     pairs: list[Pair] = []
     results: dict[str, list[dict[str, float]]] = {}
     try:
-        for kind in (Muster, Many, Routed, Flannel):
+        for kind in (Muster, Many, Direct, Routed, Tracked, Flannel):
             pairs.append(kind(build))
         for turn in range(rounds):
             for pair in pairs[turn % len(pairs):] + pairs[:turn % len(pairs)]:

@@ -3,6 +3,9 @@
 //   tunnel_bench program NODE NODES ROUNDS
 //       Configures this network namespace as node NODE, as the daemon would. Times ROUNDS full
 //       installations and then updates of one node. The kernel state remains afterwards.
+//   tunnel_bench direct NODE
+//       Configures this network namespace as node 1 or 2, with a direct route to the other. The
+//       other node's eth0 must have the MAC address of its tunnel.
 //   tunnel_bench save FILE NODES
 //       Writes the subnets of NODES nodes in the daemon's state file format.
 //
@@ -12,6 +15,7 @@
 #include <chrono>
 #include <cstdio>
 #include <ctime>
+#include <net/if.h>
 #include <span>
 #include <stdexcept>
 #include <string>
@@ -19,6 +23,7 @@
 
 #include "base/io/state_file.hpp"
 #include "cluster/core/subnets.hpp"
+#include "network/core/direct_routes.hpp"
 #include "network/core/tunnel_plan.hpp"
 #include "network/io/overlay_reconciler.hpp"
 
@@ -139,6 +144,18 @@ void program(unsigned self, unsigned nodes, int rounds) {
   std::puts("}");
 }
 
+void program_direct(unsigned self) {
+  OverlaySpec spec = make_spec(self, 2, 0);
+  const IpAddress other = address_of(3 - self);
+  spec.node.direct_interface = "eth0";
+  spec.uplink = ::if_nametoindex("eth0");
+  spec.direct_senders = DirectSenders{{tunnel_mac(other)}, true};
+  add_direct_routes(spec.plan, direct_counterparts(routes_by_node(spec.plan).at(other), {other, {}},
+                                                   spec.uplink, spec.plan.mtu));
+  OverlayReconciler kernel;
+  reconcile(kernel, spec, true);
+}
+
 void save(const std::string& file, unsigned nodes) {
   cluster::SubnetMap subnets;
   const auto now = std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now());
@@ -156,6 +173,8 @@ int run(std::span<char*> arguments) {
   };
   if (verb == "program" && arguments.size() == 5) {
     program(number(2), number(3), static_cast<int>(number(4)));
+  } else if (verb == "direct" && arguments.size() == 3) {
+    program_direct(number(2));
   } else if (verb == "save" && arguments.size() == 4) {
     save(arguments[2], number(3));
   } else {

@@ -84,6 +84,7 @@ class CommandTable {
     group_ = "Daemon and node setup";
     add_daemon();
     add_host_setup();
+    add_network_setup();
     add_keys();
     group_ = "Cluster state";
     add_status();
@@ -156,15 +157,18 @@ class CommandTable {
         ->required();
     resolv.config();
     resolv.root(given_.resolver.root);
+  }
 
+  void add_network_setup() {
     auto network = add("network",
-                       "Set up the Mesos agent or Docker for overlay networks\n"
+                       "Set up the Mesos agent, Docker or BIRD for overlay networks\n"
                        "To see the state of the networks, use `muster networks`.",
-                       {"network install", "network docker dcos"});
+                       {"network install", "network docker dcos",
+                        "network bird --as 64513 --peer 10.0.0.254 --peer-as 64512"});
     network
-        .action(given_.action, {"install", "remove", "docker"},
+        .action(given_.action, {"install", "remove", "docker", "bird"},
                 "install writes CNI files and enables IP forwarding; remove deletes the files; "
-                "docker prints a `docker network create` command")
+                "docker prints a `docker network create` command; bird prints a BGP configuration")
         ->required();
     network.positional("name", given_.wanted, "Network name, for docker");
     network.config();
@@ -172,6 +176,14 @@ class CommandTable {
         .option("--folder", "DIR", given_.network.cni_directory,
                 "Use this CNI directory, the Mesos agent's --network_cni_config_dir")
         ->default_str(given_.network.cni_directory.string());
+    network.option("--as", "NUMBER", given_.bird.local_as, "This node's AS number, for bird");
+    network
+        .option("--peer", "ADDRESS", given_.bird.peers, "Announce to this router; can be repeated")
+        ->allow_extra_args(false);
+    network.option("--peer-as", "NUMBER", given_.bird.peer_as,
+                   "The routers' AS number (default: --as)");
+    network.flag("--vips", given_.bird.vips, "Also announce the VIP range");
+    network.flag("--public", given_.bird.allow_public, "Allow public address ranges");
     network.root(given_.network.root);
   }
 

@@ -6,6 +6,7 @@
 
 #include "cli/commands.hpp"
 #include "cli/setup/keys.hpp"
+#include "cli/setup/network_bird.hpp"
 #include "cli/setup/network_install.hpp"
 #include "cli/setup/resolv.hpp"
 #include "cli/show/drain.hpp"
@@ -33,6 +34,7 @@ struct Arguments {
   cli::ResolveOptions question;
   cli::ResolvOptions resolver;
   cli::NetworkOptions network;
+  cli::BirdArguments bird;
   cli::KeysOptions keys;
   cli::DrainOptions drain;
   cli::WaitOptions wait;

@@ -207,8 +207,9 @@ int resolv(Arguments& given) {
 
 int network_command(Arguments& given) {
   if (given.action == "remove") return cli::network_remove(given.network);
-  cli::NetworkOptions options = cli::network_options(
-      config::load_config(given.config_file, config::Overrides::from_environment()));
+  const auto loaded = config::load_config(given.config_file, config::Overrides::from_environment());
+  if (given.action == "bird") return cli::network_bird(loaded, given.bird);
+  cli::NetworkOptions options = cli::network_options(loaded);
   options.cni_directory = given.network.cni_directory;
   options.root = given.network.root;
   if (given.action == "docker") return cli::network_docker(options, given.wanted);

@@ -138,6 +138,7 @@ struct Config {
   struct Networks {
     std::uint16_t port = 64000;  // the tunnel's UDP port
     std::string adopt;           // the URL of DC/OS's overlay state, or empty
+    std::string direct = "off";  // or "segment", "routed"
     std::vector<ContainerNetwork> all;
     /// The settings of a network that may differ between nodes.
     struct Local {

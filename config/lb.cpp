@@ -43,6 +43,19 @@ void read_vip_ranges(Section& lb, Config::Lb& out) {
   }
 }
 
+void read_outside_clients(Section& lb, Config::Lb& out) {
+  constexpr std::size_t kMaxClientRanges = 64;
+  lb.each_text("outside",
+               "at most 64 addresses or networks like \"192.0.2.0/24\", without host bits",
+               {"Clients [outside the cluster](routing.md#vips-for-outside-clients) whose "
+                "connections to VIPs are masqueraded"},
+               [&](const std::string& text) {
+                 const auto range = Prefix::parse(text);
+                 if (range) out.outside.push_back(*range);
+                 return range && out.outside.size() <= kMaxClientRanges;
+               });
+}
+
 void read_namespaces(Section& lb, Config::Lb& out) {
   if (!lb.has("namespace_folders")) out.namespace_folders = {host::kDefaultNamespaceDirectory};
   lb.each_text("namespace_folders", "an absolute path or a list of at most 16 paths",
@@ -85,6 +98,7 @@ void read_lb(Section lb, Config::Lb& out) {
   lb.boolean("forward_accept", out.forward_accept,
              {"Add rules that accept container traffic to VIPs, and overlay network traffic, in "
               "host firewalls that drop it"});
+  read_outside_clients(lb, out);
   read_namespaces(lb, out);
   lb.finish();
 }

@@ -136,13 +136,16 @@ void read_networks(Section& root, Config::Networks& out) {
   root.map("network",
            {"[Overlay networks](networks.md): one `[network.NAME]` each, with `subnet` and "
             "optional `subnet6`, `docker`, `allow_from`, `no_masquerade` and `dns_search`. "
-            "`port` (64000) is the tunnel's UDP port; `adopt` is "
+            "`port` (64000) is the tunnel's UDP port; `direct` (`\"off\"`) enables [direct "
+            "routes](routing.md); `adopt` is "
             "the DC/OS overlay state URL",
             {},
             true},
            [&out](Section& items, const std::string& name) {
              if (name == "port") {
                items.integer("port", 1, 65535, out.port, {""});
+             } else if (name == "direct" && !items.has_table(name)) {  // a table is a network
+               items.choice("direct", {"off", "segment", "routed"}, out.direct, {""});
              } else if (name == "adopt") {
                items.one_text("adopt",
                               "a URL like \"http://leader.mesos:5050/overlay-master/state\"", {""},

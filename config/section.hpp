@@ -92,6 +92,7 @@ class Section {
   void warn(std::string_view key, const std::string& text);
 
   bool has(std::string_view key) const { return table_ != nullptr && table_->contains(key); }
+  bool has_table(std::string_view key) const { return has(key) && table_->get(key)->is_table(); }
   [[noreturn]] void fail(std::string_view key, std::string_view expected) const;
   /// The same in words of the caller's.
   [[noreturn]] void refuse(std::string_view key, const std::string& why) const;

@@ -10,7 +10,7 @@ namespace muster::daemon {
 /// The gossip tag that lists a node's capabilities, separated by spaces.
 inline constexpr std::string_view kCapabilitiesTag = "can";
 inline constexpr std::string_view kCapabilities =
-    "marathon questions networks edge exclusions policy";
+    "marathon questions networks edge exclusions policy direct";
 
 /// The node responds to cluster-wide queries.
 inline constexpr std::string_view kQueriesCapability = "questions";

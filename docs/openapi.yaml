@@ -1959,6 +1959,22 @@ components:
                     unresponsive:
                       description: True if the node's daemon runs, but probes through the tunnel get no response.
                       type: boolean
+                    path:
+                      description: The path to the node's containers. Present only with `network.direct`, and not for this node.
+                      type: object
+                      required: [type, reason, detail]
+                      properties:
+                        type:
+                          description: Whether packets are encapsulated.
+                          type: string
+                          enum: [direct, tunnel]
+                        reason:
+                          description: Why this path is in use; see docs/routing.md.
+                          type: string
+                          enum: [verified, probing, no_response, other_segment, no_route, blocked_locally, not_offered, unsupported, daemon_down]
+                        detail:
+                          description: An explanation of the reason.
+                          type: string
 
     Calls:
       description: Service map.

@@ -63,7 +63,7 @@ muster_library(lb::io
   HEADERS
     io/balancer.hpp io/balancer_impl.hpp io/balancer_metrics.hpp io/connections.hpp io/connections_traffic.hpp io/driver_choice.hpp io/kernel.hpp
     io/programmer.hpp io/backend_prober.hpp ${bpf_headers}
-    io/firewall/chains.hpp io/firewall/forward_accept.hpp
+    io/firewall/chains.hpp io/firewall/forward_accept.hpp io/firewall/outside_clients.hpp
     io/ipset/client.hpp io/ipset/rules.hpp io/ipset/sets.hpp
     io/ipvs/cleanup.hpp io/ipvs/driver.hpp io/ipvs/driver_impl.hpp io/ipvs/guard.hpp io/ipvs/guards.hpp
     io/ipvs/guards_parts.hpp io/ipvs/kernel.hpp io/ipvs/messages.hpp io/ipvs/plan.hpp
@@ -78,7 +78,7 @@ muster_library(lb::io
     io/balancer.cpp io/balancer_cleanup.cpp io/balancer_forward.cpp io/balancer_kernel.cpp io/balancer_probes.cpp
     io/balancer_vips.cpp io/connections.cpp io/driver_check.cpp io/driver_choice.cpp io/kernel.cpp io/programmer.cpp
     io/backend_prober.cpp ${bpf_sources}
-    io/firewall/chains.cpp io/firewall/forward_accept.cpp
+    io/firewall/chains.cpp io/firewall/forward_accept.cpp io/firewall/outside_clients.cpp
     io/ipset/client.cpp io/ipset/rules.cpp io/ipset/sets.cpp
     io/ipvs/apply.cpp io/ipvs/cleanup.cpp io/ipvs/driver.cpp io/ipvs/guard.cpp io/ipvs/guard_iptables.cpp
     io/ipvs/guard_nft.cpp io/ipvs/guards.cpp io/ipvs/kernel.cpp io/ipvs/messages.cpp io/ipvs/plan.cpp

@@ -1,8 +1,8 @@
 muster_library(network::core
   HEADERS core/address_request.hpp core/addresses.hpp core/cni.hpp core/container_dns.hpp core/container_file.hpp core/dcos_overlay.hpp core/json_fields.hpp core/node_file.hpp core/tunnel_plan.hpp
-    core/policy.hpp core/previous_ranges.hpp
+    core/policy.hpp core/previous_ranges.hpp core/bird_config.hpp core/direct_routes.hpp core/path_selector.hpp
   SOURCES core/address_request.cpp core/addresses.cpp core/cni.cpp core/container_dns.cpp core/container_file.cpp core/dcos_overlay.cpp core/json_fields.cpp core/node_file.cpp core/tunnel_plan.cpp
-    core/policy.cpp core/previous_ranges.cpp
+    core/policy.cpp core/previous_ranges.cpp core/bird_config.cpp core/direct_routes.cpp core/path_selector.cpp
   DEPENDS muster::base Boost::json)
 
 muster_library(network::io
@@ -35,10 +35,10 @@ endif()
 muster_library(network::overlay
   HEADERS io/overlay.hpp io/overlay_reconciler.hpp io/path_probe.hpp io/pmtu_prober.hpp io/removal.hpp io/tunnel.hpp io/tunnel_guard.hpp io/tunnel_messages.hpp io/tunnel_watch.hpp
     io/container_links.hpp io/firewall_rule.hpp io/firewall_trace.hpp io/overlay_inspection.hpp io/path_checks.hpp
-    io/policy_connections.hpp io/policy_enforcer.hpp io/policy_watch.hpp
+    io/policy_connections.hpp io/policy_enforcer.hpp io/policy_watch.hpp io/direct_guard.hpp io/direct_router.hpp io/route_probe.hpp
   SOURCES io/overlay.cpp io/overlay_reconciler.cpp io/path_probe.cpp io/pmtu_prober.cpp io/removal.cpp io/tunnel.cpp io/tunnel_device.cpp io/tunnel_entries.cpp io/tunnel_guard.cpp
     io/tunnel_watch.cpp
     io/container_links.cpp io/firewall_rule.cpp io/firewall_trace.cpp io/firewall_xt.cpp io/overlay_inspection.cpp io/path_checks.cpp
     io/path_checks_firewall.cpp
-    io/policy_connections.cpp io/policy_enforcer.cpp io/policy_watch.cpp
+    io/policy_connections.cpp io/policy_enforcer.cpp io/policy_watch.cpp io/direct_guard.cpp io/direct_router.cpp io/route_probe.cpp
   DEPENDS muster::network::io muster::base::io)

@@ -7,6 +7,7 @@
 
 #include "api/networks.hpp"
 #include "base/io/netlink.hpp"
+#include "base/io/process.hpp"
 #include "cli/ask.hpp"
 #include "cli/setup/preflight.hpp"
 #include "cli/table.hpp"
@@ -14,6 +15,7 @@
 #include "config/startup.hpp"
 #include "host/agent_cni_check.hpp"
 #include "network/core/addresses.hpp"
+#include "network/core/bird_config.hpp"
 #include "network/io/path_checks.hpp"
 #include "network/io/state_directory.hpp"
 #include "network/io/tunnel.hpp"
@@ -76,14 +78,22 @@ void add_missing(const std::vector<network::PathProblem>& problems,
 }
 
 void check_packet_path(const Config& config, std::vector<PreflightResult>& found) {
-  const network::NodeFile node = expected_node_file(config);
+  network::NodeFile node = expected_node_file(config);
   const IpAddress self = config.node.own().value_or(network::v4_from_number(0));
   add_missing(network::check_forwarding(node, self, {}), found);
   const std::uint32_t link_mtu = network::mtu_of_address(self);
   if (const auto problem = network::check_mtu(config.networks.all, self, link_mtu))
     add_missing({*problem}, found);
   // With lb.forward_accept, the daemon adds the rules, and reports a chain that still drops.
-  if (config.lb.enabled && config.lb.forward_accept) return;
+  const bool checks_firewall = !config.lb.enabled || !config.lb.forward_accept;
+  if (config.networks.direct != "off") {
+    node.direct_interface = network::interface_with_address(self);
+    const network::FirewallCheck check{.self = self, .suggest_forward_accept = config.lb.enabled};
+    add_missing(
+        network::check_direct_routing(node, checks_firewall ? std::optional{check} : std::nullopt),
+        found);
+  }
+  if (!checks_firewall) return;
   const auto firewall =
       network::check_firewall(node, {.self = self,
                                      .tunnel_port = config.networks.port,
@@ -127,6 +137,20 @@ void add_daemon_problems(const Config& config, std::vector<PreflightResult>& fou
   }
 }
 
+/// Reports the sessions of `muster network bird` that are down. BIRD is optional, because routers
+/// may have static routes.
+void check_bgp_sessions(const Config& config, std::vector<PreflightResult>& found) {
+  if (config.networks.direct != "routed" && config.lb.outside.empty()) return;
+  const auto protocols = run_program({"birdc", "-r", "show", "protocols"});
+  if (!protocols) return;
+  for (const std::string& session : network::failed_bgp_sessions(protocols->text)) {
+    found.push_back({PreflightResult::Level::advice,
+                     "a BGP session is down, so its router has no routes to this node (" +
+                         cli::printable(session) + ')',
+                     "check the router, and run: birdc show protocols all"});
+  }
+}
+
 void check_routes(const Config& config, std::vector<PreflightResult>& found) {
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   const auto foreign =
@@ -158,6 +182,7 @@ cli::NetworkOptions network_options(const Config& config) {
 
 std::vector<PreflightResult> check_networks(const Config& config) {
   std::vector<PreflightResult> found;
+  check_bgp_sessions(config, found);
   if (config.networks.all.empty()) return found;
   check_routes(config, found);
   check_packet_path(config, found);

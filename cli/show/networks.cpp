@@ -1,5 +1,7 @@
 #include "api/networks.hpp"
 
+#include <algorithm>
+
 #include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
@@ -18,12 +20,20 @@ std::string describe_node_state(const api::NetworkNode& node, const std::string&
   return *node.full_sized ? "MTU verified" : "path MTU reduced";
 }
 
+std::string describe_node_path(const api::NetworkPath& path) {
+  return path.type == "tunnel" ? "tunnel: " + path.detail : path.type;
+}
+
 std::string show_network(const api::Network& network, const std::string& local_address) {
   Rows rows{{"NODE", "SUBNETS", "USED", "MTU", "STATUS"}};
+  const bool has_paths = std::ranges::any_of(
+      network.nodes, [](const api::NetworkNode& node) { return node.path.has_value(); });
+  if (has_paths) rows.back().emplace_back("PATH");
   for (const api::NetworkNode& node : network.nodes) {
     rows.push_back({node.address, join(node.subnets), std::to_string(node.used),
                     node.mtu > 0 ? std::to_string(node.mtu) : "",
                     describe_node_state(node, local_address)});
+    if (has_paths) rows.back().push_back(describe_node_path(*node.path));
   }
   return printable(network.name + "  " + network.subnet +
                    (network.subnet6->empty() ? "" : " and " + *network.subnet6)) +

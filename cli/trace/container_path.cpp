@@ -50,6 +50,10 @@ void ContainerTracer::trace(const IpAddress& address, TraceReport& report) {
     report.add(Verdict::good, "network",
                membership + ", subnet " + subnet->to_string() + " on " +
                    (local ? "this node" : node.address));
+    if (node.path.has_value()) {
+      report.add(Verdict::good, "path",
+                 node.path->type + " to " + node.address + ": " + node.path->detail);
+    }
     if (!local) return trace_tunnel(node, report);
     const std::string link = network::container_interface(network::embedded_v4(address));
     const bool exists = ::if_nametoindex(link.c_str()) != 0;

@@ -63,8 +63,9 @@ std::map<std::string, std::string> to_metadata(const NetworkPart& part) {
     if (request.draining) draining += (draining.empty() ? "" : " ") + request.name;
   }
   std::map<std::string, std::string> metadata{
-      {std::string{kNetworkKey},
-       part.address.to_string() + ' ' + std::to_string(part.mtu) + ' ' + std::to_string(part.port)},
+      {std::string{kNetworkKey}, part.address.to_string() + ' ' + std::to_string(part.mtu) + ' ' +
+                                     std::to_string(part.port) +
+                                     (part.direct.empty() ? "" : ' ' + part.direct)},
       {std::string{kNetworksKey}, networks}};
   if (!draining.empty()) metadata.emplace(kDrainingKey, draining);
   return metadata;
@@ -80,6 +81,7 @@ std::optional<NetworkPart> network_part(const Member& member) {
   NetworkPart part{.address = *address, .mtu = 0, .port = 0, .networks = {}};
   if (!read_number(take_word(text, ' '), part.mtu) || !read_number(take_word(text, ' '), part.port))
     return std::nullopt;
+  part.direct = text;
   for (text = *networks; !text.empty() && part.networks.size() < kMaxNetworks;) {
     const auto request = read_request(take_word(text, ' '));
     if (request && part.find(request->name) == nullptr) part.networks.push_back(*request);

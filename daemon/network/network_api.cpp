@@ -5,6 +5,12 @@
 namespace muster::daemon {
 namespace {
 
+api::Omittable<api::NetworkPath> describe_network_path(const NetworkStatus::Node& node) {
+  if (!node.path) return {};
+  return api::NetworkPath{std::string{path_name(*node.path)}, std::string{to_string(*node.path)},
+                          node.path_detail};
+}
+
 api::NetworkNode describe_node(const NetworkStatus::Node& node) {
   return {.address = node.address,
           .subnets = to_strings(node.subnets),
@@ -14,7 +20,8 @@ api::NetworkNode describe_node(const NetworkStatus::Node& node) {
           .differs = node.config_differs,
           .takes_part = node.participates,
           .host_down = node.host_down,
-          .unresponsive = node.unresponsive};
+          .unresponsive = node.unresponsive,
+          .path = describe_network_path(node)};
 }
 
 api::Network describe_network(const NetworkStatus::Network& network) {

@@ -45,6 +45,7 @@ void add_local_problems(const OverlayState& state, std::vector<std::string>& pro
     if (!kernel.error.empty()) problems.push_back(kernel.error);
     add_path_problems(kernel.routing_problems, problems);
     add_path_problems(kernel.firewall_problems, problems);
+    if (kernel.direct_problems) add_path_problems(*kernel.direct_problems, problems);
   }
   add_path_problems(state.agent_problems, problems);
   if (!state.dns_error.empty()) problems.push_back(state.dns_error);

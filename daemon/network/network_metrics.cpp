@@ -16,11 +16,37 @@ NetworkMetrics::NetworkMetrics(prometheus::Registry& registry)
       capacity_{metrics::gauge_family(registry, "muster_network_addresses",
                                       "Container addresses in this node's subnets")},
       used_{metrics::gauge_family(registry, "muster_network_addresses_used",
-                                  "Container addresses in use on this node")} {}
+                                  "Container addresses in use on this node")},
+      paths_{metrics::gauge_family(registry, "muster_network_paths",
+                                   "Other nodes by the path to their containers and its reason")},
+      fallbacks_{metrics::counter_family(
+          registry, "muster_network_fallbacks_total",
+          "Direct paths that stopped responding and returned to the tunnel")} {}
 
-void NetworkMetrics::update(const OverlayState& state, std::size_t peers) {
+/// These metrics exist only with `network.direct`.
+void NetworkMetrics::update_paths(const OverlayState& state, const std::vector<IpAddress>& peers) {
+  if (!state.direct.is_enabled()) {
+    for (prometheus::Gauge* gauge : by_reason_) paths_.Remove(gauge);
+    by_reason_.clear();
+    return;
+  }
+  std::vector<double> counts(network::kPathReasonCount);
+  for (const IpAddress& peer : peers) ++counts[static_cast<std::size_t>(state.direct.reason(peer))];
+  by_reason_.resize(counts.size());
+  for (std::size_t i = 0; i < counts.size(); ++i) {
+    const auto reason = static_cast<network::PathReason>(i);
+    by_reason_[i] = &paths_.Add(
+        {{"path", std::string{path_name(reason)}}, {"reason", std::string{to_string(reason)}}});
+    by_reason_[i]->Set(counts[i]);
+  }
+  prometheus::Counter& fallbacks = fallbacks_.Add({});
+  fallbacks.Increment(static_cast<double>(state.direct.fallbacks()) - fallbacks.Value());
+}
+
+void NetworkMetrics::update(const OverlayState& state, const std::vector<IpAddress>& peers) {
+  update_paths(state, peers);
   const network::Overlay::Status& kernel = state.overlay->status();
-  peers_.Set(static_cast<double>(peers));
+  peers_.Set(static_cast<double>(peers.size()));
   reduced_paths_.Set(static_cast<double>(state.prober.reduced_mtus().size()));
   repairs_.Increment(static_cast<double>(kernel.repairs) - repairs_.Value());
   const auto& networks = state.config.networks.all;

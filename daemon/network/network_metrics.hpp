@@ -4,7 +4,9 @@
 #include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "base/endpoint.hpp"
 #include "metrics/instruments.hpp"
 
 namespace muster::daemon {
@@ -15,15 +17,21 @@ class NetworkMetrics {
  public:
   explicit NetworkMetrics(prometheus::Registry& registry);
 
-  /// `peers` is the number of nodes that the tunnel reaches. `state.overlay` must exist.
-  void update(const OverlayState& state, std::size_t peers);
+  /// `peers` are the nodes that the tunnel reaches. `state.overlay` must exist.
+  void update(const OverlayState& state, const std::vector<IpAddress>& peers);
 
  private:
+  void update_paths(const OverlayState& state, const std::vector<IpAddress>& peers);
+
   prometheus::Gauge& peers_;
   prometheus::Gauge& reduced_paths_;
   prometheus::Counter& repairs_;
   prometheus::Family<prometheus::Gauge>& capacity_;
   prometheus::Family<prometheus::Gauge>& used_;
+  prometheus::Family<prometheus::Gauge>& paths_;
+  prometheus::Family<prometheus::Counter>& fallbacks_;
+  std::vector<prometheus::Gauge*>
+      by_reason_;  // indexed by PathReason; empty without direct routing
   std::map<std::string, std::pair<prometheus::Gauge*, prometheus::Gauge*>> by_network_;
 };
 

@@ -81,7 +81,8 @@ NetworkModule::NetworkModule(Runtime& runtime, const ClusterState& cluster, Goss
       dns_{std::move(dns)},
       state_{.config = config_,
              .subnets = cluster::Subnets{config_.networks.all, Clock::now()},
-             .prober = network::PmtuProber{runtime.control(), [this] { dirty_ = true; }}} {
+             .prober = network::PmtuProber{runtime.control(), [this] { dirty_ = true; }},
+             .direct = DirectRouting{runtime.control(), [this] { dirty_ = true; }}} {
   state_.subnets.set_adopts(!config_.networks.adopt.empty());
   if (state_.is_configured()) restore();
   gossip.attach(cluster::ShardKind::networks, *this);
@@ -171,6 +172,7 @@ asio::awaitable<void> NetworkModule::run() {
     if (state.cancelled() != asio::cancellation_type::none) break;
   }
   stopped_ = true;
+  state_.direct.stop();
   if (state_.overlay != nullptr) state_.overlay->stop();
 }
 
@@ -268,7 +270,9 @@ void NetworkModule::reconcile(const MemberList& members) {
   if (std::exchange(members_, members) != members) state_.read_announcements(*members);
   const bool allocations_changed = update_allocations(inputs_changed, now);
   const bool bridges_changed = container_settings_.refresh(*own);
-  if (inputs_changed || allocations_changed || bridges_changed || state_.link_mtu != mtu_before) {
+  const bool uplink_changed = state_.direct.refresh(config_.networks.direct, *own);
+  if (inputs_changed || allocations_changed || bridges_changed || uplink_changed ||
+      state_.link_mtu != mtu_before) {
     apply();
   } else {
     serve_dns();  // the DNS server may have become ready since the last call
@@ -358,6 +362,7 @@ void NetworkModule::apply() {
   if (const auto& state = config_.state.directory; !state.empty()) {
     spec.directory = (state / network::kStateSubdirectory).string();
   }
+  state_.direct.add_to(spec, *members_, state_.overlay ? &state_.overlay->status() : nullptr);
   // Until the first check, the previous run's refusal stays in effect.
   const bool checked = state_.overlay != nullptr && state_.overlay->status().containers;
   const std::string refusal = checked ? state_.overlay->status().refusal : node_file_.refusal;
@@ -374,7 +379,7 @@ void NetworkModule::apply() {
         std::make_unique<network::Overlay>(runtime_.control(), [this] { dirty_ = true; });
   }
   if (!metrics_) metrics_.emplace(runtime_.registry);
-  metrics_->update(state_, spec.plan.members.size());
+  metrics_->update(state_, spec.plan.members);
   state_.overlay->set_desired(std::move(spec));
   serve_dns();
 }

@@ -51,6 +51,10 @@ NetworkStatus network_status(const OverlayState& state) {
       node.address = address.to_string();
       node.host_down = state.down_since.contains(address);
       node.unresponsive = state.prober.is_unresponsive(address);
+      if (state.direct.is_enabled() && address != state.config.node.own()) {
+        node.path = state.direct.reason(address);
+        node.path_detail = state.direct.describe_path(address);
+      }
       const auto part = state.announcements.find(address);
       node.participates =
           part != state.announcements.end() && part->second.find(settings.name) != nullptr;

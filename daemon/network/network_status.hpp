@@ -19,6 +19,8 @@ struct NetworkStatus {
     bool participates = true;        // the node's daemon announces the network
     bool host_down = false;
     bool unresponsive = false;  // its daemon runs, but probes through the tunnel get no response
+    std::optional<network::PathReason> path;  // empty for the local node and without direct routing
+    std::string path_detail;
   };
   struct Network {
     ContainerNetwork settings;

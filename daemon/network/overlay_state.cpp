@@ -196,7 +196,8 @@ cluster::NetworkPart OverlayState::own_announcement() const {
   cluster::NetworkPart part{.address = *config.node.own(),
                             .mtu = static_cast<std::uint16_t>(std::min(link_mtu, 65535U)),
                             .port = config.networks.port,
-                            .networks = {}};
+                            .networks = {},
+                            .direct = direct.offer()};
   for (const ContainerNetwork& network : config.networks.all) {
     const auto used = announced_use.find(network.name);
     const unsigned count = used == announced_use.end() ? 0 : used->second;
@@ -238,6 +239,7 @@ lb::forward::OverlayTraffic OverlayState::traffic() const {
     if (network.subnet6) traffic.ranges.push_back(*network.subnet6);
     traffic.docker_bridges = traffic.docker_bridges || network.docker;
   }
+  traffic.direct_routes = direct.is_enabled();
   if (const auto own = config.node.own(); own && !traffic.ranges.empty()) {
     traffic.tunnel = Endpoint{*own, *Port::from(config.networks.port)};
   }

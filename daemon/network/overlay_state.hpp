@@ -10,6 +10,7 @@
 #include "base/member.hpp"
 #include "cluster/core/subnets.hpp"
 #include "daemon/config.hpp"
+#include "daemon/network/direct_routing.hpp"
 #include "lb/core/forward.hpp"
 #include "network/io/overlay.hpp"
 #include "network/io/pmtu_prober.hpp"
@@ -29,6 +30,7 @@ struct OverlayState {
   const Config& config;
   cluster::Subnets subnets;  // the replicated allocations
   network::PmtuProber prober;
+  DirectRouting direct;
   std::unique_ptr<network::Overlay> overlay = {};  // null until a network is configured
   std::vector<ContainerNetwork> previous = {};     // see network/core/previous_ranges.hpp
   cluster::SubnetMap own_allocations = {};         // this node's part of `subnets`

@@ -23,7 +23,7 @@ _muster() {
       options+=' --config --set --reference' ;;
     status) options+=' --address --json --ready' ;;
     resolv) options+=' --config'; [ "$COMP_CWORD" -gt 2 ] || options='install remove check' ;;
-    network) options+=' --config --folder'; [ "$COMP_CWORD" -gt 2 ] || options='install remove docker' ;;
+    network) options+=' --config --folder --as --peer --peer-as --vips --public'; [ "$COMP_CWORD" -gt 2 ] || options='install remove docker bird' ;;
     keys) options+=' --config --socket --force --json'; [ "$COMP_CWORD" -gt 2 ] || options='list new public add use drop' ;;
     resolve) options+=' --address --server' ;;
     wait) options+=' --address --json --timeout --time --instances --since --framework' ;;

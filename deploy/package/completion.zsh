@@ -8,7 +8,7 @@ _muster() {
     'check-config:Validate a configuration file'
     'cleanup:Remove muster rules and routes from the kernel'
     'resolv:Configure the host resolver to use muster'
-    'network:Set up the Mesos agent or Docker for overlay networks'
+    'network:Set up the Mesos agent, Docker or BIRD for overlay networks'
     'keys:List, generate and rotate gossip keys'
     'status:Show the health and problems of this node'
     'members:List the nodes of the cluster'
@@ -57,7 +57,7 @@ _muster() {
     cleanup) _arguments $config $override ;;
     import) _files ;;
     resolv) _arguments $config '1:action:(install remove check)' ;;
-    network) _arguments $config '--folder[CNI configuration directory]:directory:_files -/' '1:action:(install remove docker)' '2:network:' ;;
+    network) _arguments $config '--folder[CNI configuration directory]:directory:_files -/' '--as[AS number of this node]:number:' '*--peer[address of a router]:address:' '--peer-as[AS number of the routers]:number:' '--vips[also announce the VIP range]' '--public[allow public address ranges]' '1:action:(install remove docker bird)' '2:network:' ;;
     keys) _arguments $config $json '--socket[Control socket of the daemon]:file:_files' '--force[Proceed even if nodes would lose contact]' '1:action:(list new public add use drop)' '2:key ID:' ;;
     policy) _arguments $client '1:action:(suggest)' '2:app:' ;;
     trace) _arguments $client '--from[Calling app]:app:' '1:name:' ;;

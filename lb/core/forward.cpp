@@ -81,6 +81,8 @@ std::string container_note(const Accepted& accepted) {
       return std::string{kFromContainers} + range + " to this node";
     case Way::docker_to_node:
       return std::string{kFromContainers} + range + " on Docker bridges to this node";
+    case Way::direct_to_node:
+      return std::string{kFromContainers} + range + " over direct routes to this node";
     case Way::tunnel:
       return std::string{kFromContainers} + "through the tunnel at " +
              to_string(Endpoint{accepted.to.address, accepted.service->second});
@@ -142,6 +144,8 @@ void accept_containers(const OverlayTraffic& overlay, Acceptance& acceptance) {
     }
     if (overlay.docker_bridges)
       acceptance.all.push_back({.to = range, .service = {}, .way = Way::docker_to_node});
+    if (overlay.direct_routes)
+      acceptance.all.push_back({.to = range, .service = {}, .way = Way::direct_to_node});
   }
   if (overlay.tunnel) {
     acceptance.all.push_back({.to = Prefix::whole(overlay.tunnel->address),

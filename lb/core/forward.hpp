@@ -33,6 +33,7 @@ enum class Way : std::uint8_t {
   // These are for input chains.
   containers_to_node,  // from muster-cni's interfaces and the tunnel
   docker_to_node,      // from the bridges of `muster network docker`
+  direct_to_node,      // over direct routes, to the node's own addresses in the network
   tunnel,              // the overlay's UDP port, which has its own source filter
 };
 constexpr bool is_input(Way way) noexcept {
@@ -49,12 +50,21 @@ struct Accepted {
   friend auto operator<=>(const Accepted&, const Accepted&) = default;
 };
 
+/// The connections to masquerade for `lb.outside`.
+struct OutsideClients {
+  std::vector<Prefix> clients = {};
+  std::vector<Prefix> vips = {};
+  std::vector<Prefix> containers = {};  // keep their addresses, even within `clients`
+  friend bool operator==(const OutsideClients&, const OutsideClients&) = default;
+};
+
 struct Acceptance {
   std::vector<Accepted> all;
   std::size_t beyond = 0;  // Vips there was no room for
   /// What is forwarded to a Vip has been translated before it comes there: so all drivers do but
   /// ipvs, where answers alone are forwarded.
   bool translated = false;
+  OutsideClients outside = {};
   bool empty() const noexcept { return all.empty(); }
   friend bool operator==(const Acceptance&, const Acceptance&) = default;
 };
@@ -67,6 +77,7 @@ struct OverlayTraffic {
   std::vector<Prefix> ranges = {};
   bool docker_bridges = false;
   std::optional<Endpoint> tunnel = {};
+  bool direct_routes = false;
   friend bool operator==(const OverlayTraffic&, const OverlayTraffic&) = default;
 };
 /// Adds containers' connections in both directions, including those to the node itself.

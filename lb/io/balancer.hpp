@@ -49,6 +49,8 @@ struct BalancerOptions {
   bool forward_accept = false;
   /// Muster's own networks of containers: with it, all that those send is accepted as well.
   forward::OverlayTraffic overlay = {};
+  /// Clients outside the cluster whose connections to the VIP ranges are masqueraded.
+  std::vector<Prefix> outside = {};
   /// bpf: see DriverConfig.
   std::string bpf_cgroup = {};
   /// See DriverConfig.

@@ -32,6 +32,12 @@ void Balancer::Impl::keep_forward(bool anyway) {
   if (shared_.options.forward_accept) {
     forward::accept_containers(shared_.options.overlay, acceptance);
   }
+  if (!shared_.options.outside.empty()) {
+    acceptance.outside = {shared_.options.outside, {}, shared_.options.overlay.ranges};
+    for (const auto& range : {shared_.range_v4, shared_.range_v6}) {
+      if (range) acceptance.outside.vips.push_back(*range);
+    }
+  }
   if (!anyway && accepted_ == acceptance) return;
   accepted_ = acceptance;
   forwarding_ = true;
@@ -70,6 +76,11 @@ void Balancer::Impl::forward_kept(const Result<ForwardOutcome>& outcome) {
     shared_.metrics.error("forward");
     shared_.log.warn("lb: cannot read the firewall rules: " + outcome.error().message());
     return;
+  }
+  if (outcome->outside_error) {
+    shared_.metrics.error("forward");
+    shared_.log.warn("lb: cannot apply the nftables rules for lb.outside: " +
+                     outcome->outside_error.message());
   }
   for (const std::string& refused : outcome->refused) {
     shared_.metrics.error("forward");

@@ -6,6 +6,7 @@
 #include "lb/io/bpf/driver.hpp"
 #include "lb/io/bpf/pins.hpp"
 #include "lb/io/firewall/forward_accept.hpp"
+#include "lb/io/firewall/outside_clients.hpp"
 #include "lb/io/ipvs/cleanup.hpp"
 #include "lb/io/ipvs/driver.hpp"
 #include "lb/io/kernel/routes.hpp"
@@ -105,8 +106,14 @@ class Succession final : public Driver {
   std::vector<Unanswered> take_unanswered() override { return driver_->take_unanswered(); }
   int monitor_fd() const noexcept override { return driver_->monitor_fd(); }
   bool drain_monitor() override { return driver_->drain_monitor(); }
-  /// Where the driver has rules of its own there may be no nf_tables, whose chains are others'.
   Result<ForwardOutcome> keep_forward(const forward::Acceptance& acceptance) override {
+    const auto outside = reconcile_outside_clients(table_, acceptance.outside);
+    auto outcome = keep_accept_rules(acceptance);
+    if (outcome && !outside) outcome->outside_error = outside.error();
+    return outcome;
+  }
+  /// Where the driver has rules of its own there may be no nf_tables, whose chains are others'.
+  Result<ForwardOutcome> keep_accept_rules(const forward::Acceptance& acceptance) {
     auto own = driver_->keep_own_forward(acceptance);
     if (!own) return forward_.keep(acceptance);
     const auto others = forward_.keep(acceptance);
@@ -149,6 +156,9 @@ class Succession final : public Driver {
     const auto rules = forward_.remove();
     if (!rules) return rules.error();
     all.insert(all.end(), rules->begin(), rules->end());
+    const auto outside = reconcile_outside_clients(table_, {});
+    if (!outside) return outside.error();
+    if (*outside > 0) all.push_back("nftables table " + table_ + "_outside");
     for (const std::string_view name : {"nft", "ipvs"}) {
       const auto gone = make(name, table_, helper_)->cleanup();
       if (!gone) return gone.error();

@@ -15,12 +15,19 @@ function stateOf(node, own, downHosts) {
   return node.full_sized ? {kind: 'ok', text: 'reachable', bad: false} : {kind: 'probing', text: 'MTU probe pending', bad: false};
 }
 
+/** Describes the path to a node. Only a node with direct routing reports one. */
+function pathOf({path}) {
+  if (!path) return '';
+  return path.type === 'direct' ? '; direct route' : `; ${path.type}: ${path.detail}`;
+}
+
 /** Returns one row per node and network, problems first. */
 function rowsOf(answer, members) {
   const downHosts = new Set(members.filter(({status}) => status === 'host_down').flatMap(({endpoints = []}) => endpoints.map(hostOf)));
   const rows = (answer.networks ?? []).flatMap((network) => (network.nodes ?? []).map((node) => ({
     key: `${network.name} ${node.address}`, network: String(network.name), node: String(node.address),
     subnets: (node.subnets ?? []).join(', '), used: node.used, mtu: node.mtu, state: stateOf(node, answer.address, downHosts),
+    path: pathOf(node),
   })));
   return rows.sort((a, b) => Number(b.state.bad) - Number(a.state.bad));
 }
@@ -35,8 +42,8 @@ function nodeRow() {
   const cells = ['', '', '', 'num', 'num', ''].map((name) => make('td', {class: name}));
   return {
     element: make('tr', {}, ...cells),
-    update({network, node, subnets, used, mtu, state}) {
-      [network, node, subnets || 'none yet', count(used), mtu > 0 ? count(mtu) : '', state.text].forEach((text, i) => setText(cells[i], text));
+    update({network, node, subnets, used, mtu, state, path}) {
+      [network, node, subnets || 'none yet', count(used), mtu > 0 ? count(mtu) : '', state.text + path].forEach((text, i) => setText(cells[i], text));
       setAttr(cells[5], 'data-kind', state.kind);
       setAttr(cells[5], 'class', state.bad ? 'state-drain' : '');
     },

@@ -200,6 +200,7 @@ std::string encode(const NodeFile& file) {
   if (const auto& bridges = file.uplink_bridges; !bridges.empty()) {
     out["uplink_bridges"] = json::array(bridges.begin(), bridges.end());
   }
+  if (!file.direct_interface.empty()) out["direct_interface"] = file.direct_interface;
   if (!file.refusal.empty()) out["refusal"] = file.refusal;
   if (file.policy_mode != PolicyMode::off) out["policy_mode"] = to_string(file.policy_mode);
   encode_ranges("policy_always", file.policy_always, out);
@@ -221,6 +222,7 @@ Result<NodeFile, std::string> decode_node_file(std::string_view text) {
     file.networks.push_back(decode_network(list[i].get_object(), where + ".", problem));
   }
   file.uplink_bridges = decode_bridges(fields);
+  file.direct_interface = fields.optional_text("direct_interface", kMaxBridgeName);
   if (const std::string mode = fields.optional_text("policy_mode", kMaxName); !mode.empty()) {
     // A mode of a later version must not open containers.
     file.policy_mode = parse_policy_mode(mode).value_or(PolicyMode::enforce);

@@ -66,6 +66,8 @@ struct NodeFile {
   /// The bridges that connect this node to other hosts. All other bridges have only local
   /// containers and virtual machines behind them, which may connect to the networks.
   std::vector<std::string> uplink_bridges = {};
+  /// The interface on which other nodes' containers may arrive without the tunnel, if any.
+  std::string direct_interface = {};
   /// Why the daemon has not set up the overlay. If it is not empty, muster-cni fails with it.
   std::string refusal = {};
   PolicyMode policy_mode = PolicyMode::off;

@@ -38,10 +38,12 @@ struct FdbEntry {
 };
 struct TunnelRoute {
   Prefix to;
+  std::uint32_t metric = 0;          // 0 is the kernel's default
   std::optional<IpAddress> gateway;  // the next hop; without one, packets are dropped
   std::optional<IpAddress> source;   // for locally generated packets
   std::uint32_t mtu = 0;             // 0 uses the device's MTU
   bool unreachable = false;          // rejects packets with an ICMP error; has no next hop
+  std::uint32_t device = 0;          // the interface index of a direct route; 0 is the tunnel
   friend auto operator<=>(const TunnelRoute&, const TunnelRoute&) = default;
 };
 

@@ -12,6 +12,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/io/log_once.hpp"
+#include "network/core/direct_routes.hpp"
 #include "network/io/overlay_inspection.hpp"
 #include "network/io/overlay_reconciler.hpp"
 #include "network/io/tunnel_watch.hpp"
@@ -42,6 +43,10 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
     for (auto& descriptor : descriptors_) descriptor->release();
     descriptors_.clear();
     if (worker_.joinable()) worker_.join();
+    if (desired_ == nullptr || desired_->node.direct_interface.empty()) return;
+    OverlaySpec spec = *desired_;
+    remove_direct_routes(spec.plan);
+    reconciler_->reconcile(spec, Reread::nothing);
   }
 
   Status status_;
@@ -135,7 +140,9 @@ bool Overlay::Impl::record_inspection(const Inspection& inspection) {
     return false;
   }
   const ContainerLinks& links = *inspection.links;
-  const bool status_changed = links.repaired > 0 || status_.containers != links.containers;
+  const bool status_changed = links.repaired > 0 || status_.containers != links.containers ||
+                              status_.direct_problems != inspection.direct;
+  status_.direct_problems = inspection.direct;
   if (links.repaired > 0) count_repair(links.repaired);
   status_.containers = links.containers;
   status_.routing_problems = inspection.routing;
@@ -199,7 +206,8 @@ void Overlay::Impl::wait(asio::posix::stream_descriptor& descriptor) {
       [weak = weak_from_this(), &descriptor](const boost::system::error_code& error) {
         const auto self = weak.lock();
         if (error || self == nullptr || self->stopped_) return;
-        const TunnelWatch::Change change = self->watch_->drain(self->device_);
+        const TunnelWatch::Change change =
+            self->watch_->drain(self->device_, self->desired_->uplink);
         if (change != TunnelWatch::Change::none) self->kernel_changed_ = true;
         if (change == TunnelWatch::Change::overlay) self->schedule_check(kRepairDelay);
         if (change == TunnelWatch::Change::host) self->schedule_check(kInspectionDelay);

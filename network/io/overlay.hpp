@@ -15,6 +15,7 @@
 #include "base/time.hpp"
 #include "network/core/node_file.hpp"
 #include "network/core/tunnel_plan.hpp"
+#include "network/io/direct_guard.hpp"
 #include "network/io/path_checks.hpp"
 
 namespace muster::network {
@@ -28,6 +29,8 @@ struct OverlaySpec {
   std::string directory;         // the directory shared with muster-cni; may be empty
   std::uint16_t agent_port = 0;  // see FirewallCheck
   bool suggest_forward_accept = false;
+  std::uint32_t uplink = 0;                          // the index of `node.direct_interface`
+  std::optional<DirectSenders> direct_senders = {};  // empty if MAC addresses are not checked
   friend bool operator==(const OverlaySpec&, const OverlaySpec&) = default;
 };
 
@@ -56,7 +59,8 @@ class Overlay {
 
   /// Replaces the desired state and applies it in the background.
   void set_desired(OverlaySpec spec);
-  /// Stops reconciling and leaves the kernel state in place.
+  /// Stops reconciling and leaves the kernel state in place. Direct routes return to the tunnel,
+  /// because nothing would probe them and earlier versions cannot replace them.
   void stop();
 
   struct Status {
@@ -69,6 +73,8 @@ class Overlay {
     std::optional<std::vector<LocalContainer>> containers;  // empty until the first check
     std::vector<PathProblem> routing_problems;
     std::vector<PathProblem> firewall_problems;
+    /// What would drop direct traffic. Empty until it is checked, and without direct routing.
+    std::optional<std::vector<PathProblem>> direct_problems;
   };
   const Status& status() const noexcept;
 

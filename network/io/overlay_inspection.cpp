@@ -52,6 +52,11 @@ Inspection inspect_overlay(const OverlaySpec& spec, bool tunnel_works) {
                   .host_ports = std::ranges::any_of(containers, &LocalContainer::has_host_ports),
                   .suggest_forward_accept = spec.suggest_forward_accept});
   if (firewall) inspection.firewall = *std::move(firewall);
+  if (!spec.node.direct_interface.empty()) {
+    inspection.direct = check_direct_routing(
+        spec.node, FirewallCheck{.self = spec.plan.self,
+                                 .suggest_forward_accept = spec.suggest_forward_accept});
+  }
   inspection.links = *std::move(links);
   return inspection;
 }

@@ -15,6 +15,7 @@ struct Inspection {
   std::optional<ContainerLinks> links;
   std::vector<PathProblem> routing;  // valid together with `links`
   std::optional<std::vector<PathProblem>> firewall;
+  std::optional<std::vector<PathProblem>> direct;  // also empty without direct routing
 };
 
 /// Follows the path of a container's packets outside the tunnel: repairs the container's link, and

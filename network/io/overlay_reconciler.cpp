@@ -72,6 +72,7 @@ std::string OverlayReconciler::open_sockets() {
   std::string error;
   if (!tunnel_) error = open(tunnel_, Tunnel::open());
   if (!guard_ && error.empty()) error = open(guard_, TunnelGuard::open());
+  if (!direct_guard_ && error.empty()) error = open(direct_guard_, DirectGuard::open());
   if (!rules_ && error.empty()) error = open(rules_, Rules::open());
   if (tunnel_) port_ = tunnel_->port();
   return error;
@@ -116,6 +117,12 @@ ReconcileResult OverlayReconciler::reconcile(const OverlaySpec& spec, Reread rer
     outcome.error = "cannot apply the tunnel's source filter: " + guard_changes.error().message();
     return outcome;
   }
+  const auto sender_changes = direct_guard_->reconcile(spec.node, spec.direct_senders, verify);
+  if (!sender_changes) {
+    outcome.error =
+        "cannot apply the source filter for direct routes: " + sender_changes.error().message();
+    return outcome;
+  }
   const auto changes = tunnel_->reconcile(spec.plan, verify);
   if (!changes) {
     outcome.error =
@@ -123,7 +130,7 @@ ReconcileResult OverlayReconciler::reconcile(const OverlaySpec& spec, Reread rer
     return outcome;
   }
   tunnel_exists_ = true;
-  outcome.changed = *guard_changes + *changes;
+  outcome.changed = *guard_changes + *sender_changes + *changes;
   outcome.device = tunnel_->index();
   if (reread != Reread::nothing || applied_rules_ != spec.node) reconcile_rules(spec, outcome);
   outcome.ready = applied_rules_.has_value();

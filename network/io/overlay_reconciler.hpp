@@ -51,6 +51,7 @@ class OverlayReconciler {
 
   std::optional<Tunnel> tunnel_;
   std::optional<TunnelGuard> guard_;
+  std::optional<DirectGuard> direct_guard_;
   std::optional<Rules> rules_;
   std::optional<NodeFile> applied_rules_;  // the input of the last successful rule update
   std::optional<netlink::Socket> reader_;

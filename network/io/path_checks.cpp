@@ -26,6 +26,14 @@ bool is_sysctl_off(const std::string& path) {
   return sysctl_equals(path, 0);
 }
 
+/// The kernel uses the larger of an interface's value and that of `all`. Loose mode is 2.
+bool has_strict_rp_filter(const std::string& interface) {
+  const std::string own = "net/ipv4/conf/" + interface + "/rp_filter";
+  const std::string all = "net/ipv4/conf/all/rp_filter";
+  return !sysctl_equals(own, 2) && !sysctl_equals(all, 2) &&
+         (sysctl_equals(own, 1) || sysctl_equals(all, 1));
+}
+
 /// Returns true if the family has routing rules besides the kernel's default rules.
 bool has_custom_rules(netlink::Socket& socket, Family family) {
   fib_rule_hdr header{};
@@ -60,11 +68,13 @@ bool is_diverted(netlink::Socket& socket, const IpAddress& to, const std::string
 
 std::optional<PathProblem> find_diversion(netlink::Socket& socket, const Prefix& range,
                                           const TunnelPlan& plan,
+                                          const std::string& direct_interface,
                                           const std::vector<LocalContainer>& containers) {
   if (!has_custom_rules(socket, range.address.family())) return std::nullopt;
   const auto diverts_route = [&](const TunnelRoute& route) {
-    return route.gateway && range.contains(route.to.address) &&
-           is_diverted(socket, route.to.last(), kTunnelDevice);
+    return route.gateway && route.metric == 0 && range.contains(route.to.address) &&
+           is_diverted(socket, route.to.last(),
+                       route.device == 0 ? kTunnelDevice : direct_interface);
   };
   const auto diverts_container = [&](const LocalContainer& container) {
     return range.contains(container.address) &&
@@ -119,6 +129,31 @@ std::vector<PathProblem> check_forwarding(const NodeFile& node, const IpAddress&
   return problems;
 }
 
+std::vector<PathProblem> check_direct_routing(const NodeFile& node,
+                                              std::optional<FirewallCheck> check) {
+  const std::string& uplink = node.direct_interface;
+  std::vector<PathProblem> problems;
+  if (has_strict_rp_filter(uplink) || has_strict_rp_filter(kTunnelDevice)) {
+    problems.push_back(
+        {"strict reverse path filtering (rp_filter = 1) drops packets while only one direction is "
+         "direct",
+         "run: sysctl -w net.ipv4.conf.all.rp_filter=2"});
+  }
+  if (is_sysctl_off("net/ipv4/conf/" + uplink + "/forwarding")) {
+    problems.push_back({"IP forwarding is disabled on " + uplink,
+                        "run: sysctl -w net/ipv4/conf/" + uplink + "/forwarding=1"});
+  }
+  if (check) {
+    check->direct = true;
+    const auto firewall = check_firewall(node, *check);
+    if (firewall) problems.insert(problems.end(), firewall->begin(), firewall->end());
+  }
+  for (PathProblem& problem : problems) {
+    problem.description = "network.direct has no effect: " + problem.description;
+  }
+  return problems;
+}
+
 std::optional<PathProblem> check_mtu(const std::vector<ContainerNetwork>& networks,
                                      const IpAddress& self, std::uint32_t link_mtu) {
   const bool dual_stack = std::ranges::any_of(
@@ -142,7 +177,8 @@ std::vector<PathProblem> check_policy_routing(netlink::Socket& socket, const Nod
   std::vector<PathProblem> problems;
   for (const NodeNetwork& network : node.networks) {
     for (const auto& range : {std::optional{network.cluster}, network.cluster6}) {
-      auto problem = range ? find_diversion(socket, *range, plan, containers) : std::nullopt;
+      auto problem = range ? find_diversion(socket, *range, plan, node.direct_interface, containers)
+                           : std::nullopt;
       if (problem) problems.push_back(*std::move(problem));
     }
   }

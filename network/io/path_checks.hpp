@@ -43,10 +43,17 @@ struct FirewallCheck {
   std::uint16_t agent_port = 0;         // of the local Mesos agent, which executors connect to
   bool host_ports = false;              // whether any container has host ports
   bool suggest_forward_accept = false;  // whether setting lb.forward_accept would help
+  bool direct = false;                  // checks the traffic on direct routes instead
 };
 
 /// Reports each firewall chain that drops container traffic, with the rule to add. Errors: the
 /// ruleset cannot be read.
 Result<std::vector<PathProblem>> check_firewall(const NodeFile& node, const FirewallCheck& check);
+
+/// Reports the settings and firewall chains that would drop traffic on direct routes through
+/// `node.direct_interface`. A probe cannot find these, because it ends at the node. Skips
+/// the firewall if `check` is empty.
+std::vector<PathProblem> check_direct_routing(const NodeFile& node,
+                                              std::optional<FirewallCheck> check);
 
 }  // namespace muster::network

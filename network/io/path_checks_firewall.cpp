@@ -35,8 +35,9 @@ std::vector<AcceptRule> forward_rules(const Prefix& range) {
   return {{"-s " + text, protocol + " saddr " + text}, {"-d " + text, protocol + " daddr " + text}};
 }
 
+/// `path` is the interface to other nodes' containers.
 void add_network_flows(const NodeNetwork& network, const FirewallCheck& check,
-                       std::vector<RequiredFlow>& flows) {
+                       const std::string& path, std::vector<RequiredFlow>& flows) {
   const Prefix subnet = network.subnets.empty() ? Prefix{network.cluster.address, kNodeSubnetLength}
                                                 : network.subnets.front();
   const IpAddress local = v4_from_number(container_range(subnet, false).first);
@@ -45,8 +46,8 @@ void add_network_flows(const NodeNetwork& network, const FirewallCheck& check,
   const auto add_both_directions = [&](const Prefix& range, const IpAddress& here,
                                        const IpAddress& there) {
     const std::string description = "traffic between containers";
-    flows.push_back({description, {here, there, link, kTunnelDevice}, forward_rules(range)});
-    flows.push_back({description, {there, here, kTunnelDevice, link}, forward_rules(range)});
+    flows.push_back({description, {here, there, link, path}, forward_rules(range)});
+    flows.push_back({description, {there, here, path, link}, forward_rules(range)});
   };
   add_both_directions(network.cluster, local, remote);
   if (network.cluster6) {
@@ -55,6 +56,13 @@ void add_network_flows(const NodeNetwork& network, const FirewallCheck& check,
                         container_address6(*network.cluster6, remote));
   }
   const std::string range = network.cluster.to_string();
+  if (check.direct) {
+    flows.push_back(
+        {"other nodes' probes and DNS queries",
+         {remote, node_address(subnet), path, {}, Protocol::udp},
+         {{"-s " + range + " -d " + range, "ip saddr " + range + " ip daddr " + range}}});
+    return;
+  }
   const std::vector<AcceptRule> input_rules{
       {"-i mu+ -s " + range, "iifname '\"mu*\"' ip saddr " + range}};
   if (network.name_server) {
@@ -78,7 +86,8 @@ void add_network_flows(const NodeNetwork& network, const FirewallCheck& check,
 
 std::vector<RequiredFlow> required_flows(const NodeFile& node, const FirewallCheck& check) {
   std::vector<RequiredFlow> flows;
-  for (const NodeNetwork& network : node.networks) add_network_flows(network, check, flows);
+  const std::string path = check.direct ? node.direct_interface : kTunnelDevice;
+  for (const NodeNetwork& network : node.networks) add_network_flows(network, check, path, flows);
   if (!check.peer || flows.empty()) return flows;
   const std::string port = std::to_string(check.tunnel_port);
   flows.push_back({"tunnel traffic from other nodes",

@@ -15,6 +15,7 @@
 #include "base/prefix.hpp"
 #include "base/text.hpp"
 #include "network/core/addresses.hpp"
+#include "network/io/direct_guard.hpp"
 #include "network/io/links.hpp"
 #include "network/io/policy_table.hpp"
 #include "network/io/rules.hpp"
@@ -106,6 +107,7 @@ Result<Removal> remove_from_kernel() {
   for (const auto& [gone, what] :
        {std::pair{guard->remove(), "nftables table muster_tunnel"},
         std::pair{rules->remove_all(), "nftables table muster_net"},
+        std::pair{remove_tables(*tables, kDirectTable), "nftables table muster_direct"},
         std::pair{remove_tables(*tables, kPolicyTable), "nftables table muster_policy"}}) {
     if (!gone) return gone.error();
     if (*gone > 0) done.removed.emplace_back(what);

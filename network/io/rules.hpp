@@ -25,6 +25,8 @@
 ///   that conntrack considers invalid cannot be masqueraded, and are dropped.
 /// - Other hosts can open connections to containers only through the tunnel, through a translated
 ///   address such as a host port, or from `allow_from`.
+/// - With direct routes, containers of other nodes may also arrive on `direct_interface`, but only
+///   for this node's subnets.
 /// - Packet marks are cleared on both sides of the tunnel.
 /// - Other traffic that enters the tunnel, for example through a VIP, gets the node's overlay
 ///   address as its source, so that responses return through the tunnel.

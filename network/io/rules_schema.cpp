@@ -12,6 +12,7 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/rtnetlink.h>
 
+#include "base/container_network.hpp"
 #include "base/io/nft/notes.hpp"
 #include "base/sha1.hpp"
 #include "network/core/addresses.hpp"
@@ -27,6 +28,8 @@ constexpr int kSchema = 3;
 constexpr std::int32_t kSpoofPriority = -300;  // before conntrack (-200)
 constexpr std::int32_t kForwardPriority = -150;
 constexpr std::int32_t kDnatPriority = -100;  // after VIPs (-110), same as Docker
+/// Before Docker (100), whose masquerading would choose the uplink's address.
+constexpr std::int32_t kDirectSourcePriority = 95;
 constexpr std::int32_t kMasqueradePriority = 100;
 constexpr std::int32_t kUnmarkPriority = 400;  // after all rules that may use the mark
 
@@ -78,6 +81,19 @@ std::vector<LocalNetwork> local_networks(const NodeFile& node, Family family) {
     }
     if (family == Family::v6 && network.cluster6 && network.subnet6) {
       out.push_back({*network.cluster6, node_address(*network.subnet6)});
+    }
+  }
+  return out;
+}
+
+/// Returns all subnets of this node in one address family.
+std::vector<Prefix> local_subnets(const NodeFile& node, Family family) {
+  std::vector<Prefix> out;
+  for (const NodeNetwork& network : node.networks) {
+    for (const Prefix& subnet : network.subnets) {
+      if (family == Family::v4) out.push_back(subnet);
+      if (family == Family::v6 && network.cluster6)
+        out.push_back(subnet6_of(*network.cluster6, subnet));
     }
   }
   return out;
@@ -157,6 +173,7 @@ class NetworkTable : private OverlayRuleWriter {
       match_name_prefix(NFT_META_IIFNAME, kInterfacePrefix);
       jump(NFT_GOTO, "from_container");
     });
+    if (has_direct_routes()) direct_sources();
     // Docker containers and other hosts must not impersonate containers either. With
     // `no_masquerade`, other nodes' containers may legitimately arrive on an uplink.
     for (const Ranges& network : networks_) {
@@ -167,6 +184,45 @@ class NetworkTable : private OverlayRuleWriter {
         end(NF_DROP);
       });
     }
+  }
+
+  bool has_direct_routes() const { return !node_.direct_interface.empty(); }
+
+  /// The route back to a container may use the tunnel while its packets arrive directly, so a
+  /// reverse path check cannot decide. Such packets may only go to this node's subnets, which keeps
+  /// the node from relaying them. DirectGuard checks their sender.
+  void direct_sources() {
+    chain("direct");
+    for (const Prefix& subnet : local_subnets(node_, v4_ ? Family::v4 : Family::v6)) {
+      rule("direct", [&] {
+        match_range(subnet);
+        end(NF_ACCEPT);
+      });
+    }
+    for (const Ranges& network : networks_) {
+      rule("direct", [&] {
+        match_range(network.cluster);
+        end(NF_DROP);
+      });
+    }
+    for (const Ranges& network : networks_) {
+      if (network.no_masquerade.empty()) {
+        rule("direct", [&] {
+          match_source(network.cluster);
+          end(NF_DROP);
+        });
+      }
+      rule("sources", [&] {
+        match_direct(network);
+        jump(NFT_GOTO, "direct");
+      });
+    }
+  }
+
+  /// Matches packets that another node's container sent over a direct route.
+  void match_direct(const Ranges& network) {
+    match_name(NFT_META_IIFNAME, node_.direct_interface);
+    match_source(network.cluster);
   }
 
   /// Matches packets from a bridge that has only local containers or virtual machines behind it.
@@ -243,11 +299,25 @@ class NetworkTable : private OverlayRuleWriter {
         jump(NFT_GOTO, "leaving");
       });
     }
-    // A local client of a VIP enters the tunnel with the node's underlay address. The response
-    // would bypass the tunnel and be dropped by rp_filter or by a cloud's source address check.
+    use_overlay_source("postrouting", kTunnelName);
+    if (!has_direct_routes()) return;
+    hook("to_direct", NF_INET_POST_ROUTING, "nat", kDirectSourcePriority);
+    for (const Ranges& network : networks_) {
+      rule("to_direct", [&] {
+        match_source(network.cluster);
+        end(NF_ACCEPT);
+      });
+    }
+    use_overlay_source("to_direct", node_.direct_interface);
+  }
+
+  /// A local client of a VIP would reach a remote container with the node's underlay address. The
+  /// response would bypass the tunnel and be dropped by rp_filter or by a cloud's source address
+  /// check, and a direct route accepts only overlay addresses.
+  void use_overlay_source(std::string_view chain, std::string_view interface) {
     for (const LocalNetwork& local : local_networks(node_, v4_ ? Family::v4 : Family::v6)) {
-      rule("postrouting", [&] {
-        match_name(NFT_META_OIFNAME, kTunnelName);
+      rule(chain, [&] {
+        match_name(NFT_META_OIFNAME, interface);
         match_range(local.cluster);
         load(local.node);
         snat(nft::kReg);
@@ -311,8 +381,27 @@ class NetworkTable : private OverlayRuleWriter {
     });
     accept_if([this] { match_conntrack(NFT_CT_STATUS, IPS_DST_NAT); });
     accept_if([this] { match_local_bridge(); });
+    if (has_direct_routes()) {
+      for (const Ranges& source : networks_) accept_if([&] { match_direct(source); });
+    }
     for (const Prefix& range : network.allow_from) accept_if([&] { match_source(range); });
     rule(name, [this] { end(NF_DROP); });
+  }
+
+  /// Lets traffic between containers on direct routes skip the remaining rules.
+  void forward_direct() {
+    for (const Ranges& network : networks_) {
+      rule("forward", [&] {
+        match_name_prefix(NFT_META_IIFNAME, kInterfacePrefix);
+        match_range(network.cluster);
+        jump(NFT_GOTO, "clamp");
+      });
+      rule("forward", [&] {
+        match_direct(network);
+        match_name_prefix(NFT_META_OIFNAME, kInterfacePrefix);
+        jump(NFT_GOTO, "clamp");
+      });
+    }
   }
 
   void forward() {
@@ -325,6 +414,7 @@ class NetworkTable : private OverlayRuleWriter {
       match_name_prefix(NFT_META_OIFNAME, kInterfacePrefix);
       jump(NFT_GOTO, "clamp");
     });
+    if (has_direct_routes()) forward_direct();
     for (const std::uint32_t key : {NFT_META_IIFNAME, NFT_META_OIFNAME}) {
       rule("forward", [&] {
         match_name_prefix(key, kInterfacePrefix);
@@ -381,6 +471,10 @@ std::string table_comment(const NodeFile& node) {
       ranges += local.node.to_string() + ' ';
   }
   for (const std::string& bridge : node.uplink_bridges) ranges += bridge + ' ';
+  if (!node.direct_interface.empty()) {
+    ranges += "direct " + node.direct_interface;
+    for (const Prefix& subnet : local_subnets(node, Family::v4)) ranges += ' ' + subnet.to_string();
+  }
   constexpr std::size_t kDigestBytes = 8;
   std::string comment = "muster networks, schema " + std::to_string(kSchema) + ", ";
   const auto digest = sha1(ranges);

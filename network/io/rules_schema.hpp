@@ -1,6 +1,6 @@
 #pragma once
 
-// The contents of the `muster_net` tables. Only the class Rules uses this header.
+// The contents of the `muster_net` tables. Internal to network/io.
 
 #include <optional>
 #include <string>

@@ -38,6 +38,15 @@ const T* find_same(const std::vector<T>& list, const T& one, Key key) {
   return found == list.end() || (*found).*key != one.*key ? nullptr : &*found;
 }
 
+/// Returns true if one of `routes` can atomically replace `route`, or be replaced by it.
+bool has_replacement(const std::vector<TunnelRoute>& routes, const TunnelRoute& route) {
+  return std::ranges::any_of(std::ranges::equal_range(routes, route.to, {}, &TunnelRoute::to),
+                             [&route](const TunnelRoute& other) {
+                               return other.metric == route.metric &&
+                                      tunnel::forwards(other) == tunnel::forwards(route);
+                             });
+}
+
 /// A batch of netlink messages that change the tunnel's entries.
 class Batch {
  public:
@@ -53,8 +62,7 @@ class Batch {
   /// Removes the entries that add_missing() does not replace.
   void remove_stale(const TunnelPlan& current, const TunnelPlan& wanted) {
     for (const TunnelRoute& route : difference(current.routes, wanted.routes)) {
-      const TunnelRoute* const next = find_same(wanted.routes, route, &TunnelRoute::to);
-      if (next != nullptr && next->gateway.has_value() == route.gateway.has_value()) continue;
+      if (has_replacement(wanted.routes, route)) continue;
       tunnel::write_route(out_, socket_, index_, route, Change::remove);
       count_message();
     }
@@ -79,10 +87,9 @@ class Batch {
       count_message();
     }
     for (const TunnelRoute& route : difference(wanted.routes, current.routes)) {
-      const TunnelRoute* const before = find_same(current.routes, route, &TunnelRoute::to);
-      const bool same =
-          before != nullptr && before->gateway.has_value() == route.gateway.has_value();
-      tunnel::write_route(out_, socket_, index_, route, same ? Change::replace : Change::add);
+      const bool replaces = has_replacement(current.routes, route);
+      tunnel::write_route(out_, socket_, index_, route, replaces ? Change::replace : Change::add);
+      if (route.device != 0) direct_routes_.insert(socket_.sequence());
       routes_.emplace_back(socket_.sequence(), route.to);
       count_message();
     }
@@ -99,7 +106,8 @@ class Batch {
       // An entry to remove may already be gone.
       const bool gone =
           error.value() == ESRCH || error.value() == ENOENT || error.value() == EADDRNOTAVAIL;
-      if (gone || first) return;
+      // A rejected direct route must not stop the tunnel. Its probes fail instead.
+      if (gone || first || direct_routes_.contains(sequence)) return;
       first = error;
       if (const auto address = addresses_.find(sequence); address != addresses_.end()) {
         detail = "address " + address->second.to_string();
@@ -123,6 +131,7 @@ class Batch {
   netlink::Writer out_;
   std::size_t count_ = 0;
   std::vector<std::pair<std::uint32_t, Prefix>> routes_;  // by sequence number
+  std::set<std::uint32_t> direct_routes_;                 // sequence numbers
   std::map<std::uint32_t, IpAddress> addresses_;          // by sequence number
 };
 

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <cerrno>
+#include <cstring>
 #include <functional>
 #include <sys/socket.h>
 
@@ -17,6 +18,7 @@ namespace {
 constexpr int kTries = 5;  // for a dump that a concurrent change interrupts
 /// The lowest precedence, so that the route can coexist with an operator's route for the range.
 constexpr std::uint32_t kUnreachableMetric = 0x7FFFFFFF;
+constexpr std::uint32_t kDefaultMetric6 = 1024;
 constexpr std::uint16_t kAdd = NLM_F_CREATE | NLM_F_REPLACE;
 
 std::uint16_t flags_of(bool add) {
@@ -69,14 +71,26 @@ std::optional<TunnelRoute> read_route(const netlink::Message& message, Family fa
   if (!to) return std::nullopt;
   TunnelRoute route{.to = {*to, header->rtm_dst_len}, .gateway = {}, .source = {}, .mtu = 0};
   route.unreachable = header->rtm_type == RTN_UNREACHABLE;
-  if (route.unreachable || header->rtm_type == RTN_BLACKHOLE) return route;
+  if (route.unreachable) return route;
+  route.metric = netlink::find(attributes, RTA_PRIORITY).u32().value_or(0);
+  if (family == Family::v6 && route.metric == kDefaultMetric6) route.metric = 0;
+  if (header->rtm_type == RTN_BLACKHOLE) return route;
   const netlink::Bytes metrics = netlink::find(attributes, RTA_METRICS).value;
-  route.gateway = address_from_bytes(netlink::find(attributes, RTA_GATEWAY).value);
+  route.gateway = read_gateway(attributes);
   route.source = address_from_bytes(netlink::find(attributes, RTA_PREFSRC).value);
   route.mtu = netlink::find(metrics, RTAX_MTU).u32().value_or(0);
-  // A route through another device matches no planned route, so it is replaced.
-  if (netlink::find(attributes, RTA_OIF).u32() != index) route.gateway.reset();
+  route.device = netlink::find(attributes, RTA_OIF).u32().value_or(0);
+  if (route.device == index && route.gateway) route.device = 0;
   return route;
+}
+
+void write_gateway(netlink::Writer& out, const Prefix& to, const IpAddress& gateway) {
+  if (gateway.family() == to.address.family()) return out.attribute(RTA_GATEWAY, gateway.octets());
+  const sa_family_t family = address_family(gateway.family());
+  std::vector<std::uint8_t> via(sizeof family);  // struct rtvia
+  std::memcpy(via.data(), &family, sizeof family);
+  via.insert(via.end(), gateway.octets().begin(), gateway.octets().end());
+  out.attribute(RTA_VIA, via);
 }
 
 Result<void> read_neighbors(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out) {
@@ -115,6 +129,13 @@ Result<void> read_fdb_entries(netlink::Socket& socket, std::uint32_t index, Tunn
 }
 
 }  // namespace
+
+std::optional<IpAddress> read_gateway(netlink::Bytes attributes) {
+  const netlink::Bytes via = netlink::find(attributes, RTA_VIA).value;
+  return address_from_bytes(via.size() > sizeof(sa_family_t)
+                                ? via.subspan(sizeof(sa_family_t))
+                                : netlink::find(attributes, RTA_GATEWAY).value);
+}
 
 Result<void> read_entries(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out) {
   out.addresses.clear();
@@ -200,7 +221,7 @@ void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t in
   header.rtm_dst_len = route.to.length;
   header.rtm_table = RT_TABLE_MAIN;
   header.rtm_protocol = kRouteProtocol;
-  header.rtm_type = route.gateway ? RTN_UNICAST : RTN_BLACKHOLE;
+  header.rtm_type = forwards(route) ? RTN_UNICAST : RTN_BLACKHOLE;
   if (route.unreachable) header.rtm_type = RTN_UNREACHABLE;
   header.rtm_scope = add ? RT_SCOPE_UNIVERSE : RT_SCOPE_NOWHERE;
   if (add && route.gateway) header.rtm_flags = RTNH_F_ONLINK;
@@ -211,9 +232,10 @@ void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t in
             socket.next_sequence(), header);
   out.attribute(RTA_DST, route.to.address.octets());
   if (route.unreachable) out.u32(RTA_PRIORITY, kUnreachableMetric);
+  if (route.metric != 0) out.u32(RTA_PRIORITY, route.metric);
   if (add && route.gateway) {
-    out.attribute(RTA_GATEWAY, route.gateway->octets());
-    out.u32(RTA_OIF, index);
+    write_gateway(out, route.to, *route.gateway);
+    out.u32(RTA_OIF, route.device != 0 ? route.device : index);
     if (route.source) out.attribute(RTA_PREFSRC, route.source->octets());
     if (route.mtu != 0) out.nest(RTA_METRICS, [&] { out.u32(RTAX_MTU, route.mtu); });
   }

@@ -39,6 +39,12 @@ void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t in
                  const TunnelRoute& route, Change change);
 
 std::optional<IpAddress> address_from_bytes(netlink::Bytes bytes);
+/// Returns the next hop in a route's attributes, which may be of the other address family.
+std::optional<IpAddress> read_gateway(netlink::Bytes attributes);
+/// Returns false for a route that drops or rejects its packets.
+inline bool forwards(const TunnelRoute& route) {
+  return route.gateway || route.device != 0;
+}
 std::uint8_t address_family(Family family) noexcept;
 
 }  // namespace muster::network::tunnel

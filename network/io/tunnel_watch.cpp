@@ -48,9 +48,15 @@ TunnelWatch::Change classify_table_change(const netlink::Message& message) {
   }
 }
 
-bool changes_host(const netlink::Message& message) {
+bool changes_host(const netlink::Message& message, std::uint32_t uplink) {
   switch (message.header.nlmsg_type) {
     case RTM_NEWLINK:
+      // A link that goes down loses its IPv4 routes without a notification.
+      if (const auto link = message.fixed<ifinfomsg>();
+          link && static_cast<std::uint32_t>(link->ifi_index) == uplink) {
+        return true;
+      }
+      [[fallthrough]];
     case RTM_DELLINK:
       return parse_container_interface(
                  netlink::find(message.attributes(sizeof(ifinfomsg)), IFLA_IFNAME).text())
@@ -63,7 +69,8 @@ bool changes_host(const netlink::Message& message) {
     case RTM_NEWNETCONF: {
       // A new interface announces all of its settings, and a change only one.
       const netlink::Bytes settings = message.attributes(sizeof(netconfmsg));
-      return netlink::find(settings, NETCONFA_FORWARDING).u32() &&
+      return (netlink::find(settings, NETCONFA_FORWARDING).u32() ||
+              netlink::find(settings, NETCONFA_RP_FILTER).u32()) &&
              !netlink::find(settings, NETCONFA_PROXY_NEIGH).u32();
     }
     case RTM_DELADDR:
@@ -132,10 +139,10 @@ bool TunnelWatch::changes_tunnel(const netlink::Message& message, std::uint32_t 
   }
 }
 
-TunnelWatch::Change TunnelWatch::drain(std::uint32_t device) {
+TunnelWatch::Change TunnelWatch::drain(std::uint32_t device, std::uint32_t uplink) {
   const Change routes = drain_socket(routes_, [&](const netlink::Message& message) {
     if (changes_tunnel(message, device)) return Change::overlay;
-    if (changes_host(message)) return Change::host;
+    if (changes_host(message, uplink)) return Change::host;
     const int type = message.header.nlmsg_type;
     const bool is_neighbor = type == RTM_NEWNEIGH || type == RTM_DELNEIGH || type == RTM_GETNEIGH;
     return is_neighbor || message.header.nlmsg_pid == own_port_ ? Change::none : Change::other;

@@ -24,8 +24,9 @@ class TunnelWatch {
     host,     // a container's link, a routing rule, forwarding or the host firewall
     overlay,  // the tunnel or the overlay's tables; also if notifications were lost
   };
-  /// Reads the notifications and returns the most urgent change. `device` is the tunnel's index.
-  Change drain(std::uint32_t device);
+  /// Reads the notifications and returns the most urgent change. `device` is the tunnel's index,
+  /// and `uplink` that of the direct routes' interface, or 0.
+  Change drain(std::uint32_t device, std::uint32_t uplink);
 
  private:
   TunnelWatch(netlink::Socket routes, netlink::Socket tables, std::uint32_t own_port)

@@ -1,4 +1,4 @@
-"""The overlay's packet rules stop spoofing, leaks and outside hosts.
+"""The overlay's packet rules stop spoofing, leaks and outside hosts, in the tunnel and on direct routes.
 
 Two nodes share a switch, whose namespace also acts as a host that is not a node. To show that a packet is dropped, a case sends
 it and then a permitted packet to the same receiver, and expects only the second.
@@ -13,21 +13,24 @@ import pytest
 from testkit import wait_until
 from testkit.overlay import NETWORK_CONFIG, TUNNEL_PORT, Overlay
 from testkit.packets import checksum, udp_packet, vxlan_payload
+from testkit.routing import direct_config, wait_for_direct_paths
 
 OUTSIDE, OTHER_OUTSIDE = "10.71.0.99", "10.71.0.98"
 PORT = 7002
 PERMITTED = b"permitted"
 
 
-@pytest.fixture(scope="module")
-def overlay():
-    with Overlay(2) as overlay:
+@pytest.fixture(scope="module", params=["tunnel", "direct"])
+def overlay(request):
+    with Overlay(2, direct_config() if request.param == "direct" else NETWORK_CONFIG) as overlay:
         overlay.wait_for_convergence()
         for node in overlay.nodes:  # otherwise the kernel would drop forged packets before muster's rules do
             for interface in ("all", "default", "eth0"):
                 node.sysctl(f"net.ipv4.conf.{interface}.rp_filter", 0)
         overlay.switch.ip(f"address add {OUTSIDE}/24 dev br0", f"address add {OTHER_OUTSIDE}/24 dev br0",
                           f"route add 9.0.0.0/8 via {overlay.nodes[0].address}")
+        if request.param == "direct":
+            wait_for_direct_paths(*overlay.nodes)
         yield overlay
 
 
@@ -121,6 +124,22 @@ def test_outside_host_cannot_route_through_another_node(overlay, containers):
     assert list(receive(b, lambda: (send(overlay.switch, b.address, b"routed"), send(a, b.address, PERMITTED)))) == [PERMITTED]
 
 
+def test_node_does_not_relay_packets_with_a_forged_container_address(overlay, containers):
+    (one, two), (a, b) = overlay.nodes, containers
+
+    def attempt():
+        send(overlay.switch, one.address, b"to the node", source=b.address)
+        send(overlay.switch, a.gateway, b"to the gateway", source=b.address)
+        send(b, a.gateway, PERMITTED)
+
+    assert list(receive(one, attempt)) == [PERMITTED]
+    overlay.switch.ip(f"route add {two.address} via {one.address}")
+    try:
+        assert list(receive(two, lambda: (send(overlay.switch, two.address, b"relayed", source=b.address), send(a, two.address, PERMITTED)))) == [PERMITTED]
+    finally:
+        overlay.switch.ip(f"route del {two.address}")
+
+
 def test_container_receives_responses_from_outside(containers):
     assert containers[0].delivers(OUTSIDE)
 
@@ -168,10 +187,10 @@ def test_bridge_with_an_uplink_is_not_trusted(overlay, containers):
 @pytest.fixture
 def exceptions_on_node_1(overlay):
     node = overlay.nodes[0]
-    node.reload(NETWORK_CONFIG + f'allow_from = ["{OUTSIDE}"]\nno_masquerade = ["10.71.0.0/24"]\n')
+    node.reload(overlay.config + f'allow_from = ["{OUTSIDE}"]\nno_masquerade = ["10.71.0.0/24"]\n')
     wait_until(lambda: OUTSIDE in node.ruleset(), "the settings are applied")
     yield
-    node.reload(NETWORK_CONFIG)
+    node.reload(overlay.config)
     wait_until(lambda: OUTSIDE not in node.ruleset(), "the settings are removed")
 
 

@@ -24,6 +24,17 @@ test('all nodes of a network are listed, problems first, with the nodes that do 
   });
 });
 
+test('the path to a node is shown with its reason', () => {
+  const answer = networks(), nodes = answer.networks[0].nodes;
+  nodes[1].path = {type: 'direct', reason: 'verified', detail: 'probes arrive'};
+  nodes[2].path = {type: 'tunnel', reason: 'no_response', detail: 'no response from 9.0.3.0/24'};
+  return onPage(minimalApi(undefined, {...withNetworks, '/v1/networks': answer}), {}, async (page) => {
+    const stateOf = (node) => page.locator('#networks-rows tr', {hasText: node.address}).locator('[data-kind]').textContent();
+    assert.match(await stateOf(nodes[1]), /direct/);
+    assert.match(await stateOf(nodes[2]), /tunnel: no response from 9\.0\.3\.0/);
+  });
+});
+
 test('a dead host is distinguished from a stopped daemon', () => {
   const answer = networks();
   for (const member of answer.networks[0].nodes.slice(1, 3)) member.takes_part = false;

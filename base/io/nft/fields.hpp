@@ -30,10 +30,11 @@ struct Where {
 /// Octets of a key or value: at most two IPv6 addresses and a port.
 class Fields {
  public:
-  Fields& address(const IpAddress& address) {
-    for (const std::uint8_t octet : address.octets()) octets_[size_++] = octet;
+  Fields& raw(netlink::Bytes bytes) {
+    for (const std::uint8_t octet : bytes) octets_[size_++] = octet;
     return *this;
   }
+  Fields& address(const IpAddress& address) { return raw(address.octets()); }
   /// A field by itself has no more octets than it needs.
   Fields& port_alone(Port port) {
     octets_[size_++] = static_cast<std::uint8_t>(port.number() >> 8);

@@ -305,12 +305,16 @@ class RuleWriter : private nft::TableWriter {
     if (accepted_.way == forward::Way::tunnel) return match_tunnel(as_iptables);
     constexpr std::array<std::uint8_t, 2> kOverlayPrefix{'m', 'u'};
     constexpr std::array<std::uint8_t, 2> kDockerPrefix{'d', '-'};
-    meta_load(NFT_META_IIFNAME, nft::kReg);
-    compare(NFT_CMP_EQ,
-            accepted_.way == forward::Way::docker_to_node ? kDockerPrefix : kOverlayPrefix);
+    const bool is_direct = accepted_.way == forward::Way::direct_to_node;
+    if (!is_direct) {
+      meta_load(NFT_META_IIFNAME, nft::kReg);
+      compare(NFT_CMP_EQ,
+              accepted_.way == forward::Way::docker_to_node ? kDockerPrefix : kOverlayPrefix);
+    }
     load_source(nft::kReg);
     mask(mask_bits());
     compare(NFT_CMP_EQ, accepted_.to.address.octets());
+    if (is_direct) match_range(accepted_.to);  // the overlay's rules have checked the sender
   }
 
   void match_tunnel(bool as_iptables) {

@@ -7,8 +7,6 @@
 namespace muster::lb::ipvs {
 namespace {
 
-using Kind = Change::Kind;
-
 template <class Set, class Items>
 void add_all(Set& set, const Items& items) {
   for (const auto& item : items) set.insert(item);
@@ -40,7 +38,7 @@ void carry_out(const Edits& edits, GuardSets& sets) {
 
 void plan_changes(const Vip& vip, const Scheduling& scheduling, const Kept* kept,
                   const Weights& wanted, std::vector<Change>& changes) {
-  const auto service = [&](Kind kind) {
+  const auto service = [&](Change::Kind kind) {
     changes.push_back({.kind = kind,
                        .vip = vip,
                        .scheduler = scheduling.scheduler,
@@ -48,22 +46,22 @@ void plan_changes(const Vip& vip, const Scheduling& scheduling, const Kept* kept
   };
   if (kept == nullptr) {
     if (wanted.empty()) return;
-    service(Kind::put_service);
+    service(Change::Kind::put_service);
   } else if (!wanted.empty() && (kept->scheduler != scheduling.scheduler ||
                                  kept->affinity_seconds != scheduling.affinity_seconds)) {
-    service(Kind::set_service);
+    service(Change::Kind::set_service);
   }
   std::vector<Change> joining;
-  const auto change = [&](Kind kind, const Endpoint& backend, std::uint32_t weight) {
+  const auto change = [&](Change::Kind kind, const Endpoint& backend, std::uint32_t weight) {
     changes.push_back({.kind = kind, .vip = vip, .backend = backend, .weight = weight});
   };
   for (const auto& [backend, weight] : wanted) {
     const auto there = kept ? kept->weights.find(backend) : Weights::const_iterator{};
     if (kept == nullptr || there == kept->weights.end()) {
       joining.push_back(
-          {.kind = Kind::put_backend, .vip = vip, .backend = backend, .weight = weight});
+          {.kind = Change::Kind::put_backend, .vip = vip, .backend = backend, .weight = weight});
     } else if (there->second != weight) {
-      change(Kind::set_backend, backend, weight);
+      change(Change::Kind::set_backend, backend, weight);
     }
   }
   if (Rng rng{scheduling.order}; scheduling.order != 0) shuffle(joining, rng);
@@ -72,9 +70,9 @@ void plan_changes(const Vip& vip, const Scheduling& scheduling, const Kept* kept
   for (const auto& [backend, weight] : kept->weights) {
     if (wanted.contains(backend)) continue;
     if (vip.protocol == Protocol::udp) {
-      change(Kind::drop_backend, backend, 0);
+      change(Change::Kind::drop_backend, backend, 0);
     } else if (weight > 0) {
-      change(Kind::set_backend, backend, 0);
+      change(Change::Kind::set_backend, backend, 0);
     }
   }
 }

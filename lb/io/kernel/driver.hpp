@@ -170,6 +170,7 @@ struct ForwardOutcome {
   std::vector<std::string> dropping;
   std::vector<std::string> refused;  // chains that could not be changed, each with the reason
   std::size_t beyond = 0;            // chains and Vips there was no room for
+  ErrorCode outside_error = {};      // why Acceptance::outside could not be applied
 };
 
 /// A tcp connection that got no answer.

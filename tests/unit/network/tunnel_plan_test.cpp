@@ -47,7 +47,7 @@ TEST_CASE("another node is one forwarding, and a way for each family of each of 
   CHECK(plan.routes.size() == 8);
   REQUIRE(route_to(plan, "9.0.2.0/24") != nullptr);
   CHECK(*route_to(plan, "9.0.2.0/24") ==
-        TunnelRoute{range("9.0.2.0/24"), ip("9.0.2.1"), ip("9.0.1.1"), 0});
+        TunnelRoute{range("9.0.2.0/24"), 0, ip("9.0.2.1"), ip("9.0.1.1"), 0});
   CHECK(route_to(plan, "fd01:b:0:0:2::/80")->source == ip("fd01:b:0:0:1::1"));
   CHECK_FALSE(route_to(plan, "9.0.1.0/24")->gateway.has_value());
 }

@@ -1,0 +1,36 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/container_network.hpp"
+#include "base/endpoint.hpp"
+#include "base/prefix.hpp"
+
+/// The configuration with which BIRD 2 announces a node's subnets. BIRD learns them from the
+/// blackhole routes that the daemon maintains, so the file does not change with the allocations.
+namespace muster::network {
+
+struct BirdOptions {
+  std::uint32_t local_as = 0;
+  std::uint32_t peer_as = 0;  // equal to `local_as` for a route reflector
+  std::vector<IpAddress> peers = {};
+  std::optional<IpAddress> node_v4 = {};
+  std::optional<IpAddress> node_v6 = {};
+  std::vector<ContainerNetwork> networks = {};
+  std::vector<Prefix> vip_ranges = {};
+};
+
+/// Returns the ranges to announce that are not reserved for private use.
+std::vector<Prefix> public_ranges(const BirdOptions& options);
+
+std::string bird_config(const BirdOptions& options);
+
+/// Describes each BGP session of bird_config() that is not established, given the output of
+/// `birdc show protocols`.
+std::vector<std::string> failed_bgp_sessions(std::string_view protocols);
+
+}  // namespace muster::network
