@@ -43,7 +43,8 @@ const std::vector<InvalidConfig> kInvalidConfigs{
      "[mesos]\nmasters=\"http://a:1\"\n[dsn]\n",
      "m.toml:3: dsn: ",
      {"\"dns\"",
-      "vip, node, mesos, marathon, dns, gossip, lb, edge, network, metrics, state, control, log"}},
+      "vip, node, mesos, marathon, dns, gossip, lb, edge, network, policy, metrics, state, "
+      "control, log"}},
     {"a key that does not exist",
      "[mesos]\nmaster=\"http://a:1\"\n",
      "m.toml:2: mesos.master: ",
