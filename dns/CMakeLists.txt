@@ -2,12 +2,12 @@ find_package(OpenSSL REQUIRED)
 find_package(prometheus-cpp REQUIRED)
 
 muster_library(dns::core
-  HEADERS core/access.hpp core/answer.hpp core/catalog.hpp core/cluster_name.hpp core/cookie.hpp core/forwarder.hpp core/forwarder_parts.hpp core/mesos_dns_api.hpp
+  HEADERS core/access.hpp core/answer.hpp core/catalog.hpp core/cluster_name.hpp core/cookie.hpp core/forwarder.hpp core/mesos_dns_api.hpp
     core/mesos_records.hpp core/message_writer.hpp core/name.hpp core/name_hash.hpp core/names_file.hpp core/octets.hpp core/padding.hpp core/query.hpp core/query_log.hpp core/rate_limit.hpp core/record.hpp core/relayed_reply.hpp
     core/node_editor.hpp core/reply.hpp core/reply_cache.hpp core/resolv_conf.hpp core/responder.hpp core/task_hash.hpp
     core/text.hpp core/transfer.hpp core/types.hpp core/upstream.hpp core/upstream_health.hpp core/upstream_query.hpp core/upstream_stream.hpp core/wire_name.hpp
     core/zone_changes.hpp core/zone_draft.hpp core/zone_node.hpp core/zone_shard.hpp core/zone_snapshot.hpp
-  SOURCES core/access.cpp core/answer.cpp core/catalog.cpp core/catalog_zones.cpp core/cluster_name.cpp core/cookie.cpp core/forwarder.cpp core/forwarder_replies.cpp core/forwarder_sends.cpp core/listing.cpp
+  SOURCES core/access.cpp core/answer.cpp core/catalog.cpp core/cluster_name.cpp core/cookie.cpp core/forwarder.cpp core/listing.cpp
     core/mesos_dns_api.cpp core/mesos_records.cpp core/name.cpp core/names_file.cpp core/padding.cpp core/query.cpp core/query_log.cpp core/rate_limit.cpp core/record.cpp core/relayed_reply.cpp
     core/node_editor.cpp core/reply.cpp core/reply_cache.cpp core/resolv_conf.cpp core/responder.cpp core/task_hash.cpp
     core/text.cpp core/transfer.cpp core/upstream.cpp core/upstream_health.cpp core/upstream_query.cpp core/upstream_stream.cpp core/wire_name.cpp

@@ -5,7 +5,7 @@ muster_library(marathon::core
 
 muster_library(marathon::io
   HEADERS io/client.hpp io/client_metrics.hpp io/follower.hpp
-  SOURCES io/client.cpp io/client_metrics.cpp io/follower.cpp io/follower_events.cpp io/follower_http.cpp io/follower_identify.cpp
+  SOURCES io/client.cpp io/client_metrics.cpp io/follower.cpp
   DEPENDS muster::marathon::core muster::base::http muster::metrics::instruments)
 
 add_executable(marathon_apps_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/marathon_apps_bench.cpp)

@@ -12,7 +12,7 @@ muster_library(metrics::gzip
 
 muster_library(metrics
   HEADERS exposition.hpp http_encoding.hpp http_server.hpp markdown.hpp
-  SOURCES exposition.cpp http_encoding.cpp http_exchange.cpp http_reply.cpp http_request.cpp http_server.cpp markdown.cpp
+  SOURCES exposition.cpp http_encoding.cpp http_request.cpp http_server.cpp markdown.cpp
   DEPENDS muster::base muster::base::io muster::metrics::gzip muster::metrics::instruments)
 
 # The status page's files are embedded in the binary, so they need no installation.

@@ -9,12 +9,15 @@
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "marathon/core/documents.hpp"
+#include "marathon/core/sse.hpp"
 
 // GCC 12 does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
 
 namespace muster::marathon {
+
 namespace asio = boost::asio;
+
 namespace {
 
 constexpr std::size_t kMaxFailures = 3;  // consecutive; then another server takes over
@@ -59,6 +62,55 @@ class Claim {
  private:
   Marathon& marathon_;
 };
+
+constexpr std::size_t kMaxDeferredHints = 16;  // events kept during one app request
+
+/// Returns true if the status means that a retry would fail, too: the server is too old, or a proxy
+/// or the account's permissions block the stream.
+bool is_permanent_failure(unsigned status) noexcept {
+  return (status >= 400 && status < 500) || status == 501;
+}
+
+constexpr std::size_t kMaxRedirects = 3;
+
+std::string events_target() {
+  std::string out = "/v2/events?plan-format=light";
+  for (const std::string_view type : kEventTypes) out.append("&event_type=").append(type);
+  return out;
+}
+
+/// Resolves a redirect of the event stream. The target has its own path prefix, because a proxy in
+/// front of a standby may pass on a redirect to the leader's own address.
+Result<http::Url, std::string> redirected_stream(const http::Url& from, std::string_view location) {
+  const std::size_t end = location.substr(0, location.find('?')).rfind("/v2/events");
+  if (end == std::string_view::npos) return http::redirected(from, location);
+  std::string base{location.substr(0, end)};
+  if (base.starts_with("//")) {
+    base.insert(0, from.tls ? "https:" : "http:");
+  } else if (location.starts_with('/')) {
+    base.insert(0, to_string(http::Url{from.tls, from.host, from.port}));
+  }
+  auto url = http::Url::parse_with_path(base);
+  if (!url) return "invalid redirect: " + url.error();
+  if (from.tls && !url->tls) return std::string{"refused an insecure redirect from https to http"};
+  return url;
+}
+
+/// Task IDs to look up in Mesos. One suffices, but Mesos may not have reported all of them.
+constexpr std::size_t kMaxSampledTasks = 100;
+
+/// Returns nothing if the response is not an app list.
+std::optional<std::vector<TaskId>> sample_task_ids(std::string_view body) {
+  const auto apps = parse_apps(body);
+  if (!apps) return std::nullopt;
+  std::vector<TaskId> ids;
+  for (const App& app : apps->list) {
+    for (const AppTask& task : app.tasks) {
+      if (ids.size() < kMaxSampledTasks) ids.push_back(task.id);
+    }
+  }
+  return ids;
+}
 
 }  // namespace
 
@@ -295,6 +347,259 @@ void Follower::record_success(Marathon& marathon) {
 asio::awaitable<void> Follower::wait_until(TimePoint time) {
   wake_.expires_at(time);
   co_await wake_.async_wait(kToken);
+}
+
+// ---- the event stream, and the fallback to polling ---------------------------------------------
+
+/// Retries the stream until it works. Returns when a working stream ends, because the leader may
+/// have changed.
+asio::awaitable<void> Follower::follow_events(Outcome& outcome) {
+  const ClientOptions& options = shared_.options;
+  Backoff retry{options.backoff_min, options.events_again};
+  for (;;) {
+    const TimePoint requested = Clock::now();
+    std::string error;
+    Duration delay = retry.after(Attempt::denied, rng_);  // `denied` backs off to the maximum
+    {
+      auto opening = open_events();
+      auto stream = co_await std::move(opening);
+      if (stream) {
+        auto reading = read_events(stream->session, requested);
+        error = co_await std::move(reading);
+      } else {
+        error = stream.error().error;
+        if (is_permanent_failure(stream.error().status)) delay = options.events_again;
+      }
+    }
+    co_await leave_if_cancelled();  // cancellation is not a stream failure
+    if (streaming_) {
+      outcome.error = std::move(error);
+      co_return;
+    }
+    fall_back_to_polling(std::move(error));
+    co_await sleep_for(delay);
+  }
+}
+
+/// Processes events until the stream ends, and returns the reason. Marathon sends the first event
+/// immediately, so a late one indicates a buffering proxy, and polling continues.
+asio::awaitable<std::string> Follower::read_events(http::HttpSession& session,
+                                                   TimePoint requested) {
+  SseDecoder decoder;
+  std::vector<char> chunk(http::kReadSize);
+  for (;;) {
+    const auto size = co_await session.read_some(chunk, shared_.options.silence_limit);
+    if (!size || *size == 0) {
+      const std::string why = size ? "closed by the server" : size.error().message();
+      co_return sentence(active_url_, "the event stream ended: " + why);
+    }
+    decoder.feed({chunk.data(), *size});
+    while (const auto event = decoder.next()) {
+      if (!streaming_ && Clock::now() - requested <= shared_.options.buffering_limit) {
+        streaming_ = true;
+        polling_reason_.clear();
+        queue_.add_all(Clock::now());  // covers the changes since the last poll
+        wake_.cancel();
+      }
+      on_event(*event);
+    }
+  }
+}
+
+void Follower::on_event(const SseEvent& event) {
+  const Hint hint = parse_hint(event);
+  shared_.metrics.count_event(hint.type);
+  if (hint.all) queue_.add_all(Clock::now());
+  bool queued = hint.all;
+  for (const std::string& app : hint.apps) {
+    if (version_cache_.covers(app, hint)) continue;
+    // Most events come in pairs, and the response in progress may already cover this one.
+    if (app == current_app_ && deferred_hints_.size() < kMaxDeferredHints) {
+      deferred_hints_.push_back(hint);
+      continue;
+    }
+    schedule_refresh(app);
+    queued = true;
+  }
+  if (queued) wake_.cancel();
+}
+
+void Follower::fall_back_to_polling(std::string reason) {
+  shared_.metrics.count_problem("events", reason + "; polling for apps instead");
+  polling_reason_ = std::move(reason);
+  wake_.cancel();
+}
+
+// ---- HTTP requests: redirects, credentials and response bodies ---------------------------------
+
+/// Since Marathon 1.7, a standby redirects this request to the leader and proxies all others.
+asio::awaitable<Result<http::Asker::Answer, Follower::Response>> Follower::open_events() {
+  http::Url url = url_;
+  for (std::size_t hop = 0; hop <= kMaxRedirects; ++hop) {
+    http::HttpRequest request;
+    request.target = events_target();
+    request.accept = "text/event-stream";
+    auto asking = send(events_asker_, url, std::move(request));
+    auto answer = co_await std::move(asking);
+    if (!answer) co_return Response{.error = answer.error()};
+    const http::HttpHead head = answer->head;
+    if (head.status == 200) {
+      if (is_configured(url)) active_url_ = url;
+      co_return std::move(*answer);
+    }
+    if (!http::is_redirect(head.status)) {
+      std::string what =
+          co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
+      co_return error_response(url, head.status, std::move(what), "/v2/events");
+    }
+    auto next = redirected_stream(url, head.location);
+    if (!next) co_return Response{.error = sentence(url, next.error())};
+    url = std::move(*next);
+  }
+  co_return Response{
+      .error = sentence(
+          url_, "more than 3 redirects; check that the Marathon servers agree on the leader")};
+}
+
+asio::awaitable<Follower::Response> Follower::get(std::string target) {
+  const http::Url url = active_url_;
+  http::HttpRequest request;
+  const std::string path = target.substr(0, target.find('?'));
+  request.target = std::move(target);
+  auto asking = send(asker_, url, std::move(request));
+  auto answer = co_await std::move(asking);
+  if (!answer) {
+    shared_.metrics.count_request("failed");
+    co_return Response{.error = answer.error()};
+  }
+  const http::HttpHead head = answer->head;
+  Response out{.status = head.status};
+  if (head.status == 200 || head.status == 404) {
+    const std::string broken = co_await read_answer(
+        answer->session, head, out.body,
+        {shared_.options.max_response_bytes, shared_.options.response_timeout});
+    if (!broken.empty()) {
+      out = Response{.error = sentence(url, broken)};
+    } else if (head.status == 404) {
+      out.error = error_response(url, head.status, "404: " + in_quotes(out.body), path).error;
+    }
+  } else if (http::is_redirect(head.status)) {
+    out.error = sentence(url, "refused a redirect to " + in_quotes(head.location));
+  } else {
+    const std::string what =
+        co_await refusal_text(answer->session, head.status, shared_.options.connect_timeout);
+    out = error_response(url, head.status, what, path);
+  }
+  const bool denied = http::is_auth_failure(out.status);
+  shared_.metrics.count_request(denied ? "denied" : out.status == 200 ? "ok" : "failed");
+  if (out.status == 200) record_response();
+  co_return out;
+}
+
+asio::awaitable<Result<http::Asker::Answer, std::string>> Follower::send(
+    http::Asker& asker, http::Url url, http::HttpRequest request) {
+  std::vector<IpAddress>& addresses = addresses_[url.host];
+  if (addresses.empty()) {
+    auto found = co_await shared_.resolver.resolve(url.host, shared_.options.connect_timeout);
+    if (!found) co_return sentence(url, "cannot resolve the host name: " + found.error().message());
+    addresses = std::move(*found);
+  }
+  if (is_configured(url)) request.authorization = co_await asker.authorization();
+  request.target.insert(0, url.path);
+  auto asking = asker.ask(url, addresses, std::move(request));
+  co_return co_await std::move(asking);
+}
+
+/// Describes an error status.
+Follower::Response Follower::error_response(const http::Url& url, unsigned status, std::string what,
+                                            const std::string& path) const {
+  if (status == 401) {
+    const bool has = !http::authorization(shared_.options.access).empty() ||
+                     !shared_.options.access.token_file.empty();
+    what = !has                 ? "401: Marathon requires credentials; set marathon.username and "
+                                  "marathon.password_file, or marathon.token_file"
+           : is_configured(url) ? "401: Marathon rejected the configured credentials"
+                                : "401: Marathon requires credentials, which are sent only to the "
+                                  "servers in marathon.urls; add this server there";
+  } else if (const auto page = what.find(": \"<"); page != std::string::npos) {
+    what.resize(page);  // an HTML page adds nothing to the status
+    what += status >= 502 && status <= 504 ? ": the Marathon leader is unavailable"
+                                           : ": received an HTML page instead of JSON";
+  }
+  return {.status = status, .error = sentence(url, what + " (GET " + url.path + path + ')')};
+}
+
+bool Follower::is_configured(const http::Url& url) const {
+  const auto& urls = shared_.options.urls;
+  return std::find(urls.begin(), urls.end(), url) != urls.end();
+}
+
+void Follower::record_response() {
+  server().answers = true;
+  server().last_answer = Clock::now();
+  shared_.metrics.record_response_time();
+  if (!shared_.status.reachable) shared_.update_status();
+}
+
+// ---- identifying the server's Mesos framework --------------------------------------------------
+
+/// Sets the server's framework ID, or returns an error.
+asio::awaitable<Follower::Outcome> Follower::identify() {
+  auto getting = get("/v2/info");
+  const Response response = co_await std::move(getting);
+  // The account, or a proxy, may allow only apps and events.
+  if (response.status == 403 || response.status == 404) {
+    auto identifying = identify_by_tasks();
+    co_return co_await std::move(identifying);
+  }
+  if (!response.error.empty()) {
+    co_return Outcome{response.error, http::is_auth_failure(response.status)
+                                          ? Attempt::denied
+                                          : Attempt::unavailable};
+  }
+  const auto info = parse_info(response.body);
+  if (!info) {
+    co_return Outcome{sentence(url_, "/v2/info is " + std::string{to_string(info.error())})};
+  }
+  server().version = info->version;
+  server().framework = info->framework;
+  if (info->framework.empty()) {
+    co_return Outcome{sentence(
+        url_,
+        "Marathon has no framework ID because it has not registered with a Mesos master yet")};
+  }
+  if (!info->is_leader) {
+    co_return Outcome{
+        sentence(url_, "this Marathon server is not the leader and knows of no leader")};
+  }
+  co_return Outcome{};
+}
+
+/// Polls the app list until Mesos reports one of the listed tasks. The wait is not an outage,
+/// because no health check result could apply to a task yet.
+asio::awaitable<Follower::Outcome> Follower::identify_by_tasks() {
+  using Sample = std::optional<std::vector<TaskId>>;
+  for (;;) {
+    auto getting = get("/v2/apps?embed=apps.tasks");
+    Response response = co_await std::move(getting);
+    if (!response.error.empty()) {
+      co_return Outcome{response.error, http::is_auth_failure(response.status)
+                                            ? Attempt::denied
+                                            : Attempt::unavailable};
+    }
+    auto parse = [body = std::move(response.body)] { return sample_task_ids(body); };
+    auto parsing = on_worker<Sample>(shared_.workers, std::move(parse));
+    const Sample tasks = co_await std::move(parsing);
+    if (!tasks) co_return Outcome{sentence(url_, "/v2/apps did not return an app list")};
+    const FrameworkId framework = shared_.find_framework(*tasks);
+    if (!framework.empty()) server().framework = framework;
+    if (!server().framework.empty()) co_return Outcome{};
+    server().state = "connecting";
+    server().last_error = sentence(url_,
+                                   "cannot identify this Marathon until Mesos reports one of its "
+                                   "tasks, because /v2/info is not readable");
+    co_await sleep_for(shared_.options.poll_interval);
+  }
 }
 
 }  // namespace muster::marathon

@@ -1,6 +1,6 @@
 #pragma once
 
-// Private to client.cpp and follower*.cpp.
+// Private to client.cpp and follower.cpp.
 
 #include <map>
 #include <memory>
