@@ -9,6 +9,26 @@ namespace {
 
 constexpr Duration kSweepMembers{1'000};
 
+constexpr Duration kJudgementGap{20};
+constexpr Duration kFlapMemory{60'000};
+// Being declared dead within this time after a stall is attributed to the stall.
+constexpr Duration kStallMemory{1'000};
+constexpr Duration kTellGap{250};
+// Where places are short. Old news of them has died down, and the shell has heard that they went.
+constexpr Duration kJustGone{10'000};
+
+/// Where the daemon has stopped only the host can answer.
+void ask(const MemberTable& table, const MemberTable::Entry& entry, std::uint32_t nonce,
+         Outbox& out) {
+  if (!entry.stopped()) {
+    for (const Endpoint& way : table.ways(entry)) out.send(way, Probe{nonce, entry.uid});
+    return;
+  }
+  for (const Endpoint& way : table.agent_ways(entry)) out.host_probes.push_back({entry.uid, way});
+}
+
+constexpr std::size_t kRestampAtOnce = 512;  // well below kMaxNews, and a millisecond's work
+
 }  // namespace
 
 Gossip::Gossip(GossipOptions options, Sealer& sealer, Rng rng, TimePoint now)
@@ -20,19 +40,16 @@ Gossip::Gossip(GossipOptions options, Sealer& sealer, Rng rng, TimePoint now)
       news_{Rng{rng.next()}},
       link_{{options_.self, options_.cluster}, sealer},
       asker_{static_cast<std::uint32_t>(mix(link_.session()))},
-      born_{now} {
+      born_{now},
+      duplicates_{link_.session(), now},
+      joiner_{table_, options_.self, options_.timing, rng_, std::move(options_.seeds), now},
+      anti_entropy_{{table_, shards_, news_, options_.timing, rng_, out_, stats_}, now} {
   options_.profile.instance = link_.session();
   table_.set_own(options_.profile.endpoints);
   table_.apply({options_.self, options_.epoch, 0, MemberStatus::alive},
                std::make_shared<const Profile>(options_.profile), now);
   set_clock(now);
-  shuffle_seeds();
-  next_knock_ = now;
-  agreed_at_ = now;
-  digest_gap_ = options_.timing.first_repair;
   next_sweep_ = now + kSweepMembers;
-  // The seeds are asked again from time to time, or two islands that share them never meet.
-  next_seed_knock_ = now + Duration{5'000 + rng_.below(5'000)};
 }
 
 MemberHead Gossip::self() const {
@@ -93,7 +110,10 @@ void Gossip::dispatch(const NodeUid& from, const Endpoint& at, Message&& message
     const Endpoint& at;
     TimePoint now;
     Effects& fx;
-    void operator()(const Heartbeat& m) const { g.on_heartbeat(from, at, m, now, fx); }
+    void operator()(const Heartbeat& m) const {
+      g.monitor_.on_heartbeat(from, now);
+      g.anti_entropy_.compare_roots(at, m.root, g.root(), now, fx);
+    }
     void operator()(const Subscribe& m) const {
       g.monitor_.on_subscribe(from, at, m, g.root(), now, g.out_);
     }
@@ -104,9 +124,9 @@ void Gossip::dispatch(const NodeUid& from, const Endpoint& at, Message&& message
       g.monitor_.on_probe_request(at, m, now, g.out_);
     }
     void operator()(Items& m) const { g.on_items(from, at, std::move(m), now, fx); }
-    void operator()(const Digest& m) const { g.on_digest(at, m, now); }
+    void operator()(const Digest& m) const { g.anti_entropy_.on_digest(at, m, now); }
     void operator()(const Entries& m) const { g.on_entries(from, at, m, now, fx); }
-    void operator()(const Want& m) const { g.on_want(at, m); }
+    void operator()(const Want& m) const { g.anti_entropy_.on_want(at, m); }
     void operator()(const Join& m) const { g.on_join(from, at, m, now, fx); }
     void operator()(Ask& m) const { g.answerer_.on_ask(from, at, std::move(m), now, g.out_); }
     void operator()(Tell& m) const { g.asker_.on_tell(from, std::move(m)); }
@@ -149,7 +169,7 @@ void Gossip::on_timer(TimePoint now, Effects& fx) {
     refute_at_.reset();
     announce_self(self().epoch, refute_seq_, MemberStatus::alive, now, fx);
   }
-  if (now >= next_knock_) knock(now);
+  joiner_.on_timer(now, out_);
   if (now >= next_sweep_) {
     next_sweep_ = now + kSweepMembers;
     set_clock(now);
@@ -160,11 +180,11 @@ void Gossip::on_timer(TimePoint now, Effects& fx) {
     fx.forgotten.insert(fx.forgotten.end(), forgotten.begin(), forgotten.end());
     shards_.sweep(now, now - options_.timing.forget_empty);
     std::erase_if(told_, [&](const auto& t) { return now - t.second > Duration{2'000}; });
-    expire_streams(now, fx);
+    transfers_.close_idle(now, fx);
     answerer_.sweep(now);
   }
   if (shards_.restamping() && now >= next_restamp_) restamp(now);
-  start_sync(now, fx);
+  transfers_.start_download(now, fx);
   finish(now, fx);
 }
 
@@ -196,12 +216,12 @@ void Gossip::finish(TimePoint now, Effects& fx) {
 
 TimePoint Gossip::next_deadline() const {
   if (left_) return next_sweep_;  // nothing else is done any more, nor ever due
-  TimePoint at = std::min({monitor_.next_deadline(), next_knock_, next_sweep_});
+  TimePoint at = std::min({monitor_.next_deadline(), joiner_.next_deadline(), next_sweep_});
   if (judge_all_) at = std::min(at, std::max(next_judgement_, quiet_until_));  // see judge()
   if (refute_at_) at = std::min(at, *refute_at_);
   if (shards_.restamping()) at = std::min(at, next_restamp_);
   for (const auto& [uid, inquiry] : inquiries_) at = std::min(at, inquiry.until);
-  if (!client_ && (want_all_ || !wanted_.empty())) at = std::min(at, next_pull_);
+  at = std::min(at, transfers_.next_deadline().value_or(at));
   at = std::min(at, news_.next_deadline(options_.timing.spread_gap).value_or(at));
   at = std::min(at, asker_.next_deadline().value_or(at));
   return std::min(at, link_.next_deadline().value_or(at));
@@ -212,8 +232,8 @@ void Gossip::on_host_probe(const NodeUid& uid, bool accepted, TimePoint now, Eff
   monitor_.on_host_probe(uid, now);
   const auto* entry = table_.find(uid);
   if (entry != nullptr && entry->stopped()) inquiries_.erase(uid);
-  // See knock_at_dead(). A refusal is not enough: a host that starts refuses before its agent runs,
-  // and what ran there before is gone.
+  // See Joiner::contact_dead_member(). A refusal is not enough: a host that starts refuses before
+  // its agent runs, and what ran there before is gone.
   if (accepted && !left_ && entry != nullptr && entry->status == MemberStatus::host_down) {
     MemberHead head = entry->head();
     head.status = MemberStatus::daemon_down;
@@ -265,6 +285,404 @@ void Gossip::preload(std::span<const MemberRecord> records, TimePoint now) {
   table_.reserve(records.size() + 1);
   for (const MemberRecord& record : records) {
     if (record.head.uid != options_.self) table_.apply(record.head, record.profile, now);
+  }
+}
+
+// ---- members -----------------------------------------------------------------------------------
+
+// What is believed of others, and of oneself.
+
+void Gossip::learn(const MemberHead& head, const ProfilePtr& profile, const NodeUid& from,
+                   TimePoint now, Effects& fx) {
+  if (head.uid == options_.self) return about_self(head, profile, now, fx);
+  const auto* known = table_.find(head.uid);
+  if (known != nullptr && !newer(head, known->head())) return;
+  const bool death =
+      head.status == MemberStatus::host_down || head.status == MemberStatus::daemon_down;
+  const bool alive_here = known != nullptr && known->alive();
+  // Of a host whose daemon has stopped nobody refutes that it went, and who was cut off says so.
+  const bool stopped_here = known != nullptr && known->stopped() && head.epoch == known->epoch &&
+                            head.seq == known->accused_seq() &&
+                            head.status == MemberStatus::host_down;
+  if ((death && alive_here) || stopped_here) {
+    // Another's verdict stands if we have heard a third of the accusers it took; else we ask the
+    // accused. At the heal of a partition each side brings old verdicts about all of the other.
+    const std::size_t votes = jury_.votes(head.uid, now);
+    const bool supported =
+        now >= quiet_until_ && votes > 0 && votes * 3 >= jury_.required(head.uid, now);
+    if (!supported || (monitor_.is_subject(head.uid) && !monitor_.silent(head.uid))) {
+      return inquire(head, now);
+    }
+  }
+  accept(head, profile, from, now, fx);
+}
+
+void Gossip::accept(const MemberHead& head, const ProfilePtr& profile, const NodeUid& from,
+                    TimePoint now, Effects& fx) {
+  const auto* known = table_.find(head.uid);
+  std::optional<MemberHead> before;
+  if (known != nullptr) {
+    before = known->head();
+  } else if (profile && head.status == MemberStatus::alive) {
+    const auto forgotten = table_.make_room(now - kJustGone);
+    if (forgotten) fx.forgotten.push_back(*forgotten);
+  }
+  if (table_.apply(head, profile, now) != MemberTable::Applied::changed) return;
+  jury_.acquit(head.uid);
+  inquiries_.erase(head.uid);
+  if (!before || before->epoch != head.epoch || before->status != head.status) {
+    monitor_.on_changed(head.uid, now);
+  }
+  const auto* entry = table_.find(head.uid);
+  fx.members.push_back({before, {entry->head(), entry->profile}});
+  if (profile) {
+    news_.add(MemberRecord{head, profile}, from);
+  } else {
+    // The root hashes are of the living.
+    const bool unrepaired =
+        before && before->status != MemberStatus::alive && head.status != MemberStatus::alive;
+    news_.add(head, from, unrepaired);
+  }
+  judge_all_ = judge_all_ || jury_.accused() > 0;
+}
+
+void Gossip::about_self(const MemberHead& head, const ProfilePtr& profile, TimePoint now,
+                        Effects& fx) {
+  const MemberHead me = self();
+  const bool foreign = profile && profile->instance != link_.session();
+  if (foreign && head.status == MemberStatus::alive && head.epoch >= me.epoch &&
+      yields_to(profile->instance, profile->endpoints.front(), now)) {
+    return;
+  }
+  // An earlier life with a better clock, or its disk lost; or a clone, which will do the same.
+  const bool twin = foreign && head.epoch == me.epoch && head.status == MemberStatus::alive;
+  if (twin || head.epoch > me.epoch) {
+    return begin_epoch(head.epoch, now, fx);
+  }
+  if (!newer(head, me)) return;
+  // Nobody is refuted so often: forged, to leave no number to answer with.
+  if (head.seq >= kLastNumber / 2) return begin_epoch(me.epoch, now, fx);
+  refute(head.seq + 1, now, fx);
+}
+
+void Gossip::begin_epoch(std::uint32_t above, TimePoint now, Effects& fx) {
+  if (above + 1 < kLastNumber) return announce_self(above + 1, 0, MemberStatus::alive, now, fx);
+  if (!std::exchange(used_up_, true)) fx.epoch = kLastNumber;
+}
+
+/// Met at one of our own addresses, or another process: all that were made of one image know each
+/// other so, as each takes what is said of the others for its own.
+void Gossip::meet_own_id(const Link::Received& received, const Endpoint& at, TimePoint now,
+                         Effects& fx) {
+  if (received.session == link_.session() || received.payload.empty()) return;
+  const auto message = decode(received.payload);
+  if (!message || yields_to(received.session, at, now)) return;
+  // So that it has met us as often as we have met it.
+  if (std::holds_alternative<Join>(*message)) {
+    out_.send(at, Items{{Item{MemberRecord{self(), table_.find(options_.self)->profile}}}});
+  }
+  finish(now, fx);
+}
+
+bool Gossip::yields_to(std::uint64_t instance, const Endpoint& at, TimePoint now) {
+  const auto decision = duplicates_.record_encounter(instance, now);
+  if (decision == DuplicateIdDetector::Decision::unconfirmed) return false;
+  ++stats_.duplicate_ids;
+  twin_ = at;
+  if (decision == DuplicateIdDetector::Decision::stay) return false;
+  yielded_to_ = at;
+  left_ = true;
+  return true;
+}
+
+void Gossip::refute(std::uint32_t seq, TimePoint now, Effects& fx) {
+  refute_seq_ = std::max({refute_seq_, seq, self().seq + 1});
+  if (refute_at_) return;
+  if (now - last_flap_ > kFlapMemory) flaps_ = stall_flaps_ = 0;
+  if (now < quiet_until_ + kStallMemory) ++stall_flaps_;
+  ++stats_.refutations;
+  last_flap_ = now;
+  if (++flaps_ == 1) return announce_self(self().epoch, refute_seq_, MemberStatus::alive, now, fx);
+  refute_at_ = now + refutation_delay();
+}
+
+/// Each return costs the cluster a broadcast, so a node that keeps stalling must run for 2, 4, ...
+/// 64 s without a stall first. A partition says nothing about the node's own health, and one that
+/// heals unevenly declares the node dead several times, so partitions do not lengthen the delay.
+Duration Gossip::refutation_delay() const {
+  return Duration{500} * (1U << std::clamp(stall_flaps_, 1U, 7U));
+}
+
+void Gossip::announce_self(std::uint32_t epoch, std::uint32_t seq, MemberStatus status,
+                           TimePoint now, Effects& fx) {
+  if (epoch != self().epoch) fx.epoch = epoch;
+  refute_seq_ = 0;
+  const auto profile = std::make_shared<const Profile>(options_.profile);
+  table_.apply({options_.self, epoch, seq, status}, profile, now);
+  news_.add(MemberRecord{self(), profile}, options_.self);
+}
+
+void Gossip::inquire(const MemberHead& verdict, TimePoint now) {
+  const auto* entry = table_.find(verdict.uid);
+  // Of one that has stopped no digest would ask again.
+  if (now < quiet_until_ && entry->alive()) return;
+  if (inquiries_.contains(verdict.uid)) return;
+  if (inquiries_.size() >= kMaxInquiries) return;  // the next digest asks again
+  ++stats_.hearsay;
+  const auto nonce = static_cast<std::uint32_t>(rng_.next());
+  inquiries_.emplace(verdict.uid, Inquiry{verdict, nonce, now + options_.timing.inquiry, false});
+  // The probe, and what it is accused of: if it lives, it will refute.
+  ask(table_, *entry, nonce, out_);
+  if (entry->alive()) out_.send(entry->endpoint(), Items{{Item{verdict}}});
+}
+
+void Gossip::settle_inquiries(TimePoint now, Effects& fx) {
+  std::vector<MemberHead> condemned;
+  for (auto& [uid, inquiry] : inquiries_) {
+    if (now < inquiry.until) continue;
+    const auto* entry = table_.find(uid);
+    if (entry == nullptr || !newer(inquiry.verdict, entry->head())) {
+      inquiry.verdict.uid = options_.self;  // outdated
+    } else if (!inquiry.probed_twice) {
+      inquiry.probed_twice = true;
+      inquiry.until = now + options_.timing.inquiry;
+      ask(table_, *entry, inquiry.nonce, out_);
+      continue;
+    } else {
+      condemned.push_back(inquiry.verdict);
+    }
+  }
+  std::erase_if(inquiries_, [&](const auto& i) { return now >= i.second.until; });
+  for (const MemberHead& verdict : condemned) accept(verdict, nullptr, options_.self, now, fx);
+}
+
+void Gossip::on_alert(const Alert& alert, const NodeUid& from, TimePoint now, Effects& fx) {
+  if (now < quiet_until_) return;
+  const auto* entry = table_.find(alert.subject);
+  if (entry == nullptr) return;
+  // Spoken of as it was before: the speaker has missed something. Anti-entropy tells it.
+  if (!jury_.accept(alert, now)) return;
+  ++stats_.alerts_heard;
+  news_.add(alert, from);
+  monitor_.on_alert(alert, now);
+  if (alert.subject == options_.self) {
+    // Two are more than bad luck: answer before it is a verdict, which voids all of them.
+    if (jury_.votes(options_.self, now) >= 2 && jury_.required(options_.self, now) > 2 &&
+        now - last_flap_ > options_.timing.alert_valid) {
+      ++stats_.refutations;
+      last_flap_ = now;
+      jury_.acquit(options_.self);
+      announce_self(self().epoch, self().seq + 1, MemberStatus::alive, now, fx);
+    }
+    return;
+  }
+  judge(&alert.subject, now, fx);
+  if (!judge_all_) {
+    judge_all_ = true;  // it may be a monitor of others whose vote no longer counts
+    next_judgement_ = now + kJudgementGap;
+  }
+}
+
+void Gossip::raise_alerts(const std::vector<Alert>& alerts, TimePoint now, Effects& fx) {
+  if (now < quiet_until_) return;
+  for (const Alert& alert : alerts) {
+    ++stats_.alerts_raised;
+    if (!jury_.accept(alert, now)) continue;
+    news_.add(alert, options_.self);
+    judge(&alert.subject, now, fx);
+  }
+}
+
+void Gossip::judge(const NodeUid* subject, TimePoint now, Effects& fx) {
+  if (now < quiet_until_) return;
+  std::vector<MemberHead> verdicts;
+  if (subject != nullptr) {
+    MemberHead verdict;
+    if (*subject != options_.self && jury_.convicted(*subject, now, verdict)) {
+      verdicts.push_back(verdict);
+    }
+  } else {
+    judge_all_ = false;
+    next_judgement_ = now + kJudgementGap;
+    verdicts = jury_.verdicts(now);
+  }
+  for (const MemberHead& verdict : verdicts) {
+    // Whom we hear ourselves is not dead, whatever the count.
+    if (monitor_.is_subject(verdict.uid) && !monitor_.silent(verdict.uid)) continue;
+    ++stats_.verdicts;
+    accept(verdict, nullptr, options_.self, now, fx);
+  }
+}
+
+void Gossip::answer_outsider(const NodeUid& uid, const Endpoint& at, TimePoint now) {
+  const auto* entry = table_.find(uid);
+  if (entry != nullptr && entry->alive()) return;
+  if (entry == nullptr && table_.alive() >= kMaxMembers) return;
+  auto& told = told_[uid];
+  if (told != TimePoint{} && now - told < kTellGap) return;
+  told = now;
+  if (entry != nullptr) {
+    // It is believed dead and does not know, or its answer got lost: nobody else will tell it.
+    out_.send(at, Items{{Item{entry->head()}}});
+  } else {
+    // It knows us, and what it said of itself got lost: it says that again to who joins.
+    out_.send(at, Join{{self(), table_.find(options_.self)->profile}});
+  }
+}
+
+// ---- joins and repair --------------------------------------------------------------------------
+
+void Gossip::set_seeds(std::vector<Endpoint> seeds, TimePoint now) {
+  joiner_.set_seeds(std::move(seeds), now);
+}
+
+void Gossip::on_join(const NodeUid& from, const Endpoint& at, const Join& join, TimePoint now,
+                     Effects& fx) {
+  if (join.self.head.uid != from || join.self.head.status != MemberStatus::alive) return;
+  const auto* known = table_.find(from);
+  if (known != nullptr && known->head() == join.self.head &&
+      known->profile->instance != join.self.profile->instance) {
+    // Two processes of one id and epoch: no hash tells them apart, so the newcomer is told.
+    out_.send(at, Items{{Item{MemberRecord{known->head(), known->profile}}}});
+  }
+  learn(join.self.head, join.self.profile, from, now, fx);
+  if (table_.find(from) == nullptr) return link_.refuse(at, Drop::full, now, fx.datagrams);
+  out_.send(at, Items{{Item{MemberRecord{self(), table_.find(options_.self)->profile}}}});
+  // A root to compare with, before anybody has subscribed to anybody.
+  out_.send(at, Heartbeat{root()});
+}
+
+void Gossip::on_entries(const NodeUid& from, const Endpoint& at, const Entries& entries,
+                        TimePoint now, Effects& fx) {
+  anti_entropy_.on_entries(at, entries,
+                           [&](const MemberHead& head) { learn(head, nullptr, from, now, fx); });
+  if (entries.more_shards) transfers_.request_all(at);
+}
+
+// ---- shards ------------------------------------------------------------------------------------
+
+Term Gossip::begin_publishing(std::vector<std::string> prefixes, TimePoint now, Effects& fx) {
+  const Term term = shards_.take_over(options_.self, self().epoch, std::move(prefixes));
+  restamp(now);
+  finish(now, fx);
+  return term;
+}
+
+Term Gossip::own(const std::string& shard, TimePoint now, Effects& fx) {
+  std::vector<ShardDelta> deltas;
+  const Term term = shards_.own(options_.self, self().epoch, shard, deltas);
+  spread(deltas, options_.self);
+  finish(now, fx);
+  return term;
+}
+
+void Gossip::restamp(TimePoint now) {
+  std::vector<ShardDelta> deltas;
+  shards_.restamp_some(kRestampAtOnce, deltas);
+  next_restamp_ = now + options_.timing.spread_gap;
+  spread(deltas, options_.self);
+}
+
+void Gossip::publish(std::vector<RecordWrite> writes, TimePoint now, Effects& fx) {
+  std::vector<ShardDelta> deltas;
+  shards_.publish(std::move(writes), deltas);
+  spread(deltas, options_.self);
+  finish(now, fx);
+}
+
+void Gossip::offer(const std::string& prefix, std::vector<RecordWrite> writes, TimePoint now,
+                   Effects& fx) {
+  std::vector<ShardDelta> deltas;
+  shards_.offer(options_.self, prefix, std::move(writes), deltas);
+  spread(deltas, options_.self);
+  finish(now, fx);
+}
+
+void Gossip::spread(const std::vector<ShardDelta>& deltas, const NodeUid& from) {
+  for (const ShardDelta& delta : deltas) {
+    // Content that does not fit is announced; who lacks it fetches it from who told.
+    std::size_t bytes = delta.shard.size() + 80 + (delta.head.proof == nullptr ? 0 : kProofBytes);
+    for (const ShardOp& op : delta.ops) {
+      bytes += op.key.size() + 8 + (op.value ? op.value->size() : 0);
+    }
+    if (bytes + 8 <= kMaxPayload && delta.ops.size() <= kMaxDeltaOps) {
+      news_.add(delta, from);
+    } else {
+      news_.add(ShardAnnounce{delta.shard, delta.head}, from);
+    }
+  }
+}
+
+void Gossip::on_delta(const NodeUid& from, const Endpoint& at, ShardDelta&& delta, TimePoint now) {
+  std::vector<ShardDelta> restamp;
+  const auto applied = shards_.apply(delta, restamp);
+  switch (applied) {
+    case ShardStore::Applied::applied:
+      spread({std::move(delta)}, from);
+      break;
+    case ShardStore::Applied::needs_more: {
+      const auto* mine = shards_.find(delta.shard);
+      Want want;
+      want.shards.push_back({delta.shard, mine == nullptr ? 0 : mine->head.content});
+      out_.send(at, want);
+      break;
+    }
+    case ShardStore::Applied::invalid:
+      ++stats_.invalid_deltas;
+      break;
+    case ShardStore::Applied::unproven:
+      anti_entropy_.distrust(at, now);
+      break;
+    case ShardStore::Applied::stale:
+    case ShardStore::Applied::full:
+      break;
+  }
+  spread(restamp, options_.self);
+}
+
+void Gossip::on_announce(const Endpoint& at, const ShardAnnounce& announce, TimePoint now) {
+  const auto* mine = shards_.find(announce.shard);
+  const ShardHead head = mine == nullptr ? ShardHead{} : mine->head;
+  if (announce.head <= head) return;
+  if (announce.head.content == head.content || announce.head.content == 0) {
+    // The same content under a new name, or none, needs no transfer.
+    const std::uint64_t base = announce.head.content == 0 ? 0 : head.content;
+    on_delta(options_.self, at, {announce.shard, announce.head, base, {}}, now);
+    return;
+  }
+  if (!shards_.believes(announce.shard, announce.head)) return anti_entropy_.distrust(at, now);
+  transfers_.request(at, announce.shard);
+}
+
+void Gossip::on_stream_opened(StreamId stream, TimePoint now, Effects& fx) {
+  enter(now);
+  transfers_.on_opened(stream, !left_, now, fx);
+}
+
+void Gossip::on_stream_writable(StreamId stream, TimePoint now, Effects& fx) {
+  enter(now);
+  transfers_.on_writable(stream, now, fx);
+}
+
+void Gossip::on_stream_data(StreamId stream, std::span<const std::byte> chunk, TimePoint now,
+                            Effects& fx) {
+  enter(now);
+  const auto download = transfers_.on_data(stream, chunk, now, fx);
+  if (!download) return;
+  if (download->unsigned_from) anti_entropy_.distrust(*download->unsigned_from, now);
+  // A few are news to others; all of them are a full transfer, which they had before us.
+  if (download->updated.size() <= 256) {
+    for (const ShardAnnounce& announce : download->updated) news_.add(announce, options_.self);
+  }
+  spread(download->restamped, options_.self);
+  finish(now, fx);
+}
+
+void Gossip::on_stream_closed(StreamId stream, TimePoint now) {
+  // Busy, gone or garbled. The root hashes still differ, and the next answer to a digest names
+  // what is missing, from whoever gives it.
+  if (transfers_.on_closed(stream, now)) {
+    anti_entropy_.allow_digest_at(now + ShardTransfers::kRetryDelay);
   }
 }
 

@@ -17,10 +17,11 @@
 //   verdict falls.
 // - `News` spreads what is new to random neighbours at once, to more of them where datagrams are
 //   lost.
-// - Digests repair what got lost: nodes compare hashes of all they know, and send each other what
-//   differs.
+// - `Joiner` contacts the seeds and dead members.
+// - `AntiEntropy` repairs what got lost: nodes compare hashes of all they know, and send each other
+//   what differs.
 // - `ShardStore` holds the records in shards. One node writes a shard, under a term; a higher term
-//   takes it over. `Sync` moves whole shards over TCP to a node that joins, in pieces.
+//   takes it over. `ShardTransfers` moves whole shards over TCP to a node that joins, in pieces.
 // - `Notary`, if publishers are listed, signs the heads of shards and refuses others'.
 // - `Asker` and `Answerer` carry what somebody wants to know of every node now: see asker.hpp.
 //
@@ -43,12 +44,15 @@
 #include <span>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "base/rng.hpp"
 #include "gossip/core/answerer.hpp"
+#include "gossip/core/anti_entropy.hpp"
 #include "gossip/core/asker.hpp"
+#include "gossip/core/duplicate_id_detector.hpp"
+#include "gossip/core/effects.hpp"
+#include "gossip/core/joiner.hpp"
 #include "gossip/core/jury.hpp"
 #include "gossip/core/link.hpp"
 #include "gossip/core/member_table.hpp"
@@ -58,13 +62,11 @@
 #include "gossip/core/options.hpp"
 #include "gossip/core/outbox.hpp"
 #include "gossip/core/shard_store.hpp"
-#include "gossip/core/sync.hpp"
+#include "gossip/core/shard_transfers.hpp"
 
 namespace muster::gossip {
 
 inline constexpr std::size_t kMaxInquiries = 64;
-inline constexpr std::size_t kMaxSyncServers = 8;
-inline constexpr std::size_t kMaxWantedShards = kMaxShards;
 
 struct GossipOptions {
   NodeUid self;
@@ -75,64 +77,6 @@ struct GossipOptions {
   std::vector<Endpoint> seeds;
   Timing timing;
   const Notary* notary = nullptr;  // see ShardStore; outlives the Gossip
-};
-
-/// A member became known, or its status, epoch or profile changed.
-struct MemberChange {
-  std::optional<MemberHead> before;
-  MemberRecord after;
-};
-
-using StreamId = std::uint64_t;
-struct StreamOpen {
-  StreamId stream;
-  Endpoint to;
-};
-/// The shell calls on_stream_writable when it wants the next.
-struct StreamSend {
-  StreamId stream;
-  std::vector<std::byte> bytes;
-};
-struct StreamClose {
-  StreamId stream;
-};
-using StreamAction = std::variant<StreamOpen, StreamSend, StreamClose>;
-
-/// Everything a step wants done outside. Nothing has happened until the shell does it.
-struct Effects {
-  std::vector<Datagram> datagrams;
-  std::vector<HostProbe> host_probes;
-  std::vector<NodeUid> forgotten;  // members; before those of `members` became known
-  std::vector<MemberChange> members;
-  std::vector<RecordWrite> records;  // replicated content that others changed, in order
-  std::vector<StreamAction> streams;
-  /// To be kept on disk before the next start. kLastNumber: this id is used up, and nobody believes
-  /// this node any more; the next start needs a new id.
-  std::optional<std::uint32_t> epoch;
-  bool superseded = false;                       // another publishes under a higher term: stop
-  std::vector<std::string> lost_shards;          // of own(): another writes them now
-  std::vector<std::chrono::nanoseconds> echoes;  // round trips to subjects
-  /// How long this node and all it heard had not held the same, once they did again.
-  std::vector<std::chrono::nanoseconds> repaired;
-  std::vector<Answerer::Question> questions;  // others': to be given to Gossip::answer()
-  std::vector<Asker::Outcome> outcomes;       // of Gossip::ask_others()
-};
-
-struct GossipStats {
-  std::uint64_t alerts_raised = 0;
-  std::uint64_t alerts_heard = 0;
-  std::uint64_t verdicts = 0;  // reached by this node's own count
-  std::uint64_t hearsay = 0;   // verdicts of others that had to be asked about
-  std::uint64_t refutations = 0;
-  std::uint64_t late = 0;  // times this node found itself to have been away
-  std::uint64_t digests = 0;
-  std::uint64_t syncs = 0;
-  std::uint64_t sync_bytes = 0;
-  std::uint64_t malformed = 0;
-  std::uint64_t unknown_kind = 0;
-  std::uint64_t invalid_deltas = 0;
-  std::uint64_t unproven = 0;       // times somebody told of what no listed key has signed
-  std::uint64_t duplicate_ids = 0;  // another process spoke as this node
 };
 
 /// One node of the cluster: membership, failure detection and replicated shards.
@@ -201,13 +145,13 @@ class Gossip {
   /// Where another process that uses our node id was last heard of; told once.
   std::optional<Endpoint> take_twin() { return std::exchange(twin_, std::nullopt); }
   /// Who told this node of shards that no listed key has signed, since the last call.
-  std::set<Endpoint> take_unproven() { return std::exchange(unproven_, {}); }
+  std::set<Endpoint> take_unproven() { return anti_entropy_.take_distrusted(); }
   bool isolated(TimePoint now) const { return monitor_.isolated(now); }
   bool joined() const noexcept { return table_.alive() > 1; }
   /// Since a heartbeat last showed that another node holds exactly what this one does: of all
   /// members and shards. 0 while it is alone.
   std::chrono::nanoseconds state_age(TimePoint now) const noexcept {
-    return joined() ? now - agreed_at_ : std::chrono::nanoseconds{0};
+    return joined() ? now - anti_entropy_.consistent_at() : std::chrono::nanoseconds{0};
   }
 
  private:
@@ -217,24 +161,7 @@ class Gossip {
     TimePoint until{};
     bool probed_twice = false;
   };
-  /// Another process with this node's id.
-  struct Clone {
-    unsigned met = 0;
-    TimePoint last{};
-  };
-  struct Server {
-    SyncServer session;
-    TimePoint used{};
-  };
-  struct Client {
-    StreamId stream = 0;
-    Endpoint peer;
-    SyncClient session;
-    std::vector<std::vector<std::byte>> requests;  // not sent yet
-    TimePoint used{};
-  };
 
-  // gossip.cpp
   void enter(TimePoint now);
   void set_clock(TimePoint now);
   void finish(TimePoint now, Effects&);
@@ -242,7 +169,6 @@ class Gossip {
   void on_items(const NodeUid& from, const Endpoint& at, Items&&, TimePoint now, Effects&);
   void on_item(const NodeUid& from, const Endpoint& at, Item&&, TimePoint now, Effects&);
 
-  // gossip_members.cpp
   void learn(const MemberHead&, const ProfilePtr&, const NodeUid& from, TimePoint now, Effects&);
   void accept(const MemberHead&, const ProfilePtr&, const NodeUid& from, TimePoint now, Effects&);
   void about_self(const MemberHead&, const ProfilePtr&, TimePoint now, Effects&);
@@ -259,34 +185,13 @@ class Gossip {
   void settle_inquiries(TimePoint now, Effects&);
   void raise_alerts(const std::vector<Alert>&, TimePoint now, Effects&);
 
-  // gossip_repair.cpp
   void on_join(const NodeUid& from, const Endpoint& at, const Join&, TimePoint now, Effects&);
-  void on_heartbeat(const NodeUid& from, const Endpoint& at, const Heartbeat&, TimePoint now,
-                    Effects&);
-  void on_digest(const Endpoint& at, const Digest&, TimePoint now);
   void on_entries(const NodeUid& from, const Endpoint& at, const Entries&, TimePoint now, Effects&);
-  void on_want(const Endpoint& at, const Want&);
-  void send_entries(const Endpoint& at, const std::vector<MemberHead>&);
-  void send_shard_entries(const Endpoint& at, const Digest&);
-  void send_records(const Endpoint& at, const std::vector<NodeUid>&);
-  void knock(TimePoint now);
-  void knock_at_dead(TimePoint now);
-  void knock_at_seeds(std::size_t count);
-  void shuffle_seeds();
-  void ask_digest(const Endpoint& at, TimePoint now);
 
-  // gossip_shards.cpp
   void restamp(TimePoint now);
   void spread(const std::vector<ShardDelta>&, const NodeUid& from);
   void on_delta(const NodeUid& from, const Endpoint& at, ShardDelta&&, TimePoint now);
   void on_announce(const Endpoint& at, const ShardAnnounce&, TimePoint now);
-  void give_shard(const Endpoint& at, const std::string& shard, std::uint64_t content);
-  void refuse_unproven(const Endpoint& at, TimePoint now);
-  void pull(const Endpoint& at, const std::string& shard);
-  void start_sync(TimePoint now, Effects&);
-  void end_sync(bool close, TimePoint now, Effects&);
-  void serve(StreamId, Server&, TimePoint now, Effects&);
-  void expire_streams(TimePoint now, Effects&);
 
   GossipOptions options_;
   Rng rng_;
@@ -314,38 +219,19 @@ class Gossip {
   unsigned stall_flaps_ = 0;  // the flaps that followed a stall of this process
   TimePoint last_flap_{};
   std::optional<Endpoint> yielded_to_;
-  bool used_up_ = false;                   // see Effects::epoch
-  std::map<std::uint64_t, Clone> clones_;  // by Profile::instance
+  bool used_up_ = false;  // see Effects::epoch
   std::optional<Endpoint> twin_;
   TimePoint born_;
 
   std::map<NodeUid, Inquiry> inquiries_;
   std::map<NodeUid, TimePoint> told_;  // who spoke and is not alive here, and when it was answered
 
-  TimePoint next_knock_{};
-  Duration knock_gap_{200};
-  TimePoint next_seed_knock_{};
-  TimePoint next_heal_{};
-  std::vector<Endpoint> seed_order_;
-  std::size_t seed_turn_ = 0;      // whose turn it is in it
-  std::size_t seeds_untried_ = 0;  // of this order
-  TimePoint next_digest_{};
-  Duration digest_gap_{};
-  std::uint32_t foreign_root_ = 0;
-  TimePoint foreign_root_since_{};
-  TimePoint agreed_at_{};
-  bool disagreed_ = false;  // with somebody, since then
-
   TimePoint next_restamp_{};
-  bool want_all_ = false;
-  std::map<std::string, Endpoint> wanted_;  // shards to pull, and from whom
-  std::optional<Endpoint> pull_from_;
-  TimePoint next_pull_{};
-  std::set<Endpoint> unproven_;            // for the log
-  std::map<Endpoint, TimePoint> doubted_;  // for a while they are not asked what they hold
-  std::optional<Client> client_;
-  std::map<StreamId, Server> servers_;
-  StreamId next_stream_ = 1;
+
+  DuplicateIdDetector duplicates_;
+  Joiner joiner_;
+  AntiEntropy anti_entropy_;
+  ShardTransfers transfers_{shards_, stats_};
 };
 
 }  // namespace muster::gossip

@@ -1,12 +1,17 @@
 #include "gossip/io/node.hpp"
 
 #include <algorithm>
+#include <array>
 #include <ctime>
 #include <utility>
 
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/redirect_error.hpp>
+#include <boost/asio/use_awaitable.hpp>
 #include <boost/system/errc.hpp>
 #include <prometheus/registry.h>
 
+#include "base/io/async.hpp"
 #include "gossip/io/node_impl.hpp"
 
 namespace muster::gossip {
@@ -18,11 +23,7 @@ using asio::ip::udp;
 namespace {
 
 constexpr int kReceiveBuffer = 4 * 1024 * 1024;  // the default holds 256 small datagrams
-constexpr std::size_t kMaxSaid = 256;
-constexpr Duration kSayAgain{60'000};
 constexpr Duration kAgrees{1'000};  // with somebody, by a heartbeat: ten have come since
-// Refusals in that time. Who sends noise from forged addresses writes no more into the log.
-constexpr std::size_t kMaxNamed = 20;
 
 Member to_member(const MemberRecord& record) {
   Member member;
@@ -56,22 +57,31 @@ std::chrono::nanoseconds cpu_time() {
   return std::chrono::seconds{spent.tv_sec} + std::chrono::nanoseconds{spent.tv_nsec};
 }
 
-std::string explain(Drop reason) {
-  switch (reason) {
-    case Drop::wrong_key:
-      return "wrong key; check gossip.key_file on both nodes";
-    case Drop::wrong_cluster:
-      return "the cluster names differ; check gossip.cluster on both nodes";
-    case Drop::wrong_version:
-      return "the nodes have no protocol version in common; upgrade the older node";
-    case Drop::full:
-      return "the member limit is reached";
-    case Drop::malformed:
-    case Drop::replayed:
-    case Drop::stranger:
-      break;
+constexpr std::size_t kDrainAtOnce = 8192;  // 4 MB of small datagrams, with their overhead
+constexpr std::size_t kBeatBetween = 64;    // datagrams
+constexpr std::size_t kMaxStreams = 32;
+constexpr Duration kHostProbe{110};  // within the verify burst
+constexpr Duration kMetrics{1'000};
+constexpr Duration kAcceptPause{100};  // when descriptors ran out: until some are closed
+
+/// What a socket at `[::]` hears by IPv4 is of the IPv4 address that others know.
+template <class AsioEndpoint>
+std::optional<Endpoint> from_asio(const AsioEndpoint& from) {
+  const auto port = Port::from(from.port());
+  if (!port) return std::nullopt;
+  if (from.address().is_v6() && from.address().to_v6().is_v4_mapped()) {
+    const auto v4 = asio::ip::make_address_v4(asio::ip::v4_mapped, from.address().to_v6());
+    return Endpoint{IpAddress{v4.to_bytes()}, *port};
   }
-  return std::string{to_string(reason)};
+  if (from.address().is_v4()) return Endpoint{IpAddress{from.address().to_v4().to_bytes()}, *port};
+  return Endpoint{IpAddress{from.address().to_v6().to_bytes()}, *port};
+}
+
+asio::awaitable<Result<Done>> connect_once(tcp::socket& socket, tcp::endpoint to) {
+  ErrorCode error;
+  co_await socket.async_connect(to, asio::redirect_error(asio::use_awaitable, error));
+  if (error) co_return error;
+  co_return Done{};
 }
 
 }  // namespace
@@ -115,8 +125,8 @@ void Node::Impl::bind_further() {
   for (const Endpoint& where : options_.listen_also) {
     const auto bound = bind(where);
     if (bound) continue;
-    report("cannot listen on " + to_string(where) + ": " + bound.error().message() +
-           "; nodes that use only this address cannot reach this node");
+    problems_.report("cannot listen on " + to_string(where) + ": " + bound.error().message() +
+                     "; nodes that use only this address cannot reach this node");
     std::erase(options_.advertised, where);
   }
 }
@@ -124,12 +134,11 @@ void Node::Impl::bind_further() {
 Result<Done> Node::Impl::open() {
   const auto invalid = make_error_code(boost::system::errc::invalid_argument);
   const auto uid = NodeUid::parse(options_.id.str());
-  auto names = parse_names(options_.join_names);
+  auto names = SeedResolver::parse(options_.join_names);
   if (!uid || !names || options_.keys.size() > kMaxKeys ||
       options_.cluster.size() > kMaxClusterName) {
     return invalid;
   }
-  names_ = std::move(*names);
   const bool beyond = !options_.listen.address.is_loopback() || !options_.listen_also.empty();
   if (options_.keys.empty() && !options_.insecure && beyond) {
     return make_error_code(boost::system::errc::permission_denied);
@@ -150,8 +159,12 @@ Result<Done> Node::Impl::open() {
   if (!options_.keys.empty()) {
     keyed_ = std::make_unique<SodiumSealer>(std::exchange(options_.keys, {}));
   }
-  resolver_ =
-      std::make_unique<Resolver>(context_.get_executor(), Resolver::Options{options_.name_servers});
+  seed_resolver_.emplace(
+      context_.get_executor(), Resolver::Options{options_.name_servers}, std::move(*names),
+      SeedResolver::Callbacks{
+          .on_resolved = [this] { give_seeds(); },
+          .on_error = [this](std::string error) { problems_.report(std::move(error)); },
+          .is_joined = [this] { return core_->joined(); }});
   GossipOptions core;
   core.self = *uid;
   core.epoch = options_.epoch;
@@ -172,7 +185,7 @@ void Node::Impl::run() {
     wait_readable(*listener);
     accept_next(*listener);
   }
-  tasks_.spawn(look_up());
+  tasks_.spawn(seed_resolver_->run());
   arm();
   context_.run();
 }
@@ -193,7 +206,7 @@ void Node::Impl::stop() {
     timer_.cancel();
     for (auto& [id, connection] : connections_) connection->stream.close();
     tasks_.stop();
-    resolver_.reset();
+    seed_resolver_->stop();
   });
   thread_.join();
 }
@@ -253,7 +266,7 @@ void Node::Impl::tell_members(std::vector<MemberChange> changes) {
 
 void Node::Impl::tell_records(std::vector<RecordWrite> records) {
   if (!callbacks_.on_records) return;
-  if (holding_back_) {
+  if (work_.has_undelivered_snapshot()) {
     held_back_.insert(held_back_.end(), std::make_move_iterator(records.begin()),
                       std::make_move_iterator(records.end()));
     return;
@@ -284,60 +297,17 @@ void Node::Impl::forget(const std::vector<NodeUid>& forgotten) {
   listed_.reset();
 }
 
-void Node::Impl::report(std::string problem) {
-  const TimePoint now = Clock::now();
-  if (said_.size() >= kMaxSaid) said_.clear();
-  auto& last = said_[problem];
-  if (last != TimePoint{} && now - last < kSayAgain) return;
-  last = now;
+void Node::Impl::tell_snapshot(WorkQueue::SnapshotHandler done, std::vector<RecordWrite> all) {
+  asio::post(control_,
+             [done = std::move(done), all = std::move(all)]() mutable { done(std::move(all)); });
+  tell_records(std::exchange(held_back_, {}));
+}
+
+void Node::Impl::tell_problem(std::string problem) {
   if (!callbacks_.on_problem) return;
   asio::post(control_, [call = callbacks_.on_problem, problem = std::move(problem)]() mutable {
     call(std::move(problem));
   });
-}
-
-void Node::Impl::report(const Link::Refusal& refusal) {
-  const TimePoint now = Clock::now();
-  if (now - named_since_ >= kSayAgain) {
-    named_since_ = now;
-    named_.clear();
-  }
-  // Without the port: noise comes from ever new ones.
-  const std::string who = refusal.from.address.to_string();
-  const std::string why = explain(refusal.reason);
-  std::string problem =
-      refusal.by_peer ? who + " rejected this node: " + why : "rejected " + who + ": " + why;
-  if (named_.contains(problem)) return;
-  if (named_.size() >= kMaxNamed) {
-    return report(
-        "rejected more peers than can be logged; see muster_gossip_datagrams_dropped_total");
-  }
-  named_.insert(problem);
-  report(std::move(problem));
-}
-
-void Node::Impl::report_refusals() {
-  for (const auto& refusal : core_->link().take_refusals()) report(refusal);
-  for (const Endpoint& from : core_->take_unproven()) {
-    const std::string refused = "rejected cluster state from " + to_string(from) + ": ";
-    report(options_.notary != nullptr
-               ? refused +
-                     "it is not signed by a key in gossip.publishers. The sender does not have "
-                     "that setting, runs an earlier release or is compromised; see docs/gossip.md"
-               : refused +
-                     "its timestamp is more than a century ahead of this node's clock. The sender "
-                     "may be compromised; see docs/threat-model.md");
-  }
-  // Said again and again by who has yielded, and by who has not as often as the other one speaks.
-  if (const auto twin = core_->take_twin()) twin_ = to_string(*twin);
-  if (core_->conflicted()) {
-    report("this node left the cluster: the node at " + to_string(*core_->yielded_to()) +
-           " has the same node ID, " + options_.id.str());
-  } else if (core_->stats().duplicate_ids > reported_twins_) {
-    reported_twins_ = core_->stats().duplicate_ids;
-    report("rejected the node at " + twin_ + ": it has the same node ID as this node, " +
-           options_.id.str());
-  }
 }
 
 void Node::Impl::take_stats(TimePoint now) {
@@ -346,7 +316,7 @@ void Node::Impl::take_stats(TimePoint now) {
   stats.members_known = core_->members().entries().size();
   stats.shards = core_->shards().shards().size();
   stats.records = core_->shards().records();
-  stats.pending_writes = pending_writes_;
+  stats.pending_writes = work_.pending_writes();
   stats.isolated = core_->isolated(now);
   const GossipStats& did = core_->stats();
   stats.alerts_raised = did.alerts_raised;
@@ -361,9 +331,9 @@ void Node::Impl::take_stats(TimePoint now) {
     stats.refused.emplace(to_string(kind), core_->link().drops(kind));
   }
   stats.state_age = core_->state_age(now);
-  if (stats.state_age < kAgrees) sync_problem_.clear();  // it came another way
-  stats.sync_problem = sync_problem_;
-  metrics_.update(*core_, stats, refused_writes_);
+  if (stats.state_age < kAgrees) problems_.clear_sync_problem();  // it came another way
+  stats.sync_problem = problems_.sync_problem();
+  metrics_.update(*core_, stats, work_.rejected_writes());
   const std::scoped_lock lock{mutex_};
   stats_ = std::move(stats);
 }
@@ -413,7 +383,8 @@ void Node::Impl::set_metadata(std::map<std::string, std::string> metadata) {
     auto changed = options_;
     changed.metadata = std::move(metadata);
     auto profile = profile_of(changed);
-    if (!profile) return report("cannot update the node metadata: it exceeds the size limit");
+    if (!profile)
+      return problems_.report("cannot update the node metadata: it exceeds the size limit");
     options_.metadata = std::move(changed.metadata);
     core.set_profile(std::move(*profile), Clock::now(), fx);
     remember({core.self(), core.members().find(core.self().uid)->profile});
@@ -485,6 +456,319 @@ void Node::set_metadata(std::map<std::string, std::string> metadata) {
 }
 bool Node::set_keys(std::vector<Key> keys) {
   return impl_->set_keys(std::move(keys));
+}
+
+// ---- sockets, streams and the timer ------------------------------------------------------------
+
+void Node::Impl::wait_readable(Listener& listener) {
+  listener.udp.async_wait(udp::socket::wait_read, [this, &listener](ErrorCode error) {
+    if (error || stopping_) return;
+    const Step step{*this};
+    drain();
+    wait_readable(listener);
+  });
+}
+
+/// Where none is of that family, the first: at [::] it may take both.
+udp::socket& Node::Impl::socket_to(const Endpoint& to) {
+  const auto same = std::find_if(listeners_.begin(), listeners_.end(), [&](const auto& listener) {
+    return listener->family == to.address.family();
+  });
+  return same == listeners_.end() ? listeners_.front()->udp : (*same)->udp;
+}
+
+// Heartbeats need no drained sockets, only judgements do.
+void Node::Impl::beat() {
+  const TimePoint now = Clock::now();
+  const TimePoint due = core_->monitor().next_heartbeat();
+  if (now < due) return;
+  counted_.worst_lateness = std::max<std::chrono::nanoseconds>(counted_.worst_lateness, now - due);
+  Effects fx;
+  core_->beat(now, fx);
+  perform(fx);
+}
+
+void Node::Impl::drain() {
+  Effects fx;
+  for (const auto& listener : listeners_) drain(*listener, fx);
+  perform(fx);
+}
+
+void Node::Impl::drain(Listener& listener, Effects& fx) {
+  std::array<std::byte, kMaxDatagram + 1> buffer;
+  for (std::size_t i = 0; i < kDrainAtOnce; ++i) {
+    udp::endpoint from;
+    ErrorCode error;
+    const std::size_t size = listener.udp.receive_from(asio::buffer(buffer), from, 0, error);
+    if (error == asio::error::would_block || error == asio::error::try_again) break;
+    if (error) continue;  // an ICMP error for something sent before
+    ++counted_.packets_received;
+    counted_.bytes_received += size;
+    const auto endpoint = from_asio(from);
+    if (!endpoint) continue;
+    core_->on_datagram(*endpoint, std::span{buffer}.first(size), Clock::now(), fx);
+    if (i % kBeatBetween == kBeatBetween - 1) beat();
+  }
+}
+
+void Node::Impl::arm() {
+  const TimePoint due = core_->next_deadline();
+  if (due == armed_ || stopping_) return;
+  armed_ = due;
+  timer_.expires_at(due);
+  timer_.async_wait([this](ErrorCode error) {
+    if (error || stopping_) return;
+    armed_ = TimePoint::max();
+    on_timer();
+  });
+}
+
+void Node::Impl::on_timer() {
+  const Step step{*this};
+  beat();
+  // Then what has come, and last what is late: after a pause everybody would look silent.
+  drain();
+  Effects fx;
+  const TimePoint now = Clock::now();
+  if (core_->next_deadline() <= now) core_->on_timer(now, fx);
+  if (now >= next_metrics_) {
+    next_metrics_ = now + kMetrics;
+    problems_.report_rejections(*core_);
+    take_stats(now);
+  }
+  perform(fx);
+}
+
+void Node::Impl::act(const StreamAction& action) {
+  if (stopping_) return;
+  if (const auto* open = std::get_if<StreamOpen>(&action)) {
+    tasks_.spawn(run_client(open->stream, open->to));
+  } else if (const auto* send = std::get_if<StreamSend>(&action)) {
+    const auto found = connections_.find(send->stream);
+    if (found != connections_.end()) found->second->out.push_back(send->bytes);
+  } else if (const auto* close = std::get_if<StreamClose>(&action)) {
+    const auto found = connections_.find(close->stream);
+    if (found == connections_.end()) return;
+    found->second->closing = true;
+    found->second->stream.close();
+  }
+}
+
+asio::awaitable<void> Node::Impl::probe_host(NodeUid uid, Endpoint at) {
+  ++probes_;
+  tcp::socket socket{context_};
+  auto operation = connect_once(socket, to_asio<tcp::endpoint>(at));
+  const auto answer = co_await with_timeout(std::move(operation), kHostProbe);
+  --probes_;
+  if (stopping_ || (!answer && answer.error() != asio::error::connection_refused)) co_return;
+  const Step step{*this};
+  Effects fx;
+  core_->on_host_probe(uid, answer.has_value(), Clock::now(), fx);
+  perform(fx);
+}
+
+asio::awaitable<void> Node::Impl::run_client(StreamId id, Endpoint to) {
+  Connection connection{tcp::socket{context_}, sealer()};
+  connections_.emplace(id, &connection);
+  const auto connected = co_await connection.stream.connect(to_asio<tcp::endpoint>(to));
+  if (!stopping_) problems_.record_sync_attempt(to, connected ? ErrorCode{} : connected.error());
+  if (connected) co_await converse(id, connection);
+  connections_.erase(id);
+  core_->on_stream_closed(id, Clock::now());
+}
+
+asio::awaitable<void> Node::Impl::run_server(tcp::socket socket) {
+  const StreamId id = next_incoming_;
+  next_incoming_ += 2;
+  ++incoming_;
+  Connection connection{std::move(socket), sealer()};
+  connections_.emplace(id, &connection);
+  const auto accepted = co_await connection.stream.accept();
+  if (accepted) co_await converse(id, connection);
+  connections_.erase(id);
+  --incoming_;
+  core_->on_stream_closed(id, Clock::now());
+}
+
+asio::awaitable<void> Node::Impl::converse(StreamId id, Connection& connection) {
+  const bool server = id % 2 == 0;
+  Effects fx;
+  // A peer is not believed before its first frame, which echoes what we have just drawn.
+  if (!server) {
+    core_->on_stream_opened(id, Clock::now(), fx);
+    perform(fx);
+    connection.believed = true;
+  }
+  while (!connection.closing && !stopping_) {
+    if (!connection.out.empty()) {
+      auto frame = std::move(connection.out.front());
+      connection.out.pop_front();
+      const auto written = co_await connection.stream.write(std::move(frame));
+      if (!written) break;
+      const Step step{*this};
+      core_->on_stream_writable(id, Clock::now(), fx);
+      perform(fx);
+      continue;
+    }
+    auto frame = co_await connection.stream.read();
+    if (!frame) break;
+    if (!connection.believed) {
+      core_->on_stream_opened(id, Clock::now(), fx);
+      connection.believed = true;
+    }
+    const Step step{*this};
+    core_->on_stream_data(id, *frame, Clock::now(), fx);
+    perform(fx);
+  }
+  connection.stream.close();
+}
+
+/// Anybody can connect and say nothing. Whoever is new goes before the oldest that has not proven
+/// itself, as a member does that within milliseconds.
+bool Node::Impl::make_room() {
+  if (incoming_ < kMaxStreams) return true;
+  if (incoming_ >= 2 * kMaxStreams) return false;  // the closed ones have yet to end
+  const auto oldest = std::find_if(connections_.begin(), connections_.end(), [](const auto& entry) {
+    const bool from_outside = entry.first % 2 == 0;
+    return from_outside && !entry.second->believed && !entry.second->closing;
+  });
+  if (oldest == connections_.end()) return false;
+  oldest->second->closing = true;
+  oldest->second->stream.close();
+  return true;
+}
+
+void Node::Impl::accept_next(Listener& listener) {
+  listener.acceptor.async_accept([this, &listener](ErrorCode error, tcp::socket socket) {
+    if (stopping_ || error == asio::error::operation_aborted) return;
+    if (error) {
+      listener.accept_timer.expires_after(kAcceptPause);
+      listener.accept_timer.async_wait([this, &listener](ErrorCode cancelled) {
+        if (!cancelled && !stopping_) accept_next(listener);
+      });
+      return;
+    }
+    if (make_room()) tasks_.spawn(run_server(std::move(socket)));
+    accept_next(listener);
+  });
+}
+
+// ---- writes, snapshots, queries and seeds ------------------------------------------------------
+
+void Node::Impl::publish(std::vector<RecordWrite> writes) {
+  if (writes.empty()) return;
+  const std::size_t count = writes.size();
+  if (!work_.try_reserve(count)) {
+    asio::post(context_, [this, count] {
+      problems_.report(std::to_string(count) +
+                       " records could not be published: the write queue is full");
+    });
+    return;
+  }
+  enqueue(WorkQueue::Publish{std::move(writes)});
+}
+
+void Node::Impl::offer(std::string prefix, std::vector<RecordWrite> writes) {
+  post([prefix = std::move(prefix), writes = std::move(writes)](Gossip& core, Effects& fx) mutable {
+    core.offer(prefix, std::move(writes), Clock::now(), fx);
+  });
+}
+
+void Node::Impl::begin_publishing(std::vector<std::string> prefixes) {
+  enqueue(WorkQueue::BeginPublishing{std::move(prefixes)});
+}
+
+void Node::Impl::stop_publishing() {
+  enqueue(WorkQueue::StopPublishing{});
+}
+
+void Node::Impl::own(std::string shard) {
+  enqueue(WorkQueue::SetOwnership{std::move(shard), true});
+}
+
+void Node::Impl::disown(std::string shard) {
+  enqueue(WorkQueue::SetOwnership{std::move(shard), false});
+}
+
+void Node::Impl::snapshot(std::function<void(std::vector<RecordWrite>)> done) {
+  enqueue(WorkQueue::Snapshot{std::move(done)});
+}
+
+void Node::Impl::ask(std::vector<NodeId> whom, Asker::Question question, Told done) {
+  post([this, whom = std::move(whom), question = std::move(question), done = std::move(done)](
+           Gossip& core, Effects& fx) mutable {
+    std::vector<NodeUid> uids;
+    for (const NodeId& id : whom) {
+      if (const auto uid = NodeUid::parse(id.str())) uids.push_back(*uid);
+    }
+    const auto number = core.ask_others(std::move(question), uids, Clock::now(), fx);
+    if (!number) return asio::post(control_, [done = std::move(done)] { done({}); });
+    asked_.emplace(*number, std::move(done));
+  });
+}
+
+void Node::Impl::tell_outcome(Asker::Outcome outcome) {
+  auto asked = asked_.extract(outcome.number);
+  if (asked.empty()) return;
+  asio::post(control_, [done = std::move(asked.mapped()), answers = std::move(outcome.answers)] {
+    std::vector<NodeReply> replies;
+    for (const NodeAnswer& answer : answers) {
+      replies.push_back({answer.node.id(), answer.heard, answer.text});
+    }
+    done(std::move(replies));
+  });
+}
+
+void Node::Impl::pass_on(Answerer::Question question) {
+  auto answer = [this, from = question.from,
+                 number = question.number](std::optional<std::string> text) {
+    post([=, text = std::move(text)](Gossip& core, Effects& fx) mutable {
+      core.answer(from, number, std::move(text), Clock::now(), fx);
+    });
+  };
+  if (!callbacks_.on_question) return answer(std::nullopt);
+  asio::post(control_, [call = callbacks_.on_question, text = std::move(question.text),
+                        answer = std::move(answer)]() mutable { call(std::move(text), answer); });
+}
+
+void Node::Impl::enqueue(WorkQueue::Work work) {
+  asio::post(context_, [this, work = std::move(work)]() mutable {
+    if (stopping_) return;
+    const bool idle = work_.empty();
+    work_.push(std::move(work));
+    if (idle) pump();
+  });
+}
+
+void Node::Impl::pump() {
+  if (stopping_ || work_.empty()) return;
+  const Step step{*this};
+  work_.run_slice(*core_);
+  if (!work_.empty()) asio::post(context_, [this] { pump(); });
+}
+
+void Node::Impl::set_join(std::vector<Endpoint> join) {
+  post([this, join = std::move(join)](Gossip&, Effects&) mutable {
+    options_.join = std::move(join);
+    give_seeds();
+  });
+}
+
+bool Node::Impl::set_join_names(std::vector<std::string> texts) {
+  auto names = SeedResolver::parse(texts);
+  if (!names) return false;
+  post([this, names = std::move(*names)](Gossip&, Effects&) mutable {
+    seed_resolver_->set_names(std::move(names));
+  });
+  return true;
+}
+
+void Node::Impl::give_seeds() {
+  std::vector<Endpoint> seeds = options_.join;
+  const std::vector<Endpoint> resolved = seed_resolver_->endpoints();
+  seeds.insert(seeds.end(), resolved.begin(), resolved.end());
+  core_->set_seeds(std::move(seeds), Clock::now());
+  arm();
 }
 
 }  // namespace muster::gossip

@@ -1,14 +1,11 @@
 #pragma once
 
 // Only for the node's own sources: Asio is heavy.
-#include <atomic>
 #include <deque>
 #include <map>
 #include <mutex>
-#include <set>
 #include <thread>
 #include <utility>
-#include <variant>
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
@@ -17,13 +14,15 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 
-#include "base/io/resolver.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/to_asio.hpp"
 #include "gossip/core/gossip.hpp"
 #include "gossip/io/node.hpp"
 #include "gossip/io/node_metrics.hpp"
+#include "gossip/io/problem_reporter.hpp"
+#include "gossip/io/seed_resolver.hpp"
 #include "gossip/io/stream.hpp"
+#include "gossip/io/work_queue.hpp"
 
 namespace muster::gossip {
 
@@ -78,37 +77,6 @@ class Node::Impl {
     boost::asio::steady_timer accept_timer;
     Family family = Family::v4;
   };
-  struct JoinName {
-    std::string host;
-    Port port;
-    friend auto operator<=>(const JoinName&, const JoinName&) = default;
-  };
-  /// What takes long, in slices, in the order it was asked for.
-  struct Publish {
-    std::vector<RecordWrite> writes;
-    std::size_t next = 0;
-    // One delta per shard, not one per record: a caller's order may be any.
-    std::map<std::string, std::vector<RecordWrite>> by_shard;
-  };
-  struct Begin {
-    std::vector<std::string> prefixes;
-  };
-  struct End {};
-  struct Own {
-    std::string shard;
-    bool begins = false;
-  };
-  struct Copy {
-    struct Part {
-      ShardHead head;
-      std::vector<RecordWrite> records;
-    };
-    std::function<void(std::vector<RecordWrite>)> done;
-    std::map<std::string, Part> parts;
-    bool whole = false;  // the parts are of one moment; what changes since then is held back
-    std::vector<RecordWrite> all;
-  };
-  using Work = std::variant<Publish, Begin, Own, End, Copy>;
   /// Measures what happens between two returns to the event loop, in CPU time: what another
   /// process took away is not this thread's doing.
   class Step {
@@ -134,7 +102,6 @@ class Node::Impl {
     });
   }
 
-  // node.cpp
   Result<Done> bind(const Endpoint&);
   void bind_further();
   void run();
@@ -144,14 +111,12 @@ class Node::Impl {
   void tell_records(std::vector<RecordWrite>);
   void pass_on(Answerer::Question);
   void tell_outcome(Asker::Outcome);
-  void report(std::string problem);
-  void report(const Link::Refusal&);
-  void report_refusals();
+  void tell_problem(std::string problem);
+  void tell_snapshot(WorkQueue::SnapshotHandler done, std::vector<RecordWrite> all);
   void remember(const MemberRecord&);
   void forget(const std::vector<NodeUid>&);
   void take_stats(TimePoint now);
 
-  // node_net.cpp
   void wait_readable(Listener&);
   void drain();
   void drain(Listener&, Effects&);
@@ -163,21 +128,13 @@ class Node::Impl {
   bool make_room();
   void act(const StreamAction&);
   boost::asio::awaitable<void> probe_host(NodeUid uid, Endpoint at);
-  void note_sync(const Endpoint& with, ErrorCode);
   boost::asio::awaitable<void> run_client(StreamId id, Endpoint to);
   boost::asio::awaitable<void> run_server(boost::asio::ip::tcp::socket socket);
   boost::asio::awaitable<void> converse(StreamId id, Connection& connection);
 
-  // node_work.cpp
-  static std::optional<std::vector<JoinName>> parse_names(const std::vector<std::string>&);
-  void enqueue(Work work);
+  void enqueue(WorkQueue::Work work);
   void pump();
-  bool work_some(Work&, Effects&);  // true: done
-  bool publish_some(Publish&, Effects&);
-  bool copy_some(Copy&);
-  bool copy_parts(Copy&);
   void give_seeds();
-  boost::asio::awaitable<void> look_up();
 
   NodeOptions options_;
   NodeCallbacks callbacks_;
@@ -186,9 +143,8 @@ class Node::Impl {
   boost::asio::io_context context_{1};
   std::vector<std::unique_ptr<Listener>> listeners_;  // never changes once the thread runs
   boost::asio::steady_timer timer_{context_};
-  boost::asio::steady_timer look_up_timer_{context_};
   TaskGroup tasks_{context_.get_executor()};
-  std::unique_ptr<Resolver> resolver_;
+  std::optional<SeedResolver> seed_resolver_;
   std::unique_ptr<SodiumSealer> keyed_;
   PlainSealer plain_;
   std::unique_ptr<Gossip> core_;
@@ -199,22 +155,14 @@ class Node::Impl {
   StreamId next_incoming_ = 2;
   std::size_t probes_ = 0;
   std::size_t incoming_ = 0;
-  std::deque<Work> work_;  // publishing: kMaxPendingWrites; the rest is as often as it is asked for
   std::map<std::uint32_t, Told> asked_;  // by the question's number
-  bool holding_back_ = false;
-  std::vector<RecordWrite> held_back_;  // of some milliseconds
-  std::atomic<std::size_t> pending_writes_ = 0;
-  std::atomic<std::uint64_t> refused_writes_ = 0;
-  std::vector<JoinName> names_;
-  std::map<JoinName, std::vector<Endpoint>> found_;
-  std::map<std::string, TimePoint> said_;
-  std::set<std::string> named_;  // refusals since named_since_
-  TimePoint named_since_{};
-  std::string twin_;  // where another process speaks as this node
+  std::vector<RecordWrite> held_back_;   // of some milliseconds
+  WorkQueue work_{{[this](Effects& fx) { perform(fx); },
+                   [this](WorkQueue::SnapshotHandler done, std::vector<RecordWrite> all) {
+                     tell_snapshot(std::move(done), std::move(all));
+                   }}};
+  ProblemReporter problems_{options_, [this](std::string text) { tell_problem(std::move(text)); }};
   bool reported_yield_ = false;
-  std::optional<TimePoint> sync_fails_since_;
-  std::string sync_problem_;
-  std::uint64_t reported_twins_ = 0;
   TimePoint next_metrics_{};
   NodeStats counted_;  // what only the shell can count
 

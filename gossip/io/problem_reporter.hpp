@@ -1,0 +1,51 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "base/result.hpp"
+#include "gossip/core/gossip.hpp"
+#include "gossip/io/node.hpp"
+
+namespace muster::gossip {
+
+/// Describes a node's problems for the log, and limits how often each is reported. Use it only on
+/// the gossip thread.
+class ProblemReporter {
+ public:
+  using Sink = std::function<void(std::string)>;
+
+  ProblemReporter(const NodeOptions& options, Sink sink)
+      : options_{options}, sink_{std::move(sink)} {}
+
+  void report(std::string problem);
+  /// Reports the rejected peers and duplicate node IDs that `core` has seen since the last call.
+  void report_rejections(Gossip& core);
+
+  /// Records the result of connecting for a state transfer. If TCP is blocked, a new node sees all
+  /// members but never receives the state.
+  void record_sync_attempt(const Endpoint& peer, ErrorCode error);
+  /// Empty unless state transfers keep failing.
+  const std::string& sync_problem() const noexcept { return sync_problem_; }
+  void clear_sync_problem() noexcept { sync_problem_.clear(); }
+
+ private:
+  void report_rejection(const Link::Refusal&);
+
+  const NodeOptions& options_;
+  Sink sink_;
+  std::map<std::string, TimePoint> last_reported_;
+  std::set<std::string> rejections_;  // reported since rejections_since_
+  TimePoint rejections_since_{};
+  std::string duplicate_endpoint_;  // of another process with this node's ID
+  std::uint64_t reported_duplicates_ = 0;
+  std::optional<TimePoint> sync_failing_since_;
+  std::string sync_problem_;
+};
+
+}  // namespace muster::gossip

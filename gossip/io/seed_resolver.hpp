@@ -1,0 +1,58 @@
+#pragma once
+
+#include <compare>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/steady_timer.hpp>
+
+#include "base/endpoint.hpp"
+#include "base/io/resolver.hpp"
+
+namespace muster::gossip {
+
+/// Keeps resolving the host names of the seeds. If a seed's address changes while this node is
+/// isolated, that is the node's only way back into the cluster.
+class SeedResolver {
+ public:
+  struct HostPort {
+    std::string host;
+    Port port;
+    friend auto operator<=>(const HostPort&, const HostPort&) = default;
+  };
+  struct Callbacks {
+    std::function<void()> on_resolved;  // endpoints() may have changed
+    std::function<void(std::string)> on_error;
+    std::function<bool()> is_joined;
+  };
+
+  /// Parses `HOST:PORT` strings. Returns nothing if one is invalid or there are too many.
+  static std::optional<std::vector<HostPort>> parse(const std::vector<std::string>& texts);
+
+  SeedResolver(const boost::asio::any_io_executor& executor, Resolver::Options options,
+               std::vector<HostPort> names, Callbacks callbacks);
+
+  boost::asio::awaitable<void> run();
+  /// Aborts the lookup in progress. The caller must also cancel run().
+  void stop() { resolver_.reset(); }
+  void set_names(std::vector<HostPort> names);
+  std::vector<Endpoint> endpoints() const;
+
+ private:
+  bool is_stopped() const noexcept { return resolver_ == nullptr; }
+  bool is_configured(const HostPort& name) const;
+
+  std::unique_ptr<Resolver> resolver_;
+  boost::asio::steady_timer timer_;  // cancelled to start a lookup at once
+  std::vector<HostPort> names_;
+  Callbacks callbacks_;
+  std::map<HostPort, std::vector<Endpoint>> resolved_;
+};
+
+}  // namespace muster::gossip
