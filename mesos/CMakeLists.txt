@@ -10,9 +10,11 @@ muster_library(mesos::core
 
 muster_library(mesos::io
   HEADERS io/agent_poller.hpp io/http.hpp io/observer.hpp io/observer_impl.hpp io/observer_metrics.hpp
+    io/master_client.hpp
     io/record_queue.hpp io/redirect.hpp io/zk_detector.hpp
-  SOURCES io/agent_poller.cpp io/observer.cpp io/observer_agents.cpp io/observer_ask.cpp
-    io/observer_metrics.cpp io/observer_stream.cpp io/redirect.cpp io/zk_detector.cpp
+  SOURCES io/agent_poller.cpp io/observer.cpp
+    io/master_client.cpp
+    io/observer_metrics.cpp io/redirect.cpp io/zk_detector.cpp
   DEPENDS muster::mesos::core muster::base::http muster::metrics::instruments)
 
 add_executable(mesos_state_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/mesos_state_bench.cpp)

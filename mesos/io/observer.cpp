@@ -2,15 +2,22 @@
 
 #include <algorithm>
 #include <chrono>
+#include <functional>
 #include <spdlog/spdlog.h>
+#include <string_view>
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/thread_pool.hpp>
 
+#include "base/io/bulk.hpp"
+#include "base/io/large_pages.hpp"
+#include "base/io/run_both.hpp"
+#include "base/io/worker.hpp"
+#include "base/pace.hpp"
+#include "mesos/core/recordio.hpp"
+#include "mesos/core/snapshot.hpp"
 #include "mesos/core/snapshot_builder.hpp"
 #include "mesos/io/observer_impl.hpp"
-
-// Whom to ask and when, and what is learnt.
 
 // GCC 12 does not see that a coroutine frame's new and delete are a pair.
 #pragma GCC diagnostic ignored "-Wmismatched-new-delete"
@@ -26,6 +33,28 @@ constexpr Duration kResolveLimit{5'000};
 constexpr Duration kResolveRetry{60'000};
 // A starting master answers 404 to everything for some milliseconds.
 constexpr int kNotFoundBeforePolling = 3;
+
+// A record of this size parses in about a tenth of a millisecond; a slice stays far under 20 ms.
+constexpr std::size_t kMaxInlineRecord = std::size_t{64} * 1024;
+constexpr std::size_t kEventsPerSlice = 16;
+constexpr int kMissedHeartbeats = 5;  // as master.proto advises
+constexpr double kMaxHeartbeatSeconds = 300;
+constexpr Duration kForcedResubscribe{5 * 60'000};  // at most one in that time
+constexpr unsigned kPollSlowdown = 4;  // of the time, a master spends at most a fifth on us
+
+/// What a worker makes of one /state.
+struct Polled {
+  bool unchanged = false;
+  Fingerprint fingerprint{};
+  Result<Snapshot, ParseError> snapshot = ParseError::not_json;
+};
+
+constexpr Duration kNaming{10'000};  // until ZooKeeper has said who leads
+constexpr Duration kAgentResolveLimit{2'000};
+constexpr std::size_t kMaxNames = 16;  // of agents whose pid carries no address
+
+using Found = Result<std::vector<IpAddress>, std::string>;
+using Listed = Result<std::vector<Agent>, std::string>;
 
 }  // namespace
 
@@ -157,7 +186,7 @@ asio::awaitable<Ending> Observer::Impl::visit(Target target) {
   subscribe.post = true;
   subscribe.target = "/api/v1";
   subscribe.body = R"({"type":"SUBSCRIBE"})";
-  auto opened = co_await open(target, std::move(subscribe));
+  auto opened = co_await client_.send(target, std::move(subscribe));
   if (!opened) co_return Ending{.error = opened.error()};
   const unsigned status = opened->head.status;
   const Target found = opened->target;
@@ -165,7 +194,7 @@ asio::awaitable<Ending> Observer::Impl::visit(Target target) {
   if (status == 200) {
     // Not before, as only now it is known who leads. A stream waits, so this may not take long.
     std::optional<std::string> old;
-    co_await either(ask_version(found, old), sleep_for(options_.connect_timeout));
+    co_await either(client_.check_version(found, old), sleep_for(options_.connect_timeout));
     not_found_ = 0;
     if (!old) co_return co_await stream(std::move(*opened));
     why = "Mesos " + *old + " does not stream every change";
@@ -177,7 +206,7 @@ asio::awaitable<Ending> Observer::Impl::visit(Target target) {
   // Who was not shown the credentials does not refuse to stream: the list leads there with them.
   const bool withheld = status == 401 && !found.trusted && !authorization(options_.access).empty();
   if (status != 200 && (withheld || !refuses_streaming(status))) {
-    std::string error = co_await refusal(std::move(*opened));
+    std::string error = co_await client_.describe_failure(std::move(*opened));
     co_return Ending{.error = std::move(error), .denied = is_auth_failure(status)};
   }
   not_found_ = 0;
@@ -370,6 +399,323 @@ const std::map<std::string, http::Validity>& Observer::certificates() const {
 }
 const LabelErrors& Observer::label_errors() const {
   return impl_->label_errors();
+}
+
+// ---- the event stream and polling --------------------------------------------------------------
+
+asio::awaitable<Ending> Observer::Impl::stream(Opened opened) {
+  Ending ending;
+  RecordQueue queue{control_};
+  heartbeat_seconds_ = kDefaultHeartbeatSeconds;
+  const auto peer = opened.session.peer();
+  targets_.leads(opened.target);
+  auto taking =
+      either(take_records(opened.target.url, peer, queue, ending), until_agents_go(opened.target));
+  co_await either(read_records(opened.session, queue), std::move(taking));
+  if (!ending.error.empty()) ending.error = sentence(opened.target.url, ending.error);
+  co_return ending;
+}
+
+/// Empties the socket, whatever is being parsed. Ends only by cancellation, so that what is in
+/// the queue is still taken after the stream has ended.
+asio::awaitable<void> Observer::Impl::read_records(HttpSession& session, RecordQueue& queue) {
+  RecordIoDecoder decoder{options_.max_response_bytes};
+  std::vector<char> piece(kReadSize);
+  std::optional<LargePages> pages;
+  Pace pace{options_.slow_grace, Clock::now()};
+  std::string why;
+  while (why.empty()) {
+    const auto size = co_await session.read_some(piece, silence_limit());
+    if (!size) {
+      why = "the event stream was interrupted: " + size.error().message();
+    } else if (*size == 0) {
+      why = "the master closed the event stream";
+    } else {
+      const TimePoint now = Clock::now();
+      if (decoder.at_boundary()) pace.begin(now);
+      bool in_time = pace.allows(*size, now);
+      decoder.feed({piece.data(), *size});
+      while (auto record = decoder.next()) {
+        if (!queue.push(std::move(*record)))
+          why = "the master sends events faster than this node can parse them";
+        in_time = true;
+        pace.begin(now);
+      }
+      if (!in_time) why = "an event is arriving too slowly";
+      if (decoder.error()) why = std::string{to_string(*decoder.error())};
+      if (decoder.under_way() < LargePages::kWorthIt) {
+        pages.reset();
+      } else if (!pages) {
+        pages.emplace();
+      }
+    }
+  }
+  queue.end(why);
+  asio::steady_timer for_ever{control_, asio::steady_timer::time_point::max()};
+  co_await for_ever.async_wait(asio::use_awaitable);
+}
+
+asio::awaitable<void> Observer::Impl::take_records(MasterUrl url, std::optional<Endpoint> peer,
+                                                   RecordQueue& queue, Ending& ending) {
+  std::size_t in_slice = 0;
+  for (;;) {
+    auto record = co_await queue.pop();
+    if (!record) {
+      ending.error = queue.reason();
+      co_return;
+    }
+    if (leaving()) co_return;  // a former leader's last words
+    const bool go_on = co_await take_record(std::move(*record), peer, url, ending);
+    if (!go_on) co_return;
+    if (++in_slice % kEventsPerSlice == 0) co_await yield_to_others(control_);
+  }
+}
+
+/// Parses and applies one record. False: the stream is of no more use, `ending` says why.
+asio::awaitable<bool> Observer::Impl::take_record(std::string record, std::optional<Endpoint> peer,
+                                                  MasterUrl url, Ending& ending) {
+  const std::size_t octets = record.size();
+  const LargePages pages{octets >= LargePages::kWorthIt};
+  const TimePoint begun = Clock::now();
+  Result<Event, ParseError> event = ParseError::not_json;
+  if (octets <= kMaxInlineRecord) {
+    event = parse_event(record, state_.hosts());
+  } else {
+    auto parse = [text = std::move(record), hosts = state_.hosts()]() mutable {
+      return consume_event(std::move(text), hosts, on_two_threads);
+    };
+    // Each step by itself: GCC 12 destroys a lambda inside a co_await expression twice.
+    auto parsing = on_worker<Result<Event, ParseError>>(workers_, std::move(parse));
+    event = co_await std::move(parsing);
+  }
+  metrics_.parse_seconds.Observe(std::chrono::duration<double>(Clock::now() - begun).count());
+  if (leaving()) co_return false;
+  note_arrival();
+  if (!event) {
+    metrics_.count_problem("event", "an event is " + std::string{to_string(event.error())});
+    if (!ending.learnt) ending.error = "the event stream does not start with a SUBSCRIBED event";
+    co_return ending.learnt;  // later ones cost only themselves
+  }
+  metrics_.count_event(event->type);
+  metrics_.count(event->problems);
+  label_errors_.add(event->problems);
+  if (auto* snapshot = std::get_if<Snapshot>(&event->content)) {
+    heartbeat_seconds_ = std::clamp(snapshot->heartbeat_seconds.value_or(kDefaultHeartbeatSeconds),
+                                    0.1, kMaxHeartbeatSeconds);
+    if (peer) leader_ = Master{*peer, url.host, true};
+    take_snapshot(*snapshot, octets);
+    retire(std::move(*snapshot));
+    ending.learnt = true;
+    metrics_.subscribed.Set(1);
+    show("subscribed", to_string(url));
+    say_connected("subscribed to", url);
+    co_return true;
+  }
+  if (!ending.learnt) {
+    ending.error = "the event stream does not start with a SUBSCRIBED event";
+    co_return false;
+  }
+  Problems problems;
+  const TimePoint now = Clock::now();
+  const bool was_recovering = state_.recovering();
+  Observation observation = state_.hear(*event, now, problems);
+  metrics_.count(problems);
+  label_errors_.add(problems);
+  if (std::any_of(observation.frameworks.begin(), observation.frameworks.end(), lacks_address)) {
+    names_are_new_ = true;
+    resolve_now_.cancel();
+  }
+  if (!is_empty(observation) || was_recovering != state_.recovering()) {
+    hand_on(std::move(observation));
+  }
+  const bool rested = !forced_ || now - *forced_ >= kForcedResubscribe;
+  if (std::holds_alternative<Heartbeat>(event->content) && rested && state_.needs_snapshot(now)) {
+    forced_ = now;
+    ending.error = "the master did not report the agent or framework of a task; resubscribing";
+    co_return false;
+  }
+  co_return true;
+}
+
+Duration Observer::Impl::silence_limit() const {
+  if (options_.silence_limit) return *options_.silence_limit;
+  return Duration{static_cast<std::int64_t>(heartbeat_seconds_ * 1000 * kMissedHeartbeats)};
+}
+
+asio::awaitable<Ending> Observer::Impl::poll(Target target, std::optional<TimePoint> until) {
+  bool learnt = false;
+  polled_.reset();  // who asks anew is told all
+  for (;;) {
+    const TimePoint begun = Clock::now();
+    Ending ending = co_await poll_once(target);
+    ending.learnt = ending.learnt || learnt;
+    learnt = ending.learnt;
+    if (!ending.error.empty()) co_return ending;
+    if (until && Clock::now() >= *until) co_return ending;
+    const auto taken = std::chrono::duration_cast<Duration>(Clock::now() - begun);
+    const Duration pause = std::max(options_.poll_interval, taken * kPollSlowdown);
+    note_poll_interval(pause + taken);
+    co_await sleep_for(pause);
+    target = targets_.next();
+  }
+}
+
+asio::awaitable<Ending> Observer::Impl::poll_once(Target target) {
+  HttpRequest request;
+  request.target = "/state";
+  auto opened = co_await client_.send(std::move(target), std::move(request));
+  if (!opened) co_return Ending{.error = opened.error()};
+  const MasterUrl url = opened->target.url;
+  if (const unsigned status = opened->head.status; status != 200) {
+    std::string error = co_await client_.describe_failure(std::move(*opened));
+    co_return Ending{.error = std::move(error), .denied = is_auth_failure(status)};
+  }
+  const LargePages pages{opened->head.content_length.value_or(0) >= LargePages::kWorthIt};
+  std::string body;
+  const std::string broken = co_await client_.read_body(*opened, body);
+  if (!broken.empty()) co_return Ending{.error = sentence(url, broken)};
+  const TimePoint begun = Clock::now();
+  auto parse = [text = std::move(body), hosts = state_.hosts(), before = polled_]() mutable {
+    Polled polled;
+    polled.fingerprint = Fingerprint::of(text);
+    polled.unchanged = before == polled.fingerprint;
+    if (!polled.unchanged) polled.snapshot = consume_state(std::move(text), hosts, on_two_threads);
+    return polled;
+  };
+  auto parsing = on_worker<Polled>(workers_, std::move(parse));
+  Polled polled = co_await std::move(parsing);
+  if (leaving()) co_return Ending{};
+  if (polled.unchanged) {
+    metrics_.unchanged_states.Increment();
+    note_arrival();
+    status_.last_snapshot = Clock::now();
+    status_.last_error.clear();
+    targets_.leads(opened->target);
+    show("polling", to_string(url));
+    say_connected("polling", url);
+    co_return Ending{.learnt = true};
+  }
+  metrics_.parse_seconds.Observe(std::chrono::duration<double>(Clock::now() - begun).count());
+  if (!polled.snapshot) {
+    const std::string what{to_string(polled.snapshot.error())};
+    metrics_.count_problem("state", sentence(url, "/state is " + what));
+    co_return Ending{.error = sentence(url, "/state is " + what)};
+  }
+  if (polled.snapshot->not_leading) {
+    targets_.forget_leader();
+    co_return Ending{
+        .error = sentence(url, "this master is not the leader and did not redirect to the leader")};
+  }
+  take_polled(*opened, *polled.snapshot, polled.fingerprint.octets);
+  polled_.reset();
+  if (!state_.recovering()) polled_ = polled.fingerprint;  // a recovery can end by time alone
+  retire(std::move(*polled.snapshot));
+  co_return Ending{.learnt = true};
+}
+
+void Observer::Impl::take_polled(Opened& opened, Snapshot& snapshot, std::size_t octets) {
+  note_arrival();
+  targets_.leads(opened.target);
+  const MasterUrl& url = opened.target.url;
+  const auto peer = opened.session.peer();
+  if (const auto& named = snapshot.observation.masters; named && !named->empty()) {
+    leader_ = named->front();
+    // So a master calls itself where its machine's /etc/hosts has the machine's name on loopback.
+    if (peer && leader_->endpoint.address.is_loopback()) leader_->endpoint = *peer;
+  } else if (peer) {
+    leader_ = Master{*peer, url.host, true};
+  }
+  take_snapshot(snapshot, octets);
+  show("polling", to_string(url));
+  say_connected("polling", url);
+}
+
+// ---- the agent list ----------------------------------------------------------------------------
+
+// Which agents there are, and where: one question beside the stream.
+
+asio::awaitable<void> Observer::Impl::until_named() {
+  while (targets_.list().empty()) co_await change_.async_wait(kToken);
+}
+
+asio::awaitable<Found> Observer::Impl::agents() {
+  struct Asking {
+    explicit Asking(Impl& impl) : impl_{impl} { set(true); }
+    ~Asking() { set(false); }
+    Asking(const Asking&) = delete;
+    Asking& operator=(const Asking&) = delete;
+    void set(bool asking) {
+      impl_.asking_ = asking;
+      impl_.change_.cancel();
+    }
+    Impl& impl_;
+  };
+  const Asking asking{*this};
+  co_await either(until_named(), sleep_for(kNaming));
+  const std::vector<MasterUrl> masters = targets_.list();  // it may change meanwhile
+  std::string error{"no master is known yet"};
+  for (const MasterUrl& url : masters) {
+    Target target{url, true, true};  // GCC 12 frees a temporary in here twice
+    Found found = co_await agents_of(std::move(target));
+    if (found) co_return found;
+    error = found.error();
+  }
+  co_return error;
+}
+
+/// Ends when the master lists an agent no more that it told of. It has events only for agents that
+/// take their leave; of one that is unreachable or gone the next snapshot tells, by its absence.
+asio::awaitable<void> Observer::Impl::until_agents_go(Target target) {
+  const auto half = static_cast<std::uint64_t>(options_.agents_interval.count() / 2);
+  for (;;) {
+    co_await sleep_for(Duration{static_cast<std::int64_t>(half + rng_.below(half + 1))});
+    auto asking = list_agents(target);
+    const Listed listed = co_await std::move(asking);
+    // One that came since the answer was written costs a snapshot too many, and nothing else.
+    if (listed && state_.knows_others(*listed)) co_return;
+  }
+}
+
+/// By id.
+asio::awaitable<Listed> Observer::Impl::list_agents(Target target) {
+  HttpRequest request;
+  request.post = true;
+  request.target = "/api/v1";
+  request.body = R"({"type":"GET_AGENTS"})";
+  request.aside = true;
+  auto opened = co_await client_.send(std::move(target), std::move(request));
+  if (!opened) co_return opened.error();
+  const MasterUrl url = opened->target.url;
+  if (opened->head.status != 200) {
+    std::string error = co_await client_.describe_failure(std::move(*opened));
+    co_return error;
+  }
+  std::string body;
+  const std::string broken = co_await client_.read_body(*opened, body);
+  if (!broken.empty()) co_return sentence(url, broken);
+  using Parsed = Result<std::vector<Agent>, ParseError>;
+  auto parse = [text = std::move(body)] { return parse_get_agents(text); };
+  auto parsing = on_worker<Parsed>(workers_, std::move(parse));
+  Parsed agents = co_await std::move(parsing);
+  if (!agents) {
+    co_return sentence(url, "the agent list is " + std::string{to_string(agents.error())});
+  }
+  co_return std::move(*agents);
+}
+
+asio::awaitable<Found> Observer::Impl::agents_of(Target target) {
+  auto asking = list_agents(std::move(target));
+  const Listed agents = co_await std::move(asking);
+  if (!agents) co_return agents.error();
+  std::vector<IpAddress> addresses;
+  std::size_t names = 0;
+  for (const Agent& agent : *agents) {
+    addresses.insert(addresses.end(), agent.addresses.begin(), agent.addresses.end());
+    if (!agent.addresses.empty() || agent.hostname.empty() || ++names > kMaxNames) continue;
+    const auto found = co_await resolver_.resolve(agent.hostname, kAgentResolveLimit);
+    if (found) addresses.insert(addresses.end(), found->begin(), found->end());
+  }
+  co_return addresses;
 }
 
 }  // namespace muster::mesos

@@ -1,6 +1,6 @@
 #pragma once
 
-// Private to observer*.cpp.
+// Private to observer.cpp.
 
 #include <cstddef>
 #include <cstdint>
@@ -24,6 +24,7 @@
 #include "base/io/token.hpp"
 #include "base/rng.hpp"
 #include "mesos/core/master_state.hpp"
+#include "mesos/io/master_client.hpp"
 #include "mesos/io/observer.hpp"
 #include "mesos/io/observer_metrics.hpp"
 #include "mesos/io/record_queue.hpp"
@@ -52,11 +53,6 @@ class Observer::Impl {
         on_observation_{std::move(on_observation)},
         metrics_{registry},
         resolver_{control_},
-        asker_{control_,
-               workers_,
-               options_.access,
-               {options_.connect_timeout, options_.response_timeout},
-               metrics_},
         resolve_now_{control_, asio::steady_timer::time_point::max()},
         change_{control_, asio::steady_timer::time_point::max()},
         rng_{options_.seed},
@@ -88,20 +84,12 @@ class Observer::Impl {
   void set_own_address(const IpAddress& address) { own_address_ = address; }
 
  private:
-  struct Opened {
-    HttpSession session;
-    HttpHead head;
-    Target target;
-  };
+  using Opened = MasterClient::Response;
 
   asio::awaitable<void> watch_masters();
   asio::awaitable<void> visit_next(Ending& ending);
   asio::awaitable<void> until_changed();
   asio::awaitable<Ending> visit(Target target);
-  asio::awaitable<Result<Opened, std::string>> open(Target target, HttpRequest request);
-  asio::awaitable<Result<Opened, std::string>> open_once(Target target, HttpRequest request);
-  asio::awaitable<std::string> refusal(Opened opened);
-  asio::awaitable<void> ask_version(Target target, std::optional<std::string>& streams_less);
   asio::awaitable<Ending> stream(Opened opened);
   asio::awaitable<void> read_records(HttpSession& session, RecordQueue& queue);
   asio::awaitable<void> take_records(MasterUrl url, std::optional<Endpoint> peer,
@@ -111,7 +99,6 @@ class Observer::Impl {
   asio::awaitable<Ending> poll(Target target, std::optional<TimePoint> until);
   asio::awaitable<Ending> poll_once(Target target);
   void take_polled(Opened& opened, Snapshot& snapshot, std::size_t octets);
-  asio::awaitable<std::string> read_body(Opened& opened, std::string& body);
   asio::awaitable<void> resolve_names();
   asio::awaitable<void> watch_zookeeper();
   asio::awaitable<void> until_inactive();
@@ -145,7 +132,6 @@ class Observer::Impl {
   ObserverMetrics metrics_;
   LabelErrors label_errors_;
   Resolver resolver_;
-  Asker asker_;
   asio::steady_timer resolve_now_;  // cancelled to wake resolve_names()
   asio::steady_timer change_;       // cancelled when active_ or restart_ has changed
   bool active_ = true;
@@ -156,6 +142,21 @@ class Observer::Impl {
   MasterState state_;
   Status status_;
   Targets targets_;
+  MasterClient client_{
+      control_,
+      workers_,
+      metrics_,
+      {.options = options_,
+       .resolver = resolver_,
+       .targets = targets_,
+       .on_connecting =
+           [this](const MasterUrl& url) {
+             if (status_.state != "polling") show("connecting", to_string(url));
+           },
+       .on_resolved =
+           [this](const std::string& host, const std::vector<IpAddress>& addresses) {
+             master_addresses_.insert_or_assign(host, addresses);
+           }}};
   std::optional<ZkDetector> detector_;
   std::map<std::string, std::vector<IpAddress>> master_addresses_;  // of names in the list
   std::optional<IpAddress> own_address_;                            // empty: nobody else is told

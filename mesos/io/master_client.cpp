@@ -1,0 +1,86 @@
+#include "mesos/io/master_client.hpp"
+
+#include "mesos/core/master_info.hpp"
+
+namespace muster::mesos {
+
+namespace asio = boost::asio;
+
+namespace {
+
+constexpr std::size_t kMaxRedirects = 5;
+
+}  // namespace
+
+asio::awaitable<Result<MasterClient::Response, std::string>> MasterClient::send(
+    Target target, HttpRequest request) {
+  for (std::size_t hop = 0; hop <= kMaxRedirects; ++hop) {
+    auto response = co_await send_once(target, request);
+    if (!response || !is_redirect(response->head.status)) co_return response;
+    auto next = context_.targets.redirect(target, response->head.location);
+    if (!next) co_return sentence(target.url, next.error());
+    target = std::move(*next);
+  }
+  context_.targets.forget_leader();
+  co_return sentence(target.url,
+                     "more than 5 redirects; check that the masters agree on the leader");
+}
+
+asio::awaitable<Result<MasterClient::Response, std::string>> MasterClient::send_once(
+    Target target, HttpRequest request) {
+  const MasterUrl& url = target.url;
+  if (!request.aside) context_.on_connecting(url);
+  auto addresses = co_await context_.resolver.resolve(url.host, context_.options.connect_timeout);
+  if (!addresses) {
+    co_return sentence(url, "cannot resolve the host name: " + addresses.error().message());
+  }
+  if (!IpAddress::parse(url.host) && target.configured) {
+    context_.on_resolved(url.host, *addresses);
+  }
+  if (target.trusted) request.authorization = co_await asker_.authorization();
+  auto sending = asker_.ask(url, std::move(*addresses), std::move(request));
+  auto result = co_await std::move(sending);
+  if (!result) co_return result.error();
+  co_return Response{std::move(result->session), result->head, std::move(target)};
+}
+
+asio::awaitable<std::string> MasterClient::describe_failure(Response response) {
+  const unsigned status = response.head.status;
+  std::string message;
+  if (status == 401) {
+    const bool configured = !authorization(context_.options.access).empty();
+    const bool sent = configured && response.target.trusted;
+    message = sent ? "401: the master rejected the configured credentials"
+              : configured
+                  ? "401: the master requires credentials, which are sent only to the masters in "
+                    "mesos.masters; add this master there"
+                  : "401: the master requires credentials; set mesos.username and "
+                    "mesos.password_file, or mesos.token_file";
+    if (!response.head.www_authenticate.empty()) {
+      message += " (" + in_quotes(response.head.www_authenticate) + ")";
+    }
+  } else {
+    message = co_await refusal_text(response.session, status, context_.options.connect_timeout);
+  }
+  co_return sentence(response.target.url, message);
+}
+
+asio::awaitable<void> MasterClient::check_version(Target target,
+                                                  std::optional<std::string>& old_version) {
+  HttpRequest request;
+  request.target = "/version";
+  request.aside = true;
+  auto response = co_await send_once(std::move(target), std::move(request));
+  if (!response || response->head.status != 200) co_return;
+  std::string body;
+  const std::string error = co_await read_body(*response, body);
+  if (error.empty()) old_version = version_that_streams_less(body);
+}
+
+asio::awaitable<std::string> MasterClient::read_body(Response& response, std::string& body) {
+  return read_answer(response.session, response.head, body,
+                     {context_.options.max_response_bytes, context_.options.response_timeout,
+                      context_.options.slow_grace});
+}
+
+}  // namespace muster::mesos

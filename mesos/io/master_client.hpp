@@ -1,0 +1,69 @@
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/thread_pool.hpp>
+
+#include "base/io/http/ask.hpp"
+#include "base/io/http/session.hpp"
+#include "base/io/resolver.hpp"
+#include "mesos/io/observer.hpp"
+#include "mesos/io/redirect.hpp"
+
+namespace muster::mesos {
+
+/// Sends HTTP requests to the Mesos masters, with credentials, and follows redirects to the leader.
+/// Errors are messages for the operator. Use it only on the control executor.
+class MasterClient {
+ public:
+  /// A response whose body has not been read yet.
+  struct Response {
+    HttpSession session;
+    HttpHead head;
+    Target target;  // the master that responded
+  };
+  struct Context {
+    const ObserverOptions& options;
+    Resolver& resolver;
+    Targets& targets;
+    /// Called before each request, unless HttpRequest::aside is set.
+    std::function<void(const MasterUrl&)> on_connecting;
+    /// Receives the addresses of a configured master's host name.
+    std::function<void(const std::string& host, const std::vector<IpAddress>&)> on_resolved;
+  };
+
+  MasterClient(boost::asio::any_io_executor control, boost::asio::thread_pool& workers,
+               AskMetrics& metrics, Context context)
+      : context_{std::move(context)},
+        asker_{std::move(control),
+               workers,
+               context_.options.access,
+               {context_.options.connect_timeout, context_.options.response_timeout},
+               metrics} {}
+
+  /// After a redirect, a POST is repeated unchanged.
+  boost::asio::awaitable<Result<Response, std::string>> send(Target target, HttpRequest request);
+  /// Returns an error message, or an empty string on success.
+  boost::asio::awaitable<std::string> read_body(Response& response, std::string& body);
+  /// Returns the error message for a response with an unexpected status.
+  boost::asio::awaitable<std::string> describe_failure(Response response);
+
+  /// Sets `old_version` if the master's version does not stream every change.
+  boost::asio::awaitable<void> check_version(Target target,
+                                             std::optional<std::string>& old_version);
+
+ private:
+  boost::asio::awaitable<Result<Response, std::string>> send_once(Target target,
+                                                                  HttpRequest request);
+
+  Context context_;
+  Asker asker_;
+};
+
+}  // namespace muster::mesos
