@@ -11,7 +11,7 @@ muster_library(edge::core
   SOURCES
     core/additions.cpp core/runtime_responses.cpp core/apps.cpp core/backends.cpp core/runtime_commands.cpp core/compare.cpp core/config_text.cpp core/host_table.cpp
     core/label_names.cpp core/layout.cpp core/lookup.cpp core/dns_names.cpp core/marathon_lb_config.cpp core/dedicated_values.cpp core/port_rules.cpp
-    core/proxy.cpp core/proxy_files.cpp core/permissions.cpp core/validation.cpp core/routes.cpp core/rules.cpp core/sections.cpp core/rollout.cpp core/slots.cpp
+    core/proxy.cpp core/permissions.cpp core/validation.cpp core/routes.cpp core/rules.cpp core/sections.cpp core/rollout.cpp core/slots.cpp
     core/stats_csv.cpp core/templates.cpp core/label_syntax.cpp
     core/access_rules.cpp core/app_id.cpp core/canaries.cpp core/conditions.cpp core/host_patterns.cpp core/passthrough.cpp core/server_options.cpp
     core/canary_access.cpp core/culprit_search.cpp core/file_selection.cpp core/listeners.cpp
@@ -19,8 +19,10 @@ muster_library(edge::core
 
 muster_library(edge::io
   HEADERS io/certificate_watch.hpp io/controller.hpp io/stats_collector.hpp io/edge.hpp io/config_directory.hpp io/haproxy_user.hpp io/port_probe.hpp io/start_watch.hpp io/validate_config.hpp
-  SOURCES io/certificate_watch.cpp io/stats_collector.cpp io/edge.cpp io/edge_ports.cpp io/edge_recovery.cpp io/edge_validation.cpp io/edge_reload.cpp
-    io/edge_settings.cpp io/config_directory.cpp io/haproxy_user.cpp io/port_probe.cpp io/start_watch.cpp io/validate_config.cpp
+    io/addition_files.hpp io/port_checker.hpp
+  SOURCES io/certificate_watch.cpp io/stats_collector.cpp io/controller.cpp io/edge.cpp
+    io/addition_files.cpp io/port_checker.cpp
+    io/config_directory.cpp io/haproxy_user.cpp io/port_probe.cpp io/start_watch.cpp io/validate_config.cpp
   DEPENDS muster::edge::core muster::edge::certs muster::base::io muster::metrics::instruments)
 
 # A separate library and program, so that the daemon never reads private keys.

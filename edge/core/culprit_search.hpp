@@ -10,8 +10,15 @@
 #include <deque>
 #include <set>
 #include <string>
+#include <string_view>
 
 namespace muster::edge {
+
+inline constexpr std::string_view kWithheldReason =
+    "it is withheld while muster looks for the cause of a failed HAProxy reload or start";
+inline constexpr std::string_view kCulpritReason =
+    "HAProxy failed to reload with it, although `haproxy -c` accepts it (see `journalctl -u "
+    "muster-edge`; to retry, change it or restart muster)";
 
 /// A part of HAProxy's configuration that can be excluded without affecting the others.
 struct ConfigItem {

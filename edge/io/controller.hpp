@@ -16,6 +16,7 @@
 #include "edge/core/file_selection.hpp"
 #include "edge/io/config_directory.hpp"
 #include "edge/io/edge.hpp"
+#include "edge/io/port_checker.hpp"
 #include "edge/io/start_watch.hpp"
 
 namespace muster::edge {
@@ -23,11 +24,8 @@ namespace muster::edge {
 /// The minimum time between reloads. Each one leaves a process behind until its connections close.
 inline constexpr Duration kReloadPause{5'000};
 
-inline constexpr std::string_view kWithheldReason =
-    "it is withheld while muster looks for the cause of a failed HAProxy reload or start";
-inline constexpr std::string_view kCulpritReason =
-    "HAProxy failed to reload with it, although `haproxy -c` accepts it (see `journalctl -u "
-    "muster-edge`; to retry, change it or restart muster)";
+/// A few milliseconds of the control thread.
+inline constexpr std::size_t kTasksPerSlice = 250;
 
 class Edge::Controller {
  public:
@@ -52,7 +50,7 @@ class Edge::Controller {
     std::uint64_t exclusions = 0;  // the value of exclusions_ at the time
   };
 
-  // edge.cpp: the main loop, runtime commands and file writes.
+  // The main loop, runtime commands and file writes.
   boost::asio::awaitable<void> run();
   boost::asio::awaitable<void> apply_deltas();
   void load_directory();
@@ -69,29 +67,26 @@ class Edge::Controller {
   void run_on_directory(std::function<Result<void>(ConfigDirectory&)> work);
   boost::asio::awaitable<void> wait();
 
-  // edge_settings.cpp: the files in edge.d, and the certificate list.
+  // The files in edge.d, and the certificate list.
   void check_settings();
   void invalidate_settings();
   void apply_settings(bool tls, FileVersions versions, std::optional<FileSelection> selection);
 
-  // edge_ports.cpp: listeners.
-  void check_ports();
-  std::string unavailable_reason(const Bind& bind, bool haproxy_down, std::set<Bind>& busy) const;
-
-  // edge_validation.cpp: validation before each write.
+  // Validation before each write.
   boost::asio::awaitable<bool> validate_changes();
+  void check_ports();
   void record_written_items(ConfigItems sections);
   void validate_sections(std::vector<ConfigFragment> fragments);
   void apply_validation(const std::vector<ConfigFragment>& fragments, Rejections result);
 
-  // edge_reload.cpp: reloads.
+  // Reloads.
   boost::asio::awaitable<void> report_unreachable(ErrorCode error);
   boost::asio::awaitable<void> reload_if_due();
   boost::asio::awaitable<void> start_reload();
   boost::asio::awaitable<void> follow_reload();
   void end_reload(std::string error);
 
-  // edge_recovery.cpp: failed reloads and starts.
+  // Failed reloads and starts.
   void revalidate();
   void record_failure(bool at_start);
   void watch_starts();
@@ -133,13 +128,6 @@ class Edge::Controller {
   TimePoint next_settings_check_{};
   TimePoint next_file_retry_{};
 
-  // HAProxy itself may be listening on these ports, so probing them would be meaningless.
-  std::set<Port> configured_ports_;  // in the files
-  std::set<Port> loaded_ports_;      // in the running process
-  std::set<Bind> busy_binds_;        // in use at the last check while HAProxy was down
-  bool ports_unknown_ = false;       // there were no files when the daemon started
-  TimePoint next_port_check_{};
-
   ConfigItems valid_sections_;
   bool validating_ = false;
   std::uint64_t exclusions_ = 0;  // counts the changes that validation made to the configuration
@@ -161,6 +149,7 @@ class Edge::Controller {
   Duration reload_pause_ = kReloadPause;
 
   Status status_;
+  PortChecker ports_{{options_.settings, apps_, proxy_, search_, status_}};
   LogOnce log_once_;
   prometheus::Gauge& up_;
   prometheus::Counter& commands_;

@@ -1,0 +1,28 @@
+#pragma once
+
+// Reads and validates the operator's files in edge.d. These functions block, so call them on the
+// disk thread.
+
+#include <filesystem>
+#include <set>
+
+#include "edge/core/culprit_search.hpp"
+#include "edge/core/file_selection.hpp"
+#include "edge/io/edge.hpp"
+
+namespace muster::edge {
+
+/// A copy of the controller's state, for selecting the files on the disk thread.
+struct SelectionContext {
+  EdgeOptions options;
+  CulpritSearch search;
+  std::set<Port> haproxy_ports;
+};
+
+/// Sets `current` and `unreadable`. A read error is not a deletion.
+void read_additions(const std::filesystem::path& directory, FileVersions& versions);
+
+/// Selects the file versions that HAProxy can load.
+FileSelection select_additions(FileVersions versions, const SelectionContext& context);
+
+}  // namespace muster::edge
