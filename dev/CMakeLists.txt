@@ -8,7 +8,7 @@ muster_library(dev::core
     cluster/overlay_networks.hpp apps/port_pool.hpp apps/task_group.hpp apps/task_plan.hpp terminal.hpp
     apps/app_recovery.hpp
   SOURCES mesos/agent_api.cpp mesos/agent_json.cpp apps/app_fields.cpp apps/app_health.cpp apps/app_parse.cpp apps/app_ports.cpp apps/app_reader.cpp apps/app_text.cpp load/dns_query.cpp json_writer.cpp load/load_report.cpp
-    marathon/marathon_api.cpp marathon/marathon_checks.cpp marathon/marathon_events.cpp marathon/marathon_info.cpp marathon/marathon_json.cpp marathon/marathon_json_parts.cpp marathon/marathon_readiness.cpp marathon/marathon_state.cpp
+    marathon/marathon_api.cpp marathon/marathon_events.cpp marathon/marathon_info.cpp marathon/marathon_json.cpp marathon/marathon_json_parts.cpp marathon/marathon_state.cpp
     mesos/master_api.cpp mesos/master_faults.cpp mesos/master_json_parts.cpp mesos/master_json_v0.cpp mesos/master_json_v1.cpp mesos/master_state.cpp merge_toml.cpp
     cluster/network_plan.cpp cluster/overlay_networks.cpp apps/port_pool.cpp apps/task_environment.cpp apps/task_plan.cpp terminal.cpp
     apps/app_pods.cpp apps/task_group.cpp
@@ -17,11 +17,13 @@ muster_library(dev::core
 
 muster_library(dev::io
   HEADERS apps/app_files.hpp cluster/cluster.hpp cluster/cluster_impl.hpp cluster/cni.hpp commands.hpp control.hpp cluster/daemons.hpp fail.hpp cluster/health.hpp
+    cluster/agent_server.hpp
     http_server.hpp http_text.hpp cluster/launcher.hpp load/load.hpp marathon/marathon_server.hpp cluster/node.hpp cluster/reaper.hpp run.hpp cluster/sandbox.hpp
     load/serve.hpp cluster/supervisor.hpp
-  SOURCES apps/app_files.cpp cluster/cluster.cpp cluster/cluster_control.cpp cluster/cluster_faults.cpp cluster/cluster_marathon.cpp cluster/cni.cpp commands.cpp control.cpp cluster/daemons.cpp cluster/health.cpp
-    http_server.cpp http_text.cpp cluster/launcher.cpp cluster/launcher_control.cpp cluster/launcher_health.cpp cluster/launcher_unreachable.cpp load/load.cpp
-    marathon/marathon_faults.cpp marathon/marathon_server.cpp cluster/node.cpp cluster/reaper.cpp run.cpp cluster/sandbox.cpp load/serve.cpp cluster/supervisor.cpp
+  SOURCES apps/app_files.cpp cluster/cluster.cpp cluster/cni.cpp commands.cpp control.cpp cluster/daemons.cpp cluster/health.cpp
+    cluster/agent_server.cpp
+    http_server.cpp http_text.cpp cluster/launcher.cpp load/load.cpp
+    marathon/marathon_server.cpp cluster/node.cpp cluster/reaper.cpp run.cpp cluster/sandbox.cpp load/serve.cpp cluster/supervisor.cpp
   DEPENDS muster::dev::core muster::base::io muster::metrics::gzip OpenSSL::SSL)
 
 add_executable(muster-dev main.cpp)

@@ -1,8 +1,12 @@
 #include "dev/cluster/cluster.hpp"
 
+#include <algorithm>
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
+#include <fcntl.h>
 #include <random>
+#include <stdexcept>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <unistd.h>
@@ -19,6 +23,7 @@
 namespace muster::dev {
 
 namespace asio = boost::asio;
+namespace json = boost::json;
 
 namespace {
 
@@ -66,6 +71,40 @@ std::string first_vip(const std::vector<App>& apps) {
   }
   return "";
 }
+
+constexpr auto kPoll = std::chrono::milliseconds{100};
+
+std::string text(const json::object& request, std::string_view key) {
+  const json::value* found = request.if_contains(key);
+  return found != nullptr && found->is_string() ? std::string{found->get_string()} : std::string{};
+}
+
+bool flag(const json::object& request, std::string_view key) {
+  const json::value* found = request.if_contains(key);
+  return found != nullptr && found->is_bool() && found->get_bool();
+}
+
+std::optional<std::int64_t> integer(const json::object& request, std::string_view key) {
+  const json::value* found = request.if_contains(key);
+  if (found == nullptr || !found->is_int64()) return std::nullopt;
+  return found->get_int64();
+}
+
+ControlAnswer said(std::string_view what) {
+  ControlAnswer out;
+  out.body["said"] = what;
+  return out;
+}
+
+UniqueFd copy_of(const UniqueFd& fd) {
+  return UniqueFd{::fcntl(fd.get(), F_DUPFD_CLOEXEC, 3)};
+}
+
+// The time in which nobody leads, and the old leader's process starts anew (a master that loses
+// its leadership exits).
+constexpr auto kNobodyLeads = std::chrono::milliseconds{200};
+
+constexpr double kRestartSeconds = 1;  // a real Marathon takes about 10 s
 
 }  // namespace
 
@@ -168,15 +207,8 @@ void Cluster::start_agents() {
                            .disk = 65536,
                            .attributes = {{.key = "node", .value = node.name()}}};
     master_->add_agent(agent, now);
-    AgentSide& side = agents_.emplace_back(
-        AgentSide{.info = agent, .started = now, .faults = MasterFaults{agent_acts(node.number)}});
-    HttpServer::Options options;
-    options.handler = [this, &side](const ApiRequest& request) {
-      return agent_side_answer(side, request);
-    };
-    auto& http = agents_http_.emplace_back(
-        std::make_unique<HttpServer>(io_.get_executor(), std::move(options)));
-    http->listen(listen_in(node.spaces.net.get(), address, kAgentPort).release());
+    agents_.emplace_back(io_.get_executor(), *master_, agent, now,
+                         listen_in(node.spaces.net.get(), address, kAgentPort).release());
   }
   master_->subscribe_framework(now);
 }
@@ -305,6 +337,340 @@ int run_cluster(ClusterOptions options, ClusterHandles handles) {
     std::fprintf(stderr, "muster-dev: %s\n", error.what());
     ::_exit(1);
   }
+}
+
+// ---- control commands --------------------------------------------------------------------------
+
+unsigned Cluster::node_number(const json::object& request) const {
+  const std::int64_t number = integer(request, "node").value_or(0);
+  if (number < 1 || number > options_.nodes) {
+    throw std::runtime_error{"no such node; expected 1 to " + std::to_string(options_.nodes)};
+  }
+  return static_cast<unsigned>(number);
+}
+
+asio::awaitable<ControlAnswer> Cluster::control(json::object request,
+                                                ControlServer::Progress progress) {
+  ControlAnswer out;
+  try {
+    out = co_await answer(std::move(request), std::move(progress));
+  } catch (const boost::system::system_error& error) {
+    if (error.code() == asio::error::operation_aborted) throw;
+    out.body["error"] = error.what();
+  } catch (const std::runtime_error& error) {
+    out.body["error"] = error.what();
+  }
+  co_return out;
+}
+
+asio::awaitable<ControlAnswer> Cluster::answer(json::object request,
+                                               ControlServer::Progress progress) {
+  const std::string command = text(request, "command");
+  ControlAnswer out;
+  if (command == "ps") {
+    out = co_await show();
+  } else if (command == "wait") {
+    const double seconds = static_cast<double>(integer(request, "seconds").value_or(60));
+    out = co_await wait_ready(seconds, flag(request, "apps"), progress);
+  } else if (command == "exec") {
+    out = enter(node_number(request), flag(request, "container"));
+  } else if (command == "logs") {
+    out = logs(text(request, "which"));
+  } else if (command == "kill") {
+    out = kill(request);
+  } else if (command == "scale") {
+    const std::string app = text(request, "app");
+    const std::int64_t to = integer(request, "instances").value_or(-1);
+    if (to < 0 || to > 1000) throw std::runtime_error{"instances: expected 0 to 1000"};
+    if (!launcher_->scale(app, static_cast<unsigned>(to))) {
+      throw std::runtime_error{"app " + app + " not found; list apps with muster-dev ps"};
+    }
+    out = said("scaled " + app + " to " + std::to_string(to) + " instances");
+  } else if (command == "remove") {
+    const std::string app = text(request, "app");
+    if (!launcher_->remove(app))
+      throw std::runtime_error{"app " + app + " not found; list apps with muster-dev ps"};
+    out = said("removed " + app);
+  } else if (command == "kill-agent") {
+    const unsigned node = node_number(request);
+    if (!daemons_->kill(node, flag(request, "restart"))) {
+      throw std::runtime_error{"the daemon is not running on that node"};
+    }
+    out = said("killed the daemon on node" + std::to_string(node));
+  } else if (command == "start-agent") {
+    const unsigned node = node_number(request);
+    if (!daemons_->start(node))
+      throw std::runtime_error{"the daemon is already running on that node"};
+    out = said("started the daemon on node" + std::to_string(node));
+  } else if (command == "master") {
+    out = master_command(text(request, "action"));
+  } else if (command == "marathon") {
+    out = said(marathon_command(text(request, "action"), text(request, "value")));
+  } else if (command == "cut" || command == "heal") {
+    out = cut(node_number(request), command == "heal");
+  } else if (command == "stop") {
+    auto timer = std::make_shared<asio::steady_timer>(io_, kFarewell);
+    timer->async_wait([timer](const boost::system::error_code&) { ::_exit(0); });
+    out = said("stopped");
+  } else {
+    throw std::runtime_error{
+        "unknown command; the cluster may have been started by a different version of muster-dev"};
+  }
+  co_return out;
+}
+
+asio::awaitable<ControlAnswer> Cluster::show() {
+  json::array nodes;
+  for (const Node& node : network_.nodes) {
+    const Daemons::Daemon& daemon = daemons_->of(node.number);
+    const bool ready = co_await node_ready(node.number);
+    const int pid =
+        daemon.pid == 0 ? 0 : host_pid(handles_.host_proc.get(), handles_.host_pid, daemon.pid);
+    nodes.push_back({{"node", node.name()},
+                     {"address", node_address(node.number)},
+                     {"address6", node_address6(node.number)},
+                     {"muster", daemon.pid == 0 ? daemon.note : "running"},
+                     {"pid", pid},
+                     {"ready", ready}});
+  }
+  json::array tasks;
+  for (const Launcher::Row& row : launcher_->rows()) {
+    const int pid =
+        row.pid == 0 ? 0 : host_pid(handles_.host_proc.get(), handles_.host_pid, row.pid);
+    tasks.push_back({{"app", row.app},
+                     {"instance", row.instance},
+                     {"state", row.state},
+                     {"health", row.health},
+                     {"node", row.node == 0 ? "" : "node" + std::to_string(row.node)},
+                     {"address", row.address},
+                     {"task", row.task_id},
+                     {"note", row.note},
+                     {"pid", pid}});
+  }
+  ControlAnswer out;
+  out.body["name"] = options_.name;
+  out.body["age"] = terminal_.age();
+  out.body["master"] = !master_up_                                ? "gone"
+                       : master_->phase() != MasterPhase::leading ? "recovering"
+                       : master_->has_recovered_agents()          ? "agents coming back"
+                                                                  : "leading";
+  out.body["marathon"] = marathon_server_->state();
+  out.body["nodes"] = std::move(nodes);
+  out.body["tasks"] = std::move(tasks);
+  co_return out;
+}
+
+asio::awaitable<ControlAnswer> Cluster::wait_ready(double seconds, bool apps_only,
+                                                   ControlServer::Progress progress) {
+  const TimePoint until =
+      Clock::now() + std::chrono::duration_cast<Clock::duration>(
+                         std::chrono::duration<double>{std::min(seconds, 86400.0)});
+  std::string told;
+  asio::steady_timer timer{io_};
+  for (;;) {
+    std::string why;
+    const bool ready = co_await all_ready(apps_only, &why);
+    if (ready) co_return said("ready: " + why);
+    if (why != told) progress(why);
+    told = why;
+    if (Clock::now() >= until)
+      throw std::runtime_error{"timed out waiting for the cluster: " + why};
+    timer.expires_after(kPoll);
+    co_await timer.async_wait(asio::use_awaitable);
+  }
+}
+
+ControlAnswer Cluster::enter(unsigned number, bool container) {
+  const Node& node = network_.nodes[number - 1];
+  ControlAnswer out;
+  out.descriptors.emplace_back(::open("/proc/1/ns/pid", O_RDONLY | O_CLOEXEC));
+  out.descriptors.push_back(copy_of(container ? node.neighbour : node.spaces.net));
+  out.descriptors.push_back(copy_of(node.spaces.mount));
+  out.descriptors.push_back(copy_of(node.spaces.uts));
+  out.body["path"] = options_.path;
+  return out;
+}
+
+ControlAnswer Cluster::logs(const std::string& which) {
+  std::string path;
+  const std::string digits = which.starts_with("node") ? which.substr(4) : which;
+  if (!digits.empty() && digits.find_first_not_of("0123456789") == std::string::npos) {
+    const unsigned long node = std::strtoul(digits.c_str(), nullptr, 10);
+    if (node < 1 || node > options_.nodes) throw std::runtime_error{"no such node"};
+    path = daemons_->log_of(static_cast<unsigned>(node));
+  } else if (const auto found = launcher_->log_of(which)) {
+    path = *found;
+  } else {
+    throw std::runtime_error{"no such task; specify a node number, a task ID, /app or /app#2"};
+  }
+  ControlAnswer out;
+  out.descriptors.emplace_back(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (!out.descriptors.back().valid()) throw std::runtime_error{"there is no log output yet"};
+  return out;
+}
+
+ControlAnswer Cluster::kill(const json::object& request) {
+  std::optional<int> signal;
+  if (const auto number = integer(request, "signal")) signal = static_cast<int>(*number);
+  const std::string task = text(request, "task");
+  const std::string app = text(request, "app");
+  const auto instance = static_cast<unsigned>(integer(request, "instance").value_or(1));
+  const auto done =
+      task.empty() ? launcher_->kill(app, instance, signal) : launcher_->kill(task, signal);
+  if (!done) throw std::runtime_error{"no such task is running; list tasks with muster-dev ps"};
+  return said(*done);
+}
+
+ControlAnswer Cluster::master_command(const std::string& action) {
+  if (action == "failover") {
+    const std::string problem = fail_over();
+    if (!problem.empty()) throw std::runtime_error{problem};
+    return said("failing over to the standby master; the Mesos agents reregister in a few seconds");
+  }
+  if (action == "kill") {
+    if (!master_up_ || master_->phase() != MasterPhase::leading) {
+      throw std::runtime_error{master_up_ ? "the master is still recovering"
+                                          : "the master is already stopped"};
+    }
+    master_up_ = false;
+    master_->set_phase(MasterPhase::starting);  // so that nothing is announced meanwhile
+    leading_http().close();
+    return said("stopped the master");
+  }
+  if (master_up_) throw std::runtime_error{"the master is already running"};
+  tasks_.spawn(bring_master_back());
+  return said("starting the master; the Mesos agents reregister in a few seconds");
+}
+
+ControlAnswer Cluster::cut(unsigned node, bool heal) {
+  // Its port of the switch: the node itself notices nothing but silence.
+  run_tool({"ip", "link", "set", "p" + std::to_string(node), heal ? "up" : "down"}, "", {});
+  network_.nodes[node - 1].cut_off = !heal;
+  return said("node" + std::to_string(node) +
+              (heal ? " is reconnected to" : " is disconnected from") + " the network");
+}
+
+// ---- master faults -----------------------------------------------------------------------------
+
+ApiResponse Cluster::master_answer(bool first, const ApiRequest& request) {
+  if (auto done = faults_->control(request)) {
+    publish();
+    return std::move(*done);
+  }
+  std::optional<std::string> leader;
+  if (master_up_) leader = master_->identity().address + ":" + std::to_string(kMasterPort);
+  const bool leads = first != second_leads_;
+  ApiResponse response = muster::dev::answer(request, leads ? *master_ : *standby_, leader);
+  faults_->spoil(request, response);
+  return response;
+}
+
+MasterFaults::Acts Cluster::acts() {
+  return {
+      .say =
+          [this](std::string record) {
+            leading_http().publish({std::move(record)});
+            return std::string{};
+          },
+      .hang_up =
+          [this] {
+            leading_http().hang_up();
+            return std::string{};
+          },
+      .agent = [this](std::string_view act, std::int64_t node) { return agent_act(act, node); },
+      .framework = [this](std::string_view act) { return framework_act(act); },
+      .fail_over = [this] { return fail_over(); },
+  };
+}
+
+std::string Cluster::agent_act(std::string_view act, std::int64_t node) {
+  if (node < 1 || node > static_cast<std::int64_t>(options_.nodes)) return "no such node";
+  const std::string id = network_.nodes[static_cast<std::size_t>(node - 1)].agent_id;
+  if (act == "unreachable") {
+    master_->agent_unreachable(id, wall_now());
+    launcher_->agent_unreachable(static_cast<unsigned>(node));
+  } else if (act == "return") {
+    master_->agent_reachable(id, wall_now());
+    launcher_->agent_returned(static_cast<unsigned>(node));
+  } else if (act == "remove") {
+    master_->remove_agent(id, wall_now());
+  } else {
+    return "\"act\" must be unreachable, return or remove";
+  }
+  return {};
+}
+
+std::string Cluster::framework_act(std::string_view act) {
+  if (act == "teardown") {
+    master_->remove_framework(wall_now());
+  } else if (act == "disconnect") {
+    master_->disconnect_framework();
+  } else if (act == "return") {
+    master_->subscribe_framework(wall_now());
+  } else {
+    return "\"act\" must be teardown, disconnect or return";
+  }
+  return {};
+}
+
+std::string Cluster::fail_over() {
+  if (!master_up_ || master_->phase() != MasterPhase::leading) return "there is no leading master";
+  tasks_.spawn(take_over());
+  return {};
+}
+
+asio::awaitable<void> Cluster::take_over() {
+  asio::steady_timer wait{io_, kFarewell};
+  co_await wait.async_wait(asio::use_awaitable);
+  if (!master_up_) co_return;
+  HttpServer& old = leading_http();
+  const std::string old_address = master_->identity().address;
+  old.close();
+  master_up_ = false;
+  second_leads_ = !second_leads_;
+  ++following_;  // as in bring_master_back()
+  // What its successor knows, which has never been at this address.
+  master_->restart(wall_now());
+  master_->move_to(standby_->identity().address);
+  standby_->move_to(old_address);
+  wait.expires_after(kNobodyLeads);
+  co_await wait.async_wait(asio::use_awaitable);
+  old.listen(listen_in(network_.master.get(), old_address, kMasterPort).release());
+  master_up_ = true;
+  co_await agents_follow();
+}
+
+// ---- Marathon ----------------------------------------------------------------------------------
+
+void Cluster::start_marathon() {
+  marathon_ = std::make_unique<Marathon>(std::random_device{}());
+  marathon_server_ = std::make_unique<MarathonServer>(MarathonServer::Context{
+      .executor = io_.get_executor(),
+      .marathon = *marathon_,
+      .net = network_.master.get(),
+      .addresses = {master_address(), standby_address()},
+      .framework_id = master_->framework_id(),
+      .credentials = options_.marathon_credentials,
+      .kill = [this](const std::string& task_id) { launcher_->kill_unhealthy(task_id); }});
+  marathon_server_->start();
+}
+
+std::string Cluster::marathon_command(const std::string& action, const std::string& value) {
+  if (action == "failover") {
+    marathon_server_->fail_over();
+    return "failing over to the standby Marathon; Marathon health check results are reset";
+  }
+  if (action == "refuse") {
+    marathon_server_->refuse(value);
+    return "Marathon state: " + marathon_server_->state();
+  }
+  if (action == "start") {
+    marathon_server_->recover();
+    return "Marathon is running normally";
+  }
+  const double seconds = action == "away" ? std::strtod(value.c_str(), nullptr) : kRestartSeconds;
+  marathon_server_->stop_for(seconds);
+  return "stopped Marathon; it will restart without its health check results";
 }
 
 }  // namespace muster::dev

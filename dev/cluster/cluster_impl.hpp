@@ -10,6 +10,7 @@
 #include <boost/asio/posix/stream_descriptor.hpp>
 
 #include "base/io/task_group.hpp"
+#include "dev/cluster/agent_server.hpp"
 #include "dev/cluster/cluster.hpp"
 #include "dev/cluster/cni.hpp"
 #include "dev/cluster/daemons.hpp"
@@ -27,7 +28,7 @@ namespace muster::dev {
 /// Long enough for an answer to leave before what gives it goes.
 inline constexpr auto kFarewell = std::chrono::milliseconds{50};
 
-/// Everything that runs, owned in one place. Private to cluster*.cpp.
+/// Everything that runs, owned in one place. Private to cluster.cpp.
 class Cluster {
  public:
   Cluster(ClusterOptions options, ClusterHandles handles);
@@ -47,15 +48,6 @@ class Cluster {
   boost::asio::awaitable<void> take_over();
   boost::asio::awaitable<void> agents_follow();
   ApiResponse master_answer(bool first, const ApiRequest& request);
-  /// An agent's own API, and what it was told to do wrong.
-  struct AgentSide {
-    MesosAgent info;
-    WallTime started = 0;
-    MasterFaults faults;
-    bool forgets = false;  // it answers as if nothing ran on it
-  };
-  ApiResponse agent_side_answer(AgentSide& side, const ApiRequest& request);
-  MasterFaults::Acts agent_acts(unsigned node);
   MasterFaults::Acts acts();
   std::string agent_act(std::string_view act, std::int64_t node);
   std::string framework_act(std::string_view act);
@@ -65,7 +57,7 @@ class Cluster {
   boost::asio::awaitable<bool> node_ready(unsigned node);
   boost::asio::awaitable<bool> all_ready(bool apps_only, std::string* why);
 
-  // Control, in cluster_control.cpp.
+  // Control.
   boost::asio::awaitable<ControlAnswer> control(boost::json::object request,
                                                 ControlServer::Progress progress);
   boost::asio::awaitable<ControlAnswer> answer(boost::json::object request,
@@ -98,8 +90,7 @@ class Cluster {
   std::unique_ptr<MasterFaults> faults_;
   std::unique_ptr<HttpServer> master_http_;
   std::unique_ptr<HttpServer> standby_http_;
-  std::list<AgentSide> agents_;  // one for each node, in their order
-  std::vector<std::unique_ptr<HttpServer>> agents_http_;
+  std::list<AgentServer> agents_;  // one for each node, in their order
   std::unique_ptr<Cni> cni_;
   std::unique_ptr<Daemons> daemons_;
   std::unique_ptr<Launcher> launcher_;

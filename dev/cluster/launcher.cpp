@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <csignal>
+#include <cstdint>
 #include <cstdio>
 #include <cstring>
 #include <fcntl.h>
@@ -53,6 +54,28 @@ std::string instance_uuid(Rng& rng) {
       static_cast<unsigned>(ticks >> 32 & 0xFFFF), static_cast<unsigned>(ticks >> 48 & 0xFFF));
   return time.data() + make_uuid(rng).substr(18);
 }
+
+std::string reachable_at(const App& app, const Placement& at) {
+  std::string node_ports;
+  std::string own_ports;
+  for (std::size_t i = 0; i < app.ports.size(); ++i) {
+    if (at.host_ports[i]) {
+      node_ports += " " + std::to_string(*at.host_ports[i]);
+    } else if (app.ports[i].container_port) {
+      own_ports += " " + std::to_string(*app.ports[i].container_port);
+    }
+  }
+  std::string out;
+  if (!node_ports.empty()) out = node_address(at.node) + ":" + node_ports.substr(1);
+  if (!own_ports.empty()) {
+    if (!out.empty()) out += ", ";
+    out += own_address(at) + ":" + own_ports.substr(1);
+  }
+  return out.empty() ? own_address(at) : out;
+}
+
+// Health checkers look whether their task is still there this often.
+constexpr double kNapSeconds = 0.25;
 
 }  // namespace
 
@@ -399,6 +422,303 @@ void Launcher::stop() {
 
 asio::awaitable<void> Launcher::join() {
   return tasks_.join();
+}
+
+// ---- status and commands -----------------------------------------------------------------------
+
+std::string Launcher::label(const Slot& slot) const {
+  return slot.app->id + " #" + std::to_string(slot.index) +
+         (slot.task ? " on " + context_.nodes[slot.task->at.node - 1].name() : "");
+}
+
+std::optional<bool> Launcher::healthy(const Slot& slot) const {
+  if (!is_marathon_app(*slot.app)) return slot.app->checks.empty() ? true : slot.task->healthy;
+  return context_.marathon.healthy(slot.task->id);
+}
+
+std::vector<Launcher::Row> Launcher::rows() const {
+  std::vector<Row> out;
+  for (const Running& running : apps_) {
+    for (const Slot& slot : running.slots) {
+      if (!slot.wanted && !slot.task) continue;
+      Row& row = out.emplace_back();
+      row.app = running.app.id;
+      row.instance = slot.index;
+      row.note = slot.note;
+      row.state = "waiting";
+      row.health = running.app.checks.empty() ? "-" : "unknown";
+      if (!slot.task) continue;
+      row.state = std::string{to_string(slot.task->state)}.substr(5);  // without TASK_
+      const std::optional<bool> good = healthy(slot);
+      if (good && !running.app.checks.empty()) row.health = *good ? "healthy" : "unhealthy";
+      row.node = slot.task->at.node;
+      row.address = reachable_at(running.app, slot.task->at);
+      row.task_id = slot.task->id;
+      row.pid = slot.task->pid;
+    }
+  }
+  return out;
+}
+
+bool Launcher::all_running(std::string& why) const {
+  unsigned wanted = 0;
+  unsigned good = 0;
+  for (const Running& running : apps_) {
+    wanted += running.wanted;
+    for (const Slot& slot : running.slots) {
+      if (!slot.wanted || !slot.task || slot.task->state != MesosState::running) continue;
+      if (healthy(slot) != true) continue;
+      ++good;
+    }
+  }
+  why = std::to_string(good) + "/" + std::to_string(wanted) + " tasks running";
+  return good == wanted;
+}
+
+std::optional<std::string> Launcher::kill(Slot& slot, std::optional<int> signal) {
+  if (!slot.task || slot.task->pid == 0) return std::nullopt;
+  const std::string what = label(slot) + " (" + slot.task->id + ")";
+  if (signal) {
+    // To the session and not to its first process alone: killing a shell would leave its child.
+    signal_session(slot.task->pid, *signal);
+    return "sent signal " + std::to_string(*signal) + " to " + what;
+  }
+  slot.kill = true;
+  slot.wake.cancel();
+  return "killing " + what;
+}
+
+Launcher::Slot* Launcher::find(const std::string& task_id) {
+  for (Running& running : apps_) {
+    for (Slot& slot : running.slots) {
+      if (slot.task && slot.task->id == task_id) return &slot;
+    }
+  }
+  return nullptr;
+}
+
+std::optional<std::string> Launcher::kill(const std::string& id, std::optional<int> signal) {
+  Slot* slot = find(id);
+  return slot == nullptr ? std::nullopt : kill(*slot, signal);
+}
+
+void Launcher::kill_unhealthy(const std::string& task_id) {
+  Slot* slot = find(task_id);
+  if (slot == nullptr || slot->kill) return;
+  if (node_of(*slot->task).cut_off) return;  // the request does not reach it
+  if (outages_.contains(slot->task->at.node)) return;
+  slot->unhealthy_kill = slot->kill = true;
+  slot->wake.cancel();
+}
+
+std::optional<std::string> Launcher::kill(const std::string& app_id, unsigned instance,
+                                          std::optional<int> signal) {
+  for (Running& running : apps_) {
+    if (running.app.id != app_id && running.app.id != "/" + app_id) continue;
+    for (Slot& slot : running.slots) {
+      if (slot.index == instance) return kill(slot, signal);
+    }
+  }
+  return std::nullopt;
+}
+
+Launcher::Running* Launcher::find_app(const std::string& app_id) {
+  for (Running& running : apps_) {
+    const bool named = running.app.id == app_id || running.app.id == "/" + app_id;
+    if (named && !running.removed) return &running;
+  }
+  return nullptr;
+}
+
+bool Launcher::scale(const std::string& app_id, unsigned instances) {
+  Running* running = find_app(app_id);
+  if (running == nullptr) return false;
+  running->wanted = instances;
+  running->app.version = context_.marathon.scale(running->app.id, instances, wall_now());
+  context_.publish();
+  ensure_slots(*running);
+  return true;
+}
+
+bool Launcher::remove(const std::string& app_id) {
+  Running* running = find_app(app_id);
+  if (running == nullptr) return false;
+  running->wanted = 0;
+  running->removed = true;
+  context_.marathon.remove(running->app.id, wall_now());
+  context_.publish();
+  ensure_slots(*running);
+  return true;
+}
+
+std::optional<std::string> Launcher::log_of(const std::string& which) const {
+  const std::size_t hash = which.find('#');
+  const std::string app = which.substr(0, hash);
+  const unsigned index =
+      hash == std::string::npos ? 1 : static_cast<unsigned>(std::atoi(which.c_str() + hash + 1));
+  for (const Running& running : apps_) {
+    const bool named = running.app.id == app || running.app.id == "/" + app;
+    for (const Slot& slot : running.slots) {
+      const bool this_one = slot.task && slot.task->id == which;
+      if ((this_one || (named && slot.index == index)) && !slot.log.empty()) {
+        return slot.log;
+      }
+    }
+  }
+  return std::nullopt;
+}
+
+// ---- health checks -----------------------------------------------------------------------------
+
+asio::awaitable<bool> Launcher::pause(Slot& slot, double seconds, std::string task_id) {
+  const TimePoint until = Clock::now() + in_clock(seconds);
+  asio::steady_timer nap{context_.executor};
+  const auto there = [&] { return slot.task && slot.task->id == task_id && !slot.kill; };
+  while (there() && Clock::now() < until) {
+    nap.expires_at(std::min(until, Clock::now() + in_clock(kNapSeconds)));
+    co_await nap.async_wait(asio::use_awaitable);
+  }
+  co_return there();
+}
+
+asio::awaitable<void> Launcher::check_health(Slot& slot, std::string task_id) {
+  const AppHealthCheck& check = *mesos_check(*slot.app);
+  HealthState state{check};
+  double wait = check.delay_seconds;
+  for (;;) {
+    const bool there = co_await pause(slot, wait, task_id);
+    if (!there) co_return;
+    wait = check.interval_seconds;
+    const bool passed = co_await probe(slot);
+    if (!slot.task || slot.task->id != task_id || slot.kill || slot.exit_status) co_return;
+    const double age = std::chrono::duration<double>(Clock::now() - slot.task->started).count();
+    const HealthState::Verdict verdict = state.result(passed, age);
+    if (!verdict.report) continue;
+    slot.task->healthy = verdict.healthy;
+    update(slot, MesosState::running,
+           {.reason = StatusReason::health_check_updated, .healthy = verdict.healthy});
+    if (verdict.kill) {
+      slot.unhealthy_kill = slot.kill = true;
+      slot.wake.cancel();
+      co_return;
+    }
+  }
+}
+
+asio::awaitable<bool> Launcher::probe(Slot& slot) {
+  const AppHealthCheck& check = *mesos_check(*slot.app);
+  if (check.kind == HealthKind::command) {
+    if (slot.app->stand_in) co_return true;  // the command is the image's, as the app's own was
+    const bool passed = co_await probe_command(slot);
+    co_return passed;
+  }
+  const std::uint16_t port = checked_port(*slot.app, check, slot.task->at).value_or(0);
+  int socket = -1;
+  try {
+    socket = socket_in(net_of(*slot.task)).release();
+  } catch (const std::exception&) {
+    co_return false;
+  }
+  const Probe what = check.kind == HealthKind::tcp      ? Probe::connect
+                     : check.tls && !slot.app->stand_in ? Probe::https
+                                                        : Probe::http;
+  const bool passed = co_await probe_port(socket, port, what, check.path, check.timeout_seconds);
+  co_return passed;
+}
+
+asio::awaitable<bool> Launcher::probe_command(Slot& slot) {
+  const AppHealthCheck& check = *mesos_check(*slot.app);
+  std::optional<int> ended;
+  asio::steady_timer limit{context_.executor};
+  int pid = 0;
+  try {
+    pid = spawn({.argv = {"/bin/sh", "-c", check.command},
+                 .environment = slot.task->environment,
+                 .directory = slot.task->sandbox,
+                 .entry = entry_of(*slot.task)});
+  } catch (const std::exception&) {
+    co_return false;
+  }
+  // Whatever ends this coroutine: the reaper must not call into a frame that is gone.
+  struct Watch {
+    Reaper& reaper;
+    int pid;
+    ~Watch() { reaper.forget(pid); }
+  } const watch{context_.reaper, pid};
+  limit.expires_after(in_clock(check.timeout_seconds));
+  context_.reaper.watch(pid, [&](int status) {
+    ended = status;
+    limit.cancel();
+  });
+  co_await limit.async_wait(kToken);
+  if (!ended) signal_session(pid, SIGKILL);
+  co_return ended&& WIFEXITED(*ended) && WEXITSTATUS(*ended) == 0;
+}
+
+// ---- unreachable agents ------------------------------------------------------------------------
+
+// Marathon's unreachable strategy: it replaces the tasks of an unreachable agent, and kills the
+// surplus instances when that agent returns.
+
+void Launcher::agent_unreachable(unsigned node) {
+  if (!outages_.try_emplace(node, ++outage_count_).second) return;
+  for (Running& running : apps_) {
+    for (Slot& slot : running.slots) {
+      if (!slot.task || slot.task->at.node != node) continue;
+      context_.marathon.update(slot.task->id,
+                               {.state = MesosState::unreachable, .time = wall_now()});
+      if (!running.app.replaces_unreachable) continue;
+      tasks_.spawn(replace_unreachable(running, slot, slot.task->id, outage_count_));
+    }
+  }
+}
+
+boost::asio::awaitable<void> Launcher::replace_unreachable(Running& running, Slot& slot,
+                                                           std::string task_id,
+                                                           std::uint64_t outage) {
+  const auto still_unreachable = [&] {
+    if (!slot.task || slot.task->id != task_id) return false;
+    const auto current = outages_.find(slot.task->at.node);
+    return current != outages_.end() && current->second == outage;
+  };
+  const TimePoint since = Clock::now();
+  boost::asio::steady_timer timer{context_.executor};
+  timer.expires_at(since + in_clock(running.app.inactive_after_seconds));
+  co_await timer.async_wait(boost::asio::use_awaitable);
+  if (!still_unreachable() || !slot.wanted) co_return;
+  context_.report(label(slot) + " is unreachable; starting a replacement");
+  slot.replaced = true;
+  slot.wanted = false;
+  slot.note = "unreachable, replaced";
+  ensure_slots(running);
+
+  timer.expires_at(since + in_clock(running.app.expunge_after_seconds));
+  co_await timer.async_wait(boost::asio::use_awaitable);
+  if (!still_unreachable()) co_return;
+  slot.expunged = true;
+  context_.marathon.expunge(task_id, wall_now());
+  context_.publish();
+}
+
+void Launcher::agent_returned(unsigned node) {
+  if (outages_.erase(node) == 0) return;
+  for (Running& running : apps_) {
+    for (Slot& slot : running.slots) {
+      if (!slot.task || slot.task->at.node != node) continue;
+      context_.marathon.update(slot.task->id, {.state = slot.task->state, .time = wall_now()});
+      if (!slot.replaced) continue;
+      slot.note.clear();
+      // Marathon kills a task that it has expunged. Otherwise killSelection picks the instance to
+      // kill: a restored slot precedes its replacement, which ensure_slots() then finds surplus.
+      if (slot.expunged || running.app.kills_oldest_first) {
+        slot.kill = true;
+        slot.wake.cancel();
+      } else {
+        slot.replaced = false;
+      }
+    }
+    ensure_slots(running);
+  }
 }
 
 }  // namespace muster::dev

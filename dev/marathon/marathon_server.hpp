@@ -38,7 +38,7 @@ class MarathonServer {
   /// Sends Marathon's new events.
   void publish();
 
-  // Fault injection, in marathon_faults.cpp.
+  // Fault injection.
   /// Makes the standby the leader after a short election.
   void fail_over();
   /// Makes both processes refuse connections for `seconds`.

@@ -92,7 +92,7 @@ class Marathon {
   /// Removes an instance that will not be restarted.
   void expunge(const std::string& task_id, WallTime now);
 
-  // Health checks, in marathon_checks.cpp.
+  // Health checks.
   std::vector<Job> due_checks(WallTime now);
   /// Records a check's result; `failure` holds the cause if it failed. Returns true if the task has
   /// failed too often and must be killed.
@@ -102,7 +102,7 @@ class Marathon {
   /// Like health_of(), but ignores results inherited from the instance's previous task.
   std::optional<bool> healthy(const std::string& task_id) const;
 
-  // Readiness checks, in marathon_readiness.cpp.
+  // Readiness checks.
   std::vector<Job> due_readiness_checks(WallTime now);
   /// `status` is the HTTP status of the task's response, or 0 if there was none.
   void readiness_result(const Job& job, unsigned status, WallTime now);

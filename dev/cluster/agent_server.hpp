@@ -1,0 +1,30 @@
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+
+#include "dev/http_server.hpp"
+#include "dev/mesos/master_faults.hpp"
+#include "dev/mesos/master_state.hpp"
+
+namespace muster::dev {
+
+/// Serves the HTTP API of one emulated Mesos agent, with its injected faults.
+class AgentServer {
+ public:
+  /// Takes ownership of `listening_socket`. `master` supplies the agent's tasks.
+  AgentServer(const boost::asio::any_io_executor& executor, const Master& master, MesosAgent agent,
+              WallTime started, int listening_socket);
+
+ private:
+  MasterFaults::Acts fault_actions();
+  ApiResponse respond(const ApiRequest& request);
+
+  const Master& master_;
+  MesosAgent agent_;
+  WallTime started_;
+  MasterFaults faults_;
+  bool hides_tasks_ = false;  // the "forget" fault
+  HttpServer http_;
+};
+
+}  // namespace muster::dev
