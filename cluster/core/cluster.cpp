@@ -40,6 +40,23 @@ std::unique_ptr<Editor> Cluster::make_editor() {
                     .on_task = [this](const Task& task) { succession_.report(task); }});
 }
 
+/// Returns a lost agent if its tasks presumably still run, and null otherwise. They do if the host
+/// is alive and no other agent has registered at the same address. An agent that loses its state
+/// registers with a new ID.
+std::shared_ptr<const Agent> Cluster::outlived(const AgentId& id) const {
+  auto agent = table_.agent(id);
+  if (agent == nullptr || !(is_beside(id) || liveness_.lives(*agent))) return nullptr;
+  const auto is_successor = [&](const auto& known) {
+    const Agent& other = *known.second;
+    return other.id != id && other.port == agent->port && !table_.unseen().contains(other.id) &&
+           std::find_first_of(other.addresses.begin(), other.addresses.end(),
+                              agent->addresses.begin(),
+                              agent->addresses.end()) != other.addresses.end();
+  };
+  const auto all = table_.agents();
+  return std::any_of(all.begin(), all.end(), is_successor) ? nullptr : agent;
+}
+
 // ---- leading and following -------------------------------------------------------------------
 
 void Cluster::lead() {
@@ -47,21 +64,20 @@ void Cluster::lead() {
   editor_ = make_editor();
   adoption_ = Adoption{};
   succession_ = Succession{table_};
-  publish_overrides();
+  append(writes_, overrides_.commit());
   // A complete state was heard without them: they are over, unless the snapshot names them. Else
   // nobody has said more than this node knows, and what it knows is what is published.
   const bool heard_all = drop_at_ && last_now_ >= *drop_at_ - kDropUnconfirmed + kSettle;
   if (!heard_all) table_.confirm();
   settled_at_.reset();
   drop_at_.reset();
-  claiming_ = false;
-  claims_.clear();
+  claims_.set_collecting(false);
+  claims_.take_outgoing();  // discarded: this node publishes them itself
   observed_ = false;
   abandoned_.clear();
   resigned_.clear();
   next_burial_.reset();
-  ends_.clear();
-  ends_over_.clear();
+  terminations_.clear();
 }
 
 std::shared_ptr<void> Cluster::follow() {
@@ -76,7 +92,7 @@ std::shared_ptr<void> Cluster::follow() {
   next_burial_.reset();
   wants_snapshot_ = false;
   table_.unconfirm();
-  claiming_ = observed_;
+  claims_.set_collecting(observed_);
   return former;
 }
 
@@ -96,6 +112,23 @@ ClusterDelta Cluster::set_checked(std::span<const std::pair<TaskKey, Health>> ve
 
 ClusterDelta Cluster::set_apps(std::span<const AppChange> changes) {
   return finish(note_for_succession(table_.set_apps(changes)));
+}
+
+std::optional<ClusterDelta> Cluster::set_drained(const TaskKey& key, bool drained, TimePoint now,
+                                                 WallTime wall) {
+  last_now_ = now;
+  const auto write = drains_.set_drained(key, drained, now, wall);
+  if (!write) return std::nullopt;
+  return finish(apply({&*write, 1}));
+}
+
+ClusterDelta Cluster::override_static_vips(const Observation& changes, WallTime wall) {
+  MUSTER_ASSERT(!leading());
+  return finish(apply(overrides_.add(changes, options_.vips, wall)));
+}
+
+ClusterDelta Cluster::end_overrides() {
+  return finish(apply(overrides_.revert()));
 }
 
 // ---- observations ----------------------------------------------------------------------------
@@ -158,11 +191,11 @@ std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now
     const auto* word = row.publisher_record();
     if (word != nullptr && !row.is_local() && word->has_ended()) {
       // The end of a told task whose own record has gone.
-      ends_over_.push_back({row.shard_of(*word), record_key(key), std::nullopt});
+      terminations_.schedule_deletion({row.shard_of(*word), record_key(key), std::nullopt});
     } else if (word != nullptr && table_.is_confirmed(row)) {
       take(row.shard_of(*word), record_key(key));
     }
-    note_end(key, row);
+    terminations_.adopt(key, row);
     if (row.is_local() && row.visible) {
       const Task told = row.value->task();
       editor_->told(key, &told);
@@ -213,7 +246,7 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
     take_back(now);
   }
   join(delta, apply(drop_told(now)));
-  join(delta, review_drains(now));
+  join(delta, apply(drains_.on_timer(now, leading())));
   std::vector<RecordWrite> writes;
   if (leading()) {
     if (!adoption_) writes = editor_->on_timer(now, wall);
@@ -233,8 +266,8 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
       drop_at_.reset();
       writes = table_.unconfirmed();
       table_.confirm();
-      make_claims(writes);
-      claiming_ = false;
+      claims_.collect(writes);
+      claims_.set_collecting(false);
       append(writes, table_.all_from_disk());
     }
   }
@@ -251,13 +284,13 @@ std::optional<TimePoint> Cluster::next_deadline() const {
   consider(drop_at_);
   if (speaker_) consider(speaker_->next_deadline());
   consider(take_back_at_);
-  consider(drain_review_at_);
+  consider(drains_.next_deadline());
   for (const auto& [agent, drop_at] : drop_told_at_) consider(drop_at);
   if (leading()) consider(next_burial_);
   if (wants_snapshot_) consider(asked_anew_ ? *asked_anew_ + kAskAnew : last_now_);
   if (may_drop_tasks() && !drop_at_) consider(last_now_);
   if (leading() && !adoption_) consider(editor_->next_deadline());
-  if (leading() && !ends_over_.empty()) consider(last_now_);
+  if (leading() && terminations_.has_deletions()) consider(last_now_);
   return first;
 }
 
@@ -277,9 +310,9 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
     done = std::exchange(in_work_, nullptr);
     // A snapshot taken while the master recovers lacks what has not come back: not yet complete.
     if (observed_ && !editor_->recovering()) complete_ = true;
-    if (observed_ && waiting_.empty() && !heard_claims_.empty()) append(writes, settle_claims());
+    if (observed_ && waiting_.empty() && claims_.has_received()) append(writes, settle_claims());
   }
-  if (leading()) append(writes, std::exchange(ends_over_, {}));
+  if (leading()) append(writes, terminations_.take_deletions());
   ClusterDelta delta = apply(writes, Table::Source::node, std::move(said));
   if (leading() && observed_ && !table_.all_confirmed()) {
     // What was not adopted (lead()), and the first snapshot has not named either.
@@ -289,10 +322,10 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
     append(writes, std::move(unnamed));
   }
   if (done != nullptr) {
-    auto ends = end_told(*done);
+    auto ends = terminations_.observe(*done);
     if (!ends.empty()) join(delta, apply(ends));
     append(writes, std::move(ends));
-    join(delta, end_drains(*done));
+    join(delta, apply(drains_.remove_terminated(*done)));
   }
   if (leading() && options_.replicated) {
     mark_complete(writes);
@@ -364,13 +397,13 @@ Result<ClusterDelta, DecodeError> Cluster::restore(std::span<const std::byte> by
   complete_ = complete_ || loaded->complete;
   last_now_ = now;
   ClusterDelta delta = show_restored(loaded->writes, tell);
-  restore_drains();
+  drains_.on_restored(now);
   if (!leading()) return delta;
   auto corrected = editor_->adopt(loaded->writes, now, wall);
   ClusterDelta rest = follow_up(loaded->writes, delta);
   table_.confirm();
   succession_.adopt_all();
-  for (const auto& [key, row] : table_.rows()) note_end(key, row);
+  for (const auto& [key, row] : table_.rows()) terminations_.adopt(key, row);
   join(rest, loop_back(std::move(corrected)));
   if (tell && !rest.empty()) tell(rest);
   join(delta, std::move(rest));
@@ -410,6 +443,381 @@ std::vector<Problem> Cluster::take_problems() {
   if (leading()) append(all, editor_->take_problems());
   if (speaker_) append(all, speaker_->take_problems());
   return all;
+}
+
+// ---- replication -------------------------------------------------------------------------------
+
+// What replication brings: to a follower, who becomes what is published, and to who leads.
+
+PublisherState Cluster::standing() const noexcept {
+  if (!leading()) return PublisherState::follower;
+  return observed_ ? PublisherState::publishing : PublisherState::taking_over;
+}
+
+ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint now) {
+  last_now_ = now;
+  claims_.receive(writes);
+  set_own_right(writes);
+  const auto is_local = [](const RecordWrite& write) {
+    return write.shard.kind == ShardKind::agent_tasks;
+  };
+  const auto is_drain = [](const RecordWrite& write) {
+    return write.shard.kind == ShardKind::drain;
+  };
+  std::vector<RecordWrite> of_agents;
+  std::vector<RecordWrite> rest;
+  std::span<const RecordWrite> others =
+      writes;  // copied only where speakers or drains are among them
+  if (std::ranges::any_of(writes, is_local) || std::ranges::any_of(writes, is_drain)) {
+    for (const RecordWrite& write : writes) {
+      if (is_own(write.shard) || is_drain(write)) continue;
+      (is_local(write) ? of_agents : rest).push_back(write);
+    }
+    others = rest;
+  }
+  ClusterDelta delta = hear_agents(of_agents);
+  join(delta, apply(drains_.receive(writes, now)));
+  if (!leading()) {
+    claims_.collect(others);
+    join(delta, overrides_.empty() ? apply(others) : apply(overrides_.filter_published(others)));
+    watch_completeness(now);
+    return finish(std::move(delta));
+  }
+  std::vector<RecordWrite> news;
+  for (const RecordWrite& write : others) {
+    if (write.shard.kind == ShardKind::claims || write.key.kind > RecordKind::speaker) continue;
+    RecordWrite own = table_.read(write.shard, write.key);
+    const bool same = own.value == write.value;
+    const Resolution verdict =
+        resolve_conflict(standing(), same, !same && editor_->has_named(write));
+    if (verdict == Resolution::overwrite) writes_.push_back(std::move(own));
+    if (verdict != Resolution::accept) continue;
+    // What this node has published since of the same thing may stand above it by now, and gossip
+    // does not bring a node its own words: so it is said again.
+    writes_.push_back(write);
+    news.push_back(write);
+  }
+  editor_->adopt_some(news);
+  join(delta, apply(news));
+  join(delta, hear_instances(others));
+  if (claims_.has_received() || !of_agents.empty()) join(delta, loop_back({}));
+  return finish(std::move(delta));
+}
+
+/// While leading: takes a former publisher's late records of the tasks that this node does not
+/// track yet, and overwrites all others.
+ClusterDelta Cluster::hear_instances(std::span<const RecordWrite> writes) {
+  ClusterDelta delta;
+  for (const RecordWrite& write : writes) {
+    if (write.key.kind != RecordKind::instance || !is_in_place(write)) continue;
+    const auto key = parse_mark_key(write.key);
+    if (!key) continue;
+    RecordWrite own = table_.read_instance(*key, write.shard.agent);
+    const Resolution verdict = resolve_conflict(standing(), own == write, succession_.tracks(*key));
+    if (verdict == Resolution::overwrite) writes_.push_back(std::move(own));
+    if (verdict != Resolution::accept) continue;
+    writes_.push_back(write);
+    join(delta, table_.apply({&write, 1}));
+    if (!adoption_) succession_.adopt(*key);
+  }
+  return delta;
+}
+
+// ---- VIP addresses given in vain -------------------------------------------------------------
+
+std::vector<RecordWrite> Cluster::take_claims() {
+  return claims_.take_outgoing();
+}
+
+std::vector<RecordWrite> Cluster::settle_claims() {
+  std::vector<RecordWrite> heard = claims_.take_received();
+  auto writes = editor_->claim(heard);
+  for (RecordWrite& claim : heard) {
+    claim.value.reset();
+    writes_.push_back(std::move(claim));
+  }
+  return writes;
+}
+
+void Cluster::watch_completeness(TimePoint now) {
+  const auto& wanted = table_.complete_record();
+  if (!wanted || table_.agents().size() < table_.unconfirmed_agents() + wanted->agents) return;
+  if (table_.speakers().size() < wanted->speakers) return;
+  if (!complete_ && !settled_at_) settled_at_ = now + kSettle;
+  const bool any = claims_.is_collecting() || !table_.all_confirmed() || table_.from_disk() > 0;
+  if (any && !drop_at_) drop_at_ = now + kDropUnconfirmed;
+}
+
+// ---- speakers ----------------------------------------------------------------------------------
+
+// Speakers: what this node says of its own agent, and what it hears of others.
+
+ClusterDelta Cluster::apply(std::span<const RecordWrite> writes, Table::Source source,
+                            std::vector<Said> said) {
+  if (writes.empty()) return {};
+  ClusterDelta delta = table_.apply(writes, source, std::move(said));
+  join(delta, follow_up(writes, delta));
+  return delta;
+}
+
+/// What follows from writes that have just changed the view by `delta`.
+ClusterDelta Cluster::follow_up(std::span<const RecordWrite> writes, const ClusterDelta& delta) {
+  if (leading()) {
+    note_speakers(writes);
+    tell_publisher(delta);
+    terminations_.confirm(writes);
+    succession_.note(delta, detects_new_tasks());
+  }
+  return resign_if_spoke(writes);
+}
+
+/// What is seen of told tasks uses VIPs and weighs; who publishes has to know.
+void Cluster::tell_publisher(const ClusterDelta& delta) {
+  for (const Change<Task>& change : delta.tasks) {
+    const bool was = change.before && change.before->told;
+    const bool is = change.after && change.after->told;
+    if (!was && !is) continue;
+    editor_->told(key_of(is ? *change.after : *change.before), is ? change.after.get() : nullptr);
+  }
+}
+
+void Cluster::note_speakers(std::span<const RecordWrite> writes) {
+  for (const RecordWrite& write : writes) {
+    if (write.key.kind != RecordKind::speaker) continue;
+    const AgentId& id = write.shard.agent;
+    const auto speaker = table_.speakers().find(id);
+    const bool there = speaker != table_.speakers().end();
+    editor_->set_speaker(id, there && !speaker->second.resigned, last_now_);
+    if (!there || !speaker->second.resigned) {
+      // Its tasks are to be had from the master again, and only a snapshot names them.
+      if (resigned_.erase(id) == 0 && !there) wants_snapshot_ = true;
+    } else if (resigned_.try_emplace(id).second) {
+      wants_snapshot_ = true;
+      if (!next_burial_) next_burial_ = last_now_ + Editor::kHandOver;
+    }
+  }
+}
+
+bool Cluster::take_wants_snapshot(TimePoint now) {
+  if (!wants_snapshot_ || (asked_anew_ && now - *asked_anew_ < kAskAnew)) return false;
+  wants_snapshot_ = false;
+  asked_anew_ = now;
+  return true;
+}
+
+// ---- the agent beside this node --------------------------------------------------------------
+
+ClusterDelta Cluster::observe_agent(const Observation& observation, TimePoint now, WallTime wall) {
+  MUSTER_ASSERT(observation.snapshot && observation.agents.size() == 1);
+  last_now_ = now;
+  silent_ = false;
+  ClusterDelta delta;
+  const AgentId& id = observation.agents.front().id;
+  if (speaker_ && speaker_->agent() != id) {
+    // Mesos gives an agent another id when it has lost all: none of its tasks is left.
+    const AgentId former = speaker_->agent();
+    speaker_.reset();
+    take_back_at_.reset();
+    own_foreign_.clear();
+    join(delta, empty_shard(former));
+  }
+  std::vector<RecordWrite> writes;
+  if (!speaker_) {
+    const ShardId shard{ShardKind::agent_tasks, id};
+    for (const TaskKey& key : table_.told_by(id)) {
+      writes.push_back(table_.read(shard, record_key(key)));
+    }
+    speaker_ = std::make_unique<Speaker>(options_.hold_down, id, self_.str(), writes, now, wall);
+    table_.confirm_told(id);
+    if (options_.replicated) own_out_.take.push_back(shard);
+  }
+  for (RecordWrite& write : speaker_->observe(observation, now, wall)) {
+    writes.push_back(std::move(write));
+  }
+  join(delta, write_own(std::move(writes)));
+  if (leading()) join(delta, loop_back({}));
+  return finish(std::move(delta));
+}
+
+ClusterDelta Cluster::agent_silent(TimePoint now) {
+  if (!options_.speaks || silent_) return finish({});
+  last_now_ = now;
+  silent_ = true;
+  speaker_.reset();
+  take_back_at_.reset();
+  own_foreign_.clear();
+  std::vector<RecordWrite> all;
+  for (const auto& [id, speaker] : table_.speakers()) {
+    all.push_back({{ShardKind::agent_tasks, id}, speaker_key(), std::nullopt});
+  }
+  ClusterDelta delta = resign_if_spoke(all);
+  if (leading()) join(delta, loop_back({}));
+  return finish(std::move(delta));
+}
+
+ClusterDelta Cluster::write_own(std::vector<RecordWrite> writes) {
+  if (writes.empty()) return {};
+  ClusterDelta delta = apply(writes);
+  if (options_.replicated && !take_back_at_) {
+    for (RecordWrite& write : writes) own_out_.writes.push_back(std::move(write));
+  }
+  return delta;
+}
+
+/// Our own words as they come back, which may be older than our last, or another's in our place.
+void Cluster::set_own_right(std::span<const RecordWrite> writes) {
+  for (const RecordWrite& write : writes) {
+    if (!is_own(write.shard)) continue;
+    RecordWrite own = table_.read(write.shard, write.key);
+    if (own.value == write.value) continue;
+    if (take_back_at_) {
+      own_foreign_.insert(write.key);
+    } else {
+      own_out_.writes.push_back(std::move(own));
+    }
+  }
+}
+
+void Cluster::own_lost(const ShardId& shard, TimePoint now) {
+  if (!is_own(shard)) return;
+  const bool again = taken_back_ && now - *taken_back_ < kTakeBack;
+  take_back_at_ = again ? *taken_back_ + kTakeBack : now;
+}
+
+void Cluster::take_back(TimePoint now) {
+  if (!take_back_at_ || now < *take_back_at_) return;
+  take_back_at_.reset();
+  taken_back_ = now;
+  const ShardId shard = speaker_->shard();
+  own_out_.take.push_back(shard);
+  for (const TaskKey& key : table_.told_by(speaker_->agent())) own_foreign_.insert(record_key(key));
+  own_foreign_.insert(speaker_key());
+  for (const RecordKey& key : std::exchange(own_foreign_, {})) {
+    own_out_.writes.push_back(table_.read(shard, key));
+  }
+}
+
+/// Everything that is told of an agent goes, whoever told it.
+ClusterDelta Cluster::empty_shard(const AgentId& id) {
+  const ShardId shard{ShardKind::agent_tasks, id};
+  std::vector<RecordWrite> writes;
+  for (const TaskKey& key : table_.told_by(id)) {
+    writes.push_back({shard, record_key(key), std::nullopt});
+  }
+  writes.push_back({shard, speaker_key(), std::nullopt});
+  ClusterDelta delta = apply(writes);
+  if (options_.replicated) {
+    own_out_.take.push_back(shard);
+    for (RecordWrite& write : writes) own_out_.writes.push_back(std::move(write));
+    own_out_.leave.push_back(shard);
+  }
+  return delta;
+}
+
+/// A node that leaves its agent to the master, and did not in an earlier life, or before the agent
+/// fell silent. That life's id may be lost, with the disk: then the agent's address tells.
+ClusterDelta Cluster::resign_if_spoke(std::span<const RecordWrite> heard) {
+  if (!silent_ && (options_.speaks || self_.empty())) return {};
+  std::vector<RecordWrite> writes;
+  for (const RecordWrite& write : heard) {
+    if (write.key.kind != RecordKind::speaker && write.key.kind != RecordKind::agent) continue;
+    const AgentId& id = write.shard.agent;
+    const auto speaker = table_.speakers().find(id);
+    if (speaker == table_.speakers().end() || speaker->second.resigned) continue;
+    const std::string& node = speaker->second.node;
+    if (node != self_.str() && !is_beside(id)) continue;
+    const ShardId shard{ShardKind::agent_tasks, id};
+    auto encoded = encode(SpeakerRecord{node, true});
+    if (!encoded) continue;
+    writes.push_back({shard, speaker_key(), std::move(*encoded)});
+  }
+  if (writes.empty()) return {};
+  ClusterDelta delta = apply(writes);
+  if (!options_.replicated) return delta;
+  for (RecordWrite& write : writes) {
+    own_out_.take.push_back(write.shard);
+    own_out_.leave.push_back(write.shard);
+    own_out_.writes.push_back(std::move(write));
+  }
+  return delta;
+}
+
+bool Cluster::is_beside(const AgentId& id) const {
+  const auto agent = table_.agent(id);
+  if (!agent_at_ || agent == nullptr) return false;
+  const auto& addresses = agent->addresses;
+  return std::find(addresses.begin(), addresses.end(), agent_at_->address) != addresses.end();
+}
+
+// ---- other agents ----------------------------------------------------------------------------
+
+ClusterDelta Cluster::hear_agents(std::span<const RecordWrite> writes) {
+  ClusterDelta delta = apply(writes);
+  for (const RecordWrite& write : writes) {
+    const AgentId& agent = write.shard.agent;
+    if (write.key.kind != RecordKind::speaker || !write.value) continue;
+    if (table_.from_disk(agent).empty()) continue;
+    drop_told_at_.try_emplace(agent, last_now_ + kDropUnconfirmed);
+  }
+  return delta;
+}
+
+/// What speakers that were heard have not repeated.
+std::vector<RecordWrite> Cluster::drop_told(TimePoint now) {
+  std::vector<RecordWrite> writes;
+  std::erase_if(drop_told_at_, [&](const auto& due) {
+    if (now < due.second) return false;
+    for (RecordWrite& gone : table_.from_disk(due.first)) writes.push_back(std::move(gone));
+    return true;
+  });
+  return writes;
+}
+
+/// Who publishes has said by now, as far as the master knows, what runs on agents that are silent.
+bool Cluster::may_drop_tasks() const {
+  // A master that recovers has not said yet what runs on agents that are silent.
+  return leading() && observed_ && complete_ && !busy() && !editor_->recovering() &&
+         table_.from_disk() > 0;
+}
+
+/// Leading: shards that nobody writes any more are emptied, once what they say stands elsewhere or
+/// is nobody's.
+ClusterDelta Cluster::bury_abandoned(TimePoint now) {
+  next_burial_ = now + Editor::kHandOver;
+  constexpr std::size_t kMost = 16;  // at a stretch: a whole fleet may change over at once
+  std::vector<AgentId> over;
+  for (const auto& [id, speaker] : table_.speakers()) {
+    if (over.size() == kMost) {
+      next_burial_ = now;
+      break;
+    }
+    if (speaker_ && id == speaker_->agent()) continue;
+    if (table_.agents().contains(id)) {
+      abandoned_.erase(id);
+    } else if (observed_ && now - abandoned_.try_emplace(id, now).first->second >= kAbandoned) {
+      over.push_back(id);
+      continue;
+    }
+    const auto resigned = resigned_.find(id);
+    if (resigned == resigned_.end()) continue;
+    if (table_.unseen().contains(id)) {
+      resigned->second = {};  // the master does not tell what runs there: it has to name it first
+      continue;
+    }
+    if (!resigned->second.taken) {
+      wants_snapshot_ = wants_snapshot_ || !resigned->second.in_work;
+      continue;
+    }
+    if (now - *resigned->second.taken >= Editor::kHandOver) over.push_back(id);
+  }
+  ClusterDelta delta;
+  for (const AgentId& id : over) {
+    abandoned_.erase(id);
+    join(delta, empty_shard(id));
+  }
+  std::erase_if(abandoned_,
+                [&](const auto& one) { return !table_.speakers().contains(one.first); });
+  return delta;
 }
 
 }  // namespace muster::cluster

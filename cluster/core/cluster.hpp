@@ -51,6 +51,7 @@
 #include "base/observation.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "cluster/core/drain_replicator.hpp"
 #include "cluster/core/editor.hpp"
 #include "cluster/core/hold_down.hpp"
 #include "cluster/core/liveness.hpp"
@@ -58,9 +59,12 @@
 #include "cluster/core/precedence.hpp"
 #include "cluster/core/records.hpp"
 #include "cluster/core/speaker.hpp"
+#include "cluster/core/static_vip_overrides.hpp"
 #include "cluster/core/succession.hpp"
 #include "cluster/core/table.hpp"
+#include "cluster/core/terminations.hpp"
 #include "cluster/core/vip_allocator.hpp"
+#include "cluster/core/vip_claims.hpp"
 
 namespace muster::cluster {
 
@@ -77,12 +81,6 @@ struct ClusterOptions {
   /// earlier life, it resigns.
   bool speaks = false;
 };
-
-/// VIP addresses given in vain that are told, and that are heard and not yet settled.
-inline constexpr std::size_t kMaxClaims = 10'000;
-
-/// Tasks with a drain record. Their shards must fit gossip::kMaxOwnShards when written together.
-inline constexpr std::size_t kMaxDrains = 1'000;
 
 /// Observations waiting while another is worked off; beyond, the work is finished in one go.
 inline constexpr std::size_t kMaxWaitingObservations = 4096;
@@ -279,20 +277,12 @@ class Cluster {
   ClusterDelta bury_abandoned(TimePoint now);
   std::unique_ptr<Editor> make_editor();
   std::shared_ptr<const Agent> outlived(const AgentId&) const;
-  void end_one(const TaskKey& key, const AgentId& agent, std::vector<RecordWrite>& writes);
-  std::vector<RecordWrite> end_told(const Observation& said);
-  void confirm_ends(std::span<const RecordWrite> writes);
-  void note_end(const TaskKey&, const TaskRow&);
   ClusterDelta hear_agents(std::span<const RecordWrite> writes);
   void note_speakers(std::span<const RecordWrite> writes);
   std::vector<RecordWrite> drop_told(TimePoint now);
   bool may_drop_tasks() const;
   ClusterDelta loop_back(std::vector<RecordWrite> writes);
   ClusterDelta finish(ClusterDelta);
-  ClusterDelta apply_published(std::span<const RecordWrite> writes);
-  void publish_overrides();
-  void make_claims(std::span<const RecordWrite> writes);
-  void hear_claims(std::span<const RecordWrite> writes);
   std::vector<RecordWrite> settle_claims();
   PublisherState standing() const noexcept;
   void mark_complete(std::vector<RecordWrite>& writes);
@@ -301,15 +291,6 @@ class Cluster {
   bool detects_new_tasks() const noexcept { return complete_ && (observed_ || busy()); }
   ClusterDelta note_for_succession(ClusterDelta);
   ClusterDelta hear_instances(std::span<const RecordWrite> writes);
-
-  // cluster_drains.cpp
-  void publish_drain(RecordWrite write);
-  void schedule_drain_review(Duration delay);
-  ClusterDelta hear_drains(std::span<const RecordWrite> writes);
-  void restore_drains();
-  ClusterDelta end_drains(const Observation&);
-  ClusterDelta remove_drains(std::span<const TaskKey> keys);
-  ClusterDelta review_drains(TimePoint now);
 
   /// Where the adoption of what is known has got to.
   struct Adoption {
@@ -321,10 +302,7 @@ class Cluster {
   std::unique_ptr<Editor> editor_;  // null: following
   std::optional<Adoption> adoption_;
   Table table_;
-  Succession succession_{table_};         // used only while leading
-  std::set<TaskKey> unpublished_drains_;  // gossip has an older record of these, or none
-  std::map<TaskKey, TimePoint> drained_missing_since_;
-  std::optional<TimePoint> drain_review_at_;
+  Succession succession_{table_};  // used only while leading
   Liveness liveness_;
   /// Speakers that were heard, and when the tasks go that they have not repeated
   /// (Table::from_disk). Not at once: gossip gives a young shard by its changes, in the order they
@@ -347,20 +325,15 @@ class Cluster {
   };
   std::map<AgentId, Resigned> resigned_;
   std::optional<TimePoint> next_burial_;
-  /// Leading: told tasks that have ended by the master's word, which stands in the agent's own
-  /// shard until its speaker says so too.
-  std::map<TaskKey, AgentId> ends_;
-  std::vector<RecordWrite> ends_over_;  // to be written next
-  std::set<RecordKey> own_foreign_;     // what another wrote to our shard, until it is taken back
+  std::set<RecordKey> own_foreign_;  // what another wrote to our shard, until it is taken back
   TimePoint last_now_{};
   std::optional<TimePoint> settled_at_;  // following: when the state seen to be complete counts
   std::optional<TimePoint> drop_at_;
   std::vector<RecordWrite> writes_;
-  bool claiming_ = false;  // following since a higher term, and not yet of one mind with it
-  std::vector<RecordWrite> claims_;
-  /// The published value, if any, of each record that override_static_vips() has changed.
-  std::map<std::pair<ShardId, RecordKey>, std::optional<std::vector<std::byte>>> overridden_;
-  std::map<std::pair<ShardId, RecordKey>, std::vector<std::byte>> heard_claims_;
+  DrainReplicator drains_{table_, options_.replicated ? &own_out_ : nullptr};
+  StaticVipOverrides overrides_{table_};
+  Terminations terminations_{table_};  // used only while leading
+  VipClaims claims_{table_};
   std::shared_ptr<Observation> in_work_;
   std::deque<std::shared_ptr<Observation>> waiting_;
   bool snapshot_in_work_ = false;

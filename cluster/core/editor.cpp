@@ -43,6 +43,10 @@ std::string name_of(const TaskKey& key) {
   return "task " + key.task.str() + " of framework " + key.framework.str();
 }
 
+/// How much of the table one call of hand_over() walks through: some milliseconds.
+constexpr std::size_t kMaxVisits = 20'000;
+constexpr std::size_t kMaxHandedOver = 1000;  // tasks, in one call
+
 }  // namespace
 
 Editor::Editor(EditorOptions options)
@@ -405,9 +409,6 @@ void Editor::drop_if_done(Map& map, typename Map::iterator owner, Writes& out) {
   if (state.told == 0) map.erase(owner);
 }
 
-template void Editor::drop_if_done(Agents&, Agents::iterator, Writes&);
-template void Editor::drop_if_done(Frameworks&, Frameworks::iterator, Writes&);
-
 void Editor::put_masters(const std::vector<Master>& masters, Writes& out) {
   masters_seen_ = snapshot_;
   std::map<Endpoint, const Master*> named;
@@ -538,6 +539,320 @@ std::vector<Problem> Editor::take_problems() {
   std::vector<Problem> all = std::exchange(problems_, {});
   for (Problem& problem : vips_.take_problems()) all.push_back(std::move(problem));
   return all;
+}
+
+// ---- adoption ----------------------------------------------------------------------------------
+
+// What was published before this node did: from its disk, or by another.
+
+std::vector<RecordWrite> Editor::adopt(std::span<const RecordWrite> writes, TimePoint now,
+                                       WallTime wall) {
+  MUSTER_ASSERT(!busy());
+  adopt_some(writes);
+  return settle(now, wall);
+}
+
+void Editor::adopt_some(std::span<const RecordWrite> writes) {
+  for (const RecordWrite& write : writes) {
+    if (write.value) {
+      adopt_one(write);
+    } else if (const auto key = parse_task_key(write.key)) {
+      adopt_end(*key, write.shard.agent);
+    }
+  }
+}
+
+std::vector<RecordWrite> Editor::settle(TimePoint now, WallTime wall) {
+  Writes out;
+  note_time(now, wall);
+  write_vips(vips_.settle(last_wall_seconds_), out);
+  return out;
+}
+
+std::vector<RecordWrite> Editor::claim(std::span<const RecordWrite> claims) {
+  for (const RecordWrite& write : claims) {
+    if (!write.value) continue;
+    if (const auto record = decode_vip(write.key, *write.value)) {
+      vips_.claim(*record, last_wall_seconds_);
+    }
+  }
+  Writes out;
+  write_vips(vips_.settle(last_wall_seconds_), out);
+  return out;
+}
+
+void Editor::adopt_end(const TaskKey& key, const AgentId& agent) {
+  const auto task = tasks_.find(key);
+  if (task != tasks_.end() && task->second.agent->first == agent) remove_task(key, pending_);
+}
+
+bool Editor::has_seen(const TaskKey& key) const {
+  const auto task = snapshot_ > 0 ? tasks_.find(key) : tasks_.end();
+  return task != tasks_.end() && task->second.seen == snapshot_;
+}
+
+bool Editor::has_named(const RecordWrite& write) const {
+  const auto task = parse_task_key(write.key);
+  if (!write.value) {
+    // Only ends of tasks are taken from others. What else is gone, the next snapshot leaves out.
+    const auto known = task ? tasks_.find(*task) : tasks_.end();
+    if (known == tasks_.end()) return !task;
+    return known->second.agent->first == write.shard.agent && has_seen(*task);
+  }
+  if (snapshot_ == 0) return false;
+  const auto seen = [this](const auto& owners, const auto& id) {
+    const auto owner = owners.find(id);
+    return owner != owners.end() && owner->second.seen == snapshot_;
+  };
+  if (write.key.kind == RecordKind::agent) return seen(agents_, AgentId{write.key.id});
+  if (write.key.kind == RecordKind::framework) return seen(frameworks_, FrameworkId{write.key.id});
+  if (write.key.kind == RecordKind::master) return masters_seen_ == snapshot_;
+  return task && (has_seen(*task) || ended_.contains(*task));
+}
+
+void Editor::adopt_one(const RecordWrite& write) {
+  if (!is_in_place(write)) return;
+  const std::vector<std::byte>& value = *write.value;
+  late_ = late_ || (busy() && observation_->snapshot);
+  const std::uint64_t hash = content_hash(value);
+  switch (write.key.kind) {
+    case RecordKind::agent:
+      if (const auto agent = decode_agent(write.key, value)) {
+        Owner& owner = agents_[agent->id];
+        owner.published = true;
+        owner.hash = hash;
+        forget_unseen(owner);
+        if (agent->unseen) note_unseen(owner);
+      }
+      return;
+    case RecordKind::framework:
+      if (decode_framework(write.key, value)) {
+        Owner& owner = frameworks_[FrameworkId{write.key.id}];
+        owner.published = true;
+        owner.hash = hash;
+      }
+      return;
+    case RecordKind::master:
+      if (const auto master = decode_master(write.key, value)) masters_[master->endpoint] = hash;
+      return;
+    case RecordKind::vip:
+      if (const auto record = decode_vip(write.key, value)) vips_.adopt(*record);
+      return;
+    case RecordKind::node_address:
+    case RecordKind::complete:
+    case RecordKind::speaker:
+    case RecordKind::watcher:
+    case RecordKind::marathon_connection:
+    case RecordKind::marathon_app_status:
+    case RecordKind::checked_task:
+    case RecordKind::marathon_app:
+    case RecordKind::subnet:
+    case RecordKind::instance:
+    case RecordKind::drain:
+      return;
+    case RecordKind::task:
+      break;
+  }
+  const auto task = decode_task(write.shard, write.key, value);
+  if (!task || task->told != options_.speaker) return;
+  if (is_terminal(task->state)) return;  // of a told one: see Terminations
+  Writes moved;  // a task under two agents: the last one counts, as in Table
+  Entry* const found = move_or_add(key_of(*task), *task, moved);
+  if (found == nullptr) return;
+  Entry& entry = *found;
+  note_uses(entry, *task);
+  entry.hash = hash;
+}
+
+// ---- speakers ----------------------------------------------------------------------------------
+
+// Agents with speakers: what is told of their tasks, and how these are handed over.
+
+void Editor::told(const TaskKey& key, const Task* task) {
+  const auto known = told_.find(key);
+  if (task == nullptr) {
+    if (known != told_.end()) drop_told(known, pending_);
+    return;
+  }
+  std::vector<VipUse> uses = vip_uses(*task);
+  if (known != told_.end()) {
+    if (known->second.agent->first == task->agent_id && known->second.uses == uses) return;
+  } else if (told_.size() >= options_.max_tasks) {
+    return refuse_one_more(key);
+  }
+  // The new one first: what both use is used throughout.
+  Told told;
+  told.agent = agents_.try_emplace(task->agent_id).first;
+  told.framework = frameworks_.try_emplace(key.framework).first;
+  told.weight = static_cast<std::uint32_t>(std::max<std::size_t>(uses.size(), 1));
+  told.uses = std::move(uses);
+  for (const VipUse& use : told.uses) vips_.use(use);
+  ++told.agent->second.told;
+  told.agent->second.told_weight += told.weight;
+  told_weight_ += told.weight;
+  ++told.framework->second.tasks;
+  if (known != told_.end()) drop_told(known, pending_);
+  told_.emplace(key, std::move(told));
+}
+
+void Editor::drop_told(std::map<TaskKey, Told>::iterator known, Writes& out) {
+  const Told told = std::move(known->second);
+  told_.erase(known);
+  for (const VipUse& use : told.uses) vips_.release(use);
+  --told.agent->second.told;
+  told.agent->second.told_weight -= told.weight;
+  told_weight_ -= told.weight;
+  --told.framework->second.tasks;
+  drop_if_done(agents_, told.agent, out);
+  drop_if_done(frameworks_, told.framework, out);
+}
+
+void Editor::set_speaker(const AgentId& id, bool speaks, TimePoint now) {
+  if (speaks) {
+    speakers_.try_emplace(id, HandOver{now + kHandOver});
+  } else {
+    speakers_.erase(id);
+  }
+}
+
+/// Withdraws what was written of tasks whose agents have spoken for themselves long enough: one
+/// walk for all that are due, in parts.
+void Editor::hand_over(TimePoint now, Writes& out) {
+  using Stage = HandOver::Stage;
+  if (!hand_over_from_) {
+    bool any = false;
+    for (auto& [id, speaker] : speakers_) {
+      if (speaker.stage != Stage::waits || speaker.due > now) continue;
+      speaker.stage = Stage::walks;
+      any = true;
+    }
+    if (!any) return;
+    hand_over_from_.emplace();
+  }
+  std::vector<TaskKey> over;
+  std::size_t visits = kMaxVisits;
+  auto task = tasks_.lower_bound(*hand_over_from_);
+  for (; task != tasks_.end() && visits > 0 && over.size() < kMaxHandedOver; ++task, --visits) {
+    const auto speaker = speakers_.find(task->second.agent->first);
+    if (speaker != speakers_.end() && speaker->second.stage == Stage::walks) {
+      over.push_back(task->first);
+    }
+  }
+  hand_over_from_.reset();
+  if (task != tasks_.end()) hand_over_from_ = task->first;
+  for (const TaskKey& key : over) remove_task(key, out);
+  if (hand_over_from_) return;
+  for (auto& [id, speaker] : speakers_) {
+    if (speaker.stage == Stage::walks) speaker.stage = Stage::done;
+  }
+}
+
+// ---- unseen agents -----------------------------------------------------------------------------
+
+// Keeps the tasks of unseen agents: Mesos agents that are unreachable while their hosts are alive.
+
+/// Returns true if the agent's tasks are presumed to run although Mesos has lost the agent.
+bool Editor::outlives(const Agents::value_type& agent) const {
+  return agent.second.unseen || (options_.outlived && options_.outlived(agent.first) != nullptr);
+}
+
+/// Called before removing anything because its agent is missing. Returns true if the agent is
+/// unseen, in which case its tasks stay and its record is marked accordingly.
+bool Editor::keep_unseen(Agents::value_type& agent, Writes& out) {
+  auto& [id, owner] = agent;
+  if (owner.unseen) return true;
+  // If the master lists the agent, its missing tasks have really terminated.
+  if (!owner.published || owner.seen == snapshot_ || !options_.outlived) return false;
+  const auto known = options_.outlived(id);
+  if (known == nullptr) return false;
+  auto encoded = encode(AgentRecord{*known, true});
+  if (!encoded) return false;
+  note_unseen(owner);
+  owner.hash = content_hash(*encoded);
+  out.push_back({{ShardKind::agent, id}, record_key(id), std::move(*encoded)});
+  return true;
+}
+
+bool Editor::keep_unseen(const TaskKey& key, Writes& out) {
+  const auto task = tasks_.find(key);
+  return task != tasks_.end() && keep_unseen(*task->second.agent, out);
+}
+
+/// Makes the tasks of the agents that a snapshot omits last resorts, however many tasks they run.
+/// If many agents are missing, the master is more likely at fault, and hold-down decides.
+void Editor::keep_missing_agents(Writes& out) {
+  if (recovering_) return;
+  std::vector<Agents::value_type*> missing;
+  for (auto& agent : agents_) {
+    const Owner& owner = agent.second;
+    if (owner.published && !owner.leaving && owner.seen != snapshot_) missing.push_back(&agent);
+  }
+  const std::size_t lost = missing.size() + unseen_;
+  const HoldDownOptions& limits = options_.hold_down;
+  if (lost >= limits.min_weight && lost * 100 > agents_.size() * limits.max_percent) return;
+  for (Agents::value_type* const agent : missing) {
+    const bool has_tasks = agent->second.tasks + agent->second.told > 0;
+    if (has_tasks && keep_unseen(*agent, out)) hold_agents_.forget(agent->first);
+  }
+}
+
+void Editor::note_unseen(Owner& agent) {
+  agent.unseen = agent.leaving = true;
+  agent.unseen_since = last_now_;
+  ++unseen_;
+  review_ = true;  // sets unseen_due_
+}
+
+void Editor::forget_unseen(Owner& agent) {
+  if (std::exchange(agent.unseen, false)) --unseen_;
+}
+
+/// Returns the tasks that the master has not reported since its last snapshot, except for those
+/// that are held or on unseen agents.
+std::vector<HoldDown<TaskKey>::Candidate> Editor::unaccounted() const {
+  std::vector<HoldDown<TaskKey>::Candidate> tasks;
+  for (const auto& [key, task] : tasks_) {
+    if (task.seen == snapshot_ || task.agent->second.unseen || hold_tasks_.holds(key)) continue;
+    if (key.framework.str() == kExternalFramework) continue;  // not in Mesos snapshots
+    tasks.push_back({key, task.weight, GoneReason::lost});
+  }
+  return tasks;
+}
+
+/// After an unseen agent returns, holds the tasks that the master has not reported again. Mesos
+/// announces the agent together with its running tasks, or shortly before them.
+void Editor::hold_unaccounted(TimePoint heard) {
+  if (!std::exchange(returned_, false)) return;
+  for (const auto& task : unaccounted()) hold_tasks_.hold(task.key, task.weight, true, heard);
+}
+
+/// Applies the usual hold-down rules to unseen agents whose host has died, or that have been unseen
+/// for kUnseen.
+void Editor::review_unseen(TimePoint now, Writes& out) {
+  if (busy() || (!review_ && (!unseen_due_ || now < *unseen_due_))) return;
+  review_ = false;
+  unseen_due_.reset();
+  std::vector<AgentId> expired;
+  for (auto& [id, owner] : agents_) {
+    if (!owner.unseen) continue;
+    const TimePoint due = owner.unseen_since + kUnseen;
+    if (now < due && options_.outlived && options_.outlived(id) != nullptr) {
+      unseen_due_ = unseen_due_ ? std::min(*unseen_due_, due) : due;
+      continue;
+    }
+    forget_unseen(owner);
+    owner.seen = snapshot_;  // prevents keep_unseen() from keeping it again
+    expired.push_back(id);
+  }
+  if (expired.empty()) return;
+  for (const TaskKey& key : hold_tasks_.judge(unaccounted(), weight_, recovering_, heard_(now))) {
+    remove_task(key, out);
+  }
+  for (const AgentId& id : expired) {
+    if (const auto agent = agents_.find(id); agent != agents_.end()) {
+      drop_if_done(agents_, agent, out);
+    }
+  }
 }
 
 }  // namespace muster::cluster

@@ -120,7 +120,7 @@ class Subnets {
   bool has_records(const std::string& node, const std::string& network) const;
   void leave(const std::string& network, const Parts& parts);
 
-  // The allocator's functions, in subnets_allocator.cpp.
+  // The allocator's functions.
   void allocate(const ContainerNetwork& network, const Parts& parts, const Inputs& inputs,
                 std::int64_t wall_seconds);
   void take_adopted(const std::string& network);

@@ -1,9 +1,7 @@
-// Changes to static VIPs that a follower applies to its own view while no publisher works.
+#include "cluster/core/static_vip_overrides.hpp"
 
-#include <utility>
-
-#include "base/assert.hpp"
-#include "cluster/core/cluster.hpp"
+#include <set>
+#include <variant>
 
 namespace muster::cluster {
 namespace {
@@ -18,7 +16,7 @@ void append_record(std::vector<RecordWrite>& writes, ShardId shard, RecordKey ke
 /// Allocates the VIP addresses that `tasks` need and the view does not have. The allocator is
 /// deterministic, so all nodes, and the next publisher, choose the same addresses.
 void append_allocations(const Table& view, const VipOptions& options,
-                        const std::vector<Task>& tasks, Cluster::WallTime wall,
+                        const std::vector<Task>& tasks, std::chrono::system_clock::time_point wall,
                         std::vector<RecordWrite>& writes) {
   std::set<VipUse> missing;
   std::set<VipName> names;
@@ -48,8 +46,8 @@ void append_allocations(const Table& view, const VipOptions& options,
 
 }  // namespace
 
-ClusterDelta Cluster::override_static_vips(const Observation& changes, WallTime wall) {
-  MUSTER_ASSERT(!leading());
+std::vector<RecordWrite> StaticVipOverrides::add(const Observation& changes, const VipOptions& vips,
+                                                 std::chrono::system_clock::time_point wall) {
   std::vector<RecordWrite> writes;
   for (const Agent& agent : changes.agents) {
     if (table_.agents().contains(agent.id)) continue;
@@ -59,7 +57,7 @@ ClusterDelta Cluster::override_static_vips(const Observation& changes, WallTime 
     if (table_.frameworks().contains(framework.id)) continue;
     append_record(writes, {ShardKind::frameworks, {}}, record_key(framework.id), framework);
   }
-  append_allocations(table_, options_.vips, changes.tasks, wall, writes);
+  append_allocations(table_, vips, changes.tasks, wall, writes);
   for (const Task& task : changes.tasks) {
     append_record(writes, shard_of(task), record_key(key_of(task)), task);
   }
@@ -73,42 +71,41 @@ ClusterDelta Cluster::override_static_vips(const Observation& changes, WallTime 
     const auto task = parse_task_key(write.key);
     const auto row = task ? table_.rows().find(*task) : table_.rows().end();
     const bool unconfirmed = row != table_.rows().end() && !table_.is_confirmed(row->second);
-    overridden_.try_emplace({write.shard, write.key},
-                            unconfirmed ? std::nullopt : table_.read(write.shard, write.key).value);
+    published_.try_emplace({write.shard, write.key},
+                           unconfirmed ? std::nullopt : table_.read(write.shard, write.key).value);
   }
-  return finish(apply(writes));
+  return writes;
 }
 
-ClusterDelta Cluster::end_overrides() {
+std::vector<RecordWrite> StaticVipOverrides::revert() {
   std::vector<RecordWrite> writes;
-  for (auto& [name, published] : std::exchange(overridden_, {})) {
+  for (auto& [name, published] : std::exchange(published_, {})) {
     writes.push_back({name.first, name.second, std::move(published)});
   }
-  return finish(apply(writes));
+  return writes;
 }
 
-/// Applies a publisher's records. A record for an overridden backend is kept for end_overrides().
-ClusterDelta Cluster::apply_published(std::span<const RecordWrite> writes) {
-  if (overridden_.empty()) return apply(writes);
+std::vector<RecordWrite> StaticVipOverrides::filter_published(std::span<const RecordWrite> writes) {
   std::vector<RecordWrite> rest;
   for (const RecordWrite& write : writes) {
-    const auto found = overridden_.find({write.shard, write.key});
-    if (found != overridden_.end() && write.key.kind == RecordKind::task) {
+    const auto found = published_.find({write.shard, write.key});
+    if (found != published_.end() && write.key.kind == RecordKind::task) {
       found->second = write.value;
       continue;
     }
-    if (found != overridden_.end()) overridden_.erase(found);
+    if (found != published_.end()) published_.erase(found);
     rest.push_back(write);
   }
-  return apply(rest);
+  return rest;
 }
 
-/// A new publisher republishes its whole view, which leaves only the removals to be written.
-void Cluster::publish_overrides() {
-  for (const auto& [name, published] : std::exchange(overridden_, {})) {
+std::vector<RecordWrite> StaticVipOverrides::commit() {
+  std::vector<RecordWrite> removals;
+  for (const auto& [name, published] : std::exchange(published_, {})) {
     RecordWrite own = table_.read(name.first, name.second);
-    if (published && !own.value) writes_.push_back(std::move(own));
+    if (published && !own.value) removals.push_back(std::move(own));
   }
+  return removals;
 }
 
 }  // namespace muster::cluster
