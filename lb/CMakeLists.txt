@@ -3,7 +3,7 @@ find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 muster_library(lb::core
   HEADERS core/address_book.hpp core/calls.hpp core/range_conflicts.hpp core/forward.hpp core/ipset_protocol.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/probe_schedule.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
     core/superseded.hpp core/unserved_vips.hpp
-  SOURCES core/address_book.cpp core/calls.cpp core/range_conflicts.cpp core/forward.cpp core/ipset_protocol.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/probe_schedule.cpp core/vip_outages.cpp core/vip_table.cpp core/vip_table_selection.cpp core/vip_table_owners.cpp core/vip_table_tasks.cpp core/weights.cpp
+  SOURCES core/address_book.cpp core/calls.cpp core/range_conflicts.cpp core/forward.cpp core/ipset_protocol.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/probe_schedule.cpp core/vip_outages.cpp core/vip_table.cpp core/weights.cpp
     core/superseded.cpp core/unserved_vips.cpp
   DEPENDS muster::base)
 
@@ -65,7 +65,7 @@ muster_library(lb::io
     io/programmer.hpp io/backend_prober.hpp ${bpf_headers}
     io/firewall/chains.hpp io/firewall/forward_accept.hpp io/firewall/outside_clients.hpp
     io/ipset/client.hpp io/ipset/rules.hpp io/ipset/sets.hpp
-    io/ipvs/cleanup.hpp io/ipvs/driver.hpp io/ipvs/driver_impl.hpp io/ipvs/guard.hpp io/ipvs/guards.hpp
+    io/ipvs/cleanup.hpp io/ipvs/driver.hpp io/ipvs/guard.hpp io/ipvs/guards.hpp
     io/ipvs/guards_parts.hpp io/ipvs/kernel.hpp io/ipvs/messages.hpp io/ipvs/plan.hpp
     io/kernel/conntrack.hpp io/kernel/driver.hpp io/kernel/flow_timeouts.hpp io/kernel/limits.hpp
     io/kernel/monitor.hpp io/kernel/routes.hpp io/kernel/routes_message.hpp io/kernel/sysctl.hpp
@@ -80,15 +80,13 @@ muster_library(lb::io
     io/backend_prober.cpp ${bpf_sources}
     io/firewall/chains.cpp io/firewall/forward_accept.cpp io/firewall/outside_clients.cpp
     io/ipset/client.cpp io/ipset/rules.cpp io/ipset/sets.cpp
-    io/ipvs/apply.cpp io/ipvs/cleanup.cpp io/ipvs/driver.cpp io/ipvs/guard.cpp io/ipvs/guard_iptables.cpp
+    io/ipvs/cleanup.cpp io/ipvs/driver.cpp io/ipvs/guard.cpp io/ipvs/guard_iptables.cpp
     io/ipvs/guard_nft.cpp io/ipvs/guards.cpp io/ipvs/kernel.cpp io/ipvs/messages.cpp io/ipvs/plan.cpp
-    io/ipvs/upkeep.cpp
     io/kernel/addresses.cpp io/kernel/conntrack.cpp io/kernel/driver.cpp io/kernel/flow_timeouts.cpp
     io/kernel/limits.cpp io/kernel/monitor.cpp io/kernel/routes.cpp io/kernel/tcp_reset.cpp io/kernel/unanswered.cpp
     io/netns/client.cpp io/netns/folder_watch.cpp io/netns/namespace_check.cpp io/netns/namespaces.cpp
-    io/netns/namespaces_counts.cpp io/netns/namespaces_turns.cpp
     io/nft/affinity.cpp io/nft/classes.cpp io/nft/driver.cpp io/nft/elements.cpp io/nft/link.cpp io/nft/notes.cpp
-    io/nft/schema.cpp io/nft/udp.cpp
+    io/nft/schema.cpp io/nft/flow_writer.cpp io/nft/udp.cpp
     io/kernel/route_table.cpp io/nft/address_vips.cpp io/nft/final_counts.cpp
     io/connections_metrics.cpp io/connections_traffic.cpp io/kernel/inet_sockets.cpp
   DEPENDS muster::lb::core muster::lb::netns muster::base::io muster::metrics::instruments ${bpf_libraries})

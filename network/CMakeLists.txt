@@ -8,7 +8,7 @@ muster_library(network::core
 muster_library(network::io
   HEADERS io/state_directory.hpp io/links.hpp io/listeners.hpp io/rule_writer.hpp io/rules.hpp io/rules_schema.hpp io/uplinks.hpp
     io/policy_reader.hpp io/policy_schema.hpp io/policy_table.hpp
-  SOURCES io/state_directory.cpp io/links.cpp io/links_source_routing.cpp io/listeners.cpp io/rules.cpp io/rules_ports.cpp io/rules_schema.cpp io/uplinks.cpp
+  SOURCES io/state_directory.cpp io/links.cpp io/links_source_routing.cpp io/listeners.cpp io/rules.cpp io/rules_schema.cpp io/uplinks.cpp
     io/policy_reader.cpp io/policy_schema.cpp io/policy_table.cpp
   DEPENDS muster::network::core muster::base::netlink)
 

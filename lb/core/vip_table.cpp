@@ -1,13 +1,39 @@
 #include "lb/core/vip_table.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <iterator>
+#include <span>
 #include <string>
 #include <utility>
 
 #include "base/external_vip.hpp"
+#include "base/policy_labels.hpp"
 
 namespace muster::lb {
+namespace {
+
+bool contains(const std::vector<IpAddress>& addresses, const IpAddress& address) {
+  return std::find(addresses.begin(), addresses.end(), address) != addresses.end();
+}
+
+/// Returns the container's own endpoint for a port that is published on the Mesos agent's address.
+/// Local clients must use it, because publishing uses DNAT and a connection is translated only
+/// once.
+Endpoint local_endpoint(const Task& task, const TaskPort& port, const Endpoint& endpoint) {
+  if (!port.container_port || !contains(task.agent_addresses, endpoint.address)) return endpoint;
+  for (const IpAddress& address : task.addresses) {
+    const bool is_container_address =
+        !contains(task.agent_addresses, address) && address.is_unicast();
+    if (is_container_address && address.family() == endpoint.address.family() &&
+        !address.is_loopback()) {
+      return {address, *port.container_port};
+    }
+  }
+  return endpoint;
+}
+
+}  // namespace
 
 std::string_view to_string(Policy policy) noexcept {
   switch (policy) {
@@ -244,6 +270,598 @@ void VipTable::problem(Problem found) {
 
 std::vector<Problem> VipTable::take_problems() {
   return std::exchange(problems_, {});
+}
+
+// ---- offers: the endpoints that tasks provide to VIPs ------------------------------------------
+
+/// A loopback backend would send each client to its own host, and expose host-only services to
+/// containers. It is accepted only if all Mesos agents have loopback addresses, which means that
+/// the cluster runs on one machine. DNS applies the same rule.
+bool VipTable::accepts(const Offer& offer) const {
+  const IpAddress& address = offer.at->address;
+  if (address.is_unicast() && !address.is_loopback()) return true;
+  return far_agents_ == 0 && contains(offer.place->first.addresses, address);
+}
+
+void VipTable::report_unusable_address(const Offer& offer) {
+  if (!offer.at || accepts(offer)) return;
+  const IpAddress& address = offer.at->address;
+  const Place& place = offer.place->first;
+  if (contains(place.addresses, address)) {  // one report for all of the agent's tasks
+    return problem({"backend_address", "agent " + place.agent.str(),
+                    "tasks on this Mesos agent cannot be backends because its address " +
+                        address.to_string() +
+                        " is not reachable from other hosts; start the Mesos agent with --ip, or "
+                        "with a --hostname that resolves to a routable address"});
+  }
+  problem({"backend_address", "task " + offer.task.str(),
+           to_string(*offer.at) + " cannot be a backend: " +
+               (address.is_loopback() ? "a loopback address is not reachable from other hosts"
+                                      : "the address is not a unicast address")});
+}
+
+std::vector<std::pair<VipLabel, VipTable::Offer>> VipTable::offers_of(const Task& task) {
+  std::vector<std::pair<VipLabel, Offer>> found;
+  Places::value_type* place = nullptr;
+  const std::optional<std::uint16_t> weight = backend_weight(task);
+  for (const TaskPort& port : task.ports) {
+    for (VipLabel label : port.vips) {
+      const VipPolicy policy = std::exchange(label.policy, {});
+      if (place == nullptr) {
+        auto at = places_.find(task);
+        if (at == places_.end()) {
+          at = places_
+                   .try_emplace(Place{task.framework_id, task.agent_id, task.agent_addresses,
+                                      task.agent_zone})
+                   .first;
+          at->second.local = is_here(task.agent_addresses);
+        }
+        place = &*at;
+      }
+      const Offer without_endpoint{.task = task.id,
+                                   .place = place,
+                                   .policy = policy,
+                                   .at = {},
+                                   .inside = {},
+                                   .weight = weight.value_or(0),
+                                   .host_down = task.host_down,
+                                   .has_group = has_group_label(*task.edge_labels)};
+      if (!weight || port.endpoints.empty()) found.emplace_back(label, without_endpoint);
+      if (!weight) continue;
+      for (const Endpoint& endpoint : port.endpoints) {
+        Offer& offer = found.emplace_back(label, without_endpoint).second;
+        offer.at = endpoint;
+        const Endpoint inside = local_endpoint(task, port, endpoint);
+        if (inside != endpoint) offer.inside = inside;
+        report_unusable_address(offer);
+      }
+    }
+  }
+  if (found.size() > 1) {
+    std::ranges::stable_sort(found, {}, &std::pair<VipLabel, Offer>::first);
+  }
+  return found;
+}
+
+std::pair<VipTable::Offers::iterator, VipTable::Offers::iterator> VipTable::range_of(
+    Offers& offers, const TaskKey& key) {
+  const auto is_before = [&key](const Offer& offer) {
+    const FrameworkId& framework = offer.place->first.framework;
+    return framework == key.framework ? offer.task < key.task : framework < key.framework;
+  };
+  // Tasks often arrive in sorted order.
+  if (offers.empty() || is_before(offers.back())) return {offers.end(), offers.end()};
+  const auto first = std::partition_point(offers.begin(), offers.end(), is_before);
+  const auto last = std::find_if_not(first, offers.end(), [&key](const Offer& offer) {
+    return offer.task == key.task && offer.place->first.framework == key.framework;
+  });
+  return {first, last};
+}
+
+void VipTable::leave(Places::value_type* place) {
+  if (--place->second.offers == 0) places_.erase(place->first);
+}
+
+void VipTable::replace(Offers& offers, const TaskKey& key, std::vector<Offer> replacements) {
+  for (const Offer& offer : replacements) ++offer.place->second.offers;
+  const auto [first, last] = range_of(offers, key);
+  std::vector<Places::value_type*> released;
+  for (auto each = first; each != last; ++each) released.push_back(each->place);
+  const auto at = offers.erase(first, last) - offers.begin();
+  const std::size_t size = offers.size() + replacements.size();
+  if (size > offers.capacity()) offers.reserve(size + size / 8);  // most lists stay small
+  offers.insert(offers.begin() + at, std::make_move_iterator(replacements.begin()),
+                std::make_move_iterator(replacements.end()));
+  for (Places::value_type* const place : released) leave(place);
+}
+
+void VipTable::touch_at(const std::function<bool(const Place&)>& is_affected,
+                        std::set<Vip>& touched, bool recheck_addresses) {
+  std::set<const Places::value_type*> places;
+  for (auto& place : places_) {
+    if (!is_affected(place.first)) continue;
+    place.second.local = is_here(place.first.addresses);
+    places.insert(&place);
+  }
+  if (places.empty()) return;
+  for (const auto& [label, offers] : declared_) {
+    bool affected = false;
+    for (const Offer& offer : offers) {
+      if (!places.contains(offer.place)) continue;
+      affected = true;
+      if (recheck_addresses) report_unusable_address(offer);
+    }
+    if (!affected) continue;
+    for (const Vip& vip : vips_of(label)) touched.insert(vip);
+  }
+}
+
+void VipTable::apply_task(const Change<Task>& change, std::set<Vip>& touched) {
+  if (!change.before && !change.after) return;
+  const TaskKey key = key_of(change.after ? *change.after : *change.before);
+  auto after = change.after ? offers_of(*change.after) : std::vector<std::pair<VipLabel, Offer>>{};
+  const auto touch = [&](const VipLabel& label) {
+    for (const Vip& vip : vips_of(label)) touched.insert(vip);
+  };
+  const auto withdraw = [&](const VipLabel& label) {
+    const auto declared = declared_.find(label);
+    if (declared == declared_.end()) return;
+    const auto [first, last] = range_of(declared->second, key);
+    if (first == last) return;
+    replace(declared->second, key, {});
+    if (!declared->second.empty()) return touch(label);
+    disown(label, touched);
+    if (declared_last_ == &*declared) declared_last_ = nullptr;
+    declared_.erase(declared);
+  };
+  // Hold a reference, so that withdrawing old offers does not erase the place.
+  Places::value_type* const place = after.empty() ? nullptr : after.front().second.place;
+  if (place != nullptr) ++place->second.offers;
+  const std::span<const TaskPort> before =
+      change.before ? std::span<const TaskPort>{change.before->ports} : std::span<const TaskPort>{};
+  for (const TaskPort& port : before) {
+    for (VipLabel label : port.vips) {
+      label.policy = {};
+      if (std::ranges::find(after, label, &std::pair<VipLabel, Offer>::first) == after.end()) {
+        withdraw(label);
+      }
+    }
+  }
+  for (auto from = after.begin(); from != after.end();) {
+    const VipLabel label = from->first;
+    std::vector<Offer> offers;
+    for (; from != after.end() && from->first == label; ++from) {
+      offers.push_back(std::move(from->second));
+    }
+    if (declared_last_ == nullptr || declared_last_->first != label) {  // labels often repeat
+      declared_last_ = &*declared_.try_emplace(label).first;
+    }
+    Offers& declared = declared_last_->second;
+    const bool is_new = declared.empty();
+    const auto [first, last] = range_of(declared, key);
+    if (std::equal(first, last, offers.begin(), offers.end())) continue;
+    replace(declared, key, std::move(offers));
+    if (is_new) {
+      own(label, touched);
+    } else {
+      touch(label);
+    }
+  }
+  if (place != nullptr) leave(place);
+}
+
+// ---- addresses: the VIPs of a label, and the owner of a contested address ----------------------
+
+std::string_view VipTable::whose(const VipLabel& label) const {
+  const auto* address = std::get_if<IpAddress>(&label.host);
+  if (address == nullptr) return {};
+  if (const auto found = holders_.find(*address); found != holders_.end()) {
+    const Holders& holders = found->second;
+    if (holders.machines > 0) return "the address belongs to a host in the cluster";
+    if (holders.names > 0) return "the address is allocated to a named VIP";
+    if (holders.schedulers > 0) return "the address belongs to the scheduler of a framework";
+    return "the address belongs to a backend of a static VIP";
+  }
+  if (node_.contains(*address)) return "the address belongs to this node";
+  return reserved_.reason_for(*address);
+}
+
+std::vector<Vip> VipTable::set_reserved(ReservedAddresses reserved) {
+  std::vector<VipLabel> affected;
+  for (const auto& [label, offers] : declared_) {
+    const auto* address = std::get_if<IpAddress>(&label.host);
+    if (address == nullptr) break;  // Addresses sort before names.
+    if (reserved.reason_for(*address).empty() != reserved_.reason_for(*address).empty()) {
+      affected.push_back(label);
+    }
+  }
+  std::set<Vip> touched;
+  for (const VipLabel& label : affected) disown(label, touched);
+  reserved_ = std::move(reserved);
+  for (const VipLabel& label : affected) own(label, touched);
+  return {touched.begin(), touched.end()};
+}
+
+void VipTable::count_servers(const ClusterDelta& delta, std::set<Vip>& touched) {
+  const auto count_scheduler = [&](const std::shared_ptr<const Framework>& framework, bool more) {
+    if (framework == nullptr || !framework->endpoint) return;
+    count_holder(framework->endpoint->address, &Holders::schedulers, more, touched);
+  };
+  for (const auto& change : delta.frameworks) {
+    count_scheduler(change.after, true);
+    count_scheduler(change.before, false);
+  }
+  const auto count_backend = [&](const std::shared_ptr<const Task>& task, bool more) {
+    if (task == nullptr || task->framework_id.str() != kExternalFramework) return;
+    for (const IpAddress& address : task->addresses) {
+      count_holder(address, &Holders::static_backends, more, touched);
+    }
+  };
+  for (const auto& change : delta.tasks) {
+    count_backend(change.after, true);
+    count_backend(change.before, false);
+  }
+}
+
+std::vector<Vip> VipTable::vips_of(const VipLabel& label) const {
+  std::vector<Vip> found;
+  if (const auto* address = std::get_if<IpAddress>(&label.host)) {
+    // A loopback Vip would need route_localnet, which opens 127/8 to the network.
+    if (address->is_unicast() && !address->is_loopback() && whose(label).empty()) {
+      found.push_back({label.protocol, {*address, label.port}});
+    }
+    return found;
+  }
+  const VipName& name = std::get<VipName>(label.host);
+  if (const auto allocation = allocations_.find(name); allocation != allocations_.end()) {
+    for (const auto& address : {allocation->second.v4, allocation->second.v6}) {
+      if (address) found.push_back({label.protocol, {*address, label.port}});
+    }
+  }
+  if (const auto former = former_.find(name); former != former_.end()) {
+    for (const IpAddress& address : former->second) {
+      found.push_back({label.protocol, {address, label.port}});
+    }
+  }
+  return found;
+}
+
+bool VipTable::is_former(const VipLabel& label, const Vip& vip) const {
+  const auto* name = std::get_if<VipName>(&label.host);
+  if (name == nullptr || !former_.contains(*name)) return false;
+  const auto now = allocations_.find(*name);
+  const IpAddress& at = vip.endpoint.address;
+  return now == allocations_.end() || (now->second.v4 != at && now->second.v6 != at);
+}
+
+void VipTable::own(const VipLabel& label, std::set<Vip>& touched) {
+  if (const std::string_view taken = whose(label); !taken.empty()) {
+    problem({"vip_address", to_string(Endpoint{std::get<IpAddress>(label.host), label.port}),
+             "the VIP is ignored because " + std::string{taken} +
+                 "; use a named VIP or an unused address"});
+  }
+  for (const Vip& vip : vips_of(label)) {
+    if (owners_.size() >= kMaxVips && !owners_.contains(vip)) {
+      problem({"vip_limit", to_string(vip),
+               "the VIP is ignored because the limit of " + std::to_string(kMaxVips) +
+                   " VIPs has been reached"});
+      left_out_.insert(label);
+      continue;
+    }
+    auto& owners = owners_[vip];
+    const bool former = is_former(label, vip);
+    owners.emplace(std::pair{former, label}, &declared_.at(label));
+    if (owners.size() > 1 && !former && !std::next(owners.begin())->first.first) {
+      problem(
+          {"vip_conflict", to_string(vip),
+           "several labels or static VIPs declare this VIP; only the first declaration is used"});
+    }
+    touched.insert(vip);
+  }
+}
+
+void VipTable::disown(const VipLabel& label, std::set<Vip>& touched) {
+  left_out_.erase(label);
+  for (const Vip& vip : vips_of(label)) {
+    const auto owned = owners_.find(vip);
+    if (owned == owners_.end()) continue;
+    owned->second.erase({is_former(label, vip), label});
+    if (owned->second.empty()) owners_.erase(owned);
+    touched.insert(vip);
+  }
+}
+
+template <class Update>
+void VipTable::relabel(const decltype(VipLabel::host)& host, std::set<Vip>& touched,
+                       Update update) {
+  std::vector<VipLabel> labels;
+  for (auto at = declared_.lower_bound({host, *Port::from(1), Protocol::tcp});
+       at != declared_.end() && at->first.host == host; ++at) {
+    labels.push_back(at->first);
+  }
+  for (const VipLabel& label : labels) disown(label, touched);
+  update();
+  for (const VipLabel& label : labels) own(label, touched);
+}
+
+void VipTable::count_holder(const IpAddress& address, std::size_t Holders::*kind, bool more,
+                            std::set<Vip>& touched) {
+  const auto known = holders_.find(address);
+  Holders holders = known != holders_.end() ? known->second : Holders{};
+  std::size_t& count = holders.*kind;
+  if (!more && count == 0) return;
+  count = more ? count + 1 : count - 1;
+  if (known == holders_.end()) {
+    relabel(address, touched, [&] { holders_.emplace(address, holders); });
+  } else if (holders == Holders{}) {
+    relabel(address, touched, [&] { holders_.erase(known); });
+  } else {
+    known->second = holders;
+  }
+}
+
+void VipTable::set_own(const IpAddress& address, bool own, std::set<Vip>& touched) {
+  relabel(address, touched, [&] {
+    if (own) {
+      node_.insert(address);
+    } else {
+      node_.erase(address);
+    }
+  });
+}
+
+void VipTable::apply_allocation(const Change<VipAllocation>& change, std::set<Vip>& touched) {
+  if (!change.before && !change.after) return;
+  const VipName name = change.after ? change.after->name : change.before->name;
+  const auto count = [&](const VipAllocation& allocation, bool more) {
+    for (const auto& address : {allocation.v4, allocation.v6}) {
+      if (address) count_holder(*address, &Holders::names, more, touched);
+    }
+  };
+  if (change.after) count(*change.after, true);
+  relabel(name, touched, [&] {
+    if (change.after) {
+      allocations_.insert_or_assign(name, *change.after);
+    } else {
+      allocations_.erase(name);
+    }
+  });
+  if (change.before) count(*change.before, false);
+}
+
+void VipTable::apply_former(const Change<FormerVip>& change, std::set<Vip>& touched) {
+  if (!change.before && !change.after) return;
+  const VipName name = change.after ? change.after->name : change.before->name;
+  relabel(name, touched, [&] {
+    if (change.after) {
+      former_.insert_or_assign(name, change.after->addresses);
+    } else {
+      former_.erase(name);
+    }
+  });
+}
+
+// ---- backend selection, from declared state and earlier connection failures --------------------
+
+/// Slow start is disabled for source hashing: clients would move at every step, and nodes that
+/// learn of a backend at different times would disagree.
+void VipTable::update_slow_start(const std::set<Vip>& touched, TimePoint now) {
+  for (const Vip& vip : touched) {
+    if (!owners_.contains(vip)) {
+      slow_start_.forget(vip);
+      continue;
+    }
+    const Offered offers = offers_to(vip);
+    const VipPolicy policy = policy_of(offers);
+    if (policy.slow_start_seconds == 0 || policy_for(vip, policy) == Policy::source_hash) {
+      slow_start_.forget(vip);
+      continue;
+    }
+    std::set<Endpoint> usable;
+    for (const auto& [endpoint, candidate] : candidates_of(vip, offers)) {
+      if (candidate.weight > 0 && !candidate.host_down) usable.insert(endpoint);
+    }
+    slow_start_.update(vip, usable, std::chrono::seconds{policy.slow_start_seconds}, now,
+                       !complete_);
+  }
+}
+
+void VipTable::report_oversized_vips(const std::set<Vip>& touched) {
+  for (const Vip& vip : touched) {
+    if (!owners_.contains(vip)) continue;
+    const Offered offers = offers_to(vip);
+    if (offers.size() <= kMaxBackends) continue;
+    std::set<Endpoint> endpoints;
+    each_backend(offers, vip.endpoint.address.family(),
+                 [&endpoints](const Offer&, const Endpoint& at) { endpoints.insert(at); });
+    if (endpoints.size() <= kMaxBackends) continue;
+    problem({"too_many_backends", "VIP " + name_of(vip),
+             "the VIP exceeds the limit of " + std::to_string(kMaxBackends) +
+                 " backends; the excess backends receive no connections"});
+  }
+}
+
+/// A new task must not inherit the failures of an earlier task at the same endpoint. With polling,
+/// one delta can contain both the removal and the replacement.
+void VipTable::forget_replaced_backends(const std::set<Vip>& touched, const ClusterDelta& delta) {
+  std::set<TaskKey> new_tasks;
+  for (const Vip& vip : touched) {
+    if (!outliers_.knows(vip) && !probes_.knows(vip)) continue;
+    if (new_tasks.empty()) {
+      for (const auto& change : delta.tasks) {
+        if (change.after && !change.before) new_tasks.insert(key_of(*change.after));
+      }
+    }
+    std::set<Endpoint> unchanged;
+    if (owners_.contains(vip)) {
+      each_backend(offers_to(vip), vip.endpoint.address.family(),
+                   [&](const Offer& offer, const Endpoint& at) {
+                     if (!new_tasks.contains({offer.place->first.framework, offer.task})) {
+                       unchanged.insert(at);
+                     }
+                   });
+    }
+    const std::vector<Endpoint> backends{unchanged.begin(), unchanged.end()};
+    outliers_.retain(vip, backends);
+    probes_.retain(vip, backends);
+  }
+}
+
+std::vector<Vip> VipTable::advance(TimePoint now) {
+  std::vector<Vip> changed;
+  for (const auto& [vip, backend, since] : outliers_.advance(now)) {
+    if (!probes_.keep_ejected(vip, backend, since)) changed.push_back(vip);
+  }
+  const std::vector<Vip> warming = slow_start_.advance(now);
+  changed.insert(changed.end(), warming.begin(), warming.end());
+  return changed;
+}
+
+std::optional<TimePoint> VipTable::next() const {
+  std::optional<TimePoint> first;
+  for (const auto& next : {outliers_.next(), slow_start_.next(), probes_.next()}) {
+    if (next && (!first || *next < *first)) first = next;
+  }
+  return first;
+}
+
+/// If there are more than kMaxBackends, healthy backends take precedence.
+Candidates VipTable::candidates_of(const Vip& vip, Offered offers) const {
+  const Family family = vip.endpoint.address.family();
+  Candidates merged;
+  // If two tasks share an endpoint, the healthier one counts.
+  const auto rank = [](const Candidate& c) { return std::pair{c.host_down ? 0 : 1, c.weight}; };
+  const auto merge = [&](bool include_healthy, bool include_unhealthy) {
+    bool all_fit = true;
+    each_backend(offers, family, [&](const Offer& offer, const Endpoint& at) {
+      if (at == vip.endpoint) return;
+      if (!(offer.weight > 0 && !offer.host_down ? include_healthy : include_unhealthy)) return;
+      if (merged.size() >= kMaxBackends && !merged.contains(at)) {
+        all_fit = false;
+        return;
+      }
+      const Candidate candidate{offer.weight, distance_of(offer), offer.host_down};
+      const auto [entry, inserted] = merged.try_emplace(at, candidate);
+      if (!inserted && rank(entry->second) < rank(candidate)) entry->second = candidate;
+    });
+    return all_fit;
+  };
+  if (!merge(true, true)) {
+    merged.clear();
+    merge(true, false);
+    merge(false, true);
+  }
+  return merged;
+}
+
+std::vector<Backend> VipTable::select_from(const Vip& vip, Offered offers,
+                                           VipPolicy::Locality locality) const {
+  if (vip.protocol != Protocol::tcp) return select(candidates_of(vip, offers), locality, {});
+  std::map<Endpoint, TimePoint> timing_out = outliers_.resting(vip);
+  std::map<Endpoint, TimePoint> refusing;
+  for (const auto& [endpoint, ejection] : probes_.ejections(vip)) {
+    (ejection.refuses ? refusing : timing_out).emplace(endpoint, ejection.since);
+  }
+  if (!policy_of(offers).eject) timing_out.clear();
+  return select(candidates_of(vip, offers), locality, timing_out, refusing);
+}
+
+std::vector<Endpoint> VipTable::standby(const Vip& vip) const {
+  if (!owners_.contains(vip)) return {};
+  const Offered offers = offers_to(vip);
+  const VipPolicy::Locality locality = policy_of(offers).locality;
+  if (locality == VipPolicy::Locality::none) return {};
+  const std::vector<Backend> selected = select_from(vip, offers, locality);
+  const std::vector<Backend> eligible = select_from(vip, offers, VipPolicy::Locality::none);
+  std::vector<Endpoint> found;
+  for (std::size_t i = 0; i < eligible.size(); ++i) {
+    if (eligible[i].weight > 0 && selected[i].weight == 0) found.push_back(eligible[i].endpoint);
+  }
+  return found;
+}
+
+std::vector<Endpoint> VipTable::usable_of(const Vip& vip, bool bypasses) const {
+  std::vector<Endpoint> usable;
+  if (vip.protocol != Protocol::tcp || !owners_.contains(vip)) return usable;
+  for (const auto& [endpoint, candidate] : candidates_of(vip, offers_to(vip))) {
+    const bool reachable = !bypasses || candidate.distance != Distance::node;
+    if (candidate.weight > 0 && !candidate.host_down && reachable) usable.push_back(endpoint);
+  }
+  return usable;
+}
+
+std::vector<Endpoint> VipTable::serving_backends(const Vip& vip) const {
+  std::vector<Endpoint> backends = usable_of(vip, false);
+  if (!backends.empty() || vip.protocol != Protocol::tcp || !owners_.contains(vip)) return backends;
+  for (const auto& [endpoint, candidate] : candidates_of(vip, offers_to(vip))) {
+    if (candidate.weight > 0) backends.push_back(endpoint);
+  }
+  return backends;
+}
+
+bool VipTable::is_protected(const Vip& vip, const Endpoint& backend) const {
+  if (!owners_.contains(vip)) return false;
+  return std::ranges::any_of(offers_to(vip), [&backend](const Offer& offer) {
+    return offer.has_group && (offer.at == backend || offer.inside == backend);
+  });
+}
+
+bool VipTable::failed(const Vip& vip, const Endpoint& backend, TimePoint now, bool bypasses) {
+  const std::vector<Endpoint> usable = usable_of(vip, bypasses);
+  const bool is_usable = std::binary_search(usable.begin(), usable.end(), backend);
+  if (is_usable || (usable.empty() && !bypasses)) outages_.record_client_failure(vip, now);
+  if (!is_usable) return false;
+  if (probes_.ejections(vip).contains(backend)) return false;  // ejected, but the last resort
+  if (is_protected(vip, backend)) {
+    // A denied client that retries in a loop must not cause a flood of probes.
+    if (now - suspects_since_ >= ProbeSchedule::kMinDelay) {
+      suspects_.clear();
+      suspects_since_ = now;
+    }
+    if (suspects_.emplace(vip, backend).second) probes_.request(vip, backend);
+    return false;
+  }
+  probes_.request(vip, backend);  // the probe tells a refusal from a timeout
+  return policy_of(offers_to(vip)).eject && outliers_.failed(vip, backend, usable, now);
+}
+
+/// If one backend refuses connections, others may too. Probes a few of them, and each refusal
+/// probes a few more, so that clients do not have to discover every failure.
+void VipTable::probe_neighbours(const Vip& vip, const Endpoint& backend) {
+  const std::vector<Endpoint> usable = usable_of(vip, false);
+  const auto after = std::upper_bound(usable.begin(), usable.end(), backend) - usable.begin();
+  std::size_t requested = 0;
+  for (std::size_t i = 0; i < usable.size() && requested < kNeighbours; ++i) {
+    const std::size_t at = (static_cast<std::size_t>(after) + i) % usable.size();
+    if (probes_.request(vip, usable[at])) ++requested;
+  }
+}
+
+ProbeSchedule::Outcome VipTable::record_probe(const Vip& vip, const Endpoint& backend,
+                                              ProbeResult result, TimePoint now) {
+  outages_.record_probe(vip, backend, result, now);
+  const ProbeSchedule::Outcome outcome = probes_.record(vip, backend, result, now);
+  if (outcome == ProbeSchedule::Outcome::ejected) {
+    outliers_.forget(vip, backend);
+    probe_neighbours(vip, backend);
+  }
+  const bool is_silent = result == ProbeResult::timed_out || result == ProbeResult::unreachable;
+  if (is_silent && is_protected(vip, backend) && policy_of(offers_to(vip)).eject &&
+      !probes_.ejections(vip).contains(backend)) {
+    // The probe confirms a client's failure, so both count.
+    const std::vector<Endpoint> usable = usable_of(vip, false);
+    if (outliers_.failed(vip, backend, usable, now) ||
+        outliers_.failed(vip, backend, usable, now)) {
+      return ProbeSchedule::Outcome::ejected;
+    }
+  }
+  return outcome;
+}
+
+std::map<Vip, TimePoint> VipTable::check_outages(TimePoint now) {
+  auto result = outages_.check([this](const Vip& vip) { return serving_backends(vip); }, now);
+  for (const auto& [vip, backend] : result.probes) probes_.expedite(vip, backend);
+  return std::move(result.outages);
 }
 
 }  // namespace muster::lb

@@ -14,8 +14,7 @@
 // 2. A label names a VIP by an address, or by a name. The address of a name comes from the
 //    cluster's allocations.
 // 3. One declaration owns an address at a time (`owners_`). Backends of different declarations
-//    never mix. A label cannot claim an address that the cluster itself
-//    uses: vip_table_owners.cpp.
+//    never mix. A label cannot claim an address that the cluster itself uses.
 // 4. `desired` makes the `Service` of one VIP: it takes the offers to its owner, chooses
 //    those that can serve (`select`: health, host, zone), leaves out those that do not answer
 //    (`Outliers`), and lets new ones begin slowly (`SlowStart`).

@@ -1,6 +1,6 @@
 #pragma once
 
-// Private to balancer*.cpp and namespaces*.cpp.
+// Private to the balancer.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,6 +1,6 @@
 #pragma once
 
-// Private to balancer*.cpp.
+// Private to the balancer.
 
 #include <cstdint>
 #include <deque>
@@ -88,7 +88,7 @@ class Namespaces : public std::enable_shared_from_this<Namespaces> {
     ConnectionGrowth growth = {};  // from what had been counted before
   };
 
-  // Finding them (namespaces.cpp).
+  // Finding them.
   void look_soon();
   void look(TimePoint now);
   void looked(const Result<std::vector<netns::Answer>>& found, const std::set<std::string>& lost);
@@ -103,11 +103,11 @@ class Namespaces : public std::enable_shared_from_this<Namespaces> {
   void depart(const netns::Identity& id);
   void export_state();
 
-  // Counting what goes through them (namespaces_counts.cpp).
+  // Counting what goes through them.
   void count(TimePoint now);
   void read_counts(Served& served, Driver& driver) const;
 
-  // Serving them (namespaces_turns.cpp).
+  // Serving them.
   void announce(std::shared_ptr<const Change> change);
   void take_in(Served& served);
   void enqueue(Served& served);

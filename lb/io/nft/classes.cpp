@@ -201,25 +201,6 @@ std::string affine_name(Protocol protocol) {
   return "affine_" + std::string{to_string(protocol)};
 }
 
-void FlowWriter::load_reply_source(std::uint32_t to) {
-  const auto field = [this](std::uint32_t key, std::uint32_t reg) {
-    expression("ct", [&] {
-      out_.u32_be(NFTA_CT_KEY, key);
-      out_.u32_be(NFTA_CT_DREG, reg);
-      out_.u8(NFTA_CT_DIRECTION, IP_CT_DIR_REPLY);
-    });
-  };
-  field(v4_ ? NFT_CT_SRC_IP : NFT_CT_SRC_IP6, to);
-  field(NFT_CT_PROTO_SRC, to + address_size() / 4);
-}
-
-void FlowWriter::load_original_client(Protocol protocol) {
-  match_protocol(protocol);
-  original(v4_ ? NFT_CT_SRC_IP : NFT_CT_SRC_IP6, kReg);
-  original(v4_ ? NFT_CT_DST_IP : NFT_CT_DST_IP6, after_address());
-  original(NFT_CT_PROTO_DST, after_client() - 1);
-}
-
 std::string classes_name(Protocol protocol) {
   return "classes_" + std::string{to_string(protocol)};
 }

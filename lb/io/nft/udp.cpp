@@ -1,11 +1,9 @@
-// The UDP-specific rules: source address correction for responses, and rejections that local
-// clients can interpret.
+// Corrects the source address of UDP responses.
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink_cttimeout.h>
 
 #include "lb/io/nft/schema_parts.hpp"
 
@@ -17,10 +15,6 @@ constexpr std::int32_t kResponsePriority = -300;
 constexpr std::string_view kResponseMap = "answers_udp";
 constexpr std::uint32_t kMaxResponseEntries = 65536;  // further clients get no correction
 constexpr std::uint32_t kResponseEntrySeconds = 300;
-
-/// A rejected flow needs its conntrack entry only until the ICMP error returns.
-constexpr std::string_view kBriefPolicy = "brief";
-constexpr std::uint32_t kBriefSeconds = 1;
 
 }  // namespace
 
@@ -62,43 +56,6 @@ void VipTableWriter::correct_udp_response_source(std::int32_t priority,
     load_destination(address);
     lookup(kResponseMap, kReg);
     store_source(kReg);
-  });
-}
-
-/// Stores the lookup result in the packet priority, because nft cannot list an unused lookup.
-void FlowWriter::match_balanced_udp() {
-  match_conntrack(NFT_CT_STATUS, IPS_DST_NAT);
-  load_original_service(Protocol::udp);
-  lookup(set_name(Set::vips, Protocol::udp), kReg);
-  set_priority();
-}
-
-/// Rejecting in the output hook makes send() fail with EPERM, and for IPv4 the kernel sends no ICMP
-/// error for a non-local address routed through `lo`. These rules instead redirect the datagram to
-/// port 0 of this node, so that the client receives a normal "port unreachable" error.
-void FlowWriter::reject_local_udp(std::string_view output) {
-  timeout_policy(
-      kBriefPolicy, Protocol::udp,
-      {{CTA_TIMEOUT_UDP_UNREPLIED, kBriefSeconds}, {CTA_TIMEOUT_UDP_REPLIED, kBriefSeconds}});
-  chain("nobody");
-  rule("nobody", [this] {
-    match_protocol(Protocol::udp);  // redundant, but nft needs it to parse its own listing
-    set_timeout(kBriefPolicy);
-    load_source(kReg);
-    load_zero(after_address());
-    dnat(kReg);
-  });
-  if (options_.range) {
-    rule(output, [this] {
-      match_protocol(Protocol::udp);
-      match_range(*options_.range);
-      jump(NFT_GOTO, "nobody");
-    });
-  }
-  rule(output, [this] {
-    load_service(Protocol::udp);
-    must_be_in(set_name(Set::refused, Protocol::udp));
-    jump(NFT_GOTO, "nobody");
   });
 }
 
