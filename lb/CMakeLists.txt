@@ -62,6 +62,7 @@ endif()
 muster_library(lb::io
   HEADERS
     io/balancer.hpp io/balancer_impl.hpp io/balancer_metrics.hpp io/connections.hpp io/connections_traffic.hpp io/driver_choice.hpp io/kernel.hpp
+    io/forward_rules.hpp
     io/programmer.hpp io/backend_prober.hpp ${bpf_headers}
     io/firewall/chains.hpp io/firewall/forward_accept.hpp io/firewall/outside_clients.hpp
     io/ipset/client.hpp io/ipset/rules.hpp io/ipset/sets.hpp
@@ -75,8 +76,9 @@ muster_library(lb::io
     io/nft/rules.hpp io/nft/schema.hpp io/nft/schema_parts.hpp
     io/kernel/removed_slots.hpp io/kernel/route_table.hpp io/nft/address_vips.hpp io/nft/final_counts.hpp
   SOURCES
-    io/balancer.cpp io/balancer_cleanup.cpp io/balancer_forward.cpp io/balancer_kernel.cpp io/balancer_probes.cpp
-    io/balancer_vips.cpp io/connections.cpp io/driver_check.cpp io/driver_choice.cpp io/kernel.cpp io/programmer.cpp
+    io/balancer.cpp io/balancer_cleanup.cpp
+    io/forward_rules.cpp
+    io/connections.cpp io/driver_check.cpp io/driver_choice.cpp io/kernel.cpp io/programmer.cpp
     io/backend_prober.cpp ${bpf_sources}
     io/firewall/chains.cpp io/firewall/forward_accept.cpp io/firewall/outside_clients.cpp
     io/ipset/client.cpp io/ipset/rules.cpp io/ipset/sets.cpp

@@ -1,10 +1,21 @@
 #include "lb/io/balancer.hpp"
 
 #include <algorithm>
+#include <functional>
+#include <mutex>
 #include <spdlog/spdlog.h>
+#include <string>
+#include <unistd.h>
 #include <utility>
+#include <vector>
 
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/deferred.hpp>
+#include <boost/asio/experimental/parallel_group.hpp>
+#include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/post.hpp>
+#include <boost/asio/redirect_error.hpp>
+#include <boost/asio/use_awaitable.hpp>
 
 #include "base/io/bulk.hpp"
 #include "lb/io/balancer_impl.hpp"
@@ -35,6 +46,42 @@ ClusterDelta slice_of(const ClusterDelta& delta, std::size_t from) {
   return slice;
 }
 
+/// How often the counters are read for somebody who looks at them.
+constexpr Duration kCounterAge{10'000};
+
+/// Counts that are not older are good enough.
+constexpr Duration kLeastCounterAge{500};
+/// After a reading the kernel is left alone for so many times as long as it took.
+constexpr int kCounterPause = 20;
+/// Somebody waits for a reading, which may have to wait for other work.
+constexpr Duration kCounterPatience{300};
+
+/// Who gets new connections, sorted.
+std::vector<Endpoint> taking(const AppliedTable& table, const Vip& vip) {
+  std::vector<Endpoint> found;
+  const auto applied = table.find(vip);
+  if (applied == table.end() || !applied->second.selector) return found;
+  const FoundSlots& slots = applied->second.slots;
+  for (std::size_t i = 0; i < applied->second.selector->size && i < slots.size(); ++i) {
+    if (slots[i]) found.push_back(*slots[i]);
+  }
+  std::sort(found.begin(), found.end());
+  found.erase(std::unique(found.begin(), found.end()), found.end());
+  return found;
+}
+
+void fill_in(const ConnectionTotals& totals, std::vector<Balancer::VipStatus>& vips) {
+  for (Balancer::VipStatus& status : vips) {
+    const auto total = totals.vips.find(status.vip);
+    if (total == totals.vips.end()) continue;
+    status.connections = total->second.connections;
+    for (Balancer::VipStatus::B& backend : status.backends) {
+      const auto count = total->second.backends.find(backend.endpoint);
+      if (count != total->second.backends.end()) backend.connections = count->second.connections;
+    }
+  }
+}
+
 }  // namespace
 
 Balancer::Impl::Impl(asio::any_io_executor control, std::unique_ptr<Driver> driver,
@@ -48,7 +95,9 @@ Balancer::Impl::Impl(asio::any_io_executor control, std::unique_ptr<Driver> driv
       limits_{registry},
       wake_{control},
       prober_{std::make_shared<BackendProber>(control)},
-      host_{std::make_shared<Host>(*this, std::move(driver))} {}
+      host_{std::make_shared<Host>(*this, std::move(driver))},
+      forward_rules_{std::make_shared<ForwardRules>(ForwardRules::Context{
+          shared_, *host_, capabilities_, worker_, [this] { wake_.cancel(); }})} {}
 
 Result<DriverConfig> Balancer::Impl::driver_config() {
   const BalancerOptions& options = shared_.options;
@@ -263,7 +312,7 @@ void Balancer::Impl::settle() {
 
 void Balancer::Impl::Host::on_settled() {
   if (!owner_.retired_once_) owner_.retire_others();
-  owner_.keep_forward(false);
+  owner_.forward_rules_->reconcile(false);
 }
 
 Balancer::Status Balancer::Impl::status() const {
@@ -276,11 +325,409 @@ Balancer::Status Balancer::Impl::status() const {
           .applied_vips = programmer.applied().size(),
           .applied_backends = programmer.applied_backends(),
           .last_reconcile = host_->last_reconcile(),
-          .dropping = dropping_,
+          .dropping = forward_rules_->dropping(),
           .foreign_changes = shared_.metrics.foreign.Value(),
           .limits = limits_.last(),
           .namespaces = namespaces_ ? std::optional{namespaces_->status()} : std::nullopt};
 }
+
+void Balancer::Impl::set_overlay(forward::OverlayTraffic overlay) {
+  if (shared_.options.overlay == overlay) return;
+  shared_.options.overlay = std::move(overlay);
+  forward_rules_->schedule();
+}
+
+// ---- the node's own kernel: timers, notifications and comparisons ------------------------------
+
+/// Only now: all that is wanted is in place, and the way there.
+void Balancer::Impl::retire_others() {
+  if (retiring_ || !host_->routes_published() || !host_->programmer().complete()) return;
+  retiring_ = retired_once_ = true;
+  asio::post(worker_, [weak = weak_from_this(), control = control_, &driver = host_->driver()] {
+    const auto removed = driver.retire_others();
+    asio::post(control, [weak, removed] {
+      const auto self = weak.lock();
+      if (!self) return;
+      self->retiring_ = false;
+      if (!removed) {
+        self->shared_.metrics.error("handover");
+        self->shared_.log.warn("lb: cannot remove the previous driver's kernel state: " +
+                               removed.error().message());
+      } else if (*removed > 0) {
+        self->shared_.log.warn("lb: switched to driver " + self->capabilities_.driver +
+                               " and removed the previous driver's kernel state");
+      }
+    });
+  });
+}
+
+/// The way to anybody may begin at an address that backends cannot answer, as where the default
+/// route leads to the internet and Mesos has a network of its own.
+void Balancer::Impl::Host::on_sources(RouteSources& sources) {
+  const BalancerOptions& options = owner_.shared_.options;
+  if (options.node_v4) sources.v4 = options.node_v4;
+  if (options.node_v6) sources.v6 = options.node_v6;
+  std::set<IpAddress> node{sources.node.begin(), sources.node.end()};
+  node.insert(sources.inner.begin(), sources.inner.end());
+  if (sources.v4) node.insert(*sources.v4);
+  if (sources.v6) node.insert(*sources.v6);
+  owner_.note_node(std::move(node));
+  const auto prefer_known = [&](std::optional<IpAddress>& source, std::optional<IpAddress>& known,
+                                Family family) {
+    if (const auto now = owner_.shared_.table.known_by(family)) known = now;
+    if (known && std::ranges::find(sources.node, *known) != sources.node.end()) source = known;
+  };
+  if (!options.node_v4) prefer_known(sources.v4, known_v4_, Family::v4);
+  if (!options.node_v6) prefer_known(sources.v6, known_v6_, Family::v6);
+}
+
+/// Where some have gone and no other has come, an interface is down: they are believed to come
+/// back.
+void Balancer::Impl::note_node(std::set<IpAddress> addresses) {
+  if (std::includes(node_.begin(), node_.end(), addresses.begin(), addresses.end())) return;
+  node_ = std::move(addresses);
+  const std::vector<Vip> touched = shared_.table.set_node(node_);
+  log_table_problems();
+  host_->programmer().touch(touched);
+  if (namespaces_) namespaces_->touch(touched);
+}
+
+void Balancer::Impl::Host::read_beside(ReadResult& result) {
+  result.limits = read_limits();
+  owner_.connections_->read_traffic(owner_.counter_);
+  if (!result.untouched) {
+    if (!result.state) return;
+    result.totals = owner_.counter_.update(*result.state, driver().take_removed_counts());
+  } else if (owner_.connections_->is_watched()) {
+    const auto counts = driver().read_counts();
+    if (counts) result.totals = owner_.counter_.update(*counts, driver().take_removed_counts());
+  }
+}
+
+/// As restore() would have had it.
+void Balancer::Impl::Host::on_known_late() {
+  if (owner_.trust_due_) programmer().doubt();
+}
+
+void Balancer::Impl::Host::on_read(ReadResult& result) {
+  owner_.limits_.show(result.limits, owner_.shared_.log);
+  if (result.totals) owner_.publish_counts(std::move(result.totals));
+}
+
+void Balancer::Impl::Host::on_compared() {
+  owner_.retire_others();
+  owner_.forward_rules_->reconcile(true);
+}
+
+void Balancer::Impl::Host::at_rest(TimePoint now) {
+  if (!owner_.counters_wanted_ || now - last_reconcile() < kCounterAge) return;
+  owner_.counters_wanted_ = false;
+  start_read(false);
+}
+
+void Balancer::Impl::publish_counts(std::shared_ptr<const ConnectionTotals> totals) {
+  totals_ = std::move(totals);
+  auto names = std::make_shared<std::map<Vip, std::string>>();
+  for (const auto& [vip, total] : totals_->vips) {
+    if (total.shown) names->emplace(vip, shared_.table.name_of(vip));
+  }
+  connections_->show(totals_, std::move(names));
+}
+
+void Balancer::Impl::export_state() {
+  Programmer& programmer = host_->programmer();
+  BalancerMetrics& metrics = shared_.metrics;
+  const auto counts = programmer.take_counts();
+  metrics.changes.Increment(static_cast<double>(counts.changes));
+  metrics.vips.Set(static_cast<double>(programmer.applied().size()));
+  metrics.backends.Set(static_cast<double>(programmer.applied_backends()));
+  metrics.quarantined.Set(static_cast<double>(programmer.quarantined()));
+  metrics.healthy.Set(host_->healthy() ? 1 : 0);
+  const VipTable& table = shared_.table;
+  metrics.ejected.Set(
+      static_cast<double>(table.outliers().resting() + table.probes().ejected_count()));
+  metrics.starting.Set(static_cast<double>(table.slow_start().starting()));
+}
+
+asio::awaitable<void> Balancer::Impl::watch() {
+  Driver& driver = host_->driver();
+  // A descriptor of its own: Asio closes what it is given.
+  asio::posix::stream_descriptor descriptor{control_, ::dup(driver.monitor_fd())};
+  for (;;) {
+    co_await descriptor.async_wait(asio::posix::stream_descriptor::wait_read, asio::use_awaitable);
+    const bool ours = driver.drain_monitor();
+    if (driver.take_firewall_change()) forward_rules_->schedule();
+    if (driver.take_address_change()) host_->addresses_changed();
+    if (ours) host_->foreign_change();
+  }
+}
+
+/// True: there is something to do.
+bool Balancer::Impl::advance(TimePoint now) {
+  const auto back = shared_.table.advance(now);
+  host_->programmer().touch(back);
+  if (namespaces_) namespaces_->touch(back);
+  bool due = !back.empty();
+  if (trust_due_ && now >= *trust_due_) {
+    trust_due_.reset();
+    due = host_->programmer().trust() || due;
+    if (namespaces_) namespaces_->trust();
+  }
+  return due;
+}
+
+void Balancer::Impl::on_tick() {
+  const TimePoint now = Clock::now();
+  if (advance(now)) work(now);
+  start_due_probes();
+  forward_rules_->tick(now);
+  host_->tick(now);
+  if (namespaces_) namespaces_->tick(now);
+}
+
+TimePoint Balancer::Impl::next_due() const {
+  const TimePoint now = Clock::now();
+  std::optional<TimePoint> next = shared_.table.next();
+  const auto sooner = [&next](TimePoint due) { next = next ? std::min(*next, due) : due; };
+  if (counters_wanted_) sooner(host_->last_reconcile() + kCounterAge);
+  if (trust_due_) sooner(*trust_due_);
+  if (next) next = std::max<TimePoint>(*next, now + kFirstBackoff);
+  if (const auto due = forward_rules_->next_due()) sooner(std::max(*due, now));
+  sooner(host_->next_due(now));
+  if (namespaces_) sooner(std::max(namespaces_->next_due(now), now));
+  return *next;
+}
+
+asio::awaitable<void> Balancer::Impl::tick() {
+  for (;;) {
+    on_tick();
+    wake_.expires_at(next_due());
+    boost::system::error_code woken;  // or cancelled, which the next co_await notices
+    co_await wake_.async_wait(asio::redirect_error(asio::use_awaitable, woken));
+  }
+}
+
+asio::awaitable<void> Balancer::Impl::run() {
+  // Nothing may be under way when the loop is to end.
+  const std::shared_ptr<BackendProber> trying{
+      prober_.get(), [prober = prober_](BackendProber*) { prober->stop(); }};
+  using Operation = decltype(asio::co_spawn(control_, tick(), asio::deferred));
+  Driver& driver = host_->driver();
+  std::vector<Operation> all;
+  all.push_back(asio::co_spawn(control_, tick(), asio::deferred));
+  if (driver.monitor_fd() >= 0) all.push_back(asio::co_spawn(control_, watch(), asio::deferred));
+  if (driver.unanswered_fd() >= 0) {
+    all.push_back(asio::co_spawn(control_, watch_unanswered(), asio::deferred));
+  }
+  if (namespaces_) all.push_back(asio::co_spawn(control_, namespaces_->watch(), asio::deferred));
+  const auto [order, ended] =
+      co_await asio::experimental::make_parallel_group(std::move(all))
+          .async_wait(asio::experimental::wait_for_one{}, asio::use_awaitable);
+  if (ended[order[0]]) std::rethrow_exception(ended[order[0]]);
+}
+
+// ---- failed client connections and backend probes ----------------------------------------------
+
+void Balancer::Impl::note(const std::vector<Unanswered>& connections, bool bypass) {
+  const TimePoint now = Clock::now();
+  std::vector<Vip> changed;
+  for (const Unanswered& connection : connections) {
+    // Other programs use DNAT too, such as Docker for published ports.
+    if (!shared_.table.is_declared(connection.vip)) continue;
+    shared_.metrics.unanswered.Increment();
+    connections_->note_failed(connection.vip);
+    if (slice_passed(now)) continue;  // a sample is enough during a flood
+    if (shared_.table.failed(connection.vip, connection.backend, now, bypass)) {
+      changed.push_back(connection.vip);
+      ejected(connection.vip, connection.backend, "connection timed out");
+    }
+  }
+  if (!changed.empty()) {
+    reselect(changed, now);
+    wake_.cancel();  // reschedules the timer for the end of the ejection
+  }
+  start_due_probes();
+}
+
+/// Returns a label such as `web.marathon:80/tcp`.
+std::string Balancer::Impl::text_of(const Vip& vip) const {
+  std::string host = shared_.table.name_of(vip);
+  const bool named = !host.empty() && !Endpoint::parse(host) && !IpAddress::parse(host);
+  const std::string at = to_string(vip.endpoint);
+  return (named ? host + at.substr(at.rfind(':')) : at) + '/' +
+         std::string{to_string(vip.protocol)};
+}
+
+void Balancer::Impl::ejected(const Vip& vip, const Endpoint& backend, const char* reason) {
+  shared_.metrics.ejections.Increment();
+  const std::string name = text_of(vip);
+  spdlog::info("lb: backend {} ejected from {}: {}", to_string(backend), name, reason);
+  if (!shared_.options.on_verdict) return;
+  shared_.options.on_verdict("ejected", name + ": " + to_string(backend) + " ejected: " + reason);
+}
+
+void Balancer::Impl::report_restored(const Vip& vip, const Endpoint& backend) {
+  const std::string name = text_of(vip);
+  spdlog::info("lb: backend {} restored to {}", to_string(backend), name);
+  if (!shared_.options.on_verdict) return;
+  shared_.options.on_verdict(
+      "back", name + ": " + to_string(backend) + " restored: it accepts connections again");
+}
+
+void Balancer::Impl::reselect(const std::vector<Vip>& vips, TimePoint now) {
+  host_->programmer().touch(vips);
+  if (namespaces_) namespaces_->touch(vips);
+  work(now);
+}
+
+void Balancer::Impl::start_due_probes() {
+  for (const auto& probe : shared_.table.take_due_probes(Clock::now())) {
+    const bool is_protected = shared_.table.is_protected(probe.first, probe.second);
+    prober_->start(probe.second, is_protected, [this, probe](ProbeResult result) {
+      record_probe(probe.first, probe.second, result);
+    });
+  }
+}
+
+void Balancer::Impl::record_probe(const Vip& vip, const Endpoint& backend, ProbeResult result) {
+  const TimePoint now = Clock::now();
+  const ProbeSchedule::Outcome outcome = shared_.table.record_probe(vip, backend, result, now);
+  if (outcome == ProbeSchedule::Outcome::restored) {
+    report_restored(vip, backend);
+  } else if (outcome == ProbeSchedule::Outcome::ejected) {
+    ejected(vip, backend,
+            result == ProbeResult::refused ? "connection refused" : "connection timed out");
+  }
+  if (outcome != ProbeSchedule::Outcome::unchanged) reselect({vip}, now);
+  start_due_probes();
+  wake_.cancel();  // reschedules the timer for the next probe
+}
+
+std::map<std::string, TimePoint> Balancer::Impl::check_outages() {
+  std::map<std::string, TimePoint> outages;
+  for (const auto& [vip, start] : shared_.table.check_outages(Clock::now())) {
+    const std::string label = text_of(vip);
+    outages.emplace(label.substr(0, label.rfind('/')), start);
+  }
+  start_due_probes();
+  return outages;
+}
+
+asio::awaitable<void> Balancer::Impl::watch_unanswered() {
+  Driver& driver = host_->driver();
+  asio::posix::stream_descriptor descriptor{control_, ::dup(driver.unanswered_fd())};
+  for (;;) {
+    co_await descriptor.async_wait(asio::posix::stream_descriptor::wait_read, asio::use_awaitable);
+    note(driver.take_unanswered(), false);
+  }
+}
+
+// ---- VIP status and counters -------------------------------------------------------------------
+
+Balancer::VipStatus Balancer::Impl::vip_status(const Vip& vip) const {
+  const VipTable& table = shared_.table;
+  const Programmer& programmer = host_->programmer();
+  VipStatus status{.name = table.name_of(vip),
+                   .vip = vip,
+                   .backends = {},
+                   .connections = 0,
+                   .quarantined = programmer.is_quarantined(vip)};
+  const auto resting = table.outliers().resting(vip);
+  const auto out = table.probes().ejections(vip);
+  const auto starting = table.slow_start().starting(vip);
+  const auto standby = table.standby(vip);
+  const auto service = table.warmed_up(vip);
+  if (service) {
+    status.policy = service->policy;
+    status.affinity_seconds = service->affinity_seconds;
+  }
+  std::vector<Endpoint> in_kernel = taking(programmer.applied(), vip);
+  for (const Backend& backend : service ? service->backends : std::vector<Backend>{}) {
+    const auto found = std::lower_bound(in_kernel.begin(), in_kernel.end(), backend.endpoint);
+    const bool takes = found != in_kernel.end() && *found == backend.endpoint;
+    if (takes) in_kernel.erase(found);
+    const std::uint16_t weight = takes ? std::max<std::uint16_t>(backend.weight, 1) : 0;
+    // Not all may be left out at a time.
+    const bool rests = backend.weight == 0 &&
+                       (resting.contains(backend.endpoint) || out.contains(backend.endpoint));
+    status.backends.push_back({.endpoint = backend.endpoint,
+                               .weight = weight,
+                               .rests = rests,
+                               .starts = starting.contains(backend.endpoint),
+                               .stands_by = std::ranges::binary_search(standby, backend.endpoint),
+                               .pending = weight != backend.weight});
+  }
+  for (const Endpoint& endpoint : in_kernel) {
+    status.backends.push_back({.endpoint = endpoint, .weight = 1, .pending = true});
+  }
+  return status;
+}
+
+std::vector<Balancer::VipStatus> Balancer::Impl::vips() {
+  count();
+  connections_->note_look();
+  std::vector<Vip> known = shared_.table.vips();
+  const auto declared = static_cast<std::ptrdiff_t>(known.size());
+  for (const auto& [vip, applied] : host_->programmer().applied()) {
+    if (applied.selector && !std::binary_search(known.begin(), known.begin() + declared, vip)) {
+      known.push_back(vip);
+    }
+  }
+  std::vector<VipStatus> all;
+  all.reserve(known.size());
+  for (const Vip& vip : known) all.push_back(vip_status(vip));
+  if (totals_) fill_in(*totals_, all);
+  return all;
+}
+
+void Balancer::Impl::count_on_scrape() {
+  connections_->on_scrape([weak = weak_from_this(), control = control_] {
+    asio::post(control, [weak] {
+      if (const auto self = weak.lock()) self->count();
+    });
+  });
+}
+
+/// Somebody looks. The counters alone cost little; IPVS has them among all the rest.
+void Balancer::Impl::count() {
+  if (!has_separate_counters()) {
+    if (!std::exchange(counters_wanted_, true)) wake_.cancel();
+    return;
+  }
+  if (counting_ || Clock::now() < count_due_) return;
+  counting_ = std::make_shared<Reading>();
+  asio::post(worker_, [this, weak = weak_from_this(), control = control_, reading = counting_,
+                       &driver = host_->driver()] {
+    const TimePoint began = Clock::now();
+    std::shared_ptr<const ConnectionTotals> totals;
+    const auto counts = driver.read_counts();
+    if (counts) totals = counter_.update(*counts, driver.take_removed_counts());
+    const auto took = std::chrono::ceil<Duration>(Clock::now() - began);
+    {
+      const std::scoped_lock lock{reading->mutex};
+      reading->totals = totals;
+    }
+    reading->done.notify_all();
+    asio::post(control, [weak, totals = std::move(totals), took]() mutable {
+      const auto self = weak.lock();
+      if (!self) return;
+      self->counting_.reset();
+      self->count_due_ = Clock::now() + std::max(kLeastCounterAge, took * kCounterPause);
+      if (totals) self->publish_counts(std::move(totals));
+    });
+  });
+}
+
+std::function<void(std::vector<Balancer::VipStatus>&)> Balancer::Impl::recount() const {
+  return [reading = counting_](std::vector<VipStatus>& vips) {
+    if (!reading) return;
+    std::unique_lock lock{reading->mutex};
+    reading->done.wait_for(lock, kCounterPatience, [&] { return reading->totals != nullptr; });
+    if (reading->totals) fill_in(*reading->totals, vips);
+  };
+}
+
+// ---- the public interface ----------------------------------------------------------------------
 
 Balancer::Balancer(asio::any_io_executor control, std::unique_ptr<Driver> driver,
                    const BalancerOptions& options, prometheus::Registry& registry)
@@ -319,6 +766,9 @@ Balancer::Status Balancer::status() const {
 }
 std::shared_ptr<prometheus::Collectable> Balancer::connections() const {
   return impl_->connections();
+}
+void Balancer::set_overlay(forward::OverlayTraffic overlay) {
+  impl_->set_overlay(std::move(overlay));
 }
 
 }  // namespace muster::lb

@@ -1,6 +1,6 @@
 #pragma once
 
-// Private to balancer*.cpp.
+// Private to balancer.cpp.
 
 #include <condition_variable>
 #include <cstddef>
@@ -20,6 +20,7 @@
 #include "lb/io/backend_prober.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/connections.hpp"
+#include "lb/io/forward_rules.hpp"
 #include "lb/io/kernel.hpp"
 #include "lb/io/kernel/limits.hpp"
 #include "lb/io/netns/namespaces.hpp"
@@ -85,9 +86,6 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool advance(TimePoint now);
   void note_node(std::set<IpAddress> addresses);
   void retire_others();
-  void keep_forward(bool anyway);
-  void forward_later();
-  void forward_kept(const Result<ForwardOutcome>& outcome);
   /// Returns true if the driver can read its counters without the rest of its state.
   bool has_separate_counters() const {
     return capabilities_.driver == "nft" || capabilities_.driver == "bpf";
@@ -116,12 +114,6 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   bool retiring_ = false;                  // another driver's things are being looked at
   bool retired_once_ = false;
 
-  std::optional<forward::Acceptance> accepted_;  // what the firewalls were last made to accept
-  bool forwarding_ = false;                      // they are being looked at
-  std::optional<TimePoint> forward_due_;         // again
-  TimePoint last_forward_{};
-  std::vector<std::string> dropping_;
-
   std::optional<TimePoint> trust_due_;  // the disk counts as much as anybody from then on
   bool counters_wanted_ = false;
   std::shared_ptr<Reading> counting_;  // the counters alone are being read; null: they are not
@@ -135,6 +127,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   asio::thread_pool worker_{1};             // joined before what its work uses is gone
   std::shared_ptr<Kernel> host_;            // the node's own
   std::shared_ptr<Namespaces> namespaces_;  // null: no folders are named
+  std::shared_ptr<ForwardRules> forward_rules_;
 };
 
 /// The node's own namespace: what it does beside what every kernel does.

@@ -1,0 +1,112 @@
+#include "lb/io/forward_rules.hpp"
+
+#include <algorithm>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include <boost/asio/post.hpp>
+
+#include "base/text.hpp"
+
+namespace muster::lb {
+namespace {
+
+/// The minimum time between runs. A run lists a few hundred rules in a millisecond, other programs
+/// change their rules one at a time, and each of muster's own changes triggers another run.
+constexpr Duration kReconcileInterval{200};
+/// The same without lb.forward_accept, when a run only reports problems.
+constexpr Duration kInspectInterval{2000};
+
+}  // namespace
+
+void ForwardRules::reconcile(bool force) {
+  const Shared& shared = context_.shared;
+  if (running_) return;
+  if (!context_.host.programmer().knows_kernel())
+    return due_.reset();  // retried after the first read
+  forward::Acceptance acceptance;
+  if (shared.options.forward_accept) {
+    acceptance =
+        forward::accept(shared.range_v4, shared.range_v6, context_.host.programmer().applied());
+  }
+  acceptance.translated = context_.capabilities.driver != "ipvs";
+  if (shared.options.forward_accept) {
+    forward::accept_containers(shared.options.overlay, acceptance);
+  }
+  if (!shared.options.outside.empty()) {
+    acceptance.outside = {shared.options.outside, {}, shared.options.overlay.ranges};
+    for (const auto& range : {shared.range_v4, shared.range_v6}) {
+      if (range) acceptance.outside.vips.push_back(*range);
+    }
+  }
+  if (!force && accepted_ == acceptance) return;
+  accepted_ = acceptance;
+  running_ = true;
+  due_.reset();
+  last_run_ = Clock::now();
+  asio::post(context_.worker,
+             [weak = weak_from_this(), control = shared.control, &driver = context_.host.driver(),
+              acceptance = std::move(acceptance)] {
+               const auto outcome = driver.keep_forward(acceptance);
+               asio::post(control, [weak, outcome] {
+                 if (const auto self = weak.lock()) self->on_reconciled(outcome);
+               });
+             });
+}
+
+void ForwardRules::schedule() {
+  if (due_) return;
+  const Duration pause =
+      context_.shared.options.forward_accept ? kReconcileInterval : kInspectInterval;
+  due_ = std::max<TimePoint>(Clock::now(), last_run_ + pause);
+  context_.wake();
+}
+
+void ForwardRules::tick(TimePoint now) {
+  if (due_ && now >= *due_) reconcile(true);
+}
+
+void ForwardRules::on_reconciled(const Result<ForwardOutcome>& outcome) {
+  Shared& shared = context_.shared;
+  running_ = false;
+  context_.wake();
+  if (!outcome) {
+    shared.metrics.error("forward");
+    shared.log.warn("lb: cannot read the firewall rules: " + outcome.error().message());
+    return;
+  }
+  if (outcome->outside_error) {
+    shared.metrics.error("forward");
+    shared.log.warn("lb: cannot apply the nftables rules for lb.outside: " +
+                    outcome->outside_error.message());
+  }
+  for (const std::string& refused : outcome->refused) {
+    shared.metrics.error("forward");
+    shared.log.warn("lb: cannot add a rule that accepts VIP traffic to firewall chain " + refused);
+  }
+  if (outcome->beyond > 0) {
+    shared.log.warn(
+        "lb: too many firewall chains, or VIPs outside the VIP range, to manage accept rules "
+        "for: " +
+        std::to_string(outcome->beyond) + " skipped (see docs/limits.md)");
+  }
+  if (outcome->changed > 0 && outcome->standing.empty()) {
+    spdlog::info("lb: removed the firewall rules that accepted VIP traffic");
+  } else if (outcome->changed > 0) {
+    spdlog::info("lb: added rules that accept VIP traffic to firewall chains {}",
+                 join(outcome->standing));
+  }
+  dropping_ = outcome->dropping;
+  if (!dropping_.empty()) {
+    shared.log.warn("lb: the firewall drops forwarded packets by default (" + join(dropping_) +
+                    "), so containers that have their own IP address cannot reach VIPs unless a "
+                    "rule accepts traffic from their bridge; set lb.forward_accept = true to let "
+                    "muster manage an accept rule (see docs/data-plane.md)");
+  }
+  shared.metrics.accepting.Set(static_cast<double>(outcome->standing.size()));
+  shared.metrics.dropping.Set(static_cast<double>(dropping_.size()));
+  // A VIP outside the range may have changed during the run.
+  if (shared.options.forward_accept) reconcile(false);
+}
+
+}  // namespace muster::lb

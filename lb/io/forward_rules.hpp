@@ -1,0 +1,51 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <boost/asio/thread_pool.hpp>
+
+#include "lb/io/kernel.hpp"
+
+namespace muster::lb {
+
+/// Maintains the rules that make other programs' firewalls accept forwarded VIP traffic. Use it
+/// only on the control thread, and own it with a shared_ptr.
+class ForwardRules : public std::enable_shared_from_this<ForwardRules> {
+ public:
+  struct Context {
+    Shared& shared;
+    Kernel& host;
+    const Capabilities& capabilities;
+    asio::thread_pool& worker;   // must be joined before `host` is destroyed
+    std::function<void()> wake;  // next_due() may have changed
+  };
+
+  explicit ForwardRules(Context context) : context_{std::move(context)} {}
+
+  /// Updates the firewalls on the worker thread. Without `force`, it does so only if the traffic to
+  /// accept has changed.
+  void reconcile(bool force);
+  /// Schedules a rate-limited reconcile().
+  void schedule();
+  void tick(TimePoint now);
+  std::optional<TimePoint> next_due() const { return running_ ? std::nullopt : due_; }
+  /// The firewall chains that drop forwarded packets by default.
+  const std::vector<std::string>& dropping() const noexcept { return dropping_; }
+
+ private:
+  void on_reconciled(const Result<ForwardOutcome>& outcome);
+
+  Context context_;
+  std::optional<forward::Acceptance> accepted_;  // the traffic of the last run
+  bool running_ = false;
+  std::optional<TimePoint> due_;
+  TimePoint last_run_{};
+  std::vector<std::string> dropping_;
+};
+
+}  // namespace muster::lb
