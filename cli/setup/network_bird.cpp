@@ -8,6 +8,7 @@
 #include "cli/table.hpp"
 #include "config/config.hpp"
 #include "network/core/bird_config.hpp"
+#include "network/io/tunnel.hpp"
 
 namespace muster::cli {
 namespace {
@@ -38,7 +39,8 @@ int network_bird(const config::Config& config, const BirdArguments& arguments) {
       .peer_as = arguments.peer_as == 0 ? arguments.local_as : arguments.peer_as,
       .node_v4 = config.node.v4,
       .node_v6 = config.node.v6,
-      .networks = config.networks.all};
+      .networks = config.networks.all,
+      .route_protocol = network::kRouteProtocol};
   if (const std::string error = read_bgp_peers(arguments, options); !error.empty()) {
     return complain(error, kUsage);
   }

@@ -140,7 +140,7 @@ void add_daemon_problems(const Config& config, std::vector<PreflightResult>& fou
 /// Reports the sessions of `muster network bird` that are down. BIRD is optional, because routers
 /// may have static routes.
 void check_bgp_sessions(const Config& config, std::vector<PreflightResult>& found) {
-  if (config.networks.direct != "routed" && config.lb.outside.empty()) return;
+  if (config.networks.all.empty() && config.lb.outside.empty()) return;
   const auto protocols = run_program({"birdc", "-r", "show", "protocols"});
   if (!protocols) return;
   for (const std::string& session : network::failed_bgp_sessions(protocols->text)) {

@@ -83,6 +83,7 @@ network::PathReason DirectRouting::reason(const IpAddress& node) const {
 }
 
 std::string DirectRouting::describe_path(const IpAddress& node) const {
+  if (!uplink_) return "this node's address is not on an Ethernet interface";
   return router_.reason(node) ? router_.describe_path(node) : std::string{describe(reason(node))};
 }
 

@@ -48,7 +48,8 @@ std::string route_sources(const BirdOptions& options, Family family) {
     text += "\n# This node's subnets. The daemon keeps a blackhole route for each.\n";
     text += "protocol kernel muster_subnets_" + channel + " {\n  learn;\n  scan time 10;\n";
     text += "  " + channel + " {\n    import where net ~ [ " + patterns +
-            " ] && dest = RTD_BLACKHOLE;\n    export none;\n  };\n}\n";
+            " ] && dest = RTD_BLACKHOLE && krt_source = " + std::to_string(options.route_protocol) +
+            ";\n    export none;\n  };\n}\n";
   }
   for (const Prefix& range : of_family(options.vip_ranges, family)) {
     text += "\nprotocol static muster_vips_" + channel + " {\n";
@@ -59,9 +60,24 @@ std::string route_sources(const BirdOptions& options, Family family) {
 
 std::string next_hop_option(const BirdOptions& options, const IpAddress& peer, Family family) {
   const auto& own = family == Family::v4 ? options.node_v4 : options.node_v6;
-  if (own) return "next hop address " + own->to_string() + ';';
-  const bool needs_v6_hop = family == Family::v4 && peer.is_v6();
+  // An external peer accepts only a next hop on the shared link, which may lack the node's address.
+  const bool is_internal = options.peer_as == options.local_as;
+  if (own && is_internal) return "next hop address " + own->to_string() + ';';
+  const bool needs_v6_hop = !own && family == Family::v4 && peer.is_v6();
   return needs_v6_hop ? "next hop self; extended next hop on;" : "next hop self;";
+}
+
+/// Derives a 32-bit router ID from the end of an IPv6 address. Some routers reject an ID that is
+/// not a valid unicast address, so the first byte is mapped to 1-126 if necessary.
+IpAddress router_id(const IpAddress& node_v6) {
+  constexpr std::uint8_t kLoopback = 127;
+  constexpr std::uint8_t kFirstMulticast = 224;
+  const auto bytes = node_v6.octets().last(4);
+  std::uint8_t first = bytes[0];
+  if (first == 0 || first == kLoopback || first >= kFirstMulticast) {
+    first = static_cast<std::uint8_t>(1 + first % (kLoopback - 1));
+  }
+  return IpAddress{IpAddress::V4{first, bytes[1], bytes[2], bytes[3]}};
 }
 
 std::string session(const BirdOptions& options, const IpAddress& peer) {
@@ -96,9 +112,7 @@ std::string bird_config(const BirdOptions& options) {
   if (options.node_v4) {
     text += "router id " + options.node_v4->to_string() + ";\n";
   } else if (options.node_v6) {
-    const auto bytes = options.node_v6->octets().last(4);  // a router ID has 32 bits
-    const IpAddress id{IpAddress::V4{bytes[0], bytes[1], bytes[2], bytes[3]}};
-    text += "router id " + id.to_string() + ";\n";
+    text += "router id " + router_id(*options.node_v6).to_string() + ";\n";
   }
   text += "\nprotocol device {}\n";
   for (const Family family : {Family::v4, Family::v6}) text += route_sources(options, family);

@@ -22,6 +22,7 @@ struct BirdOptions {
   std::optional<IpAddress> node_v6 = {};
   std::vector<ContainerNetwork> networks = {};
   std::vector<Prefix> vip_ranges = {};
+  std::uint8_t route_protocol = 0;  // distinguishes the daemon's blackhole routes from others
 };
 
 /// Returns the ranges to announce that are not reserved for private use.

@@ -32,7 +32,8 @@ std::optional<IpAddress> next_hop6(const NextHopInput& input) {
   if (!address || !input.local.address6) return std::nullopt;
   if (address->is_link_local()) return input.to_node.gateway ? std::nullopt : address;
   if (input.to_address6.device != input.uplink) return std::nullopt;
-  return input.to_address6.gateway.value_or(*address);
+  // A node on the same segment is a neighbor even if its IPv6 prefix differs.
+  return input.to_node.gateway ? input.to_address6.gateway.value_or(*address) : *address;
 }
 
 }  // namespace

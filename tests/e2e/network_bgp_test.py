@@ -88,6 +88,38 @@ def test_internal_peer_learns_both_families_and_keeps_them_without_the_daemon():
             wait_until(lambda: announced(overlay) == ["10.128.1.0/24"] and len(announced(overlay, "-6")) == 1, "both subnets are announced")
 
 
+@pytest.fixture
+def announcing_overlay():
+    """Yields an overlay whose one node is behind a router and has its subnet. Direct routing is off."""
+    with Overlay(1, network_config(PRIVATE_RANGE), start=False) as overlay:
+        make_router(overlay)
+        overlay.start()
+        overlay.nodes[0].wait_for_subnet(PRIVATE_PREFIX)
+        yield overlay
+
+
+def test_dead_peer_is_reported_without_direct_routing(announcing_overlay):
+    node = announcing_overlay.nodes[0]
+    with node_bird(node):
+        wait_until(lambda: line_mentions(check_output(node), "BGP", "muster_peer_10_71_0_254"), "the session is reported", interval=1)
+
+
+def test_blackhole_routes_of_the_operator_are_not_announced(announcing_overlay):
+    node = announcing_overlay.nodes[0]
+    node.ip(f"route add blackhole {PRIVATE_RANGE} metric 5000", "route add blackhole 10.128.7.7/32")
+    with router_bird(announcing_overlay), node_bird(node):
+        wait_until(lambda: "10.128.1.0/24" in announced(announcing_overlay), "the subnet is announced")
+        assert announced(announcing_overlay) == ["10.128.1.0/24"]
+
+
+def test_external_peer_on_a_second_interface_learns_the_subnet(announcing_overlay):
+    node, router = announcing_overlay.nodes[0], announcing_overlay.switch
+    node.ip(f"link add eth1 up type veth peer name second netns {router.name}", "address add 10.72.0.1/24 dev eth1")
+    router.ip("link set second up", "address add 10.72.0.254/24 dev second")
+    with router_bird(announcing_overlay, neighbors=["10.72.0.1"]), node_bird(node, "--peer", "10.72.0.254"):
+        wait_until(lambda: "10.128.1.0/24 via 10.72.0.1 " in router.ip("route"), "the subnet is announced with a next hop on the link")
+
+
 @pytest.fixture(scope="module")
 def idle_node():
     with Overlay(1, start=False) as overlay:

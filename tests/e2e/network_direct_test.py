@@ -211,6 +211,15 @@ def test_segment_is_detected_with_host_addresses():
         assert overlay.containers[0].delivers(overlay.containers[1].address)
 
 
+def test_interface_without_a_mac_address_is_reported():
+    with Overlay(2, direct_config(), start=False) as overlay:
+        one, two = overlay.nodes
+        one.ip("address flush dev eth0", "tuntap add tun0 mode tun", "link set tun0 up", f"address add {one.address}/32 dev tun0",
+               f"route add 10.71.0.0/24 dev eth0 src {one.address}")
+        overlay.start()
+        assert mentions(wait_for_path(one, two, "blocked_locally")["detail"], "Ethernet")
+
+
 def test_stale_routes_on_another_interface_are_replaced_or_removed():
     with Overlay(2) as overlay:
         one, two = overlay.nodes

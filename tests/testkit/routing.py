@@ -5,7 +5,7 @@ import pathlib
 import socket
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from .logs import watch_log
@@ -138,13 +138,13 @@ def bird(host: Host, directory: pathlib.Path, config: str) -> Iterator[None]:
             yield
 
 
-def router_bird(overlay: Overlay, own_as: int = ROUTER_AS) -> contextlib.AbstractContextManager[None]:
-    """Runs BIRD on the router. It installs the routes that the nodes announce."""
+def router_bird(overlay: Overlay, own_as: int = ROUTER_AS, neighbors: Sequence[str] = ()) -> contextlib.AbstractContextManager[None]:
+    """Runs BIRD on the router. It installs the routes that the `neighbors`, by default the nodes, announce."""
     config = f"log stderr all; router id {ROUTER}; protocol device {{}}\n"
     for channel in ("ipv4", "ipv6"):
         config += f"protocol kernel {{ merge paths on; {channel} {{ export all; }}; }}\n"
-    for node in overlay.nodes:
-        config += (f"protocol bgp {{ local as {own_as}; neighbor {node.address} as {NODE_AS}; direct; passive; error wait time 1, 2; "
+    for neighbor in neighbors or [node.address for node in overlay.nodes]:
+        config += (f"protocol bgp {{ local as {own_as}; neighbor {neighbor} as {NODE_AS}; direct; passive; error wait time 1, 2; "
                    "ipv4 { import all; export none; }; ipv6 { import all; export none; }; }\n")
     return bird(overlay.switch, overlay.directory, config)
 

@@ -79,6 +79,13 @@ TEST_CASE("next hops follow the routing table and both nodes' modes") {
   CHECK(choose_next_hops(input).error() == PathReason::no_route);
 }
 
+TEST_CASE("a node on the segment is the IPv6 next hop even if its prefix differs") {
+  NextHopInput input = on_segment();
+  input.remote.address6 = ip("fd02::2");
+  input.to_address6 = {kUplink, ip("fe80::fe")};
+  CHECK(choose_next_hops(input)->v6 == ip("fd02::2"));
+}
+
 TEST_CASE("nodes with IPv6 addresses are the next hop for both families") {
   NextHopInput input = on_segment();
   input.node = ip("fd00::2");
@@ -110,6 +117,16 @@ TEST_CASE("a range is public unless it is entirely within a private range") {
       .vip_ranges = {range("100.64.0.0/16"), range("11.0.0.0/8")}};
   CHECK(public_ranges(options) ==
         std::vector{range("172.0.0.0/8"), range("2001:db8::/64"), range("11.0.0.0/8")});
+}
+
+TEST_CASE("the router ID of an IPv6-only node is a valid unicast address") {
+  const auto has_id = [](const char* address, const std::string& id) {
+    return bird_config({.node_v6 = ip(address)}).find("router id " + id + ';') != std::string::npos;
+  };
+  CHECK(has_id("fd00::a00:102", "10.0.1.2"));
+  CHECK(has_id("fd00::1:0:0", "1.0.0.0"));
+  CHECK(has_id("fd00::7f00:1", "2.0.0.1"));
+  CHECK(has_id("fd00::f9b7:ba55", "124.183.186.85"));
 }
 
 TEST_CASE("only muster's BGP sessions that are not established are reported") {
