@@ -175,6 +175,15 @@ const json::array* network_labels(const json::object& object) {
   return nullptr;
 }
 
+/// Returns true for every key with muster's prefix, and for spellings such as `muster-group`,
+/// `muster.allow` and `musterGroup`.
+bool resembles_policy_label(std::string_view key) {
+  std::string name = ascii_lower(trim(key));
+  if (name.starts_with("muster_")) return true;
+  std::erase_if(name, [](char c) { return c < 'a' || c > 'z'; });
+  return name == "mustergroup" || name == "musterallow";
+}
+
 /// Returns an error message, or an empty string. A misspelled label is an error, because it would
 /// leave the container open.
 std::string decode_policy(const json::array& labels, std::optional<Policy>& policy) {
@@ -186,7 +195,7 @@ std::string decode_policy(const json::array& labels, std::optional<Policy>& poli
   std::optional<std::string_view> allow;
   for (const json::value& label : labels) {
     const std::string_view key = text_at(label, "key");
-    if (!ascii_lower(trim(key)).starts_with("muster_")) continue;
+    if (!resembles_policy_label(key)) continue;
     if (key != kGroupLabel && key != kAllowLabel) {
       return "unknown network label " + in_quotes(key) + ": expected MUSTER_GROUP or MUSTER_ALLOW";
     }

@@ -12,9 +12,8 @@ Caller identify_caller(const PolicyEnforcer::Settings& settings, const IpAddress
                        std::string group);
 
 /// Deletes the conntrack entries of TCP connections to local containers that policy would now deny,
-/// so that their next segment is checked and reset. Only connections from containers and nodes are
-/// considered, because conntrack does not show whether another source is on a local bridge. UDP
-/// needs no such step. Returns the number of entries deleted.
+/// so that their next segment in either direction is reset. UDP needs no such step. Returns the
+/// number of entries deleted.
 Result<std::size_t> delete_denied_flows(netlink::Socket& socket,
                                         const PolicyEnforcer::Settings& settings,
                                         const std::vector<ContainerFile>& containers,

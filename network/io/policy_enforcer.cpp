@@ -12,7 +12,10 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "base/time.hpp"
+#include "network/core/addresses.hpp"
+#include "network/io/links.hpp"
 #include "network/io/policy_connections.hpp"
+#include "network/io/policy_schema.hpp"
 #include "network/io/policy_watch.hpp"
 
 namespace muster::network {
@@ -30,6 +33,19 @@ constexpr int kPolicyIdleFactor = 50;
 /// A counter restarts at zero when its table is replaced.
 std::uint64_t counter_increase(std::uint64_t before, std::uint64_t now) {
   return now >= before ? now - before : now;
+}
+
+/// Returns true if a running container that muster-cni has protected is missing from the rules.
+bool has_lost_rules(netlink::Socket& socket, const std::vector<ContainerFile>& containers) {
+  auto routes = netlink::Socket::open(NETLINK_ROUTE);
+  return routes && std::ranges::any_of(containers, [&](const ContainerFile& file) {
+           // muster-cni sets `delays_reuse` only while policy is on.
+           if (file.group.empty() || !file.delays_reuse) return false;
+           // The link comes up after the rules are added, so it is checked first.
+           const auto link = links::find(*routes, container_interface(file.address));
+           return link && *link && (*link)->is_up &&
+                  !find_policy_element(socket, policy_schema::kContainers, file.address);
+         });
 }
 
 }  // namespace
@@ -81,6 +97,7 @@ class PolicyEnforcer::Worker {
   std::int64_t containers_version_ = 0;
   std::string error_;
   bool ticking_ = false;
+  bool starting_ = true;  // the tables have been neither checked nor removed yet
   bool repaired_ = false;
   bool repair_scheduled_ = false;
   bool sweep_due_ = false;  // open connections may no longer be allowed
@@ -111,6 +128,7 @@ void PolicyEnforcer::Worker::configure(Settings settings, std::optional<Membersh
 }
 
 void PolicyEnforcer::Worker::turn_off() {
+  starting_ = false;
   pending_.clear();
   descriptor_.reset();
   watch_.reset();
@@ -166,6 +184,10 @@ void PolicyEnforcer::Worker::reconcile(bool rebuild) {
   if (!directory) {
     error_ = "cannot open " + settings_.directory + ": " + directory.error().message();
     return;
+  }
+  if (std::exchange(starting_, false) &&
+      has_lost_rules(table_->socket(), directory->containers())) {
+    repaired_ = true;
   }
   containers_version_ = directory->containers_version();
   const auto outcome = table_->reconcile(settings_.node, peers_, *directory, rebuild);

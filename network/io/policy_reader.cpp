@@ -70,7 +70,7 @@ Result<PolicyContents> read_policy_contents(netlink::Socket& socket, Family fami
   });
   if (!done) return done.error();
   for (const std::string& name : sets) {
-    if (name == policy_schema::kDenials) continue;
+    if (name == policy_schema::kDenials || name == policy_schema::kRevoked) continue;
     done = read_policy_set(socket, family, name, contents);
     if (!done) return done.error();
   }

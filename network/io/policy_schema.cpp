@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
@@ -16,12 +17,14 @@ namespace muster::network::policy_schema {
 namespace {
 
 /// Increment this with every change to the rules, so that existing tables are replaced.
-constexpr int kPolicySchema = 1;
+constexpr int kPolicySchema = 2;
 
 /// After DNAT (-100), and after IPVS (-98) in the output hook.
 constexpr std::int32_t kPolicyPriority = -10;
 constexpr std::uint32_t kTypeProtocol = 12;  // nft's inet_proto
 constexpr std::uint64_t kDenialMilliseconds = 600'000;
+constexpr std::uint64_t kRevokedMilliseconds = 86'400'000;
+constexpr std::uint32_t kMaxRevoked = 100'000;
 constexpr std::size_t kElementsPerMessage = 500;  // a message must stay below 64 KiB
 constexpr std::uint32_t kSourcePortOffset = 0;
 constexpr std::uint32_t kDestinationPortOffset = 2;
@@ -101,6 +104,11 @@ std::uint32_t Writer::add_table(const NodeFile& node) {
               {.key_type = nft::concat(nft::concat(addresses, kTypeProtocol), nft::kTypeService),
                .key_size = 2 * address_size() + 8},
               kDenialMilliseconds, kMaxKernelDenials);
+  dynamic_set(
+      kRevoked,
+      {.key_type = nft::concat(nft::concat(addresses, nft::kTypeService), nft::kTypeService),
+       .key_size = 2 * address_size() + 8},
+      kRevokedMilliseconds, kMaxRevoked);
   for (const char* name : {kDeniedCounter, kAuditedCounter, kUnknownCounter}) add_counter(name);
   const std::vector<Prefix> ranges = overlay_ranges(node, ip_family_);
   add_rejection(kAuditChain, false, ranges);
@@ -165,6 +173,32 @@ void Writer::record_denials(std::string_view chain) {
   }
 }
 
+/// Without this rule, conntrack would take the server's next segment for a new outgoing connection,
+/// and the client's segments would pass as replies.
+void Writer::reset_revoked(std::string_view chain) {
+  const std::uint32_t after_addresses = nft::kReg + address_size() / 2;
+  rule(chain, [&] {
+    match_new();
+    match_without_syn();
+    load_source(nft::kReg);
+    load_destination(after_address());
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, kSourcePortOffset, 2, after_addresses);
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, kDestinationPortOffset, 2, after_addresses + 1);
+    must_be_in(kRevoked);
+    reject(NFT_REJECT_TCP_RST, 0);
+  });
+}
+
+void Writer::match_without_syn() {
+  constexpr std::uint32_t kFlagsOffset = 13;
+  constexpr std::uint8_t kSyn = 0x02;
+  constexpr std::uint8_t kNoFlags = 0;
+  match_protocol(Protocol::tcp);
+  payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsOffset, 1, nft::kReg);
+  mask({&kSyn, 1});
+  compare(NFT_CMP_EQ, {&kNoFlags, 1});
+}
+
 /// Writes the exceptions that apply to all containers, and the jump to a container's chain.
 void Writer::add_check_chain(const NodeFile& node, const std::vector<Prefix>& ranges) {
   const auto accept_if = [this](std::string_view chain, const auto& match) {
@@ -216,9 +250,6 @@ void Writer::add_check_chain(const NodeFile& node, const std::vector<Prefix>& ra
 }
 
 void Writer::add_hooks() {
-  constexpr std::uint32_t kFlagsOffset = 13;
-  constexpr std::uint8_t kSyn = 0x02;
-  constexpr std::uint8_t kNoFlags = 0;
   constexpr const char* kOutputChain = "output";  // IPVS sends forwarded packets through this hook
   hook(kForwardChain, NF_INET_FORWARD, "filter", kPolicyPriority);
   hook(kOutputChain, NF_INET_LOCAL_OUT, "filter", kPolicyPriority);
@@ -227,13 +258,11 @@ void Writer::add_hooks() {
   for (const char* name : {kForwardChain, kOutputChain}) {
     rule(name, [&] {
       match_conntrack(NFT_CT_STATE, kEstablishedBit);
-      match_protocol(Protocol::tcp);
-      payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsOffset, 1, nft::kReg);
-      mask({&kSyn, 1});
-      compare(NFT_CMP_EQ, {&kNoFlags, 1});
+      match_without_syn();
       end(NF_ACCEPT);
     });
   }
+  reset_revoked(kForwardChain);
   rule(kForwardChain, [this] { jump(NFT_GOTO, kCheckChain); });
   if (!v4_) {
     rule(kOutputChain, [this] {  // neighbor discovery
@@ -324,6 +353,34 @@ void Writer::delete_elements(std::string_view set, const std::vector<IpAddress>&
 
 void Writer::protect(const IpAddress& address, std::string_view chain) {
   change_elements(NFT_MSG_NEWSETELEM, kContainers, {address}, chain);
+}
+
+void Writer::revoke(const std::vector<Connection>& connections) {
+  const auto key_of = [](const Connection& connection) {
+    std::vector<std::uint8_t> key;
+    for (const Endpoint* side : {&connection.server, &connection.client}) {
+      std::ranges::copy(side->address.octets(), std::back_inserter(key));
+    }
+    for (const Endpoint* side : {&connection.server, &connection.client}) {
+      const std::uint16_t port = side->port.number();
+      // Each port is padded to a register.
+      key.insert(key.end(),
+                 {static_cast<std::uint8_t>(port >> 8), static_cast<std::uint8_t>(port), 0, 0});
+    }
+    return key;
+  };
+  for (std::size_t first = 0; first < connections.size(); first += kElementsPerMessage) {
+    const std::size_t last = std::min(connections.size(), first + kElementsPerMessage);
+    nft::begin(out_, NFT_MSG_NEWSETELEM, NLM_F_CREATE, socket_.next_sequence(), family_);
+    out_.text(NFTA_SET_ELEM_LIST_TABLE, name_);
+    out_.text(NFTA_SET_ELEM_LIST_SET, kRevoked);
+    out_.nest(NFTA_SET_ELEM_LIST_ELEMENTS, [&] {
+      for (std::size_t i = first; i < last; ++i) {
+        out_.nest(NFTA_LIST_ELEM, [&] { data(NFTA_SET_ELEM_KEY, key_of(connections[i])); });
+      }
+    });
+    out_.end();
+  }
 }
 
 void Writer::change_elements(std::uint16_t message, std::string_view set,

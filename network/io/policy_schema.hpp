@@ -1,12 +1,13 @@
 #pragma once
 
-// The contents of the `muster_policy` tables. Only PolicyTable uses this header.
+// The contents of the `muster_policy` tables. Only the policy sources in this directory use it.
 
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/endpoint.hpp"
 #include "network/core/policy.hpp"
 #include "network/io/rule_writer.hpp"
 
@@ -17,6 +18,7 @@ inline constexpr const char* kKnown = "known";            // the addresses of al
 inline constexpr const char* kNodes = "nodes";
 inline constexpr const char* kEdges = "edges";
 inline constexpr const char* kDenials = "denials";
+inline constexpr const char* kRevoked = "revoked";  // connections that are no longer allowed
 inline constexpr std::string_view kGroupPrefix = "group_";    // of sets
 inline constexpr std::string_view kPolicyPrefix = "policy_";  // of chains
 inline constexpr const char* kForwardChain = "forward";
@@ -25,6 +27,12 @@ inline constexpr const char* kDenyChain = "deny";
 inline constexpr const char* kDeniedCounter = "denied";
 inline constexpr const char* kAuditedCounter = "audited";
 inline constexpr const char* kUnknownCounter = "unknown_source";
+
+/// A TCP connection to a local container, with the addresses that the container sees.
+struct Connection {
+  Endpoint server;
+  Endpoint client;
+};
 
 /// Returns the table comment, which identifies the schema and the settings of the base rules.
 std::string comment(const NodeFile& node);
@@ -50,6 +58,8 @@ class Writer : private OverlayRuleWriter {
   void add_chain(const Policy& policy);
   void add_elements(std::string_view set, const std::vector<IpAddress>& addresses);
   void protect(const IpAddress& address, std::string_view chain);
+  /// Resets these connections if the server sends a segment that has no conntrack entry.
+  void revoke(const std::vector<Connection>& connections);
 
   void delete_set(std::string_view name);
   void delete_chain(std::string_view name);
@@ -65,6 +75,8 @@ class Writer : private OverlayRuleWriter {
   void match_entry(const AllowEntry& entry);
   void record_denials(std::string_view chain);
   void add_rejection(std::string_view name, bool enforce, const std::vector<Prefix>& ranges);
+  void reset_revoked(std::string_view chain);
+  void match_without_syn();
   void add_check_chain(const NodeFile& node, const std::vector<Prefix>& ranges);
   void add_hooks();
 

@@ -2,13 +2,15 @@
 
 import contextlib
 import json
+import select
 import socket
 import time
 
 import pytest
 
-from testkit import MUSTER, check_duration, mentions, metric_value, require_ipv6, wait_until
+from testkit import MUSTER, check_duration, mentions, metric_value, require_ipv6, require_programs, wait_until
 from testkit.daemon import API
+from testkit.netns import address_family
 from testkit.policy import ALLOWED, DROPPED, REFUSED, PolicyOverlay, connect_tcp, policy_config, policy_labels
 from testkit.skips import require_release
 from testkit.web import fetch
@@ -61,6 +63,29 @@ def daemon_killed(overlay, node):
         overlay.restart(node)
 
 
+@contextlib.contextmanager
+def connection(client, server, address, port=8000):
+    """Yields the client's and the server's socket. `address` and `port` must lead to port 8000 of the server."""
+    family = address_family(address)
+    with server.listen(8000, family) as listener, client.open_socket(family=family, timeout=30) as caller:
+        caller.connect((address, port))
+        with listener.accept()[0] as accepted:
+            listener.close()
+            accepted.settimeout(30)
+            yield caller, accepted
+
+
+def delivers(sender, receiver):
+    sender.send(b"x")
+    return receiver.recv(1) == b"x"
+
+
+def is_tracked(node, client):
+    require_programs("conntrack")
+    family = "ipv6" if client.family == socket.AF_INET6 else "ipv4"
+    return bool(node.sh(f"conntrack -L -f {family} -p tcp --sport {client.getsockname()[1]}"))
+
+
 def metric(node, series):
     with node.entered():
         return metric_value(fetch(API + "/metrics"), series) or 0
@@ -81,7 +106,8 @@ def denials(node, **fields):
     (policy_labels("shop", "10.1.2.3/16"), ["MUSTER_ALLOW", "10.1.2.3/16"]),
     (policy_labels("shop", ", ".join(f"g{number}" for number in range(1000))), ["MUSTER_ALLOW", 1000, 128]),
     (policy_labels(allow="web"), ["MUSTER_ALLOW", "MUSTER_GROUP"]),
-    ({"MUSTER_GROUPS": "shop"}, ["MUSTER_GROUPS"])], ids=["group", "port", "host_bits", "1000_entries", "no_group", "misspelled"])
+    ({"MUSTER_GROUPS": "shop"}, ["MUSTER_GROUPS"]),
+    ({"MUSTER-GROUP": "shop"}, ["MUSTER-GROUP"])], ids=["group", "port", "host_bits", "1000_entries", "no_group", "misspelled", "hyphen"])
 def test_invalid_label_fails_the_launch_with_the_cause(overlay, labels, identifiers):
     task = overlay.prepare(overlay.nodes[0], "invalid", labels)
     output = task.call("ADD")
@@ -148,6 +174,35 @@ def test_ended_task_loses_its_connections_and_its_address_is_not_reused(overlay,
     overlay.end(web)
     (web.node.node_file_path.parent / "last-dcos").unlink()  # the search for an address starts over
     assert web.address not in {overlay.attach(web.node, "next").address for _ in range(3)}
+
+
+@pytest.mark.parametrize("family", [0, 1], ids=["ipv4", "ipv6"])
+def test_revoked_connection_is_reset_if_the_server_sends_first(overlay, tenants, family):
+    db, web = overlay.launch(overlay.nodes[0], "feed", "feed", "web"), tenants[1]
+    with connection(web, db, db.addresses()[family]) as (client, server):
+        overlay.master.end_task(web.task_id)
+        wait_until(lambda: not is_tracked(db.node, client), "the connection is revoked")
+        with pytest.raises(ConnectionResetError):
+            wait_until(lambda: not server.send(b"x"), "the server's socket is reset", timeout=10)
+        assert not select.select([client], [], [], 0)[0]
+        overlay.add_host().run("nft", "-f", "-", input=db.node.sh("nft list table ip muster_policy; nft list table ip6 muster_policy"), check=True)
+
+
+def test_enforcement_ends_connections_of_outside_hosts_but_not_of_local_callers(overlay):
+    node, bridged = overlay.nodes[0], overlay.add_host()
+    server = overlay.launch(node, "closed", "closed", ports=[(31000, 8000, "tcp")])
+    with contextlib.ExitStack() as stack:
+        node.ip("link add docker0 up type bridge", "address add 172.17.0.1/24 dev docker0",
+                f"link add veth0 up master docker0 type veth peer name eth0 netns {bridged.name}")
+        stack.callback(node.ip, "link del veth0", "link del docker0")
+        bridged.ip("link set eth0 up", "address add 172.17.0.2/24 dev eth0", "route add default via 172.17.0.1")
+        with mode_of(overlay, node, "audit"):
+            outside, *local = (stack.enter_context(connection(caller, server, address, 31000)) for caller, address in
+                               [(overlay.switch, node.address), (bridged, node.address), (node, "172.17.0.1"), (node, "127.0.0.1")])
+        wait_until(lambda: not is_tracked(node, outside[0]), "the connection is revoked", timeout=30)
+        with pytest.raises(ConnectionResetError):
+            wait_until(lambda: not outside[0].send(b"x"), "the client's socket is reset")
+        assert all(delivers(accepted, client) and delivers(client, accepted) for client, accepted in local)
 
 
 def test_udp_flow_does_not_outlast_the_container_that_allowed_it(overlay, tenants):
@@ -267,6 +322,18 @@ def test_fragments_and_path_mtu_errors_pass(overlay, tenants):
     with db.open_socket(socket.SOCK_DGRAM) as client:
         client.sendto(bytes(1350), (receiver.address, 53))
         wait_until(lambda: "mtu 1300" in db.ip(f"route get {receiver.address}"), "the protected sender learns the path MTU")
+
+
+def test_flush_while_the_daemon_is_down_is_reported(overlay, tenants):
+    db, _, other = tenants
+    with daemon_killed(overlay, db.node):
+        db.node.sh("nft flush ruleset")
+    wait_until(lambda: metric(db.node, "muster_policy_repairs_total") == 1, "the repair is counted", timeout=30)
+    wait_for_problem(db.node, "muster_policy")
+    assert connect_tcp(other, db.address, 80) == REFUSED
+    overlay.restart(db.node)
+    wait_until(lambda: db.node.get("/v1/policy").get("apps"), "the daemon has checked the rules")
+    assert metric(db.node, "muster_policy_repairs_total") == 0
 
 
 def test_container_stays_closed_if_its_file_is_lost(overlay, tenants):
