@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "cluster/core/participant.hpp"
 #include "daemon/capabilities.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
@@ -20,6 +21,8 @@ namespace {
 
 /// A restarted daemon knows all members after this time.
 constexpr Duration kPolicyJoinTime{10'000};
+/// A new publisher reports within this time that it has no master.
+constexpr Duration kPolicyPublisherGrace = cluster::Participant::kStreamGrace + Duration{2'000};
 /// How long a repair remains a problem.
 constexpr Duration kPolicyRepairNotice{60'000};
 
@@ -57,9 +60,24 @@ void PolicyModule::advertise() {
   gossip_.set_tag(kCapabilitiesTag, words);
 }
 
+/// A new publisher without a master appears healthy at first, so an early confirmation does not
+/// show that the state comes from Mesos.
+void PolicyModule::track_confirmation() {
+  if (confirmed_by_mesos_) return;
+  const NodeId& publisher = gossip_.status().publisher;
+  if (publisher_since_ == TimePoint{} || publisher != publisher_) {
+    publisher_ = publisher;
+    publisher_since_ = Clock::now();
+  }
+  const TimePoint earliest =
+      gossip_.is_follower() ? publisher_since_ + kPolicyPublisherGrace : runtime_.started;
+  confirmed_by_mesos_ = cluster_.confirmed_at() >= earliest && cluster_.view().all_confirmed() &&
+                        !cluster_.is_processing();
+}
+
 /// A saved state may be older than the kernel's sets.
 bool PolicyModule::has_current_state() const {
-  return cluster_.delivered_complete() && cluster_.confirmed_at() >= runtime_.started;
+  return cluster_.delivered_complete() && confirmed_by_mesos_;
 }
 
 bool PolicyModule::knows_all_nodes() const {
@@ -154,6 +172,7 @@ void PolicyModule::apply(const ClusterDelta& delta) {
 }
 
 void PolicyModule::poll() {
+  track_confirmation();
   if (local_ && (local_->settings.containers_complete != has_current_state() ||
                  local_->settings.nodes_complete != knows_all_nodes())) {
     configure();

@@ -37,6 +37,7 @@ class PolicyModule final : public Module {
   void configure();
   network::PolicyEnforcer::Settings current_settings() const;
   void add_node_addresses(network::PolicyEnforcer::Settings& settings) const;
+  void track_confirmation();
   bool has_current_state() const;
   bool knows_all_nodes() const;
   void on_report(const network::PolicyEnforcer::Report& report);
@@ -50,6 +51,9 @@ class PolicyModule final : public Module {
   const NetworkModule& network_;
   bool may_have_table_;               // the kernel may have a table from this or the previous run
   std::optional<LocalPolicy> local_;  // empty while policy is off
+  NodeId publisher_;
+  TimePoint publisher_since_{};
+  bool confirmed_by_mesos_ = false;  // at any time since the daemon started
   DenialLog denials_;
   std::string error_;
   TimePoint repaired_at_{};

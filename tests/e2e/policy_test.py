@@ -292,6 +292,33 @@ def test_rules_return_after_all_nodes_lose_them(overlay, tenants):
     wait_until(lambda: all(node.get("/v1/status").get("ready") for node in overlay.nodes), "all nodes are ready")
 
 
+def test_outdated_saved_state_removes_no_caller_while_the_master_is_down():
+    require_ipv6()
+    with PolicyOverlay(3) as overlay:
+        db = overlay.launch(overlay.nodes[0], "db", "db", "web")
+        saved = {}
+        for node in overlay.nodes:
+            overlay.restart(node)  # saves the state
+            saved[node] = (node.directory / "state").read_bytes()
+        callers = [overlay.launch(node, "web", "web") for node in overlay.nodes]
+        servers = [db] + [overlay.launch(node, "db", "db", "web") for node in overlay.nodes[1:]]
+        overlay.wait_until_known(*callers, *servers)
+        overlay.switch.sh("nft 'add table ip outage; add chain ip outage input { type filter hook input priority 0; };"
+                          "add rule ip outage input tcp dport 5050 reject with tcp reset'")
+        for node in overlay.nodes:
+            node.kill()
+            (node.directory / "state").write_bytes(saved[node])
+        overlay.start()
+        deadline = time.monotonic() + 12  # covers the election and the publisher's grace period
+        while time.monotonic() < deadline:
+            assert {connect_tcp(caller, server.address, 80) for caller in callers for server in servers} == {ALLOWED}
+            time.sleep(0.5)
+        overlay.end(callers[1])
+        overlay.switch.sh("nft delete table ip outage")
+        wait_until(lambda: callers[1].address not in db.node.sh("nft list set ip muster_policy known").replace(",", " ").split(),
+                   "the state from Mesos replaces the kernel's members")
+
+
 def test_saved_ruleset_loads(overlay, tenants):
     db, _, other = tenants
     overlay.launch(db.node, "varied", "a.b-c", "@edge:1-9/udp, 10.0.0.0/9:80, [fc00::/7]:80, *:1, 0.0.0.0/0:2, audit")
