@@ -269,7 +269,7 @@ void Link::believe(Peer& peer, const NodeUid& uid, std::uint64_t session, std::u
     if (peer.counters) counter_floor_ = std::max(counter_floor_, peer.counters->sent);
     peer.counters = counters_of(session);
   }
-  if (counter > peer.counters->highest) {
+  if (counter > peer.counters->highest || !sealer_.authenticates()) {
     peer.counters->highest = counter;
     // All up to here has been on its way before: a copy of it is no news.
     peer.counters->window = ~std::uint64_t{0};
@@ -311,7 +311,7 @@ std::optional<Link::Received> Link::on_confirm(const Endpoint& from, std::span<c
     believe(peer, peer.challenge->uid, session, counter - 1);
   }
   if (!fresh(*peer.counters, counter)) {
-    drop(Drop::replayed);
+    drop_replayed(from, now, out);
     return std::nullopt;
   }
   peer.used = now;
@@ -353,7 +353,7 @@ std::optional<Link::Received> Link::on_data(const Endpoint& from, std::span<cons
     return std::nullopt;
   }
   if (!fresh(*peer.counters, counter)) {
-    drop(Drop::replayed);
+    drop_replayed(from, now, out);
     return std::nullopt;
   }
   peer.confirm.reset();
@@ -370,6 +370,13 @@ void Link::ask_back(const Endpoint& from, TimePoint now, std::vector<Datagram>& 
   if (peer == nullptr || peer->hello) return;
   peer->tries = kHelloTries - 1;
   say_hello(from, *peer, now, out);
+}
+
+/// Without a key, a datagram of an earlier session opens too, and its high counter makes those of
+/// the current session look replayed. A new handshake resets the counter.
+void Link::drop_replayed(const Endpoint& from, TimePoint now, std::vector<Datagram>& out) {
+  drop(Drop::replayed);
+  if (!sealer_.authenticates()) ask_back(from, now, out);
 }
 
 bool Link::fresh(Counters& counters, std::uint64_t counter) noexcept {

@@ -34,6 +34,8 @@ class Sealer {
                     std::vector<std::byte>& plain) = 0;
   /// Unpredictable.
   virtual std::uint64_t random() = 0;
+  /// Returns false if open() ignores `aad`, and so accepts the datagrams of other sessions.
+  virtual bool authenticates() const { return true; }
 };
 
 /// Why a datagram was not let through; a metric's label.
@@ -130,6 +132,7 @@ class Link {
   Peer* peer_at(const Endpoint&, TimePoint now);
   void say_hello(const Endpoint&, Peer&, TimePoint now, std::vector<Datagram>& out);
   void ask_back(const Endpoint&, TimePoint now, std::vector<Datagram>& out);
+  void drop_replayed(const Endpoint&, TimePoint now, std::vector<Datagram>& out);
   void emit(const Endpoint&, Peer&, std::span<const std::byte> payload, std::vector<Datagram>& out);
   void on_hello(const Endpoint&, std::span<const std::byte>, TimePoint, std::vector<Datagram>&);
   void on_welcome(const Endpoint&, std::span<const std::byte>, TimePoint, std::vector<Datagram>&);

@@ -64,6 +64,7 @@ class PlainSealer : public Sealer {
             std::vector<std::byte>& out) override;
   bool open(std::span<const std::byte> aad, std::span<const std::byte> box,
             std::vector<std::byte>& plain) override;
+  bool authenticates() const override { return false; }
   std::uint64_t random() override;
 };
 

@@ -288,3 +288,53 @@ TEST_CASE("a hello recorded and repeated from everywhere holds its places for se
   p.settle(hello, kStart + 3s);
   CHECK(p.at_b.size() == 1);
 }
+
+namespace {
+
+/// Ignores the associated data, as gossip.insecure does.
+struct KeylessSealer : sim::CountingSealer {
+  using CountingSealer::CountingSealer;
+  void seal(std::span<const std::byte>, std::span<const std::byte> plain,
+            std::vector<std::byte>& out) override {
+    CountingSealer::seal({}, plain, out);
+  }
+  bool open(std::span<const std::byte>, std::span<const std::byte> box,
+            std::vector<std::byte>& plain) override {
+    return CountingSealer::open({}, box, plain);
+  }
+  bool authenticates() const override { return false; }
+};
+
+}  // namespace
+
+TEST_CASE("without a key, a datagram for the previous run does not cut off a restarted node") {
+  KeylessSealer sealer{1, Rng{1}};
+  Link a{{kUidA, "c"}, sealer};
+  std::optional<Link> b{std::in_place, Link::Options{kUidB, "c"}, sealer};
+  const auto deliver = [&](std::vector<Datagram> moving) {
+    std::size_t payloads = 0;
+    while (!moving.empty()) {
+      for (const Datagram& one : std::exchange(moving, {})) {
+        const auto received = one.to == kA ? a.receive(kB, one.bytes, kStart, moving)
+                                           : b->receive(kA, one.bytes, kStart, moving);
+        if (received && !received->payload.empty()) ++payloads;
+      }
+    }
+    return payloads;
+  };
+  const auto send = [](Link& from, const Endpoint& to) {
+    std::vector<Datagram> out;
+    from.send(to, text("heartbeat"), kStart, out);
+    return out;
+  };
+  for (int i = 0; i < 500; ++i) REQUIRE(deliver(send(a, kB)) == 1);
+
+  const auto delayed = send(a, kB);
+  b.emplace(Link::Options{kUidB, "c"}, sealer);
+  REQUIRE(deliver(send(*b, kA)) == 1);
+  deliver(delayed);
+  deliver(send(a, kB));  // may be lost
+
+  CHECK(deliver(send(a, kB)) == 1);
+  CHECK(deliver(send(*b, kA)) == 1);
+}
