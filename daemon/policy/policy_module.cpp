@@ -107,6 +107,7 @@ void PolicyModule::add_node_addresses(network::PolicyEnforcer::Settings& setting
   const gossip::MemberList members = gossip_.advertised_members();
   for (const Member& member : *members) {
     std::vector<IpAddress> addresses;
+    addresses.reserve(member.endpoints.size() + 1);
     for (const Endpoint& endpoint : member.endpoints) addresses.push_back(endpoint.address);
     if (member.agent_endpoint) addresses.push_back(member.agent_endpoint->address);
     if (const auto part = cluster::network_part(member)) addresses.push_back(part->address);

@@ -128,6 +128,7 @@ std::string encode_counts(const lb::OpenConnections& open, const std::string& ar
 std::vector<api::ReceivingTask> receiving_tasks(const SelectedBackends& backends,
                                                 const std::vector<Member>& members) {
   std::vector<api::ReceivingTask> tasks;
+  tasks.reserve(backends.in_service.size());
   for (const std::string& id : backends.in_service) {
     tasks.push_back({.task = id, .why = "it is not drained; run `muster drain`"});
   }
