@@ -22,6 +22,7 @@ set_tests_properties(
 # These cases can time out on an overloaded machine, so each claims a whole core (see test_slots in common.sh).
 set(load_sensitive
   "whoever looks sees the connections of this moment"
+  "from a file to a connection, and what a namespace holds"
   "many namespaces are served, and a change reaches them all")
 set_tests_properties(${load_sensitive} PROPERTIES PROCESSORS 4)
 

@@ -52,8 +52,8 @@ RouteProbe::RouteProbe(const IpAddress& from, const IpAddress& to, std::uint32_t
     (void)::setsockopt(fd_.get(), v4 ? SOL_IP : SOL_IPV6, name, &value, sizeof value);
   };
   set(v4 ? IP_RECVERR : IPV6_RECVERR, 1);
-  // Ignores the cached path MTU.
-  set(v4 ? IP_MTU_DISCOVER : IPV6_MTU_DISCOVER, v4 ? IP_PMTUDISC_PROBE : IPV6_PMTUDISC_PROBE);
+  // Ignores the cached path MTU. IPV6_PMTUDISC_PROBE has the same value.
+  set(v4 ? IP_MTU_DISCOVER : IPV6_MTU_DISCOVER, IP_PMTUDISC_PROBE);
 }
 
 /// SO_BINDTODEVICE would hide a response that returns through another interface.

@@ -31,6 +31,8 @@ directory = "{FILES}"
 sockets = "{SOCKETS}"
 additions = "/run/muster-dev/edge.d"
 certificates = "{CERTIFICATES}"
+[network]
+direct = "segment"
 [policy]
 mode = "enforce"
 [[vip]]
