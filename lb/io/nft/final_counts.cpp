@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <netinet/in.h>  // must precede the kernel's headers
 #include <string>
 #include <sys/socket.h>
 #include <variant>
