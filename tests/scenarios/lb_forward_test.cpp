@@ -209,8 +209,10 @@ TEST_CASE("a firewall that accepts what is translated is neither changed nor sai
       CHECK(eventually([&] {
         return names(node.status().dropping, "inet theirs forwarded") == (!row.known && !accept);
       }));
-      CHECK((ruleset(net.node).find("muster: VIPs") != std::string::npos) ==
-            (accept && !row.known));
+      CHECK(eventually([&] {
+        return (ruleset(net.node).find("muster: VIPs") != std::string::npos) ==
+               (accept && !row.known);
+      }));
     }
   }
 }
