@@ -121,7 +121,7 @@ TEST_CASE("a new leader without results leaves healthy, failing and pending task
     CHECK(shown(tracker.apply_all({app("/a", {task("bad", 1), task("new", 20)})}, true)) ==
           " -new -good");
   }
-  SUBCASE("with the same leader, tasks that started meanwhile are pending") {
+  SUBCASE("with the same leader, tasks that started during the gap are pending") {
     std::vector<App> same = before;
     same.front().tasks.push_back(task("unseen", 30));
     CHECK(shown(tracker.apply_all(same, true)) == " unseen=pending@30");
