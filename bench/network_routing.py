@@ -41,7 +41,8 @@ def fallback(count: int) -> dict[str, Any]:
         with routing.switch_dropping(cluster):
             for node in cluster.nodes:
                 wait_until(lambda: has_direct_routes(node, 0), "all paths use the tunnel")
-            return {"seconds": time.monotonic() - began}
+            seconds = time.monotonic() - began
+    return {"seconds": seconds}
 
 
 def changes(count: int) -> dict[str, Any]:
@@ -84,7 +85,8 @@ def outside(count: int) -> dict[str, Any]:
         wait_until(lambda: len({routing.vip_address(node, "web") for node in cluster.nodes}) == 1 and routing.vip_address(cluster.nodes[0], "web"),
                    "the nodes agree on the VIP's address")
         address = routing.vip_address(cluster.nodes[0], "web")
-        return {"failed": sum(routing.connect_through(client, address, 80, listeners) is None for _ in range(count))}
+        failed = sum(routing.connect_through(client, address, 80, listeners) is None for _ in range(count))
+    return {"failed": failed}
 
 
 if __name__ == "__main__":
