@@ -1,0 +1,62 @@
+"""The results file that bench/run writes and bench/report reads: the latest result of each benchmark, as JSON."""
+import datetime
+import json
+import os
+import pathlib
+import platform
+import re
+import subprocess
+from typing import Any
+
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+DEFAULT_PATH = ROOT / "build" / "bench-results.json"
+
+Result = dict[str, Any]  # the fields of bench/run's Row, and those of describe_run()
+
+
+def load(path: pathlib.Path) -> dict[str, Result]:
+    """Returns the results by benchmark name."""
+    return {result["id"]: result for result in json.loads(path.read_text())}
+
+
+def save(path: pathlib.Path, new: list[Result]) -> None:
+    """Replaces earlier results of the same benchmarks, and keeps all others."""
+    merged = (load(path) if path.exists() else {}) | {result["id"]: result for result in new}
+    path.parent.mkdir(parents=True, exist_ok=True)
+    temporary = path.with_suffix(".tmp")
+    temporary.write_text("[\n" + ",\n".join(json.dumps(result, ensure_ascii=False) for result in merged.values()) + "\n]\n")
+    temporary.replace(path)
+
+
+def describe_run(build: pathlib.Path, rounds: int) -> Result:
+    return {"commit": commit(), "machine": machine(), "date": datetime.date.today().isoformat(), "rounds": rounds,
+            "release_build": is_release_build(build)}
+
+
+def commit() -> str:
+    """Returns the checked-out commit, followed by "-dirty" if anything but documentation is modified."""
+    def git(*arguments: str) -> str:
+        return subprocess.run(["git", "-c", f"safe.directory={ROOT}", "--no-optional-locks", *arguments], cwd=ROOT, check=True,
+                              capture_output=True, text=True).stdout.strip()
+
+    try:
+        modified = git("status", "--porcelain", "--untracked-files=no", "--", ".", ":!docs", ":!*.md")
+        return git("rev-parse", "--short", "HEAD") + ("-dirty" if modified else "")
+    except (OSError, subprocess.CalledProcessError):
+        return "unknown"
+
+
+def machine() -> str:
+    model = re.search(r"^model name\s*: (.+)$", pathlib.Path("/proc/cpuinfo").read_text(), re.M)
+    gigabytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / (1 << 30)
+    system = platform.freedesktop_os_release()
+    return (f"{os.cpu_count()} CPUs ({model[1].strip() if model else platform.machine()}), {gigabytes:.0f} GB of memory, "
+            f"Linux {platform.release().partition('-')[0]} and {system['NAME'].split()[0]} {system.get('VERSION_ID', '')}").rstrip()
+
+
+def is_release_build(build: pathlib.Path) -> bool:
+    """Returns true if the directory is configured with the release preset's optimization, and without sanitizers."""
+    cache = build / "CMakeCache.txt"
+    settings = dict(re.findall(r"^(\w+):\w+=(.*)$", cache.read_text(), re.M)) if cache.exists() else {}
+    return (settings.get("CMAKE_BUILD_TYPE") == "RelWithDebInfo" and "-O2" in settings.get("CMAKE_CXX_FLAGS_RELWITHDEBINFO", "")
+            and not settings.get("MUSTER_SANITIZE"))
