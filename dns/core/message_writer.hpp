@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <utility>
 
 #include "dns/core/query.hpp"
 #include "dns/core/types.hpp"
@@ -19,16 +20,18 @@ class MessageWriter {
 
   void u8(std::size_t value) noexcept { *at_++ = static_cast<std::byte>(value & 0xFF); }
   void u16(std::size_t value) noexcept {
-    u8(value >> 8);
-    u8(value);
+    const std::array bytes{static_cast<std::uint8_t>(value >> 8), static_cast<std::uint8_t>(value)};
+    raw(bytes.data(), bytes.size());
   }
   void u32(std::size_t value) noexcept {
-    u16(value >> 16);
-    u16(value);
+    const std::array bytes{static_cast<std::uint8_t>(value >> 24),
+                           static_cast<std::uint8_t>(value >> 16),
+                           static_cast<std::uint8_t>(value >> 8), static_cast<std::uint8_t>(value)};
+    raw(bytes.data(), bytes.size());
   }
   void raw(const void* from, std::size_t size) noexcept {
-    std::memcpy(at_, from, size);
-    at_ += size;
+    // Advancing first saves a reload, because the compiler assumes that the copy may change at_.
+    std::memcpy(std::exchange(at_, at_ + size), from, size);
   }
   std::size_t size() const noexcept { return static_cast<std::size_t>(at_ - start_); }
 

@@ -19,8 +19,10 @@ constexpr std::size_t kMaxAdditional = 16'384;
 // only there: "notmesos." is not below "mesos.".
 bool is_within(std::string_view name, std::string_view suffix,
                std::span<const std::uint8_t> label_at) noexcept {
-  if (!name.ends_with(suffix)) return false;
+  if (suffix.size() > name.size()) return false;
   const std::size_t at = name.size() - suffix.size();
+  // The length of the first label rules out most zones without a call to memcmp().
+  if (name[at] != suffix.front() || !name.ends_with(suffix)) return false;
   return std::binary_search(label_at.begin(), label_at.end(), static_cast<std::uint8_t>(at));
 }
 

@@ -10,7 +10,7 @@ namespace muster::dns {
 namespace {
 
 constexpr std::size_t kCacheLine = 64;
-constexpr std::size_t kNodeAhead = 192;  // of a node: the name and an answer of a few addresses
+constexpr std::size_t kMaxPrefetch = 512;  // bytes of a node: enough for several SRV records
 
 }  // namespace
 
@@ -43,9 +43,10 @@ void ZoneSnapshot::expect(std::span<const std::uint64_t> keys) const noexcept {
     const std::size_t at = shard.place_of(key, bits_);
     if (at == shard.size() || shard.key(at) != key) continue;
     const std::byte* const node = shard.node(at);
-    for (std::size_t ahead = 0; ahead < kNodeAhead; ahead += kCacheLine) {
-      __builtin_prefetch(node + ahead);
-    }
+    const std::size_t size =
+        std::min<std::size_t>(shard.offset(at + 1) - shard.offset(at), kMaxPrefetch);
+    for (std::size_t ahead = 0; ahead < size; ahead += kCacheLine) __builtin_prefetch(node + ahead);
+    __builtin_prefetch(node + size - 1);  // nodes are not aligned to cache lines
   }
 }
 

@@ -4,14 +4,15 @@
 #include <cstring>
 #include <utility>
 
+#include <boost/asio/post.hpp>
+
 namespace muster::dns {
 
 UdpSocket::UdpSocket(Worker& worker, ListenSockets& sockets)
     : worker_{worker},
-      socket_{worker.context(),
-              sockets.endpoint.address.is_v4() ? boost::asio::ip::udp::v4()
-                                               : boost::asio::ip::udp::v6(),
-              sockets.udp.release()},
+      protocol_{sockets.endpoint.address.is_v4() ? boost::asio::ip::udp::v4()
+                                                 : boost::asio::ip::udp::v6()},
+      socket_{worker.context(), protocol_, sockets.udp.release()},
       wildcard_{sockets.wildcard},
       slots_(kBatch) {
   for (std::size_t i = 0; i < kBatch; ++i) {
@@ -25,19 +26,37 @@ UdpSocket::UdpSocket(Worker& worker, ListenSockets& sockets)
 
 void UdpSocket::start() {
   socket_.async_wait(boost::asio::ip::udp::socket::wait_read, [this](const ErrorCode& error) {
-    if (error) return;  // closed
-    serve();
-    start();
+    if (!error) serve();
   });
 }
 
 void UdpSocket::close() {
   ErrorCode ignored;
   socket_.close(ignored);
+  unwatched_ = {};
 }
 
+int UdpSocket::descriptor() {
+  return socket_.is_open() ? socket_.native_handle() : unwatched_.get();
+}
+
+// While epoll watches a socket, the kernel takes a lock and calls epoll for every datagram sent or
+// received. A socket that stays busy therefore leaves epoll until its queue is empty.
 void UdpSocket::serve() {
-  for (int i = 0; i < kBatchesPerWake && serve_batch(); ++i) {
+  if (descriptor() < 0) return;  // closed
+  int batches = 0;
+  while (batches < kBatchesPerWake && serve_batch()) ++batches;
+  ErrorCode error;
+  if (batches == kBatchesPerWake) {
+    if (socket_.is_open()) unwatched_ = UniqueFd{socket_.release(error)};
+  } else if (!socket_.is_open()) {
+    socket_.assign(protocol_, unwatched_.get(), error);  // retried in the next turn if it fails
+    if (!error) unwatched_.release();
+  }
+  if (socket_.is_open()) {
+    start();
+  } else {
+    boost::asio::post(worker_.context(), [this] { serve(); });
   }
 }
 
@@ -49,8 +68,7 @@ bool UdpSocket::serve_batch() {
     header.msg_control = wildcard_ ? slots_[i].control.data() : nullptr;
     header.msg_controllen = wildcard_ ? kControlSize : 0;
   }
-  const int got =
-      recvmmsg(socket_.native_handle(), received_.data(), kBatch, MSG_DONTWAIT, nullptr);
+  const int got = recvmmsg(descriptor(), received_.data(), kBatch, MSG_DONTWAIT, nullptr);
   // An error here is a former reply's ICMP; it says nothing about what waits to be read.
   if (got <= 0) return got < 0 && errno != EAGAIN && errno != EWOULDBLOCK;
 
@@ -102,8 +120,8 @@ void UdpSocket::parse_batch(std::size_t count, const ZoneSnapshot& zones) {
 void UdpSocket::send_batch(mmsghdr* messages, std::size_t count) {
   std::size_t done = 0;
   while (done < count) {
-    const int sent = sendmmsg(socket_.native_handle(), messages + done,
-                              static_cast<unsigned>(count - done), MSG_DONTWAIT);
+    const int sent =
+        sendmmsg(descriptor(), messages + done, static_cast<unsigned>(count - done), MSG_DONTWAIT);
     if (sent > 0) {
       done += static_cast<std::size_t>(sent);
       continue;

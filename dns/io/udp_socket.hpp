@@ -30,6 +30,7 @@ class UdpSocket {
   void flush();
 
  private:
+  int descriptor();
   void serve();
   bool serve_batch();
   void parse_batch(std::size_t count, const ZoneSnapshot& zones);
@@ -52,7 +53,9 @@ class UdpSocket {
   };
 
   Worker& worker_;
+  boost::asio::ip::udp protocol_;
   boost::asio::ip::udp::socket socket_;
+  UniqueFd unwatched_;  // holds the descriptor instead of socket_ under sustained load
   bool wildcard_;
   std::vector<Slot> slots_;
   std::array<mmsghdr, kBatch> received_{};

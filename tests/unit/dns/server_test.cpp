@@ -8,6 +8,7 @@
 #include "base/io/cluster_parts.hpp"
 #include "dns/core/names_file.hpp"
 #include "dns/io/tcp_connections.hpp"
+#include "dns/io/udp_socket.hpp"
 #include "io_support.hpp"
 
 using namespace muster;
@@ -72,6 +73,34 @@ TEST_CASE("more queries at once than a batch holds are all answered") {
     ids.insert(reply->id);
   }
   CHECK(ids.size() == kQueries);
+}
+
+TEST_CASE("a socket whose backlog exceeds one turn is drained, and is then watched again") {
+  constexpr std::size_t kClients = 3;
+  constexpr std::size_t kQueriesEach = 100;
+  static_assert(kClients * kQueriesEach > UdpSocket::kBatch * UdpSocket::kBatchesPerWake);
+  boost::asio::io_context control;
+  prometheus::Registry registry;
+  Server server{control.get_executor(), control.get_executor(), local_options(1), registry};
+  REQUIRE(server.bind().has_value());
+  const Endpoint endpoint = server.bound().at(0);
+  const Bytes query = make_query(name("web.marathon.mesos"), type::kA, {.id = 7});
+  std::vector<UniqueFd> clients;
+  for (std::size_t i = 0; i < kClients; ++i) {
+    clients.push_back(open_client(endpoint, SOCK_DGRAM));
+    for (std::size_t sent = 0; sent < kQueriesEach; ++sent) transmit(clients.back(), query);
+  }
+  server.apply(with_task());
+  server.serve();
+  control.run();
+  for (const UniqueFd& client : clients) {
+    for (std::size_t i = 0; i < kQueriesEach; ++i)
+      REQUIRE(parse_reply(receive(client)).has_value());
+  }
+  for (int i = 0; i < 3; ++i) {
+    CHECK(ask_udp(endpoint, "web.marathon.mesos", type::kA).rcode == rcode::kNoError);
+  }
+  server.stop();
 }
 
 TEST_CASE("several addresses of both families, each with UDP and TCP on one port") {
