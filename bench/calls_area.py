@@ -23,6 +23,7 @@ ROWS = ["calls.watched", "calls.unwatched"]
 VIPS, TASKS, RATE = 20, 80, 1_000
 WARM_UP_SECONDS = 125  # seconds until the conntrack table reaches its steady-state size
 REFRESH_SECONDS = 4  # seconds between refreshes, as in metrics/page/page.js
+MAX_ROUNDS = 3  # a round takes a minute
 NOISE_FLOOR = 0.1  # percent of a core; twice the measurement resolution
 
 CLIENT = f"""
@@ -69,7 +70,8 @@ def median(values: list[float]) -> float:
 
 def run(bench: Any) -> list:
     bench.build("muster")
-    seconds = bench.seconds * 20
+    seconds = bench.size(bench.seconds * 20, 2 * REFRESH_SECONDS + 1)
+    rounds = min(bench.rounds, MAX_ROUNDS)
     with tempfile.TemporaryDirectory(prefix="muster-calls.") as directory, one_daemon.Namespace():
         backends = page.start_backends()
         master = masters.StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS)
@@ -78,16 +80,16 @@ def run(bench: Any) -> list:
         try:
             daemon.until(one_daemon.READY)
             client = subprocess.Popen([sys.executable, "-c", CLIENT])
-            time.sleep(WARM_UP_SECONDS)
-            before = [cpu_percent(daemon, seconds) for _ in range(bench.rounds)]
+            time.sleep(bench.size(WARM_UP_SECONDS, 0))
+            before = [cpu_percent(daemon, bench.size(seconds, 1)) for _ in range(rounds)]
             without, watched = [], []
-            for _ in range(bench.rounds):
+            for _ in range(rounds):
                 viewer = Viewer()
                 viewer.start()
                 watched.append(cpu_percent(daemon, seconds))
                 viewer.ended.set()
                 viewer.join()
-                without.append(cpu_percent(daemon, seconds))
+                without.append(cpu_percent(daemon, bench.size(seconds, 1)))
             seen = sum(call["per_second"] for call in viewer.seen)
         finally:
             if client is not None:
@@ -97,7 +99,9 @@ def run(bench: Any) -> list:
             daemon.end(signal.SIGTERM)
             backends.kill()
             backends.wait()
-    if seen < 0.8 * RATE:
+    if seen == 0:
+        raise RuntimeError("the service map shows no connections")
+    if seen < 0.8 * RATE and not bench.short:
         bench.skip(ROWS, f"the load reached only {seen:.0f} of {RATE} connections/s")
         return []
     bench.note(f"CPU % before the first viewer {before}, after a viewer left {without}, with a viewer {watched}; the service map shows {seen:.0f} connections/s")

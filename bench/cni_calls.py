@@ -1,4 +1,4 @@
-"""Compares the latency of muster-cni with Debian's plugins, and prints JSON: cni_calls.py MUSTER-CNI TURNS
+"""Compares the latency of muster-cni with Debian's plugins, and prints JSON: cni_calls.py MUSTER-CNI TURNS CONCURRENT
 
 This is a separate process, because it moves itself into the namespaces of a test node.
 """
@@ -13,7 +13,6 @@ from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests"))
 cni: Any = importlib.import_module("testkit.cni")
-CONCURRENT = 250
 SETTLE = 0.1  # seconds for the kernel to destroy a namespace, which would delay the next call
 
 
@@ -36,14 +35,14 @@ def time_calls(node: Any, turns: int) -> dict[str, list[float]]:
     return durations
 
 
-def time_concurrent_attach(node: Any) -> float:
-    """Returns the seconds needed to attach CONCURRENT containers at the same time."""
-    containers = [node.container(f"once-{i}") for i in range(CONCURRENT)]
+def time_concurrent_attach(node: Any, count: int) -> float:
+    """Returns the seconds needed to attach `count` containers at the same time."""
+    containers = [node.container(f"once-{i}") for i in range(count)]
     begin = time.perf_counter()
     started = [node.plugin.start("ADD", container) for container in containers]
     results = [json.loads(process.communicate()[0]) for process in started]
     elapsed = time.perf_counter() - begin
-    assert len({result["ip4"]["ip"] for result in results}) == CONCURRENT, "an address was assigned twice"
+    assert len({result["ip4"]["ip"] for result in results}) == count, "an address was assigned twice"
     for process in [node.plugin.start("DEL", container) for container in containers]:
         process.communicate()
     for container in containers:
@@ -56,7 +55,7 @@ def main() -> None:
     os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(10))
     with cni.node_namespaces(), cni.Node(sys.argv[1], subnets=["9.0.5.0/24", "9.0.6.0/24"]) as node:
         durations = {name: statistics.median(each) * 1000 for name, each in time_calls(node, int(sys.argv[2])).items()}
-        print(json.dumps({**durations, "at once": statistics.median(time_concurrent_attach(node) for _ in range(3))}))
+        print(json.dumps({**durations, "at once": statistics.median(time_concurrent_attach(node, int(sys.argv[3])) for _ in range(3))}))
 
 
 if __name__ == "__main__":

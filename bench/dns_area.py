@@ -1,7 +1,6 @@
 """DNS: one worker each, pinned, in short turns, medians. CPU per query comes first, because it
 holds on a busy machine; every server serves the same zone, taken from muster by AXFR."""
 import contextlib
-import os
 import pathlib
 import re
 import socket
@@ -18,8 +17,13 @@ APPS_100K = 5_265        # 100,000 names
 CHANGES = 200
 STORM = 5_000
 TURNS = 10               # of a round, each a fifth of --seconds
-ROWS = ["dns.a", "dns.srv", "dns.nxdomain", "dns.mix", "dns.a-echo", "dns.tcp", "dns.forward",
-        "dns.forward-cached", "dns.memory", "dns.update", "dns.storm"]
+QUERY_KINDS = {"a": "A, 4 addresses", "srv": "SRV, 4 targets", "nxdomain": "NXDOMAIN",
+               "mix": "A, SRV and NXDOMAIN mixed"}
+# muster must be cheaper than Knot and NSD, and close to a bare echo server, which is the kernel's share.
+ECHO_TARGETS = {"a": 1.10, "srv": 1.20, "nxdomain": 1.20, "mix": 1.20}
+UDP_ROWS = {kind: [f"dns.{kind}", f"dns.{kind}-nsd", f"dns.{kind}-echo"] for kind in QUERY_KINDS}
+ANSWER_ROWS = [*(row for rows in UDP_ROWS.values() for row in rows), "dns.tcp"]
+ROWS = [*ANSWER_ROWS, "dns.forward", "dns.forward-cached", "dns.memory", "dns.update", "dns.storm"]
 Row = None  # bench/run's
 
 
@@ -156,7 +160,7 @@ class Area:
 
     def echo(self):
         port = free_port()
-        server = Server("echo", [str(self.tests / "dns_bench_load"), "echo", f"127.0.0.1:{port}"],
+        server = Server("UDP echo", [str(self.tests / "dns_bench_load"), "echo", f"127.0.0.1:{port}"],
                         port)
         time.sleep(0.2)
         return server
@@ -193,11 +197,11 @@ class Area:
     def compare(self, servers, mode, queries, warm=0.2):
         """CPU per query of each server, in many short turns."""
         for server in servers:
-            self.load(server, mode, queries, warm)
+            self.load(server, mode, queries, self.bench.size(warm, 0.1))
         turns = {server.name: [] for server in servers}
-        for _ in range(self.bench.rounds * TURNS):
+        for _ in range(self.bench.size(self.bench.rounds * TURNS, 2)):
             for server in servers:
-                turns[server.name].append(self.load(server, mode, queries, self.bench.seconds / 5)["cpu"])
+                turns[server.name].append(self.load(server, mode, queries, self.bench.size(self.bench.seconds / 5, 0.1))["cpu"])
         return turns
 
     def put(self, row_id, figure, turns, peer, bar):
@@ -206,7 +210,7 @@ class Area:
         low, ratio, high = statistics.quantiles(ratios, n=4)
         self.bench.note(f"{row_id}: interquartile range of the ratio: {low:.2f} to {high:.2f}")
         self.rows.append(Row(row_id, figure, f"{statistics.median(turns['muster']):.2f} us",
-                             f"{statistics.median(turns[peer]):.2f} us {peer}", ratio, bar))
+                             f"{statistics.median(turns[peer]):.2f} us", ratio, bar, baseline=peer))
 
     def queries(self, name, lines):
         file = self.folder / name
@@ -236,24 +240,20 @@ def answers(area):
     }
     loads["mix"] = [line for three in zip(*loads.values()) for line in three]
     files = {what: area.queries(what, lines) for what, lines in loads.items()}
-    bars = {"a": 0.62, "srv": 0.50, "nxdomain": 0.75, "mix": 0.60}
     with contextlib.ExitStack() as scope:
         muster = scope.enter_context(area.muster(APPS))
         zone = area.zone_file(muster)
         knot = scope.enter_context(area.knot({"mesos": zone}))
         nsd = scope.enter_context(area.nsd(zone))
         echo = scope.enter_context(area.echo())
-        for what, bar in bars.items():
-            if not area.wants(f"dns.{what}", "dns.a-echo"):
+        for kind, (knot_row, nsd_row, echo_row) in UDP_ROWS.items():
+            if not area.wants(*UDP_ROWS[kind]):
                 continue
-            servers = [muster, knot, nsd] + ([echo] if what == "a" else [])
-            turns = area.compare(servers, "udp", files[what])
-            figure = {"a": "A, 4 addresses", "srv": "SRV, 4 targets", "nxdomain": "NXDOMAIN",
-                      "mix": "A, SRV and NXDOMAIN mixed"}[what] + ", CPU per query"
-            area.put(f"dns.{what}", figure, turns, "Knot", bar)
-            area.put(f"dns.{what}-nsd", figure, turns, "NSD", None)
-            if what == "a":
-                area.put("dns.a-echo", "A, versus a bare echo server", turns, "echo", 1.25)
+            turns = area.compare([knot, muster, echo, nsd], "udp", files[kind])
+            figure = f"{QUERY_KINDS[kind]}, CPU per query"
+            area.put(knot_row, figure, turns, "Knot", 1.0)
+            area.put(nsd_row, figure, turns, "NSD", 1.0)
+            area.put(echo_row, figure, turns, "UDP echo", ECHO_TARGETS[kind])
         if area.wants("dns.tcp"):
             turns = area.compare([muster, knot], "tcp", files["a"])
             area.put("dns.tcp", "A, pipelined TCP, CPU per query", turns, "Knot", 0.75)
@@ -295,7 +295,7 @@ def updates(area):
             return muster.process.stdout.readline().split()
 
         if area.wants("dns.update"):
-            seen = sorted(float(command("change")[2]) for _ in range(CHANGES))
+            seen = sorted(float(command("change")[2]) for _ in range(area.bench.size(CHANGES, 10)))
             p99 = seen[len(seen) * 99 // 100]
             area.rows.append(Row("dns.update", "update latency, 100,000 names, p50 / p99",
                                  f"{statistics.median(seen):.3f} / {p99:.3f} ms", "1 ms", p99, 1.0))
@@ -313,17 +313,17 @@ def updates(area):
             # The window that is under way when a run ends counts as lost: 128 of some 400,000.
             area.rows.append(Row("dns.storm", f"queries lost per 1,000 during {STORM} updates ("
                                  f"{float(words[2]) / STORM * 1000:.0f} us each)",
-                                 f"{lost * 1000:.2f}; {rate['storm'] / 1000:.0f} k/s",
-                                 f"{rate['calm'] / 1000:.0f} k/s without updates", lost * 1000, 1.0))
+                                 f"{rate['storm']:,.0f}/s, {lost:.3%} lost",
+                                 f"{rate['calm']:,.0f}/s", lost * 1000, 1.0, baseline="No updates",
+                                 relative=rate["storm"] / rate["calm"]))
 
 
 def run(bench):
     bench.install_peers()
     bench.build("dns_bench_server", "dns_bench_load")
-    os.environ["PATH"] += ":/usr/sbin"
     with tempfile.TemporaryDirectory(prefix="muster-bench-") as folder:
         area = Area(bench, folder)
-        if area.wants("dns.a", "dns.srv", "dns.nxdomain", "dns.mix", "dns.a-echo", "dns.tcp"):
+        if area.wants(*ANSWER_ROWS):
             answers(area)
         if area.wants("dns.forward", "dns.forward-cached"):
             forwarding(area)

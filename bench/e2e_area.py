@@ -2,7 +2,7 @@
 import time
 
 from testkit.cluster import app as make_app
-from testkit.debug_cluster import KERNEL_UPDATED, DebugCluster
+from testkit.debug_cluster import BENCHMARK_NODES, KERNEL_UPDATED, DebugCluster
 
 ROWS = ["e2e.vip"]
 
@@ -11,7 +11,7 @@ def run(bench):
     bench.build("muster", "muster-dev")
     app = make_app("/fresh", 0)
     times = []
-    with DebugCluster(bench.build_dir, [make_app("/web", 3), app]) as cluster:
+    with DebugCluster(bench.build_dir, [make_app("/web", 3), app], nodes=bench.size(BENCHMARK_NODES, 7)) as cluster:
         cluster.settle()
         time.sleep(3)
         for round_ in range(bench.rounds):
@@ -26,7 +26,7 @@ def run(bench):
             if answered != "200":
                 times.append(9.9)
             cluster("scale", "/fresh", 0)
-            time.sleep(3)
+            time.sleep(bench.size(3, 0))
     times.sort()
     p99 = times[min(len(times) - 1, int(len(times) * 0.99))]
     return [Row("e2e.vip", "from scaling an app to its new VIP in every kernel, including task startup, "

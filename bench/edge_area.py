@@ -3,6 +3,7 @@
 A mock Mesos master, one daemon and Debian's HAProxy run in a private network namespace. The baseline for changes is
 marathon-lb's method (edge_marathon_lb.py).
 """
+import functools
 import os
 import pathlib
 import random
@@ -67,7 +68,7 @@ sockets = "{directory}"
 def change_instances(cluster: EdgeCluster, count: int) -> None:
     """Alternately adds and removes an instance, in apps that receive no requests."""
     for turn in range(count):
-        app = LIVE + turn // 2 % (APPS - LIVE)
+        app = LIVE + turn // 2 % (len(cluster.running) - LIVE)
         if turn % 2 == 0:
             cluster.add(app, listens=False)
         else:
@@ -89,8 +90,8 @@ def cpu_per_change(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directo
             start = daemon.total_cpu_seconds()
             change_instances(cluster, count)
             ours.append((daemon.total_cpu_seconds() - start - idle) / count)
-            cluster.crash(APPS - 1)
-            cluster.add(APPS - 1, listens=False)
+            cluster.crash(len(cluster.running) - 1)
+            cluster.add(len(cluster.running) - 1, listens=False)
             own_start, before = time.process_time(), baseline.proxy.total_cpu_seconds()
             children = sum(os.times()[2:4])
             baseline.change(apps_document(cluster.running))
@@ -102,11 +103,11 @@ def cpu_per_change(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directo
     return statistics.median(ours), statistics.median(theirs)
 
 
-def first_response_times(cluster: EdgeCluster) -> list[float]:
+def first_response_times(cluster: EdgeCluster, samples: int) -> list[float]:
     """Returns the sorted delays from the health event of a running instance to its first response."""
     times = []
     generator = random.Random(17)
-    for turn in range(FIRST_RESPONSE_SAMPLES):
+    for turn in range(samples):
         app = turn % LIVE
         number = cluster.add(app, checked=True)
         time.sleep(generator.uniform(0.1, 0.3))
@@ -119,13 +120,13 @@ def first_response_times(cluster: EdgeCluster) -> list[float]:
     return sorted(times)
 
 
-def deploy(cluster: EdgeCluster) -> tuple[int, list[str]]:
+def deploy(cluster: EdgeCluster, total_changes: int) -> tuple[int, list[str]]:
     """Restarts, crashes and replaces instances under load. Returns the number of requests, and the failures."""
     load = Load(HTTP, LIVE, REQUESTS_PER_SECOND)
     time.sleep(1)
     generator = random.Random(17)
     done = 0
-    while done < DEPLOY_CHANGES:
+    while done < total_changes:
         app = generator.randrange(LIVE)
         if generator.random() < BLUE_GREEN_SHARE:
             changes = 2 * len(cluster.running[app])
@@ -145,25 +146,25 @@ def run(bench: Any) -> list[Any]:
     if not shutil.which("haproxy"):
         bench.skip(ROWS, "haproxy is not installed")
         return []
+    bench.build("muster", "muster-dev")
     rows = single_node_rows(bench) if any(bench.only in row for row in SINGLE_NODE_ROWS) else []
-    for module in (edge_checked, edge_ten, edge_scale):
-        rows += module.run(bench, Row) if any(bench.only in row for row in module.ROWS) else []
+    for group in ((edge_checked, edge_ten), (edge_scale,)):  # the first two mostly wait, each in its own cluster
+        rows += bench.concurrently(*(functools.partial(module.run, row=Row) for module in group if any(bench.only in row for row in module.ROWS)))
     return rows
 
 
 def single_node_rows(bench: Any) -> list[Any]:
-    bench.build("muster")
     with tempfile.TemporaryDirectory(prefix="muster-edge.") as name, Namespace():
         subprocess.run(["ip", "route", "add", "local", "10.77.0.0/16", "dev", "lo"], check=True)
         directories = [pathlib.Path(name, part) for part in ("muster", "baseline", "without-edge")]
         for directory in directories:
             directory.mkdir()
-        cluster = EdgeCluster(("127.0.0.1", 5050), APPS, LIVE)
+        cluster = EdgeCluster(("127.0.0.1", 5050), bench.size(APPS, 2 * LIVE), LIVE)
         muster = str(bench.build_dir / "muster")
-        without = memory_without_edge(muster, directories[2]) if bench.only in "edge.muster" else 0.0
+        without = memory_without_edge(bench, muster, directories[2]) if bench.only in "edge.muster" else 0.0
         daemon = EdgeDaemon(muster, directories[0])
         try:
-            time.sleep(SETTLE_SECONDS)
+            time.sleep(bench.size(SETTLE_SECONDS, 2))
             additional = daemon.memory_megabytes() - without
             rows = measure(bench, cluster, daemon, directories[1])
             if bench.only in "edge.muster":
@@ -174,10 +175,10 @@ def single_node_rows(bench: Any) -> list[Any]:
             cluster.close()
 
 
-def memory_without_edge(muster: str, directory: pathlib.Path) -> float:
+def memory_without_edge(bench: Any, muster: str, directory: pathlib.Path) -> float:
     daemon = Daemon(muster, directory)
     daemon.until(READY)
-    time.sleep(SETTLE_SECONDS)
+    time.sleep(bench.size(SETTLE_SECONDS, 2))
     memory = daemon.memory_megabytes()
     daemon.end()
     return memory
@@ -189,30 +190,31 @@ def measure(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pat
     worker = daemon.proxy.worker()
     if bench.only in "edge.change":
         change, baseline = cpu_per_change(bench, cluster, daemon, directory)
-        rows.append(Row("edge.change", "CPU of muster and HAProxy per instance change, versus a full reload", f"{change * 1e6:.0f} us", f"{baseline:.2f} s", change * 1000, 1))
+        rows.append(Row("edge.change", "CPU of muster and HAProxy per instance change, versus a full reload", f"{change * 1000:.2f} ms",
+                        f"{baseline * 1000:.0f} ms", change * 1000, 1, baseline="Full reload", relative=change / baseline))
     if bench.only in "edge.first":
-        first = first_response_times(cluster)
+        first = first_response_times(cluster, bench.size(FIRST_RESPONSE_SAMPLES, 5))
         p99 = first[int(len(first) * 0.99) - 1]
         rows.append(Row("edge.first", "healthy in Mesos to first response, p50 / p99", f"{statistics.median(first) * 1000:.0f} / {p99 * 1000:.0f} ms",
                         "200 ms", p99 * 1000, 200))
     if bench.only in "edge.deploys" or bench.only in "edge.reloads":
-        sent, failed = deploy(cluster)
+        sent, failed = deploy(cluster, bench.size(DEPLOY_CHANGES, 20))
         bench.note(f"failed: {failed[:5]}")
         reloads = int(daemon.proxy.worker() != worker)
-        rows += [Row("edge.deploys", f"failed requests during {DEPLOY_CHANGES:,} changes, out of {sent:,}", str(len(failed)), "0", len(failed), 0),
+        rows += [Row("edge.deploys", f"failed requests during {DEPLOY_CHANGES:,} changes", f"{len(failed)} of {sent:,}", "0", len(failed), 0),
                  Row("edge.reloads", "HAProxy reloads during those changes", str(reloads), "0", reloads, 0)]
     if bench.only in "edge.request":
-        app = APPS - 2
+        app = len(cluster.running) - 2
         with_retries, without_retries = edge_request.compare_cpu((daemon.proxy, HTTP), directory, app, cluster.running[app])
         ratio, quarter = statistics.median(with_retries), len(with_retries) // 4
-        rows.append(Row("edge.request", f"CPU per request, relative to a static HAProxy configuration: median of {len(with_retries)} pairs",
-                        f"{ratio:.3f} (interquartile range {with_retries[quarter]:.3f} to {with_retries[-quarter - 1]:.3f}; versus no retries {statistics.median(without_retries):.2f})",
-                        "1", ratio, 1.03))
+        rows.append(Row("edge.request", f"CPU per request, relative to a static HAProxy configuration: median of {len(with_retries)} pairs; "
+                        f"interquartile range {with_retries[quarter]:.3f} to {with_retries[-quarter - 1]:.3f}; versus no retries {statistics.median(without_retries):.2f}",
+                        f"{ratio:.2f}×", "1×", ratio, 1.03, baseline="Static HAProxy"))
     if bench.only in "edge.latency":
-        app = APPS - 2
+        app = len(cluster.running) - 2
         p50, p99 = edge_request.compare_latency((daemon.proxy, HTTP), directory, app, cluster.running[app])
         rows.append(Row("edge.latency", "latency relative to a static HAProxy configuration, p50 / p99: medians of "
-                        f"{edge_request.PAIRS} pairs", f"{p50:.3f} / {p99:.3f}", "1", max(p50, p99), 1.05))
+                        f"{edge_request.PAIRS} pairs", f"{p50:.2f}× / {p99:.2f}×", "1×", max(p50, p99), 1.05, baseline="Static HAProxy"))
     if bench.only in "edge.memory":
         memory = memory_megabytes(daemon.proxy.worker() or 0)
         rows.append(Row("edge.memory", "HAProxy worker memory", f"{memory:.0f} MB", "100 MB", memory, 100))

@@ -62,7 +62,6 @@ print(json.dumps(times))
 
 
 def run(bench: Any, row: Any) -> list[Any]:
-    bench.build("muster", "muster-dev")
     with tempfile.TemporaryDirectory(prefix="muster-health.") as files:
         app = marathon_sixty.checked_app(files) | {"instances": INSTANCES, "labels": edge_ten.web()["labels"]}
         with DebugCluster(bench.build_dir, [app], nodes=NODES, config=edge_ten.CONFIG) as cluster:
@@ -74,7 +73,7 @@ def run(bench: Any, row: Any) -> list[Any]:
                 edge_ten.await_instances(cluster, INSTANCES)
                 edge_ten.await_response(cluster)
                 output = cluster.on(1, sys.executable, "-c", WATCH, cluster.address(1), marathon_sixty.MARATHON.removeprefix("http://"), edge_ten.HOST,
-                                  str(pathlib.Path(files)), str(TURNS))
+                                  str(pathlib.Path(files)), str(bench.size(TURNS, 1)))
             finally:
                 haproxy.terminate()
                 haproxy.wait(30)

@@ -59,7 +59,7 @@ def measure_start(bench: Any, directory: pathlib.Path) -> tuple[float, float]:
         slowest = slowest_health_check(daemon, files / "haproxy.cfg")
         proxy = Proxy(directory, ["-f", str(files / "haproxy.cfg"), "-f", str(files / "backends")])
         cleanup.callback(proxy.close)
-        slowest = max(slowest, slowest_health_check(daemon, time.monotonic() + 5))
+        slowest = max(slowest, slowest_health_check(daemon, time.monotonic() + bench.size(5, 2)))
         if not serves_first_app():
             raise RuntimeError("HAProxy does not serve the apps")
         bench.note(f"HAProxy: {proxy.total_cpu_seconds():.1f} s of CPU, {memory_megabytes(proxy.worker() or 0):.0f} MB")
@@ -68,14 +68,13 @@ def measure_start(bench: Any, directory: pathlib.Path) -> tuple[float, float]:
 
 
 def run(bench: Any, row: Any) -> list[Any]:
-    bench.build("muster")
     rows = []
     for layout, description in {"hosts": "a host each", "paths": "paths on one host"}.items():
         if not any(bench.only in name for name in ROWS if name.endswith(layout)):
             continue
         with tempfile.TemporaryDirectory(prefix="muster-edge.") as name, Namespace():
             subprocess.run(["ip", "route", "add", "local", "10.77.0.0/16", "dev", "lo"], check=True)
-            tasks = [app_task(app, layout == "paths") for app in range(APPS)]
+            tasks = [app_task(app, layout == "paths") for app in range(bench.size(APPS, 100))]
             with contextlib.closing(EdgeCluster(("127.0.0.1", 5050), 1, 1, tasks)):
                 cpu, wait = measure_start(bench, pathlib.Path(name))
         rows += [row(f"edge.start-{layout}", f"daemon CPU for a start with {APPS:,} apps, {description}", f"{cpu:.2f} s",

@@ -141,10 +141,11 @@ def daemon_outage(cluster: Any, bench: Any) -> tuple[int, int, float]:
     load = Load(cluster)
     time.sleep(1)
     cluster("kill-agent", 1)
-    for turn in range(OUTAGE_SECONDS // 10):
-        time.sleep(5)
+    turns, pause = bench.size((OUTAGE_SECONDS // 10, 5), (2, 1))
+    for turn in range(turns):
+        time.sleep(pause)
         cluster("scale", "/web", EDGES // 2)
-        time.sleep(5)
+        time.sleep(pause)
         cluster("scale", "/web", EDGES + turn % 2)
     cluster("start-agent", 1)
     resync_seconds = await_instances(cluster, EDGES + 1)
@@ -156,7 +157,6 @@ def daemon_outage(cluster: Any, bench: Any) -> tuple[int, int, float]:
 
 
 def run(bench: Any, row: Any) -> list[Any]:
-    bench.build("muster", "muster-dev")
     rows = []
     with DebugCluster(bench.build_dir, [web()], nodes=EDGES, config=CONFIG) as cluster:
         cluster.settle()
@@ -177,11 +177,11 @@ def run(bench: Any, row: Any) -> list[Any]:
                     bench.note(f"failures during the partitions: {details}")
                 rows += [row(ROWS[1], "last request sent to a partitioned host, median / max",
                              f"{statistics.median(last):.2f} / {last[-1]:.2f} s", "1 s", last[-1], 1),
-                         row(ROWS[3], f"failed requests during the partitions, out of {sent:,}", str(failed), "0", failed, 0)]
+                         row(ROWS[3], "failed requests during the partitions", f"{failed} of {sent:,}", "0", failed, 0)]
             if bench.only in ROWS[2]:
                 sent, failed, resync_seconds = daemon_outage(cluster, bench)
-                rows.append(row(ROWS[2], f"failed requests while the app scales during a {OUTAGE_SECONDS} s daemon outage, out of {sent:,}; "
-                                "time to resynchronize", f"{failed}; {resync_seconds:.1f} s", "0", failed, 0))
+                rows.append(row(ROWS[2], f"failed requests while the app scales during a {OUTAGE_SECONDS} s daemon outage; "
+                                "time to resynchronize", f"{failed} of {sent:,}; {resync_seconds:.1f} s", "0", failed, 0))
         finally:
             haproxy.terminate()
             haproxy.wait(30)

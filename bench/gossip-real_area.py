@@ -13,6 +13,7 @@ import time
 
 from testkit.cluster import app as make_app
 from testkit.debug_cluster import BENCHMARK_NODES, DEBUG_LINE, KERNEL_UPDATED, DebugCluster, parse_timestamp
+from testkit.waiting import poll
 
 ROWS = ["death.daemon", "death.host", "death.serf", "stall.false", "loss.false", "split.heal",
         "rolling.false", "rolling.connects", "restart.views", "idle.cpu", "idle.memory"]
@@ -154,11 +155,11 @@ def serf(bench, cluster, rng, rows, ours):
         pid = peer.pid(node)
         begun = time.time()
         os.kill(pid, signal.SIGKILL)
-        time.sleep(30)
+        poll(lambda: len(peer.told(begun)) == cluster.nodes - 1, 30, interval=0.5)
         told = peer.told(begun)
         worst = max(told, default=99.0)
         rows.append(Row("death.serf", f"detection time compared with Serf (one kill, detected by {len(told)} nodes)",
-                        f"{ours:.3f} s", f"{worst:.3f} s", ours / worst))
+                        f"{ours:.3f} s", f"{worst:.3f} s", ours / worst, baseline="Serf"))
     finally:
         peer.close()
 
@@ -167,13 +168,13 @@ def stall(bench, cluster, rng, rows):
     pids = agents(cluster)
     stopped = rng.sample(pids, min(16, len(pids) // 3))
     nodes = {m["id"]: m for m in cluster.members(1)}
-    bench.note(f"{len(pids)} daemons, {len(nodes)} members: 16 daemons alternate between 8 s stopped and 20 ms running, for 60 s")
+    bench.note(f"{len(pids)} daemons, {len(nodes)} members: {len(stopped)} daemons alternate between stopped and running")
     stalling = {pid_node(cluster, pid) for pid in stopped}
     begun = time.time()
-    while time.time() - begun < 60:
+    while time.time() - begun < bench.size(60, 1):
         for pid in stopped:
             os.kill(pid, signal.SIGSTOP)
-        time.sleep(8)
+        time.sleep(bench.size(8, 2))
         for pid in stopped:
             os.kill(pid, signal.SIGCONT)
         time.sleep(0.02)
@@ -224,15 +225,15 @@ def loss(bench, cluster, rows, with_serf):
         begun = time.time()
         serf_before = peer.failures() if peer else 0
         with faults(cluster, lambda node: "meta l4proto { tcp, udp } numgen random mod 100 < 30 drop"):
-            time.sleep(LOSS_SECONDS)
+            time.sleep(bench.size(LOSS_SECONDS, 2))
             false = false_deaths(cluster, begun)
             theirs = peer.failures() - serf_before if peer else None
     finally:
         if peer:
             peer.close()
-    bench.note(f"30 % loss for {LOSS_SECONDS} s: {false} false positives, Serf {theirs}")
+    bench.note(f"30 % loss: {false} false positives, Serf {theirs}")
     rows.append(Row("loss.false", f"false positives with 30 % packet loss for {LOSS_SECONDS} s",
-                    str(false), "-" if theirs is None else str(theirs), float(false), 0.0))
+                    str(false), "-" if theirs is None else str(theirs), float(false), 0.0, baseline="Serf"))
     cluster.settle()
 
 
@@ -242,7 +243,7 @@ def split(bench, cluster, rows):
     side = lambda nodes: "{ " + ", ".join(cluster.address(n) for n in nodes) + " }"
     left, right = range(1, half + 1), range(half + 1, cluster.nodes + 1)
     with faults(cluster, lambda n: f"ip saddr {side(right if n <= half else left)} drop"):
-        time.sleep(SPLIT_SECONDS)
+        time.sleep(bench.size(SPLIT_SECONDS, 3))
         seen = [sum(m["status"] == "alive" for m in cluster.members(n)) for n in (1, cluster.nodes)]
     healed = time.time()
     met = cluster.settle(60)
@@ -251,7 +252,7 @@ def split(bench, cluster, rows):
     publishers = []
     while time.time() < end and len(publishers) != 1:
         publishers = [m for m in cluster.members(1) if m["publisher"] and m["status"] == "alive"]
-    bench.note(f"network partition of {SPLIT_SECONDS} s: the halves saw {seen} alive nodes")
+    bench.note(f"network partition: the halves saw {seen} alive nodes")
     good = met and len(publishers) == 1 and seen == [half, cluster.nodes - half]
     rows.append(Row("split.heal", f"convergence after a network partition of {SPLIT_SECONDS} s",
                     f"{took:.2f} s", "5 s", took / 5 if good else 99.0, 1.0))
@@ -288,7 +289,7 @@ def rolling(bench, cluster, rows):
     bench.note(f"rolling restart in {time.time() - begun:.0f} s: {len(got)} connections, {bad} failed")
     rows.append(Row("rolling.false", "false positives in a rolling restart",
                     str(false), "0", float(false), 0.0))
-    rows.append(Row("rolling.connects", f"failed VIP connections in a rolling restart, out of {len(got)}", str(bad),
+    rows.append(Row("rolling.connects", "failed VIP connections in a rolling restart", f"{bad} of {len(got):,}",
                     "0", float(bad) if got else 99.0, 0.0))
 
 
@@ -301,10 +302,11 @@ def pid_node(cluster, pid):
 
 def idle(bench, cluster, rows):
     pids = agents(cluster)
-    time.sleep(5)
+    seconds = bench.size(20, 1)
+    time.sleep(seconds / 4)
     before = {pid: cpu_seconds(pid) for pid in pids}
-    time.sleep(20)
-    share = [100 * (cpu_seconds(pid) - before[pid]) / 20 for pid in pids]
+    time.sleep(seconds)
+    share = [100 * (cpu_seconds(pid) - before[pid]) / seconds for pid in pids]
     memory = [pss_mb(pid) for pid in pids]
     rows.append(Row("idle.cpu", "idle CPU per daemon, median / max",
                     f"{statistics.median(share):.2f} / {max(share):.2f} %", "1 %",
@@ -335,7 +337,8 @@ def run(bench):
     rng = random.Random(1)
     rows = []
     wants = lambda *ids: any(bench.only in row for row in ids)
-    with DebugCluster(bench.build_dir, [make_app("/web", BENCHMARK_NODES)]) as cluster:
+    nodes = bench.size(BENCHMARK_NODES, 6)
+    with DebugCluster(bench.build_dir, [make_app("/web", nodes)], nodes=nodes) as cluster:
         cluster.settle()
         if wants("idle.cpu", "idle.memory"):
             idle(bench, cluster, rows)

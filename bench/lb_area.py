@@ -26,7 +26,7 @@ DRIVERS = ("nft", "bpf")
 ROWS = [f"lb.{what}-{driver}" for driver in DRIVERS
         for what in ("connect", "slope", "bare", "cpu", "http", "stream", "install", "change",
                      "reconcile", "ports")]
-ROWS += [f"lb.iptables-{count}" for count in IPTABLES]
+ROWS += [f"lb.iptables-{count}" for count in (*IPTABLES, "bpf")]
 ROWS += lb_vm.ROWS
 Row = None  # bench/run's
 
@@ -141,8 +141,8 @@ class Area:
     def wants(self, *ids):
         return any(self.bench.only in row for row in ids)
 
-    def add(self, row_id, figure, muster, peer, ratio, bar=None):
-        self.rows.append(Row(row_id, figure, muster, peer, ratio, bar))
+    def add(self, *fields, **named_fields):
+        self.rows.append(Row(*fields, **named_fields))
 
     def driver(self, driver, vips, changes=0):
         more = [self.lab.cgroup] if driver == "bpf" else []
@@ -189,20 +189,23 @@ class Area:
             mid = [statistics.median(seen[which][key] for seen in rounds)
                    for which in (ours, theirs)]
             ratio = median_ratio([(seen[ours][key], seen[theirs][key]) for seen in rounds])
-            self.add(row_id, figure, f"{mid[0]:.2f} us", f"{mid[1]:.2f} us {called}", ratio, bar)
+            self.add(row_id, figure, f"{mid[0]:.2f} us", f"{mid[1]:.2f} us", ratio, bar, baseline=called)
 
         for driver in DRIVERS:
             ours = (f"{driver}{VIPS}", "vip")
             row(f"lb.connect-{driver}", f"connect() p50, {VIPS:,} VIPs, versus the same node without a VIP", ours,
-                (f"{driver}{VIPS}", "past"), "without VIP", {"nft": 1.3, "bpf": 1.15}[driver])
+                (f"{driver}{VIPS}", "past"), "No VIP", {"nft": 1.3, "bpf": 1.15}[driver])
             row(f"lb.slope-{driver}", f"connect() p50, {VIPS:,} VIPs versus 10", ours,
-                (f"{driver}10", "vip"), "with 10", 1.05)
-            row(f"lb.bare-{driver}", "connect() p50, versus a node without rules", ours, direct, "direct")
+                (f"{driver}10", "vip"), "10 VIPs", 1.05)
+            row(f"lb.bare-{driver}", "connect() p50, versus a node without rules", ours, direct, "Direct")
             row(f"lb.cpu-{driver}", "CPU per connection, versus a node without rules", ours, direct,
-                "direct", key="cpu_us")
+                "Direct", key="cpu_us")
         for count in IPTABLES:
             row(f"lb.iptables-{count}", f"connect() p50, nft with {VIPS:,} VIPs versus iptables",
-                (f"nft{VIPS}", "vip"), (f"iptables{count}", "vip"), f"with {count:,}")
+                (f"nft{VIPS}", "vip"), (f"iptables{count}", "vip"), f"iptables, {count:,} services")
+        if "bpf" in DRIVERS:
+            row("lb.iptables-bpf", f"connect() p50, bpf with {VIPS:,} VIPs versus iptables", (f"bpf{VIPS}", "vip"),
+                (f"iptables{IPTABLES[-1]}", "vip"), f"iptables, {IPTABLES[-1]:,} services")
 
     # --- requests and streams
 
@@ -221,10 +224,10 @@ class Area:
                 runs.append(((legs[0][key] + legs[2][key]) / 2, legs[1][key]))
             direct, muster = (statistics.median(run[i] for run in runs) for i in (0, 1))
             what = {"http": "short HTTP requests, direct / VIP", "stream": "single-stream throughput, direct / VIP"}
-            self.add(f"lb.{verb}-{driver}", what[verb], f"{muster:,.0f} {unit}"
+            self.add(f"lb.{verb}-{driver}", what[verb], f"{muster:,.0f}{unit}"
                      if key == "rate" else f"{muster:.1f} {unit}",
-                     f"{direct:,.0f} direct" if key == "rate" else f"{direct:.1f} direct",
-                     median_ratio(runs))
+                     f"{direct:,.0f}{unit}" if key == "rate" else f"{direct:.1f} {unit}",
+                     median_ratio(runs), baseline="Direct", relative=muster / direct)
 
     # --- programming
 
@@ -237,7 +240,7 @@ class Area:
             for number in range(self.bench.rounds):
                 name = f"{driver}{VIPS}"
                 self.lab.run(name, "clean")
-                runs.append(self.driver(driver, VIPS, CHANGES))
+                runs.append(self.driver(driver, VIPS, self.bench.size(CHANGES, 20)))
                 self.bench.note(f"programming: round {number + 1}: {runs[-1]}")
             mid = {key: statistics.median(run[key] for run in runs) for key in runs[0]}
             # Of the time that passed only the CPU's part is ours on a machine that others use.
@@ -264,14 +267,14 @@ class Area:
             per_second = opened / SOURCE_PORTS * 28_232 / TIME_WAIT_SECONDS
             self.add(f"lb.ports-{driver}", "sustained connections to one VIP with 4 backends, extrapolated"
                      f" ({opened:.0f} with {SOURCE_PORTS} ports)", f"{per_second:.0f}/s",
-                     "235/s Minuteman (not measured)", 235 / per_second)
+                     "-", per_second)
 
 
 def vm_rows(bench, tool):
     wanted = [row for row in lb_vm.ROWS if bench.only in row]
     if not wanted:
         return []
-    bench.note("running in a virtual machine, which takes about two minutes")
+    bench.note("running in a virtual machine")
     try:
         return lb_vm.rows(tool, bench.rounds, bench.seconds, Row)
     except lb_vm.Skipped as why:
@@ -295,7 +298,6 @@ def rows_here(bench, tool):
 def run(bench):
     bench.install_peers()
     bench.build("lb_bench")
-    os.environ["PATH"] += ":/usr/sbin"
     tool = bench.build_dir / "tests" / "lb_bench"
     if not (bench.build_dir / "lb" / "balance.bpf.o").exists():
         global DRIVERS

@@ -16,8 +16,7 @@ DRIVERS = ("ipvs", "nft")
 VIPS = 10
 FIGURES = {"connect": ("p50_us", "connect() p50"), "cpu": ("cpu_us", "CPU per connection")}
 ROWS = [f"lb.vm-{what}-{driver}" for driver in DRIVERS for what in FIGURES]
-BOOT_SECONDS = 150     # and all that is not measuring: emulated, and perhaps on a busy machine
-SECONDS_LIMIT = 280    # of the whole
+BOOT_SECONDS = 400     # a timeout for booting and setup, which are emulated and slow on a busy machine
 MARK = "figures: "
 
 
@@ -44,7 +43,7 @@ def measure(tool, rounds, seconds):
 
 def run_machine(tool, rounds, seconds):
     command = f"exec /usr/bin/python3 '{HERE / 'lb_vm.py'}' '{tool}' {rounds} {seconds}"
-    limit = int(min(SECONDS_LIMIT, BOOT_SECONDS + 6 * rounds * seconds * (1 + len(DRIVERS))))
+    limit = int(BOOT_SECONDS + 6 * rounds * seconds * (1 + len(DRIVERS)))
     done = subprocess.run([str(HERE.parent / "tests/vm/run"), "-c", "2", "-t", str(limit), command],
                           capture_output=True, text=True)
     for line in done.stdout.splitlines():
@@ -61,10 +60,9 @@ def rows(tool, rounds, seconds, make_row):
     for driver in DRIVERS:
         name = f"{driver}{VIPS}"
         for what, (key, figure) in FIGURES.items():
-            ours, direct = (statistics.median(one[who][key] for one in seen) for who in (name, "direct"))
             ratio = statistics.median(one[name][key] / one["direct"][key] for one in seen)
             made.append(make_row(f"lb.vm-{what}-{driver}", f"{figure}, {driver} in a virtual machine, versus no rules",
-                                 f"{ours:.0f} us", f"{direct:.0f} us direct", ratio))
+                                 f"{ratio:.2f}×", "1×", ratio, baseline="Direct"))
     return made
 
 

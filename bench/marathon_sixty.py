@@ -8,7 +8,7 @@ import time
 from typing import Any
 
 from testkit.cluster import app as make_app
-from testkit.debug_cluster import KERNEL_UPDATED, DebugCluster, parse_timestamp
+from testkit.debug_cluster import BENCHMARK_NODES, KERNEL_UPDATED, DebugCluster, parse_timestamp
 
 MARATHON = "http://10.66.0.250:8080"
 FAULTS: tuple[tuple[str, ...], ...] = (("restart",), ("failover",), ("away", "6"), ("refuse", "503"), ("start",), ("refuse", "401"), ("start",),
@@ -62,7 +62,8 @@ def propagation_delays(cluster: Any, events: pathlib.Path, task: pathlib.Path, h
 def run(bench: Any, row: Any) -> list[Any]:
     bench.build("muster", "muster-dev")
     with tempfile.TemporaryDirectory(prefix="muster-health.") as files, tempfile.TemporaryDirectory() as directory, \
-            DebugCluster(bench.build_dir, [checked_app(files)], config=f'[marathon]\nurls = ["{MARATHON}"]\n') as cluster:
+            DebugCluster(bench.build_dir, [checked_app(files)], nodes=bench.size(BENCHMARK_NODES, 4),
+                         config=f'[marathon]\nurls = ["{MARATHON}"]\n') as cluster:
         cluster.settle()
         time.sleep(5)
         events = pathlib.Path(directory) / "events"
@@ -77,11 +78,11 @@ def run(bench: Any, row: Any) -> list[Any]:
         stream.terminate()
         stream.wait()
         clients = [subprocess.Popen([cluster.dev, "exec", "--name", cluster.name, str(node), "--", cluster.dev, "load", "--json", "--rate", "100",
-                                     "--seconds", "60", "--url", "http://web.marathon.l4lb.thisdcos.directory/"], stdout=subprocess.PIPE, text=True)
-                   for node in (2, 31, 60)]
+                                     "--seconds", bench.size("60", "10"), "--url", "http://web.marathon.l4lb.thisdcos.directory/"], stdout=subprocess.PIPE, text=True)
+                   for node in (2, cluster.nodes // 2 + 1, cluster.nodes)]
         for fault in FAULTS:
             cluster("marathon", *fault)
-            time.sleep(6)
+            time.sleep(bench.size(6, 1))
         reports = [json.loads(client.communicate()[0]) for client in clients]
     times.sort()
     p99 = times[min(len(times) - 1, int(len(times) * 0.99))]
@@ -91,8 +92,8 @@ def run(bench: Any, row: Any) -> list[Any]:
     return [
         row("marathon.verdict", "Marathon health check result to the kernels of 60 nodes, p50 / p99 / max",
             f"{statistics.median(times):.3f} / {p99:.3f} / {times[-1]:.3f} s", "0.3 s", p99, 0.3),
-        row("marathon.asks", f"nodes querying Marathon, requests per changed app ({changes} changes)",
-            f"{len(requests)}, {sum(requests.values()) / changes:.1f}", "1", len(requests), 1),
-        row("marathon.faults", f"failed connections during a minute of Marathon restarts, failovers, errors and timeouts, out of {sent}",
-            str(failed), "0", failed, 0),
+        row("marathon.asks", f"nodes querying Marathon; requests per changed app ({changes} changes)",
+            f"{len(requests)}; {sum(requests.values()) / changes:.1f}", "1", len(requests), 1),
+        row("marathon.faults", "failed connections during a minute of Marathon restarts, failovers, errors and timeouts",
+            f"{failed} of {sent:,}", "0", failed, 0),
     ]

@@ -42,7 +42,7 @@ def bytes_on_paper(state_octets):
         ours = min(nodes, 2) * stream
         theirs = nodes * state_octets
         yield Row(f"mesos.bytes.{nodes}", f"master traffic per minute, {nodes} nodes, {PER_MINUTE} events "
-                  "(calculated; versus Mesos-DNS on every node)", amount(ours), amount(theirs), ours / theirs)
+                  f"(calculated; polling /state from every node would take {amount(theirs)})", amount(ours), "-", ours)
 
 
 def run(bench):
@@ -50,13 +50,13 @@ def run(bench):
     program = bench.build_dir / "mesos" / "mesos_state_bench"
     v0 = {}
     for tasks in SIZES:
-        v0[tasks] = one = medians(program, tasks, "v0", bench.rounds)
+        v0[tasks] = one = medians(program, bench.size(tasks, tasks // 10), "v0", bench.rounds)
         bench.note(f"/state of {tasks} tasks, {amount(one['octets'])}: parse {one['parse_s']:.4f} s "
                    f"({one['parse_cpu_s']:.4f} s of CPU), apply {one['take_s'] * 1000:.3f} ms, peak "
                    f"{one['peak_mb']:.0f} MB, event {one['event_us']:.1f} us, worst {one['worst_event_us']:.0f} us")
     large, small = v0[100_000], v0[1_000]
-    stream = medians(program, 100_000, "v1", bench.rounds)
-    floor = medians(program, 100_000, "floor", bench.rounds)
+    stream = medians(program, bench.size(100_000, 10_000), "v1", bench.rounds)
+    floor = medians(program, bench.size(100_000, 10_000), "floor", bench.rounds)
     size = amount(large["octets"])
     seconds = large["parse_s"] + large["take_s"]
     streamed = stream["parse_s"] + stream["take_s"]
@@ -72,7 +72,8 @@ def run(bench):
         Row("mesos.event.worst", "the slowest of 10,000 events (depends on machine load)",
             f"{large['worst_event_us']:.0f} us", "-", large["worst_event_us"]),
         Row("mesos.floor", "parsing CPU, versus simdjson alone", f"{large['parse_cpu_s']:.3f} s",
-            f"{floor['parse_cpu_s']:.3f} s", large["parse_cpu_s"] / max(floor["parse_cpu_s"], 1e-9)),
+            f"{floor['parse_cpu_s']:.3f} s", large["parse_cpu_s"] / max(floor["parse_cpu_s"], 1e-9),
+            baseline="simdjson alone"),
         Row("mesos.stream.time", f"parsing SUBSCRIBED, 100,000 tasks ({amount(stream['octets'])})",
             f"{streamed:.3f} s", "0.5 s", streamed, 0.5),
         Row("mesos.small", "parsing /state, 1,000 tasks", f"{(small['parse_s'] + small['take_s']) * 1000:.2f} ms",

@@ -22,15 +22,20 @@ one_daemon: Any = importlib.import_module("one_daemon")
 Row: Any = None  # set by bench/run
 HERE = pathlib.Path(__file__).resolve().parent
 TURNS = 10  # calls of each plugin per round
+CONCURRENT_CONTAINERS = 250
 PAIRS = 21  # paired measurements for each comparison of two paths
 TURN_MS = 60
 KILL_TEST_CONTAINERS = 10_000
-NEW_CONTAINERS = 100  # new containers, each contacted from 60 nodes
+NODES = 60
+NEW_CONTAINERS = 100  # each is contacted from every node
 JOINING_NODES = 5
+DAEMON_KILLS = 20
 MANY_NODES = 1000
 DIRECT_NODES = 100
-PATH_CHANGES = 100
+PATH_CHANGES, NODE_PAIRS = 100, 10  # a change takes about ten seconds, so several pairs of nodes share them
 OUTSIDE_CONNECTS = 10_000
+PYTEST_FAILED = 1  # pytest's exit status if a test ran and failed
+PATH_NAMES = {"flannel": "flannel's rules", "muster": "Tunnel", "routed": "Plain routing", "tracked": "Routing with conntrack"}
 SETTLE = 5  # seconds after a start
 IDLE = 60  # seconds; covers two of the daemon's reconciliations
 
@@ -43,36 +48,38 @@ def call(bench: Any, script: str, *arguments: Any) -> Any:
 
 
 def plugins(bench: Any) -> list[Any]:
-    took = call(bench, "cni_calls.py", bench.build_dir / "muster-cni", TURNS * bench.rounds)
+    took = call(bench, "cni_calls.py", bench.build_dir / "muster-cni", TURNS * bench.rounds, bench.size(CONCURRENT_CONTAINERS, 10))
 
     def row(name: str, figure: str, command: str, target: float) -> Any:
         own, peer = took[f"muster {command}"], took[f"peer {command}"]
-        return Row(f"network.{name}", figure, f"{own:.1f} ms", f"{peer:.1f} ms", own / peer, target)
+        return Row(f"network.{name}", figure, f"{own:.1f} ms", f"{peer:.1f} ms", own / peer, target, baseline="CNI plugins")
 
     seconds = took["at once"]
     return [row("add", "attaching a container, p50", "ADD", 0.2), row("del", "detaching a container, p50", "DEL", 0.45),
-            Row("network.at-once", "attaching 250 containers concurrently", f"{seconds:.2f} s", "3 s", seconds / 3, 1)]
+            Row("network.at-once", f"attaching {CONCURRENT_CONTAINERS} containers concurrently", f"{seconds:.2f} s", "3 s", seconds / 3, 1)]
 
 
 def kills(bench: Any) -> list[Any]:
-    environment = {**os.environ, "MUSTER_BUILD": str(bench.build_dir), "MUSTER_CNI_CONTAINERS": str(KILL_TEST_CONTAINERS)}
+    environment = {**os.environ, "MUSTER_CNI_CONTAINERS": str(bench.size(KILL_TEST_CONTAINERS, 160))}
     done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-s", HERE.parent / "tests/e2e/cni_stress_test.py", "-k", "killed_plugins"],
                           env=environment, stdout=subprocess.PIPE, text=True, check=False)
     killed = re.search(r"(\d+) plugins killed", done.stdout)
     good = done.returncode == 0 and killed is not None
+    if not good and (bench.short or done.returncode != PYTEST_FAILED):
+        raise RuntimeError(f"the test with killed plugins produced no result:\n{done.stdout[-2000:]}")
     output = f"0 after {killed[1]} kills" if good and killed else "test failed"
     return [Row("network.kills", f"leaked or duplicate addresses, {KILL_TEST_CONTAINERS} containers", output, "-", 0 if good else 1, 0)]
 
 
 def paths(bench: Any) -> list[Any]:
-    took = call(bench, "network_pairs.py", bench.build_dir, PAIRS, TURN_MS)
+    took = call(bench, "network_pairs.py", bench.build_dir, bench.size(PAIRS, 2), TURN_MS)
 
     def row(name: str, figure: str, key: str, unit: str, kinds: tuple[str, str], target: float) -> Any:
         measured, baseline = ([turn[key] for turn in took[kind]] for kind in kinds)
         ratios = [one / other for one, other in zip(measured, baseline)]
         low, middle, high = statistics.quantiles(ratios, n=4)
         return Row(f"network.{name}", f"{figure}; interquartile range {low:.3f} to {high:.3f}", f"{statistics.median(measured):.2f} {unit}",
-                   f"{statistics.median(baseline):.2f} {unit}", middle, target)
+                   f"{statistics.median(baseline):.2f} {unit}", middle, target, baseline=PATH_NAMES[kinds[1]])
 
     kilobyte, polling, blocking = "cpu_ns_per_kb", "p50_us", "woken_us"
     return [row("cpu", "CPU per kB between containers of two nodes, versus flannel", kilobyte, "ns", ("muster", "flannel"), 1.05),
@@ -101,13 +108,13 @@ def programmed(bench: Any) -> list[Any]:
 
 
 def sixty(bench: Any, what: str, count: int) -> Any:
-    return call(bench, "network_sixty.py", bench.build_dir / "muster", bench.build_dir / "muster-cni", what, count)
+    return call(bench, "network_sixty.py", bench.build_dir / "muster", bench.build_dir / "muster-cni", what, *bench.size((count, NODES), (2, 3)))
 
 
 def reach(bench: Any) -> list[Any]:
     seen = sixty(bench, "reach", NEW_CONTAINERS)
-    return [Row("network.reach", f"failed or retried first connections from 60 nodes to new containers, out of {seen['connects']}", str(seen["failed"]), "0",
-                seen["failed"], 0)]
+    return [Row("network.reach", "failed or retried first connections from 60 nodes to new containers",
+                f"{seen['failed']} of {seen['connects']:,}", "0", seen["failed"], 0)]
 
 
 def join(bench: Any) -> list[Any]:
@@ -117,16 +124,17 @@ def join(bench: Any) -> list[Any]:
                 f"{statistics.median(seen['reached']):.2f} / {worst:.2f} s", "1 s", worst, 1)]
 
 
-def faults(bench: Any, what: str) -> Any:
-    return call(bench, "network_faults.py", bench.build_dir / "muster", bench.build_dir / "muster-cni", what)
+def faults(bench: Any, *arguments: Any) -> Any:
+    return call(bench, "network_faults.py", bench.build_dir / "muster", bench.build_dir / "muster-cni", *arguments)
 
 
 def daemons(bench: Any) -> list[Any]:
-    seen = faults(bench, "daemons")
+    seen = faults(bench, "daemons", bench.size(DAEMON_KILLS, 2))
     failed = seen["failed_connects"] + seen["failed_launches"]
     return [Row("network.pause", "longest stream stall while daemons are killed and upgraded", f"{seen['pause_ms']:.0f} ms", "200 ms",
                 seen["pause_ms"] / 200, 1),
-            Row("network.daemons", f"failures among {seen['connects']} connections and {seen['launches']} launches in that test", str(failed), "0", failed, 0)]
+            Row("network.daemons", f"failures among {seen['connects']} connections and {seen['launches']} launches in that test",
+                f"{failed} of {seen['connects'] + seen['launches']:,}", "0", failed, 0)]
 
 
 def mtu(bench: Any) -> list[Any]:
@@ -135,22 +143,22 @@ def mtu(bench: Any) -> list[Any]:
                 f"{seen['found_s']:.1f}; {seen['transferred_s']:.1f} s", "30 s", seen["found_s"] / 30, 1)]
 
 
-def routing(bench: Any, what: str, count: int) -> Any:
-    return call(bench, "network_routing.py", bench.build_dir / "muster", bench.build_dir / "muster-cni", what, count)
+def routing(bench: Any, *arguments: Any) -> Any:
+    return call(bench, "network_routing.py", bench.build_dir / "muster", bench.build_dir / "muster-cni", *arguments)
 
 
 def fallback(bench: Any) -> list[Any]:
-    seconds = routing(bench, "fallback", DIRECT_NODES)["seconds"]
+    seconds = routing(bench, "fallback", bench.size(DIRECT_NODES, 3))["seconds"]
     return [Row("network.fallback", f"direct packets blocked until {DIRECT_NODES} nodes use the tunnel", f"{seconds:.1f} s", "15 s", seconds / 15, 1)]
 
 
 def switches(bench: Any) -> list[Any]:
-    broken = routing(bench, "changes", PATH_CHANGES)["broken"]
+    broken = routing(bench, "changes", *bench.size((PATH_CHANGES, NODE_PAIRS), (2, 1)))["broken"]
     return [Row("network.switches", f"streams broken by {PATH_CHANGES} changes between direct routes and the tunnel", str(broken), "0", broken, 0)]
 
 
 def outside(bench: Any) -> list[Any]:
-    failed = routing(bench, "outside", OUTSIDE_CONNECTS)["failed"]
+    failed = routing(bench, "outside", bench.size(OUTSIDE_CONNECTS, 100))["failed"]
     return [Row("network.outside", f"failures among {OUTSIDE_CONNECTS} connections from outside through three nodes", str(failed), "0", failed, 0)]
 
 
@@ -172,39 +180,41 @@ def memory(bench: Any) -> list[Any]:
             pair.append(one_daemon.Daemon(bench.build_dir / "muster", folder, section))
             stack.callback(pair[-1].end)
             pair[-1].until("/healthz")
-        time.sleep(SETTLE)
+        settle, seconds = bench.size((SETTLE, IDLE), (1, 1))
+        time.sleep(settle)
         before = [daemon.cpu_seconds() for daemon in pair]
-        time.sleep(IDLE)
-        idle, busy = ((daemon.cpu_seconds() - used) / IDLE * 100 for daemon, used in zip(pair, before))
+        time.sleep(seconds)
+        idle, busy = ((daemon.cpu_seconds() - used) / seconds * 100 for daemon, used in zip(pair, before))
         without, known = map(resident_megabytes, pair)
     bench.note(f"without a network {without:.2f} MB, {idle:.2f} % of a core; with {MANY_NODES} nodes {known:.2f} MB, {busy:.2f} %")
     return [Row("network.memory", f"additional daemon memory for {MANY_NODES} nodes", f"{known - without:.1f} MB", "2 MB", (known - without) / 2, 1),
-            Row("network.idle", "idle CPU with an overlay network", f"{busy:.2f} %", f"{idle:.2f} % without", busy - idle, 0.1)]
+            Row("network.idle", "idle CPU with an overlay network", f"{busy:.2f} %", f"{idle:.2f} %", busy - idle, 0.1, baseline="No network")]
 
 
-MEASURES: list[tuple[list[str], Callable[[Any], list[Any]]]] = [
-    (["add", "del", "at-once"], plugins),
-    (["cpu", "latency", "cpu-many", "latency-many", "latency-routed", "direct-cpu", "direct-latency", "tracked-cpu", "tracked-latency"], paths),
-    (["fallback"], fallback),
-    (["switches"], switches),
-    (["outside"], outside),
-    (["install", "change"], programmed),
-    (["reach"], reach),
-    (["join"], join),
-    (["pause", "daemons"], daemons),
-    (["mtu"], mtu),
-    (["memory", "idle"], memory),
-    (["kills"], kills),
+Measure = tuple[list[str], Callable[[Any], list[Any]]]
+# The measurements of a group run concurrently, which suits those that wait for the daemon's timers or only count failures.
+GROUPS: list[list[Measure]] = [
+    [(["add", "del", "at-once"], plugins)],
+    [(["cpu", "latency", "cpu-many", "latency-many", "latency-routed", "direct-cpu", "direct-latency", "tracked-cpu", "tracked-latency"], paths)],
+    [(["install", "change"], programmed)],
+    [(["memory", "idle"], memory)],
+    [(["switches"], switches), (["outside"], outside), (["mtu"], mtu)],
+    [(["fallback"], fallback)],
+    [(["reach"], reach)],
+    [(["join"], join)],
+    [(["pause", "daemons"], daemons)],
+    [(["kills"], kills)],
 ]
-ROWS = [f"network.{name}" for names, _ in MEASURES for name in names]
+ROWS = [f"network.{name}" for group in GROUPS for names, _ in group for name in names]
 
 
 def run(bench: Any) -> list[Any]:
     bench.install_peers()
     bench.build("muster", "muster-cni", "network_load", "tunnel_bench")
     rows = []
-    for names, measure in MEASURES:
-        if any(bench.only in f"network.{name}" for name in names):
-            bench.note(f"network: measuring {', '.join(names)}")  # progress report: some take minutes
-            rows += measure(bench)
+    for group in GROUPS:
+        selected = [(names, measure) for names, measure in group if any(bench.only in f"network.{name}" for name in names)]
+        if selected:
+            bench.note(f"network: measuring {', '.join(name for names, _ in selected for name in names)}")
+            rows += bench.concurrently(*(measure for _, measure in selected))
     return rows

@@ -1,4 +1,4 @@
-"""Measures container traffic on three nodes during faults, and prints JSON: network_faults.py MUSTER MUSTER-CNI daemons|mtu
+"""Measures container traffic on three nodes during faults, and prints JSON: network_faults.py MUSTER MUSTER-CNI (daemons KILLS | mtu)
 
 `daemons` runs a stream, new connections and container launches while daemons are killed and upgraded. `mtu` measures how long it takes
 to detect a reduced path MTU, and to finish a transfer over that path.
@@ -15,7 +15,6 @@ from typing import Any, Callable
 
 from network_containers import PORT, Container, running_cluster, wait_until_converged
 
-KILLS = 20
 UPGRADES = 3
 TRANSFER_BYTES = 1 << 20
 REDUCED_MTU = 1350
@@ -93,10 +92,10 @@ def start_loads(cluster: Any, counters: Counters) -> list[Load]:
     return [Load(stream), Load(dial), Load(launch)]
 
 
-def daemons(cluster: Any) -> dict[str, Any]:
+def daemons(cluster: Any, kills: int) -> dict[str, Any]:
     counters = Counters()
     running = start_loads(cluster, counters)
-    for _ in range(KILLS):
+    for _ in range(kills):
         node = random.choice(cluster.nodes)
         node.kill()
         time.sleep(random.random() * 0.3)
@@ -163,7 +162,7 @@ def mtu(cluster: Any) -> dict[str, Any]:
 
 def main() -> None:
     with running_cluster(3) as cluster:
-        print(json.dumps({"daemons": daemons, "mtu": mtu}[sys.argv[3]](cluster)))
+        print(json.dumps(daemons(cluster, int(sys.argv[4])) if sys.argv[3] == "daemons" else mtu(cluster)))
 
 
 if __name__ == "__main__":

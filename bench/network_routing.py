@@ -1,8 +1,9 @@
-"""Measures direct routes and announced VIPs, and prints JSON: network_routing.py MUSTER MUSTER-CNI fallback|changes|outside COUNT
+"""Measures direct routes and announced VIPs, and prints JSON: network_routing.py MUSTER MUSTER-CNI fallback|changes|outside COUNT [PAIRS]
 
-`fallback` times the return of COUNT nodes to the tunnel. `changes` runs a stream while its path changes COUNT times. `outside` opens COUNT
-connections from an outside client to a VIP that three nodes announce.
+`fallback` times the return of COUNT nodes to the tunnel. `changes` runs streams on PAIRS separate pairs of nodes, while their paths
+change COUNT times in total. `outside` opens COUNT connections from an outside client to a VIP that three nodes announce.
 """
+import concurrent.futures
 import contextlib
 import importlib
 import json
@@ -45,7 +46,7 @@ def fallback(count: int) -> dict[str, Any]:
     return {"seconds": seconds}
 
 
-def changes(count: int) -> dict[str, Any]:
+def count_broken_streams(count: int) -> int:
     """A node remembers its failures, and would wait minutes between attempts. Turning direct routing off resets that."""
     with overlay.Overlay(2, routing.direct_config(), start=False) as cluster:
         cluster.start(sys.argv[1])
@@ -66,7 +67,12 @@ def changes(count: int) -> dict[str, Any]:
                         routing.wait_for_path(two, one, "not_offered")
             except OSError:
                 broken += 1
-        return {"broken": broken}
+        return broken
+
+
+def changes(count: int, pairs: int) -> dict[str, Any]:
+    with concurrent.futures.ProcessPoolExecutor(pairs) as pool:
+        return {"broken": sum(pool.map(count_broken_streams, [count // pairs] * pairs))}
 
 
 def outside(count: int) -> dict[str, Any]:
@@ -90,4 +96,5 @@ def outside(count: int) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    print(json.dumps({"fallback": fallback, "changes": changes, "outside": outside}[sys.argv[3]](int(sys.argv[4]))))
+    MEASUREMENTS: dict[str, Any] = {"fallback": fallback, "changes": changes, "outside": outside}
+    print(json.dumps(MEASUREMENTS[sys.argv[3]](*map(int, sys.argv[4:]))))

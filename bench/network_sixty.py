@@ -1,4 +1,4 @@
-"""Measures first connections to new containers from 60 nodes, and prints JSON: network_sixty.py MUSTER MUSTER-CNI reach|join COUNT
+"""Measures first connections to new containers from many nodes, and prints JSON: network_sixty.py MUSTER MUSTER-CNI reach|join COUNT NODES
 
 `reach` starts COUNT containers, and connects to each from all nodes as soon as its ADD returns. `join` adds COUNT nodes, and measures
 the time from each daemon's start until all other nodes have reached its first container.
@@ -13,7 +13,6 @@ from typing import Any
 
 from network_containers import PORT, Container, running_cluster
 
-NODES = 60
 LIMIT = 10.0  # connection timeout in seconds
 RETRY_SECONDS = 0.1  # seconds between attempts to reach a new node
 TOTAL_RETRANS = 100  # the offset of tcpi_total_retrans in struct tcp_info
@@ -53,13 +52,13 @@ def dial(clients: list[socket.socket], address: str, limit: float) -> list[bool]
 def reach(cluster: Any, count: int) -> dict[str, Any]:
     failed = 0
     for i in range(count):
-        container = Container(cluster.nodes[i * 7 % NODES], f"c{i}")
+        container = Container(cluster.nodes[i * 7 % len(cluster.nodes)], f"c{i}")
         clients = sockets_of(cluster.nodes)
         if not container.call("ADD"):
             raise RuntimeError("a container was not attached")
         failed += dial(clients, container.address, LIMIT).count(False)
         container.end()
-    return {"connects": count * NODES, "failed": failed}
+    return {"connects": count * len(cluster.nodes), "failed": failed}
 
 
 def join(cluster: Any, count: int) -> dict[str, Any]:
@@ -82,7 +81,7 @@ def join(cluster: Any, count: int) -> dict[str, Any]:
 
 
 def main() -> None:
-    with running_cluster(NODES) as cluster:
+    with running_cluster(int(sys.argv[5])) as cluster:
         print(json.dumps({"reach": reach, "join": join}[sys.argv[3]](cluster, int(sys.argv[4]))))
 
 

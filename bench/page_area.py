@@ -16,7 +16,7 @@ import threading
 import time
 from typing import Any
 
-footprint: Any = importlib.import_module("footprint_area")
+one_daemon: Any = importlib.import_module("one_daemon")
 masters: Any = importlib.import_module("testkit.mesos_stream")
 
 Row: Any = None  # set by bench/run
@@ -127,15 +127,15 @@ def viewer_cost(bench: Any, daemon: Any) -> tuple[float, int]:
     return cost / seconds * 100, sizes[len(sizes) // 2]
 
 
-def time_to_first_vip(bench: Any) -> float | None:
+def time_to_first_vip(bench: Any, vips: int) -> float | None:
     """Returns the seconds until the page shows a VIP at 1 Mbit/s, or None if no browser is installed."""
     modules = HERE.parent / "build/page/node_modules"
     if not (modules / "playwright-core").is_dir():
-        bench.note("cannot measure page.first: playwright-core is not installed; tests/page/run installs it")
+        bench.skip(["page.first"], "playwright-core is not installed; tests/page/run installs it")
         return None
     times = []
     for _ in range(min(bench.rounds, 5)):
-        done = subprocess.run(["node", HERE / "page_first.mjs", "http://127.0.0.1:61421/", str(VIPS)],
+        done = subprocess.run(["node", HERE / "page_first.mjs", "http://127.0.0.1:61421/", str(vips)],
                               env={**os.environ, "MUSTER_PAGE_MODULES": str(modules)}, capture_output=True, text=True, check=True)
         times.append(json.loads(done.stdout))
     bench.note(f"first VIP and all VIPs, ms: {times}")
@@ -144,17 +144,18 @@ def time_to_first_vip(bench: Any) -> float | None:
 
 def run(bench: Any) -> list:
     bench.build("muster")
-    with tempfile.TemporaryDirectory(prefix="muster-page.") as directory, footprint.Namespace():
+    tasks, vips = bench.size((TASKS, VIPS), (200, 30))
+    with tempfile.TemporaryDirectory(prefix="muster-page.") as directory, one_daemon.Namespace():
         backends = start_backends()
-        master = masters.StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS)
-        daemon = footprint.Daemon(str(bench.build_dir / "muster"), directory)
+        master = masters.StreamingMaster(("127.0.0.1", 5050), tasks, vips)
+        daemon = one_daemon.Daemon(str(bench.build_dir / "muster"), directory)
         try:
-            daemon.until(footprint.READY)
-            time.sleep(10)
-            first = time_to_first_vip(bench)
+            daemon.until(one_daemon.READY)
+            time.sleep(bench.size(10, 1))
+            first = time_to_first_vip(bench, vips)
             quiet, _ = viewer_cost(bench, daemon)
             clients = subprocess.Popen([sys.executable, "-c", CLIENTS])
-            time.sleep(10)
+            time.sleep(bench.size(10, 1))
             busy, byte_count = viewer_cost(bench, daemon)
             clients.kill()
             clients.wait()

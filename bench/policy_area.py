@@ -3,7 +3,6 @@
 policy_measure.py takes the measurements, on nodes in network namespaces.
 """
 import json
-import os
 import pathlib
 import statistics
 import subprocess
@@ -11,26 +10,27 @@ import sys
 from typing import Any, Callable
 
 Row: Any = None  # set by bench/run
-CONNECTS = 100_000
+CONNECTS, RESTARTS = 100_000, 6  # the churn test runs until it has reached both
 NODES, NEW_CALLERS = 60, 30
 TURNS = 4  # paired measurements per round
+BASELINES = {"connect off": "Policy off", "cpu off": "Policy off", "add off": "Policy off", "connect on": "Two groups", "add on": "No group"}
 
 
 def measure(bench: Any, *arguments: object) -> Any:
     command = [sys.executable, "-B", str(pathlib.Path(__file__).with_name("policy_measure.py")), *map(str, arguments)]
-    done = subprocess.run(command, env={**os.environ, "MUSTER_BUILD": str(bench.build_dir)}, check=True, stdout=subprocess.PIPE, text=True)
+    done = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True)
     return json.loads(done.stdout)
 
 
 def churn(bench: Any) -> list[Any]:
-    seen = measure(bench, "churn", CONNECTS)
+    seen = measure(bench, "churn", *bench.size((CONNECTS, RESTARTS), (100, 1)))
     during = f"{seen['launches']} launches and {seen['restarts']} daemon restarts"
-    return [Row("policy.forbidden", f"forbidden connections that pass, of {seen['forbidden']} during {during}", str(seen["passed"]), "0", seen["passed"], 0),
-            Row("policy.allowed", f"allowed connections that fail, of {seen['allowed']} in that test", str(seen["failed"]), "0", seen["failed"], 0)]
+    return [Row("policy.forbidden", f"forbidden connections that pass during {during}", f"{seen['passed']} of {seen['forbidden']:,}", "0", seen["passed"], 0),
+            Row("policy.allowed", "allowed connections that fail in that test", f"{seen['failed']} of {seen['allowed']:,}", "0", seen["failed"], 0)]
 
 
 def propagation(bench: Any) -> list[Any]:
-    seconds = measure(bench, "propagation", NODES, NEW_CALLERS)
+    seconds = measure(bench, "propagation", *bench.size((NODES, NEW_CALLERS), (3, 2)))
     p99 = statistics.quantiles(seconds, n=100)[98]
     return [Row("policy.new-caller", f"TASK_RUNNING until a new caller is allowed on {NODES} nodes, p50 / p99",
                 f"{statistics.median(seconds):.3f} / {p99:.3f} s", "0.3 s", p99 / 0.3, 1)]
@@ -43,7 +43,7 @@ def cost(bench: Any) -> list[Any]:
         ratios = [one / other for one, other in zip(samples[measured], samples[baseline])]
         low, middle, high = statistics.quantiles(ratios, n=4)
         return Row(f"policy.{name}", f"{figure}; interquartile range {low:.3f} to {high:.3f}", f"{statistics.median(samples[measured]):.2f} {unit}",
-                   f"{statistics.median(samples[baseline]):.2f} {unit}", middle, target)
+                   f"{statistics.median(samples[baseline]):.2f} {unit}", middle, target, baseline=BASELINES[baseline])
 
     return [row("connect", "connect time between containers of two nodes, versus policy off", "connect on", "connect off", "µs", 1.10),
             row("cpu", "CPU per kB, versus policy off", "cpu on", "cpu off", "ns", 1.03),

@@ -1,6 +1,6 @@
 """Measures network policy with the programs in MUSTER_BUILD, and prints JSON.
 
-Usage: policy_measure.py churn CONNECTS | propagation NODES CALLERS | cost TURNS
+Usage: policy_measure.py churn CONNECTS RESTARTS | propagation NODES CALLERS | cost TURNS
 """
 import collections
 import concurrent.futures
@@ -22,7 +22,6 @@ testkit: Any = importlib.import_module("testkit")
 policy: Any = importlib.import_module("testkit.policy")
 
 ABORT = struct.pack("ii", 1, 0)  # SO_LINGER: a reset leaves no socket in TIME_WAIT
-MIN_RESTARTS = 6
 CONNECTS_PER_TURN, TURN_MS, MANY_GROUPS = 1000, 60, 1000
 
 
@@ -38,7 +37,7 @@ def connect_seconds(server: Any) -> float | None:
         return seconds
 
 
-def churn(connects: int) -> dict[str, int]:
+def churn(connects: int, restarts: int) -> dict[str, int]:
     """Two callers connect continuously. Each step also starts two callers and a server, and kills a daemon while they start."""
     counts: collections.Counter[str] = collections.Counter()
     lock, done = threading.Lock(), threading.Event()
@@ -61,7 +60,7 @@ def churn(connects: int) -> dict[str, int]:
         loops = [pool.submit(connect_continuously, web, db, True), pool.submit(connect_continuously, other, db, False)]
         try:
             for step in itertools.count():
-                if any(loop.done() for loop in loops) or min(counts["allowed"], counts["forbidden"]) >= connects and step >= MIN_RESTARTS:
+                if any(loop.done() for loop in loops) or min(counts["allowed"], counts["forbidden"]) >= connects and step >= restarts:
                     break
                 victim, node = overlay.nodes[step % 3], overlay.nodes[step // 3 % 3]
                 victim.kill()
