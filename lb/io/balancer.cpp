@@ -29,6 +29,10 @@ constexpr std::size_t kSliceChanges = 500;
 /// memory without end.
 constexpr std::size_t kMaxWaiting = 1'000'000;
 
+/// BalancerOptions::slow_read for nftables: about 250,000 slots. The kernel reports foreign changes
+/// to nftables, so a periodic comparison is not worth delaying updates for longer.
+constexpr Duration kSlowNftRead{1000};
+
 ClusterDelta slice_of(const ClusterDelta& delta, std::size_t from) {
   ClusterDelta slice;
   const std::size_t to = std::min(delta.tasks.size(), from + kSliceChanges);
@@ -168,6 +172,9 @@ Result<void> Balancer::Impl::start() {
   }
   capabilities_ = std::move(*opened);
   if (has_separate_counters()) count_on_scrape();
+  if (capabilities_.driver == "nft" || capabilities_.driver == "bpf") {
+    shared_.options.slow_read = std::min(shared_.options.slow_read, kSlowNftRead);
+  }
   host_->find_sources();
   if (auto first = host_->read_first(shared_.options.first_read)) {
     Result<KernelState>& state = *first;

@@ -91,8 +91,7 @@ void Kernel::bring_back(std::shared_ptr<Kernel> kernel, ReadResult read, std::ui
              });
 }
 
-/// The kernel lists a set in pieces, and counts from its beginning for each: the time grows with
-/// the square of what is there. A million slots take minutes.
+/// Reading a million slots takes several seconds, and longer on a busy machine.
 std::optional<Result<KernelState>> Kernel::read_first(Duration patience) {
   const auto first = std::make_shared<FirstRead>();
   asio::post(worker_,

@@ -50,6 +50,7 @@ class FakeKernel {
   std::function<void(const lb::StaleJudge&)> while_flushing = [](const lb::StaleJudge&) {};
   /// On the other thread, before it is read.
   std::function<void()> while_reading = [] {};
+  std::string driver_name = "fake";
   std::mutex mutex;  // read() and flush_udp() come from another thread
 
   std::size_t vips() {
@@ -75,8 +76,10 @@ class FakeDriver final : public lb::Driver {
   explicit FakeDriver(FakeKernel& kernel) : kernel_{kernel} {}
 
   Result<lb::Capabilities> open(const lb::DriverConfig&) override {
-    return lb::Capabilities{
-        .driver = "fake", .syn_failover = true, .syn_failover_missing = {}, .passed_over = {}};
+    return lb::Capabilities{.driver = kernel_.driver_name,
+                            .syn_failover = true,
+                            .syn_failover_missing = {},
+                            .passed_over = {}};
   }
 
   Result<lb::KernelState> read() override {

@@ -1,7 +1,7 @@
 #include "lb/io/nft/driver.hpp"
 
 #include <algorithm>
-#include <array>
+#include <atomic>
 #include <cerrno>
 #include <mutex>
 #include <sys/socket.h>
@@ -25,13 +25,12 @@
 #include "lb/io/nft/final_counts.hpp"
 #include "lb/io/nft/link.hpp"
 #include "lb/io/nft/schema.hpp"
+#include "lb/io/nft/slot_reader.hpp"
 
 namespace muster::lb {
 namespace {
 
 constexpr int kMaxReads = 6;
-
-constexpr std::array kSets{nft::Set::vips, nft::Set::slots, nft::Set::refused};
 
 /// What two dumps agreed on: as long as the ruleset's generation stays, nothing can have changed.
 struct Agreed {
@@ -43,6 +42,7 @@ struct Agreed {
 struct Dump {
   KernelState state;
   Agreed seen;  // without a generation, if there was more than one while it was read
+  bool used_lookups = false;
 };
 
 class NftDriver final : public Driver {
@@ -95,13 +95,13 @@ class NftDriver final : public Driver {
   Result<void> add_fallback_routes(const IpAddress& source, const routes::Uplink& uplink,
                                    std::vector<routes::Route>& wanted, WatchedRoutes& watched);
   Result<void> probe(bool syn_failover);
-  Result<KernelState> read_tables(netlink::Socket& socket) const;
+  Result<void> apply_after(std::span<const Command> orphan_drops, const Transaction& transaction);
+  Result<KernelState> read_tables(netlink::Socket& socket);
   Result<Dump> dump();
   Result<KernelState::Schema> read_family(netlink::Socket& socket, Family family,
                                           const nft::TableInfo& table,
-                                          nft::ElementReader& elements) const;
-  Result<void> read_sets(netlink::Socket& socket, Family family,
-                         nft::ElementReader& elements) const;
+                                          nft::ElementReader& elements);
+  Result<void> read_sets(netlink::Socket& socket, Family family, nft::ElementReader& elements);
   const std::optional<Prefix>& range(Family family) const {
     return family == Family::v4 ? config_.range_v4 : config_.range_v6;
   }
@@ -134,6 +134,8 @@ class NftDriver final : public Driver {
   Agreed agreed_;                 // the reading thread's
   bool was_read_ = false;         // its, too
   std::uint32_t generation_ = 0;  // as far as we know, the ruleset's; 0: not known
+  /// The number of slot maps that read() has read by key, and so without their orphaned slots.
+  std::atomic<std::uint64_t> lookup_reads_ = 0;
 };
 
 nft::SchemaOptions NftDriver::schema_of(Family family) const {
@@ -237,22 +239,29 @@ Result<Capabilities> NftDriver::open(const DriverConfig& config) {
 }
 
 Result<void> NftDriver::read_sets(netlink::Socket& socket, Family family,
-                                  nft::ElementReader& elements) const {
+                                  nft::ElementReader& elements) {
+  const auto reader_of = [&elements, family](const std::string& name) {
+    return [&elements, family, name](const auto& message) { elements.read(message, family, name); };
+  };
   std::vector<std::string> names{std::string{nft::kHairpinSet}};
-  for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
-    for (const nft::Set set : kSets) names.push_back(nft::set_name(set, protocol));
+  for (const Protocol protocol : kProtocols) {
+    const auto access =
+        nft::read_vips_and_slots(socket, {config_.table, family, protocol},
+                                 reader_of(nft::set_name(nft::Set::vips, protocol)),
+                                 reader_of(nft::set_name(nft::Set::slots, protocol)));
+    if (!access) return access.error();
+    if (*access == nft::SlotAccess::lookup) ++lookup_reads_;
+    names.push_back(nft::set_name(nft::Set::refused, protocol));
     names.push_back(nft::classes_name(protocol));
   }
   for (const std::string& name : names) {
-    const auto done = nft::dump_set(
-        socket, family, config_.table, name,
-        [&](const netlink::Message& message) { elements.read(message, family, name); });
+    const auto done = nft::dump_set(socket, family, config_.table, name, reader_of(name));
     if (!done) return done.error();
   }
   return {};
 }
 
-Result<KernelState> NftDriver::read_tables(netlink::Socket& socket) const {
+Result<KernelState> NftDriver::read_tables(netlink::Socket& socket) {
   nft::ElementReader elements;
   std::size_t there = 0;
   bool whole = true;
@@ -295,12 +304,14 @@ Result<Dump> NftDriver::dump() {
   const auto socket = reader();
   if (!socket) return socket.error();
   const std::uint32_t before = nft::generation(**socket);
+  const std::uint64_t earlier_lookups = lookup_reads_;
   auto state = read_tables(**socket);
   if (!state) {
     end_reading();
     return state.error();
   }
-  Dump dump{.state = std::move(*state), .seen = {}};
+  Dump dump{
+      .state = std::move(*state), .seen = {}, .used_lookups = lookup_reads_ != earlier_lookups};
   if (nft::generation(**socket) == before) dump.seen.generation = before;
   for (const auto& [vip, applied] : dump.state.vips) dump.seen.elements += 1 + applied.slots.size();
   return dump;
@@ -324,14 +335,16 @@ bool is_whole(const KernelState& state) {
 /// At the start somebody waits, and one will do: Vips and slots are in different maps, and what
 /// were left out of a large one would show. It is not believed for ever: the next comparison reads
 /// once more.
+///
+/// Lookups omit nothing, so a table that is large enough for them is read only once.
 Result<KernelState> NftDriver::read() {
   auto last = dump();
   const bool first = !std::exchange(was_read_, true);
-  if (first && last && last->seen.generation != 0 && is_whole(last->state)) {
+  if (first && last && !last->used_lookups && last->seen.generation != 0 && is_whole(last->state)) {
     agreed_ = last->seen;
     return std::move(last->state);
   }
-  for (int more = kMaxReads - 1; last && more > 0; --more) {
+  for (int more = kMaxReads - 1; last && !last->used_lookups && more > 0; --more) {
     if (last->seen.generation != 0 && last->seen == agreed_) break;
     auto again = dump();
     if (!again) return again.error();
@@ -353,11 +366,9 @@ Result<std::vector<SlotCount>> NftDriver::read_counts() {
   std::vector<SlotCount> counts;
   for (const Family family : kFamilies) {
     for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
-      const auto done =
-          nft::dump_set(**socket, family, config_.table, nft::set_name(nft::Set::slots, protocol),
-                        [&](const netlink::Message& message) {
-                          nft::read_counts(message, family, protocol, counts);
-                        });
+      const auto done = nft::read_vips_and_slots(
+          **socket, {config_.table, family, protocol}, [](const netlink::Message&) {},
+          [&](const auto& message) { nft::read_counts(message, family, protocol, counts); });
       if (done) continue;
       end_reading();
       return done.error();
@@ -369,7 +380,7 @@ Result<std::vector<SlotCount>> NftDriver::read_counts() {
 /// `other` if the table is not as write_schema() and our commands can have left it.
 Result<KernelState::Schema> NftDriver::read_family(netlink::Socket& socket, Family family,
                                                    const nft::TableInfo& table,
-                                                   nft::ElementReader& elements) const {
+                                                   nft::ElementReader& elements) {
   if (table.comment != nft::schema_comment(schema_of(family))) return KernelState::Schema::other;
   const auto read = read_sets(socket, family, elements);
   if (!read && read.error().value() == ENOENT) return KernelState::Schema::other;
@@ -405,11 +416,25 @@ void NftDriver::track_address_vips(const Transaction& transaction) {
   }
 }
 
+/// The caller cannot know the orphaned slots that lookups missed. No packet selects them, so they
+/// matter only when a new slot has the same key, and are replaced then.
 Result<void> NftDriver::apply(const Transaction& transaction) {
   MUSTER_ASSERT(nft_);
   if (!transaction.reset && transaction.commands.empty()) return {};
+  const auto done = apply_after({}, transaction);
+  if (done || done.error().value() != EEXIST) return done;
+  if (transaction.reset || lookup_reads_ == 0) return done;
+  const auto drops = nft::drop_conflicting_slots(*nft_, config_.table, transaction.commands);
+  if (!drops || drops->empty()) return done;
+  return apply_after(*drops, transaction);
+}
+
+/// Commits both in one batch. The counters of the orphaned slots are discarded.
+Result<void> NftDriver::apply_after(std::span<const Command> orphan_drops,
+                                    const Transaction& transaction) {
   netlink::Writer out;
   nft::begin_batch(out, nft_->next_sequence());
+  if (!orphan_drops.empty()) nft::write_commands(out, *nft_, config_.table, orphan_drops);
   if (transaction.reset) {
     for (const Family family : kFamilies) {
       nft::write_removal(out, *nft_, config_.table, family);

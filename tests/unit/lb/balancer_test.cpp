@@ -328,7 +328,14 @@ TEST_CASE("a comparison that takes long holds back no changes, and the next one 
   FakeKernel kernel;
   BalancerOptions options;
   options.reconcile_interval = Duration{20};
-  options.slow_read = Duration{30};
+  Duration read_time{50};
+  SUBCASE("a configured limit") {
+    options.slow_read = Duration{30};
+  }
+  SUBCASE("the lower limit for nftables") {
+    kernel.driver_name = "nft";
+    read_time = Duration{1100};
+  }
   Fixture fixture{kernel, options};
   std::promise<void> begun;
   std::promise<void> written;
@@ -336,7 +343,7 @@ TEST_CASE("a comparison that takes long holds back no changes, and the next one 
     if (!std::exchange(first, false)) return;
     begun.set_value();
     written.get_future().wait_for(kThreadTimeout);
-    std::this_thread::sleep_for(std::chrono::milliseconds{50});
+    std::this_thread::sleep_for(read_time);
   };
   const std::size_t before = kernel.reads;
   fixture.run();

@@ -1,0 +1,165 @@
+#include "lb/io/nft/slot_reader.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <numeric>
+#include <optional>
+#include <variant>
+
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+
+#include "lb/io/nft/elements.hpp"
+#include "lb/io/nft/link.hpp"
+
+namespace muster::lb::nft {
+namespace {
+
+/// The kernel queues one datagram per key before send() returns. This many fit in the default
+/// receive buffer, and larger requests are no faster.
+constexpr std::size_t kKeysPerRequest = 64;
+/// NFTA_SET_COUNT, which the headers of older kernels lack.
+constexpr std::uint16_t kSetCountAttribute = 20;
+
+struct SlotRange {
+  Endpoint vip;
+  std::uint32_t size = 0;
+  friend auto operator<=>(const SlotRange&, const SlotRange&) = default;
+};
+
+Where location_of(const SlotMap& map, Set set) {
+  return {map.table, map.family, set_name(set, map.protocol)};
+}
+
+/// Returns the number of elements in a set, or nothing if the kernel does not report it.
+std::optional<std::uint32_t> count_elements(netlink::Socket& socket, const Where& where) {
+  netlink::Writer out;
+  begin(out, NFT_MSG_GETSET, NLM_F_ACK, socket.next_sequence(), nf_family(where.family));
+  out.text(NFTA_SET_TABLE, where.table);
+  out.text(NFTA_SET_NAME, where.set);
+  out.end();
+  std::optional<std::uint32_t> count;
+  const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
+    count = netlink::find(message.attributes(sizeof(nfgenmsg)), kSetCountAttribute).u32_be();
+  });
+  return done ? count : std::nullopt;
+}
+
+/// Requests the elements with these keys. The kernel responds in order, and stops with ENOENT at
+/// the first key that does not exist.
+Result<void> request_elements(netlink::Socket& socket, const Where& where,
+                              std::span<const Fields> keys, const ElementHandler& on_element) {
+  netlink::Writer out;
+  begin(out, NFT_MSG_GETSETELEM, NLM_F_ACK, socket.next_sequence(), nf_family(where.family));
+  out.text(NFTA_SET_ELEM_LIST_TABLE, where.table);
+  out.text(NFTA_SET_ELEM_LIST_SET, where.set);
+  out.nest(NFTA_SET_ELEM_LIST_ELEMENTS, [&] {
+    for (const Fields& key : keys) {
+      out.nest(NFTA_LIST_ELEM, [&] {
+        out.nest(NFTA_SET_ELEM_KEY, [&] { out.attribute(NFTA_DATA_VALUE, key.bytes()); });
+      });
+    }
+  });
+  out.end();
+  return socket.request(out.bytes(), on_element);
+}
+
+/// Calls `on_element` for each of the keys that exists.
+Result<void> look_up_keys(netlink::Socket& socket, const Where& where, std::span<const Fields> keys,
+                          const ElementHandler& on_element) {
+  std::size_t limit = kKeysPerRequest;
+  while (!keys.empty()) {
+    const auto requested = keys.first(std::min(limit, keys.size()));
+    std::size_t found = 0;
+    const auto done = request_elements(socket, where, requested, [&](const auto& message) {
+      ++found;
+      on_element(message);
+    });
+    if (!done && done.error().value() != ENOENT) return done;
+    keys = keys.subspan(done ? requested.size() : std::min(found + 1, requested.size()));
+    // If the map was flushed, each request would fail at its first key and waste the others.
+    limit = done ? std::min(limit * 2, kKeysPerRequest) : 1;
+  }
+  return {};
+}
+
+Result<void> look_up_slots(netlink::Socket& socket, const Where& where,
+                           std::span<const SlotRange> ranges, const ElementHandler& on_slots) {
+  std::vector<Fields> keys;
+  for (const SlotRange& range : ranges) {
+    for (std::uint32_t index = 0; index < range.size; ++index) {
+      keys.push_back(Fields{}.endpoint(range.vip).host(index));
+      if (keys.size() < kKeysPerRequest) continue;
+      if (const auto done = look_up_keys(socket, where, keys, on_slots); !done) return done;
+      keys.clear();
+    }
+  }
+  return look_up_keys(socket, where, keys, on_slots);
+}
+
+/// Dumps the map `vips_*`, and appends the range of slots that each valid element selects from.
+Result<void> dump_ranges(netlink::Socket& socket, const Where& where, const ElementHandler& on_vips,
+                         std::vector<SlotRange>& ranges) {
+  return dump_set(socket, where.family, where.table, where.set, [&](const auto& message) {
+    on_vips(message);
+    each_element(message, [&](netlink::Bytes element) {
+      netlink::Bytes key = data_of(element, NFTA_SET_ELEM_KEY);
+      netlink::Bytes value = data_of(element, NFTA_SET_ELEM_DATA);
+      const auto vip = read_endpoint(key, where.family);
+      const auto id = read_host(value);
+      const auto selector = id ? selector_of(*id) : std::nullopt;
+      if (vip && selector) ranges.push_back({*vip, selector->size});
+    });
+  });
+}
+
+void sort_and_deduplicate(std::vector<SlotRange>& ranges) {
+  std::sort(ranges.begin(), ranges.end());
+  ranges.erase(std::unique(ranges.begin(), ranges.end()), ranges.end());
+}
+
+}  // namespace
+
+Result<SlotAccess> read_vips_and_slots(netlink::Socket& socket, const SlotMap& map,
+                                       const ElementHandler& on_vips,
+                                       const ElementHandler& on_slots) {
+  const Where vips = location_of(map, Set::vips);
+  const Where slots = location_of(map, Set::slots);
+  std::vector<SlotRange> ranges;
+  if (const auto done = dump_ranges(socket, vips, on_vips, ranges); !done) return done.error();
+  const std::size_t slot_count =
+      std::accumulate(ranges.begin(), ranges.end(), std::size_t{0},
+                      [](std::size_t sum, const SlotRange& range) { return sum + range.size; });
+  if (slot_count <= kMaxDumpedSlots) {
+    const auto done = dump_set(socket, map.family, map.table, slots.set, on_slots);
+    if (!done) return done.error();
+    return SlotAccess::dump;
+  }
+  sort_and_deduplicate(ranges);
+  // A dump can omit elements while the kernel resizes the hash table. A lookup cannot.
+  if (count_elements(socket, vips) != ranges.size()) {
+    if (const auto done = dump_ranges(socket, vips, on_vips, ranges); !done) return done.error();
+    sort_and_deduplicate(ranges);
+  }
+  if (const auto done = look_up_slots(socket, slots, ranges, on_slots); !done) return done.error();
+  return SlotAccess::lookup;
+}
+
+Result<std::vector<Command>> drop_conflicting_slots(netlink::Socket& socket, std::string_view table,
+                                                    std::span<const Command> commands) {
+  std::vector<Command> drops;
+  for (const Command& command : commands) {
+    const auto* put = std::get_if<PutSlot>(&command);
+    if (put == nullptr) continue;
+    const SlotMap map{table, put->vip.endpoint.address.family(), put->vip.protocol};
+    const Fields key = Fields{}.endpoint(put->vip.endpoint).host(put->index);
+    const auto done =
+        look_up_keys(socket, location_of(map, Set::slots), {&key, 1}, [&](const netlink::Message&) {
+          drops.emplace_back(DropSlot{put->vip, put->index});
+        });
+    if (!done) return done.error();
+  }
+  return drops;
+}
+
+}  // namespace muster::lb::nft

@@ -1,0 +1,49 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "base/endpoint.hpp"
+#include "base/io/netlink.hpp"
+#include "base/result.hpp"
+#include "lb/core/plan.hpp"
+
+/// Reads slot maps in linear time. The kernel restarts its walk over a set for every 32 KiB of a
+/// dump, so a dump takes quadratic time: 0.01 s for 10,000 slots, and 10 s for 300,000. A lookup by
+/// key takes about 3 microseconds at any size, and the map `vips_*` determines the keys.
+namespace muster::lb::nft {
+
+/// Up to this many slots in one map, a dump is faster than lookups.
+inline constexpr std::size_t kMaxDumpedSlots = 30'000;
+
+enum class SlotAccess : std::uint8_t {
+  dump,
+  /// Finds only the slots that packets can select. It misses orphaned slots, such as those that a
+  /// daemon was about to prune when it was killed.
+  lookup,
+};
+
+/// Receives a message with elements of one map, in the format of a dump.
+using ElementHandler = std::function<void(const netlink::Message&)>;
+
+struct SlotMap {
+  std::string_view table;
+  Family family;
+  Protocol protocol;
+};
+
+/// Reads the map `vips_*` and then the matching map `slots_*`, and returns the method that it used
+/// for the slots. A handler may receive an element twice, and must not use the socket.
+Result<SlotAccess> read_vips_and_slots(netlink::Socket& socket, const SlotMap& map,
+                                       const ElementHandler& on_vips,
+                                       const ElementHandler& on_slots);
+
+/// Returns a DropSlot for each PutSlot in `commands` whose slot already exists in the kernel.
+Result<std::vector<Command>> drop_conflicting_slots(netlink::Socket& socket, std::string_view table,
+                                                    std::span<const Command> commands);
+
+}  // namespace muster::lb::nft
