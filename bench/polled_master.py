@@ -1,7 +1,9 @@
 """A Mesos master for benchmarks that serves only /state: `python3 bench/polled_master.py PORT TASKS VIPS`.
 
 It builds one response before it opens the port. It runs as a separate process, so that its CPU time is not measured.
+Each SIGUSR1 adds an app with the next VIP of NEW_VIPS. The master prints a line whenever a response is ready.
 """
+import itertools
 import json
 import pathlib
 import signal
@@ -12,6 +14,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests"))
 from testkit import mesos  # noqa: E402
 
 AGENTS = 100
+NEW_VIPS = [("11.183.147.118", 80), ("11.83.184.143", 80)]  # /new0:80 and /new1:80; the address is a hash of the name
+NEW_BACKEND = (f"10.77.0.{AGENTS}", 30999)  # on the last agent
 
 
 def address(agent: int) -> str:
@@ -36,12 +40,22 @@ def state(tasks: int, vips: int, port: int) -> bytes:
     return text.replace('"tasks": []', f'"tasks": [{all_tasks}]', 1).encode()
 
 
+def with_new_app(body: bytes, number: int) -> bytes:
+    """Appends an app whose only task serves NEW_VIPS[number] at NEW_BACKEND. It sorts after all other apps."""
+    new = mesos.task(f"new{number}.0", [mesos.port(NEW_BACKEND[1], f"/new{number}:80")], NEW_BACKEND[0], agent=AGENTS - 1)
+    end = b'], "unreachable_tasks"'
+    return body.replace(end, b", " + json.dumps(new).encode() + end, 1)
+
+
 def main() -> None:
     port, tasks, vips = map(int, sys.argv[1:])
     body = state(tasks, vips, port)
-    with mesos.StubMaster(body, ("127.0.0.1", port)):
-        print(f"{len(body)} bytes", flush=True)
-        signal.pause()
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+    with mesos.StubMaster(lambda: body, ("127.0.0.1", port)):
+        for number in itertools.count():
+            print(f"{len(body)} bytes", flush=True)
+            signal.sigwait([signal.SIGUSR1])
+            body = with_new_app(body, number)
 
 
 if __name__ == "__main__":

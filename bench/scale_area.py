@@ -4,7 +4,7 @@ The two builds alternate, with 10 backends per VIP and a polled master. Each col
 kernel state would change the work to be done.
 
 Without --previous, only the growth from 10,000 to 100,000 tasks is measured. `--only million` measures the growth from 100,000 to
-1,000,000, which takes a minute per round and 6 GB of memory.
+1,000,000, which takes a minute per round and 6 GB of memory. `--only scale.restart` measures only restarts (scale_restart.py).
 """
 import collections
 import contextlib
@@ -21,7 +21,9 @@ import time
 from typing import Any
 
 import scale_limits
+import scale_restart
 from one_daemon import READY, Daemon, Namespace
+from scale_restart import SHORT_DIVISOR
 
 Row: Any = None  # set by bench/run
 SMALL, LARGE, MILLION = 10_000, 100_000, 1_000_000
@@ -33,7 +35,8 @@ DESCRIPTIONS = {"cpu": "startup CPU", "time": "time to readiness", "memory": "st
          "disk": "first DNS response from saved state"}
 MAX_GROWTH = 11  # the highest cost ratio for ten times the tasks
 MILLION_ROWS = [f"scale.{metric}.million" for metric in TARGETS]
-ROWS = [f"scale.{metric}.{growth}" for metric in TARGETS for growth in (SMALL, LARGE, "growth")] + MILLION_ROWS + scale_limits.ROWS
+ROWS = [f"scale.{metric}.{growth}" for metric in TARGETS for growth in (SMALL, LARGE, "growth")] + MILLION_ROWS
+ROWS += scale_limits.ROWS + scale_restart.ROWS
 
 
 @dataclasses.dataclass
@@ -107,12 +110,12 @@ def ratio(costs: list[Cost], peers: list[Cost], metric: str) -> float:
 
 def growth_row(metric: str, name: str, small: list[Cost], large: list[Cost]) -> Any:
     return Row(f"scale.{metric}.{name}", f"{DESCRIPTIONS[metric]}, ten times the tasks", format_median(large, metric), format_median(small, metric),
-               ratio(large, small, metric), MAX_GROWTH)
+               ratio(large, small, metric), MAX_GROWTH, baseline="a tenth of the tasks")
 
 
 def rows_of(metric: str, own: dict[int, list[Cost]], previous: dict[int, list[Cost]]) -> list[Any]:
     rows = [Row(f"scale.{metric}.{tasks}", f"{DESCRIPTIONS[metric]}, {tasks:,} tasks", format_median(own[tasks], metric),
-                f"{format_median(previous[tasks], metric)} previous release", ratio(own[tasks], previous[tasks], metric), target)
+                format_median(previous[tasks], metric), ratio(own[tasks], previous[tasks], metric), target, baseline="previous release")
             for tasks, target in zip((SMALL, LARGE), TARGETS[metric]) if previous[tasks]]
     if own[SMALL] and own[LARGE]:
         rows.append(growth_row(metric, "growth", own[SMALL], own[LARGE]))
@@ -121,12 +124,8 @@ def rows_of(metric: str, own: dict[int, list[Cost]], previous: dict[int, list[Co
     return rows
 
 
-def run(bench: Any) -> list[Any]:
+def measure_first_starts(bench: Any) -> list[Any]:
     """--only scale.memory.100000 and the like measure only at that size."""
-    bench.build("muster")
-    if bench.only.startswith("scale.limit"):
-        return scale_limits.run(bench, Row)
-    bench.skip(scale_limits.ROWS, "slow; run with --only scale.limit")
     million = bench.only.endswith("million")
     if million:
         sizes = [LARGE, MILLION]
@@ -137,11 +136,20 @@ def run(bench: Any) -> list[Any]:
     previous: dict[int, list[Cost]] = collections.defaultdict(list)
     for round_ in range(bench.rounds):
         for tasks in sizes:  # interleaved, because some machines slow down for minutes
-            own[tasks].append(cost(str(bench.build_dir / "muster"), tasks))
+            own[tasks].append(cost(str(bench.build_dir / "muster"), bench.size(tasks, tasks // SHORT_DIVISOR)))
             if bench.previous and not million:
-                previous[tasks].append(cost(bench.previous, tasks))
+                previous[tasks].append(cost(bench.previous, bench.size(tasks, tasks // SHORT_DIVISOR)))
             bench.note(f"{tasks:,} tasks, round {round_ + 1}: {own[tasks][-1]}, previous release {previous[tasks][-1:]}")
     rows = [row for metric in TARGETS for row in rows_of(metric, own, previous)]
     if not bench.previous and not million:
         bench.skip([f"scale.{metric}.{size}" for metric in TARGETS for size in sizes], "requires --previous")
     return [row for row in rows if bench.only in row.id]
+
+
+def run(bench: Any) -> list[Any]:
+    bench.build("muster")
+    if bench.only.startswith("scale.limit"):
+        return scale_limits.run(bench, Row)
+    bench.skip(scale_limits.ROWS, "slow; run with --only scale.limit")
+    rows = [] if bench.only.startswith("scale.restart") else measure_first_starts(bench)
+    return rows + scale_restart.run(bench, Row)

@@ -73,12 +73,12 @@ def run(bench: Any, row: Any) -> list[Any]:
         daemon.end(signal.SIGKILL)
         subprocess.run([program, "cleanup"], check=True, stdout=subprocess.DEVNULL)  # so that the next daemon also starts with an empty kernel
         rows.append(row(ROWS[1], "peak memory while rejecting a state over 1 GiB, versus 1,000,000 tasks", f"{oversized_peak:.0f} MB",
-                        f"{at_limit:.0f} MB", oversized_peak / at_limit, TARGET))
+                        f"{at_limit:.0f} MB", oversized_peak / at_limit, TARGET, baseline="1,000,000 tasks"))
         with master(EXCESS_TASKS), tempfile.TemporaryDirectory(prefix="muster-limits.") as second_directory:
             daemon = Daemon(program, second_directory, mesos='mode = "poll"\npoll_interval = "1h"')
             daemon.until(READY, TIMEOUT)
             tasks = peak(daemon)
             daemon.end(signal.SIGKILL)
         rows.append(row(ROWS[0], f"peak startup memory with {EXCESS_TASKS:,} tasks, versus 1,000,000", f"{tasks:.0f} MB",
-                        f"{at_limit:.0f} MB", tasks / at_limit, TARGET))
+                        f"{at_limit:.0f} MB", tasks / at_limit, TARGET, baseline="1,000,000 tasks"))
     return rows
