@@ -7,7 +7,8 @@ import re
 import subprocess
 import time
 
-PARTS = ["hour", "big", "change", "death", "third", "idle", "restart", "stalls"]  # the slowest first
+# The parts run in parallel, the slowest first.
+PARTS = ["hour-200-30", "hour-200-10", "big", "change", "death", "third", "idle", "restart", "stalls"]
 LINE = re.compile(r"^(\S+)\s{2,}(\S.*?)\s{2,}(-?[0-9.]+) (\S*)\s+([0-9.]+)\s+(passed|FAILED)$")
 HOUR_SECONDS = 3600
 SIZES = (300, 1000)
@@ -37,11 +38,13 @@ def row_id(name, figure):
 def simulate(bench, part):
     nodes = bench.size(10000 if available() >= BIG_OCTETS else 5000, 300)
     only = bench.only.removeprefix("gossip.")
-    if bench.short and not only:
+    if part.startswith("hour"):
+        only = part
+    elif bench.short and not only:
         only = f"-{SIZES[0]}-"
     begun = time.time()
     out = subprocess.run([bench.build_dir / "tests" / "gossip_sim_bench", "--runs", str(bench.rounds), "--nodes", str(nodes),
-                          "--seconds", str(bench.size(HOUR_SECONDS, 5)), "--only", only, part],
+                          "--seconds", str(bench.size(HOUR_SECONDS, 5)), "--only", only, part.partition("-")[0]],
                          check=True, capture_output=True, text=True).stdout
     bench.note(f"{part}: {time.time() - begun:.0f} s")
     rows = []

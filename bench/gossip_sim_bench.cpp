@@ -198,6 +198,7 @@ void restart(const Settings& settings, std::size_t nodes) {
 
 void hour(const Settings& settings, std::size_t nodes) {
   for (const std::uint32_t loss : {30U, 10U}) {
+    if (name("hour", nodes, loss).find(settings.only) == std::string::npos) continue;
     Cluster cluster{nodes, settings.seed + loss, lossy(loss)};
     cluster.start_warm();
     cluster.run_for(3s);
