@@ -99,6 +99,9 @@ class Succession final : public Driver {
   Result<std::size_t> flush_udp(const StaleJudge& judge) override {
     return driver_->flush_udp(judge);
   }
+  Result<std::size_t> flush_untranslated_tcp(const std::vector<Vip>& vips) override {
+    return driver_->flush_untranslated_tcp(vips);
+  }
   Result<std::size_t> forget_clients(const StaleJudge& judge) override {
     return driver_->forget_clients(judge);
   }

@@ -8,6 +8,8 @@
 
 #include <boost/asio/post.hpp>
 
+#include "base/io/netlink.hpp"
+
 namespace muster::lb {
 namespace {
 
@@ -119,6 +121,8 @@ std::optional<Result<KernelState>> Kernel::read_first(Duration patience) {
 }
 
 void Kernel::begin(KernelState state) {
+  // A newly registered namespace has no rules yet either, but is not worth a conntrack dump.
+  rules_were_missing_ = traits_.name.empty() && state.schema != KernelState::Schema::current;
   programmer_.adopt(std::move(state));
   last_reconcile_ = last_try_ = Clock::now();
 }
@@ -143,6 +147,23 @@ void Kernel::settle() {
   if (!routes_published_ || driver_->routes_outdated()) publish_routes();
   on_settled();
   flush();
+  if (std::exchange(rules_were_missing_, false)) flush_untranslated_tcp();
+}
+
+void Kernel::flush_untranslated_tcp() {
+  asio::post(worker_, [&driver = *driver_, weak = weak_from_this(), control = shared_.control,
+                       vips = shared_.table.vips()] {
+    const auto deleted = driver.flush_untranslated_tcp(vips);
+    if (deleted) return;
+    asio::post(control, [weak, cause = deleted.error()] {
+      const auto self = weak.lock();
+      if (!self || self->retired()) return;
+      if (netlink::is_passing(cause)) self->rules_were_missing_ = true;  // retry after an update
+      self->error("conntrack");
+      self->shared_.log.warn(
+          self->line("cannot flush untranslated connections: " + cause.message()));
+    });
+  });
 }
 
 void Kernel::failed() {
@@ -319,8 +340,10 @@ void Kernel::finish_read(ReadResult result, std::uint64_t epoch, bool exclusive)
   if (first) on_known_late();
   const std::size_t repairs = first ? 0 : different;
   shared_.metrics.repairs.Increment(static_cast<double>(repairs));
-  if (repairs > 0)
+  if (repairs > 0) {
     shared_.log.warn(line("the kernel state differs from the expected state; repairing it"));
+    rules_were_missing_ = true;
+  }
   compared();
 }
 

@@ -143,6 +143,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   std::string why_refused(const ErrorCode& error) const;
   std::string why_unreachable() const;
   void flush();
+  void flush_untranslated_tcp();
   void flushed(const Flushed& result, const Programmer::Stale& stale);
   static ReadResult read(Driver& driver);
   static void bring_back(std::shared_ptr<Kernel> kernel, ReadResult read, std::uint64_t epoch,
@@ -180,6 +181,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   Duration foreign_pause_{0};
   TimePoint last_foreign_{};  // when the latest foreign change was, or will be, answered
   bool flushing_ = false;
+  bool rules_were_missing_ = false;     // so connections to VIPs may have begun without translation
   std::optional<TimePoint> flush_due_;  // again
 };
 

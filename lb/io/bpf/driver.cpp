@@ -164,6 +164,10 @@ class BpfDriver final : public Driver {
     return *flows + *sockets;
   }
 
+  Result<std::size_t> flush_untranslated_tcp(const std::vector<Vip>& vips) override {
+    return nft_->flush_untranslated_tcp(vips);
+  }
+
   Result<std::size_t> forget_clients(const StaleJudge& judge) override {
     return nft_->forget_clients(judge);
   }

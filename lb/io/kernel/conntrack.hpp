@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <vector>
 
 #include "base/io/conntrack.hpp"
 #include "base/io/netlink.hpp"
@@ -15,10 +16,15 @@ using conntrack::FlowEnd;
 
 /// Forgets each udp flow to a Vip that `judge` knows that goes to none of the backends kept for it,
 /// or was never balanced: a client that holds on to its socket would otherwise send there for ever.
-/// tcp needs no such thing. Reads the whole conntrack table of the caller's namespace once,
+/// Reads the whole conntrack table of the caller's namespace once,
 /// filtered by the kernel (5.8) to udp; returns how many flows went.
 Result<std::size_t> flush_stale_udp(const StaleJudge& judge);
 /// The same in the namespace of `socket`.
 Result<std::size_t> flush_stale_udp(netlink::Socket& socket, const StaleJudge& judge);
+
+/// Deletes the entries of unanswered, untranslated TCP connections to `vips`, and returns their
+/// number. The kernel applies NAT only to the packet that creates an entry, so such a connection's
+/// retransmitted SYNs would never be balanced, nor would a later connection from the same port.
+Result<std::size_t> flush_untranslated_tcp(netlink::Socket& socket, const std::vector<Vip>& vips);
 
 }  // namespace muster::lb

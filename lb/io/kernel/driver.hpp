@@ -282,6 +282,12 @@ class Driver {
 
   /// The kernel's own words about the last error, if it had any.
   virtual std::string detail() const = 0;
+
+  /// Deletes the conntrack entries of TCP connections to `vips` that began while the rules were
+  /// missing, and returns their number. Runs on the thread of read().
+  virtual Result<std::size_t> flush_untranslated_tcp(const std::vector<Vip>& /*vips*/) {
+    return std::size_t{0};
+  }
 };
 
 }  // namespace muster::lb

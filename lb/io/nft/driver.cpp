@@ -72,6 +72,9 @@ class NftDriver final : public Driver {
   Result<std::size_t> flush_udp(const StaleJudge& judge) override {
     return source_ ? flush_stale_udp(*worker_nft_, judge) : flush_stale_udp(judge);
   }
+  Result<std::size_t> flush_untranslated_tcp(const std::vector<Vip>& vips) override {
+    return lb::flush_untranslated_tcp(*worker_nft_, vips);
+  }
   Result<std::size_t> forget_clients(const StaleJudge& judge) override {
     return nft::forget_clients(*worker_nft_, config_.table, judge);
   }
