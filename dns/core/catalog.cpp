@@ -15,7 +15,7 @@ namespace {
 
 // So many changes are worked in at once, and with more names more: each time costs about as much as
 // there are names.
-constexpr std::size_t kMergeAt = std::size_t{1} << 18;
+constexpr std::size_t kMergeAt = std::size_t{1} << 17;
 
 // As VIPs have it.
 bool takes_connections(const Task& task) {

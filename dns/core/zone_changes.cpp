@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <span>
+#include <utility>
 
 #include "base/assert.hpp"
 #include "dns/core/name.hpp"
@@ -102,9 +103,10 @@ std::uint32_t ZoneChanges::Part::put_name(std::string_view name, std::uint64_t k
 }
 
 void ZoneChanges::trim() {
-  constexpr std::size_t kTypicalCapacity = 256;  // changes per part
+  constexpr std::size_t kTypicalBytes = std::size_t{32} * 1024;  // a few hundred changes per part
   for (Part& part : parts_) {
-    if (part.all_.capacity() > kTypicalCapacity) part = {};
+    // Assigning an empty string would keep the buffer, so the part is moved out.
+    if (part.allocated_bytes() > kTypicalBytes) std::exchange(part, {});
   }
 }
 

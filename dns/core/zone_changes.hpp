@@ -47,6 +47,9 @@ class ZoneChanges {
     std::string_view payload(const ZoneChange& change) const noexcept {
       return std::string_view{text_}.substr(change.payload_at, change.payload_size);
     }
+    std::size_t allocated_bytes() const noexcept {
+      return all_.capacity() * sizeof(ZoneChange) + text_.capacity();
+    }
     std::vector<ZoneChange>& all() noexcept { return all_; }
     const std::vector<ZoneChange>& all() const noexcept { return all_; }
 

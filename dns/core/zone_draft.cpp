@@ -210,7 +210,7 @@ void ZoneDraft::put(std::size_t index, ShardBlock shard) {
 
 // Splits each shard into several consecutive shards.
 void ZoneDraft::grow(unsigned bits) {
-  const ZoneSnapshot before = next_;
+  ZoneSnapshot before = next_;
   const std::size_t factor = std::size_t{1} << (bits - before.bits_);
   next_.bits_ = bits;
   next_.pages_.clear();
@@ -230,6 +230,8 @@ void ZoneDraft::grow(unsigned bits) {
       writer_.copy(from, first, at);
       put(to, writer_.finish());
     }
+    // Free each page once it is copied, so that the names do not exist twice.
+    if ((i + 1) % ZoneSnapshot::kPage == 0) before.pages_[i / ZoneSnapshot::kPage].reset();
   }
 }
 

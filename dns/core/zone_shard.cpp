@@ -6,6 +6,18 @@
 #include "base/assert.hpp"
 
 namespace muster::dns {
+namespace {
+
+// The allocator packs blocks of 2.5 to 4 KB into slabs of several pages. A growing zone passes
+// through these sizes, and the few shards that stay small would keep all the slabs in memory. A
+// block of about one page has a slab of its own.
+std::size_t allocated_words(std::size_t words) {
+  constexpr std::size_t kSmallestRounded = 2'560 / sizeof(std::uint64_t);
+  constexpr std::size_t kOnePage = 4'000 / sizeof(std::uint64_t);  // leaves room for the use count
+  return words < kSmallestRounded ? words : std::max(words, kOnePage);
+}
+
+}  // namespace
 
 void ShardWriter::begin() {
   keys_.clear();
@@ -32,7 +44,7 @@ ShardBlock ShardWriter::finish() {
   MUSTER_ASSERT(nodes_.size() <= UINT32_MAX);
   offsets_.push_back(static_cast<std::uint32_t>(nodes_.size()));
   const std::size_t words = ShardView::words_for(keys_.size(), nodes_.size());
-  auto block = std::make_shared_for_overwrite<std::uint64_t[]>(words);
+  auto block = std::make_shared_for_overwrite<std::uint64_t[]>(allocated_words(words));
   std::uint64_t* const at = block.get();
   at[words - 1] = 0;  // zero the padding, so that equal shards have equal bytes
   at[0] = keys_.size();

@@ -230,7 +230,11 @@ std::size_t ZoneBuilder::step() {
   std::size_t done = job_size_ - left_;
   while (done < job_size_ && Clock::now() < end) {
     catalog_.stage(job_, done, kChangesPerLook);
-    done = std::min(job_size_, done + kChangesPerLook);
+    const std::size_t next = std::min(job_size_, done + kChangesPerLook);
+    // A job can hold most of a first state, so free its tasks, which come first, as they are
+    // staged.
+    for (std::size_t i = done; i < std::min(next, job_.tasks.size()); ++i) job_.tasks[i] = {};
+    done = next;
   }
   const bool whole = done == job_size_;
   const bool completes = whole && job_.complete;

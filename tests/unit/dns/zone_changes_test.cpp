@@ -29,6 +29,15 @@ TEST_CASE("dns/zone_changes: name_hash is the same for padded and unpadded names
   }
 }
 
+TEST_CASE("dns/zone_changes: trim frees the memory of a large batch") {
+  const std::string name{"\3one\0", 5};
+  ZoneChanges changes;
+  for (int i = 0; i < 10'000; ++i) changes.add({name, type::kA, "1111"}, {.key = 1, .count = 1});
+  changes.clear();
+  changes.trim();
+  CHECK(changes.parts().front().allocated_bytes() == ZoneChanges::Part{}.allocated_bytes());
+}
+
 TEST_CASE("dns/zone_changes: changes share an owner's text only if the names are equal") {
   const std::string one{"\3one\0", 5};
   const std::string two{"\3two\0", 5};
