@@ -82,6 +82,7 @@ bool change(const Command& command, Applied& applied) {
                         },
                         [&](const PutSelector& c) {
                           if (applied.selector || !is_size_class(c.selector.size)) return false;
+                          applied.slots.shrink_to_fit();  // a new VIP's slots precede its selector
                           applied.selector = c.selector;
                           return true;
                         },

@@ -176,16 +176,16 @@ Distance VipTable::distance_of(const Offer& offer) const {
 /// What most of its tasks say; of equally many the lesser, so that all nodes agree.
 VipPolicy VipTable::policy_of(Offered offers) {
   const auto says_else = [&offers](const Offer& offer) {
-    return offer.policy != offers.front().policy;
+    return offer.place->first.policy != offers.front().place->first.policy;
   };
   if (offers.empty()) return {};
-  if (std::ranges::none_of(offers, says_else)) return offers.front().policy;
+  if (std::ranges::none_of(offers, says_else)) return offers.front().place->first.policy;
   std::map<VipPolicy, std::size_t> votes;
   for (auto offer = offers.begin(); offer != offers.end(); ++offer) {
     const auto next = std::next(offer);  // a task has one vote, however many its endpoints are
     const bool last = next == offers.end() || next->task != offer->task ||
                       next->place->first.framework != offer->place->first.framework;
-    if (last) ++votes[offer->policy];
+    if (last) ++votes[offer->place->first.policy];
   }
   const auto most = std::max_element(
       votes.begin(), votes.end(), [](const auto& a, const auto& b) { return a.second < b.second; });
@@ -300,6 +300,16 @@ void VipTable::report_unusable_address(const Offer& offer) {
                                       : "the address is not a unicast address")});
 }
 
+VipTable::Places::value_type* VipTable::place_of(const Task& task, const VipPolicy& policy) {
+  auto place = places_.find(PlaceQuery{&task, policy});
+  if (place == places_.end()) {
+    Place added{task.framework_id, task.agent_id, task.agent_addresses, task.agent_zone, policy};
+    place = places_.try_emplace(std::move(added)).first;
+    place->second.local = is_here(task.agent_addresses);
+  }
+  return &*place;
+}
+
 std::vector<std::pair<VipLabel, VipTable::Offer>> VipTable::offers_of(const Task& task) {
   std::vector<std::pair<VipLabel, Offer>> found;
   Places::value_type* place = nullptr;
@@ -307,20 +317,9 @@ std::vector<std::pair<VipLabel, VipTable::Offer>> VipTable::offers_of(const Task
   for (const TaskPort& port : task.ports) {
     for (VipLabel label : port.vips) {
       const VipPolicy policy = std::exchange(label.policy, {});
-      if (place == nullptr) {
-        auto at = places_.find(task);
-        if (at == places_.end()) {
-          at = places_
-                   .try_emplace(Place{task.framework_id, task.agent_id, task.agent_addresses,
-                                      task.agent_zone})
-                   .first;
-          at->second.local = is_here(task.agent_addresses);
-        }
-        place = &*at;
-      }
+      if (place == nullptr || place->first.policy != policy) place = place_of(task, policy);
       const Offer without_endpoint{.task = task.id,
                                    .place = place,
-                                   .policy = policy,
                                    .at = {},
                                    .inside = {},
                                    .weight = weight.value_or(0),
@@ -369,7 +368,7 @@ void VipTable::replace(Offers& offers, const TaskKey& key, std::vector<Offer> re
   for (auto each = first; each != last; ++each) released.push_back(each->place);
   const auto at = offers.erase(first, last) - offers.begin();
   const std::size_t size = offers.size() + replacements.size();
-  if (size > offers.capacity()) offers.reserve(size + size / 8);  // most lists stay small
+  if (size > offers.capacity()) offers.reserve(size + size / 16);  // most lists stay small
   offers.insert(offers.begin() + at, std::make_move_iterator(replacements.begin()),
                 std::make_move_iterator(replacements.end()));
   for (Places::value_type* const place : released) leave(place);
@@ -414,9 +413,8 @@ void VipTable::apply_task(const Change<Task>& change, std::set<Vip>& touched) {
     if (declared_last_ == &*declared) declared_last_ = nullptr;
     declared_.erase(declared);
   };
-  // Hold a reference, so that withdrawing old offers does not erase the place.
-  Places::value_type* const place = after.empty() ? nullptr : after.front().second.place;
-  if (place != nullptr) ++place->second.offers;
+  // Hold references, so that withdrawing old offers does not erase the places.
+  for (const auto& [label, offer] : after) ++offer.place->second.offers;
   const std::span<const TaskPort> before =
       change.before ? std::span<const TaskPort>{change.before->ports} : std::span<const TaskPort>{};
   for (const TaskPort& port : before) {
@@ -447,7 +445,7 @@ void VipTable::apply_task(const Change<Task>& change, std::set<Vip>& touched) {
       touch(label);
     }
   }
-  if (place != nullptr) leave(place);
+  for (const auto& [label, offer] : after) leave(offer.place);
 }
 
 // ---- addresses: the VIPs of a label, and the owner of a contested address ----------------------

@@ -139,25 +139,32 @@ class VipTable {
   std::vector<Problem> take_problems();
 
  private:
-  /// Where tasks run: once for all that a framework has on an agent.
+  /// Where tasks run: once for all that a framework has on an agent, and for each VIP policy.
   struct Place {
     FrameworkId framework;
     AgentId agent;
     std::vector<IpAddress> addresses;
     std::string zone;
+    VipPolicy policy;
   };
   struct AtPlace {
     std::size_t offers = 0;  // never none
     bool local = false;      // it is this node
   };
-  /// Also of a task that runs there: most come where others are.
+  /// Finds a Place without building one.
+  struct PlaceQuery {
+    const Task* task;
+    VipPolicy policy;
+  };
   struct IsBefore {
     using is_transparent = void;
     static auto parts(const Place& place) {
-      return std::tie(place.framework, place.agent, place.addresses, place.zone);
+      return std::tie(place.framework, place.agent, place.addresses, place.zone, place.policy);
     }
-    static auto parts(const Task& task) {
-      return std::tie(task.framework_id, task.agent_id, task.agent_addresses, task.agent_zone);
+    static auto parts(const PlaceQuery& query) {
+      const Task& task = *query.task;
+      return std::tie(task.framework_id, task.agent_id, task.agent_addresses, task.agent_zone,
+                      query.policy);
     }
     bool operator()(const auto& a, const auto& b) const { return parts(a) < parts(b); }
   };
@@ -169,7 +176,6 @@ class VipTable {
   struct Offer {
     TaskId task;
     Places::value_type* place;
-    VipPolicy policy;
     std::optional<Endpoint> at;      // none: it has no backend
     std::optional<Endpoint> inside;  // where its own node reaches it, if that is elsewhere
     std::uint16_t weight = 0;
@@ -181,7 +187,9 @@ class VipTable {
   using Offered = std::span<const Offer>;
   using Declared = std::map<VipLabel, Offers>;
 
-  /// By label. Its place may be new, and have no offers yet.
+  /// Finds or adds the place.
+  Places::value_type* place_of(const Task& task, const VipPolicy& policy);
+  /// By label. Their places may be new, and have no offers yet.
   std::vector<std::pair<VipLabel, Offer>> offers_of(const Task& task);
   /// Whether clients can be sent there.
   bool accepts(const Offer& offer) const;

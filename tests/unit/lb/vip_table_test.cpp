@@ -72,6 +72,22 @@ TEST_CASE("what runs outside of Mesos shares its VIP with no task, and tasks hav
   CHECK(backends_of(table, vip).size() == 2);
 }
 
+TEST_CASE("the VIPs of one task can have different policies, which can change") {
+  VipTable table;
+  Task one = task("1", {literal("10.1.2.3", 80), literal("10.1.2.4", 80)}, {"192.168.0.1:31000"});
+  one.ports[0].vips[1].policy.spread = VipPolicy::Spread::round_robin;
+  table.apply(tasks({added(one)}));
+  CHECK(table.desired(tcp("10.1.2.3:80"))->policy == Policy::random);
+  CHECK(table.desired(tcp("10.1.2.4:80"))->policy == Policy::round_robin);
+  Task swapped = one;
+  std::swap(swapped.ports[0].vips[0].policy, swapped.ports[0].vips[1].policy);
+  CHECK(table.apply(tasks({{added(one).after, added(swapped).after}})).size() == 2);
+  CHECK(table.desired(tcp("10.1.2.3:80"))->policy == Policy::round_robin);
+  CHECK(table.desired(tcp("10.1.2.4:80"))->policy == Policy::random);
+  table.apply(tasks({removed(swapped)}));
+  CHECK(table.size() == 0);
+}
+
 TEST_CASE("a VIP without a fit backend stays, to refuse at once") {
   VipTable table;
   Task staging = task("1", {literal("10.1.2.3", 80)}, {"192.168.0.1:31000"});
