@@ -1,8 +1,11 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/task.hpp"
@@ -24,6 +27,23 @@ struct TaskGone {
   friend auto operator<=>(const TaskGone&, const TaskGone&) = default;
 };
 
+/// Consecutive tasks of a large snapshot, packed into a fifth of their memory. The consumer unpacks
+/// one slice at a time, so the Task objects of a whole cluster never exist at once. Immutable.
+class TaskSlice {
+ public:
+  explicit TaskSlice(std::vector<TaskKey> keys) : keys_{std::move(keys)} {}
+  virtual ~TaskSlice() = default;
+  TaskSlice(const TaskSlice&) = delete;
+  TaskSlice& operator=(const TaskSlice&) = delete;
+
+  const std::vector<TaskKey>& keys() const noexcept { return keys_; }
+  /// Returns the tasks, in the order of keys().
+  virtual std::vector<Task> unpack() const = 0;
+
+ private:
+  std::vector<TaskKey> keys_;
+};
+
 /// What an observer of a Mesos master has just learnt: a complete snapshot, or what changed
 /// since. Produced by mesos/core, taken by cluster/core. Everything in it is valid by itself.
 struct Observation {
@@ -40,6 +60,14 @@ struct Observation {
   std::vector<Framework> frameworks;
   std::vector<FrameworkId> frameworks_gone;
   std::optional<std::vector<Master>> masters;  // set: all masters known now
+  /// Further tasks, which precede `tasks`. Only large snapshots have any.
+  std::vector<std::shared_ptr<const TaskSlice>> task_slices = {};
+
+  std::size_t task_count() const noexcept {
+    std::size_t count = tasks.size();
+    for (const auto& slice : task_slices) count += slice->keys().size();
+    return count;
+  }
 
   friend bool operator==(const Observation&, const Observation&) = default;
 };

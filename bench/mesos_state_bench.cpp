@@ -174,14 +174,18 @@ Events run_events(MasterState& state, const Observation& observation) {
   constexpr std::size_t count = 10'000;
   Events out;
   Problems problems;
+  std::vector<TaskKey> keys;
+  for (const auto& slice : observation.task_slices) {
+    keys.insert(keys.end(), slice->keys().begin(), slice->keys().end());
+  }
+  for (const Task& task : observation.tasks) keys.push_back(key_of(task));
   const auto start = Clock::now();
   for (std::size_t i = 0; i < count; ++i) {
-    const Task& task = observation.tasks[i * 7919 % observation.tasks.size()];
+    const TaskKey& key = keys[i * 7919 % keys.size()];
     const std::string event =
         R"({"type":"TASK_UPDATED","task_updated":{"framework_id":{"value":")" +
-        task.framework_id.str() + R"("},"status":{"task_id":{"value":")" + task.id.str() +
-        R"("},"state":"TASK_RUNNING","healthy":)" +
-        (i / observation.tasks.size() % 2 == 0 ? "false" : "true") +
+        key.framework.str() + R"("},"status":{"task_id":{"value":")" + key.task.str() +
+        R"("},"state":"TASK_RUNNING","healthy":)" + (i / keys.size() % 2 == 0 ? "false" : "true") +
         R"(},"state":"TASK_RUNNING"}})";
     const auto begun = Clock::now();
     const auto result = state.apply_event(event, begun, problems);
@@ -224,7 +228,7 @@ int run(std::string body, bool v1) {
       R"({"tasks":%zu,"octets":%zu,"parse_s":%.4f,"parse_cpu_s":%.4f,"take_s":%.6f,)"
       R"("before_mb":%.1f,"peak_mb":%.1f,"event_us":%.2f,"worst_event_us":%.1f,"changes":%zu})"
       "\n",
-      observation.tasks.size(), octets, parse, cpu, take, before, peak, events.each_us,
+      observation.task_count(), octets, parse, cpu, take, before, peak, events.each_us,
       events.worst_us, events.changes);
   return 0;
 }

@@ -130,7 +130,7 @@ void ClusterState::observe(Observation observation) {
   if (!observation.snapshot) {
     return deliver_and_continue(cluster_.observe(std::move(observation), now, wall));
   }
-  if (!delivered_complete_ && observation.tasks.size() >= kLargePageTasks) {
+  if (!delivered_complete_ && observation.task_count() >= kLargePageTasks) {
     tasks_->spawn(use_large_pages_until_built());
   }
   static_vips_.add_to(observation, view(), now);

@@ -87,8 +87,8 @@ inline constexpr std::size_t kMaxWaitingObservations = 4096;
 
 class Cluster;
 
-/// Saves a state without stopping who works with it: collect() copies the records, in slices;
-/// write() puts them together, once, on any thread, whatever has become of the Cluster meanwhile.
+/// Saves a state without stopping who works with it: collect() takes references to the records, in
+/// slices; write() encodes them, once, on any thread, whatever has become of the Cluster meanwhile.
 /// What changes between slices is in it in one of its states or not at all: as if it had been saved
 /// a moment earlier or later, and the next snapshot sets that right.
 class SaveJob {
@@ -98,10 +98,15 @@ class SaveJob {
   std::vector<std::byte> write();
 
  private:
+  struct TaskRecord {
+    TaskKey key;
+    ShardId shard;
+    StoredTask::Ptr value;
+  };
+
   bool complete_ = false;
   std::optional<TaskKey> from_;
-  std::uint64_t task_records_ = 0;
-  std::vector<std::vector<std::byte>> tasks_;  // as they are written; one for each slice
+  std::deque<TaskRecord> tasks_;
   std::vector<std::shared_ptr<const Agent>> agents_;
   std::vector<std::shared_ptr<const Framework>> frameworks_;
   std::vector<std::shared_ptr<const Master>> masters_;

@@ -61,7 +61,7 @@ void Editor::begin(const Observation* observation, TimePoint now, std::vector<Ta
   observation_ = observation;
   may_take_ = may_take;
   phase_ = Phase::gone;
-  cursor_ = 0;
+  cursor_ = slice_ = 0;
   late_ = false;
   last_now_ = now;
   recovering_ = observation->recovering;
@@ -99,9 +99,8 @@ void Editor::run_phase(std::size_t& budget, TimePoint now, WallTime wall, Writes
       if (observation_->snapshot) keep_missing_agents(out);
       return go_on(true, Phase::tasks);
     case Phase::tasks:
-      put_tasks(budget, out);
       sweep_from_.reset();
-      return go_on(cursor_ == observation_->tasks.size(),
+      return go_on(put_observed_tasks(budget, out),
                    observation_->snapshot ? Phase::sweep : Phase::settle);
     case Phase::sweep:
       sweep_tasks(budget);
@@ -199,14 +198,27 @@ void Editor::put_owners(Writes& out) {
   for (const Agent& agent : observation_->agents) put_owner(agents_, hold_agents_, agent, out);
 }
 
-void Editor::put_tasks(std::size_t& budget, Writes& out) {
-  for (; cursor_ < observation_->tasks.size() && budget > 0; --budget, ++cursor_) {
-    if (options_.on_task) options_.on_task(observation_->tasks[cursor_]);
-    const bool written = put_task(observation_->tasks[cursor_], out);
-    if (written && may_take_ != nullptr) {
-      said_.push_back({out.size() - 1, take((*may_take_)[cursor_])});
+bool Editor::put_observed_tasks(std::size_t& budget, Writes& out) {
+  for (; slice_ < observation_->task_slices.size(); ++slice_) {
+    if (unpacked_.empty()) unpacked_ = observation_->task_slices[slice_]->unpack();
+    if (!put_tasks(unpacked_, may_take_ != nullptr ? &unpacked_ : nullptr, budget, out))
+      return false;
+    unpacked_.clear();
+    cursor_ = 0;
+  }
+  return put_tasks(observation_->tasks, may_take_, budget, out);
+}
+
+bool Editor::put_tasks(const std::vector<Task>& tasks, std::vector<Task>* may_take,
+                       std::size_t& budget, Writes& out) {
+  for (; cursor_ < tasks.size() && budget > 0; --budget, ++cursor_) {
+    if (options_.on_task) options_.on_task(tasks[cursor_]);
+    const bool written = put_task(tasks[cursor_], out);
+    if (written && may_take != nullptr) {
+      said_.push_back({out.size() - 1, take((*may_take)[cursor_])});
     }
   }
+  return cursor_ == tasks.size();
 }
 
 void Editor::sweep_tasks(std::size_t& budget) {

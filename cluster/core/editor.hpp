@@ -162,7 +162,10 @@ class Editor {
   void judge_gone(TimePoint heard, Writes& out);
   void remove_tasks(std::size_t& budget, Writes& out);
   void put_owners(Writes& out);
-  void put_tasks(std::size_t& budget, Writes& out);
+  /// These two return true after the last task.
+  bool put_observed_tasks(std::size_t& budget, Writes& out);
+  bool put_tasks(const std::vector<Task>&, std::vector<Task>* may_take, std::size_t& budget,
+                 Writes& out);
   void sweep_tasks(std::size_t& budget);
   void judge_absent(TimePoint heard, Writes& out);
   void hold_absent(std::size_t& budget, TimePoint heard);
@@ -242,6 +245,8 @@ class Editor {
   std::vector<Said> said_;
   Phase phase_ = Phase::idle;
   std::size_t cursor_ = 0;
+  std::size_t slice_ = 0;       // the current index in Observation::task_slices
+  std::vector<Task> unpacked_;  // the tasks of that slice
   std::optional<TaskKey> sweep_from_;
   bool late_ = false;  // something was adopted while a snapshot is in work
   std::vector<TaskKey> absent_;

@@ -23,6 +23,11 @@ struct Row {
       0;  // the round (see Table::unconfirm()) in which the record last arrived
 };
 
+struct AgentRow : Row<Agent> {
+  /// The placement of the task that was last joined with the agent, for the next task to share.
+  StoredTask::PlacementPtr last_placement;
+};
+
 /// A task. It can have two records: one from the publisher, and one from its agent's speaker (the
 /// local reporter), which takes precedence.
 struct TaskRow {

@@ -30,6 +30,14 @@ std::size_t text_size(std::size_t octets) {
   return size;
 }
 
+/// Returns the size of a task's encoded record, without the length prefix.
+std::size_t task_record_size(const TaskKey& key, const ShardId& shard, const StoredTask& task) {
+  constexpr std::size_t kFixedBytes = 3;  // the shard kind, the record kind and the value flag
+  return kFixedBytes + text_size(shard.agent.str().size()) +
+         text_size(key.framework.str().size() + 1 + key.task.str().size()) +
+         text_size(task.head().size() + task.rest().size());
+}
+
 /// What encode() writes of this record, behind its length: without a copy in between.
 void put_task(ByteWriter& out, const TaskKey& key, const ShardId& shard, const StoredTask& word) {
   const std::string& agent = shard.agent.str();
@@ -37,7 +45,7 @@ void put_task(ByteWriter& out, const TaskKey& key, const ShardId& shard, const S
   const std::string& task = key.task.str();
   const std::size_t id = framework.size() + 1 + task.size();
   const std::size_t value = word.head().size() + word.rest().size();
-  out.varint(3 + text_size(agent.size()) + text_size(id) + text_size(value));
+  out.varint(task_record_size(key, shard, word));
   out.u8(static_cast<std::uint8_t>(shard.kind));
   out.text(agent);
   out.u8(static_cast<std::uint8_t>(RecordKind::task));
@@ -61,31 +69,23 @@ void put(ByteWriter& out, std::uint64_t& count, ShardId shard, RecordKey key,
   ++count;
 }
 
-/// `slices`: further records, as they are written.
-std::vector<std::byte> finish_state(bool complete, std::uint64_t count, const ByteWriter& records,
-                                    std::vector<std::vector<std::byte>> slices) {
-  ByteWriter head;
-  head.raw(std::as_bytes(std::span{kMagic}));
-  head.u8(kStateVersion);
-  head.u8(complete ? kFlagComplete : 0);
-  head.u64(count);
-  std::size_t size = head.size() + records.size() + kChecksumBytes;
-  for (const auto& slice : slices) size += slice.size();
-  std::vector<std::byte> state;
-  state.reserve(size);
-  const auto append = [&state](std::span<const std::byte> octets) {
-    state.insert(state.end(), octets.begin(), octets.end());
-  };
-  append(head.bytes());
-  append(records.bytes());
-  for (auto& slice : slices) {
-    append(slice);
-    slice = {};  // of a large cluster they are much together
-  }
-  ByteWriter checksum;
-  checksum.u64(content_hash(state));
-  append(checksum.bytes());
+/// Writes the header and `records`, and reserves memory for `more_bytes` of further records. The
+/// state of a large cluster is too big to be copied.
+ByteWriter begin_state(bool complete, std::uint64_t count, const ByteWriter& records,
+                       std::size_t more_bytes) {
+  ByteWriter state;
+  state.raw(std::as_bytes(std::span{kMagic}));
+  state.u8(kStateVersion);
+  state.u8(complete ? kFlagComplete : 0);
+  state.u64(count);
+  state.reserve(state.size() + records.size() + more_bytes + kChecksumBytes);
+  state.raw(records.bytes());
   return state;
+}
+
+std::vector<std::byte> finish_state(ByteWriter state) {
+  state.u64(content_hash(state.bytes()));
+  return std::move(state).release();
 }
 
 }  // namespace
@@ -128,18 +128,14 @@ Result<SavedState, DecodeError> read_state(std::span<const std::byte> bytes) {
 bool SaveJob::collect(const Cluster& cluster, std::size_t tasks) {
   const Table& table = cluster.view();
   const auto& rows = table.rows();
-  ByteWriter out;
   auto task = from_ ? rows.lower_bound(*from_) : rows.begin();
   for (; task != rows.end() && tasks > 0; ++task, --tasks) {
     const auto& [key, row] = *task;
-    ++task_records_;
-    put_task(out, key, row.shard_of(*row.value), *row.value);
+    tasks_.push_back({key, row.shard_of(*row.value), row.value});
     // Of what the publisher says of told tasks, only that they have ended.
     if (!row.overridden_has_ended()) continue;
-    ++task_records_;
-    put_task(out, key, row.shard_of(*row.overridden), *row.overridden);
+    tasks_.push_back({key, row.shard_of(*row.overridden), row.overridden});
   }
-  tasks_.push_back(std::move(out).release());
   from_.reset();
   if (task != rows.end()) {
     from_ = task->first;
@@ -160,7 +156,7 @@ bool SaveJob::collect(const Cluster& cluster, std::size_t tasks) {
 
 std::vector<std::byte> SaveJob::write() {
   ByteWriter records;
-  std::uint64_t count = task_records_;
+  std::uint64_t count = tasks_.size();
   const ShardId frameworks{ShardKind::frameworks, {}};
   const ShardId masters{ShardKind::masters, {}};
   const ShardId vips{ShardKind::vips, {}};
@@ -178,7 +174,14 @@ std::vector<std::byte> SaveJob::write() {
   for (const VipRecord& one : vips_) {
     put(records, count, vips, record_key(one.allocation.name), encode(one));
   }
-  return finish_state(complete_, count, records, std::exchange(tasks_, {}));
+  std::size_t task_bytes = 0;
+  for (const auto& [key, shard, value] : tasks_) {
+    task_bytes += text_size(task_record_size(key, shard, *value));
+  }
+  ByteWriter state = begin_state(complete_, count, records, task_bytes);
+  for (const auto& [key, shard, value] : tasks_) put_task(state, key, shard, *value);
+  tasks_.clear();
+  return finish_state(std::move(state));
 }
 
 std::vector<std::byte> write_state(std::span<const RecordWrite> writes) {
@@ -187,7 +190,7 @@ std::vector<std::byte> write_state(std::span<const RecordWrite> writes) {
   for (const RecordWrite& write : writes) {
     if (write.value) put(records, count, write.shard, write.key, *write.value);
   }
-  return finish_state(true, count, records, {});
+  return finish_state(begin_state(true, count, records, 0));
 }
 
 }  // namespace muster::cluster

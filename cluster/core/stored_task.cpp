@@ -17,8 +17,7 @@ StoredTask::StoredTask(std::span<const std::byte> head, bool told, bool ended, J
 
 void StoredTask::set_joined(Joined joined) noexcept {
   id_ = std::move(joined.id);
-  agent_ = std::move(joined.agent);
-  framework_ = std::move(joined.framework);
+  placement_ = std::move(joined.placement);
   app_data_ = std::move(joined.app_data);
   by_marathon_ = joined.by_marathon;
   host_down_ = joined.host_down;
@@ -67,14 +66,12 @@ Task StoredTask::task() const {
 void StoredTask::complete(Task& task) const {
   task.id = id_;
   task.told = is_local_;
-  if (framework_ != nullptr) {
-    task.framework_id = framework_->id;
-    task.framework_name = framework_->name;
-  }
-  if (agent_ != nullptr) {
-    task.agent_id = agent_->id;
-    task.agent_addresses = agent_->addresses;
-    task.agent_zone = agent_->zone;
+  if (placement_ != nullptr) {
+    task.framework_id = placement_->framework->id;
+    task.framework_name = placement_->framework->name;
+    task.agent_id = placement_->agent->id;
+    task.agent_addresses = placement_->agent->addresses;
+    task.agent_zone = placement_->agent->zone;
   }
   task.edge_labels = app_data_ != nullptr ? app_data_->edge_labels : Shared<Labels>{};
   task.app = app_data_ != nullptr ? app_data_->marathon : Shared<MarathonApp>{};
@@ -111,10 +108,13 @@ bool StoredTask::is_same(const StoredTask& other) const {
   const auto same = [](const auto& a, const auto& b) {
     return a == b || (a != nullptr && b != nullptr && *a == *b);
   };
+  const bool same_placement =
+      placement_ == other.placement_ || (placement_ != nullptr && other.placement_ != nullptr &&
+                                         same(placement_->agent, other.placement_->agent) &&
+                                         same(placement_->framework, other.placement_->framework));
   return is_local_ == other.is_local_ && host_down_ == other.host_down_ &&
          agent_unreachable_ == other.agent_unreachable_ && exclusion_ == other.exclusion_ &&
-         by_marathon_ == other.by_marathon_ && same(agent_, other.agent_) &&
-         same(framework_, other.framework_) && same(app_data_, other.app_data_) &&
+         by_marathon_ == other.by_marathon_ && same_placement && same(app_data_, other.app_data_) &&
          std::ranges::equal(head(), other.head());
 }
 

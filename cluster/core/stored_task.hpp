@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include <boost/smart_ptr/intrusive_ptr.hpp>
 #include <boost/smart_ptr/intrusive_ref_counter.hpp>
 
 #include "base/task.hpp"
@@ -28,12 +29,19 @@ class StoredTask {
     std::vector<std::byte> rest;  // the end of the record, from its first edge label on
     friend bool operator==(const AppData&, const AppData&) = default;
   };
+  /// The data that the tasks of a framework on one agent share.
+  struct Placement : boost::intrusive_ref_counter<Placement> {
+    Placement(std::shared_ptr<const Agent> on_agent, std::shared_ptr<const Framework> of_framework)
+        : agent{std::move(on_agent)}, framework{std::move(of_framework)} {}
+    std::shared_ptr<const Agent> agent;
+    std::shared_ptr<const Framework> framework;
+  };
+  using PlacementPtr = boost::intrusive_ptr<const Placement>;
   /// The data that comes from other records, gossip and Marathon.
   struct Joined {
-    TaskId id;                                   // shares its string with the row's key
-    std::shared_ptr<const Agent> agent;          // null if the task is not visible
-    std::shared_ptr<const Framework> framework;  // null if the task is not visible
-    std::shared_ptr<const AppData> app_data;     // null without a Marathon app or edge labels
+    TaskId id;                                // shares its string with the row's key
+    PlacementPtr placement;                   // null if the task is not visible
+    std::shared_ptr<const AppData> app_data;  // null without a Marathon app or edge labels
     Health by_marathon = Health::unchecked;
     bool host_down = false;
     bool agent_unreachable = false;
@@ -116,13 +124,13 @@ class StoredTask {
   bool ended_ : 1;
   bool host_down_ : 1 = false;
   bool agent_unreachable_ : 1 = false;
-  Exclusion exclusion_ = Exclusion::none;
-  Health by_marathon_ = Health::unchecked;
+  Exclusion exclusion_ : 2 = Exclusion::none;
+  Health by_marathon_ : 2 = Health::unchecked;
   TaskId id_;
-  std::shared_ptr<const Agent> agent_;
-  std::shared_ptr<const Framework> framework_;
+  PlacementPtr placement_;
   std::shared_ptr<const AppData> app_data_;
   // The record's head, size_ bytes, follows in the same allocation.
 };
+static_assert(sizeof(StoredTask) == 40);  // every node has one for each task
 
 }  // namespace muster::cluster

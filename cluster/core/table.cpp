@@ -182,6 +182,7 @@ void Table::apply_vip(const RecordWrite& write, Batch& batch) {
   }
   auto record = decode_vip(write.key, *write.value);
   if (!record) return refuse(write, record.error());
+  record->allocation.name = name;  // shares the name's string
   if (!put(vips_, name, VipAllocation{record->allocation}, batch.vips)) {
     return refuse(write, DecodeError::too_long);
   }
@@ -399,14 +400,17 @@ void Table::join(TaskEntry& entry, StoredTask::Ptr stored, bool host_down, Batch
   const bool visible = agent != agents_.end() && framework != frameworks_.end() &&
                        !stored->has_ended() && !row.overridden_has_ended();
   StoredTask::Joined joined{.id = key.task,  // shares the ID's string
-                            .agent = {},
-                            .framework = {},
+                            .placement = {},
                             .app_data = app_data(key, *stored),
                             .host_down = host_down};
   if (visible) {
-    joined.agent = agent->second.value;
-    joined.framework = framework->second.value;
-    const Agent& host_agent = *joined.agent;
+    auto& placement = agent->second.last_placement;
+    if (placement == nullptr || placement->agent != agent->second.value ||
+        placement->framework != framework->second.value) {
+      placement = new StoredTask::Placement{agent->second.value, framework->second.value};
+    }
+    joined.placement = placement;
+    const Agent& host_agent = *placement->agent;
     // On a rebooted host, only records from before the reboot stay marked as down.
     const bool predates_reboot = host_down && down_.has_rebooted(host_agent);
     joined.agent_unreachable = unseen_.contains(host_agent.id);

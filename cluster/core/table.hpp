@@ -57,7 +57,7 @@ class Table {
   Table& operator=(const Table&) = delete;
 
   using TaskRows = std::map<TaskKey, TaskRow>;
-  using AgentRows = std::map<AgentId, Row<Agent>>;
+  using AgentRows = std::map<AgentId, AgentRow>;
   using FrameworkRows = std::map<FrameworkId, Row<Framework>>;
   using MasterRows = std::map<Endpoint, Row<Master>>;
   using VipRows = std::map<VipName, Row<VipAllocation>>;

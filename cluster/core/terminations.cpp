@@ -35,10 +35,9 @@ std::vector<RecordWrite> Terminations::observe(const Observation& observation) {
       }
     }
   }
-  for (const Task& task : observation.tasks) {
-    if (terminated_.empty()) break;
-    const auto end = terminated_.find(key_of(task));
-    if (end == terminated_.end()) continue;
+  const auto forget_if_reused = [&](const TaskKey& key) {
+    const auto end = terminated_.find(key);
+    if (end == terminated_.end()) return;
     // The task ID was reused. Delete the termination record, unless the publisher has already
     // replaced it with the new task.
     const ShardId shard{ShardKind::agent, end->second};
@@ -48,7 +47,12 @@ std::vector<RecordWrite> Terminations::observe(const Observation& observation) {
       if (known && is_terminal(known->state)) writes.push_back({shard, current.key, std::nullopt});
     }
     terminated_.erase(end);
+  };
+  if (terminated_.empty()) return writes;
+  for (const auto& slice : observation.task_slices) {
+    for (const TaskKey& key : slice->keys()) forget_if_reused(key);
   }
+  for (const Task& task : observation.tasks) forget_if_reused(key_of(task));
   return writes;
 }
 

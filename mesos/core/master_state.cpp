@@ -17,7 +17,7 @@ bool is_empty(const Observation& observation) noexcept {
 Observation MasterState::hear(Snapshot& snapshot, TimePoint now) {
   std::swap(tables_, snapshot.tables);
   Observation out = std::move(snapshot.observation);
-  task_count_ = out.tasks.size() + tables_.waiting.size();  // every task is in one of the two
+  task_count_ = out.task_count() + tables_.waiting.size();  // every task is in one of the two
   lost_track_.reset();
   if (master_id_ != snapshot.master_id) {
     master_id_ = snapshot.master_id;
@@ -47,6 +47,13 @@ Tables MasterState::clear() noexcept {
   recovering_since_.reset();
   lost_track_.reset();
   return std::exchange(tables_, {});
+}
+
+Tables MasterState::release_tasks() {
+  Tables released;
+  const auto has_address = [](const auto& agent) { return !agent.second.addresses.empty(); };
+  if (std::ranges::all_of(tables_.agents, has_address)) std::swap(released.tasks, tables_.tasks);
+  return released;
 }
 
 bool MasterState::needs_snapshot(TimePoint now) const noexcept {

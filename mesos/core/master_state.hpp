@@ -44,6 +44,11 @@ class MasterState {
   /// Nothing is known any more but names' addresses; returns what was, as hear() does.
   Tables clear() noexcept;
 
+  /// Removes and returns the tasks, for a caller that polls: it must not pass events until the next
+  /// snapshot. Keeps them if an agent has no address, because resolved() rebuilds its tasks. The
+  /// count of tasks() is unaffected.
+  Tables release_tasks();
+
   /// Whether it knows an agent that is not among `listed`, which are by id, or at another address.
   bool knows_others(const std::vector<Agent>& listed) const;
 

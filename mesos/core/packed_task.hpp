@@ -2,7 +2,9 @@
 
 #include <cstddef>
 #include <memory>
+#include <span>
 
+#include "base/observation.hpp"
 #include "mesos/core/task_info.hpp"
 
 namespace muster::mesos {
@@ -21,5 +23,8 @@ class PackedTask {
  private:
   std::unique_ptr<const std::byte[]> bytes_;
 };
+
+/// Packs tasks that make_task() built, for an Observation.
+std::shared_ptr<const TaskSlice> pack_slice(std::span<const Task> tasks);
 
 }  // namespace muster::mesos

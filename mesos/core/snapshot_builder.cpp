@@ -11,6 +11,8 @@ namespace muster::mesos {
 namespace {
 
 constexpr std::size_t kMany = 5'000;  // tasks: fewer are read before a thread has begun
+// The control thread unpacks a slice at once, which takes about 50 µs.
+constexpr std::size_t kTasksPerSlice = 128;
 
 }  // namespace
 
@@ -207,7 +209,7 @@ Snapshot SnapshotBuilder::finish(const KnownHosts& hosts) && {
   return std::move(snapshot_);
 }
 
-void SnapshotBuilder::join(std::span<const std::pair<const FrameworkId*, Entry*>> tasks,
+void SnapshotBuilder::join(std::span<const std::pair<const FrameworkId*, Entry*>> tasks, bool pack,
                            Joined& out) const {
   const Tables& tables = snapshot_.tables;
   const auto find_in = [](const auto& table, const auto& id) {
@@ -218,7 +220,11 @@ void SnapshotBuilder::join(std::span<const std::pair<const FrameworkId*, Entry*>
   VipReader vips;
   const FrameworkId* framework_before = nullptr;
   const Framework* framework = nullptr;
-  out.tasks.reserve(tasks.size());
+  const auto finish_slice = [&out] {
+    out.slices.push_back(pack_slice(out.tasks));
+    out.tasks.clear();
+  };
+  out.tasks.reserve(pack ? kTasksPerSlice : tasks.size());
   for (const auto& [framework_id, task] : tasks) {
     PackedTask& packed = task->second;
     TaskKey key{*framework_id, task->first};
@@ -230,6 +236,7 @@ void SnapshotBuilder::join(std::span<const std::pair<const FrameworkId*, Entry*>
     if (agent != nullptr) packed.agent = agent->id;  // one text for all its tasks
     if (framework != nullptr && agent != nullptr) {
       out.tasks.push_back(make_task(key, packed.unpack(), *agent, *framework, &out.problems, vips));
+      if (pack && out.tasks.size() == kTasksPerSlice) finish_slice();
       continue;
     }
     out.problems.add("waiting", "task " + in_quotes(key.task.str()),
@@ -238,6 +245,7 @@ void SnapshotBuilder::join(std::span<const std::pair<const FrameworkId*, Entry*>
                      "a task");
     out.waiting.push_back(std::move(key));
   }
+  if (pack && !out.tasks.empty()) finish_slice();
 }
 
 void SnapshotBuilder::join_tasks() {
@@ -251,16 +259,16 @@ void SnapshotBuilder::join_tasks() {
   const std::size_t half = all.size() < kMany ? all.size() : all.size() / 2;
   Joined one;
   Joined other;
-  one.tasks.reserve(all.size());  // the other half follows it there
+  Observation& out = snapshot_.observation;
   if (half == all.size()) {
-    join(tasks, one);
+    join(tasks, /*pack=*/false, one);
+    out.tasks = std::move(one.tasks);
   } else {
-    beside_([&] { join(tasks.first(half), one); }, [&] { join(tasks.subspan(half), other); });
+    beside_([&] { join(tasks.first(half), /*pack=*/true, one); },
+            [&] { join(tasks.subspan(half), /*pack=*/true, other); });
   }
-  std::vector<Task>& joined = snapshot_.observation.tasks;
-  joined = std::move(one.tasks);
-  std::ranges::move(other.tasks, std::back_inserter(joined));
   for (Joined* part : {&one, &other}) {
+    std::ranges::move(part->slices, std::back_inserter(out.task_slices));
     snapshot_.problems.append(part->problems);
     for (TaskKey& key : part->waiting) {
       if (tables.waiting.size() < kMaxWaiting) {

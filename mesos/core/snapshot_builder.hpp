@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -66,7 +67,8 @@ class SnapshotBuilder {
   using ReadTasks = std::map<FrameworkId, std::vector<ReadTask>>;  // each in order of their ids
   using Entry = std::map<TaskId, PackedTask>::value_type;
   struct Joined {
-    std::vector<Task> tasks;
+    std::vector<std::shared_ptr<const TaskSlice>> slices;
+    std::vector<Task> tasks;  // not packed yet
     std::vector<TaskKey> waiting;
     Problems problems;
   };
@@ -75,7 +77,8 @@ class SnapshotBuilder {
   static ReadTasks read(std::span<const std::string_view> texts, Problems& problems);
   void take(const FrameworkId& framework, std::span<ReadTask> one, std::span<ReadTask> other);
   void take_ended(TaskKey key, TaskState state);
-  void join(std::span<const std::pair<const FrameworkId*, Entry*>> tasks, Joined& out) const;
+  void join(std::span<const std::pair<const FrameworkId*, Entry*>> tasks, bool pack,
+            Joined& out) const;
   void join_tasks();
 
   const RunBoth beside_;

@@ -218,7 +218,7 @@ AgentPoller::Impl::Outcome AgentPoller::Impl::hear(Parsed parsed) {
   started_ = std::move(snapshot.started);
   unkept_ = std::move(snapshot.unkept);
   status_.id = snapshot.observation.agents.front().id;
-  status_.tasks = snapshot.observation.tasks.size();
+  status_.tasks = snapshot.observation.task_count();
   status_.last_change = Clock::now();
   metrics_.tasks.Set(static_cast<double>(status_.tasks));
   on_observation_(std::move(snapshot.observation));

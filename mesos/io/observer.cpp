@@ -626,6 +626,9 @@ void Observer::Impl::take_polled(Opened& opened, Snapshot& snapshot, std::size_t
     leader_ = Master{*peer, url.host, true};
   }
   take_snapshot(snapshot, octets);
+  Snapshot unneeded;
+  unneeded.tables = state_.release_tasks();
+  retire(std::move(unneeded));
   show("polling", to_string(url));
   say_connected("polling", url);
 }

@@ -162,6 +162,11 @@ TEST_CASE("an end counts whoever tells it: the node beside the agent may be unab
     CHECK(node.cluster.view().tasks().size() == 3);
     CHECK_FALSE(written("t1"));
   }
+  SUBCASE("its id is used again in a slice of a snapshot") {
+    node.master(in_slices(make_snapshot(3), 3));
+    CHECK(node.cluster.view().tasks().size() == 3);
+    CHECK_FALSE(written("t1"));
+  }
   SUBCASE("its framework is torn down") {
     Observation torn_down;
     torn_down.frameworks_gone = {FrameworkId{"f1"}};

@@ -111,6 +111,23 @@ TEST_CASE("a restored state serves at once, and the first snapshot moves only wh
   CHECK(second.take_problems().empty());
 }
 
+TEST_CASE("a snapshot in slices gives the same state, whatever the size of the steps") {
+  Cluster plain;
+  observe(plain, make_snapshot(25));
+  for (const std::size_t step : {1U, 4U, 10U, 1000U}) {
+    CAPTURE(step);
+    Cluster cluster;
+    for (const std::size_t expected_changes : {25U, 0U}) {  // the second snapshot repeats the first
+      cluster.begin(std::make_shared<Observation>(in_slices(make_snapshot(25), 10)), kStart, kWall);
+      std::size_t changes = 0;
+      while (cluster.busy()) changes += cluster.advance(step, kStart, kWall).tasks.size();
+      CHECK(changes == expected_changes);
+      CHECK(cluster.status(kStart).held_tasks == 0);
+      CHECK(cluster.save() == plain.save());
+    }
+  }
+}
+
 TEST_CASE("a save in slices is as good as one at once, also when things change meanwhile") {
   Cluster cluster;
   observe(cluster, make_snapshot(100));

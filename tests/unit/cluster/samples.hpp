@@ -1,7 +1,11 @@
 #pragma once
 
+#include <cstddef>
+#include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "base/observation.hpp"
 #include "base/task.hpp"
@@ -56,6 +60,30 @@ inline Observation make_snapshot(int tasks) {
   observation.frameworks = {make_framework("f1")};
   for (int i = 0; i < tasks; ++i) observation.tasks.push_back(make_task("t" + std::to_string(i)));
   return observation;
+}
+
+/// A TaskSlice that stores its tasks unpacked.
+class PlainSlice final : public TaskSlice {
+ public:
+  PlainSlice(std::vector<TaskKey> task_keys, std::vector<Task> tasks)
+      : TaskSlice{std::move(task_keys)}, tasks_{std::move(tasks)} {}
+  std::vector<Task> unpack() const override { return tasks_; }
+
+ private:
+  std::vector<Task> tasks_;
+};
+
+/// Moves the tasks into slices of `size`. The remainder stays in Observation::tasks.
+inline Observation in_slices(Observation snapshot, std::ptrdiff_t size) {
+  while (std::ssize(snapshot.tasks) >= size) {
+    const std::vector<Task> tasks{snapshot.tasks.begin(), snapshot.tasks.begin() + size};
+    snapshot.tasks.erase(snapshot.tasks.begin(), snapshot.tasks.begin() + size);
+    std::vector<TaskKey> keys;
+    keys.reserve(tasks.size());
+    for (const Task& task : tasks) keys.push_back(key_of(task));
+    snapshot.task_slices.push_back(std::make_shared<const PlainSlice>(keys, tasks));
+  }
+  return snapshot;
 }
 
 inline TaskKey key(const std::string& task, const std::string& framework = "f1") {

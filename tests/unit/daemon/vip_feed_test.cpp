@@ -120,12 +120,13 @@ TEST_CASE("a VIP lists its apps and nodes, and is resent when they change") {
   api.name = "<b>api</b>";
   api.agent_addresses = {ip("10.0.0.2")};
   const auto stored = [](const Task& one) {
+    const auto agent = std::make_shared<const Agent>(
+        Agent{.id = one.agent_id, .hostname = {}, .addresses = one.agent_addresses, .port = {}});
     return cluster::StoredTask::join(
         cluster::StoredTask::from_record(one, *cluster::encode(one)),
         {.id = one.id,
-         .agent = std::make_shared<const Agent>(Agent{
-             .id = one.agent_id, .hostname = {}, .addresses = one.agent_addresses, .port = {}}),
-         .framework = {},
+         .placement =
+             new cluster::StoredTask::Placement{agent, std::make_shared<const Framework>()},
          .app_data = {}});
   };
   const VipFeed::Vips vips{vip("a", "11.0.0.1:80"), vip("b", "11.0.0.2:80")};
