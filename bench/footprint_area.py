@@ -13,10 +13,12 @@ import struct
 import tempfile
 import time
 
+import footprint_large
 from one_daemon import READY, Daemon, Namespace
 from testkit.mesos_stream import StreamingMaster
 
-ROWS = ["footprint.memory", "footprint.cpu", "footprint.restart", "footprint.pause"]
+OWN_ROWS = ["footprint.memory", "footprint.cpu", "footprint.restart", "footprint.pause"]
+ROWS = OWN_ROWS + footprint_large.ROWS
 HEALTH = "/healthz"
 
 
@@ -70,7 +72,7 @@ class Watcher:
 
 def serving(bench, muster, folder):
     """Memory, CPU and restarts with 10,000 tasks behind 1,000 VIPs."""
-    master = StreamingMaster(("127.0.0.1", 5050), 10_000, 1_000)
+    master = StreamingMaster(("127.0.0.1", 5050), bench.size(10_000, 1_000), bench.size(1_000, 100))
     daemon = Daemon(muster, folder)
     daemon.until(READY)
     time.sleep(5)  # the state file is written, freed memory went back
@@ -100,9 +102,9 @@ def pause(bench, muster, folder):
         daemon.until(HEALTH)  # the second and third have the former's tables to read first
         up = time.monotonic() - daemon.begun
         watcher = Watcher()
-        master = StreamingMaster(("127.0.0.1", 5050), 100_000, 5_000)
+        master = StreamingMaster(("127.0.0.1", 5050), bench.size(100_000, 6_000), bench.size(5_000, 300))
         daemon.until(READY, 120)
-        time.sleep(8)  # the kernel is programmed, the state file written
+        time.sleep(bench.size(8, 1))  # the kernel is programmed, the state file written
         wait, asked = watcher.end()
         longest.append(wait)
         bench.note(f"100,000 tasks, {master.state_bytes / 1e6:.0f} MB of JSON: longest wait {wait * 1000:.1f} ms in "
@@ -112,8 +114,7 @@ def pause(bench, muster, folder):
     return statistics.median(longest)
 
 
-def run(bench):
-    bench.build("muster")
+def own_rows(bench):
     muster = str(bench.build_dir / "muster")
     with tempfile.TemporaryDirectory(prefix="muster-footprint.") as folder, Namespace():
         memory, cpu, start = serving(bench, muster, folder)
@@ -125,3 +126,9 @@ def run(bench):
         Row("footprint.pause", "longest control thread delay while loading 100,000 tasks, median of 3",
             f"{worst * 1000:.1f} ms", "20 ms", worst * 1000, 20),
     ]
+
+
+def run(bench):
+    bench.build("muster")
+    rows = own_rows(bench) if any(bench.only in row_id for row_id in OWN_ROWS) else []
+    return rows + footprint_large.run(bench, Row)
