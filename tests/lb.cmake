@@ -96,7 +96,7 @@ muster_vm_test("ipvs with ipset and iptables, all scenarios" "${ipvs_iptables} M
 muster_pytest("namespaces: a daemon without CAP_SYS_ADMIN serves a container that bypasses the node" e2e/namespace_test.py TIMED)
 muster_pytest("lb: without a usable driver, DNS serves all names except those of VIPs" e2e/unbalanced_test.py TIMEOUT 120)
 muster_pytest("lb: a VIP whose backends all fail is a problem until one recovers" e2e/vip_outage_test.py)
-muster_pytest("lb: a connection that begins during a firewall reload completes" e2e/firewall_reload_test.py)
+muster_pytest("lb: VIP and egress connections that begin during a firewall reload complete" e2e/firewall_reload_test.py)
 muster_pytest("service map: callers on the host network and in containers are identified" e2e/calls_test.py)
 if(TARGET muster-ipset)
   muster_pytest("muster-ipset: accepts only numeric input for muster's sets" e2e/ipset_test.py LABELS unit asan TIMEOUT 60)

@@ -4,11 +4,14 @@
 #include <arpa/inet.h>
 #include <cerrno>
 #include <map>
+#include <netinet/in.h>
 #include <set>
 #include <string_view>
 #include <sys/socket.h>
 
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
 
 #include "base/io/conntrack.hpp"
 #include "base/io/nft/fields.hpp"
@@ -22,6 +25,8 @@ namespace {
 
 /// A batch is rejected if another process, such as a concurrent plugin, changes any table first.
 constexpr int kMaxAttempts = 50;
+/// Limits the memory for conntrack entries that are about to be deleted to about 30 MB.
+constexpr std::size_t kMaxUnmasqueradedFlows = 100'000;
 
 /// Begins a batch that the kernel applies only if the ruleset is still at `generation`.
 void begin_batch_at(netlink::Writer& out, netlink::Socket& socket, std::uint32_t generation) {
@@ -142,6 +147,43 @@ std::multimap<Port, UdpMapping> udp_mappings(const std::vector<ContainerFile>& c
   return mappings;
 }
 
+/// Returns true if the rules masquerade traffic from `source` to `destination` as egress.
+bool is_egress(const NodeFile& node, const IpAddress& source, const IpAddress& destination) {
+  const auto is_in = [](const NodeNetwork& network, const IpAddress& address) {
+    return network.cluster.contains(address) ||
+           (network.cluster6 && network.cluster6->contains(address));
+  };
+  const auto has_destination = [&](const Prefix& range) { return range.contains(destination); };
+  bool is_from_container = false;
+  for (const NodeNetwork& network : node.networks) {
+    if (is_in(network, destination)) return false;
+    if (!is_in(network, source)) continue;
+    if (std::ranges::any_of(network.no_masquerade, has_destination)) return false;
+    is_from_container = true;
+  }
+  return is_from_container;
+}
+
+/// Deletes the conntrack entries of unanswered egress flows that began while the rules were
+/// missing. NAT applies only to the packet that creates an entry, so these flows would never be
+/// masqueraded. If this fails, a client recovers when it uses another source port.
+void forget_unmasqueraded_flows(netlink::Socket& socket, const NodeFile& node, Family family,
+                                std::uint8_t protocol) {
+  using conntrack::FlowEnd;
+  std::vector<std::vector<std::uint8_t>> flows;
+  (void)conntrack::each_flow(socket, family, protocol, [&](netlink::Bytes attributes) {
+    const auto status = netlink::find(attributes, CTA_STATUS).u32_be();
+    if (!status || (*status & (IPS_SEEN_REPLY | IPS_NAT_MASK)) != 0) return;
+    const netlink::Bytes tuple = netlink::find(attributes, CTA_TUPLE_ORIG).value;
+    const auto source = conntrack::flow_end(tuple, family, protocol, FlowEnd::source);
+    const auto destination = conntrack::flow_end(tuple, family, protocol, FlowEnd::destination);
+    if (!source || !destination || !is_egress(node, source->address, destination->address)) return;
+    if (flows.size() == kMaxUnmasqueradedFlows) return;
+    flows.emplace_back(attributes.begin(), attributes.end());
+  });
+  for (const auto& flow : flows) (void)conntrack::delete_flow(socket, family, flow);
+}
+
 /// Deletes the UDP conntrack entries for which `is_stale(mapping, destination, server)` is true
 /// with any mapping of their port. If this fails, a client recovers when its entry expires.
 template <class IsStale>
@@ -231,7 +273,12 @@ Result<void> Rules::replace(const NodeFile& node, const Containers& containers) 
   for (const auto& [key, entry] : entries) all.push_back(entry);
   write_entries(out, socket_, false, all);
   auto done = nft::commit(socket_, out);
-  if (done) redirect_udp_flows(with_ports);
+  if (!done) return done;
+  redirect_udp_flows(with_ports);
+  for (const Family family : families) {
+    forget_unmasqueraded_flows(socket_, node, family, IPPROTO_TCP);
+    forget_unmasqueraded_flows(socket_, node, family, IPPROTO_UDP);
+  }
   return done;
 }
 
