@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """A client on a node: opens connections to a VIP, keeps some, looks names up, and checks every reply.
 
-client.py NAME PORT RATE: runs until its stdin ends; each thing it did is one JSON line on stdout.
+client.py NAME PORT RATE [DNS-SERVER [ADDRESS]]: runs until its stdin ends; each thing it did is one JSON line on stdout.
 Open loop: each connection and lookup starts when it is due, whatever became of those before. Nothing
 is retried here: what fails has failed. Only Python's own library, and only the node's own muster is
 asked: the resolver's second nameserver would hide that it is silent.
+With ADDRESS, the client connects to that address, sends NAME only as the Host header, and makes no lookups.
 """
 import asyncio
 import json
@@ -17,6 +18,7 @@ import time
 
 NAME, PORT, RATE = sys.argv[1], int(sys.argv[2]), float(sys.argv[3])
 SERVER = (sys.argv[4] if len(sys.argv) > 4 else "127.0.0.1", 53)
+ADDRESS = sys.argv[5] if len(sys.argv) > 5 else ""
 PATIENCE = 15  # seconds; a repeated SYN goes out after 1, 3 and 7
 LOOKUP = 2     # seconds for one lookup
 KEPT = 6       # connections that stay open
@@ -96,15 +98,17 @@ async def lookup(vip):
 
 
 async def request(reader, writer):
-    """One request and its reply: (task, node). A reply that is not of the form is an error."""
+    """One request and its reply: (task, node, whether the server closes the connection). A reply that is not of the form is an error."""
     writer.write(f"GET / HTTP/1.1\r\nHost: {NAME}\r\n\r\n".encode())
     await writer.drain()
     head = await reader.readuntil(b"\r\n\r\n")
+    if not head.startswith(b"HTTP/1.1 200 "):
+        raise ValueError(head.split(b"\r\n")[0].decode(errors="replace"))
     length = int(head.lower().split(b"content-length:")[1].split(b"\r\n")[0])
     lines = (await reader.readexactly(length)).decode().splitlines()
-    if not head.startswith(b"HTTP/1.1 200 ") or not lines[0].startswith("task ") or not lines[1].startswith("node "):
+    if not lines[0].startswith("task ") or not lines[1].startswith("node "):
         raise ValueError("unexpected HTTP response")
-    return lines[0][5:], lines[1].split()[1]
+    return lines[0][5:], lines[1].split()[1], b"connection: close" in head.lower()
 
 
 async def visit(vip):
@@ -116,7 +120,7 @@ async def visit(vip):
             reader, writer = await asyncio.open_connection(vip, PORT)
             stage = "reply"
             return await request(reader, writer)
-        task, node = await asyncio.wait_for(whole(), PATIENCE)
+        task, node, _ = await asyncio.wait_for(whole(), PATIENCE)
         say("connect", began, node=node, task=task)
     except (OSError, ValueError, IndexError, asyncio.TimeoutError, asyncio.IncompleteReadError) as error:
         say(stage, began, named(error))
@@ -133,8 +137,10 @@ async def keep(vip, ended):
             reader, writer = await asyncio.wait_for(asyncio.open_connection(vip, PORT), PATIENCE)
             while not ended.is_set():
                 began = time.monotonic()
-                _, node = await asyncio.wait_for(request(reader, writer), PATIENCE)
+                _, node, closing = await asyncio.wait_for(request(reader, writer), PATIENCE)
                 say("kept", began, node=node)
+                if closing and ADDRESS:  # a proxy that reloads asks its clients to reconnect
+                    break
                 await asyncio.sleep(0.25)
         except (OSError, ValueError, IndexError, asyncio.TimeoutError, asyncio.IncompleteReadError) as error:
             say("kept", began, named(error), node=node)
@@ -158,12 +164,12 @@ async def main():
     loop = asyncio.get_running_loop()
     ended = asyncio.Event()
     loop.add_reader(0, lambda: ended.set() if not os.read(0, 1024) else None)
-    vip = await first_address()
+    vip = ADDRESS or await first_address()
     under_way = {asyncio.ensure_future(keep(vip, ended)) for _ in range(KEPT)}
     due = time.monotonic()
     say("begun", due, vip=vip)
     while not ended.is_set():
-        for one in (visit(vip), lookup(vip)):
+        for one in [visit(vip)] if ADDRESS else [visit(vip), lookup(vip)]:
             task = asyncio.ensure_future(one)
             under_way.add(task)
             task.add_done_callback(under_way.discard)

@@ -21,13 +21,15 @@ class Row:
     spoils: bool
     config: str
     checks: str
+    cluster: type
 
 
-def row(name, what, holds, quick=False, spoils=False, config="", checks="MESOS_HTTP"):
+def row(name, what, holds, quick=False, spoils=False, config="", checks="MESOS_HTTP", cluster=rooms.Room):
     """`what` is done, `holds` must hold. quick: in every test run. spoils: the cluster is not used after.
-    checks: the protocol of the app's health check, and so whether Mesos or Marathon runs it."""
+    checks: the protocol of the app's health check, and so whether Mesos or Marathon runs it.
+    cluster: the class of the cluster that the row needs."""
     def keep(function):
-        ROWS[name] = Row(name, what, holds, function, quick, spoils, config, checks)
+        ROWS[name] = Row(name, what, holds, function, quick, spoils, config, checks, cluster)
         return function
     return keep
 
@@ -45,6 +47,8 @@ class Round:
 
     def __init__(self, room, options):
         self.room, self.options, self.red, self.figures = room, options, [], []
+        self.consistent_seconds = None  # from the end of the row until the cluster was consistent
+        self.counts = []  # one entry for each call of count()
 
     def hold(self, what, holds, shown=""):
         print(f"  {'ok      ' if holds else 'FAILED  '}{what}{'' if holds else f': {shown}'}", flush=True)
@@ -63,7 +67,7 @@ class Round:
         return took
 
     def traffic(self, *nodes):
-        return traffic.Traffic(self.room, nodes or (1, 2), rooms.NAME)
+        return traffic.Traffic(traffic.vip_clients(self.room, nodes or (1, 2), rooms.NAME))
 
     def unharmed(self, seen, lost_with=(), silent=()):
         """No connection failed, none that stood broke but to `lost_with`, all lookups but on `silent` were answered."""
@@ -83,8 +87,14 @@ class Round:
         failed = len(seen.failed("connect")) + len(seen.failed("reply"))
         lookups, lost = len(seen.events("lookup")), len(seen.failed("lookup"))
         broken = len(seen.failed("kept"))
-        self.figure(f"{failed} of {tried} connections failed (slowest {seen.longest():.1f} s), {lost} of {lookups} lookups failed, "
-                    f"{broken} established connections broke")
+        text = (f"{failed} of {tried} connections failed (slowest {seen.longest():.1f} s), {lost} of {lookups} lookups failed, "
+                f"{broken} established connections broke")
+        print(f"          {text}", flush=True)
+        self.counts.append({"failed": failed, "connections": tried, "slowest_seconds": seen.longest(), "broken": broken, "text": text})
+
+    def summary(self):
+        consistent = [] if self.consistent_seconds is None else [f"consistent after {self.consistent_seconds:.1f} s"]
+        return "; ".join([count["text"] for count in self.counts] + self.figures + consistent)
 
 
 class Matrix:
@@ -92,12 +102,14 @@ class Matrix:
         self.build, self.options, self.room, self.config, self.done = build, options, None, None, []
 
     def prepare(self, wanted):
-        config = (wanted.config, wanted.checks)
+        config = (wanted.cluster, wanted.config, wanted.checks)
         if self.room is not None and self.config == config:
             return
+        if reason := wanted.cluster.missing_prerequisite():
+            raise Skipped(reason)
         self.close()
         self.config = config
-        self.room = rooms.Room(self.build, [rooms.app(checks=wanted.checks)], config=wanted.config)
+        self.room = wanted.cluster(self.build, [rooms.app(checks=wanted.checks)], config=wanted.config)
         took, wrong = self.room.sound()
         if took is None:
             raise RuntimeError(f"the cluster did not become ready: {wrong}")
@@ -117,8 +129,7 @@ class Matrix:
             if not wanted.spoils:
                 took, wrong = self.room.sound()
                 one.hold("the cluster is consistent again", took is not None, wrong)
-                if took is not None:
-                    one.figures.append(f"consistent after {took:.1f} s")
+                one.consistent_seconds = took
             reports = self.room.reports()
             one.hold("the logs contain no sanitizer report or failed assertion", not reports, reports[:5])
         except Skipped as reason:
@@ -145,7 +156,7 @@ class Matrix:
         print("\n| Scenario | Fault | Expectation | Measurements | Result |\n|---|---|---|---|---|", file=out)
         for wanted, one, skipped, _ in self.done:
             verdict = "skipped" if skipped else "**failed**: " + "; ".join(one.red) if one.red else "passed"
-            measured = skipped or "; ".join(one.figures) if one or skipped else ""
+            measured = skipped or one.summary()
             print(f"| {wanted.name} | {wanted.what} | {wanted.holds} | {measured} | {verdict} |", file=out)
         red = sum(bool(one and one.red) for _, one, _, _ in self.done)
         print(f"\n{len(self.done)} scenarios, {red} failed, {sum(bool(s) for _, _, s, _ in self.done)} skipped, "

@@ -6,6 +6,7 @@ library that refuses. What a row must hold is in rows*.py; what clients saw, in 
 """
 import concurrent.futures
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -20,6 +21,7 @@ SOURCE = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(SOURCE / "tests"))
 from testkit import LIMIT, cluster  # noqa: E402
 from testkit.debug_cluster import DebugCluster  # noqa: E402
+from testkit.netns import Namespace  # noqa: E402
 from testkit.waiting import seconds_until  # noqa: E402
 
 NODES = 4
@@ -45,13 +47,20 @@ class Room(DebugCluster):
     def __init__(self, build, apps=None, nodes=NODES, config=""):
         self.build = build.resolve()
         wrapper = pathlib.Path(f"/var/tmp/muster-chaos.{os.getpid()}")
-        wrapper.mkdir(exist_ok=True)
+        shutil.rmtree(wrapper, ignore_errors=True)  # left by a cluster that failed to start
+        wrapper.mkdir()
         self.wrapper = wrapper / "muster"
         self.wrapper.write_text(WRAPPER.format(muster=self.build / "muster"))
         self.wrapper.chmod(0o755)
+        (wrapper / "muster-cni").symlink_to(self.build / "muster-cni")  # muster-dev looks for the plugin next to the daemon
         self.begun = time.monotonic()
         super().__init__(self.build, apps or [app()], nodes, self.wrapper, config)
         self.read = {}
+
+    @staticmethod
+    def missing_prerequisite():
+        """Returns the reason why this machine cannot run the cluster, or an empty string."""
+        return ""
 
     def close(self):
         super().close()
@@ -231,6 +240,24 @@ class Room(DebugCluster):
             yield
         finally:
             self.sh(node, "nft delete table ip chaos")
+
+    @functools.cached_property
+    def switch(self):
+        """The network namespace of the cluster's switch, in which the daemons' parent process runs."""
+        pid = next(node["pid"] for node in self.ps()["nodes"] if node["pid"])
+        parent = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]
+        if os.path.samefile(f"/proc/{parent}/ns/net", "/proc/self/ns/net"):
+            raise RuntimeError("cannot find the network namespace of the cluster's switch")
+        return Namespace(f"/proc/{parent}/ns/net")
+
+    @contextlib.contextmanager
+    def switch_dropping(self, match):
+        """Makes the switch drop the packets between nodes that match an nftables expression."""
+        self.switch.sh(f"nft 'table bridge chaos {{ chain forward {{ type filter hook forward priority 0; {match} drop; }}; }}'")
+        try:
+            yield
+        finally:
+            self.switch.sh("nft delete table bridge chaos")
 
     def fault(self, *steps):
         """The emulated master's own faults: dev/README.md."""

@@ -10,6 +10,7 @@ import time
 
 import room as rooms
 from matrix import Skipped, row
+from outages import Outages
 from rows_network import changes, nothing_failed
 from rows_node import nothing_failed_but, serves
 from rows_process import differing
@@ -292,8 +293,10 @@ def upgrade_from(r, old):
             r.room.restart(node)
             r.until(f"the earlier release is ready on node {node}", lambda: not r.room.wrong())
         changes(r, seen, 2)
-        first = r.room.publisher()
-        r.room.restart(first)
+        first, restart = r.room.publisher(), Outages()
+        with restart.record():  # the publisher can be node 2, which also has clients
+            r.room.restart(first)
+            r.until("the former publisher is ready", lambda: not serves(r.room, first))
         r.until("another node becomes the publisher", lambda: not r.room.wrong())
         changes(r, seen, 2)
         for node in (1, 3):
@@ -301,7 +304,7 @@ def upgrade_from(r, old):
             r.room.restart(node)
             r.until(f"the current release is ready on node {node}", lambda: not r.room.wrong())
         changes(r, seen, 2)
-    nothing_failed_but(r, seen, 1)
+    nothing_failed_but(r, seen, 1, {first: restart})
 
 
 # A release that does not know a section does not start with it.

@@ -71,18 +71,13 @@ def host_flapping(r):
 @row("halves", "Partition the cluster into two halves that can both reach the master",
      holds="each half removes the other's backends; no new connection fails; the cluster recovers")
 def halves(r):
-    deaf = {n: "ip saddr { %s } drop" % ", ".join(f"10.66.0.{m}" for m in r.room.all_nodes() if (m <= 2) != (n <= 2)) for n in r.room.all_nodes()}
+    # One rule in the switch, so that both directions fail and recover at the same moment.
+    pairs = ", ".join(f"10.66.0.{n} . 10.66.0.{m}" for n in r.room.all_nodes() for m in r.room.all_nodes() if (m <= 2) != (n <= 2))
     with r.traffic(1, 3) as seen:
-        rules = [r.room.rules(n, deaf[n]) for n in r.room.all_nodes()]
-        for one in rules:
-            one.__enter__()
-        try:
+        with r.room.switch_dropping(f"ip saddr . ip daddr {{ {pairs} }}"):
             r.until("each half removes the other's backends",
                     lambda: all(left(r.room, m, [n])() for n in r.room.all_nodes() for m in r.room.all_nodes() if (m <= 2) != (n <= 2)))
             seen.steady()
-        finally:
-            for one in rules:
-                one.__exit__(None, None, None)
         recovery = r.until("the cluster recovers", lambda: not r.room.wrong())
         r.figure(f"recovered {recovery:.1f} s after the partition ended")
         r.hold("the cluster recovers within 5 s", recovery <= 5)
@@ -112,7 +107,7 @@ def changes(r, seen, count):
         dead += [f"node {n}: {s}" for n in r.room.all_nodes() for s in [r.room.statuses(n)] if set(s.values()) - {"alive"}]
         seen.steady()
     r.hold("no node was marked down", not dead, dead)
-    r.figure(f"{count} updates, each propagated within {longest:.1f} s")
+    r.figure(f"update propagated in {longest:.1f} s")
 
 
 def nothing_failed(r, seen):
@@ -267,7 +262,7 @@ def zookeeper(r):
 
     def change(what, count):
         r.room("scale", "/web", count)
-        r.figure(f"ZooKeeper {what}: update propagated in {r.until(f'ZooKeeper {what}: an update reaches all nodes', lambda: not differing(r.room, r.room.all_nodes(), count)):.1f} s")
+        r.figure(f"update propagated in {r.until(f'ZooKeeper {what}: an update reaches all nodes', lambda: not differing(r.room, r.room.all_nodes(), count)):.1f} s")
 
     with ZooKeeper(r.room) as zoo:
         for node in r.room.all_nodes():

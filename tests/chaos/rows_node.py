@@ -2,6 +2,7 @@
 import time
 
 from matrix import row
+from outages import Outages
 from rows_network import changes, nothing_failed
 
 STATE = "/run/muster-dev/state"
@@ -29,7 +30,19 @@ def rules_flushed(r):
             back = time.monotonic()
             seen.steady(40)
     only_before(r, seen, back)
-    r.figure(f"restored in {max(took):.1f} s (polled every 0.1 s)")
+    r.figure(f"restored in {max(took):.1f} s")
+
+
+@row("rules-reloaded", "Reload a stateful firewall with `flush ruleset` on a client's node, while its daemon pauses for 0.3 s",
+     holds="no connection fails or breaks; connections that began before the repair are delayed")
+def rules_reloaded(r):
+    with r.traffic() as seen:
+        with r.room.stopped(r.room.pid(1)):  # as on a busy node, so that some connections begin without rules
+            r.room.sh(1, "nft 'flush ruleset; table inet firewall { chain input { type filter hook input priority 0; ct state invalid drop; }; }'")
+            time.sleep(0.3)
+        seen.steady(60)
+        r.room.sh(1, "nft delete table inet firewall")
+    r.unharmed(seen, silent=[1])
 
 
 def listed(room):
@@ -93,12 +106,13 @@ def disk_full(r):
     nothing_failed_but(r, seen, 1)
 
 
-def nothing_failed_but(r, seen, node):
-    """Lookups of a node whose daemon was started anew pause."""
+def nothing_failed_but(r, seen, node, restarts=None):
+    """Lookups of a node whose daemon was started anew pause. `restarts` maps further nodes to the Outages of their daemons."""
     failed = seen.failed("connect") + seen.failed("reply")
     r.hold("no new connection failed", not failed, failed[:5])
-    hearing = [c.node for c in seen.clients if c.node != node]
-    r.hold(f"no lookup failed except on node {node}", not seen.failed("lookup", hearing), seen.failed("lookup", hearing)[:5])
+    lost = [event for other in {c.node for c in seen.clients} - {node}
+            for event in (restarts or {}).get(other, Outages()).unaffected(seen.failed("lookup", [other]))]
+    r.hold(f"no lookup failed except on node {node}" + "".join(f", and on node {n} during its restart" for n in restarts or () if n != node), not lost, lost[:5])
     r.count(seen)
     r.figure(f"local lookups paused {seen.pause([node]):.1f} s")
 

@@ -27,7 +27,7 @@ def daemon_killed(r):
         r.room.start(1)
         seen.steady(60)
     r.unharmed(seen, silent=[1])
-    r.figure(f"local lookups paused {seen.pause([1]):.1f} s, from the kill to the manual restart")
+    r.figure(f"local lookups paused {seen.pause([1]):.1f} s")
 
 
 @row("daemon-killed-often", "Kill and immediately restart a client's daemon 20 times, at random intervals",
@@ -143,7 +143,6 @@ def backend_killed(r):
 def backend_frozen(r):
     with r.traffic() as seen:
         frozen = r.room.ps()["tasks"][0]
-        begun = time.monotonic()
         with r.room.stopped(frozen["pid"]):
             took = r.until("all nodes remove the stopped backend",
                            lambda: all(frozen["address"] not in (r.room.backends(n) or {frozen["address"]}) for n in r.room.all_nodes()))
@@ -155,7 +154,7 @@ def backend_frozen(r):
     broken = seen.failed("kept", but=[int(frozen["node"][4:])])
     r.hold("no connection to another backend broke", not broken, broken[:5])
     r.hold("no lookup failed", not seen.failed("lookup"), seen.failed("lookup")[:5])
-    r.figure(f"removed after {took:.1f} s ({out - begun:.1f} s of health checks)")
+    r.figure(f"removed after {took:.1f} s")
     r.count(seen)
 
 

@@ -12,14 +12,12 @@ RATE = 20  # connections a second and client, and as many lookups
 
 
 class Client:
-    """client.py on one node, by itself or in a container behind the node."""
+    """A client.py process. `prefix` is the command that enters its namespace; `node` is None outside the cluster."""
 
-    def __init__(self, room, node, name, container=False):
+    def __init__(self, node, prefix, name, server, address="", rate=RATE):
         self.node, self.events, self.begun = node, [], threading.Event()
-        server = f"10.66.0.{node}" if container else "127.0.0.1"
         self.process = subprocess.Popen(
-            [room.dev, "exec", "--name", room.name, str(node), *(["--container"] if container else []), "--",
-             "/usr/bin/python3", str(CLIENT), name, str(PORT), str(RATE), server],
+            [*prefix, "/usr/bin/python3", str(CLIENT), name, str(PORT), str(rate), server, address],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
@@ -44,12 +42,20 @@ class Client:
         self.reader.join(10)
 
 
+def vip_clients(room, nodes, name):
+    """Starts a client of a VIP on each node, and one in a container behind the last node."""
+    def prefix(node, *options):
+        return [room.dev, "exec", "--name", room.name, str(node), *options, "--"]
+
+    clients = [Client(node, prefix(node), name, "127.0.0.1") for node in nodes]
+    return clients + [Client(nodes[-1], prefix(nodes[-1], "--container"), name, f"10.66.0.{nodes[-1]}")]
+
+
 class Traffic:
     """Clients for as long as the block runs; read what they saw after it."""
 
-    def __init__(self, room, nodes, name):
-        self.clients = [Client(room, node, name) for node in nodes]
-        self.clients.append(Client(room, nodes[-1], name, container=True))
+    def __init__(self, clients):
+        self.clients = clients
 
     def __enter__(self):
         try:
