@@ -18,6 +18,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr std::string_view kLoadedAdditions = "edge.d-loaded";
+constexpr std::string_view kActiveAdditions = "edge.d-active";
 constexpr mode_t kFileMode = 0640;
 constexpr mode_t kDirectoryMode = 0750;
 
@@ -77,13 +78,33 @@ ConfigDirectory::Contents ConfigDirectory::read() {
     contents.state.maps.emplace(name, read_map_text(content_of(path_ / name)));
   }
   contents.ports.merge(bound_ports(content_of(path_ / kMainFile)));
-  for (const std::string& name : list_directory(path_ / kLoadedAdditions)) {
-    const std::string file = std::string{kLoadedAdditions} + '/' + name;
+  contents.loaded_additions = read_copies(kLoadedAdditions);
+  contents.active_additions = read_copies(kActiveAdditions);
+  // Earlier versions of muster saved only the loaded files.
+  contents.active_additions.insert(contents.loaded_additions.begin(),
+                                   contents.loaded_additions.end());
+  return contents;
+}
+
+AdditionFiles ConfigDirectory::read_copies(std::string_view directory) {
+  AdditionFiles copies;
+  for (const std::string& name : list_directory(path_ / directory)) {
+    const std::string file = std::string{directory} + '/' + name;
     const std::string text = content_of(path_ / file);
     files_[file] = {{{name, text}}, stamp_of(path_ / file)};
-    contents.loaded_additions.emplace(name, text);
+    copies.emplace(name, text);
   }
-  return contents;
+  return copies;
+}
+
+void ConfigDirectory::set_copies(std::string_view directory, const AdditionFiles& files) {
+  for (auto& [name, file] : files_) {
+    if (!name.starts_with(directory)) continue;
+    const auto removed =
+        std::erase_if(file.parts, [&](const auto& part) { return !files.contains(part.first); });
+    if (removed > 0) dirty_.insert(name);
+  }
+  for (const auto& [name, text] : files) set_part(std::string{directory} + '/' + name, name, text);
 }
 
 void ConfigDirectory::set_part(const std::string& file, const std::string& part, std::string text) {
@@ -108,15 +129,12 @@ Result<void> ConfigDirectory::write(FileUpdates files) {
   return flush();
 }
 
+void ConfigDirectory::set_active_additions(const AdditionFiles& files) {
+  set_copies(kActiveAdditions, files);
+}
+
 Result<void> ConfigDirectory::save_loaded_additions(const AdditionFiles& files) {
-  for (auto& [name, file] : files_) {
-    if (!name.starts_with(kLoadedAdditions)) continue;
-    file.parts.clear();
-    dirty_.insert(name);
-  }
-  for (const auto& [name, text] : files) {
-    set_part(std::string{kLoadedAdditions} + '/' + name, name, text);
-  }
+  set_copies(kLoadedAdditions, files);
   return flush();
 }
 
@@ -140,7 +158,8 @@ void ConfigDirectory::find_foreign_backends() {
 }
 
 Result<void> ConfigDirectory::create_directories() const {
-  for (const fs::path& directory : {path_, path_ / kBackendsDirectory, path_ / kLoadedAdditions}) {
+  for (const fs::path& directory :
+       {path_, path_ / kBackendsDirectory, path_ / kLoadedAdditions, path_ / kActiveAdditions}) {
     std::error_code error;
     const bool created = fs::create_directories(directory, error);
     if (error) return ErrorCode{error.value(), boost::system::system_category()};

@@ -27,12 +27,15 @@ class ConfigDirectory {
     HaproxyState state;              // of an HAProxy that starts from these files
     std::set<Port> ports;            // that the files open
     AdditionFiles loaded_additions;  // the last known good versions of the files in edge.d
+    AdditionFiles active_additions;  // the versions in these files, which may be newer
   };
   /// Reads the files of an earlier run. Call it once, before the other methods.
   Contents read();
   /// Applies the changes. If any file cannot be written, for example on a full disk, all files
   /// stay as they were, and the next write() or repair() tries again.
   Result<void> write(FileUpdates files);
+  /// Makes the next write() also save the versions of the files in edge.d that it contains.
+  void set_active_additions(const AdditionFiles& files);
   /// Saves the last known good versions of the files in edge.d, with the same guarantee.
   Result<void> save_loaded_additions(const AdditionFiles& files);
   /// Restores the files that another process has changed or deleted, and removes foreign backends.
@@ -47,6 +50,8 @@ class ConfigDirectory {
 
   static Stamp stamp_of(const std::filesystem::path& path);
   void set_part(const std::string& file, const std::string& part, std::string text);
+  AdditionFiles read_copies(std::string_view directory);
+  void set_copies(std::string_view directory, const AdditionFiles& files);
   void find_foreign_backends();
   Result<void> create_directories() const;
   Result<void> flush();

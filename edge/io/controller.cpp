@@ -140,7 +140,8 @@ void Edge::Controller::load_directory() {
   asio::post(disk_, [this, directory = directory_] {
     asio::post(control_, [this, contents = directory->read()]() mutable {
       ports_.adopt(contents.ports);
-      additions_.active = additions_.loaded = contents.loaded_additions;
+      additions_.active = std::move(contents.active_additions);
+      additions_.loaded = std::move(contents.loaded_additions);
       proxy_.adopt_haproxy_state(std::move(contents.state));
       directory_loaded_ = true;
       timer_.cancel();
@@ -321,7 +322,9 @@ asio::awaitable<void> Edge::Controller::write_files() {
   }
   if (!files.texts.empty()) {
     next_write_ = now + kWriteInterval;
-    run_on_directory([files = std::move(files)](ConfigDirectory& directory) mutable {
+    run_on_directory([files = std::move(files),
+                      additions = written_additions_](ConfigDirectory& directory) mutable {
+      directory.set_active_additions(additions);
       return directory.write(std::move(files));
     });
   } else if (now >= next_repair_) {

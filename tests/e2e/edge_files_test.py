@@ -82,6 +82,17 @@ def test_deleted_backend_files_are_rewritten_with_the_same_slots(node_with_inval
     node.assert_no_failed_reloads()
 
 
+def test_restart_keeps_a_valid_rule_that_haproxy_has_not_loaded_yet(node):
+    node.start_daemon()
+    wait_until((node.files / "haproxy.cfg").exists, "the daemon writes HAProxy's configuration")
+    node.daemon.stop()
+    (node.additions / "http.cfg").write_text(RULE + "nonsense\n")
+    (node.files / "haproxy.cfg").unlink()
+    node.start()
+    wait_for_app("web.test")
+    assert rule_applies()
+
+
 def test_restart_on_a_full_disk_keeps_the_last_valid_rule(node_with_invalid_edit):
     node = node_with_invalid_edit
     node.daemon.stop()
