@@ -78,7 +78,7 @@ void apply_overrides(ConfigDocument& document, const Overrides& overrides,
       continue;
     }
     const bool ours = std::ranges::any_of(
-        sections, [&name = name](const auto& prefix) { return name.starts_with(prefix); });
+        sections, [&key = name](const auto& prefix) { return key.starts_with(prefix); });
     if (!ours) continue;
     const auto meant = nearest(name, names);
     throw ConfigError{name + ": unknown configuration variable" +

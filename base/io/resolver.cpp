@@ -222,8 +222,8 @@ class Resolver::Impl {
                       std::chrono::microseconds{limit.tv_usec} + std::chrono::milliseconds{1};
     timer_.expires_after(wait);
     // The token outlives this object's timer handler only if it is queued already.
-    timer_.async_wait([this, alive = std::weak_ptr<int>{alive_}](ErrorCode error) {
-      if (error || alive.expired() || channel_ == nullptr) return;
+    timer_.async_wait([this, token = std::weak_ptr<int>{alive_}](ErrorCode error) {
+      if (error || token.expired() || channel_ == nullptr) return;
       ares_process_fd(channel_, ARES_SOCKET_BAD, ARES_SOCKET_BAD);
       arm_timer();
     });

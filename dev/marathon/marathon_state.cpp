@@ -252,9 +252,9 @@ void Marathon::schedule_checks(AppRecord& record, WallTime now) {
 std::vector<Marathon::Job> Marathon::due_checks(WallTime now) {
   std::vector<Job> out;
   for (auto& [id, record] : apps_) {
-    std::erase_if(record.schedules, [&record = record](const auto& entry) {
-      return entry.first != record.app.version &&
-             std::ranges::none_of(record.instances, [&](const auto& instance) {
+    std::erase_if(record.schedules, [&owner = record](const auto& entry) {
+      return entry.first != owner.app.version &&
+             std::ranges::none_of(owner.instances, [&](const auto& instance) {
                return instance.second.version == entry.first;
              });
     });
@@ -323,8 +323,8 @@ void Marathon::discard_results(WallTime now) {
       instance.ready.reset();
       instance.next_readiness_check = 0;
       // The results of Mesos health checks survive, because they are part of the task status.
-      std::erase_if(instance.results, [&record = record](const auto& entry) {
-        return !record.app.checks[entry.first].by_mesos;
+      std::erase_if(instance.results, [&owner = record](const auto& entry) {
+        return !owner.app.checks[entry.first].by_mesos;
       });
     }
     for (auto& [version, schedule] : record.schedules) {

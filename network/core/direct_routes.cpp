@@ -45,10 +45,10 @@ std::optional<DirectMode> parse_direct_mode(std::string_view text) {
 }
 
 std::string encode(const DirectOffer& offer) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
+  constexpr std::string_view kHex = "0123456789abcdef";
   std::string text{kModeNames.at(static_cast<std::size_t>(offer.mode))};
   text += ' ';
-  for (const std::uint8_t byte : offer.mac) text += {kDigits[byte >> 4U], kDigits[byte & 0xFU]};
+  for (const std::uint8_t byte : offer.mac) text += {kHex[byte >> 4U], kHex[byte & 0xFU]};
   return offer.address6 ? text + ' ' + offer.address6->to_string() : text;
 }
 
