@@ -1,4 +1,14 @@
 cmake_minimum_required(VERSION 3.25)
+
+# Without optimization, Clang compiles muster in half of GCC's time. A compiler that the user names takes precedence.
+option(MUSTER_PREFER_CLANG "Compile with Clang 19 if it is installed" OFF)
+if(MUSTER_PREFER_CLANG AND NOT DEFINED ENV{CXX})
+  find_program(clang clang++-19 NO_CACHE)
+  if(clang)
+    set(CMAKE_CXX_COMPILER ${clang} CACHE FILEPATH "The C++ compiler")
+  endif()
+endif()
+
 project(muster VERSION 0.3.0 LANGUAGES CXX)
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)

@@ -22,6 +22,14 @@ function(_muster_uses_asio target result)
   set(${result} FALSE PARENT_SCOPE)
 endfunction()
 
+# Lets clones share the cached objects that use Clang's precompiled header `target`, although it contains absolute paths.
+# Each clone compiles its own header. ccache hashes a constant .sum file in its place, which is safe because Clang's
+# preprocessor still reports the contents.
+function(_muster_share_clang_objects target)
+  set_target_properties(${target} PROPERTIES RULE_LAUNCH_COMPILE "${CMAKE_COMMAND} -E env")
+  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/CMakeFiles/${target}.dir/cmake_pch.hxx.pch.sum CONTENT ${target})
+endfunction()
+
 # Applies the fast build to the targets of all subdirectories. Call it after they are defined.
 function(muster_enable_fast_build)
   set(sources ${PROJECT_SOURCE_DIR}/cmake/fast_build)
@@ -40,6 +48,9 @@ function(muster_enable_fast_build)
     # A relative name keeps the header identical in every clone, so that clones share the compiler cache.
     target_include_directories(muster_pch_${kind} PRIVATE ${PROJECT_SOURCE_DIR})
     target_precompile_headers(muster_pch_${kind} PRIVATE <cmake/fast_build/${kind}.hpp>)
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+      _muster_share_clang_objects(muster_pch_${kind})
+    endif()
   endforeach()
   # A precompiled header is only valid for units that have the same macro definitions.
   target_link_libraries(muster_pch_io PRIVATE muster_compiled_once)
