@@ -1,6 +1,7 @@
 muster_library(base
   DIRECTORIES . EXCLUDE allocator.cpp
   DEPENDS Boost::headers)
+muster_always_optimize(muster_base)  # its text and byte functions are in every inner loop
 
 find_package(simdjson REQUIRED)
 muster_library(base::json
