@@ -23,7 +23,8 @@ set_tests_properties(
 set(load_sensitive
   "whoever looks sees the connections of this moment"
   "from a file to a connection, and what a namespace holds"
-  "many namespaces are served, and a change reaches them all")
+  "many namespaces are served, and a change reaches them all"
+  "what one change costs with one namespace and with fifty")
 set_tests_properties(${load_sensitive} PROPERTIES PROCESSORS 4)
 
 # The bpf stage runs them, and the load balancer's cases with time limits, under ASan. There they run alone.
