@@ -217,7 +217,8 @@ void ConnectionCounter::add(const NewConnections& growth) {
   }
 }
 
-/// Forgets whom `state` does not have; whom it has is there from now on, if only with 0.
+/// Removes the VIPs and backends that `state` lacks. Adds its VIPs, and those of its backends that
+/// get a metric series.
 void ConnectionCounter::keep(const KernelState& state) {
   const auto present = backends_of(state);
   for (auto each = totals_.vips.begin(); each != totals_.vips.end();) {
@@ -239,7 +240,12 @@ void ConnectionCounter::keep(const KernelState& state) {
   for (const auto& [vip, backends] : present) {
     ConnectionTotals::OfVip& total = total_of(vip);
     vip_places_.come(total);
-    for (const Endpoint& backend : backends) backend_places_.come(total.backends[backend]);
+    for (const Endpoint& backend : backends) {
+      const auto count = total.backends.try_emplace(backend).first;
+      backend_places_.come(count->second);
+      // A missing entry reads as 0, and most backends of a large cluster are never used here.
+      if (count->second == ConnectionTotals::Count{}) total.backends.erase(count);
+    }
   }
 }
 

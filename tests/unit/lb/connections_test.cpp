@@ -254,6 +254,10 @@ TEST_CASE("series of backends end at a bound, and one has the rest") {
   const auto most = shown(ConnectionMetrics::kMaxBackendSeries + 2);
   REQUIRE(most.size() == ConnectionMetrics::kMaxBackendSeries + 1);
   CHECK(most.back().counter.value == 2);
+
+  ConnectionCounter idle;  // stores nothing for unused backends without a series
+  CHECK(idle.begin(state(2'000, 0))->vips.at(kWeb).backends.size() ==
+        ConnectionMetrics::kMaxIdleBackendSeries);
 }
 
 }  // namespace
