@@ -333,9 +333,11 @@ Editor::Entry* Editor::move_or_add(const TaskKey& key, const Task& task, Writes&
   Entry entry;
   entry.agent = agents_.try_emplace(task.agent_id).first;
   ++entry.agent->second.tasks;
-  ++frameworks_[key.framework].tasks;
+  auto& [framework_id, framework] = *frameworks_.try_emplace(key.framework).first;
+  ++framework.tasks;
   weight_ += entry.weight;
-  return &tasks_.emplace_hint(known, key, std::move(entry))->second;
+  // An adopted task has its own copy of the framework ID, so the key takes the shared one.
+  return &tasks_.emplace_hint(known, TaskKey{framework_id, key.task}, std::move(entry))->second;
 }
 
 void Editor::remove_task(const TaskKey& key, Writes& out) {
