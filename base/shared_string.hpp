@@ -23,15 +23,9 @@ class SharedString {
     std::swap(data_, other.data_);
     return *this;
   }
-// GCC 12 warns about its own exception cleanup code for nested aggregates that contain an ID.
-#pragma GCC diagnostic push
-#ifndef __clang__
-#pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
-#endif
   ~SharedString() {
     if (data_ != nullptr) release(data_);
   }
-#pragma GCC diagnostic pop
 
   const std::string& str() const noexcept {
     return data_ != nullptr ? data_->value : empty_string();
