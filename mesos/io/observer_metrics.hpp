@@ -13,7 +13,7 @@
 namespace muster::mesos {
 
 /// What an Observer counts. Control thread only; the registry must outlive it.
-class ObserverMetrics : public AskMetrics {
+class ObserverMetrics : public http::AskMetrics {
  public:
   explicit ObserverMetrics(prometheus::Registry& registry);
 

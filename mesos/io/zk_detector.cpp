@@ -20,6 +20,7 @@
 #include "base/problems.hpp"
 #include "base/rng.hpp"
 #include "mesos/core/zk_wire.hpp"
+#include "mesos/io/http.hpp"
 
 namespace muster::mesos {
 namespace asio = boost::asio;

@@ -1,5 +1,6 @@
 #include <cerrno>
 #include <map>
+#include <sys/socket.h>
 #include <utility>
 
 #include <linux/fib_rules.h>
