@@ -3,12 +3,12 @@
 
 #include "base/prefix.hpp"
 #include "base/problems.hpp"
+#include "base/text.hpp"
 #include "config/readers.hpp"
 #include "config/values.hpp"
 #include "mesos/core/vip_label.hpp"
 
-// Reads the `[[vip]]` entries, which declare VIPs for services outside Mesos.#include
-// "base/text.hpp"
+// Reads the `[[vip]]` entries, which declare VIPs for services outside Mesos.
 
 namespace muster::config {
 namespace {
