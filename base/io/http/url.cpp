@@ -25,6 +25,9 @@ Result<Url, std::string> parse_url(std::string_view text, bool allow_path) {
   if (text.starts_with("zk://")) {
     return given + " is a ZooKeeper URL" + wanted;
   }
+  if (!allow_path && text.find(",http") != std::string_view::npos) {
+    return given + " contains several URLs; write each as a separate item of a list";
+  }
   const auto url = boost::urls::parse_uri(boost::core::string_view{text.data(), text.size()});
   if (!url) return given + " is not a URL" + wanted;
   const bool tls = url->scheme() == "https";
