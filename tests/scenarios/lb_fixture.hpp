@@ -127,7 +127,8 @@ class Node {
       group.spawn(balancer_->run());
       context_.run();
       // Stopping withdraws nothing.
-      group.stop();
+      // Posted, because Asio throws from run() if a coroutine is cancelled before it has started.
+      boost::asio::post(context_, [&group] { group.stop(); });
       boost::asio::co_spawn(context_, group.join(), [](const std::exception_ptr&) {});
       context_.restart();
       context_.run();
