@@ -8,6 +8,7 @@ import pathlib
 import re
 import socket
 import ssl
+import time
 
 import pytest
 
@@ -152,7 +153,9 @@ def test_only_the_owner_can_read_installed_keys(valid):
 def expired_pair(directory):
     pair = self_signed("expired.example")
     (directory / "expired.key").write_text(pair.key)
-    return KeyPair(openssl("x509", "-signkey", directory / "expired.key", "-days", -1, stdin=pair.certificate), pair.key)
+    certificate = openssl("x509", "-signkey", directory / "expired.key", "-days", 0, stdin=pair.certificate)
+    time.sleep(1.1)  # the certificate is valid for one second; OpenSSL 3.5 rejects a negative number of days
+    return KeyPair(certificate, pair.key)
 
 
 @pytest.fixture(scope="module")

@@ -174,8 +174,11 @@ TEST_CASE("edge in HAProxy: every frontend requires the password") {
             "401 "));  // as in marathon-lb, the rule covers the whole host
   for (const std::string host : {"A.ORG", "a.org:80", "a.org/x", "a.org>", "a.org>/x>"}) {
     CAPTURE(host);
-    CHECK(has(served.haproxy.send_request("web", "GET /other HTTP/1.1\r\nHost: " + host + "\r\n"),
-              "401 "));
+    const std::string response =
+        served.haproxy.send_request("web", "GET /other HTTP/1.1\r\nHost: " + host + "\r\n");
+    CAPTURE(response);
+    // HAProxy 3.0 rejects a host with a slash before it applies any rule.
+    CHECK((has(response, "401 ") || (has(host, "/") && has(response, "400 "))));
   }
   CHECK(has(served.send_request("/x", good), "a.org /x"));
   CHECK(has(served.send_request("/other", good), "a.org /other"));
