@@ -3,7 +3,7 @@ muster_script_test("package: configuration, manuals and completions match the pr
   COMMAND package/files_test.py ${muster_and_source})
 muster_script_test("package: cmake --install writes only below its prefix" LABELS unit TIMEOUT 60
   COMMAND package/prefix ${PROJECT_BINARY_DIR})
-muster_script_test("tooling: dependencies, skips and test reports" LABELS unit TIMEOUT 60
+muster_script_test("tooling: dependencies, skips and test reports" LABELS unit TIMEOUT 180
   COMMAND package/tooling_test.py $<TARGET_FILE:skip_samples>)
 muster_pytest("tooling: the benchmark runner and its report" package/bench_test.py LABELS unit TIMEOUT 120)
 add_executable(skip_samples support/skip_samples.cpp)

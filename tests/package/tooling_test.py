@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Tests deploy/install-deps, tools/run-ctest and the skip statuses of C++ and pytest tests: tooling_test.py SKIP-SAMPLES"""
+"""Tests the installation, build and test scripts, and the skip statuses of tests: tooling_test.py SKIP-SAMPLES"""
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -60,6 +61,105 @@ class InstallDeps(unittest.TestCase):
 
     def test_unknown_section_is_a_usage_error(self):
         self.assertEqual(self.install_deps("ID=debian\nVERSION_ID=12\n", "--list", "build", "nosuch").returncode, 2)
+
+
+class Build(unittest.TestCase):
+    """Runs tools/build on a one-file project that uses muster's presets and compiler settings."""
+
+    CMAKE_LISTS = """
+cmake_minimum_required(VERSION 3.25)
+find_program(CMAKE_CXX_COMPILER NAMES clang++-19 c++)
+project(sample CXX)
+include(cmake/MusterModule.cmake)
+include(cmake/FastBuild.cmake)
+add_library(muster_pch_sample OBJECT sample.cpp)
+target_link_libraries(muster_pch_sample PRIVATE muster_options)
+target_precompile_headers(muster_pch_sample PRIVATE <library.hpp>)
+_muster_share_clang_objects(muster_pch_sample)
+muster_library(sample SOURCES sample.cpp)
+target_precompile_headers(muster_sample REUSE_FROM muster_pch_sample)
+"""
+
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.install_library("version-1")
+
+    def install_library(self, version):
+        """Writes a system header with an old modification time, as a package manager does."""
+        header = self.directory / "library.hpp"
+        header.write_text(f'#pragma once\ninline const char* version() {{ return "{version}"; }}\n')
+        os.utime(header, (1e9, 1e9))
+
+    def create_project(self, name):
+        project = self.directory / name
+        for subdirectory in ("cmake", "tools"):
+            shutil.copytree(ROOT / subdirectory, project / subdirectory)
+        shutil.copy(ROOT / "CMakePresets.json", project)
+        (project / "sample.cpp").write_text("const char* sample() { return version(); }\n")
+        (project / "CMakeLists.txt").write_text(self.CMAKE_LISTS)
+        return project
+
+    def assert_builds(self, project):
+        result = run(project / "tools/build", "quick", CCACHE_DIR=str(self.directory / "ccache"),
+                     CCACHE_STATSLOG=str(project / "ccache.log"), CPLUS_INCLUDE_PATH=str(self.directory))
+        self.assertEqual(result.returncode, 0, result.stderr)
+
+    def test_path_with_a_space(self):
+        self.assert_builds(self.create_project("my project"))
+
+    def test_moved_project(self):
+        project = self.create_project("old")
+        self.assert_builds(project)
+        self.assert_builds(project.rename(self.directory / "new"))
+
+    def test_upgraded_system_header(self):
+        project = self.create_project("project")
+        self.assert_builds(project)
+        self.install_library("version-2")
+        self.assert_builds(project)
+        self.assertIn(b"version-2", (project / "build/quick/libmuster_sample.a").read_bytes())
+
+    @unittest.skipUnless(shutil.which("ccache") and shutil.which("clang++-19"), "needs ccache and Clang 19")
+    def test_clones_share_cached_objects(self):
+        first, second = self.create_project("first"), self.create_project("second")
+        self.assert_builds(first)
+        shutil.rmtree(first)
+        self.assert_builds(second)
+        self.assertIn("preprocessed_cache_hit", (second / "ccache.log").read_text())
+
+
+class Revision(unittest.TestCase):
+    def test_enclosing_repository_is_ignored(self):
+        with tempfile.TemporaryDirectory() as directory:
+            archive, output = pathlib.Path(directory, "archive"), pathlib.Path(directory, "revision.cpp")
+            archive.mkdir()
+            run("git", "init", directory)
+            run("git", "-C", directory, "-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "--allow-empty", "-m", "a")
+            for source, revision in ((directory, '"[0-9a-f]{12}"'), (archive, '""')):
+                run("cmake", f"-DOUT={output}", f"-DSOURCE={source}", "-P", ROOT / "cmake/Revision.cmake")
+                self.assertRegex(output.read_text(), f"kRevision = {revision}")
+
+
+class Jobs(unittest.TestCase):
+    def jobs(self, cgroup, limits):
+        """Runs tools/jobs with 8 processors, 64 GB of available memory and the given files under /sys/fs/cgroup."""
+        files = {"proc/meminfo": "MemAvailable: 64000000 kB", "proc/self/cgroup": cgroup}
+        files |= {f"sys/fs/cgroup/{name}": limit for name, limit in limits.items()}
+        with tempfile.TemporaryDirectory() as root:
+            for name, content in files.items():
+                path = pathlib.Path(root, name)
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_text(f"{content}\n")
+            return int(run(ROOT / "tools/jobs", MUSTER_SYSTEM_ROOT=root, OMP_NUM_THREADS="8").stdout)
+
+    def test_no_limit(self):
+        self.assertEqual(self.jobs("0::/a", {"a/memory.max": "max"}), 8)
+
+    def test_limit_of_a_parent_cgroup(self):
+        self.assertEqual(self.jobs("0::/a/b", {"a/memory.max": 5 << 30, "a/b/memory.max": "max"}), 3)
+
+    def test_cgroup_v1_limit_in_a_container(self):
+        self.assertEqual(self.jobs("4:memory:/docker/a", {"memory/memory.limit_in_bytes": 1 << 30}), 1)
 
 
 class Help(unittest.TestCase):
