@@ -1,7 +1,7 @@
 # Shared by tests/run and tests/stage, which source it from the project's root directory.
 
 # Leaves the build directory to the user who called sudo.
-[ -z "${SUDO_UID:-}" ] || trap '[ ! -d build ] || chown -R "$SUDO_UID:" build' EXIT
+[ -z "${SUDO_UID:-}" ] || trap '[ ! -d build ] || chown -R "$SUDO_UID${SUDO_GID:+:$SUDO_GID}" build' EXIT
 
 step() { printf '\n[%4ds] %s\n' "$SECONDS" "$*"; }
 

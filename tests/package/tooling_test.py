@@ -128,6 +128,22 @@ target_precompile_headers(muster_sample REUSE_FROM muster_pch_sample)
         self.assertIn("preprocessed_cache_hit", (second / "ccache.log").read_text())
 
 
+class Sudo(unittest.TestCase):
+    def test_build_directory_is_returned_to_the_caller(self):
+        owner = (12345, 23456) if os.getuid() == 0 else (os.getuid(), os.getgid())
+        for script in ("deploy/demo", "tests/run") if os.getuid() == 0 else ("tests/run",):
+            with self.subTest(script), tempfile.TemporaryDirectory() as directory:
+                root = pathlib.Path(directory)
+                for name in ("build", "deploy", "tests"):
+                    (root / name).mkdir()
+                for name in (script, "tests/common.sh", "tests/CMakeLists.txt"):
+                    shutil.copy(ROOT / name, root / name)
+                (root / "deploy/install-deps").symlink_to("/bin/false")  # ends the script at its first step
+                result = run(root / script, SUDO_UID=str(owner[0]), SUDO_GID=str(owner[1]))
+                status = (root / "build").stat()
+                self.assertEqual((result.stderr, status.st_uid, status.st_gid), ("", *owner))
+
+
 class Revision(unittest.TestCase):
     def test_enclosing_repository_is_ignored(self):
         with tempfile.TemporaryDirectory() as directory:
