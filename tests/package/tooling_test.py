@@ -112,6 +112,15 @@ target_precompile_headers(muster_sample REUSE_FROM muster_pch_sample)
         self.assert_builds(project)
         self.assert_builds(project.rename(self.directory / "new"))
 
+    def test_changed_owner_rebuilds_nothing(self):
+        project = self.create_project("project")
+        self.assert_builds(project)
+        library = project / "build/quick/libmuster_sample.a"
+        built = library.stat().st_mtime_ns
+        run("chown", "-R", str(os.getuid()), project / "build")
+        self.assert_builds(project)
+        self.assertEqual(library.stat().st_mtime_ns, built)
+
     def test_upgraded_system_header(self):
         project = self.create_project("project")
         self.assert_builds(project)
