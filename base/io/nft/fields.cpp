@@ -69,4 +69,16 @@ std::optional<std::uint32_t> read_host(netlink::Bytes& rest) {
   return value;
 }
 
+void write_keys(netlink::Writer& out, const Where& where, std::span<const Fields> keys) {
+  out.text(NFTA_SET_ELEM_LIST_TABLE, where.table);
+  out.text(NFTA_SET_ELEM_LIST_SET, where.set);
+  out.nest(NFTA_SET_ELEM_LIST_ELEMENTS, [&] {
+    for (const Fields& key : keys) {
+      out.nest(NFTA_LIST_ELEM, [&] {
+        out.nest(NFTA_SET_ELEM_KEY, [&] { out.attribute(NFTA_DATA_VALUE, key.bytes()); });
+      });
+    }
+  });
+}
+
 }  // namespace muster::nft

@@ -77,6 +77,9 @@ struct Element {
 void write_elements(netlink::Writer& out, netlink::Socket& socket, const Where& where, bool removal,
                     std::span<const Element> elements);
 
+/// Adds the set's name and `keys` to an open message that gets or deletes elements.
+void write_keys(netlink::Writer& out, const Where& where, std::span<const Fields> keys);
+
 /// NFTA_SET_ELEM_KEY or _DATA of an element.
 inline netlink::Bytes data_of(netlink::Bytes element, std::uint16_t type) {
   return netlink::find(netlink::find(element, type).value, NFTA_DATA_VALUE).value;

@@ -39,15 +39,7 @@ Result<void> remove(netlink::Socket& socket, const Where& where, std::span<const
   netlink::Writer out;
   begin_batch(out, socket.next_sequence());
   begin(out, NFT_MSG_DELSETELEM, 0, socket.next_sequence(), nf_family(where.family));
-  out.text(NFTA_SET_ELEM_LIST_TABLE, where.table);
-  out.text(NFTA_SET_ELEM_LIST_SET, where.set);
-  out.nest(NFTA_SET_ELEM_LIST_ELEMENTS, [&] {
-    for (const Fields& key : keys) {
-      out.nest(NFTA_LIST_ELEM, [&] {
-        out.nest(NFTA_SET_ELEM_KEY, [&] { out.attribute(NFTA_DATA_VALUE, key.bytes()); });
-      });
-    }
-  });
+  write_keys(out, where, keys);
   out.end();
   return commit(socket, out);
 }

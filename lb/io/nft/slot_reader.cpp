@@ -51,15 +51,7 @@ Result<void> request_elements(netlink::Socket& socket, const Where& where,
                               std::span<const Fields> keys, const ElementHandler& on_element) {
   netlink::Writer out;
   begin(out, NFT_MSG_GETSETELEM, NLM_F_ACK, socket.next_sequence(), nf_family(where.family));
-  out.text(NFTA_SET_ELEM_LIST_TABLE, where.table);
-  out.text(NFTA_SET_ELEM_LIST_SET, where.set);
-  out.nest(NFTA_SET_ELEM_LIST_ELEMENTS, [&] {
-    for (const Fields& key : keys) {
-      out.nest(NFTA_LIST_ELEM, [&] {
-        out.nest(NFTA_SET_ELEM_KEY, [&] { out.attribute(NFTA_DATA_VALUE, key.bytes()); });
-      });
-    }
-  });
+  write_keys(out, where, keys);
   out.end();
   return socket.request(out.bytes(), on_element);
 }
