@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.25)
 
-# Without optimization, Clang compiles muster in half of GCC's time. A compiler that the user names takes precedence.
+# Without optimization, Clang compiles muster much faster than GCC. A compiler that the user names takes precedence.
 option(MUSTER_PREFER_CLANG "Compile with Clang 19 if it is installed" OFF)
 if(MUSTER_PREFER_CLANG AND NOT DEFINED ENV{CXX})
   find_program(clang clang++-19 NO_CACHE)

@@ -55,7 +55,7 @@ def main() -> None:
     os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(10))
     with cni.node_namespaces(), cni.Node(sys.argv[1], subnets=["9.0.5.0/24", "9.0.6.0/24"]) as node:
         durations = {name: statistics.median(each) * 1000 for name, each in time_calls(node, int(sys.argv[2])).items()}
-        print(json.dumps({**durations, "at once": statistics.median(time_concurrent_attach(node, int(sys.argv[3])) for _ in range(3))}))
+        print(json.dumps({**durations, "concurrent": statistics.median(time_concurrent_attach(node, int(sys.argv[3])) for _ in range(3))}))
 
 
 if __name__ == "__main__":

@@ -54,7 +54,7 @@ def plugins(bench: Any) -> list[Any]:
         own, peer = took[f"muster {command}"], took[f"peer {command}"]
         return Row(f"network.{name}", figure, f"{own:.1f} ms", f"{peer:.1f} ms", own / peer, target, baseline="CNI plugins")
 
-    seconds = took["at once"]
+    seconds = took["concurrent"]
     return [row("add", "attaching a container, p50", "ADD", 0.2), row("del", "detaching a container, p50", "DEL", 0.45),
             Row("network.at-once", f"attaching {CONCURRENT_CONTAINERS} containers concurrently", f"{seconds:.2f} s", "3 s", seconds / 3, 1)]
 

@@ -87,8 +87,8 @@ inline constexpr std::size_t kMaxWaitingObservations = 4096;
 
 class Cluster;
 
-/// Saves a state without stopping who works with it: collect() takes references to the records, in
-/// slices; write() encodes them, once, on any thread, whatever has become of the Cluster meanwhile.
+/// Saves the state without blocking the control thread. collect() takes references to the records,
+/// one slice per call. write() then encodes them once, on any thread, and does not use the Cluster.
 /// What changes between slices is in it in one of its states or not at all: as if it had been saved
 /// a moment earlier or later, and the next snapshot sets that right.
 class SaveJob {

@@ -10,7 +10,7 @@ namespace {
 
 // The allocator packs blocks of 2.5 to 4 KB into slabs of several pages. A growing zone passes
 // through these sizes, and the few shards that stay small would keep all the slabs in memory. A
-// block of about one page has a slab of its own.
+// block of about one page does not share its slab.
 std::size_t allocated_words(std::size_t words) {
   constexpr std::size_t kSmallestRounded = 2'560 / sizeof(std::uint64_t);
   constexpr std::size_t kOnePage = 4'000 / sizeof(std::uint64_t);  // leaves room for the use count

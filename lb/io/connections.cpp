@@ -217,8 +217,8 @@ void ConnectionCounter::add(const NewConnections& growth) {
   }
 }
 
-/// Removes the VIPs and backends that `state` lacks. Adds its VIPs, and those of its backends that
-/// get a metric series.
+/// Synchronizes the totals with `state`: removes the entries of deleted VIPs and backends, and adds
+/// one for each new VIP, and for each new backend that gets a metric series.
 void ConnectionCounter::keep(const KernelState& state) {
   const auto present = backends_of(state);
   for (auto each = totals_.vips.begin(); each != totals_.vips.end();) {

@@ -11,7 +11,7 @@ namespace muster::mesos {
 namespace {
 
 constexpr std::size_t kMany = 5'000;  // tasks: fewer are read before a thread has begun
-// The control thread unpacks a slice at once, which takes about 50 µs.
+// The control thread unpacks a whole slice in one step, so slices are small.
 constexpr std::size_t kTasksPerSlice = 128;
 
 }  // namespace

@@ -139,7 +139,7 @@ async def keep(vip, ended):
                 began = time.monotonic()
                 _, node, closing = await asyncio.wait_for(request(reader, writer), PATIENCE)
                 say("kept", began, node=node)
-                if closing and ADDRESS:  # a proxy that reloads asks its clients to reconnect
+                if closing and ADDRESS:  # HAProxy sends "Connection: close" during a reload
                     break
                 await asyncio.sleep(0.25)
         except (OSError, ValueError, IndexError, asyncio.TimeoutError, asyncio.IncompleteReadError) as error:

@@ -107,7 +107,7 @@ def disk_full(r):
 
 
 def nothing_failed_but(r, seen, node, restarts=None):
-    """Lookups of a node whose daemon was started anew pause. `restarts` maps further nodes to the Outages of their daemons."""
+    """Permits failed lookups on `node`, whose daemon was restarted. `restarts` maps other nodes to the Outages of their daemons."""
     failed = seen.failed("connect") + seen.failed("reply")
     r.hold("no new connection failed", not failed, failed[:5])
     lost = [event for other in {c.node for c in seen.clients} - {node}

@@ -100,7 +100,7 @@ TEST_CASE("a large table is read exactly, also after another program deleted slo
     append_vip(commands, udp(vip), kMaxSlots, "fd00:2::1");
   }
   append_vip(commands, tcp("11.0.0.9:80"), 3);  // the last request is not full
-  append_vip(commands, udp("11.0.0.9:80"), 2);  // a small map beside the large ones
+  append_vip(commands, udp("11.0.0.9:80"), 2);  // the UDP map stays small
   commands.emplace_back(PutRefusal{tcp("11.0.0.10:80")});
   AppliedTable expected;
   REQUIRE(lb::apply(commands, expected));
