@@ -269,6 +269,22 @@ Result<std::vector<Address>> addresses(netlink::Socket& socket, Family family) {
   return all;
 }
 
+bool has_local_route(netlink::Socket& socket, const IpAddress& address) {
+  rtmsg header{};
+  header.rtm_family = address_family(address.family());
+  header.rtm_dst_len = Prefix::whole(address).length;
+  netlink::Writer out;
+  out.begin(RTM_GETROUTE, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), header);
+  out.attribute(RTA_DST, address.octets());
+  out.end();
+  bool is_local = false;
+  const auto done = socket.request(out.bytes(), [&is_local](const netlink::Message& message) {
+    const auto route = message.fixed<rtmsg>();
+    is_local = route && route->rtm_type == RTN_LOCAL;
+  });
+  return done && is_local;
+}
+
 Result<void> each_route(netlink::Socket& socket, Family family,
                         const std::function<void(const rtmsg&, netlink::Bytes attributes)>& each) {
   rtmsg header{};

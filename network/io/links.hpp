@@ -47,6 +47,10 @@ struct Address {
 /// Returns all addresses of one family.
 Result<std::vector<Address>> addresses(netlink::Socket& socket, Family family);
 
+/// Returns true if the kernel delivers packets for `address` to this namespace. A new IPv6 address
+/// gets its local route from a kernel worker, after the request that added it has completed.
+bool has_local_route(netlink::Socket& socket, const IpAddress& address);
+
 /// Calls `each` for every route of one family, with the attributes that follow its rtmsg.
 Result<void> each_route(netlink::Socket& socket, Family family,
                         const std::function<void(const rtmsg&, netlink::Bytes attributes)>& each);

@@ -3,19 +3,23 @@
 import concurrent.futures
 import json
 import os
+import pathlib
 import random
+import socket
 import threading
 import time
 
 import pytest
 
 from testkit import LIMIT
-from testkit.cni import NETWORK, connect, private_node
+from testkit.cni import DUAL_STACK, NETWORK, connect, private_node
 
 CONCURRENT_CONTAINERS = 40
 KILL_TEST_CONTAINERS = int(os.environ.get("MUSTER_CNI_CONTAINERS", 160))  # `bench/run network` uses more
+IPV6_CONTAINERS = 100
 WORKERS = 8
 FIRST_HOST_PORT = 20000
+RTF_LOCAL = 0x80000000  # linux/ipv6_route.h
 
 
 @pytest.fixture
@@ -44,6 +48,22 @@ def test_concurrent_containers_get_distinct_addresses(node):
     assert connect(containers[1], "9.0.5.1", FIRST_HOST_PORT + len(containers) - 1, containers[-1])
     successful_outputs([node.plugin.start("DEL", container) for container in containers])
     node.assert_clean()
+
+
+def test_ipv6_address_is_usable_when_add_returns(node):
+    """The kernel adds the local route asynchronously, and later when other calls compete for its lock."""
+    node.set_networks(DUAL_STACK)
+
+    def has_local_route_after_add(container):
+        address = node.plugin.succeed("ADD", container)["ip6"]["ip"].split("/")[0]
+        with container.entered():
+            routes = [line.split() for line in pathlib.Path("/proc/thread-self/net/ipv6_route").read_text().splitlines()]
+        destination = socket.inet_pton(socket.AF_INET6, address).hex()
+        return any(route[0] == destination and int(route[8], 16) & RTF_LOCAL for route in routes)
+
+    containers = [node.container() for _ in range(IPV6_CONTAINERS)]
+    with concurrent.futures.ThreadPoolExecutor(WORKERS) as pool:
+        assert list(pool.map(has_local_route_after_add, containers)).count(False) == 0
 
 
 class Leases:

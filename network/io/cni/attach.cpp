@@ -262,7 +262,7 @@ class AttachOperation {
     if (file_.address6) enable_ipv6(call_.interface);
     if (done) done = links::set_up_container(inside, **own, ends);
     if (!done) return failure(Code::io, "cannot set up the container's interface", done.error());
-    wait_for_link();
+    wait_until_usable(inside);
     // On recent kernels, a query makes the interface report its new operational state immediately.
     (void)links::find(inside, call_.interface);
     return attachment();
@@ -310,14 +310,19 @@ class AttachOperation {
     return ends;
   }
 
-  /// The end that came up first drops packets until the kernel detects the carrier. Without this
-  /// wait, the first connection would be delayed by a one-second retransmission.
-  void wait_for_link() {
+  /// The end that came up first drops packets until the kernel detects the carrier, and an IPv6
+  /// address receives none until it has its local route. Without this wait, the first connection
+  /// could be delayed by a one-second retransmission, or fail with "No route to host".
+  void wait_until_usable(netlink::Socket& inside) {
     constexpr std::chrono::microseconds kPause{200};
     constexpr int kPauses = 2500;
+    const auto has_ipv6_routes = [&] {
+      return !file_.address6 || (links::has_local_route(routes_, node_address(*network_.subnet6)) &&
+                                 links::has_local_route(inside, *file_.address6));
+    };
     for (int i = 0; i < kPauses; ++i) {
       const auto link = links::find(routes_, container_interface(file_.address));
-      if (!link || !*link || (*link)->is_up) return;
+      if (!link || !*link || ((*link)->is_up && has_ipv6_routes())) return;
       std::this_thread::sleep_for(kPause);
     }
   }
