@@ -286,6 +286,27 @@ class RunCtest(unittest.TestCase):
     def test_strict_mode_finds_a_skip_inside_a_passing_program(self):
         self.assertEqual(self.skipping("sample", 0, MUSTER_STRICT="1")[0], 1)
 
+    def failing_once(self, label, count=1, output="", then=0):
+        """Runs tests that print `output` and fail, and whose second attempt exits with `then`."""
+        with tempfile.TemporaryDirectory() as directory:
+            pathlib.Path(directory, "CTestTestfile.cmake").write_text("".join(
+                f'add_test("sample (#{n})" sh -c "[ ! -e {n} ] || exit {then}; touch {n}; echo {output}; exit 1")\n'
+                f'set_tests_properties("sample (#{n})" PROPERTIES LABELS {label} SKIP_RETURN_CODE 77)\n' for n in range(count)))
+            result = run(ROOT / "tools/run-ctest", "tests", directory, MUSTER_LOG_DIR=directory)
+        return result.returncode, result.stdout.splitlines()[-1]
+
+    def test_end_to_end_test_that_passes_its_second_attempt_is_reported_as_flaky(self):
+        self.assertEqual(self.failing_once("e2e", count=2), (0, "tests: 2 passed, 0 failed, 0 skipped, 2 flaky"))
+
+    def test_second_attempt_must_pass(self):
+        for status in (1, 77):
+            self.assertEqual(self.failing_once("e2e", then=status), (1, "tests: 0 passed, 1 failed, 0 skipped"))
+
+    def test_no_second_attempt_for_unit_tests_sanitizer_reports_or_three_failures(self):
+        self.assertEqual(self.failing_once("unit"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
+        self.assertEqual(self.failing_once("e2e", output="ERROR: AddressSanitizer"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
+        self.assertEqual(self.failing_once("e2e", count=3), (1, "tests: 0 passed, 3 failed, 0 skipped"))
+
 
 class VipCompletion(unittest.TestCase):
     def test_port_after_a_colon(self):
