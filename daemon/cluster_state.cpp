@@ -20,6 +20,10 @@
 #include "daemon/http/router.hpp"
 #include "metrics/instruments.hpp"
 
+/// jemalloc's control function. It is null in programs that use another allocator.
+extern "C" [[gnu::weak]] int mallctl(const char* name, void* old_value, std::size_t* old_size,
+                                     void* new_value, std::size_t new_size);
+
 namespace muster::daemon {
 namespace {
 
@@ -35,6 +39,12 @@ constexpr std::size_t kMaxStateFileBytes = std::size_t{1} << 30;
 constexpr std::size_t kSliceRecords = 125;
 constexpr std::size_t kFirstSliceRecords = 1'000;  // while the node serves nothing yet
 constexpr std::size_t kSliceTasks = 2'000;
+
+/// Returns all free pages to the kernel now, rather than within the allocator's usual second.
+void release_free_memory() {
+  constexpr const char* kPurgeAllArenas = "arena.4096.purge";  // 4096 is MALLCTL_ARENAS_ALL
+  if (mallctl != nullptr) mallctl(kPurgeAllArenas, nullptr, nullptr, nullptr, 0);
+}
 
 api::Changes describe_changes(const RecentChanges& changes) {
   return {convert_all(changes.all(), [](const auto& change) {
@@ -82,6 +92,8 @@ void ClusterState::start(TaskGroup& tasks) {
   tasks.spawn(run_timer());
   if (saver_) tasks.spawn(saver_->run());
   tasks.spawn(release_large_pages());
+  // The master's first response is too large to reuse the pages that the restored tasks have freed.
+  if (!view().rows().empty()) asio::post(runtime_.workers, [] { release_free_memory(); });
 }
 
 void ClusterState::check_health(HealthReport& report) {

@@ -25,6 +25,28 @@ void append(std::vector<From>& to, std::vector<From> more) {
   }
 }
 
+/// Makes equal VIP names of two tasks share one string. Separate copies would be freed later from
+/// between the task IDs, which have the same size, and leave those pages half empty.
+void share_vip_names(Task& task, const Task& previous) {
+  for (std::size_t i = 0; i < std::min(task.ports.size(), previous.ports.size()); ++i) {
+    if (task.ports[i].vips == previous.ports[i].vips) task.ports[i].vips = previous.ports[i].vips;
+  }
+}
+
+/// Decodes the valid task records once for the editor and the table, which then share the IDs.
+std::vector<Said> decode_tasks(std::span<const RecordWrite> writes) {
+  std::vector<Said> tasks;
+  for (std::size_t i = 0; i < writes.size(); ++i) {
+    const RecordWrite& write = writes[i];
+    if (!write.value || !is_in_place(write)) continue;
+    auto task = decode_task(write.shard, write.key, *write.value);
+    if (!task) continue;
+    if (!tasks.empty()) share_vip_names(*task, *tasks.back().task);
+    tasks.push_back({i, std::make_shared<Task>(std::move(*task))});
+  }
+  return tasks;
+}
+
 }  // namespace
 
 Cluster::Cluster(ClusterOptions options) : options_{options} {
@@ -371,36 +393,35 @@ std::vector<std::byte> Cluster::save() const {
   return job.write();
 }
 
-/// Into an empty view, where nearly everything is new.
-ClusterDelta Cluster::show_restored(std::span<const RecordWrite> writes, const Tell& tell) {
-  ClusterDelta all;
-  while (!writes.empty()) {
-    const auto some = writes.first(std::min(kRestoredPart, writes.size()));
-    writes = writes.subspan(some.size());
-    ClusterDelta part = table_.apply(some, Table::Source::disk);
-    part.complete = complete_ && writes.empty();
-    if (tell) tell(part);
-    join_news(all, std::move(part));
-  }
-  return finish(std::move(all));
-}
-
 Result<ClusterDelta, DecodeError> Cluster::restore(std::span<const std::byte> bytes, TimePoint now,
                                                    WallTime wall, const Tell& tell) {
   MUSTER_ASSERT(!observed_ && !busy());
-  auto loaded = read_state(bytes);
-  if (!loaded) return loaded.error();
-  if (loaded->unreadable > 0) {
-    problems_.push_back({"record", "saved state",
-                         std::to_string(loaded->unreadable) + " records could not be read"});
-  }
-  complete_ = complete_ || loaded->complete;
+  auto saved = StateReader::open(bytes);
+  if (!saved) return saved.error();
+  complete_ = complete_ || saved->complete();
   last_now_ = now;
-  ClusterDelta delta = show_restored(loaded->writes, tell);
+  ClusterDelta delta;
+  std::vector<RecordWrite> other_records;  // follow_up() does not need the tasks' records
+  while (saved->remaining() > 0) {
+    std::vector<RecordWrite> writes = saved->next(kRestoredPart);
+    std::vector<Said> tasks = decode_tasks(writes);
+    if (leading()) editor_->adopt_some(writes, tasks);
+    ClusterDelta part = table_.apply(writes, Table::Source::disk, std::move(tasks));
+    part.complete = complete_ && saved->remaining() == 0;
+    if (tell) tell(part);
+    join_news(delta, std::move(part));
+    std::erase_if(writes, [](const auto& write) { return write.key.kind == RecordKind::task; });
+    append(other_records, std::move(writes));
+  }
+  if (saved->unreadable() > 0) {
+    problems_.push_back({"record", "saved state",
+                         std::to_string(saved->unreadable()) + " records could not be read"});
+  }
+  delta = finish(std::move(delta));
   drains_.on_restored(now);
   if (!leading()) return delta;
-  auto corrected = editor_->adopt(loaded->writes, now, wall);
-  ClusterDelta rest = follow_up(loaded->writes, delta);
+  auto corrected = editor_->settle(now, wall);
+  ClusterDelta rest = follow_up(other_records, delta);
   table_.confirm();
   succession_.adopt_all();
   for (const auto& [key, row] : table_.rows()) terminations_.adopt(key, row);

@@ -267,7 +267,6 @@ class Cluster {
   void start(std::shared_ptr<Observation>, TimePoint now);
   void start_next(TimePoint now);
   std::vector<RecordWrite> adopt_slice(std::size_t records, TimePoint now, WallTime wall);
-  ClusterDelta show_restored(std::span<const RecordWrite> writes, const Tell& tell);
   ClusterDelta follow_up(std::span<const RecordWrite> writes, const ClusterDelta& delta);
   ClusterDelta apply(std::span<const RecordWrite> writes,
                      Table::Source source = Table::Source::node, std::vector<Said> said = {});

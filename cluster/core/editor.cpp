@@ -566,9 +566,13 @@ std::vector<RecordWrite> Editor::adopt(std::span<const RecordWrite> writes, Time
   return settle(now, wall);
 }
 
-void Editor::adopt_some(std::span<const RecordWrite> writes) {
-  for (const RecordWrite& write : writes) {
-    if (write.value) {
+void Editor::adopt_some(std::span<const RecordWrite> writes, std::span<const Said> decoded) {
+  auto next = decoded.begin();
+  for (std::size_t i = 0; i < writes.size(); ++i) {
+    const RecordWrite& write = writes[i];
+    if (next != decoded.end() && next->write == i) {
+      adopt_task(*(next++)->task, content_hash(*write.value));
+    } else if (write.value) {
       adopt_one(write);
     } else if (const auto key = parse_task_key(write.key)) {
       adopt_end(*key, write.shard.agent);
@@ -667,14 +671,17 @@ void Editor::adopt_one(const RecordWrite& write) {
     case RecordKind::task:
       break;
   }
-  const auto task = decode_task(write.shard, write.key, value);
-  if (!task || task->told != options_.speaker) return;
-  if (is_terminal(task->state)) return;  // of a told one: see Terminations
-  Writes moved;  // a task under two agents: the last one counts, as in Table
-  Entry* const found = move_or_add(key_of(*task), *task, moved);
+  if (const auto task = decode_task(write.shard, write.key, value)) adopt_task(*task, hash);
+}
+
+void Editor::adopt_task(const Task& task, std::uint64_t hash) {
+  if (task.told != options_.speaker) return;
+  if (is_terminal(task.state)) return;  // of a told one: see Terminations
+  Writes moved;                         // a task under two agents: the last one counts, as in Table
+  Entry* const found = move_or_add(key_of(task), task, moved);
   if (found == nullptr) return;
   Entry& entry = *found;
-  note_uses(entry, *task);
+  note_uses(entry, task);
   entry.hash = hash;
 }
 

@@ -60,8 +60,9 @@ class Editor {
   /// Records that are published already: a restored state, or what an earlier publisher wrote.
   /// Returns what has to be corrected in it. Records it cannot read are ignored.
   std::vector<RecordWrite> adopt(std::span<const RecordWrite>, TimePoint now, WallTime wall);
-  /// The same piece by piece; what has to be corrected is in what settle() returns.
-  void adopt_some(std::span<const RecordWrite>);
+  /// The same piece by piece; what has to be corrected is in what settle() returns. `decoded`
+  /// optionally has already decoded tasks, in the order of the writes.
+  void adopt_some(std::span<const RecordWrite>, std::span<const Said> decoded = {});
   std::vector<RecordWrite> settle(TimePoint now, WallTime wall);
   /// The snapshot last begun has named what this record is about, or told that a task has ended:
   /// whatever was written before is older. VIPs it never speaks of.
@@ -195,6 +196,7 @@ class Editor {
   std::vector<HoldDown<TaskKey>::Candidate> unaccounted() const;
   void write_vips(const std::vector<VipAllocator::Changed>&, Writes& out);
   void adopt_one(const RecordWrite&);
+  void adopt_task(const Task&, std::uint64_t hash);
   void adopt_end(const TaskKey&, const AgentId&);
   bool has_seen(const TaskKey&) const;
   template <class Map, class Value, class Hold>

@@ -90,7 +90,7 @@ std::vector<std::byte> finish_state(ByteWriter state) {
 
 }  // namespace
 
-Result<SavedState, DecodeError> read_state(std::span<const std::byte> bytes) {
+Result<StateReader, DecodeError> StateReader::open(std::span<const std::byte> bytes) {
   if (bytes.size() > kMaxStateBytes) return DecodeError::too_long;
   if (bytes.size() < kMagic.size() + kChecksumBytes) return DecodeError::truncated;
   const auto content = bytes.first(bytes.size() - kChecksumBytes);
@@ -103,26 +103,30 @@ Result<SavedState, DecodeError> read_state(std::span<const std::byte> bytes) {
     return DecodeError::bad_checksum;
   }
   if (reader.u8() != kStateVersion) return DecodeError::unsupported_version;
-  SavedState loaded;
-  loaded.complete = (reader.u8() & kFlagComplete) != 0;
+  const bool complete = (reader.u8() & kFlagComplete) != 0;
   const std::uint64_t count = reader.u64();
-  // A record takes this much and more, whatever the count says.
-  constexpr std::size_t kLeastBytes = 8;
-  loaded.writes.reserve(std::min<std::uint64_t>(count, reader.remaining() / kLeastBytes));
-  for (std::uint64_t i = 0; i < count; ++i) {
-    const std::string_view record = reader.text();
-    if (!reader.ok()) return DecodeError::truncated;
-    ByteReader inner{std::as_bytes(std::span{record})};
-    auto write = decode_write(inner);
-    if (write && inner.remaining() == 0) {
-      loaded.writes.push_back(std::move(*write));
-    } else {
-      ++loaded.unreadable;
-    }
-  }
+  const ByteReader records = reader;
+  for (std::uint64_t i = 0; i < count && reader.ok(); ++i) (void)reader.text();
   if (!reader.ok()) return DecodeError::truncated;
   if (reader.remaining() > 0) return DecodeError::trailing_bytes;
-  return loaded;
+  return StateReader{records, count, complete};
+}
+
+std::vector<RecordWrite> StateReader::next(std::size_t records) {
+  records = std::min(records, remaining_);
+  remaining_ -= records;
+  std::vector<RecordWrite> writes;
+  for (; records > 0; --records) {
+    const std::string_view bytes = records_.text();
+    ByteReader record{std::as_bytes(std::span{bytes})};
+    auto write = decode_write(record);
+    if (write && record.remaining() == 0) {
+      writes.push_back(std::move(*write));
+    } else {
+      ++unreadable_;
+    }
+  }
+  return writes;
 }
 
 bool SaveJob::collect(const Cluster& cluster, std::size_t tasks) {

@@ -50,9 +50,9 @@ std::vector<std::byte> save_subnets(const SubnetMap& subnets) {
 
 SubnetMap load_subnets(std::span<const std::byte> saved) {
   SubnetMap subnets;
-  const auto state = read_state(saved);
+  auto state = StateReader::open(saved);
   if (!state) return subnets;
-  for (const RecordWrite& write : state->writes) {
+  for (const RecordWrite& write : state->next(state->remaining())) {
     const auto key = parse_subnet_key(write.key);
     const auto record = write.value ? decode_subnet(*write.value) : DecodeError::missing_field;
     if (key && record) subnets.emplace(*key, *record);

@@ -6,6 +6,7 @@
 
 #include <doctest/doctest.h>
 
+#include "base/byte_writer.hpp"
 #include "samples.hpp"
 
 using namespace muster;
@@ -86,6 +87,31 @@ TEST_CASE(
   CHECK(told.size() == 5000);
   CHECK(restored->tasks.size() == 5000);
   CHECK(restored->vips.size() == vips);
+}
+
+TEST_CASE("the publisher adopts every slice of a large saved state") {
+  Cluster first;
+  observe(first, make_snapshot(5000));
+  Cluster second;
+  restore(second, first.save());
+  CHECK(second.save() == first.save());
+  const ClusterDelta delta = observe(second, make_snapshot(4999));
+  REQUIRE(delta.tasks.size() == 1);
+  CHECK(delta.tasks.front().after == nullptr);
+}
+
+TEST_CASE("a saved state with a valid checksum and a truncated last record restores nothing") {
+  Cluster source;
+  observe(source, make_snapshot(5000));
+  const std::vector<std::byte> good = source.save();
+  ByteWriter truncated;
+  truncated.raw(std::span{good}.first(good.size() - sizeof(std::uint64_t) - 1));
+  truncated.u64(content_hash(truncated.bytes()));
+  Cluster cluster;
+  const auto restored = cluster.restore(truncated.bytes(), kStart, kWall);
+  REQUIRE_FALSE(restored.has_value());
+  CHECK(restored.error() == DecodeError::truncated);
+  CHECK(cluster.view().rows().empty());
 }
 
 TEST_CASE("a restored state serves at once, and the first snapshot moves only what changed") {
