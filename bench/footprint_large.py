@@ -1,10 +1,11 @@
-"""Measures the daemon's memory with 100,000 tasks, settled and at the peak of a first start: bench/run footprint --only large
+"""Measures the daemon's memory with 100,000 tasks, settled and at the peak of a start: bench/run footprint --only large
 
-The cluster is that of scale_area.py: 10 backends per VIP and a polled master. A further row, without a threshold, shows the settled
-memory with an event stream, for which the daemon also keeps a mirror of the master's tasks.
+The cluster is that of scale_area.py, with 10 backends per VIP. There are three kinds of start: a first start with a polled master,
+a restart from the state that the first start saved, and a first start with an event stream. The last one has no threshold: the daemon
+then also keeps a mirror of the master's tasks.
 
 If MUSTER_RELEASED contains the release RELEASE, the two programs alternate and the rows are ratios. Otherwise the rows are compared
-with LIMITS.
+with the memory recorded for that release.
 """
 import contextlib
 import dataclasses
@@ -23,13 +24,13 @@ from one_daemon import READY, Daemon, Namespace
 from testkit import wait_until
 from testkit.mesos_stream import StreamingMaster
 
-ROWS = ["footprint.large.settled", "footprint.large.peak", "footprint.large.streamed"]
 RELEASE = "54002c6"
 MAX_RATIO = 0.7
-LIMITS = {"settled": 129, "peak": 174}  # megabytes: MAX_RATIO times the 184 MB and 249 MB measured for RELEASE
 BACKENDS = 10
 PORT = 5050
 RELEASE_SECONDS = 3  # the allocator returns freed memory to the kernel within this time
+IDLE_CPU_SECONDS = 0.1  # in RELEASE_SECONDS
+POLL_ONCE = 'mode = "poll"\npoll_interval = "1h"'
 
 
 @dataclasses.dataclass
@@ -37,6 +38,24 @@ class Memory:
     """In megabytes. `settled` is the proportional set size, and `peak` the highest resident set size."""
     settled: float
     peak: float
+
+
+@dataclasses.dataclass
+class Figure:
+    start: str  # a key of what measure() returns
+    field: str  # of Memory
+    description: str
+    limit: float | None  # megabytes: MAX_RATIO times the memory measured for RELEASE
+
+
+FIGURES = {
+    "footprint.large.settled": Figure("first", "settled", "settled memory (PSS) after a first start", 129),
+    "footprint.large.peak": Figure("first", "peak", "peak memory (RSS) of a first start", 174),
+    "footprint.large.restart.settled": Figure("restart", "settled", "settled memory (PSS) after a restart", 155),
+    "footprint.large.restart.peak": Figure("restart", "peak", "peak memory (RSS) of a restart", 255),
+    "footprint.large.streamed": Figure("streamed", "settled", "settled memory (PSS) with an event stream", None),
+}
+ROWS = list(FIGURES)
 
 
 @contextlib.contextmanager
@@ -56,26 +75,42 @@ def peak_megabytes(daemon: Daemon) -> float:
     return int(status.split("VmHWM:")[1].split()[0]) / 1000
 
 
-def measure_start(program: pathlib.Path, mesos: str) -> Memory:
-    """Runs a first start until the state and the zone cache are saved, because saving counts toward the peak."""
-    with tempfile.TemporaryDirectory(prefix="muster-footprint.") as directory:
-        daemon = Daemon(program, directory, mesos=mesos)
-        try:
-            daemon.until(READY, 600)
-            wait_until(pathlib.Path(directory, "state", "names").exists, "the zone cache is saved", timeout=120)
-            time.sleep(RELEASE_SECONDS)
-            return Memory(daemon.memory_megabytes(), peak_megabytes(daemon))
-        finally:
-            daemon.end(signal.SIGKILL)
+def wait_until_idle(daemon: Daemon) -> None:
+    """Waits until the daemon has been nearly idle for RELEASE_SECONDS."""
+    def is_idle() -> bool:
+        before = daemon.cpu_seconds()
+        time.sleep(RELEASE_SECONDS)
+        return daemon.cpu_seconds() - before < IDLE_CPU_SECONDS
+
+    wait_until(is_idle, "the daemon is idle", timeout=120)
 
 
-def measure(program: pathlib.Path, tasks: int, streamed: bool) -> Memory:
-    with Namespace():
-        if streamed:
+def measure_start(program: pathlib.Path, directory: str, mesos: str) -> Memory:
+    """Runs the daemon until the state and the zone cache are saved, because saving counts toward the peak."""
+    zone_cache = pathlib.Path(directory, "state", "names")
+    daemon = Daemon(program, directory, mesos=mesos)
+    try:
+        daemon.until(READY, 600)  # by now, a restart has renamed the previous run's zone cache
+        wait_until(zone_cache.exists, "the zone cache is saved", timeout=120)
+        wait_until_idle(daemon)
+        return Memory(daemon.memory_megabytes(), peak_megabytes(daemon))
+    finally:
+        daemon.end(signal.SIGKILL)
+
+
+def measure(program: pathlib.Path, tasks: int, starts: set[str]) -> dict[str, Memory]:
+    """Returns the memory for at least the given kinds of start."""
+    memory = {}
+    if starts & {"first", "restart"}:
+        with Namespace(), polled_master(tasks), tempfile.TemporaryDirectory(prefix="muster-footprint.") as directory:
+            memory["first"] = measure_start(program, directory, POLL_ONCE)
+            if "restart" in starts:
+                memory["restart"] = measure_start(program, directory, POLL_ONCE)
+    if "streamed" in starts:
+        with Namespace(), tempfile.TemporaryDirectory(prefix="muster-footprint.") as directory:
             with contextlib.closing(StreamingMaster(("127.0.0.1", PORT), tasks, tasks // BACKENDS)):
-                return measure_start(program, "")
-        with polled_master(tasks):
-            return measure_start(program, 'mode = "poll"\npoll_interval = "1h"')
+                memory["streamed"] = measure_start(program, directory, "")
+    return memory
 
 
 def released_program() -> pathlib.Path | None:
@@ -84,34 +119,24 @@ def released_program() -> pathlib.Path | None:
     return program if program and program.is_file() else None
 
 
-def measure_rounds(bench: Any, tasks: int, streamed: bool) -> list[Memory]:
-    """Returns the medians of this build, followed by those of the release if it is available."""
+def run(bench: Any, row_type: Any) -> list[Any]:
+    figures = {name: figure for name, figure in FIGURES.items() if bench.only in name}
+    if not figures:
+        return []
+    tasks = bench.size(100_000, 6_000)
     programs = [program for program in (bench.build_dir / "muster", released_program()) if program]
+    starts = {figure.start for figure in figures.values()}
     rounds = []
     for number in range(min(bench.rounds, 3)):
-        rounds.append([measure(program, tasks, streamed) for program in programs])
-        bench.note(f"{tasks:,} tasks, {'streamed' if streamed else 'polled'}, round {number + 1}: {rounds[-1]}")
-    return [Memory(statistics.median(one.settled for one in samples), statistics.median(one.peak for one in samples))
-            for samples in zip(*rounds)]
+        rounds.append([measure(program, tasks, starts) for program in programs])
+        bench.note(f"{tasks:,} tasks, round {number + 1}: {rounds[-1]}")
 
+    def row(name: str, figure: Figure) -> Any:
+        own, *released = (statistics.median(getattr(one[figure.start], figure.field) for one in samples) for samples in zip(*rounds))
+        columns = (name, f"{figure.description}, {tasks:,} tasks", f"{own:.1f} MB")
+        if released:
+            return row_type(*columns, f"{released[0]:.1f} MB", own / released[0], MAX_RATIO if figure.limit else None,
+                            baseline=f"release {RELEASE}")
+        return row_type(*columns, f"{figure.limit} MB" if figure.limit else "-", own, figure.limit)
 
-def run(bench: Any, row_type: Any) -> list[Any]:
-    tasks = bench.size(100_000, 6_000)
-
-    def row(name: str, description: str, values: list[float]) -> Any:
-        own, limit = values[0], LIMITS.get(name)
-        start = (f"footprint.large.{name}", f"{description}, {tasks:,} tasks", f"{own:.1f} MB")
-        if len(values) > 1:
-            return row_type(*start, f"{values[1]:.1f} MB", own / values[1], MAX_RATIO if limit else None, baseline=f"release {RELEASE}")
-        return row_type(*start, f"{limit} MB" if limit else "-", own, limit)
-
-    settled, peak, streamed = (bench.only in row_id for row_id in ROWS)
-    rows = []
-    if settled or peak:
-        medians = measure_rounds(bench, tasks, streamed=False)
-        rows += [row("settled", "settled memory (PSS)", [one.settled for one in medians]),
-                 row("peak", "peak memory (RSS) of a first start", [one.peak for one in medians])]
-    if streamed:
-        medians = measure_rounds(bench, tasks, streamed=True)
-        rows.append(row("streamed", "settled memory (PSS) with an event stream", [one.settled for one in medians]))
-    return rows
+    return [row(name, figure) for name, figure in figures.items()]
