@@ -233,14 +233,15 @@ void Node::Impl::perform(Effects& fx) {
   for (const auto took : fx.repaired) metrics_.observe_repair(took);
   forget(fx.forgotten);
   tell_members(std::move(fx.members));
-  tell_records(std::move(fx.records));
-  if (fx.superseded && callbacks_.on_superseded) asio::post(control_, callbacks_.on_superseded);
+  // An owner discards other nodes' records for its shard, so it must learn of the loss first.
   for (std::string& shard : fx.lost_shards) {
     if (!callbacks_.on_shard_lost) break;
     asio::post(control_, [call = callbacks_.on_shard_lost, shard = std::move(shard)]() mutable {
       call(std::move(shard));
     });
   }
+  tell_records(std::move(fx.records));
+  if (fx.superseded && callbacks_.on_superseded) asio::post(control_, callbacks_.on_superseded);
   for (Answerer::Question& question : fx.questions) pass_on(std::move(question));
   for (Asker::Outcome& outcome : fx.outcomes) tell_outcome(std::move(outcome));
   if (fx.epoch && callbacks_.on_epoch) {

@@ -48,6 +48,7 @@ struct Running {
   prometheus::Registry registry;
   std::map<std::string, std::vector<std::byte>> records;
   std::size_t superseded = 0;
+  std::optional<std::size_t> records_at_shard_loss;
   std::optional<Endpoint> yielded_to;
   std::vector<std::string> problems;
   std::unique_ptr<Node> node;
@@ -78,6 +79,7 @@ struct Running {
       }
     };
     callbacks.on_superseded = [this] { ++superseded; };
+    callbacks.on_shard_lost = [this](const auto&) { records_at_shard_loss = records.size(); };
     callbacks.on_yield = [this](Endpoint other) { yielded_to = other; };
     callbacks.on_problem = [this](std::string problem) { problems.push_back(std::move(problem)); };
     auto started =
@@ -170,6 +172,25 @@ TEST_CASE("a node that could be read or fooled by the network does not start") {
   options.id = NodeId{"not a uuid"};
   CHECK(Node::start(options, {}, control.get_executor(), registry).error() ==
         boost::system::errc::invalid_argument);
+}
+
+TEST_CASE("the loss of a shard is reported before the records of its new owner") {
+  Running first;
+  Running second;
+  // The first node retries its join, so both nodes own the shard before they meet.
+  first.start(1, {second.at}, {key(7)});
+  first.node->own("shard");
+  first.node->publish({{"shard", "owner", std::vector{std::byte{1}}}});
+  CHECK(eventually({&first}, [end = Clock::now() + 100ms] { return Clock::now() > end; }));
+  second.start(2, {}, {key(7)});
+  second.node->own("shard");
+  second.node->publish({{"shard", "owner", std::vector{std::byte{2}}}});
+
+  const auto has_lost = [](const Running& running) {
+    return running.records_at_shard_loss && running.records.contains("shard/owner");
+  };
+  REQUIRE(eventually({&first, &second}, [&] { return has_lost(first) || has_lost(second); }));
+  CHECK((has_lost(first) ? first : second).records_at_shard_loss == 0U);
 }
 
 TEST_CASE("five nodes find each other, see one leave and one stop, and share records") {
