@@ -86,10 +86,10 @@ Result<void> send_delete(netlink::Socket& socket, Family family, const Flow& flo
 
 }  // namespace
 
-Result<void> each_flow(netlink::Socket& socket, Family family, std::uint8_t protocol,
+Result<void> each_flow(netlink::Socket& socket, Family family, std::optional<std::uint8_t> protocol,
                        const std::function<void(netlink::Bytes)>& each) {
   const auto filtered = dump(socket, family, protocol, each);
-  return filtered ? filtered : dump(socket, family, std::nullopt, each);
+  return filtered || !protocol ? filtered : dump(socket, family, std::nullopt, each);
 }
 
 std::optional<Endpoint> flow_end(netlink::Bytes tuple, Family family, std::uint8_t protocol,

@@ -18,9 +18,10 @@ enum class FlowEnd : std::uint8_t { source, destination };
 std::optional<Endpoint> flow_end(netlink::Bytes tuple, Family family, std::uint8_t protocol,
                                  FlowEnd which);
 
-/// Calls `each` with the attributes (after the nfgenmsg) of every flow of `protocol`. Kernels
-/// before Linux 5.8 do not filter, so `each` may also receive flows of other protocols.
-Result<void> each_flow(netlink::Socket& socket, Family family, std::uint8_t protocol,
+/// Calls `each` with the attributes (after the nfgenmsg) of every flow, or of every flow of
+/// `protocol`. Kernels before Linux 5.8 do not filter, so `each` may also receive flows of other
+/// protocols. Each call walks the kernel's whole hash table, even if it is empty.
+Result<void> each_flow(netlink::Socket& socket, Family family, std::optional<std::uint8_t> protocol,
                        const std::function<void(netlink::Bytes)>& each);
 
 /// Decides whether a UDP flow is stale, given its original destination and, if known, the server

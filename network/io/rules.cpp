@@ -167,16 +167,19 @@ bool is_egress(const NodeFile& node, const IpAddress& source, const IpAddress& d
 /// Deletes the conntrack entries of unanswered egress flows that began while the rules were
 /// missing. NAT applies only to the packet that creates an entry, so these flows would never be
 /// masqueraded. If this fails, a client recovers when it uses another source port.
-void forget_unmasqueraded_flows(netlink::Socket& socket, const NodeFile& node, Family family,
-                                std::uint8_t protocol) {
+void forget_unmasqueraded_flows(netlink::Socket& socket, const NodeFile& node, Family family) {
   using conntrack::FlowEnd;
   std::vector<std::vector<std::uint8_t>> flows;
-  (void)conntrack::each_flow(socket, family, protocol, [&](netlink::Bytes attributes) {
+  (void)conntrack::each_flow(socket, family, std::nullopt, [&](netlink::Bytes attributes) {
     const auto status = netlink::find(attributes, CTA_STATUS).u32_be();
     if (!status || (*status & (IPS_SEEN_REPLY | IPS_NAT_MASK)) != 0) return;
     const netlink::Bytes tuple = netlink::find(attributes, CTA_TUPLE_ORIG).value;
-    const auto source = conntrack::flow_end(tuple, family, protocol, FlowEnd::source);
-    const auto destination = conntrack::flow_end(tuple, family, protocol, FlowEnd::destination);
+    const auto flow_end = [&](FlowEnd which) {
+      const auto tcp = conntrack::flow_end(tuple, family, IPPROTO_TCP, which);
+      return tcp ? tcp : conntrack::flow_end(tuple, family, IPPROTO_UDP, which);
+    };
+    const auto source = flow_end(FlowEnd::source);
+    const auto destination = flow_end(FlowEnd::destination);
     if (!source || !destination || !is_egress(node, source->address, destination->address)) return;
     if (flows.size() == kMaxUnmasqueradedFlows) return;
     flows.emplace_back(attributes.begin(), attributes.end());
@@ -275,10 +278,7 @@ Result<void> Rules::replace(const NodeFile& node, const Containers& containers) 
   auto done = nft::commit(socket_, out);
   if (!done) return done;
   redirect_udp_flows(with_ports);
-  for (const Family family : families) {
-    forget_unmasqueraded_flows(socket_, node, family, IPPROTO_TCP);
-    forget_unmasqueraded_flows(socket_, node, family, IPPROTO_UDP);
-  }
+  for (const Family family : families) forget_unmasqueraded_flows(socket_, node, family);
   return done;
 }
 
