@@ -65,7 +65,8 @@ install(FILES completion.zsh DESTINATION share/zsh/vendor-completions RENAME _mu
 install(FILES completion.fish DESTINATION share/fish/vendor_completions.d RENAME muster.fish COMPONENT server)
 # The manual is installed as text, so that on-call operators can read it on the affected node.
 file(GLOB manuals CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/docs/*.md)
-install(FILES ${manuals} ${PROJECT_SOURCE_DIR}/docs/openapi.yaml DESTINATION share/doc/muster COMPONENT server)
+install(FILES ${manuals} ${PROJECT_SOURCE_DIR}/docs/openapi.yaml ${PROJECT_SOURCE_DIR}/docs/performance.svg
+  DESTINATION share/doc/muster COMPONENT server)
 install(FILES example.toml DESTINATION share/doc/muster/examples RENAME muster.toml COMPONENT server)
 install(FILES bpf.conf ../grafana-dashboard.json ../alerts.yml DESTINATION share/doc/muster/examples COMPONENT server)
 
