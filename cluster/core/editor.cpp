@@ -676,7 +676,7 @@ void Editor::adopt_one(const RecordWrite& write) {
 
 void Editor::adopt_task(const Task& task, std::uint64_t hash) {
   if (task.told != options_.speaker) return;
-  if (is_terminal(task.state)) return;  // of a told one: see Terminations
+  if (is_terminal(task.state)) return;  // Terminations tracks a speaker's ended tasks
   Writes moved;                         // a task under two agents: the last one counts, as in Table
   Entry* const found = move_or_add(key_of(task), task, moved);
   if (found == nullptr) return;

@@ -60,8 +60,8 @@ class Editor {
   /// Records that are published already: a restored state, or what an earlier publisher wrote.
   /// Returns what has to be corrected in it. Records it cannot read are ignored.
   std::vector<RecordWrite> adopt(std::span<const RecordWrite>, TimePoint now, WallTime wall);
-  /// The same piece by piece; what has to be corrected is in what settle() returns. `decoded`
-  /// optionally has already decoded tasks, in the order of the writes.
+  /// Adopts one slice of the records; settle() then returns the corrections. `decoded` may hold
+  /// tasks that the caller has already decoded, in the order of the writes.
   void adopt_some(std::span<const RecordWrite>, std::span<const Said> decoded = {});
   std::vector<RecordWrite> settle(TimePoint now, WallTime wall);
   /// The snapshot last begun has named what this record is about, or told that a task has ended:
