@@ -16,10 +16,13 @@ struct Backend {
   bool starting = false;
   bool standby = false;
   bool pending = false;
+  std::string state = {};  // see BackendState
+  bool last_resort = false;
+  Omittable<std::string> host_endpoint = {};  // the published port of a local container
 };
 BOOST_DESCRIBE_STRUCT(Backend, (),
-                      (ip, port, endpoint, weight, connections, ejected, starting, standby,
-                       pending))
+                      (ip, port, endpoint, weight, connections, ejected, starting, standby, pending,
+                       state, last_resort, host_endpoint))
 
 /// Extends the format of dcos-net, which has `vip`, `protocol`, and `backend` with `ip` and `port`.
 struct Vip {
@@ -67,11 +70,13 @@ struct Task {
   std::string exclusion = "none";  // older daemons do not send this key
   Strings addresses;
   std::vector<TaskPort> ports;
+  std::string app = {};
+  std::string reason = {};  // "ok", or why the task receives no connections
 };
 BOOST_DESCRIBE_STRUCT(Task, (),
                       (id, name, made_at, discovery_name, framework, framework_id, agent_id,
                        agent_addresses, agent_zone, state, health, health_reason, host_down,
-                       agent_unseen, exclusion, addresses, ports))
+                       agent_unseen, exclusion, addresses, ports, app, reason))
 
 /// `/v1/tasks`
 using Tasks = std::vector<Task>;

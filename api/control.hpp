@@ -8,7 +8,7 @@ namespace muster::api {
 
 struct ControlRequest {
   // NOLINTNEXTLINE(readability-identifier-naming): the key, `do`, is a C++ keyword
-  std::string do_;  // "keys", "reload-keys", "drain" or "undrain"
+  std::string do_;  // "keys", "reload", "reload-keys", "drain" or "undrain"
   Omittable<std::string> task = {};
   Omittable<std::string> framework = {};
 };
@@ -20,6 +20,15 @@ struct ControlResult {
   Omittable<std::string> error = {};
 };
 BOOST_DESCRIBE_STRUCT(ControlResult, (), (ok, error))
+
+/// The response to `reload`. `ok` is true whenever the daemon has processed the request.
+struct Reload {
+  bool ok = true;
+  std::string failure = {};  // empty if the file is valid
+  std::string applied = {};  // the changed keys, separated by commas
+  Strings warnings = {};
+};
+BOOST_DESCRIBE_STRUCT(Reload, (), (ok, failure, applied, warnings))
 
 struct GossipKey {
   std::string id;

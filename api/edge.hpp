@@ -4,7 +4,7 @@
 
 #include <map>
 
-#include "api/json.hpp"
+#include "api/diagnosis.hpp"
 
 namespace muster::api {
 
@@ -52,6 +52,14 @@ struct ShadowedRoute {
 };
 BOOST_DESCRIBE_STRUCT(ShadowedRoute, (), (app, port, what, goes_to))
 
+/// A label of one app that also applies to another app's requests.
+struct RouteOverride {
+  std::string app;
+  std::string by;
+  std::string label;
+};
+BOOST_DESCRIBE_STRUCT(RouteOverride, (), (app, by, label))
+
 struct EdgeProblem {
   std::string app;  // empty if the problem is in the node's configuration
   std::string label;
@@ -64,8 +72,10 @@ struct EdgeInstance {
   std::string endpoint;
   std::string state;
   std::string task;
+  std::string reason = "ok";
+  bool last_resort = false;  // receives requests only because no other instance is usable
 };
-BOOST_DESCRIBE_STRUCT(EdgeInstance, (), (endpoint, state, task))
+BOOST_DESCRIBE_STRUCT(EdgeInstance, (), (endpoint, state, task, reason, last_resort))
 
 /// One port of an app.
 struct EdgeApp {
@@ -83,6 +93,7 @@ struct EdgeApp {
   std::string certificate;
   std::string bind_address;
   std::optional<std::uint64_t> canary_percent;
+  bool standby = false;  // the app has not served yet, or is suspended
   bool tls_passthrough = false;
   Strings server_options;
   std::string backend;
@@ -96,21 +107,26 @@ struct EdgeApp {
   std::map<std::string, std::uint64_t> responses;  // by status class, such as "5xx"
   std::uint64_t connect_errors = 0;
   std::uint64_t retries = 0;
+  Strings routes = {};       // "www.example.org/api", ":10001"
+  std::uint64_t usable = 0;  // instances
+  Diagnosis status = {};
 };
 BOOST_DESCRIBE_STRUCT(EdgeApp, (),
                       (app, port, service_port, mode, hosts, paths, any_case_paths, weight,
                        redirect_to_https, root_redirect, cut_path, certificate, bind_address,
-                       canary_percent, tls_passthrough, server_options, backend, waits_for_reload,
-                       without_slot, left_out, service_port_error, instances, sessions,
-                       open_sessions, responses, connect_errors, retries))
+                       canary_percent, standby, tls_passthrough, server_options, backend,
+                       waits_for_reload, without_slot, left_out, service_port_error, instances,
+                       sessions, open_sessions, responses, connect_errors, retries, routes, usable,
+                       status))
 
 struct Edge {
   HaproxyStatus haproxy;
   Certificates certificates;
   std::vector<ShadowedRoute> shadowed;
+  std::vector<RouteOverride> overrides;
   std::vector<EdgeProblem> problems;
   std::vector<EdgeApp> apps;
 };
-BOOST_DESCRIBE_STRUCT(Edge, (), (haproxy, certificates, shadowed, problems, apps))
+BOOST_DESCRIBE_STRUCT(Edge, (), (haproxy, certificates, shadowed, overrides, problems, apps))
 
 }  // namespace muster::api

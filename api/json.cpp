@@ -7,6 +7,7 @@
 
 #include <boost/describe/members.hpp>
 
+#include "api/app.hpp"
 #include "api/cluster.hpp"
 #include "api/control.hpp"
 #include "api/edge.hpp"
@@ -187,6 +188,10 @@ Document from_json(const json::value& json) {
   template Document from_json(const json::value&)
 // NOLINTEND(bugprone-macro-parentheses)
 
+MUSTER_READ_WRITE(App);
+MUSTER_READ_WRITE(AppPart);
+MUSTER_READ_WRITE(Diagnosis);
+MUSTER_READ_WRITE(Apps);
 MUSTER_READ_WRITE(Calls);
 MUSTER_READ_WRITE(Changes);
 MUSTER_READ_WRITE(Connections);
@@ -201,16 +206,20 @@ MUSTER_READ_WRITE(Nodes);
 MUSTER_READ_WRITE(Policy);
 MUSTER_READ_WRITE(PolicyVerdicts);
 MUSTER_READ_WRITE(Records);
+MUSTER_READ_WRITE(Reload);
 MUSTER_READ_WRITE(Rollout);
 MUSTER_READ_WRITE(Status);
 MUSTER_READ_WRITE(Task);
 MUSTER_READ_WRITE(Tasks);
 MUSTER_READ_WRITE(Vip);
+MUSTER_READ_WRITE(VipReports);
 MUSTER_READ_WRITE(Vips);
+MUSTER_WRITE(CheckReport);
 MUSTER_WRITE(Comparison);
+MUSTER_WRITE(Resolution);
 MUSTER_WRITE(TopSample);
 MUSTER_WRITE(Trace);
+MUSTER_WRITE(Version);
 MUSTER_WRITE(WaitTimeout);
-MUSTER_WRITE(std::vector<VipReport>);
 
 }  // namespace muster::api

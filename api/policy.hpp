@@ -31,9 +31,15 @@ struct PolicyDenial {
   bool enforced = false;
   std::uint64_t packets = 0;
   std::int64_t last_seconds = 0;
+  std::string kind = "client";  // or probe, unidentified, egress or own_node
 };
 BOOST_DESCRIBE_STRUCT(PolicyDenial, (),
-                      (from, source, to, port, protocol, enforced, packets, last_seconds))
+                      (from, source, to, port, protocol, enforced, packets, last_seconds, kind))
+
+/// Returns true for a caller that only audit mode has let pass, and that an entry could allow.
+inline bool is_accepted_client(const PolicyDenial& denial) {
+  return !denial.enforced && denial.kind == "client";
+}
 
 /// `/v1/policy`. Each node responds to the query behind it with its own part.
 struct Policy {
@@ -43,8 +49,14 @@ struct Policy {
   Strings problems;
   Omittable<std::string> suggestion = {};  // only for one app
   std::vector<UnreachableNode> unheard = {};
+  Strings unprotected = {};  // overlay apps that accept all connections
+  /// Callers that only the exception for a container's own node allows.
+  std::vector<PolicyDenial> local_callers = {};
+  bool truncated = false;  // some callers are missing from the lists
 };
-BOOST_DESCRIBE_STRUCT(Policy, (), (nodes, apps, denied, problems, suggestion, unheard))
+BOOST_DESCRIBE_STRUCT(Policy, (),
+                      (nodes, apps, denied, problems, suggestion, unheard, unprotected,
+                       local_callers, truncated))
 
 struct PolicyVerdict {
   std::string to;       // ADDRESS:PORT

@@ -2,35 +2,10 @@
 
 // The `--json` output of the commands that combine several responses.
 
-#include "api/json.hpp"
+#include "api/cluster.hpp"
+#include "api/diagnosis.hpp"
 
 namespace muster::api {
-
-/// A backend of a VIP, or a task that declares the VIP but is not a backend.
-struct BackendState {
-  std::string endpoint;  // empty if the task has none yet
-  std::string state;     // "in", "ejected", "pending", "standby", "draining", "out" or "missing"
-  std::string why;
-  std::uint64_t connections = 0;
-  std::string task;
-  std::string agent;
-
-  bool takes_connections() const { return state == "in"; }
-};
-BOOST_DESCRIBE_STRUCT(BackendState, (), (endpoint, state, why, connections, task, agent))
-
-/// `muster vip` prints an array of these.
-struct VipReport {
-  std::string vip;
-  std::string protocol;
-  std::string address;
-  bool quarantined = false;
-  bool planned = false;
-  std::string policy;
-  std::vector<BackendState> backends;
-};
-BOOST_DESCRIBE_STRUCT(VipReport, (),
-                      (vip, protocol, address, quarantined, planned, policy, backends))
 
 struct TopRow {
   std::string vip;
@@ -61,8 +36,9 @@ BOOST_DESCRIBE_STRUCT(TraceStep, (), (step, good, what))
 struct Trace {
   bool good = true;
   std::vector<TraceStep> steps;
+  Omittable<Diagnosis> status = {};  // of the app, VIP or route, according to the daemon
 };
-BOOST_DESCRIBE_STRUCT(Trace, (), (good, steps))
+BOOST_DESCRIBE_STRUCT(Trace, (), (good, steps, status))
 
 /// `muster wait` and `muster drained` print this if the daemon sent no response in time.
 struct WaitTimeout {
@@ -70,6 +46,37 @@ struct WaitTimeout {
   std::uint64_t open = 0;
 };
 BOOST_DESCRIBE_STRUCT(WaitTimeout, (), (why, open))
+
+struct CheckFinding {
+  std::string section;
+  std::string level;  // "good", "advice", "missing" or "unused"
+  std::string what;
+  std::string fix;
+};
+BOOST_DESCRIBE_STRUCT(CheckFinding, (), (section, level, what, fix))
+
+/// `muster check`
+struct CheckReport {
+  bool good = false;
+  std::string verdict;
+  std::vector<CheckFinding> findings;
+};
+BOOST_DESCRIBE_STRUCT(CheckReport, (), (good, verdict, findings))
+
+/// `muster resolve`
+struct Resolution {
+  std::string server;
+  std::string rcode;
+  std::vector<Record> answers;
+};
+BOOST_DESCRIBE_STRUCT(Resolution, (), (server, rcode, answers))
+
+/// `muster version`
+struct Version {
+  std::string version;
+  std::string revision;
+};
+BOOST_DESCRIBE_STRUCT(Version, (), (version, revision))
 
 /// `muster compare`
 struct Comparison {

@@ -4,7 +4,7 @@
 
 #include <variant>
 
-#include "api/json.hpp"
+#include "api/diagnosis.hpp"
 
 namespace muster::api {
 
@@ -166,6 +166,14 @@ struct DnsStatus {
 };
 BOOST_DESCRIBE_STRUCT(DnsStatus, (), (listen, ready, names, records, serial, last_error))
 
+struct SelfTestResult {
+  std::string path;
+  std::string result;  // "passed", "failed" or "not_tested"
+  std::string detail;
+  Age age_seconds;
+};
+BOOST_DESCRIBE_STRUCT(SelfTestResult, (), (path, result, detail, age_seconds))
+
 struct Status {
   std::string version;
   Age uptime_seconds;
@@ -182,9 +190,14 @@ struct Status {
   DnsStatus dns;
   bool edge = false;
   bool networks = false;
+  bool policy = false;
+  std::vector<SelfTestResult> self_test;
+  std::vector<Impairment> impaired;  // no problem of this node, so it does not affect `ready`
+  std::uint64_t more_impaired = 0;   // entries that `impaired` omits
 };
 BOOST_DESCRIBE_STRUCT(Status, (),
                       (version, uptime_seconds, problems, ready, not_ready, node, observation,
-                       agent, marathon, gossip, cluster, lb, dns, edge, networks))
+                       agent, marathon, gossip, cluster, lb, dns, edge, networks, policy, self_test,
+                       impaired, more_impaired))
 
 }  // namespace muster::api

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/app.hpp"
+#include "base/task_identity.hpp"
 #include "base/text.hpp"
 
 namespace muster {
@@ -50,6 +51,7 @@ AppName::AppName(std::string_view text)
   std::string_view id = text_;
   while (id.ends_with('/')) id.remove_suffix(1);
   prefix_ = task_prefix(id);
+  app_id_ = (id.starts_with('/') ? "" : "/") + std::string{id};
 }
 
 void AppName::note(const TaskId& task) noexcept {
@@ -63,8 +65,21 @@ bool AppName::matches_id(const TaskId& task) const noexcept {
          task_prefix(task).size() == prefix_.size();
 }
 
-bool AppName::matches(const TaskId& task, std::string_view task_name) const noexcept {
-  if (empty() || matches_id(task)) return true;
+/// Compares the app of a pod's container or of another scheduler's task. matches_id() covers
+/// Marathon apps.
+bool AppName::matches_app(const TaskId& task, std::string_view task_name,
+                          std::string_view discovery_name) const {
+  if (is_marathon_task(task, task_name)) {
+    if (app_exists_ || !is_pod_task(task)) return false;
+  } else if (equals_ignoring_case(discovery_name, text_)) {
+    return true;
+  }
+  return equals_ignoring_case(app_id_of(task, task_name, discovery_name), app_id_);
+}
+
+bool AppName::matches(const TaskId& task, std::string_view task_name,
+                      std::string_view discovery_name) const {
+  if (empty() || matches_id(task) || matches_app(task, task_name, discovery_name)) return true;
   const bool same_name = equals_ignoring_case(task_name, text_);
   if (!same_name && (task_name_.empty() || !equals_ignoring_case(task_name, task_name_))) {
     return false;

@@ -18,7 +18,7 @@ bool is_pod_task(const TaskId&) noexcept;
 bool is_restarted_task(const TaskId&) noexcept;
 
 /// An app as a user names it in any command or HTTP route: by Marathon ID (`/shop/web`, `shop/web`,
-/// `shop_web`) or by task name (`web.shop`), in any letter case.
+/// `shop_web`), by task name (`web.shop`) or by discovery name, in any letter case.
 ///
 /// A Marathon ID takes precedence over task names that other Marathon apps and pods happen to use:
 /// `api` selects a pod's container `api` only if there is no app `/api`. To apply this rule, pass
@@ -35,12 +35,16 @@ class AppName {
   void note(const TaskId&) noexcept;
   /// Records that Marathon has an app with this ID, even if it has no tasks.
   void note_app_exists() noexcept { app_exists_ = true; }
-  bool matches(const TaskId&, std::string_view task_name) const noexcept;
+  bool matches(const TaskId&, std::string_view task_name,
+               std::string_view discovery_name = {}) const;
 
  private:
   bool matches_id(const TaskId&) const noexcept;
+  bool matches_app(const TaskId&, std::string_view task_name,
+                   std::string_view discovery_name) const;
 
   std::string text_;
+  std::string app_id_;  // with a leading slash
   std::string prefix_;
   std::string task_name_;
   bool app_exists_ = false;

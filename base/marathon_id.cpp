@@ -13,6 +13,8 @@ constexpr std::size_t kUuidFirstDash = 8;
 /// Version 1 UUIDs count 100 ns ticks from 1582-10-15 (RFC 9562 §5.1).
 constexpr std::uint64_t kUuidTicksPerMs = 10'000;
 constexpr std::uint64_t kUuidTicksAtUnixEpoch = 0x01B21DD213814000;
+/// The year 2100. Some schedulers draw all 128 bits at random, so one ID in 16 claims version 1.
+constexpr std::uint64_t kMaxUuidTimeMs = 4'102'444'800'000;
 
 std::optional<std::int64_t> parse_uuid_time(std::string_view uuid) {
   for (const std::size_t dash : {8U, 13U, 18U, 23U}) {
@@ -25,7 +27,9 @@ std::optional<std::int64_t> parse_uuid_time(std::string_view uuid) {
   if (!low || !middle || !high || !node || *high >> 12 != 1) return std::nullopt;
   const std::uint64_t ticks = (*high & 0xFFF) << 48 | *middle << 32 | *low;
   if (ticks < kUuidTicksAtUnixEpoch) return std::nullopt;
-  return static_cast<std::int64_t>((ticks - kUuidTicksAtUnixEpoch) / kUuidTicksPerMs);
+  const std::uint64_t time_ms = (ticks - kUuidTicksAtUnixEpoch) / kUuidTicksPerMs;
+  if (time_ms > kMaxUuidTimeMs) return std::nullopt;
+  return static_cast<std::int64_t>(time_ms);
 }
 
 }  // namespace

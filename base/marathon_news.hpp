@@ -28,6 +28,13 @@ struct MarathonAppStatus {
   friend bool operator==(const MarathonAppStatus&, const MarathonAppStatus&) = default;
 };
 
+/// The tasks that Marathon lists for an app. A deleted app has none.
+struct MarathonTaskList {
+  std::string app_id;
+  std::vector<TaskId> tasks;  // sorted
+  friend bool operator==(const MarathonTaskList&, const MarathonTaskList&) = default;
+};
+
 /// The state of the watcher's connection to one Marathon.
 struct MarathonConnection {
   bool connected = false;
@@ -52,6 +59,9 @@ struct MarathonUpdate {
   std::vector<TaskKey> exempt;
   std::vector<TaskKey> exempt_gone;
   std::optional<MarathonConnection> connection;  // set if it changed
+  /// The leader may have changed, so all earlier task lists are void.
+  bool task_lists_reset = false;
+  std::vector<MarathonTaskList> task_lists = {};
   friend bool operator==(const MarathonUpdate&, const MarathonUpdate&) = default;
 };
 

@@ -9,15 +9,19 @@
 /// The parts of network policy that several features must agree on.
 namespace muster {
 
-/// Labels of a container's NetworkInfo.
+/// Labels of a container's NetworkInfo, or of its task.
 inline constexpr std::string_view kGroupLabel = "MUSTER_GROUP";
 inline constexpr std::string_view kAllowLabel = "MUSTER_ALLOW";
 
 /// Returns the key under which Task::edge_labels has the task's group in a network. Every release
-/// replicates that map unchanged. The network is empty for a label that is on the task instead of a
-/// network, and therefore has no effect.
+/// replicates that map unchanged. The network is empty for a label of the task itself.
 inline std::string group_key(std::string_view network) {
   return std::string{kGroupLabel}.append("/").append(network);
+}
+
+/// The same for MUSTER_ALLOW. Publishers since 0.4.0 always set both keys or neither.
+inline std::string allow_key(std::string_view network) {
+  return std::string{kAllowLabel}.append("/").append(network);
 }
 
 inline bool has_group_label(const Labels& labels) {
@@ -32,6 +36,8 @@ inline bool has_group_label(const Labels& labels) {
 /// never picks them when it masquerades a container.
 inline constexpr std::uint16_t kFirstProbePort = 512;
 inline constexpr std::uint16_t kLastProbePort = 599;
+/// The probes of `muster trace` and `muster connectivity` have only this TTL. Policy checks them as
+/// usual, but does not count them as callers.
 inline constexpr std::uint8_t kProbeTtl = 255;
 inline constexpr std::uint8_t kMinProbeTtl = 240;  // on arrival
 

@@ -153,7 +153,7 @@ struct Task {
   Exclusion exclusion = Exclusion::none;
   /// The task has the label MUSTER_SINGLE. Set only in an Observation, never in the view.
   bool single = false;
-  /// The Unix time at which a `single` task started, according to Mesos or Marathon; otherwise 0.
+  /// Unix start time according to Mesos or Marathon, or 0. Set only in an Observation.
   std::int64_t started_ms = 0;
   friend auto operator<=>(const Task&, const Task&) = default;
 };

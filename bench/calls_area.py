@@ -6,6 +6,7 @@ expensive to identify. After a baseline without any viewer, periods with and wit
 import importlib
 import json
 import signal
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -23,7 +24,6 @@ ROWS = ["calls.watched", "calls.unwatched"]
 VIPS, TASKS, RATE = 20, 80, 1_000
 WARM_UP_SECONDS = 125  # seconds until the conntrack table reaches its steady-state size
 REFRESH_SECONDS = 4  # seconds between refreshes, as in metrics/page/page.js
-MAX_ROUNDS = 3  # a round takes a minute
 NOISE_FLOOR = 0.1  # percent of a core; twice the measurement resolution
 
 CLIENT = f"""
@@ -64,14 +64,9 @@ def cpu_percent(daemon: Any, seconds: float) -> float:
     return (daemon.cpu_seconds() - before) / (time.monotonic() - began) * 100
 
 
-def median(values: list[float]) -> float:
-    return sorted(values)[len(values) // 2]
-
-
 def run(bench: Any) -> list:
     bench.build("muster")
     seconds = bench.size(bench.seconds * 20, 2 * REFRESH_SECONDS + 1)
-    rounds = min(bench.rounds, MAX_ROUNDS)
     with tempfile.TemporaryDirectory(prefix="muster-calls.") as directory, one_daemon.Namespace():
         backends = page.start_backends()
         master = masters.StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS)
@@ -81,9 +76,9 @@ def run(bench: Any) -> list:
             daemon.until(one_daemon.READY)
             client = subprocess.Popen([sys.executable, "-c", CLIENT])
             time.sleep(bench.size(WARM_UP_SECONDS, 0))
-            before = [cpu_percent(daemon, bench.size(seconds, 1)) for _ in range(rounds)]
+            before = [cpu_percent(daemon, bench.size(seconds, 1)) for _ in range(bench.rounds)]
             without, watched = [], []
-            for _ in range(rounds):
+            for _ in range(bench.rounds):
                 viewer = Viewer()
                 viewer.start()
                 watched.append(cpu_percent(daemon, seconds))
@@ -105,6 +100,8 @@ def run(bench: Any) -> list:
         bench.skip(ROWS, f"the load reached only {seen:.0f} of {RATE} connections/s")
         return []
     bench.note(f"CPU % before the first viewer {before}, after a viewer left {without}, with a viewer {watched}; the service map shows {seen:.0f} connections/s")
-    cost, residual = median(watched) - median(without), median(without) - median(before)
-    return [Row("calls.watched", "service map CPU at 1,000 connections/s", f"{cost:.2f} %", "1 %", cost, 1),
-            Row("calls.unwatched", "additional CPU after the last viewer leaves", f"{residual:.2f} %", "0", residual, NOISE_FLOOR)]
+    costs = [with_viewer - after for with_viewer, after in zip(watched, without)]
+    residuals = [after - initial for after, initial in zip(without, before)]
+    cost, residual = statistics.median(costs), statistics.median(residuals)
+    return [Row("calls.watched", "service map CPU at 1,000 connections/s", f"{cost:.2f} %", "1 %", cost, 1, samples=costs),
+            Row("calls.unwatched", "additional CPU after the last viewer leaves", f"{residual:.2f} %", "0", residual, NOISE_FLOOR, samples=residuals)]

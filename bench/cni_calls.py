@@ -1,4 +1,4 @@
-"""Compares the latency of muster-cni with Debian's plugins, and prints JSON: cni_calls.py MUSTER-CNI TURNS CONCURRENT
+"""Compares the latency of muster-cni with Debian's plugins, and prints the seconds as JSON: cni_calls.py MUSTER-CNI TURNS CONCURRENT ROUNDS
 
 This is a separate process, because it moves itself into the namespaces of a test node.
 """
@@ -6,7 +6,6 @@ import importlib
 import json
 import os
 import pathlib
-import statistics
 import sys
 import time
 from typing import Any
@@ -54,8 +53,8 @@ def main() -> None:
     # Use real-time priority for both plugins, because a scheduling delay can be as long as a call.
     os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(10))
     with cni.node_namespaces(), cni.Node(sys.argv[1], subnets=["9.0.5.0/24", "9.0.6.0/24"]) as node:
-        durations = {name: statistics.median(each) * 1000 for name, each in time_calls(node, int(sys.argv[2])).items()}
-        print(json.dumps({**durations, "concurrent": statistics.median(time_concurrent_attach(node, int(sys.argv[3])) for _ in range(3))}))
+        durations = time_calls(node, int(sys.argv[2]))
+        print(json.dumps({**durations, "concurrent": [time_concurrent_attach(node, int(sys.argv[3])) for _ in range(int(sys.argv[4]))]}))
 
 
 if __name__ == "__main__":

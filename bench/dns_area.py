@@ -9,12 +9,15 @@ import subprocess
 import tempfile
 import time
 
+import dns_resolver
+import verdict
+
 SERVER_CPU = 0
 LOAD_CPU = 1
 APPS = 10_000            # names asked for, of each kind
 APPS_60K = 3_160         # 60,000 names
 APPS_100K = 5_265        # 100,000 names
-CHANGES = 200
+CHANGES = 200            # per round
 STORM = 5_000
 TURNS = 10               # of a round, each a fifth of --seconds
 QUERY_KINDS = {"a": "A, 4 addresses", "srv": "SRV, 4 targets", "nxdomain": "NXDOMAIN",
@@ -24,6 +27,7 @@ ECHO_TARGETS = {"a": 1.10, "srv": 1.20, "nxdomain": 1.20, "mix": 1.20}
 UDP_ROWS = {kind: [f"dns.{kind}", f"dns.{kind}-nsd", f"dns.{kind}-echo"] for kind in QUERY_KINDS}
 ANSWER_ROWS = [*(row for rows in UDP_ROWS.values() for row in rows), "dns.tcp"]
 ROWS = [*ANSWER_ROWS, "dns.forward", "dns.forward-cached", "dns.memory", "dns.update", "dns.storm"]
+ROWS += dns_resolver.ROWS
 Row = None  # bench/run's
 
 
@@ -206,11 +210,10 @@ class Area:
 
     def put(self, row_id, figure, turns, peer, bar):
         """Each turn counts against the peer's next to it: a machine's speed changes within seconds."""
-        ratios = [own / other for own, other in zip(turns["muster"], turns[peer])]
-        low, ratio, high = statistics.quantiles(ratios, n=4)
-        self.bench.note(f"{row_id}: interquartile range of the ratio: {low:.2f} to {high:.2f}")
+        ratios = verdict.ratios(turns["muster"], turns[peer])
         self.rows.append(Row(row_id, figure, f"{statistics.median(turns['muster']):.2f} us",
-                             f"{statistics.median(turns[peer]):.2f} us", ratio, bar, baseline=peer))
+                             f"{statistics.median(turns[peer]):.2f} us", statistics.median(ratios), bar,
+                             baseline=peer, samples=ratios))
 
     def queries(self, name, lines):
         file = self.folder / name
@@ -295,10 +298,11 @@ def updates(area):
             return muster.process.stdout.readline().split()
 
         if area.wants("dns.update"):
-            seen = sorted(float(command("change")[2]) for _ in range(area.bench.size(CHANGES, 10)))
-            p99 = seen[len(seen) * 99 // 100]
+            seen = [float(command("change")[2]) for _ in range(area.bench.size(CHANGES * area.bench.rounds, 10))]
+            p99 = sorted(seen)[len(seen) * 99 // 100]
             area.rows.append(Row("dns.update", "update latency, 100,000 names, p50 / p99",
-                                 f"{statistics.median(seen):.3f} / {p99:.3f} ms", "1 ms", p99, 1.0))
+                                 f"{statistics.median(seen):.3f} / {p99:.3f} ms", "1 ms", p99, 1.0,
+                                 samples=seen, quantile=verdict.P99))
         if area.wants("dns.storm"):
             calm = [area.load(muster, "udp", queries) for _ in range(area.bench.rounds)]
             storm = []
@@ -307,7 +311,8 @@ def updates(area):
                 muster.process.stdin.flush()
                 storm.append(area.load(muster, "udp", queries))
                 words = muster.process.stdout.readline().split()
-            lost = sum(run["lost"] for run in storm) / sum(run["sent"] for run in storm)
+            losses = [run["lost"] / run["sent"] * 1000 for run in storm]
+            lost = statistics.median(losses) / 1000
             rate = {name: statistics.median(r["answered"] / r["seconds"] for r in runs)
                     for name, runs in (("calm", calm), ("storm", storm))}
             # The window that is under way when a run ends counts as lost: 128 of some 400,000.
@@ -315,7 +320,7 @@ def updates(area):
                                  f"{float(words[2]) / STORM * 1000:.0f} us each)",
                                  f"{rate['storm']:,.0f}/s, {lost:.3%} lost",
                                  f"{rate['calm']:,.0f}/s", lost * 1000, 1.0, baseline="No updates",
-                                 relative=rate["storm"] / rate["calm"]))
+                                 relative=rate["storm"] / rate["calm"], samples=losses))
 
 
 def run(bench):
@@ -328,4 +333,4 @@ def run(bench):
         if area.wants("dns.forward", "dns.forward-cached"):
             forwarding(area)
         updates(area)
-        return [row for row in area.rows if bench.only in row.id]
+        return [row for row in area.rows + dns_resolver.run(bench, Row) if bench.only in row.id]

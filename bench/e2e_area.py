@@ -1,6 +1,7 @@
 """From a task's start to its VIP in the kernel of every one of sixty nodes."""
 import time
 
+import verdict
 from testkit.cluster import app as make_app
 from testkit.debug_cluster import BENCHMARK_NODES, KERNEL_UPDATED, DebugCluster
 
@@ -27,8 +28,10 @@ def run(bench):
                 times.append(9.9)
             cluster("scale", "/fresh", 0)
             time.sleep(bench.size(3, 0))
+    samples = times.copy()
     times.sort()
     p99 = times[min(len(times) - 1, int(len(times) * 0.99))]
     return [Row("e2e.vip", "from scaling an app to its new VIP in every kernel, including task startup, "
                 "p50 / p99 / max",
-                f"{times[len(times) // 2]:.3f} / {p99:.3f} / {times[-1]:.3f} s", "0.4 s", p99, 0.4)]
+                f"{times[len(times) // 2]:.3f} / {p99:.3f} / {times[-1]:.3f} s", "0.4 s", p99, 0.4,
+                samples=samples, quantile=verdict.P99)]

@@ -18,6 +18,8 @@ import edge_checked
 import edge_request
 import edge_scale
 import edge_ten
+import edge_traefik
+import verdict
 from edge_cluster import EdgeCluster
 from edge_load import Load, receives_requests, time_to_first_response
 from edge_marathon_lb import MarathonLb, apps_document
@@ -25,7 +27,8 @@ from edge_proxy import Proxy, cpu_seconds, memory_megabytes
 from one_daemon import READY, Daemon, Namespace
 
 Row: Any = None  # set by bench/run
-SINGLE_NODE_ROWS = ["edge.change", "edge.first", "edge.deploys", "edge.reloads", "edge.request", "edge.latency", "edge.memory", "edge.muster"]
+SINGLE_NODE_ROWS = ["edge.change", "edge.first", "edge.deploys", "edge.reloads", "edge.request", "edge.latency", "edge.memory", "edge.muster",
+                    *edge_traefik.ROWS]
 ROWS = [*SINGLE_NODE_ROWS, *edge_checked.ROWS, *edge_ten.ROWS, *edge_scale.ROWS]
 APPS, LIVE = 1000, 50
 HTTP = 8080
@@ -35,6 +38,7 @@ DEPLOY_CHANGES = 1000
 BLUE_GREEN_SHARE = 0.1  # of all deployments
 REQUESTS_PER_SECOND = 500
 FIRST_RESPONSE_SAMPLES = 200
+MAX_CHANGE_RATIO = 1 / 400  # of a full reload's CPU time
 
 
 class EdgeDaemon(Daemon):
@@ -77,8 +81,8 @@ def change_instances(cluster: EdgeCluster, count: int) -> None:
     time.sleep(1)
 
 
-def cpu_per_change(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pathlib.Path) -> tuple[float, float]:
-    """Returns the median CPU seconds per changed instance, for muster and for marathon-lb's method."""
+def cpu_per_change(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pathlib.Path) -> tuple[list[float], list[float]]:
+    """Returns each round's CPU seconds per changed instance, for muster and for marathon-lb's method."""
     ours, theirs = [], []
     baseline = MarathonLb(directory, cluster.running)
     try:
@@ -100,11 +104,11 @@ def cpu_per_change(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directo
             bench.note(f"round {round_ + 1}: CPU per change {ours[-1] * 1e6:.0f} us, with a full reload as in marathon-lb {theirs[-1]:.2f} s")
     finally:
         baseline.close()
-    return statistics.median(ours), statistics.median(theirs)
+    return ours, theirs
 
 
 def first_response_times(cluster: EdgeCluster, samples: int) -> list[float]:
-    """Returns the sorted delays from the health event of a running instance to its first response."""
+    """Returns the delays from the health event of a running instance to its first response."""
     times = []
     generator = random.Random(17)
     for turn in range(samples):
@@ -117,7 +121,7 @@ def first_response_times(cluster: EdgeCluster, samples: int) -> list[float]:
         times.append(time_to_first_response(HTTP, app, number))
         cluster.stop(app)
     time.sleep(2)
-    return sorted(times)
+    return times
 
 
 def deploy(cluster: EdgeCluster, total_changes: int) -> tuple[int, list[str]]:
@@ -156,7 +160,7 @@ def run(bench: Any) -> list[Any]:
 def single_node_rows(bench: Any) -> list[Any]:
     with tempfile.TemporaryDirectory(prefix="muster-edge.") as name, Namespace():
         subprocess.run(["ip", "route", "add", "local", "10.77.0.0/16", "dev", "lo"], check=True)
-        directories = [pathlib.Path(name, part) for part in ("muster", "baseline", "without-edge")]
+        directories = [pathlib.Path(name, part) for part in ("muster", "baseline", "without-edge", "traefik")]
         for directory in directories:
             directory.mkdir()
         cluster = EdgeCluster(("127.0.0.1", 5050), bench.size(APPS, 2 * LIVE), LIVE)
@@ -169,7 +173,7 @@ def single_node_rows(bench: Any) -> list[Any]:
             rows = measure(bench, cluster, daemon, directories[1])
             if bench.only in "edge.muster":
                 rows.append(Row("edge.muster", f"additional daemon memory for ingress ({without:.0f} MB without)", f"{additional:.1f} MB", "10 MB", additional, 10))
-            return rows
+            return rows + edge_traefik.run(bench, Row, cluster, daemon, HTTP, directories[3])
         finally:
             daemon.close()
             cluster.close()
@@ -189,14 +193,15 @@ def measure(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pat
     rows = []
     worker = daemon.proxy.worker()
     if bench.only in "edge.change":
-        change, baseline = cpu_per_change(bench, cluster, daemon, directory)
+        changes, reloads_cpu = cpu_per_change(bench, cluster, daemon, directory)
+        change, baseline, ratios = statistics.median(changes), statistics.median(reloads_cpu), verdict.ratios(changes, reloads_cpu)
         rows.append(Row("edge.change", "CPU of muster and HAProxy per instance change, versus a full reload", f"{change * 1000:.2f} ms",
-                        f"{baseline * 1000:.0f} ms", change * 1000, 1, baseline="Full reload", relative=change / baseline))
+                        f"{baseline * 1000:.0f} ms", statistics.median(ratios), MAX_CHANGE_RATIO, baseline="Full reload", samples=ratios))
     if bench.only in "edge.first":
         first = first_response_times(cluster, bench.size(FIRST_RESPONSE_SAMPLES, 5))
-        p99 = first[int(len(first) * 0.99) - 1]
+        p99 = sorted(first)[int(len(first) * 0.99) - 1]
         rows.append(Row("edge.first", "healthy in Mesos to first response, p50 / p99", f"{statistics.median(first) * 1000:.0f} / {p99 * 1000:.0f} ms",
-                        "200 ms", p99 * 1000, 200))
+                        "200 ms", p99 * 1000, 200, samples=[seconds * 1000 for seconds in first], quantile=verdict.P99))
     if bench.only in "edge.deploys" or bench.only in "edge.reloads":
         sent, failed = deploy(cluster, bench.size(DEPLOY_CHANGES, 20))
         bench.note(f"failed: {failed[:5]}")
@@ -206,15 +211,17 @@ def measure(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pat
     if bench.only in "edge.request":
         app = len(cluster.running) - 2
         with_retries, without_retries = edge_request.compare_cpu((daemon.proxy, HTTP), directory, app, cluster.running[app])
-        ratio, quarter = statistics.median(with_retries), len(with_retries) // 4
+        ratio = statistics.median(with_retries)
         rows.append(Row("edge.request", f"CPU per request, relative to a static HAProxy configuration: median of {len(with_retries)} pairs; "
-                        f"interquartile range {with_retries[quarter]:.3f} to {with_retries[-quarter - 1]:.3f}; versus no retries {statistics.median(without_retries):.2f}",
-                        f"{ratio:.2f}×", "1×", ratio, 1.03, baseline="Static HAProxy"))
+                        f"versus no retries {statistics.median(without_retries):.2f}",
+                        f"{ratio:.2f}×", "1×", ratio, 1.03, baseline="Static HAProxy", samples=with_retries))
     if bench.only in "edge.latency":
         app = len(cluster.running) - 2
-        p50, p99 = edge_request.compare_latency((daemon.proxy, HTTP), directory, app, cluster.running[app])
+        series = edge_request.compare_latency((daemon.proxy, HTTP), directory, app, cluster.running[app])
+        p50, p99 = (statistics.median(ratios) for ratios in series)
         rows.append(Row("edge.latency", "latency relative to a static HAProxy configuration, p50 / p99: medians of "
-                        f"{edge_request.PAIRS} pairs", f"{p50:.2f}× / {p99:.2f}×", "1×", max(p50, p99), 1.05, baseline="Static HAProxy"))
+                        f"{edge_request.PAIRS} pairs", f"{p50:.2f}× / {p99:.2f}×", "1×", max(p50, p99), 1.05, baseline="Static HAProxy",
+                        samples=series[0] if p50 > p99 else series[1]))
     if bench.only in "edge.memory":
         memory = memory_megabytes(daemon.proxy.worker() or 0)
         rows.append(Row("edge.memory", "HAProxy worker memory", f"{memory:.0f} MB", "100 MB", memory, 100))

@@ -8,6 +8,7 @@ from typing import Any
 
 import edge_ten
 import marathon_sixty
+import verdict
 from testkit.debug_cluster import DebugCluster
 
 ROWS = ["edge.first-marathon"]
@@ -77,7 +78,7 @@ def run(bench: Any, row: Any) -> list[Any]:
             finally:
                 haproxy.terminate()
                 haproxy.wait(30)
-    times = sorted(json.loads(output))
-    p99 = times[int(len(times) * 0.99) - 1]
+    times = json.loads(output)
+    p99 = sorted(times)[int(len(times) * 0.99) - 1]
     return [row(ROWS[0], "healthy in Marathon to first response, p50 / p99", f"{statistics.median(times) * 1000:.0f} / {p99 * 1000:.0f} ms",
-                "200 ms", p99 * 1000, 200)]
+                "200 ms", p99 * 1000, 200, samples=[seconds * 1000 for seconds in times], quantile=verdict.P99)]

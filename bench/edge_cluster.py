@@ -70,6 +70,7 @@ class EdgeCluster:
 
     def __init__(self, address: tuple[str, int], apps: int, live: int, tasks: list[dict[str, Any]] | None = None) -> None:
         """If given, `tasks` replaces the master's initial state."""
+        self.live = live
         self.next = apps * 4
         self.version: dict[int, int] = {}  # by instance number; the default is 0
         self.running: dict[int, list[int]] = {app: [app + apps * i for i in range(4)] for app in range(apps)}

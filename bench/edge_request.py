@@ -104,7 +104,7 @@ def baselines(directory: pathlib.Path, app: int, numbers: list[int]) -> Iterator
 
 
 def compare_cpu(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, numbers: list[int]) -> tuple[list[float], list[float]]:
-    """Returns the sorted ratios of the ingress's CPU time to that of the baseline with retries, and without."""
+    """Returns the ratios of the ingress's CPU time to that of the baseline with retries, and without."""
     with baselines(directory, app, numbers) as static:
         groups = [ClientGroup(proxy, port, host_of(app)) for proxy, port in (edge, *static)]
         for group in groups:
@@ -118,11 +118,11 @@ def compare_cpu(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, numb
             ours, *theirs = costs.values()
             for series, cost in zip(ratios, theirs):
                 series.append(ours / cost)
-    return sorted(ratios[0]), sorted(ratios[1])
+    return ratios[0], ratios[1]
 
 
-def compare_latency(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, numbers: list[int]) -> tuple[float, float]:
-    """Returns the median ratios of the ingress's p50 and p99 latency to those of the baseline with retries."""
+def compare_latency(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, numbers: list[int]) -> tuple[list[float], list[float]]:
+    """Returns the ratios of the ingress's p50 and p99 latency to those of the baseline with retries."""
     with baselines(directory, app, numbers) as static:
         groups = [ClientGroup(proxy, port, host_of(app)) for proxy, port in (edge, static[0])]
         ratios: list[tuple[float, float]] = []
@@ -133,4 +133,4 @@ def compare_latency(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, 
                     samples[group] += group.latencies(LATENCY_SAMPLES_PER_TURN)
             ours, theirs = (sorted(samples[group]) for group in groups)
             ratios.append((statistics.median(ours) / statistics.median(theirs), ours[len(ours) * 99 // 100] / theirs[len(theirs) * 99 // 100]))
-    return statistics.median(ratio[0] for ratio in ratios[1:]), statistics.median(ratio[1] for ratio in ratios[1:])  # the first pair is a warm-up
+    return [ratio[0] for ratio in ratios[1:]], [ratio[1] for ratio in ratios[1:]]  # the first pair is a warm-up

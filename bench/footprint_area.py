@@ -13,12 +13,14 @@ import struct
 import tempfile
 import time
 
+import footprint_app_status
 import footprint_large
+import footprint_self_test
 from one_daemon import READY, Daemon, Namespace
 from testkit.mesos_stream import StreamingMaster
 
 OWN_ROWS = ["footprint.memory", "footprint.cpu", "footprint.restart", "footprint.pause"]
-ROWS = OWN_ROWS + footprint_large.ROWS
+ROWS = OWN_ROWS + footprint_large.ROWS + [footprint_self_test.ROW, footprint_app_status.ROW]
 HEALTH = "/healthz"
 
 
@@ -88,14 +90,13 @@ def serving(bench, muster, folder):
         starts.append(first_answer(again.begun, "app7.marathon.mesos"))
         bench.note(f"start {round_ + 1}: {starts[-1] * 1000:.0f} ms")
         again.end(signal.SIGKILL)
-    starts.sort()
-    return memory, cpu, starts[len(starts) // 2]
+    return memory, cpu, [seconds * 1000 for seconds in starts]
 
 
 def pause(bench, muster, folder):
     """The longest that the control thread let a client wait while 100,000 tasks came in."""
     longest = []
-    for round_ in range(min(bench.rounds, 3)):
+    for round_ in range(bench.rounds):
         own = pathlib.Path(folder, f"large{round_}")
         own.mkdir()
         daemon = Daemon(muster, own)
@@ -111,24 +112,25 @@ def pause(bench, muster, folder):
                    f"{asked} requests, {daemon.memory_megabytes():.0f} MB; startup took {up:.2f} s")
         master.close()
         daemon.end()
-    return statistics.median(longest)
+    return [seconds * 1000 for seconds in longest]
 
 
 def own_rows(bench):
     muster = str(bench.build_dir / "muster")
     with tempfile.TemporaryDirectory(prefix="muster-footprint.") as folder, Namespace():
-        memory, cpu, start = serving(bench, muster, folder)
-        worst = pause(bench, muster, folder)
+        memory, cpu, starts = serving(bench, muster, folder)
+        pauses = pause(bench, muster, folder)
+    start, worst = statistics.median(starts), statistics.median(pauses)
     return [
         Row("footprint.memory", "memory (PSS) with 10,000 tasks and 1,000 VIPs", f"{memory:.1f} MB", "60 MB", memory, 60),
         Row("footprint.cpu", "idle CPU with 10,000 tasks and 1,000 VIPs", f"{cpu:.2f} %", "1 %", cpu, 1),
-        Row("footprint.restart", "start to first DNS response without a master", f"{start * 1000:.0f} ms", "150 ms", start * 1000, 150),
-        Row("footprint.pause", "longest control thread delay while loading 100,000 tasks, median of 3",
-            f"{worst * 1000:.1f} ms", "20 ms", worst * 1000, 20),
+        Row("footprint.restart", "start to first DNS response without a master", f"{start:.0f} ms", "150 ms", start, 150, samples=starts),
+        Row("footprint.pause", "longest control thread delay while loading 100,000 tasks",
+            f"{worst:.1f} ms", "20 ms", worst, 20, samples=pauses),
     ]
 
 
 def run(bench):
     bench.build("muster")
     rows = own_rows(bench) if any(bench.only in row_id for row_id in OWN_ROWS) else []
-    return rows + footprint_large.run(bench, Row)
+    return rows + footprint_large.run(bench, Row) + footprint_self_test.run(bench, Row) + footprint_app_status.run(bench, Row)

@@ -20,12 +20,14 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
+import verdict
 from one_daemon import READY, Daemon, Namespace
 from testkit import wait_until
 from testkit.mesos_stream import StreamingMaster
 
 RELEASE = "54002c6"
 MAX_RATIO = 0.7
+MAX_RESTART_RATIO = 1.2  # of a restart's peak to that of the first start
 BACKENDS = 10
 PORT = 5050
 RELEASE_SECONDS = 3  # the allocator returns freed memory to the kernel within this time
@@ -55,7 +57,8 @@ FIGURES = {
     "footprint.large.restart.peak": Figure("restart", "peak", "peak memory (RSS) of a restart", 255),
     "footprint.large.streamed": Figure("streamed", "settled", "settled memory (PSS) with an event stream", None),
 }
-ROWS = list(FIGURES)
+RESTART_ROW = "footprint.large.restart.ratio"
+ROWS = [*FIGURES, RESTART_ROW]
 
 
 @contextlib.contextmanager
@@ -121,22 +124,30 @@ def released_program() -> pathlib.Path | None:
 
 def run(bench: Any, row_type: Any) -> list[Any]:
     figures = {name: figure for name, figure in FIGURES.items() if bench.only in name}
-    if not figures:
+    compares_restart = bench.only in RESTART_ROW
+    if not figures and not compares_restart:
         return []
     tasks = bench.size(100_000, 6_000)
-    programs = [program for program in (bench.build_dir / "muster", released_program()) if program]
-    starts = {figure.start for figure in figures.values()}
+    programs = [program for program in (bench.build_dir / "muster", released_program() if figures else None) if program]
+    starts = {figure.start for figure in figures.values()} | ({"restart"} if compares_restart else set())
     rounds = []
-    for number in range(min(bench.rounds, 3)):
+    for number in range(bench.rounds):
         rounds.append([measure(program, tasks, starts) for program in programs])
         bench.note(f"{tasks:,} tasks, round {number + 1}: {rounds[-1]}")
 
     def row(name: str, figure: Figure) -> Any:
-        own, *released = (statistics.median(getattr(one[figure.start], figure.field) for one in samples) for samples in zip(*rounds))
-        columns = (name, f"{figure.description}, {tasks:,} tasks", f"{own:.1f} MB")
+        own, *released = ([getattr(one[figure.start], figure.field) for one in samples] for samples in zip(*rounds))
+        columns = (name, f"{figure.description}, {tasks:,} tasks", f"{statistics.median(own):.1f} MB")
         if released:
-            return row_type(*columns, f"{released[0]:.1f} MB", own / released[0], MAX_RATIO if figure.limit else None,
-                            baseline=f"release {RELEASE}")
-        return row_type(*columns, f"{figure.limit} MB" if figure.limit else "-", own, figure.limit)
+            ratios = verdict.ratios(own, released[0])
+            return row_type(*columns, f"{statistics.median(released[0]):.1f} MB", statistics.median(ratios), MAX_RATIO if figure.limit else None,
+                            baseline=f"release {RELEASE}", samples=ratios)
+        return row_type(*columns, f"{figure.limit} MB" if figure.limit else "-", statistics.median(own), figure.limit, samples=own)
 
-    return [row(name, figure) for name, figure in figures.items()]
+    rows = [row(name, figure) for name, figure in figures.items()]
+    if compares_restart:
+        restart, first = ([own[start].peak for own, *_ in rounds] for start in ("restart", "first"))
+        ratios = verdict.ratios(restart, first)
+        rows.append(row_type(RESTART_ROW, f"peak memory (RSS) of a restart versus a first start, {tasks:,} tasks", f"{statistics.median(restart):.1f} MB",
+                             f"{statistics.median(first):.1f} MB", statistics.median(ratios), MAX_RESTART_RATIO, baseline="first start", samples=ratios))
+    return rows

@@ -10,7 +10,9 @@ import statistics
 import subprocess
 
 import lb_iptables
+import lb_peers
 import lb_vm
+import verdict
 
 CLIENT_CPU = "0"
 SERVER_CPU = "1"
@@ -27,7 +29,7 @@ ROWS = [f"lb.{what}-{driver}" for driver in DRIVERS
         for what in ("connect", "slope", "bare", "cpu", "http", "stream", "install", "change",
                      "reconcile", "ports")]
 ROWS += [f"lb.iptables-{count}" for count in (*IPTABLES, "bpf")]
-ROWS += lb_vm.ROWS
+ROWS += lb_vm.ROWS + lb_peers.ROWS
 Row = None  # bench/run's
 
 
@@ -128,10 +130,6 @@ class Lab:
         return parts
 
 
-def median_ratio(pairs):
-    return statistics.median(a / b for a, b in pairs)
-
-
 class Area:
     def __init__(self, bench, lab):
         self.bench = bench
@@ -188,8 +186,9 @@ class Area:
         def row(row_id, figure, ours, theirs, called, bar=None, key="p50_us"):
             mid = [statistics.median(seen[which][key] for seen in rounds)
                    for which in (ours, theirs)]
-            ratio = median_ratio([(seen[ours][key], seen[theirs][key]) for seen in rounds])
-            self.add(row_id, figure, f"{mid[0]:.2f} us", f"{mid[1]:.2f} us", ratio, bar, baseline=called)
+            ratios = [seen[ours][key] / seen[theirs][key] for seen in rounds]
+            self.add(row_id, figure, f"{mid[0]:.2f} us", f"{mid[1]:.2f} us", statistics.median(ratios), bar,
+                     baseline=called, samples=ratios)
 
         for driver in DRIVERS:
             ours = (f"{driver}{VIPS}", "vip")
@@ -223,11 +222,12 @@ class Area:
                     raise RuntimeError(f"{verb} through {name}: requests failed: {legs}")
                 runs.append(((legs[0][key] + legs[2][key]) / 2, legs[1][key]))
             direct, muster = (statistics.median(run[i] for run in runs) for i in (0, 1))
+            ratios = verdict.ratios(*zip(*runs))
             what = {"http": "short HTTP requests, direct / VIP", "stream": "single-stream throughput, direct / VIP"}
             self.add(f"lb.{verb}-{driver}", what[verb], f"{muster:,.0f}{unit}"
                      if key == "rate" else f"{muster:.1f} {unit}",
                      f"{direct:,.0f}{unit}" if key == "rate" else f"{direct:.1f} {unit}",
-                     median_ratio(runs), baseline="Direct", relative=muster / direct)
+                     statistics.median(ratios), baseline="Direct", relative=muster / direct, samples=ratios)
 
     # --- programming
 
@@ -246,10 +246,10 @@ class Area:
             # Of the time that passed only the CPU's part is ours on a machine that others use.
             self.add(f"lb.install-{driver}", f"installing {VIPS:,} VIPs with 4 backends each, CPU (elapsed)",
                      f"{mid['install_cpu_ms']:.0f} ms ({mid['install_ms']:.0f})", "200 ms",
-                     mid["install_cpu_ms"] / 200, 1.0)
+                     mid["install_cpu_ms"] / 200, 1.0, samples=[run["install_cpu_ms"] / 200 for run in runs])
             self.add(f"lb.change-{driver}", f"one backend update with {VIPS:,} VIPs, p50 / p99",
                      f"{mid['change_p50_us']:.0f} / {mid['change_p99_us']:.0f} us", "1000 us",
-                     mid["change_p99_us"] / 1000, 1.0)
+                     mid["change_p99_us"] / 1000, 1.0, samples=[run["change_p99_us"] / 1000 for run in runs])
             writes = max(run["reconcile_writes"] for run in runs)
             self.add(f"lb.reconcile-{driver}", "reconciliation without changes, writes (CPU)",
                      f"{writes:.0f} ({mid['reconcile_cpu_ms']:.0f} ms)", "0", writes, 0)
@@ -304,6 +304,9 @@ def run(bench):
         DRIVERS = ("nft",)
         bench.skip([row for row in ROWS if row.endswith("-bpf") and bench.only in row], "driver bpf is not built")
     made = vm_rows(bench, tool)
-    if any(bench.only in row for row in ROWS if row not in lb_vm.ROWS):
+    if any(bench.only in row for row in ROWS if row not in lb_vm.ROWS + lb_peers.ROWS):
         made += rows_here(bench, tool)
+    if any(bench.only in row for row in lb_peers.ROWS):
+        with Lab(tool) as lab:
+            made += lb_peers.run(bench, lab, Row, with_bpf="bpf" in DRIVERS)
     return [row for row in made if bench.only in row.id]

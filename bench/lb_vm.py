@@ -60,9 +60,10 @@ def rows(tool, rounds, seconds, make_row):
     for driver in DRIVERS:
         name = f"{driver}{VIPS}"
         for what, (key, figure) in FIGURES.items():
-            ratio = statistics.median(one[name][key] / one["direct"][key] for one in seen)
+            ratios = [one[name][key] / one["direct"][key] for one in seen]
+            ratio = statistics.median(ratios)
             made.append(make_row(f"lb.vm-{what}-{driver}", f"{figure}, {driver} in a virtual machine, versus no rules",
-                                 f"{ratio:.2f}×", "1×", ratio, baseline="Direct"))
+                                 f"{ratio:.2f}×", "1×", ratio, baseline="Direct", samples=ratios))
     return made
 
 

@@ -15,13 +15,14 @@ def run(bench: Any) -> list[Any]:
     program = bench.build_dir / "marathon" / "marathon_apps_bench"
     rounds = [json.loads(subprocess.run([str(program), "1000"], check=True, capture_output=True, text=True).stdout)
               for _ in range(bench.rounds)]
-    medians = {key: statistics.median(result[key] for result in rounds) for key in rounds[0]}
+    samples = {key: [result[key] for result in rounds] for key in rounds[0]}
+    medians = {key: statistics.median(values) for key, values in samples.items()}
     return [
         Row("marathon.apps", f"CPU to load 1,000 four-instance apps ({medians['octets'] / 1e6:.1f} MB)",
-            f"{medians['cpu_s'] * 1000:.1f} ms", "100 ms", medians["cpu_s"], 0.1),
+            f"{medians['cpu_s'] * 1000:.1f} ms", "100 ms", medians["cpu_s"], 0.1, samples=samples["cpu_s"]),
         Row("marathon.app", "CPU per changed app", f"{medians['one_app_us']:.0f} us", "1 ms",
-            medians["one_app_us"], 1000),
+            medians["one_app_us"], 1000, samples=samples["one_app_us"]),
         Row("marathon.burst", "CPU for a burst of 100,000 events", f"{medians['burst_cpu_s'] * 1000:.0f} ms", "1 s",
-            medians["burst_cpu_s"], 1),
+            medians["burst_cpu_s"], 1, samples=samples["burst_cpu_s"]),
         *marathon_sixty.run(bench, Row),
     ]

@@ -7,6 +7,7 @@ import tempfile
 import time
 from typing import Any
 
+import verdict
 from testkit.cluster import app as make_app
 from testkit.debug_cluster import BENCHMARK_NODES, KERNEL_UPDATED, DebugCluster, parse_timestamp
 
@@ -84,6 +85,7 @@ def run(bench: Any, row: Any) -> list[Any]:
             cluster("marathon", *fault)
             time.sleep(bench.size(6, 1))
         reports = [json.loads(client.communicate()[0]) for client in clients]
+    samples = times.copy()
     times.sort()
     p99 = times[min(len(times) - 1, int(len(times) * 0.99))]
     requests = {node: after[node] - before[node] for node in after if after[node] > before[node]}
@@ -91,7 +93,7 @@ def run(bench: Any, row: Any) -> list[Any]:
     failed, sent = (sum(report[key] for report in reports) for key in ("failed", "sent"))
     return [
         row("marathon.verdict", "Marathon health check result to the kernels of 60 nodes, p50 / p99 / max",
-            f"{statistics.median(times):.3f} / {p99:.3f} / {times[-1]:.3f} s", "0.3 s", p99, 0.3),
+            f"{statistics.median(times):.3f} / {p99:.3f} / {times[-1]:.3f} s", "0.3 s", p99, 0.3, samples=samples, quantile=verdict.P99),
         row("marathon.asks", f"nodes querying Marathon; requests per changed app ({changes} changes)",
             f"{len(requests)}; {sum(requests.values()) / changes:.1f}", "1", len(requests), 1),
         row("marathon.faults", "failed connections during a minute of Marathon restarts, failovers, errors and timeouts",

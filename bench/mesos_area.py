@@ -3,6 +3,8 @@ import json
 import statistics
 import subprocess
 
+import verdict
+
 ROWS = ["mesos.state.time", "mesos.state.memory", "mesos.pause", "mesos.event", "mesos.event.worst",
         "mesos.floor", "mesos.stream.time", "mesos.small", "mesos.bytes.1", "mesos.bytes.10",
         "mesos.bytes.1000"]
@@ -10,6 +12,7 @@ SIZES = (1_000, 10_000, 100_000)
 HEARTBEAT = 20 + 3 + 6  # the record, its RecordIO length and its HTTP chunk; every 15 s
 EVENT = 600  # a TASK_UPDATED as recorded
 PER_MINUTE = 100  # events of a busy cluster, for the comparison on paper
+MAX_PARSE_RATIO = 1.5  # elapsed time, relative to simdjson alone on the /state of as many tasks
 
 
 def once(program, tasks, what):
@@ -17,9 +20,7 @@ def once(program, tasks, what):
     return json.loads(done.stdout)
 
 
-def medians(program, tasks, what, rounds):
-    """Each round in a process of its own, so that peaks of memory are its own too."""
-    made = [once(program, tasks, what) for _ in range(rounds)]
+def medians(made):
     return {key: statistics.median(one[key] for one in made) for key in made[0]}
 
 
@@ -48,34 +49,45 @@ def bytes_on_paper(state_octets):
 def run(bench):
     bench.build("mesos_state_bench")
     program = bench.build_dir / "mesos" / "mesos_state_bench"
+    # The cases alternate. Each run is a separate process, so that it has its own peak memory.
+    runs = {case: [] for case in [*((tasks, "v0") for tasks in SIZES), (100_000, "floor"), (100_000, "v1")]}
+    for _ in range(bench.rounds):
+        for (tasks, what), made in runs.items():
+            made.append(once(program, bench.size(tasks, tasks // 10), what))
+
+    def samples(what, *keys, scale=1):
+        return [sum(run[key] for key in keys) * scale for run in runs[100_000, what]]
+
+    def parse_row(row_id, figure, what):
+        own, baseline = samples(what, "parse_s", "take_s"), samples("floor", "parse_cpu_s")
+        ratios = verdict.ratios(own, baseline)
+        return Row(row_id, figure, f"{statistics.median(own):.3f} s", f"{statistics.median(baseline):.3f} s",
+                   statistics.median(ratios), MAX_PARSE_RATIO, baseline="simdjson alone", samples=ratios)
+
     v0 = {}
     for tasks in SIZES:
-        v0[tasks] = one = medians(program, bench.size(tasks, tasks // 10), "v0", bench.rounds)
+        v0[tasks] = one = medians(runs[tasks, "v0"])
         bench.note(f"/state of {tasks} tasks, {amount(one['octets'])}: parse {one['parse_s']:.4f} s "
                    f"({one['parse_cpu_s']:.4f} s of CPU), apply {one['take_s'] * 1000:.3f} ms, peak "
                    f"{one['peak_mb']:.0f} MB, event {one['event_us']:.1f} us, worst {one['worst_event_us']:.0f} us")
     large, small = v0[100_000], v0[1_000]
-    stream = medians(program, bench.size(100_000, 10_000), "v1", bench.rounds)
-    floor = medians(program, bench.size(100_000, 10_000), "floor", bench.rounds)
+    stream, floor = medians(runs[100_000, "v1"]), medians(runs[100_000, "floor"])
+    cpu_ratios = verdict.ratios(samples("v0", "parse_cpu_s"), samples("floor", "parse_cpu_s"))
     size = amount(large["octets"])
-    seconds = large["parse_s"] + large["take_s"]
-    streamed = stream["parse_s"] + stream["take_s"]
     return [
-        Row("mesos.state.time", f"parsing /state, 100,000 tasks ({size})", f"{seconds:.3f} s", "0.5 s",
-            seconds, 0.5),
+        parse_row("mesos.state.time", f"parsing /state, 100,000 tasks ({size})", "v0"),
         Row("mesos.state.memory", "peak memory, including the JSON text", f"{large['peak_mb']:.0f} MB",
-            "250 MB", large["peak_mb"], 250),
+            "250 MB", large["peak_mb"], 250, samples=samples("v0", "peak_mb")),
         Row("mesos.pause", "time on the control thread", f"{large['take_s'] * 1000:.2f} ms", "20 ms",
-            large["take_s"] * 1000, 20),
+            large["take_s"] * 1000, 20, samples=samples("v0", "take_s", scale=1000)),
         Row("mesos.event", "one event at 100,000 tasks", f"{large['event_us']:.1f} us", "50 us",
-            large["event_us"], 50),
+            large["event_us"], 50, samples=samples("v0", "event_us")),
         Row("mesos.event.worst", "the slowest of 10,000 events (depends on machine load)",
             f"{large['worst_event_us']:.0f} us", "-", large["worst_event_us"]),
         Row("mesos.floor", "parsing CPU, versus simdjson alone", f"{large['parse_cpu_s']:.3f} s",
-            f"{floor['parse_cpu_s']:.3f} s", large["parse_cpu_s"] / max(floor["parse_cpu_s"], 1e-9),
-            baseline="simdjson alone"),
-        Row("mesos.stream.time", f"parsing SUBSCRIBED, 100,000 tasks ({amount(stream['octets'])})",
-            f"{streamed:.3f} s", "0.5 s", streamed, 0.5),
+            f"{floor['parse_cpu_s']:.3f} s", statistics.median(cpu_ratios),
+            baseline="simdjson alone", samples=cpu_ratios),
+        parse_row("mesos.stream.time", f"parsing SUBSCRIBED, 100,000 tasks ({amount(stream['octets'])})", "v1"),
         Row("mesos.small", "parsing /state, 1,000 tasks", f"{(small['parse_s'] + small['take_s']) * 1000:.2f} ms",
             "-", small["parse_s"] + small["take_s"]),
         *bytes_on_paper(large["octets"]),

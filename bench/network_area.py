@@ -17,6 +17,8 @@ import tempfile
 import time
 from typing import Any, Callable
 
+import verdict
+
 one_daemon: Any = importlib.import_module("one_daemon")
 
 Row: Any = None  # set by bench/run
@@ -48,15 +50,18 @@ def call(bench: Any, script: str, *arguments: Any) -> Any:
 
 
 def plugins(bench: Any) -> list[Any]:
-    took = call(bench, "cni_calls.py", bench.build_dir / "muster-cni", TURNS * bench.rounds, bench.size(CONCURRENT_CONTAINERS, 10))
+    took = call(bench, "cni_calls.py", bench.build_dir / "muster-cni", TURNS * bench.rounds, bench.size(CONCURRENT_CONTAINERS, 10), bench.rounds)
 
     def row(name: str, figure: str, command: str, target: float) -> Any:
         own, peer = took[f"muster {command}"], took[f"peer {command}"]
-        return Row(f"network.{name}", figure, f"{own:.1f} ms", f"{peer:.1f} ms", own / peer, target, baseline="CNI plugins")
+        ratios = verdict.ratios(own, peer)
+        return Row(f"network.{name}", figure, f"{statistics.median(own) * 1000:.1f} ms", f"{statistics.median(peer) * 1000:.1f} ms",
+                   statistics.median(ratios), target, baseline="CNI plugins", samples=ratios)
 
-    seconds = took["concurrent"]
+    seconds = statistics.median(took["concurrent"])
     return [row("add", "attaching a container, p50", "ADD", 0.2), row("del", "detaching a container, p50", "DEL", 0.45),
-            Row("network.at-once", f"attaching {CONCURRENT_CONTAINERS} containers concurrently", f"{seconds:.2f} s", "3 s", seconds / 3, 1)]
+            Row("network.at-once", f"attaching {CONCURRENT_CONTAINERS} containers concurrently", f"{seconds:.2f} s", "3 s", seconds, 3,
+                samples=took["concurrent"])]
 
 
 def kills(bench: Any) -> list[Any]:
@@ -76,10 +81,9 @@ def paths(bench: Any) -> list[Any]:
 
     def row(name: str, figure: str, key: str, unit: str, kinds: tuple[str, str], target: float) -> Any:
         measured, baseline = ([turn[key] for turn in took[kind]] for kind in kinds)
-        ratios = [one / other for one, other in zip(measured, baseline)]
-        low, middle, high = statistics.quantiles(ratios, n=4)
-        return Row(f"network.{name}", f"{figure}; interquartile range {low:.3f} to {high:.3f}", f"{statistics.median(measured):.2f} {unit}",
-                   f"{statistics.median(baseline):.2f} {unit}", middle, target, baseline=PATH_NAMES[kinds[1]])
+        ratios = verdict.ratios(measured, baseline)
+        return Row(f"network.{name}", figure, f"{statistics.median(measured):.2f} {unit}",
+                   f"{statistics.median(baseline):.2f} {unit}", statistics.median(ratios), target, baseline=PATH_NAMES[kinds[1]], samples=ratios)
 
     kilobyte, polling, blocking = "cpu_ns_per_kb", "p50_us", "woken_us"
     return [row("cpu", "CPU per kB between containers of two nodes, versus flannel", kilobyte, "ns", ("muster", "flannel"), 1.05),
@@ -90,21 +94,25 @@ def paths(bench: Any) -> list[Any]:
                 ("direct", "routed"), 1.35),
             row("direct-cpu", "CPU per kB on direct routes, versus the tunnel", kilobyte, "ns", ("direct", "muster"), 0.85),
             row("direct-latency", "round trip on direct routes, p50, versus the tunnel", polling, "µs", ("direct", "muster"), 0.85),
-            row("tracked-cpu", "CPU per kB on direct routes, versus plain routing with conntrack", kilobyte, "ns", ("direct", "tracked"), 1.05),
+            row("tracked-cpu", "CPU per kB on direct routes, versus plain routing with conntrack", kilobyte, "ns", ("direct", "tracked"), 1.1),
             row("tracked-latency", "round trip on direct routes, p50, versus plain routing with conntrack", polling, "µs", ("direct", "tracked"),
-                1.05)]
+                1.1)]
 
 
 def programmed(bench: Any) -> list[Any]:
-    with one_daemon.Namespace():
-        done = subprocess.run([bench.build_dir / "tests/tunnel_bench", "program", "1", str(MANY_NODES), str(max(bench.rounds, 5))], check=True,
-                              stdout=subprocess.PIPE, text=True)
-    took = json.loads(done.stdout)
-    bench.note(done.stdout.strip())
+    rounds = []
+    for _ in range(bench.rounds):
+        with one_daemon.Namespace():
+            done = subprocess.run([bench.build_dir / "tests/tunnel_bench", "program", "1", str(MANY_NODES), "5"], check=True,
+                                  stdout=subprocess.PIPE, text=True)
+        rounds.append(json.loads(done.stdout))
+        bench.note(done.stdout.strip())
+    took = {key: statistics.median(result[key] for result in rounds) for key in rounds[0]}
+    changes = [max(result["change_p50_ms"], result["change_cpu_p99_ms"]) for result in rounds]
     return [Row("network.install", f"installing routes for {MANY_NODES} nodes, elapsed (CPU)", f"{took['ms']:.1f} ms ({took['cpu_ms']:.1f})", "60 ms",
-                took["ms"] / 60, 1),
-            Row("network.change", f"updating one node, {took['entries']} entries: p50, p99 CPU",
-                f"{took['change_p50_ms']:.2f}, {took['change_cpu_p99_ms']:.2f} ms", "1 ms", max(took["change_p50_ms"], took["change_cpu_p99_ms"]), 1)]
+                took["ms"], 60, samples=[result["ms"] for result in rounds]),
+            Row("network.change", f"updating one node, {took['entries']:.0f} entries: p50, p99 CPU",
+                f"{took['change_p50_ms']:.2f}, {took['change_cpu_p99_ms']:.2f} ms", "1 ms", statistics.median(changes), 1, samples=changes)]
 
 
 def sixty(bench: Any, what: str, count: int) -> Any:

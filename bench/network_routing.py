@@ -81,9 +81,10 @@ def outside(count: int) -> dict[str, Any]:
         backends = [f"{node.address}:{PORT}" for node in cluster.nodes]
         listeners = [stack.enter_context(node.listen(PORT)) for node in cluster.nodes]
         stack.enter_context(routing.router_bird(cluster))
+        stack.enter_context(routing.router_master(cluster))
         for node, listener in zip(cluster.nodes, listeners):
             listener.setblocking(False)
-            node.configure(f'[[vip]]\nname = "web:80"\nbackends = {json.dumps(backends)}\n',
+            node.configure(f'[[vip]]\nname = "web:80"\nbackends = {json.dumps(backends)}\n' + routing.MASTER_CONFIG,
                            f'driver = "nft"\nvip_range_v4 = "{routing.VIP_RANGE}"\noutside = ["{routing.CLIENT}"]')
             node.start(sys.argv[1])
             stack.enter_context(routing.node_bird(node, "--vips", muster=sys.argv[1]))

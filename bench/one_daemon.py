@@ -1,10 +1,12 @@
 """Runs one daemon in a private network namespace, for benchmarks of its resource usage."""
 import ctypes
+import json
 import pathlib
 import signal
 import subprocess
 import time
 import urllib.request
+from collections.abc import Sequence
 
 from testkit import wait_until
 from testkit.namespaces import ip, private_namespaces
@@ -30,11 +32,12 @@ class Namespace:
 class Daemon:
     """A daemon that follows the master at 127.0.0.1:5050 and keeps its files in `directory`. `mesos` holds extra keys for [mesos]."""
 
-    def __init__(self, muster: str | pathlib.Path, directory: str | pathlib.Path, sections: str = "", mesos: str = "") -> None:
+    def __init__(self, muster: str | pathlib.Path, directory: str | pathlib.Path, sections: str = "", mesos: str = "",
+                 upstreams: Sequence[str] = ()) -> None:
         self.directory = pathlib.Path(directory)
         config = self.directory / "muster.toml"
-        config.write_text(f'[node]\naddress = "10.77.0.1"\n[mesos]\nmasters = ["http://127.0.0.1:5050"]\n{mesos}\n[dns]\nupstreams = []\n'
-                          f'[state]\ndirectory = "{directory}/state"\n{sections}')
+        config.write_text(f'[node]\naddress = "10.77.0.1"\n[mesos]\nmasters = ["http://127.0.0.1:5050"]\n{mesos}\n'
+                          f'[dns]\nupstreams = {json.dumps(upstreams)}\n[state]\ndirectory = "{directory}/state"\n{sections}')
         (self.directory / "state").mkdir(exist_ok=True)
         self.log = open(self.directory / "log", "ab")
         self.begun = time.monotonic()

@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import signal
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -127,8 +128,8 @@ def viewer_cost(bench: Any, daemon: Any) -> tuple[float, int]:
     return cost / seconds * 100, sizes[len(sizes) // 2]
 
 
-def time_to_first_vip(bench: Any, vips: int) -> float | None:
-    """Returns the seconds until the page shows a VIP at 1 Mbit/s, or None if no browser is installed."""
+def time_to_first_vip(bench: Any, vips: int) -> list[float] | None:
+    """Returns each round's seconds until the page shows a VIP at 1 Mbit/s, or None if no browser is installed."""
     modules = HERE.parent / "build/page/node_modules"
     if not (modules / "playwright-core").is_dir():
         bench.skip(["page.first"], "playwright-core is not installed; tests/page/run installs it")
@@ -139,7 +140,7 @@ def time_to_first_vip(bench: Any, vips: int) -> float | None:
                               env={**os.environ, "MUSTER_PAGE_MODULES": str(modules)}, capture_output=True, text=True, check=True)
         times.append(json.loads(done.stdout))
     bench.note(f"first VIP and all VIPs, ms: {times}")
-    return sorted(result["first"] for result in times)[len(times) // 2] / 1000
+    return [result["first"] / 1000 for result in times]
 
 
 def run(bench: Any) -> list:
@@ -170,5 +171,6 @@ def run(bench: Any) -> list:
         Row("page.busy", "CPU with five viewers and all VIPs busy", f"{busy:.2f} %", "2 %", busy, 2),
     ]
     if first is not None:
-        rows.insert(0, Row("page.first", "time until the page shows the first VIP at 1 Mbit/s", f"{first:.2f} s", "3 s", first, 3))
+        median = statistics.median(first)
+        rows.insert(0, Row("page.first", "time until the page shows the first VIP at 1 Mbit/s", f"{median:.2f} s", "3 s", median, 3, samples=first))
     return rows

@@ -9,6 +9,8 @@ import subprocess
 import sys
 from typing import Any, Callable
 
+import verdict
+
 Row: Any = None  # set by bench/run
 CONNECTS, RESTARTS = 100_000, 6  # the churn test runs until it has reached both
 NODES, NEW_CALLERS = 60, 30
@@ -33,17 +35,17 @@ def propagation(bench: Any) -> list[Any]:
     seconds = measure(bench, "propagation", *bench.size((NODES, NEW_CALLERS), (3, 2)))
     p99 = statistics.quantiles(seconds, n=100)[98]
     return [Row("policy.new-caller", f"TASK_RUNNING until a new caller is allowed on {NODES} nodes, p50 / p99",
-                f"{statistics.median(seconds):.3f} / {p99:.3f} s", "0.3 s", p99 / 0.3, 1)]
+                f"{statistics.median(seconds):.3f} / {p99:.3f} s", "0.3 s", p99, 0.3, samples=seconds, quantile=verdict.P99)]
 
 
 def cost(bench: Any) -> list[Any]:
     samples = measure(bench, "cost", TURNS * bench.rounds + 1)
 
     def row(name: str, figure: str, measured: str, baseline: str, unit: str, target: float | None) -> Any:
-        ratios = [one / other for one, other in zip(samples[measured], samples[baseline])]
-        low, middle, high = statistics.quantiles(ratios, n=4)
-        return Row(f"policy.{name}", f"{figure}; interquartile range {low:.3f} to {high:.3f}", f"{statistics.median(samples[measured]):.2f} {unit}",
-                   f"{statistics.median(samples[baseline]):.2f} {unit}", middle, target, baseline=BASELINES[baseline])
+        ratios = verdict.ratios(samples[measured], samples[baseline])
+        return Row(f"policy.{name}", figure, f"{statistics.median(samples[measured]):.2f} {unit}",
+                   f"{statistics.median(samples[baseline]):.2f} {unit}", statistics.median(ratios), target, baseline=BASELINES[baseline],
+                   samples=ratios)
 
     return [row("connect", "connect time between containers of two nodes, versus policy off", "connect on", "connect off", "µs", 1.10),
             row("cpu", "CPU per kB, versus policy off", "cpu on", "cpu off", "ns", 1.03),

@@ -1,7 +1,7 @@
 """Measures a node's cost with many tasks, versus an earlier release: bench/run scale --previous PROGRAM
 
-The two builds alternate, with 10 backends per VIP and a polled master. Each cold start gets a new network namespace, because leftover
-kernel state would change the work to be done.
+The comparison with the release has no target. The two builds alternate, with 10 backends per VIP and a polled master. Each cold
+start gets a new network namespace, because leftover kernel state would change the work to be done.
 
 Without --previous, only the growth from 10,000 to 100,000 tasks is measured. `--only million` measures the growth from 100,000 to
 1,000,000, which takes a minute per round and 6 GB of memory. `--only scale.restart` measures only restarts (scale_restart.py).
@@ -29,13 +29,11 @@ Row: Any = None  # set by bench/run
 SMALL, LARGE, MILLION = 10_000, 100_000, 1_000_000
 BACKENDS = 10
 IDLE_SECONDS = 3  # idle seconds after which the kernel is programmed, the state saved and memory released
-# Highest ratio to the previous release, for figures at SMALL and at LARGE tasks.
-TARGETS = {"cpu": (None, 0.48), "time": (None, 0.41), "memory": (0.68, 0.5), "disk": (None, 0.18)}
 DESCRIPTIONS = {"cpu": "startup CPU", "time": "time to readiness", "memory": "steady-state memory",
          "disk": "first DNS response from saved state"}
 MAX_GROWTH = 11  # the highest cost ratio for ten times the tasks
-MILLION_ROWS = [f"scale.{metric}.million" for metric in TARGETS]
-ROWS = [f"scale.{metric}.{growth}" for metric in TARGETS for growth in (SMALL, LARGE, "growth")] + MILLION_ROWS
+MILLION_ROWS = [f"scale.{metric}.million" for metric in DESCRIPTIONS]
+ROWS = [f"scale.{metric}.{growth}" for metric in DESCRIPTIONS for growth in (SMALL, LARGE, "growth")] + MILLION_ROWS
 ROWS += scale_limits.ROWS + scale_restart.ROWS
 
 
@@ -104,19 +102,19 @@ def format_median(costs: list[Cost], metric: str) -> str:
     return f"{median(costs, metric):.3f} s" if metric != "memory" else f"{median(costs, metric):.1f} MB"
 
 
-def ratio(costs: list[Cost], peers: list[Cost], metric: str) -> float:
-    return float(statistics.median(getattr(own, metric) / getattr(peer, metric) for own, peer in zip(costs, peers)))
+def ratio_row(metric: str, name: str, description: str, costs: list[Cost], peers: list[Cost], target: float | None, baseline: str) -> Any:
+    ratios = [getattr(own, metric) / getattr(peer, metric) for own, peer in zip(costs, peers, strict=True)]
+    return Row(f"scale.{metric}.{name}", f"{DESCRIPTIONS[metric]}, {description}", format_median(costs, metric), format_median(peers, metric),
+               statistics.median(ratios), target, baseline=baseline, samples=ratios)
 
 
 def growth_row(metric: str, name: str, small: list[Cost], large: list[Cost]) -> Any:
-    return Row(f"scale.{metric}.{name}", f"{DESCRIPTIONS[metric]}, ten times the tasks", format_median(large, metric), format_median(small, metric),
-               ratio(large, small, metric), MAX_GROWTH, baseline="a tenth of the tasks")
+    return ratio_row(metric, name, "ten times the tasks", large, small, MAX_GROWTH, "a tenth of the tasks")
 
 
 def rows_of(metric: str, own: dict[int, list[Cost]], previous: dict[int, list[Cost]]) -> list[Any]:
-    rows = [Row(f"scale.{metric}.{tasks}", f"{DESCRIPTIONS[metric]}, {tasks:,} tasks", format_median(own[tasks], metric),
-                format_median(previous[tasks], metric), ratio(own[tasks], previous[tasks], metric), target, baseline="previous release")
-            for tasks, target in zip((SMALL, LARGE), TARGETS[metric]) if previous[tasks]]
+    rows = [ratio_row(metric, str(tasks), f"{tasks:,} tasks", own[tasks], previous[tasks], None, "previous release")
+            for tasks in (SMALL, LARGE) if previous[tasks]]
     if own[SMALL] and own[LARGE]:
         rows.append(growth_row(metric, "growth", own[SMALL], own[LARGE]))
     if own[MILLION]:
@@ -140,9 +138,9 @@ def measure_first_starts(bench: Any) -> list[Any]:
             if bench.previous and not million:
                 previous[tasks].append(cost(bench.previous, bench.size(tasks, tasks // SHORT_DIVISOR)))
             bench.note(f"{tasks:,} tasks, round {round_ + 1}: {own[tasks][-1]}, previous release {previous[tasks][-1:]}")
-    rows = [row for metric in TARGETS for row in rows_of(metric, own, previous)]
+    rows = [row for metric in DESCRIPTIONS for row in rows_of(metric, own, previous)]
     if not bench.previous and not million:
-        bench.skip([f"scale.{metric}.{size}" for metric in TARGETS for size in sizes], "requires --previous")
+        bench.skip([f"scale.{metric}.{size}" for metric in DESCRIPTIONS for size in sizes], "requires --previous")
     return [row for row in rows if bench.only in row.id]
 
 

@@ -15,6 +15,7 @@ import time
 from typing import Any
 
 import polled_master
+import verdict
 from one_daemon import Daemon, Namespace
 from testkit import wait_until
 from testkit.namespaces import ip
@@ -112,8 +113,9 @@ def make_rows(row: Any, rounds: dict[str, list[Seconds]]) -> list[Any]:
         return [getattr(one, field) for one in rounds[size]]
 
     def ratio_row(name: str, text: str, own: list[float], base: list[float], threshold: float, baseline: str) -> Any:
+        ratios = verdict.ratios(own, base)
         return row(f"scale.restart.{name}", text, f"{statistics.median(own):.3f} s", f"{statistics.median(base):.3f} s",
-                   statistics.median(a / b for a, b in zip(own, base)), threshold, baseline=baseline)
+                   statistics.median(ratios), threshold, baseline=baseline, samples=ratios)
 
     rows = [ratio_row(size, f"restart until a new VIP is reachable, {SIZES[size]:,} tasks", values(size, "restart"),
                       values(size, "first_start"), MAX_RESTART_RATIO, "first start") for size in rounds]

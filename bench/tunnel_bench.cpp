@@ -21,6 +21,8 @@
 #include <string>
 #include <vector>
 
+#include "base/io/nft/owned_table.hpp"
+#include "base/io/nft/table_names.hpp"
 #include "base/io/state_file.hpp"
 #include "cluster/core/subnets.hpp"
 #include "network/core/direct_routes.hpp"
@@ -95,10 +97,10 @@ double cpu_micros() {
 /// Removes all overlay state from the kernel.
 void remove_overlay() {
   auto tunnel = Tunnel::open();
-  auto guard = TunnelGuard::open();
-  auto rules = Rules::open();
-  const bool removed =
-      tunnel && tunnel->remove() && guard && guard->remove() && rules && rules->remove_all();
+  auto tables = netlink::Socket::open(NETLINK_NETFILTER);
+  const bool removed = tunnel && tunnel->remove() && tables &&
+                       nft::remove_tables(*tables, nft::kTunnelTable) &&
+                       nft::remove_tables(*tables, nft::kContainerTable);
   if (!removed) throw std::runtime_error{"the tunnel cannot be removed"};
 }
 

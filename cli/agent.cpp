@@ -1,15 +1,20 @@
 #include "cli/agent.hpp"
 
+#include <csignal>
 #include <cstdio>
-#include <cstdlib>
 #include <filesystem>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 #include <utility>
 
+#include "api/reports.hpp"
+#include "base/text.hpp"
+#include "cli/ask.hpp"
+#include "cli/control_client.hpp"
 #include "cli/table.hpp"
 #include "config/config.hpp"
 #include "config/own_address.hpp"
+#include "config/paths.hpp"
 #include "daemon/daemon.hpp"
 #include "daemon/logging.hpp"
 #include "daemon/validate.hpp"
@@ -52,42 +57,98 @@ void check_files(const Config& config) {
   }
 }
 
+/// Throws ConfigError if the service runs with this file and its sandbox forbids a configured path.
+/// Any other file may belong to a daemon outside the service, so it only gets warnings.
+void check_sandbox(Config& config) {
+  const auto sandbox = host::Sandbox::of_unit("muster.service");
+  if (!sandbox) return;
+  const std::vector<std::string> errors = config::sandbox_errors(config, *sandbox);
+  if (errors.empty()) return;
+  if (sandbox->is_on_command_line(config.source.name)) throw ConfigError{join(errors, "; ")};
+  for (const std::string& error : errors) {
+    // The operator would copy such a file to its place.
+    if (!error.starts_with(config.source.name + ": ")) config.warnings.push_back(error);
+  }
+}
+
+/// Without the control socket, the daemon cannot report its result, so the file is validated here.
+int reload_by_signal(pid_t daemon, const std::string& config_file) {
+  if (::kill(daemon, SIGHUP) != 0) {
+    return complain("cannot signal the daemon (pid " + std::to_string(daemon) +
+                    "): " + errno_code().message());
+  }
+  return check_config(config_file, {});
+}
+
 }  // namespace
+
+void log_to_stderr() {
+  daemon::set_up_logging({});
+}
 
 int run_agent(const std::string& config_file, const std::vector<std::string>& set) {
   const auto load = [config_file, overrides = config::Overrides::from_environment(set)] {
     return config::load_config(config_file, overrides);
   };
   try {
-    for (;;) {
-      const Config config = load();
-      daemon::set_up_logging(config.log);
-      for (const std::string& warning : config.warnings) spdlog::warn("{}", warning);
-      const auto [status, restart] = daemon::run(config, load);
-      // A service manager restarts the process itself, and keeps the sockets open meanwhile.
-      if (!restart || std::getenv("NOTIFY_SOCKET") != nullptr) return status;
-    }
+    Config config = load();
+    daemon::set_up_logging(config.log);
+    for (const std::string& warning : config.warnings) spdlog::warn("{}", warning);
+    return daemon::run(std::move(config), load);
   } catch (const std::exception&) {
     host::drop_kept_sockets();
     throw;
   }
 }
 
-int check_config(const std::string& config_file, const std::vector<std::string>& set) {
+std::vector<std::string> validate_config(const std::string& config_file,
+                                         const std::vector<std::string>& set) {
   Config config = config::with_own_address(
       config::load_config(config_file, config::Overrides::from_environment(set)));
+  check_sandbox(config);
   require_readable(config_file, config_file + ": ");
   check_files(config);
   daemon::try_start(config, [](const std::string& missing) { throw config::Unavailable{missing}; });
-  const std::vector<std::string> warnings = config.warnings;
+  std::vector<std::string> warnings = config.warnings;
   // With a state directory, this would create the node's identity or advance its epoch.
   config.state.directory.clear();
   daemon::check_modules(std::move(config));
+  return warnings;
+}
+
+int check_config(const std::string& config_file, const std::vector<std::string>& set) {
+  const std::vector<std::string> warnings = validate_config(config_file, set);
   std::printf("%s: valid\n", config_file.c_str());
   for (const std::string& warning : warnings) {
     std::printf("  warning: %s\n", printable(warning).c_str());
   }
   return 0;
+}
+
+int reload(const std::string& config_file, pid_t daemon) {
+  const auto socket = config::config_or_defaults(config_file).control.socket;
+  const auto response = socket.empty()
+                            ? AskError{"control.socket is disabled; pass --pid, or send SIGHUP"}
+                            : ask_control(socket, {.do_ = "reload"});
+  if (!response && daemon > 0) return reload_by_signal(daemon, config_file);
+  if (!response) return complain("cannot reload: " + response.error().line);
+  const auto result = api::from_json<api::Reload>(*response);
+  if (!result.applied.empty()) std::printf("applied %s\n", printable(result.applied).c_str());
+  for (const std::string& warning : result.warnings) {
+    std::printf("warning: %s\n", printable(warning).c_str());
+  }
+  if (!result.failure.empty()) return complain(result.failure, kUsage);
+  if (result.applied.empty()) std::printf("nothing to apply\n");
+  return 0;
+}
+
+int print_version(bool json) {
+  if (json) {
+    print_json(api::to_json(api::Version{daemon::kVersion, daemon::kRevision}));
+  } else {
+    print("muster " + version_line() + '\n');
+  }
+  return kGood;
 }
 
 std::string version_line() {

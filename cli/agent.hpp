@@ -1,11 +1,16 @@
 #pragma once
 
 #include <string>
+#include <sys/types.h>
 #include <vector>
 
-/// The commands that construct a daemon. agent.cpp is the only file in cli/ that includes daemon/.
-/// `set` holds the `--set` options. Both commands return the exit status and throw ConfigError.
+/// The commands that run, check or reload a daemon. agent.cpp is the only file in cli/ that
+/// includes daemon/. `set` holds the `--set` options. The commands return the exit status and throw
+/// ConfigError.
 namespace muster::cli {
+
+/// Moves the log messages of commands off stdout, spdlog's default, which may carry JSON.
+void log_to_stderr();
 
 /// `muster agent`: runs the daemon until it is stopped.
 int run_agent(const std::string& config_file, const std::vector<std::string>& set);
@@ -14,7 +19,17 @@ int run_agent(const std::string& config_file, const std::vector<std::string>& se
 /// nothing.
 int check_config(const std::string& config_file, const std::vector<std::string>& set);
 
+/// `muster reload`: has the running daemon reload its file, and fails if the file is invalid. If
+/// the control socket is unavailable and `daemon` is positive, sends SIGHUP to that process
+/// instead.
+int reload(const std::string& config_file, pid_t daemon);
+
 /// Returns the version and, if known, the revision.
 std::string version_line();
+/// Returns the warnings about a valid configuration. Throws ConfigError for an invalid one.
+std::vector<std::string> validate_config(const std::string& config_file,
+                                         const std::vector<std::string>& set);
+/// `muster version`
+int print_version(bool json);
 
 }  // namespace muster::cli

@@ -8,6 +8,7 @@
 #include "base/text.hpp"
 #include "cli/http_client.hpp"
 #include "cli/table.hpp"
+#include "host/notify.hpp"
 
 namespace muster::cli {
 namespace {
@@ -80,7 +81,8 @@ void print_json(const json::value& value) {
 
 int complain(const std::string& line, int status) {
   std::fflush(stdout);  // what was said before stands before
-  std::fprintf(stderr, "muster: %s\n", printable(line).c_str());
+  const char* const priority = host::stderr_is_journal() ? "<3>" : "";  // LOG_ERR
+  std::fprintf(stderr, "%smuster: %s\n", priority, printable(line).c_str());
   return status;
 }
 

@@ -2,11 +2,14 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <array>
 #include <cstdio>
+#include <ctime>
 #include <filesystem>
 #include <map>
 
 #include "base/nearest.hpp"
+#include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/command_help.hpp"
 
@@ -21,6 +24,20 @@ constexpr const char* kMainFooter =
     "  3  The command ran and found a problem, or timed out\n"
     "\n"
     "Run `muster help COMMAND` for the options and examples of a command.\n";
+
+/// Converts an age such as `5m` to a Unix time in place. Returns an error, or an empty string.
+std::string to_unix_time(std::string& text) {
+  if (parse_number<std::int64_t>(text)) return {};
+  const std::size_t unit =
+      text.empty() ? std::string_view::npos : std::string_view{"smh"}.find(text.back());
+  const auto count = parse_number<std::uint32_t>(std::string_view{text}.substr(0, text.size() - 1));
+  if (unit == std::string_view::npos || !count) {
+    return "expected a Unix time such as $(date +%s), or an age such as 90s, 5m or 1h";
+  }
+  constexpr std::array<std::int64_t, 3> kUnitSeconds{1, 60, 3600};
+  text = std::to_string(std::time(nullptr) - *count * kUnitSeconds.at(unit));
+  return {};
+}
 
 /// Adds the arguments of one command.
 class CommandBuilder {
@@ -57,7 +74,7 @@ class CommandBuilder {
         ->allow_extra_args(false);
   }
   void address() {
-    option("--address", "HOST:PORT", given_.address,
+    option("--address", "HOST[:PORT]", given_.address,
            "Query the daemon at this HTTP address (default: metrics.listen from the local "
            "configuration, or 127.0.0.1:61421)");
   }
@@ -84,6 +101,7 @@ class CommandTable {
     group_ = "Daemon and node setup";
     add_daemon();
     add_host_setup();
+    add_docker_setup();
     add_network_setup();
     add_keys();
     group_ = "Cluster state";
@@ -99,7 +117,7 @@ class CommandTable {
     group_ = "Help";
     add("help", "Show the help for a command", {"help wait"})
         .positional("command", given_.wanted, "Command name");
-    add("version", "Print the version", {"version"});
+    add("version", "Print the version", {"version"}).json();
   }
 
  private:
@@ -126,12 +144,14 @@ class CommandTable {
     agent.overrides();
     agent.flag("--print-config", given_.print_config, "Print the effective configuration and exit");
 
-    add("check",
-        "Check that this host can run muster, and suggest fixes\n"
-        "Run as root to test the drivers. Exits with 1 if the daemon or its overlay network cannot "
-        "work.",
-        {"check"})
-        .config();
+    auto check =
+        add("check",
+            "Check that this host can run muster, and suggest fixes\n"
+            "Run as root to test the drivers. Exits with 1 if the daemon, its overlay network or "
+            "its Docker setup cannot work, and with 2 if the configuration is invalid.",
+            {"check"});
+    check.config();
+    check.json();
 
     auto check_config =
         add("check-config", "Validate a configuration file", {"check-config muster.toml"});
@@ -139,6 +159,15 @@ class CommandTable {
         ->excludes(check_config.config());
     check_config.overrides();
     check_config.flag("--reference", given_.reference, "List all configuration keys and exit");
+
+    auto reload = add("reload",
+                      "Reload the daemon's configuration\n"
+                      "Exits with 2 if the file is invalid. `systemctl reload muster` runs this "
+                      "command.",
+                      {"reload"});
+    reload.config();
+    reload.option("--pid", "PID", given_.pid,
+                  "Send SIGHUP to this process if the control socket is unavailable");
 
     auto cleanup = add("cleanup",
                        "Remove muster's rules and routes from the kernel\n"
@@ -149,14 +178,31 @@ class CommandTable {
   }
 
   void add_host_setup() {
-    auto resolv = add("resolv",
-                      "Configure this host's resolver (resolv.conf) to use muster\n"
-                      "Also supports systemd-resolved. To look up a name, use `muster resolve`.",
-                      {"resolv install"});
+    auto resolv =
+        add("resolv",
+            "Configure this host's resolver (resolv.conf) to use muster\n"
+            "Registers with the resolver's manager. To look up a name, use `muster resolve`.",
+            {"resolv install"});
     resolv.action(given_.action, {"install", "remove", "check"}, "Apply, undo or test the setup")
         ->required();
     resolv.config();
+    resolv.flag("--no-verify", given_.resolver.skip_verification,
+                "Install without testing the result, such as before the daemon's first start");
     resolv.root(given_.resolver.root);
+  }
+
+  void add_docker_setup() {
+    auto docker = add("docker",
+                      "Give Docker containers cluster names, VIPs and overlay networks\n"
+                      "Requires root. Never restarts Docker. `muster check` tests the result.",
+                      {"docker install --dry-run", "docker install"});
+    docker
+        .action(given_.action, {"install", "remove", "sync"},
+                "install edits daemon.json and muster.toml; remove undoes that; sync creates or "
+                "repairs Docker's overlay networks")
+        ->required();
+    docker.config();
+    docker.flag("--dry-run", given_.dry_run, "Print the changes without making them");
   }
 
   void add_network_setup() {
@@ -178,7 +224,8 @@ class CommandTable {
         ->default_str(given_.network.cni_directory.string());
     network.option("--as", "NUMBER", given_.bird.local_as, "This node's AS number, for bird");
     network
-        .option("--peer", "ADDRESS", given_.bird.peers, "Announce to this router; can be repeated")
+        .option("--peer", "ADDRESS", given_.bird.peers,
+                "Announce to this router; can be repeated (default: bgp.peers)")
         ->allow_extra_args(false);
     network.option("--peer-as", "NUMBER", given_.bird.peer_as,
                    "The routers' AS number (default: --as)");
@@ -213,12 +260,16 @@ class CommandTable {
                {"status"})
         .flag("--ready", given_.ready, "Base the exit status on readiness only");
     add_client("members", "List the cluster's nodes with their status and role", {"members"});
-    add_client("vips", "List all VIPs and their backends", {"vips"});
+    add_client("vips", "List VIPs and their backends", {"vips", "vips web"})
+        .positional("name", given_.wanted, "VIP name or address (default: all VIPs)");
     add_client("vip", "Show one VIP and explain the state of each backend", {"vip web"})
         .positional("name", given_.wanted, "VIP name (web, web.marathon:80), DNS name or address")
         ->required();
-    add_client("tasks", "List Mesos tasks", {"tasks web"})
-        .positional("app", given_.wanted, "Task name or Marathon app ID (default: all tasks)");
+    auto tasks =
+        add_client("tasks", "List Mesos tasks", {"tasks /shop/api", "tasks --node 10.0.0.7"});
+    tasks.positional("app", given_.wanted, "Task name or Marathon app ID (default: all tasks)");
+    tasks.option("--node", "ADDRESS", given_.node,
+                 "List only the tasks on the node with this IP address or Mesos agent ID");
     add_client("records", "List the cluster's DNS records", {"records web"})
         .positional("name", given_.wanted, "Text that the record name must contain");
   }
@@ -240,7 +291,8 @@ class CommandTable {
     edge.positional("url", given_.line, "URL of marathon-lb, for compare");
     add_client("calls", "Show the service map: which apps connect to which VIPs", {"calls web"})
         .positional("name", given_.wanted, "App or VIP name (default: all, busiest first)");
-    add_client("changes", "List recent cluster events, newest first", {"changes"});
+    add_client("changes", "List recent cluster events, newest first", {"changes", "changes web"})
+        .positional("name", given_.wanted, "App, or text that the event must contain");
 
     auto top = add_client("top", "Monitor connection rates per VIP", {"top --interval 5"});
     top.option("--interval", "SECONDS", given_.top.interval_seconds, "Set the refresh interval")
@@ -251,16 +303,17 @@ class CommandTable {
   }
 
   void add_troubleshooting() {
-    auto trace =
-        add_client("trace",
-                   "Test each step of a connection to a VIP, container or URL\n"
-                   "Run as root to include the kernel state. Exits with 3 if a step fails.",
-                   {"trace web.marathon:80", "trace https://www.example.org/api"});
+    auto trace = add_client(
+        "trace",
+        "Diagnose an app, or test each step of a connection to a VIP, container or URL\n"
+        "Run as root to include the kernel state. Exits with 3 if a step fails.",
+        {"trace /shop/api", "trace web.marathon:80", "trace https://www.example.org/api"});
     trace.option("--from", "APP", given_.from,
                  "Instead, show which network policy label allows or denies this app");
     trace
         .positional("name", given_.wanted,
-                    "VIP as NAME:PORT or NAME:PORT/udp, container address, or ingress URL")
+                    "App ID with its leading slash, VIP as NAME:PORT or NAME:PORT/udp, container "
+                    "address, or ingress URL")
         ->required();
 
     auto resolve = add("resolve",
@@ -273,6 +326,7 @@ class CommandTable {
                     "A, AAAA, SRV, PTR, SOA, NS, TXT, ANY or a number")
         ->capture_default_str();
     resolve.address();
+    resolve.json();
     resolve.option("--server", "HOST:PORT", given_.dns_server, "Query this DNS server instead");
 
     add_client("connectivity", "Test the network paths between nodes", {"connectivity"});
@@ -294,8 +348,9 @@ class CommandTable {
     wait.timeout();
     wait.option("--instances", "N", given_.wait.instances,
                 "Require this number of tasks (default: Marathon's number, if known)");
-    wait.option("--since", "UNIX_TIME", given_.wait.since,
-                "Require that no task is older than this");
+    wait.option("--since", "TIME", given_.wait.since,
+                "Require that no task is older than this Unix time, or than an age such as 5m")
+        ->transform(CLI::Validator{to_unix_time, ""});
     wait.option("--framework", "NAME", given_.wait.framework,
                 "Consider only the tasks of this framework (name or ID)");
 
@@ -408,9 +463,7 @@ std::optional<int> parse(int argc, char** argv, const std::string& version, Argu
   }
   arguments.command = app.get_subcommands().front()->get_name();
   if (arguments.command == "help") return print_help(app, arguments.wanted);
-  if (arguments.command != "version") return std::nullopt;
-  cli::print("muster " + version + '\n');
-  return cli::kGood;
+  return std::nullopt;
 }
 
 }  // namespace muster::cli::command_line

@@ -21,6 +21,8 @@ struct Arguments {
   std::vector<std::string> set;  // section.key=value
   bool print_config = false;
   bool reference = false;
+  bool dry_run = false;
+  int pid = 0;          // of the daemon, for reload
   std::string address;  // empty: metrics.listen of the local configuration
   bool json = false;
   bool ready = false;
@@ -28,6 +30,7 @@ struct Arguments {
   std::string wanted;  // the main positional argument: an app, a VIP, a file or a URL
   std::string line;    // marathon-lb's command line or URL
   std::string from;    // the calling app, for trace
+  std::string node;    // an address or a Mesos agent ID, for tasks
   std::string dns_server;
   std::string output;
   cli::TopOptions top;
@@ -41,7 +44,7 @@ struct Arguments {
 };
 
 /// Parses the command line into `arguments`. Returns an exit status if nothing is left to run,
-/// because the help, the version or a usage error has been printed.
+/// because the help, `--version` or a usage error has been printed.
 std::optional<int> parse(int argc, char** argv, const std::string& version, Arguments& arguments);
 
 }  // namespace muster::cli::command_line

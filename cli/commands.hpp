@@ -30,12 +30,14 @@ struct Target {
 int status(const Target&);
 /// Prints what status() does; kTrouble only while the node is not ready.
 int ready(const Target&);
-int vips(const Target&);
+/// Lists the VIPs that `name` may mean, or all VIPs if it is empty.
+int vips(const Target&, const std::string& name);
 /// Lists the tasks of `app` (a task name or a Marathon app ID), or all tasks if `app` is empty.
-/// Returns kFailed if the app has no tasks.
-int tasks(const Target&, const std::string& app);
+/// `node` optionally selects one host. Returns kFailed if the app has no tasks.
+int tasks(const Target&, const std::string& app, const std::string& node);
 int members(const Target&);
-int changes(const Target&);
+/// Lists the events that mention `part`, or the VIPs of the app with that name.
+int changes(const Target&, const std::string& part);
 /// Networks of containers, and this node's part in them; kTrouble while that is not as it should
 /// be.
 int networks(const Target&);
@@ -79,7 +81,7 @@ struct KernelView {
 };
 
 struct TraceOptions {
-  std::string what;  // NAME:PORT or NAME:PORT/udp
+  std::string what;  // an app ID, NAME:PORT or NAME:PORT/udp
   /// Looks into the kernel the way the daemon's driver (`lb.driver` of /v1/status) holds it.
   std::function<KernelView(const Vip&, const std::string& driver)> kernel;
 };

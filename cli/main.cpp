@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <exception>
 #include <filesystem>
+#include <fstream>
 #include <functional>
 #include <map>
 #include <set>
@@ -19,6 +20,7 @@
 #include "cli/migrate/import.hpp"
 #include "cli/migrate/import_marathon_lb.hpp"
 #include "cli/setup/debug.hpp"
+#include "cli/setup/docker.hpp"
 #include "cli/setup/keys.hpp"
 #include "cli/setup/network_docker.hpp"
 #include "cli/setup/network_install.hpp"
@@ -30,11 +32,13 @@
 #include "config/config.hpp"
 #include "config/own_address.hpp"
 #include "config/startup.hpp"
+#include "dns/io/bypass_table.hpp"
 #include "host/namespace_directories.hpp"
 #include "host/only_one.hpp"
 #include "lb/io/balancer.hpp"
 #include "lb/io/driver_choice.hpp"
 #include "network/io/removal.hpp"
+#include "network/io/vip_lease.hpp"
 
 namespace {
 
@@ -51,13 +55,25 @@ int cleanup(const std::string& config_file, const std::vector<std::string>& set)
   const std::vector<std::string> former =
       host::former_namespace_directories(config.state.directory, folders);
   folders.insert(folders.end(), former.begin(), former.end());
-  const auto removed =
-      lb::cleanup("muster", folders, config.lb.namespace_helper, config.lb.ipset_helper);
+  // Routers must stop sending VIP traffic before the rules disappear. A remaining lease expires.
+  for (const Family family : {Family::v4, Family::v6}) {
+    if (const auto revoked = network::revoke_vip_lease(family); revoked && *revoked > 0) {
+      std::printf("removed address %s, which made BIRD announce VIPs\n",
+                  network::vip_lease_address(family).to_string().c_str());
+    }
+  }
+  auto removed = lb::cleanup("muster", folders, config.lb.namespace_helper, config.lb.ipset_helper);
   if (!removed) {
     std::fprintf(stderr, "muster: cannot clean up: %s; this command requires root\n",
                  removed.error().message().c_str());
     return 1;
   }
+  const auto dns_table = dns::remove_bypass_tables();
+  if (!dns_table) {
+    return cli::complain("cannot remove the nftables table muster_dns: " +
+                         dns_table.error().message());
+  }
+  if (*dns_table > 0) removed->emplace_back("nftables table muster_dns");
   host::forget_namespace_directories(config.state.directory);
   const auto networks = network::remove_from_kernel();
   for (const std::string& what : *removed) std::printf("removed %s\n", what.c_str());
@@ -119,8 +135,14 @@ class UsageError : public std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
-Endpoint endpoint_of(const char* option, const std::string& text, const char* example) {
-  const auto endpoint = cli::resolve_endpoint(text);
+Endpoint endpoint_of(const char* option, const std::string& text, const std::string& example) {
+  // A host without a port gets the example's, which is the default.
+  const std::string port = example.substr(example.find(':'));
+  const bool is_v6 = text.find(':') != std::string::npos && IpAddress::parse(text);
+  const bool has_port = text.find(':') != std::string::npos && !text.ends_with(']');
+  const auto endpoint = cli::resolve_endpoint(is_v6      ? '[' + text + ']' + port
+                                              : has_port ? text
+                                                         : text + port);
   if (endpoint) return *endpoint;
   throw UsageError{std::string{option} + ": " + endpoint.error() + "; use a value like " + example};
 }
@@ -145,6 +167,20 @@ int debug_command(Arguments& given) {
                                        .configuration = std::move(configuration)});
 }
 
+// An invalid file hides a custom metrics.listen, so its error explains a failed connection.
+int status_command(Arguments& given) {
+  const int status = (given.ready ? cli::ready : cli::status)(target_of(given));
+  const bool used_file = given.address.empty() && std::ifstream{given.config_file}.is_open();
+  if (status != cli::kFailed || !used_file) return status;
+  try {
+    (void)config::load_config(given.config_file, config::Overrides::from_environment());
+  } catch (const config::ConfigError& error) {
+    cli::complain(std::string{"used the default address, because the configuration is invalid: "} +
+                  error.what());
+  }
+  return status;
+}
+
 int agent_command(Arguments& given) {
   if (!given.print_config) return cli::run_agent(given.config_file, given.set);
   std::fputs(config::print_config(given.config_file, config::Overrides::from_environment(given.set))
@@ -154,7 +190,8 @@ int agent_command(Arguments& given) {
 }
 
 int check_command(Arguments& given) {
-  return cli::preflight(given.config_file, [&] { cli::check_config(given.config_file, {}); });
+  return cli::preflight(given.config_file, given.json,
+                        [&] { return cli::validate_config(given.config_file, {}); });
 }
 
 int check_config_command(Arguments& given) {
@@ -202,6 +239,7 @@ int resolv(Arguments& given) {
              : config::config_or_defaults(given.config_file);
   given.resolver.listen = config.dns.enabled ? config.dns.listen : std::vector<Endpoint>{};
   given.resolver.domain = config.dns.domain;
+  if (!config.dns.use_system_upstreams) given.resolver.upstreams = config.dns.upstreams;
   return install ? cli::resolv_install(given.resolver) : cli::resolv_check(given.resolver);
 }
 
@@ -214,6 +252,13 @@ int network_command(Arguments& given) {
   options.root = given.network.root;
   if (given.action == "docker") return cli::network_docker(options, given.wanted);
   return cli::network_install(options);
+}
+
+int docker_setup_command(Arguments& given) {
+  if (given.action == "remove") return cli::docker_remove(given.config_file, given.dry_run);
+  const auto loaded = config::load_config(given.config_file, config::Overrides::from_environment());
+  return (given.action == "install" ? cli::docker_install : cli::docker_sync)(loaded,
+                                                                              given.dry_run);
 }
 
 int policy_command(Arguments& given) {
@@ -269,6 +314,7 @@ int run(int argc, char** argv) {
       {"compare", client(cli::compare)},
       {"connectivity", client(cli::connectivity)},
       {"debug", debug_command},
+      {"docker", docker_setup_command},
       {"drain", [](Arguments& given) { return cli::drain(drain_options(given)); }},
       {"drained", [](Arguments& given) { return cli::drained(target_of(given), given.wait); }},
       {"edge", edge_command},
@@ -279,13 +325,16 @@ int run(int argc, char** argv) {
       {"networks", client(cli::networks)},
       {"policy", policy_command},
       {"records", client(cli::records)},
+      {"reload", [](Arguments& given) { return cli::reload(given.config_file, given.pid); }},
       {"resolv", resolv},
       {"resolve", resolve},
-      {"status", client(arguments.ready ? cli::ready : cli::status)},
-      {"tasks", client(cli::tasks)},
+      {"status", status_command},
+      {"tasks",
+       [](Arguments& given) { return cli::tasks(target_of(given), given.wanted, given.node); }},
       {"top", [](Arguments& given) { return cli::top(target_of(given), given.top); }},
       {"trace", trace_command},
       {"undrain", [](Arguments& given) { return cli::undrain(drain_options(given)); }},
+      {"version", [](Arguments& given) { return cli::print_version(given.json); }},
       {"vip", client(cli::vip)},
       {"vips", client(cli::vips)},
       {"wait", wait_command},
@@ -297,6 +346,7 @@ int run(int argc, char** argv) {
 
 int main(int argc, char** argv) {
   try {
+    cli::log_to_stderr();
     const int status = run(argc, argv);
     if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return status;
     return cli::complain("cannot write to stdout: the output is incomplete; check the disk space");

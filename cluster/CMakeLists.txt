@@ -6,14 +6,16 @@ muster_library(cluster::core
     core/own_shards.hpp core/record_fields.hpp core/record_reader.hpp core/record_writer.hpp core/records.hpp core/rows.hpp core/saved_state.hpp core/subnets.hpp core/table.hpp core/touched.hpp
     core/node_addresses.hpp core/static_backends.hpp
     core/vip_address.hpp core/vip_allocator.hpp core/watch.hpp core/precedence.hpp
-    core/succession.hpp
+    core/start_times.hpp core/succession.hpp core/unwanted_tasks.hpp
+    core/cluster_identity.hpp core/endpoint_reuse.hpp core/provenance.hpp core/standing.hpp
   SOURCES
     core/checks.cpp core/task_gate.cpp core/cluster.cpp core/election.cpp
     core/drain_replicator.cpp core/static_vip_overrides.cpp core/terminations.cpp core/vip_claims.cpp
-    core/record_marks.cpp core/succession.cpp
+    core/record_marks.cpp core/start_times.cpp core/succession.cpp core/unwanted_tasks.cpp
     core/join_deltas.cpp core/stored_task.cpp core/liveness.cpp core/speaker.cpp core/participant.cpp core/editor.cpp
     core/record_decode.cpp
     core/record_encode.cpp core/network_part.cpp core/record_marathon.cpp core/record_subnet.cpp core/records.cpp core/saved_state.cpp core/subnets.cpp core/table.cpp
     core/vip_address.cpp core/vip_allocator.cpp core/watch.cpp core/external.cpp
     core/node_addresses.cpp core/static_backends.cpp
+    core/cluster_identity.cpp core/endpoint_reuse.cpp core/provenance.cpp core/standing.cpp
   DEPENDS muster::base)

@@ -53,14 +53,22 @@ Config read_sections(ConfigDocument& document) {
   read_mesos(root.table("mesos"), config.mesos);
   read_marathon(root.table("marathon"), config.marathon);
   read_dns(root.table("dns"), config.dns);
+  if (config.mesos.zookeeper)
+    config.dns.naming.zookeepers = server_addresses(*config.mesos.zookeeper);
   read_gossip(root.table("gossip"), root.has("gossip"), config.gossip);
   read_lb(root.table("lb"), config.lb);
+  read_docker(root.table("docker"), config.docker, config.dns);
+  if (config.docker.enabled && find_path(document.table, "lb.forward_accept") == nullptr) {
+    config.lb.forward_accept = true;
+  }
   read_edge(root.table("edge"), root.has("edge"), config.edge);
   read_networks(root, config.networks);
   read_policy(root.table("policy"), config.policy);
+  read_bgp(root.table("bgp"), config.bgp);
   read_metrics(root.table("metrics"), config.metrics);
   read_state(root.table("state"), config.state);
   read_control(root.table("control"), config.control);
+  read_self_test(root.table("self_test"), config.self_test);
   read_log(root.table("log"), config.log);
   root.finish();
   std::ranges::stable_sort(config.peers, {}, &Peer::kind);

@@ -17,6 +17,7 @@
 #include "lb/io/balancer.hpp"
 #include "marathon/io/client.hpp"
 #include "mesos/io/observer.hpp"
+#include "network/core/bgp.hpp"
 
 namespace muster::config {
 
@@ -153,6 +154,12 @@ struct Config {
   struct Policy {
     std::string mode = "off";    // or "audit", "enforce"
     std::vector<Prefix> always;  // sources that may connect to every container
+    bool default_deny = false;
+    std::vector<std::string> egress_deny;
+  };
+  struct Docker {
+    bool enabled = false;
+    std::optional<IpAddress> dns_address;  // dns.listen covers it; empty if it is not in use
   };
   struct Metrics {
     std::vector<Endpoint> listen{{IpAddress{IpAddress::V4{127, 0, 0, 1}}, *Port::from(61421)}};
@@ -175,6 +182,12 @@ struct Config {
   struct Control {
     std::filesystem::path socket = "/run/muster/control.sock";  // empty: disabled
   };
+  struct Bgp {
+    std::vector<network::BgpPeer> peers;  // without duplicates
+  };
+  struct SelfTest {
+    bool enabled = true;
+  };
   struct Log {
     std::string level = "info";
     std::string format = "text";
@@ -196,10 +209,13 @@ struct Config {
   Gossip gossip;
   State state;
   Control control;
+  Bgp bgp;
+  SelfTest self_test;
   Log log;
   std::vector<ExternalVip> vips;
   Networks networks;
   Policy policy;
+  Docker docker;
 
   // Recorded while the keys are read.
   std::vector<File> files;

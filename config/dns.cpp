@@ -46,7 +46,8 @@ void read_soa(Section soa, Config::Dns& out) {
 /// Reads the keys that correspond to the naming options of Mesos-DNS and DC/OS.
 void read_names(Section& dns, Config::Dns& out) {
   dns.boolean("rfc952", out.naming.rfc952,
-              {"Restrict labels to RFC 952: at most 24 characters, no leading digit"});
+              {"Restrict the names of apps and frameworks to RFC 952: at most 24 characters, no "
+               "leading digit"});
   dns.integer("srv_weight", 0, 65535, out.naming.srv_weight, {"Weight of SRV records"});
   std::vector<dns::IpSource> sources;
   dns.each_text("ip_sources", "\"netinfo\", \"host\" or a list of them",
@@ -105,8 +106,8 @@ void read_access(Section& dns, Config::Dns& out) {
                   });
   };
   prefixes("recursion_from", out.recursion_from,
-           {"Client networks whose queries are forwarded. This host and overlay networks are "
-            "always allowed",
+           {"Client networks whose queries are forwarded. This host, overlay networks and, with "
+            "`docker.dns_address`, Docker's bridges are always allowed",
             "private networks", true});
   prefixes("transfer_to", out.transfer_to,
            {"Networks allowed to transfer zones (AXFR)", "none", true});
@@ -155,11 +156,15 @@ void read_forwarding(Section& dns, Config::Dns& out) {
   out.upstream_ca_file = dns.file("upstream_ca_file", File::Kind::ca_bundle,
                                   {"CA bundle (PEM) for `tls://` upstreams", "system CAs", true});
   std::string forward = "hedged";
-  dns.choice("forward", {"hedged", "parallel"}, forward,
-             {"`\"hedged\"` queries the best upstream, then a second if it is slow. `\"parallel\"` "
-              "queries two concurrently",
+  dns.choice("forward", {"hedged", "parallel", "ordered"}, forward,
+             {"`\"hedged\"` queries the fastest upstream, then a second if it is slow. "
+              "`\"parallel\"` queries two concurrently. `\"ordered\"` uses an upstream only if the "
+              "earlier ones fail. The host's name servers are ordered unless this key is set",
               {},
               true});
+  out.ordered_zones = forward == "ordered";
+  out.ordered_upstreams = out.ordered_zones || (out.use_system_upstreams && !dns.has("forward"));
+  out.expects_upstreams = out.use_system_upstreams || !out.upstreams.empty();
   out.parallel_upstreams = forward == "parallel" ? 2 : 1;
   std::size_t megabytes = out.cache_octets >> 20;
   dns.integer("cache_megabytes", 0, 4096, megabytes,

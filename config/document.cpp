@@ -4,6 +4,7 @@
 #include <sstream>
 
 #include "config/section.hpp"
+#include "host/sandbox.hpp"
 #include "mesos/core/zk_url.hpp"
 
 namespace muster::config {
@@ -94,6 +95,8 @@ namespace {
 
 /// Returns why the file cannot be opened, and the fix.
 std::string open_failure_reason(const std::filesystem::path& path) {
+  std::string denial = host::own_sandbox_denial(path, host::PathAccess::read);
+  if (!denial.empty()) return denial;
   std::error_code error;
   if (std::filesystem::exists(path, error) || error)
     return "the current user cannot read the file; run the command as root";

@@ -3,6 +3,7 @@
 
 #include "base/text.hpp"
 #include "config/readers.hpp"
+#include "edge/core/label_syntax.hpp"
 
 namespace muster::config {
 namespace {
@@ -42,6 +43,24 @@ void read_reserved_ports(Section& edge, edge::MainSettings& out) {
       });
 }
 
+void read_domains(Section& edge, edge::ReservedDomains& out) {
+  edge.map("domains",
+           {"[Domains that only one Marathon group may use](edge.md#reserved-domains): "
+            "`\"example.org\" = \"/shop\"`",
+            "none"},
+           [&](Section& domains, const std::string& key) {
+             const std::string domain = ascii_lower(trim(key, "."));
+             if (domain != "*" && !edge::consists_of(domain, "-._")) {
+               domains.fail(key, "a domain such as \"example.org\" as the key, or \"*\"");
+             }
+             domains.one_text(key, "a Marathon group, like \"/shop\"", {},
+                              [&](const std::string& group) {
+                                out[domain] = '/' + std::string{trim(group, "/")};
+                                return group.starts_with('/') && edge::is_path(group);
+                              });
+           });
+}
+
 /// Accepts a SHA-256 hash in base64url, or an empty string.
 bool is_thumbprint(const std::string& text) {
   constexpr std::size_t kSize = 43;
@@ -57,7 +76,8 @@ void read_ports(Section& edge, Config::Edge& out) {
   edge.integer("http_port", 0, 65535, out.settings.http,
                {"HTTP port for apps with a virtual host. `0` disables it"});
   edge.integer("https_port", 0, 65535, out.settings.https,
-               {"HTTPS port, opened once a certificate exists. `0` disables it"});
+               {"HTTPS port. Without a valid certificate, it serves a self-signed placeholder. `0` "
+                "disables it"});
   edge.integer(
       "health_port", 0, 65535, out.health_port,
       {"Port of marathon-lb's `/_haproxy_health_check` and `/haproxy?stats;csv`. `0` disables it"});
@@ -73,7 +93,8 @@ void read_ports(Section& edge, Config::Edge& out) {
         return true;
       });
   edge.each_text("address", "an address of this node, or a list of them",
-                 {"Listen addresses of HAProxy. `\"::\"` adds IPv6", "`\"0.0.0.0\"`"},
+                 {"Listen addresses of HAProxy. For IPv4 and IPv6, use `[\"0.0.0.0\", \"::\"]`",
+                  "`\"0.0.0.0\"`"},
                  [&](const std::string& text) {
                    const auto address = IpAddress::parse(text);
                    if (!address || address->is_multicast()) return false;
@@ -85,14 +106,18 @@ void read_ports(Section& edge, Config::Edge& out) {
 
 void read_directories(Section& edge, Config::Edge& out) {
   std::filesystem::path directory = "/var/lib/muster/edge";
-  edge.path("directory", directory, {"Directory of the generated HAProxy configuration"});
+  edge.path("directory", directory,
+            {"Directory of the generated HAProxy configuration. Must match `muster-edge.service`"});
   out.settings.directory = directory;
   std::filesystem::path sockets = "/run/muster-edge";
-  edge.path("sockets", sockets, {"Directory of HAProxy's `stats.sock` and `master.sock`"});
+  edge.path(
+      "sockets", sockets,
+      {"Directory of HAProxy's `stats.sock` and `master.sock`. Must match `muster-edge.service`"});
   out.settings.stats_socket = sockets / "stats.sock";
   out.master_socket = sockets / "master.sock";
   edge.path("certificates", out.certificates,
-            {"Directory where `muster-edge-certs` installs certificates from `/etc/muster/certs`"});
+            {"Directory of the certificates that `muster-edge-certs` installs. Must match its "
+             "systemd unit"});
   out.settings.certificates = out.certificates / "certificates";
   out.crt_list = out.certificates / "crt-list";
 }
@@ -129,6 +154,15 @@ void read_edge(Section edge, bool present, Config::Edge& out) {
   edge.boolean(
       "unlabeled_apps", out.scope.unlabeled,
       {"With the group `\"*\"`, also open the service ports of Marathon apps without labels"});
+  read_domains(edge, out.scope.domains);
+  out.scope.empty_app_timeout = std::chrono::minutes{5};  // Marathon's longest launch delay
+  edge.duration("empty_app_timeout", Duration{0}, std::chrono::hours{24},
+                out.scope.empty_app_timeout,
+                {"How long an app [keeps its routes](edge.md#route-lifetime) after its last task, "
+                 "unless Marathon reports the app"});
+  edge.boolean("unfiltered_passthrough", out.settings.unfiltered_passthrough,
+               {"Serve TLS passthrough apps even if `http.cfg` has access rules that cannot apply "
+                "to them"});
   read_ports(edge, out);
   read_reserved_ports(edge, out.settings);
   read_directories(edge, out);

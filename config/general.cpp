@@ -65,8 +65,14 @@ void read_state(Section state, Config::State& out) {
 void read_control(Section control, Config::Control& out) {
   control.path(
       "socket", out.socket,
-      {"Control socket (mode 0660) for `muster keys` and `muster drain`. `\"\"` disables it"});
+      {"Control socket (mode 0660) for `muster keys`, `drain` and `reload`. `\"\"` disables it"});
   control.finish();
+}
+
+void read_self_test(Section self_test, Config::SelfTest& out) {
+  self_test.boolean("enabled", out.enabled,
+                    {"Run the [self-test](self-test.md) of VIPs, DNS and the ingress", {}, true});
+  self_test.finish();
 }
 
 void read_log(Section log, Config::Log& out) {

@@ -1,8 +1,10 @@
+#include <algorithm>
 #include <utility>
 
 #include "base/parse_endpoint.hpp"
 #include "config/readers.hpp"
 #include "config/values.hpp"
+#include "gossip/io/node.hpp"
 
 namespace muster::config {
 namespace {
@@ -72,6 +74,12 @@ void read_gossip(Section gossip, bool present, Config::Gossip& out) {
                      if (valid) out.join.push_back(std::move(text));
                      return valid;
                    });
+  const auto is_name = [](const std::string& seed) { return !Endpoint::parse(seed); };
+  if (std::cmp_greater(std::ranges::count_if(out.join, is_name), muster::gossip::kMaxJoinNames)) {
+    gossip.refuse("join", "the list has more than " +
+                              std::to_string(muster::gossip::kMaxJoinNames) +
+                              " host names; list only a few nodes, or use addresses");
+  }
   out.key_file = gossip.file(
       "key_file", File::Kind::secret,
       {"File with gossip keys (`openssl rand -hex 32`), one per line. The first encrypts; "

@@ -76,10 +76,13 @@ void read_mesos(Section mesos, Config::Mesos& out) {
                    "`zk://host1:2181,host2:2181/mesos` URL",
                    "none (required without gossip)"},
                   [&](const std::string& text) { return read_master_url(mesos, text, out); });
-  mesos.choice("observer", {"auto", "yes", "no"}, out.observer,
-               {"Whether this node may connect to the master: `\"auto\"` (if masters are set), "
-                "`\"yes\"` or `\"no\"` (requires gossip). With gossip, one observer publishes and "
-                "one is on standby. In large clusters, set `\"no\"` on all but three nodes"});
+  mesos.choice(
+      "observer", {"auto", "yes", "no"}, out.observer,
+      {"Whether this node may observe the master and publish its state: `\"auto\"` (if masters are "
+       "set), "
+       "`\"yes\"` or `\"no\"` (requires gossip). With gossip, one observer publishes and "
+       "one is on standby. In large clusters, set `\"no\"` on all but three nodes. Any node with "
+       "`masters` still [requests the agent list](configuration.md#agent-list-requests)"});
   std::string mode = "stream";
   mesos.choice("mode", {"stream", "poll"}, mode,
                {"`\"stream\"` subscribes to the operator API, and polls if that is refused or "

@@ -1,9 +1,37 @@
 #include "config/own_address.hpp"
 
+#include <utility>
+
 #include "config/readers.hpp"
+#include "host/upstreams.hpp"
 
 namespace muster::config {
 namespace {
+
+/// Clients whose queries wait for a restart try their next server after one second.
+constexpr Duration kRestartLookupTimeout{300};
+/// Suffices for /etc/hosts, which is read synchronously.
+constexpr Duration kHostsFileTimeout{20};
+
+/// Returns the name servers that work while the daemon's own DNS server is not serving yet.
+std::vector<Endpoint> servers_other_than_muster(const Config& config) {
+  std::vector<dns::Upstream> upstreams = host::system_upstreams(config.dns.listen).servers;
+  upstreams.insert(upstreams.end(), config.dns.upstreams.begin(), config.dns.upstreams.end());
+  std::vector<Endpoint> servers;
+  for (const dns::Upstream& upstream : upstreams) {
+    if (!upstream.tls && upstream.interface.empty()) servers.push_back(upstream.endpoint);
+  }
+  return servers;
+}
+
+Config with_detected_address(Config config, Duration timeout, std::vector<Endpoint> name_servers) {
+  if (config.node.own()) return config;
+  const auto found =
+      host::find_own_address(route_targets(config), timeout, std::move(name_servers));
+  if (found) config.node.found = found->address;
+  check_address_conflicts(config);
+  return config;
+}
 
 std::vector<Endpoint> on_node_addresses(const Config::Node& node, Port port) {
   std::vector<Endpoint> endpoints;
@@ -29,11 +57,20 @@ std::vector<host::RouteTarget> route_targets(const Config& config) {
 }
 
 Config with_own_address(Config config) {
-  if (config.node.own()) return config;
-  const auto found = host::find_own_address(route_targets(config), host::kLookupTimeout);
-  if (found) config.node.found = found->address;
+  return with_detected_address(std::move(config), host::kLookupTimeout, {});
+}
+
+Config with_own_address_at_start(Config config, bool queries_wait) {
+  std::vector<Endpoint> servers;
+  if (config.dns.enabled) servers = servers_other_than_muster(config);
+  const Duration timeout = !queries_wait     ? host::kLookupTimeout
+                           : servers.empty() ? kHostsFileTimeout
+                                             : kRestartLookupTimeout;
+  return with_detected_address(std::move(config), timeout, std::move(servers));
+}
+
+void check_address_conflicts(const Config& config) {
   check_listeners(config, config.source.name);
-  return config;
 }
 
 std::vector<Endpoint> endpoints_of(const Listener& listener, const Config::Node& node) {

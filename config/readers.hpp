@@ -23,9 +23,13 @@ void read_lb(Section lb, Config::Lb& out);
 void read_edge(Section edge, bool present, Config::Edge& out);
 void read_networks(Section& root, Config::Networks& out);
 void read_policy(Section policy, Config::Policy& out);
+/// Adds the section's address to `dns.listen`.
+void read_docker(Section docker, Config::Docker& out, Config::Dns& dns);
 void read_metrics(Section metrics, Config::Metrics& out);
 void read_state(Section state, Config::State& out);
 void read_control(Section control, Config::Control& out);
+void read_bgp(Section bgp, Config::Bgp& out);
+void read_self_test(Section self_test, Config::SelfTest& out);
 void read_log(Section log, Config::Log& out);
 
 /// The parts of the credential keys' descriptions that differ between servers.

@@ -7,6 +7,7 @@
 #include "base/io/http/secret.hpp"
 #include "base/io/users.hpp"
 #include "config/config.hpp"
+#include "host/sandbox.hpp"
 
 namespace muster::config {
 namespace {
@@ -34,11 +35,14 @@ bool is_private(const std::filesystem::path& file) {
 
 void require_private(const std::filesystem::path& file, std::string_view key) {
   const std::string context = file.string() + ": " + std::string{key} + ": ";
+  const bool readable = ::access(file.c_str(), R_OK) == 0;
+  const std::string denial = readable ? "" : host::own_sandbox_denial(file, host::PathAccess::read);
+  if (!denial.empty()) throw ConfigError{context + denial};
   std::error_code error;
   if (!std::filesystem::exists(file, error) && !error) {
     throw Unavailable{context + "the file does not exist; create it or correct the path"};
   }
-  if (::access(file.c_str(), R_OK) != 0) {
+  if (!readable) {
     throw Unavailable{
         context +
         "the current user cannot read the file; fix it with chown root:muster and chmod 640"};

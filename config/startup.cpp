@@ -87,6 +87,11 @@ http::Access master_access(const Config::Mesos& config) {
   return with_secrets(config.access, "mesos.");
 }
 
+bool can_poll_agent(const Config& config) {
+  return config.mesos.source_is_agent &&
+         (config.mesos.agent || config.node.agent || config.node.own());
+}
+
 mesos::AgentPollerOptions agent_options(const Config& config) {
   const Config::Node& node = config.node;
   const std::optional<IpAddress> address = node.agent ? node.agent->address : node.own();

@@ -13,6 +13,8 @@ namespace muster::config {
 
 mesos::ObserverOptions observer_options(const Config::Mesos&);
 http::Access master_access(const Config::Mesos&);
+/// Returns true if the node reports its own tasks, and knows the address of its Mesos agent.
+bool can_poll_agent(const Config&);
 /// Also throws Unavailable if the address of the local Mesos agent is not known yet.
 mesos::AgentPollerOptions agent_options(const Config&);
 /// Like agent_options(), but returns nothing instead of throwing.

@@ -12,7 +12,7 @@ target_link_libraries(muster_version PRIVATE muster_options)
 add_dependencies(muster_version muster_revision)
 
 muster_library(daemon
-  DIRECTORIES . dns edge gossip health http lb marathon mesos network policy queries
+  DIRECTORIES . diagnosis dns edge gossip health http lb marathon mesos network policy queries self_test
   DEPENDS muster_version muster::api muster::config muster::host
     muster::cluster::core muster::dns::io muster::edge::io muster::gossip::io muster::lb::calls muster::lb::io
     muster::marathon::io muster::mesos::io muster::network::overlay muster::metrics muster::metrics::page

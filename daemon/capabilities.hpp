@@ -21,6 +21,10 @@ inline constexpr std::string_view kPolicyCapability = "policy";
 // These two depend on the configuration: policy is on, and the node is an edge node.
 inline constexpr std::string_view kFilteringCapability = "filtering";
 inline constexpr std::string_view kIngressCapability = "ingress";
+// Since 0.4.0, a filtering node adds its mode, and this prefix with a digest of its other settings.
+inline constexpr std::string_view kEnforcingCapability = "enforcing";
+inline constexpr std::string_view kAuditingCapability = "auditing";
+inline constexpr std::string_view kPolicySettingsPrefix = "settings-";
 
 inline bool has_capability(const Member& member, std::string_view capability) {
   return member.tag_contains(kCapabilitiesTag, capability);

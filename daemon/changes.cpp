@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/task_identity.hpp"
 #include "base/utf8.hpp"
 
 namespace muster::daemon {
@@ -72,7 +73,8 @@ void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>&
     } else if (weight > 0 && old->second == 0) {
       lines.emplace_back("back", about(key) + " is receiving traffic");
     } else if (weight == 0 && (old == before.end() || old->second > 0)) {
-      lines.emplace_back("draining", about(key) + " is draining: " + why_drains(*change.after));
+      const char* const verb = old == before.end() ? " is not in service: " : " is draining: ";
+      lines.emplace_back("draining", about(key) + verb + why_drains(*change.after));
     }
   }
   if (!before.empty() || !after.empty()) return;
@@ -84,8 +86,8 @@ void describe(const Change<Task>& change, Lines& lines, const std::set<AgentId>&
   const bool runs = change.after != nullptr && is_serving(*change.after);
   if (ran == runs) return;
   const Task& task = runs ? *change.after : *change.before;
-  lines.emplace_back("other", "task " + called(task.name) + '.' + called(task.framework_name) +
-                                  (runs ? " started" : " stopped"));
+  lines.emplace_back("other",
+                     "a task of " + called(app_id_of(task)) + (runs ? " started" : " stopped"));
 }
 
 void describe(const Change<VipAllocation>& change, Lines& lines) {

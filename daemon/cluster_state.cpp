@@ -46,6 +46,19 @@ void release_free_memory() {
   if (mallctl != nullptr) mallctl(kPurgeAllArenas, nullptr, nullptr, nullptr, 0);
 }
 
+std::int64_t unix_seconds_now() {
+  return std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
+}
+
+cluster::ClusterOptions cluster_options(const Config& config, cluster::StartTimes& start_times) {
+  cluster::ClusterOptions options = config::cluster_options(config);
+  options.on_observation = [&start_times](const Observation& observation) {
+    start_times.begin(observation, unix_seconds_now());
+  };
+  options.on_task = [&start_times](const Task& task) { return start_times.report(task); };
+  return options;
+}
+
 api::Changes describe_changes(const RecentChanges& changes) {
   return {convert_all(changes.all(), [](const auto& change) {
     const std::chrono::duration<double> unix_time = change.at.time_since_epoch();
@@ -66,7 +79,7 @@ ClusterState::ClusterState(Runtime& runtime, Hooks hooks)
       held_own_tasks_{metrics::gauge(
           runtime.registry, "muster_cluster_held_own_tasks",
           "Tasks that are missing from the local Mesos agent's response and kept by hold-down")},
-      cluster_{config::cluster_options(runtime.config)},
+      cluster_{cluster_options(runtime.config, start_times_)},
       static_vips_{{},
                    runtime.started,
                    runtime.config.gossip.enabled ? cluster::External::kSettle : Duration{0}},
@@ -102,7 +115,8 @@ void ClusterState::check_health(HealthReport& report) {
                .unreachable_agents = view().unseen().size(),
                .file = file().string(),
                .save_error = saver_ ? saver_->error() : "",
-               .disk_hangs = saver_ && saver_->hangs(report.now)},
+               .disk_hangs = saver_ && saver_->hangs(report.now),
+               .shared_single_vips = cluster::shared_single_vips(view())},
               report);
 }
 
@@ -178,6 +192,7 @@ bool ClusterState::record(const ClusterDelta& delta) {
   held_own_tasks_.Set(static_cast<double>(cluster_.status(Clock::now()).own_held));
   timer_.cancel();  // the next deadline may have moved
   if (delta.empty() && delta.complete == delivered_complete_) return false;
+  start_times_.note(delta, unix_seconds_now());
   delivered_complete_ = delta.complete;
   ++deltas_;
   static_vips_.note(delta);
@@ -256,6 +271,13 @@ void check_state(const StateHealth& state, HealthReport& report) {
         "The Mesos master cannot reach " +
             plural(state.unreachable_agents, "agent whose host is", "agents whose hosts are") +
             " up: the affected tasks are used only as last resort backends");
+  }
+  if (!state.shared_single_vips.empty()) {
+    report.warn("vips_single",
+                "Several tasks with MUSTER_SINGLE serve the same VIP: " +
+                    some_of(state.shared_single_vips, kMaxListed) +
+                    "; they belong to different apps, so give them one discovery name or separate "
+                    "VIPs");
   }
   if (!state.save_error.empty() || state.disk_hangs) {
     report.warn("not_saved",

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -15,6 +16,7 @@
 #include "base/io/log_once.hpp"
 #include "cluster/core/cluster.hpp"
 #include "cluster/core/external.hpp"
+#include "cluster/core/start_times.hpp"
 #include "daemon/changes.hpp"
 #include "daemon/dns/zone_cache.hpp"
 #include "daemon/runtime.hpp"
@@ -68,6 +70,7 @@ class ClusterState final : public Module {
   cluster::Cluster& cluster() noexcept { return cluster_; }
   const cluster::Cluster& cluster() const noexcept { return cluster_; }
   const cluster::Table& view() const noexcept { return cluster_.view(); }
+  const cluster::StartTimes& start_times() const noexcept { return start_times_; }
   cluster::External& static_vips() noexcept { return static_vips_; }
   RecentChanges& changes() noexcept { return changes_; }
   const RecentChanges& changes() const noexcept { return changes_; }
@@ -92,6 +95,7 @@ class ClusterState final : public Module {
   prometheus::Family<prometheus::Counter>& skipped_;
   prometheus::Gauge& reporting_agents_;
   prometheus::Gauge& held_own_tasks_;
+  cluster::StartTimes start_times_;
   cluster::Cluster cluster_;
   cluster::External static_vips_;
   RecentChanges changes_;
@@ -113,6 +117,7 @@ struct StateHealth {
   std::string file = {};
   std::string save_error = {};
   bool disk_hangs = false;
+  std::vector<std::string> shared_single_vips = {};  // see cluster::shared_single_vips()
 };
 void check_state(const StateHealth& state, HealthReport& report);
 

@@ -1,10 +1,11 @@
 #include "daemon/daemon.hpp"
 
-#include <algorithm>
+#include <atomic>
 #include <csignal>
 #include <cstdlib>
 #include <future>
 #include <memory>
+#include <optional>
 #include <spdlog/spdlog.h>
 #include <utility>
 
@@ -15,8 +16,11 @@
 #include "base/io/task_group.hpp"
 #include "base/io/token.hpp"
 #include "config/own_address.hpp"
+#include "daemon/address_module.hpp"
 #include "daemon/cluster_state.hpp"
+#include "daemon/config_module.hpp"
 #include "daemon/control.hpp"
+#include "daemon/diagnosis/diagnosis_module.hpp"
 #include "daemon/dns/dns_module.hpp"
 #include "daemon/edge/edge_module.hpp"
 #include "daemon/gossip/gossip_module.hpp"
@@ -26,11 +30,13 @@
 #include "daemon/lb/lb_module.hpp"
 #include "daemon/marathon/marathon_module.hpp"
 #include "daemon/mesos/mesos_module.hpp"
+#include "daemon/network/bgp_module.hpp"
+#include "daemon/network/docker_module.hpp"
 #include "daemon/network/network_module.hpp"
 #include "daemon/policy/policy_module.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "daemon/runtime.hpp"
-#include "daemon/validate.hpp"
+#include "daemon/self_test/self_test_module.hpp"
 #include "host/notify.hpp"
 
 namespace muster::daemon {
@@ -39,12 +45,49 @@ namespace {
 constexpr Duration kPollInterval{1'000};
 constexpr Duration kFinalSaveTimeout{5'000};
 
+/// Receives SIGTERM and SIGINT while a daemon stops for a restart. That includes signals which
+/// arrived earlier, but which the daemon has not read yet.
+class StopSignals {
+ public:
+  StopSignals() {
+    signals_.async_wait([this](const ErrorCode& error, int) { received_ = !error; });
+  }
+  bool received() {
+    context_.poll();
+    return received_;
+  }
+
+ private:
+  asio::io_context context_;
+  asio::signal_set signals_{context_, SIGTERM, SIGINT};
+  bool received_ = false;
+};
+
+/// The state that survives a restart within the process.
+struct Handover {
+  /// The configuration of the next run, or nothing to exit. It derives from the running
+  /// configuration, because the file may be invalid or contain changes that were never reloaded.
+  std::optional<Config> config;
+  std::vector<UniqueFd> dns_sockets;  // queries wait in them instead of being refused
+  AddressPolicy address_policy;
+  std::optional<cluster::MesosFingerprint> mesos_cluster;  // set if the node changes clusters
+  std::optional<StopSignals> stop_signals;  // set only while a restart is in progress
+};
+
+std::atomic<bool> reload_deferred{false};
+
+/// Remembers a SIGHUP that arrives while no daemon handles signals, instead of dying of it.
+void defer_reloads() {
+  (void)std::signal(SIGHUP, [](int) { reload_deferred = true; });
+}
+
 /// Owns the modules, and defines the order in which they start, receive changes and stop. These
 /// orders protect connections, so they are written out rather than derived from a list.
 class Daemon {
  public:
-  Daemon(Config config, std::function<Config()> load_config);
-  Exit run();
+  Daemon(Config config, std::function<Config()> load_config, Handover& handover);
+  /// Returns the exit status, which is 0 also if `handover` requests another run.
+  int run();
 
  private:
   bool open_sockets();
@@ -55,17 +98,21 @@ class Daemon {
   bool record(const ClusterDelta& delta);
   void deliver(const ClusterDelta& delta);
   void poll();
-  void reload();
+  void restart(Config next);
   asio::awaitable<void> handle_signals();
 
   Runtime runtime_;
   std::function<Config()> load_config_;
+  Handover& handover_;
+  bool stopping_ = false;
   // A module receives references only to the modules above it, and hooks for those below it.
   ClusterState state_{runtime_,
                       {.deliver = [this](const ClusterDelta& delta) { deliver(delta); },
                        .before_timer = [this] { mesos_.report_master_activity(); },
                        .zones = [this] { return dns_.zones(); }}};
-  GossipModule gossip_{runtime_, state_};
+  GossipModule gossip_{runtime_, state_, handover_.mesos_cluster};
+  AddressModule address_{runtime_, gossip_, handover_.address_policy};
+  ConfigModule config_{runtime_, gossip_, load_config_};
   MesosModule mesos_{runtime_, state_, gossip_};
   MarathonModule marathon_{runtime_, state_, gossip_};
   LbModule lb_{runtime_, state_, gossip_};
@@ -77,24 +124,31 @@ class Daemon {
       {.listen = [this](const IpAddress& address) { return dns_.listen_also(address); },
        .set_ranges = [this](const std::vector<Prefix>& ranges) { dns_.allow_clients(ranges); }}};
   DnsModule dns_{runtime_, state_, lb_, network_.ranges()};
+  DockerModule docker_{runtime_, lb_, network_, dns_};
   QueryModule queries_{{runtime_, state_, gossip_, mesos_, marathon_, lb_, dns_}};
   EdgeModule edge_{runtime_, state_, gossip_, marathon_, dns_, queries_};
-  PolicyModule policy_{runtime_, state_, gossip_, network_, queries_};
+  PolicyModule policy_{runtime_, state_, gossip_, network_, queries_, edge_};
+  SelfTestModule self_test_{runtime_, lb_, dns_, edge_};
+  BgpModule bgp_{runtime_, state_, lb_};
   HealthModule health_{runtime_, state_, gossip_, mesos_};
+  DiagnosisModule diagnosis_{{runtime_, state_, gossip_, mesos_, marathon_, lb_, queries_, edge_,
+                              policy_, self_test_, health_}};
   Router router_;
   HttpApi http_{runtime_, state_, health_, router_};
   std::unique_ptr<Control> control_;  // null if the socket is disabled or cannot be opened
   TaskGroup tasks_{runtime_.control()};
 };
 
-Daemon::Daemon(Config config, std::function<Config()> load_config)
-    : runtime_{config::with_own_address(std::move(config))}, load_config_{std::move(load_config)} {
-  runtime_.modules = {&state_, &mesos_, &marathon_, &gossip_, &health_,  &lb_,
-                      &dns_,   &edge_,  &network_,  &policy_, &queries_, &http_};
+Daemon::Daemon(Config config, std::function<Config()> load_config, Handover& handover)
+    : runtime_{std::move(config)}, load_config_{std::move(load_config)}, handover_{handover} {
+  runtime_.restart_with = [this](Config next) { restart(std::move(next)); };
+  runtime_.modules = {&state_,   &mesos_,  &marathon_,  &gossip_, &health_,  &lb_,
+                      &dns_,     &edge_,   &network_,   &policy_, &queries_, &http_,
+                      &address_, &config_, &self_test_, &bgp_,    &docker_,  &diagnosis_};
   for (Module* module : runtime_.modules) module->add_routes(router_);
 }
 
-Exit Daemon::run() {
+int Daemon::run() {
   bool started = open_sockets() && restore();
   if (started) {
     dns_.serve();
@@ -111,14 +165,15 @@ Exit Daemon::run() {
   runtime_.responses.join();
   runtime_.conntrack.join();
   if (!started) host::drop_kept_sockets();
-  const int status = started && !runtime_.restart_requested ? 0 : 1;
-  finish_saving(status);
-  return {status, runtime_.restart_requested};
+  // If the disk hangs before a restart, the process exits and its service manager takes over.
+  finish_saving(started && !handover_.config ? 0 : 1);
+  return started ? 0 : 1;
 }
 
 /// Returns false, after logging the reason, if the daemon cannot start.
 bool Daemon::open_sockets() {
-  return http_.listen() && dns_.listen() && lb_.acquire_lock();
+  return http_.listen() && dns_.listen(std::exchange(handover_.dns_sockets, {})) &&
+         lb_.acquire_lock();
 }
 
 /// Takes over the kernel state and the saved state of the previous run. Returns false, after
@@ -126,11 +181,14 @@ bool Daemon::open_sockets() {
 bool Daemon::restore() {
   spdlog::info("muster {} is starting", kVersion);
   edge_.remove_stale_config();
-  dns_.serve_cached_zones();
+  const bool loads_state = !gossip_.has_changed_cluster();
+  if (loads_state) dns_.serve_cached_zones();
   auto taking_over = std::async(std::launch::async, [this] { return lb_.take_over_kernel(); });
-  const auto restored = state_.restore([this](const auto& parts) { dns_.build_from(parts); });
+  std::optional<ClusterDelta> restored;
+  if (loads_state) restored = state_.restore([this](const auto& parts) { dns_.build_from(parts); });
   const bool usable = taking_over.get();
   if (usable) lb_.check_previous_run();
+  docker_.follow_published_ports();
   lb_.declare_initial_vips();
   if (restored) edge_.apply(*restored);
   if (usable && restored && record(*restored)) lb_.restore(*restored);
@@ -151,9 +209,14 @@ void Daemon::start_loops() {
   marathon_.start(tasks_);
   gossip_.start(tasks_);
   network_.start(tasks_);
+  docker_.start(tasks_);
   lb_.start_static_vips(tasks_);
   state_.start(tasks_);
   dns_.start(tasks_);
+  config_.start(tasks_);
+  address_.start(tasks_);
+  self_test_.start(tasks_);
+  bgp_.start(tasks_);
   tasks_.spawn(handle_signals());
   tasks_.spawn(host::keep_watchdog());
   tasks_.spawn(every(
@@ -194,6 +257,7 @@ bool Daemon::record(const ClusterDelta& delta) {
   if (!state_.record(delta)) return false;
   lb_.record(delta);
   edge_.record(delta);
+  diagnosis_.record(delta);
   return true;
 }
 
@@ -214,66 +278,59 @@ void Daemon::poll() {
   health_.evaluate();
 }
 
-/// Applies the reloadable keys and logs the other changes. An invalid file changes nothing.
-void Daemon::reload() {
-  Config& config = runtime_.config;
-  if (gossip_.has_keys() && gossip_.reload_keys().empty()) {
-    spdlog::info("SIGHUP: reloaded the gossip keys");
-  }
-  std::optional<Config> next;
-  config::ConfigChange change;
-  try {
-    next = load_config_();
-    if (!next->node.own()) next->node.found = config.node.found;
-    const auto warn = [](const std::string& missing) {
-      spdlog::warn("SIGHUP: the daemon cannot restart until this is fixed: {}", missing);
-    };
-    try_start(*next, warn);
-    try_restart(config, *next, warn);
-    change = config::apply_reloadable_keys(config, *next);
-  } catch (const ConfigError& error) {
-    spdlog::error("SIGHUP: the configuration is invalid and was not applied: {}", error.what());
-    return;
-  }
-  for (const std::string& warning : next->warnings) spdlog::warn("SIGHUP: {}", warning);
-  for (Module* module : runtime_.modules) module->reload();
-  // A higher log level takes effect only after these messages.
-  const auto level = spdlog::level::from_str(config.log.level);
-  spdlog::set_level(std::min(level, spdlog::get_level()));
-  spdlog::info("SIGHUP: {}",
-               change.applied.empty() ? "nothing to apply" : "applied " + change.applied);
-  if (!change.needs_restart.empty()) {
-    spdlog::warn(
-        "SIGHUP: these changes require a restart, which does not interrupt connections: {}",
-        change.needs_restart);
-  }
-  spdlog::set_level(level);
+void Daemon::restart(Config next) {
+  if (stopping_ || handover_.config) return;
+  handover_.config = std::move(next);
+  handover_.dns_sockets = dns_.duplicate_sockets();
+  handover_.stop_signals.emplace();
+  tasks_.stop();
 }
 
 asio::awaitable<void> Daemon::handle_signals() {
   asio::signal_set signals{runtime_.context, SIGTERM, SIGINT, SIGHUP};
+  if (reload_deferred.exchange(false)) config_.reload_file("SIGHUP");
   for (;;) {
     const auto [error, number] = co_await signals.async_wait(kToken);
-    if (error) co_return;
-    if (number != SIGHUP) {
+    if (!error && number != SIGHUP) {
       spdlog::info("{}: shutting down; load balancing continues in the kernel",
                    number == SIGINT ? "SIGINT" : "SIGTERM");
+      stopping_ = true;
+      handover_.config.reset();
+      host::notify("STOPPING=1");
+      tasks_.stop();
+    }
+    if (stopping_ || handover_.config) {
+      reload_deferred = !error && number == SIGHUP;
       break;
     }
-    reload();
+    if (error) break;
+    config_.reload_file("SIGHUP");
   }
-  host::notify("STOPPING=1");
-  tasks_.stop();
+  signals.clear();
+  defer_reloads();
 }
 
 }  // namespace
 
-Exit run(Config config, std::function<Config()> reload) {
-  return std::make_unique<Daemon>(std::move(config), std::move(reload))->run();
+int run(Config config, const std::function<Config()>& load) {
+  defer_reloads();
+  Handover handover;
+  handover.dns_sockets = host::take_kept_sockets();
+  handover.config =
+      config::with_own_address_at_start(std::move(config), !handover.dns_sockets.empty());
+  int status = 0;
+  while (handover.config) {
+    Config current = *std::exchange(handover.config, std::nullopt);
+    status = std::make_unique<Daemon>(std::move(current), load, handover)->run();
+    if (handover.stop_signals && handover.stop_signals->received()) break;
+    handover.stop_signals.reset();
+  }
+  return status;
 }
 
 void check_modules(Config config) {
-  (void)std::make_unique<Daemon>(std::move(config), nullptr);
+  Handover handover;
+  (void)std::make_unique<Daemon>(std::move(config), nullptr, handover);
 }
 
 }  // namespace muster::daemon

@@ -6,17 +6,10 @@
 
 namespace muster::daemon {
 
-struct Exit {
-  /// The process's exit status. The last log line gives the reason for a failure.
-  int status = 0;
-  /// The daemon stopped only to start again, for example at another address.
-  bool restart = false;
-};
-
-/// Runs `muster agent` until SIGTERM or SIGINT. The kernel continues load balancing afterwards.
-/// `reload` reads the configuration again on SIGHUP; both it and this function may throw
-/// ConfigError.
-Exit run(Config config, std::function<Config()> reload);
+/// Runs `muster agent` until SIGTERM or SIGINT, and returns the process's exit status. The last log
+/// line gives the reason for a failure. The kernel continues load balancing afterwards. `load`
+/// reads the configuration again; both it and this function may throw ConfigError.
+int run(Config config, const std::function<Config()>& load);
 
 /// Constructs all modules without opening anything. Throws what run() would throw.
 void check_modules(Config config);

@@ -2,17 +2,15 @@
 
 #include <array>
 #include <cstdio>
-#include <cstdlib>
 #include <memory>
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 #include <string>
 #include <string_view>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/shown_text.hpp"
+#include "host/notify.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -66,14 +64,6 @@ class JournalPriority : public spdlog::custom_flag_formatter {
   }
 };
 
-// Whether what we write to stderr goes to the journal: JOURNAL_STREAM names it (systemd.exec(5)).
-bool to_journal() {
-  const char* const stream = std::getenv("JOURNAL_STREAM");
-  struct stat ours {};
-  return stream != nullptr && fstat(STDERR_FILENO, &ours) == 0 &&
-         stream == std::to_string(ours.st_dev) + ':' + std::to_string(ours.st_ino);
-}
-
 }  // namespace
 
 void set_up_logging(const Config::Log& log) {
@@ -81,7 +71,7 @@ void set_up_logging(const Config::Log& log) {
   auto formatter = std::make_unique<spdlog::pattern_formatter>(spdlog::pattern_time_type::utc);
   formatter->add_flag<EscapedText>('*', json);
   formatter->add_flag<JournalPriority>('&');
-  const std::string priority = to_journal() ? "%&" : "";
+  const std::string priority = host::stderr_is_journal() ? "%&" : "";
   formatter->set_pattern(priority +
                          (json ? R"({"time":"%Y-%m-%dT%H:%M:%S.%eZ","level":"%l","message":"%*"})"
                                : "%Y-%m-%dT%H:%M:%S.%eZ %l: %*"));

@@ -6,7 +6,7 @@ namespace muster::daemon {
 
 /// Sends spdlog's default logger to stderr, one line a message: time in UTC, level, text; or with
 /// `format = "json"` one JSON object a line. Control characters in messages are escaped, so that
-/// nothing from outside can forge a line. Call once, before threads start.
+/// nothing from outside can forge a line. Call it before threads start.
 void set_up_logging(const Config::Log& log);
 
 }  // namespace muster::daemon

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <csignal>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -33,12 +33,11 @@ struct Runtime {
     return reasons;
   }
 
-  /// Shuts the daemon down gracefully, and has it start again.
-  void restart() {
-    restart_requested = true;
-    std::raise(SIGTERM);
-  }
+  /// Shuts the modules down gracefully, and starts them again within the same process.
+  void restart() const { restart_with(config); }
 
+  /// Like restart(), but the next run uses the given configuration.
+  std::function<void(Config)> restart_with;
   Config config;  // a reload updates it in place
   prometheus::Registry registry;
   metrics::Exposition exposition{registry, {kVersion, kRevision}};
@@ -49,7 +48,6 @@ struct Runtime {
   asio::thread_pool disk{1};       // accesses files, so that a hung disk blocks nothing else
   const TimePoint started = Clock::now();
   std::vector<Module*> modules;  // in the order of their sections in /v1/status
-  bool restart_requested = false;
 };
 
 }  // namespace muster::daemon

@@ -27,13 +27,16 @@ class Scheduler {
   virtual Connection connection() const = 0;
   /// Parses an `app` parameter, taking into account apps that have no tasks.
   virtual AppName parse_app(const std::string& text) const = 0;
+  /// Returns the app's definition, or null. The result is valid until the next update.
+  virtual const MarathonApp* find_app(const FrameworkId& framework,
+                                      const std::string& id) const = 0;
+  /// Returns true if the app is known to be scaled to zero instances.
+  virtual bool is_suspended(const FrameworkId& framework, const std::string& id) const = 0;
   /// Returns the reason for each task that the scheduler's checks exclude from new connections.
   virtual std::map<TaskKey, std::string> health_reasons() const = 0;
   /// Returns the total number of instances that the apps of these tasks should have, if known.
   virtual std::optional<std::size_t> configured_instances(
       std::span<const std::shared_ptr<const Task>> tasks) const = 0;
-  /// Returns the Unix time at which this node first saw the task, if it restarts an instance.
-  virtual std::optional<std::int64_t> restart_time(const TaskKey& task) const = 0;
 };
 
 }  // namespace muster::daemon

@@ -15,8 +15,8 @@
 namespace muster::daemon {
 namespace {
 
-/// Returns true for the listeners that a start must be able to bind. DNS can listen on addresses
-/// that the node does not have yet, and the ingress retries.
+/// Returns true for the listeners whose ports are tested before a restart. DNS sockets are handed
+/// over to the next run, and the ingress retries.
 bool is_required(const config::Listener& listener) {
   return listener.kind == config::Listener::Kind::http ||
          listener.kind == config::Listener::Kind::gossip;
@@ -54,7 +54,7 @@ void try_start(const Config& config, const std::function<void(const std::string&
     }
   };
   attempt([&] { (void)config::observer_options(config.mesos); });
-  if (config.mesos.source_is_agent) attempt([&] { (void)config::agent_options(config); });
+  if (config::can_poll_agent(config)) attempt([&] { (void)config::agent_options(config); });
   if (!config.marathon.urls.empty())
     attempt([&] { (void)config::marathon_options(config.marathon); });
   if (config.lb.enabled) {
@@ -68,8 +68,8 @@ void try_start(const Config& config, const std::function<void(const std::string&
   attempt([&] { (void)Publishers{config, NodeId{"next"}}; });
 }
 
-void try_restart(const Config& running, const Config& next,
-                 const std::function<void(const std::string&)>& warn) {
+void try_listeners(const Config& running, const Config& next,
+                   const std::function<void(const std::string&)>& warn) {
   for (const config::Listener& listener : next.listeners) {
     if (!is_required(listener)) continue;
     const bool is_own_port = std::ranges::any_of(running.listeners, [&listener](const auto& open) {
@@ -77,10 +77,29 @@ void try_restart(const Config& running, const Config& next,
     });
     for (const Endpoint& endpoint : config::endpoints_of(listener, next.node)) {
       const ErrorCode error = try_bind(endpoint);
+      if (error == boost::system::errc::address_not_available) continue;  // it may arrive later
       if (!error || (is_own_port && error == boost::asio::error::address_in_use)) continue;
       warn(listener.key + ": cannot listen on " + to_string(endpoint) + ": " + error.message());
     }
   }
+}
+
+std::vector<std::string> absent_listen_addresses(const Config& config) {
+  std::vector<std::string> warnings;
+  for (const config::Listener& listener : config.listeners) {
+    if (!is_required(listener)) continue;
+    for (const Endpoint& endpoint : config::endpoints_of(listener, config.node)) {
+      if (try_bind(endpoint) != boost::system::errc::address_not_available) continue;
+      warnings.push_back(listener.key + ": " + to_string(endpoint) +
+                         " is unreachable until an interface has that address");
+    }
+  }
+  return warnings;
+}
+
+void try_restart(const Config& running, const Config& next,
+                 const std::function<void(const std::string&)>& warn) {
+  try_listeners(running, next, warn);
   if (!next.lb.enabled) return;
   for (const std::string& range : {next.lb.vip_range_v4, next.lb.vip_range_v6}) {
     const std::string conflict =

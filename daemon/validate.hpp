@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "daemon/config.hpp"
 
@@ -12,6 +13,13 @@ namespace muster::daemon {
 /// Throws ConfigError for a permanent error, and passes each temporary one, such as a missing file,
 /// to `warn`.
 void try_start(const Config& config, const std::function<void(const std::string&)>& warn);
+
+/// Passes to `warn` an error for each HTTP or gossip port of `next` that cannot be opened.
+void try_listeners(const Config& running, const Config& next,
+                   const std::function<void(const std::string&)>& warn);
+
+/// Returns a warning for each HTTP or gossip listen address that this host does not have.
+std::vector<std::string> absent_listen_addresses(const Config& config);
 
 /// For a reload: passes to `warn` the errors that a start with `next` would find only when it opens
 /// its sockets and its load balancer driver.

@@ -12,6 +12,7 @@
 #
 # Each description gives the first step. `runbook` is the section of the runbook, and `runbook_url` opens that
 # section on a reachable daemon. `__panelId__` is the alert's panel in grafana-dashboard.json.
+# docs/alerts.md lists the rules.
 groups:
   - name: muster
     rules:
@@ -129,6 +130,18 @@ groups:
           __dashboardUid__: muster
           __panelId__: "27"
 
+      - alert: MusterConfigInvalid
+        expr: muster_problem{kind="config"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has an invalid muster configuration"
+          description: "The daemon runs with its last valid configuration, but may fail at its next start. Run `muster status` on the node to see the error."
+          runbook: "runbook.md#invalid-configuration"
+          runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#invalid-configuration'
+          __dashboardUid__: muster
+          __panelId__: "31"
+
       - alert: MusterStateUnsaved
         expr: muster_problem{kind="not_saved"} == 1
         for: 1m
@@ -150,6 +163,18 @@ groups:
           description: "The daemon cannot apply the current VIPs to the kernel. Run `muster status` on the node; the `lb` line shows the cause."
           runbook: "runbook.md#the-kernel-does-not-hold-what-it-should"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-kernel-does-not-hold-what-it-should'
+          __dashboardUid__: muster
+          __panelId__: "3"
+
+      - alert: MusterSelfTestFails
+        expr: muster_problem{kind="self_test"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Traffic to VIPs, DNS or the ingress fails on {{ $labels.instance }}"
+          description: "The node's self-test fails, usually because of a firewall or routing rule. Run `muster status` on the node to see the path and the likely cause."
+          runbook: "runbook.md#the-self-test-fails"
+          runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-self-test-fails'
           __dashboardUid__: muster
           __panelId__: "3"
 
@@ -240,6 +265,18 @@ groups:
           __dashboardUid__: muster
           __panelId__: "31"
 
+      - alert: MusterResolverBypassed
+        expr: muster_problem{kind="resolver"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The system resolver on {{ $labels.instance }} bypasses muster"
+          description: "Programs on this node cannot resolve cluster names, because another program or setting has overridden `muster resolv install`. Run `muster status` on the node to see the cause."
+          runbook: "runbook.md#the-system-resolver-bypasses-muster"
+          runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#the-system-resolver-bypasses-muster'
+          __dashboardUid__: muster
+          __panelId__: "31"
+
       - alert: MusterDnsFails
         expr: |
           sum by (job, instance) (rate(muster_dns_queries_total{zone!="forwarded", outcome="servfail"}[5m]))
@@ -266,6 +303,20 @@ groups:
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#names-outside-the-cluster-fail'
           __dashboardUid__: muster
           __panelId__: "16"
+
+      - alert: MusterUpstreamUnusable
+        expr: >-
+          count by (job, cause) (muster_dns_upstream_problems > 0
+            and on (job, instance) muster_problem{kind="upstreams"} == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} muster daemons have a DNS upstream problem: {{ $labels.cause }}"
+          description: "Names outside the cluster fail, or resolve only through a fallback server. Run `muster status` on an affected node to see the server and the cause."
+          runbook: "runbook.md#names-outside-the-cluster-fail"
+          runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#names-outside-the-cluster-fail'
+          __dashboardUid__: muster
+          __panelId__: "31"
 
       - alert: MusterUpstreamTlsFails
         expr: sum by (job, instance, cause) (rate(muster_dns_tls_errors_total{cause!="closed"}[5m])) > 0.01
@@ -300,6 +351,18 @@ groups:
           description: "The node uses its last known state. Check its network, and check that the gossip port (61420 by default) is open for UDP and TCP between the nodes."
           runbook: "runbook.md#nodes-do-not-see-each-other"
           runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#nodes-do-not-see-each-other'
+          __dashboardUid__: muster
+          __panelId__: "44"
+
+      - alert: MusterClusterConflict
+        expr: count by (job) (muster_problem{kind="cluster_conflict"} == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} nodes are in contact with another Mesos cluster"
+          description: "Two Mesos clusters share a gossip key and gossip.cluster, or a node has the wrong masters. The nodes exchange no state. `muster status` names both sides."
+          runbook: "runbook.md#cluster-conflict"
+          runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#cluster-conflict'
           __dashboardUid__: muster
           __panelId__: "44"
 
@@ -381,6 +444,18 @@ groups:
           __dashboardUid__: muster
           __panelId__: "60"
 
+      - alert: MusterBgp
+        expr: muster_problem{kind="bgp"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "BGP routes to {{ $labels.instance }} are missing"
+          description: "A BGP session is down, or the node has withdrawn the VIP range. Outside clients may not reach its containers, and depend on other nodes for VIPs. Run `muster status` on the node to see the cause."
+          runbook: "runbook.md#bgp-failures"
+          runbook_url: 'http://{{ with query "muster_build_info" }}{{ . | sortByLabel "instance" | first | label "instance" }}{{ end }}/runbook#bgp-failures'
+          __dashboardUid__: muster
+          __panelId__: "31"
+
       - alert: MusterNetworkFull
         expr: muster_network_addresses_used / muster_network_addresses > 0.9
         for: 5m
@@ -407,7 +482,7 @@ groups:
 
       - alert: MusterProblem
         expr: >-
-          count by (job, kind) (muster_problem{kind!~"agent_silent|certificates|cut_off|descriptors|dns|edge|gossip|hosts_held|kernel|limits|networks|no_state|nodes_down|not_saved|ports|rules_changed|state_old|upstreams|vips_empty"} == 1
+          count by (job, kind) (muster_problem{kind!~"agent_silent|bgp|certificates|cluster_conflict|config|cut_off|descriptors|dns|edge|gossip|hosts_held|kernel|limits|networks|no_state|nodes_down|not_saved|ports|resolver|rules_changed|self_test|state_old|upstreams|vips_empty"} == 1
             or muster_problem{kind="edge"} == 1 unless on (job, instance) muster_edge_up == 0)
         for: 5m
         labels: {severity: warning}

@@ -127,6 +127,7 @@ class CommandLine {
         ->check(CLI::IsMember({"master", "agent"}))
         ->capture_default_str();
     app_.add_flag("--marathon", run_.marathon, "Connect every daemon to the emulated Marathon");
+    app_.add_flag("--edge", run_.edge, "Run the ingress on node 1, for the group \"external\"");
     app_.add_option("--marathon-credentials", run_.marathon_credentials,
                     "Require these credentials for requests to Marathon")
         ->type_name("USER:PASSWORD");

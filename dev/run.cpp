@@ -55,6 +55,15 @@ std::string find_muster(const std::string& requested) {
           : requested + ": executable not found"};
 }
 
+std::string find_haproxy() {
+  const std::string path = caller_path() + ":/usr/sbin";
+  for (const std::string_view directory : split(path, ":")) {
+    std::string candidate = std::string{directory} + "/haproxy";
+    if (::access(candidate.c_str(), X_OK) == 0) return candidate;
+  }
+  throw UsageError{"--edge: HAProxy is not installed; run `sudo apt-get install haproxy`"};
+}
+
 }  // namespace
 
 void run_named_cluster(const std::string& name, const RunOptions& options) {
@@ -62,6 +71,7 @@ void run_named_cluster(const std::string& name, const RunOptions& options) {
   cluster.name = name;
   cluster.nodes = options.nodes;
   cluster.source = options.source;
+  if (options.edge) cluster.haproxy = find_haproxy();
   cluster.marathon = options.marathon;
   cluster.marathon_credentials = options.marathon_credentials;
   if (!options.marathon_credentials.empty() &&

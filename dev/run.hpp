@@ -13,6 +13,7 @@ struct RunOptions {
   std::string muster;
   std::string extra_config;
   std::string source = "master";
+  bool edge = false;
   bool marathon = false;
   std::string marathon_credentials;
   std::string ready_file;

@@ -194,6 +194,93 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/ProtocolError"}
 
+  /v1/apps:
+    get:
+      operationId: listApps
+      tags: [State]
+      summary: List the apps that have tasks
+      parameters:
+        - $ref: "#/components/parameters/If-None-Match"
+      responses:
+        "200":
+          description: Apps, sorted by ID.
+          headers:
+            Muster-Start: {$ref: "#/components/headers/Muster-Start"}
+            Muster-Age: {$ref: "#/components/headers/Muster-Age"}
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: "#/components/schemas/AppSummary"}
+        "304": {$ref: "#/components/responses/NotModified"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/ProtocolError"}
+
+  /v1/diagnosis/app:
+    get:
+      operationId: diagnoseApp
+      tags: [Cluster-wide queries]
+      summary: Diagnose an app
+      parameters:
+        - name: app
+          in: query
+          description: App ID or task name.
+          schema: {type: string}
+        - name: host
+          in: query
+          description: Instead of `app`, a virtual host in the app's labels.
+          schema: {type: string}
+        - name: probe
+          in: query
+          description: With `true`, the daemon first opens a TCP connection to up to 32 backends. This takes up to 4.5 s.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: The diagnosis, whatever its state.
+          headers:
+            Muster-Start: {$ref: "#/components/headers/Muster-Start"}
+            Muster-Age: {$ref: "#/components/headers/Muster-Age"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/App"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "404":
+          $ref: "#/components/responses/Error"
+          description: The app is unknown.
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/ProtocolError"}
+
+  /v1/diagnosis/vips:
+    get:
+      operationId: diagnoseVips
+      tags: [State]
+      summary: Diagnose a VIP on this node
+      parameters:
+        - name: vip
+          in: query
+          required: true
+          description: VIP name, label or address, as for `/v1/vips`.
+          schema: {type: string}
+        - name: probe
+          in: query
+          description: With `true`, the daemon first opens a TCP connection to up to 32 backends. This takes up to 4.5 s.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: One report for each address of the matching VIPs.
+          headers:
+            Muster-Start: {$ref: "#/components/headers/Muster-Start"}
+            Muster-Age: {$ref: "#/components/headers/Muster-Age"}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: "#/components/schemas/VipReport"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/ProtocolError"}
+
   /v1/records:
     get:
       operationId: listRecords
@@ -430,12 +517,16 @@ paths:
         - name: from
           in: query
           required: true
-          description: Task name or Marathon app ID of the caller. One of its running tasks is checked.
+          description: Task name or Marathon app ID of the caller, or a node's address for its processes. One of its running tasks is checked.
           schema: {type: string}
         - name: to
           in: query
           required: true
           description: Up to eight container endpoints or host ports, such as `9.0.1.2:80`, separated by commas.
+          schema: {type: string}
+        - name: vip
+          in: query
+          description: The VIP through which the caller reaches these endpoints, such as `11.0.0.1:80`.
           schema: {type: string}
         - name: protocol
           in: query
@@ -462,6 +553,11 @@ paths:
       operationId: testConnectivity
       tags: [Cluster-wide queries]
       summary: Test connectivity between nodes
+      parameters:
+        - name: unprotected
+          in: query
+          description: With `true`, the test chooses only among VIPs that network policy does not protect, as `muster connectivity` does. Otherwise it may choose a VIP that denies the nodes, and reports those denials as failures.
+          schema: {type: boolean}
       responses:
         "200":
           description: Test result, even if checks failed.
@@ -855,7 +951,7 @@ components:
       description: Health and state of one node.
       type: object
       required: [version, uptime_seconds, problems, ready, not_ready, node, observation, agent, marathon, gossip,
-        cluster, lb, dns, edge, networks]
+        cluster, lb, dns, edge, networks, self_test, policy, impaired, more_impaired]
       properties:
         version:
           description: Version of muster.
@@ -910,6 +1006,37 @@ components:
         networks:
           description: True if an overlay network is configured; see /v1/networks.
           type: boolean
+        self_test:
+          description: Latest result for each traffic path of this node. Empty if the self-test is disabled.
+          type: array
+          items:
+            type: object
+            required: [path, result, detail, age_seconds]
+            properties:
+              path:
+                description: Tested path, explained in self-test.md.
+                type: string
+                enum: [host_vip, container_vip, backends, dns, ingress]
+              result:
+                description: Outcome of the test. A path fails after three consecutive failed attempts.
+                type: string
+                enum: [passed, failed, not_tested]
+              detail:
+                description: Cause of the failure, or why the test could not run. Otherwise empty.
+                type: string
+              age_seconds:
+                description: Time since the test, or null before its first result.
+                type: [integer, "null"]
+        policy:
+          description: True if network policy is on.
+          type: boolean
+        impaired:
+          description: Up to 20 apps and VIPs with instances that are out of service, or with invalid labels. These are no problems of this node.
+          type: array
+          items: {$ref: "#/components/schemas/Impairment"}
+        more_impaired:
+          description: Number of entries that `impaired` omits.
+          type: integer
 
     Problem:
       description: A problem of a node.
@@ -919,9 +1046,9 @@ components:
         kind:
           description: Identifier of the problem, explained under "Problem kinds" in runbook.md.
           type: string
-          enum: [no_state, kernel, left_behind, rules_changed, dns, cut_off, gossip, state_old, agent_silent, marathon,
-            tasks_held, hosts_held, nodes_down, agents_unseen, agents_untold, vips_declared, vips_empty, edge, networks,
-            policy, ports, limits, descriptors, upstreams, resolver, not_saved, certificates, namespaces]
+          enum: [address, no_state, kernel, self_test, left_behind, rules_changed, dns, cluster_conflict, cut_off, gossip, state_old, agent_silent, marathon,
+            tasks_held, hosts_held, nodes_down, agents_unseen, agents_untold, vips_declared, vips_single, vips_empty, edge, route_shadowed,
+            networks, bgp, docker, policy, ports, limits, descriptors, upstreams, resolver, config, not_saved, certificates, namespaces]
         level:
           description: "`bad` if service is impaired, `warn` if the node works but needs attention."
           type: string
@@ -1341,7 +1468,7 @@ components:
     Backend:
       description: A backend of a VIP.
       type: object
-      required: [ip, port, endpoint, weight, connections, ejected, starting, standby, pending]
+      required: [ip, port, endpoint, weight, connections, ejected, starting, standby, pending, state, last_resort]
       properties:
         ip:
           description: IP address.
@@ -1370,6 +1497,16 @@ components:
         pending:
           description: True until the kernel is updated; the backend is being added if its weight is 0, and removed otherwise.
           type: boolean
+        state:
+          description: Only a backend in the state `in` receives new connections.
+          type: string
+          enum: [in, ejected, pending, standby, draining]
+        last_resort:
+          description: True if the backend receives connections although it fails, because the other backends fail too.
+          type: boolean
+        host_endpoint:
+          description: The published port that the task declares. Present only if this node sends clients directly to the container behind it.
+          type: string
 
     VipChanges:
       description: Incremental update of the VIP list.
@@ -1463,12 +1600,32 @@ components:
               pending:
                 description: True until the kernel is updated.
                 type: boolean
+              state:
+                description: The state; omitted if it is `in`.
+                type: string
+                enum: [in, ejected, pending, standby, draining]
+              last_resort:
+                description: True if the backend receives connections although it fails, because the other backends fail too.
+                type: boolean
+        state:
+          description: The state of the diagnosis. This key and the next three are omitted for a healthy VIP.
+          type: string
+          enum: [degraded, failed]
+        reason:
+          description: A [reason code](runbook.md#reason-codes).
+          type: string
+        usable:
+          description: Number of usable backends.
+          type: integer
+        total:
+          description: Number of backends and of tasks that should be backends.
+          type: integer
 
     Task:
       description: A Mesos task that has not terminated.
       type: object
       required: [id, name, made_at, discovery_name, framework, framework_id, agent_id, agent_addresses, agent_zone,
-        state, health, health_reason, host_down, agent_unseen, exclusion, addresses, ports]
+        state, health, health_reason, host_down, agent_unseen, exclusion, addresses, ports, app, reason]
       properties:
         id:
           description: Mesos task ID.
@@ -1477,7 +1634,7 @@ components:
           description: Task name.
           type: string
         made_at:
-          description: Creation time in Unix seconds, from a version 1 UUID in the task ID; null if the ID contains none.
+          description: Creation time in Unix seconds, from a version 1 UUID in the task ID; null if the ID has no plausible time.
           type: [integer, "null"]
         discovery_name:
           description: Name from the task's DiscoveryInfo, or empty.
@@ -1547,6 +1704,273 @@ components:
                 description: VIPs declared for this port, such as `web.marathon:80/tcp`.
                 type: array
                 items: {type: string}
+        app:
+          description: App ID, such as `/shop/api`.
+          type: string
+        reason:
+          description: "`ok`, or the [reason code](runbook.md#reason-codes) for a task that is out of service."
+          type: string
+
+    Diagnosis:
+      description: The daemon's verdict on an app, a VIP or an ingress route.
+      type: object
+      required: [state, reason, cause, next_step]
+      properties:
+        state:
+          description: "`degraded` still serves traffic, `failed` does not, and `inactive` is not meant to."
+          type: string
+          enum: [ok, inactive, degraded, failed]
+        reason:
+          description: "`ok`, a [reason code](runbook.md#reason-codes), or the kind of a problem of this node. New codes may be added."
+          type: string
+        cause:
+          description: The cause in words; empty if the state is `ok`.
+          type: string
+        next_step:
+          description: The suggested action; empty if the state is `ok`.
+          type: string
+
+    Impairment:
+      description: The tasks of an app, or the backends of a VIP, that are impaired for one reason.
+      type: object
+      required: [app, vip, reason, count]
+      properties:
+        app:
+          description: App ID; empty for a VIP.
+          type: string
+        vip:
+          description: VIP label; empty for an app.
+          type: string
+        reason:
+          description: A [reason code](runbook.md#reason-codes).
+          type: string
+        count:
+          description: Number of tasks or backends; 0 if the whole app is affected.
+          type: integer
+
+    BackendState:
+      description: A backend of a VIP, or a task that declares the VIP but is not a backend.
+      type: object
+      required: [endpoint, state, why, connections, task, agent, reason, last_resort, probe]
+      properties:
+        endpoint:
+          description: IP address and port; empty if the task has none yet.
+          type: string
+        state:
+          description: Only a backend in the state `in` receives new connections.
+          type: string
+          enum: [in, ejected, pending, standby, draining, out, missing]
+        why:
+          description: The condition in words.
+          type: string
+        connections:
+          description: Connections from this node.
+          type: integer
+        task:
+          description: Task ID; empty if the task has ended.
+          type: string
+        agent:
+          description: Addresses of the task's host.
+          type: string
+        reason:
+          description: A [reason code](runbook.md#reason-codes).
+          type: string
+        last_resort:
+          description: True if the backend receives connections although it fails, because the other backends fail too.
+          type: boolean
+        probe:
+          description: "`accepts connections`, `refuses connections` or `does not respond`; empty if the backend was not probed."
+          type: string
+
+    VipReport:
+      description: The diagnosis of one address of a VIP.
+      type: object
+      required: [vip, protocol, address, quarantined, planned, policy, backends, label, apps, has_group, usable, total, status]
+      properties:
+        vip:
+          description: DNS name and port, or address and port for a VIP without a name.
+          type: string
+        protocol:
+          description: Transport protocol.
+          type: string
+          enum: [tcp, udp]
+        address:
+          description: IP address and port.
+          type: string
+        quarantined:
+          description: True if the kernel rejected this VIP.
+          type: boolean
+        planned:
+          description: True if load balancing is disabled.
+          type: boolean
+        policy:
+          description: Load balancing policy in label syntax.
+          type: string
+        backends:
+          description: Backends and other tasks.
+          type: array
+          items: {$ref: "#/components/schemas/BackendState"}
+        label:
+          description: Name, port and protocol, such as `web.marathon:80/tcp`.
+          type: string
+        apps:
+          description: IDs of the apps that declare the VIP.
+          type: array
+          items: {type: string}
+        has_group:
+          description: True if a task has a MUSTER_GROUP.
+          type: boolean
+        usable:
+          description: Number of usable backends.
+          type: integer
+        total:
+          description: Number of entries in `backends`, without replaced tasks.
+          type: integer
+        status:
+          $ref: "#/components/schemas/Diagnosis"
+          description: The verdict on the VIP.
+
+    AppSummary:
+      description: An app that has tasks.
+      type: object
+      required: [id, name, tasks]
+      properties:
+        id:
+          description: App ID, such as `/shop/api`.
+          type: string
+        name:
+          description: Name in `/v1/calls` and `/v1/policy`, such as `api.shop`.
+          type: string
+        tasks:
+          description: Number of tasks.
+          type: integer
+
+    AppLabel:
+      description: A valid label that configures muster.
+      type: object
+      required: [name, value]
+      properties:
+        name:
+          description: Name of the label, and its port or network.
+          type: string
+        value:
+          description: Value; empty if it may contain a secret.
+          type: string
+
+    AppDnsName:
+      description: A DNS name of an app.
+      type: object
+      required: [name, use]
+      properties:
+        name:
+          description: Domain name.
+          type: string
+        use:
+          description: Description of the addresses.
+          type: string
+
+    AppInstance:
+      description: A task of an app.
+      type: object
+      required: [task, node, endpoints, usable, reason, why]
+      properties:
+        task:
+          description: Task ID.
+          type: string
+        node:
+          description: Addresses of the task's host.
+          type: string
+        endpoints:
+          description: Addresses and ports.
+          type: array
+          items: {type: string}
+        usable:
+          description: True if the task can receive traffic.
+          type: boolean
+        reason:
+          description: A [reason code](runbook.md#reason-codes).
+          type: string
+        why:
+          description: The condition in words.
+          type: string
+
+    AppRoute:
+      description: One port of an app, on the edge nodes that agree on its status.
+      type: object
+      required: [routes, nodes, endpoints, usable, total, status]
+      properties:
+        routes:
+          description: Hosts with their paths, and the service port.
+          type: array
+          items: {type: string}
+        nodes:
+          description: Addresses of the edge nodes.
+          type: array
+          items: {type: string}
+        endpoints:
+          description: Up to 32 instances that receive requests.
+          type: array
+          items: {type: string}
+        usable:
+          description: Number of usable instances.
+          type: integer
+        total:
+          description: Number of instances.
+          type: integer
+        status:
+          $ref: "#/components/schemas/Diagnosis"
+          description: The verdict on the route.
+
+    App:
+      description: The diagnosis of an app.
+      type: object
+      required: [app, status, findings, labels, names, instances, usable, total, vips, routes, policy, denied, unheard]
+      properties:
+        app:
+          description: App ID.
+          type: string
+        status:
+          $ref: "#/components/schemas/Diagnosis"
+          description: The first finding, or the state `ok`.
+        findings:
+          description: All findings, the most serious first.
+          type: array
+          items: {$ref: "#/components/schemas/Diagnosis"}
+        labels:
+          description: Valid labels. Ignored labels are findings.
+          type: array
+          items: {$ref: "#/components/schemas/AppLabel"}
+        names:
+          description: DNS names.
+          type: array
+          items: {$ref: "#/components/schemas/AppDnsName"}
+        instances:
+          description: Up to 100 tasks, the unusable ones first.
+          type: array
+          items: {$ref: "#/components/schemas/AppInstance"}
+        usable:
+          description: Number of usable tasks.
+          type: integer
+        total:
+          description: Number of tasks, without replaced ones.
+          type: integer
+        vips:
+          description: VIPs, as this node sees them.
+          type: array
+          items: {$ref: "#/components/schemas/VipReport"}
+        routes:
+          description: Ingress routes on all edge nodes.
+          type: array
+          items: {$ref: "#/components/schemas/AppRoute"}
+        policy:
+          $ref: "#/components/schemas/Policy/properties/apps"
+          description: The app's network policy.
+        denied:
+          $ref: "#/components/schemas/Policy/properties/denied"
+          description: Recent denials from and to the app, with app IDs.
+        unheard:
+          $ref: "#/components/schemas/Policy/properties/unheard"
+          description: Nodes that did not contribute.
 
     Records:
       description: DNS records.
@@ -1605,7 +2029,7 @@ components:
     Edge:
       description: State of the ingress on an edge node.
       type: object
-      required: [haproxy, certificates, shadowed, problems, apps]
+      required: [haproxy, certificates, shadowed, overrides, problems, apps]
       properties:
         haproxy:
           description: State of HAProxy.
@@ -1702,6 +2126,22 @@ components:
               goes_to:
                 description: ID of the app that receives the requests.
                 type: string
+        overrides:
+          description: Labels of one app that also apply to another app's requests, because their routes overlap.
+          type: array
+          items:
+            type: object
+            required: [app, by, label]
+            properties:
+              app:
+                description: ID of the affected app.
+                type: string
+              by:
+                description: ID of the app that has the label.
+                type: string
+              label:
+                description: Label name, such as `HAPROXY_0_AUTH`.
+                type: string
         problems:
           description: Problems with labels, ports and custom configuration files.
           type: array
@@ -1732,7 +2172,7 @@ components:
       type: object
       required: [app, port, service_port, mode, hosts, paths, any_case_paths, weight, redirect_to_https, root_redirect,
         cut_path, certificate, bind_address, backend, waits_for_reload, without_slot, left_out, instances, sessions,
-        open_sessions, responses, connect_errors, retries, canary_percent, tls_passthrough, server_options]
+        open_sessions, responses, connect_errors, retries, canary_percent, standby, tls_passthrough, server_options, routes, usable, status]
       properties:
         app:
           description: App ID, or a slash and the name of the deployment group. A suffix in parentheses resolves a conflict.
@@ -1780,6 +2220,9 @@ components:
         canary_percent:
           description: Share of another app's requests that this port receives; null unless it is a canary.
           type: [integer, "null"]
+        standby:
+          description: True if the app has not served yet, or is suspended. It then yields to an app with the same route.
+          type: boolean
         tls_passthrough:
           description: True if TLS connections are forwarded to the app undecrypted.
           type: boolean
@@ -1816,6 +2259,12 @@ components:
                 description: "`in` receives requests; `rests` was replaced by a newer version; `unfit` is not running or not healthy; `host down` is on an unreachable host; `agent unreachable` is on a Mesos agent that the master cannot reach; `drained` and `replaced` (also for a superseded task) reflect the task's `exclusion`."
                 type: string
                 enum: [in, rests, unfit, host down, agent unreachable, drained, replaced]
+              reason:
+                description: A [reason code](runbook.md#reason-codes).
+                type: string
+              last_resort:
+                description: True if the instance receives requests although its host is unreachable.
+                type: boolean
               task:
                 description: Task ID.
                 type: string
@@ -1850,6 +2299,16 @@ components:
         retries:
           description: Number of retries.
           type: integer
+        routes:
+          description: Hosts with their paths, and the service port, such as `www.example.org/api` and `:10001`.
+          type: array
+          items: {type: string}
+        usable:
+          description: Number of usable instances.
+          type: integer
+        status:
+          $ref: "#/components/schemas/Diagnosis"
+          description: The verdict on the route.
 
     Networks:
       description: Overlay networks. Values are empty, 0 or false on a node without an overlay network.
@@ -2079,7 +2538,7 @@ components:
                 description: Task name, or the container's address if it has no task.
                 type: string
               group:
-                description: MUSTER_GROUP.
+                description: MUSTER_GROUP; empty if only default deny closes the app.
                 type: string
               allow:
                 description: Normalized MUSTER_ALLOW.
@@ -2093,41 +2552,24 @@ components:
         denied:
           description: Connections of the last 24 hours that the labels do not allow, newest first.
           type: array
-          items:
-            type: object
-            required: [from, source, to, port, protocol, enforced, packets, last_seconds]
-            properties:
-              from:
-                description: App or address of the caller.
-                type: string
-              source:
-                description: MUSTER_ALLOW source that matches the caller; empty for a container without a group.
-                type: string
-              to:
-                description: Target app.
-                type: string
-              port:
-                description: Port in the container.
-                type: integer
-              protocol:
-                description: Transport protocol.
-                type: string
-                enum: [tcp, udp]
-              enforced:
-                description: False in audit mode.
-                type: boolean
-              packets:
-                description: TCP connection attempts, or UDP datagrams.
-                type: integer
-              last_seconds:
-                description: Age of the latest packet.
-                type: integer
+          items: {$ref: "#/components/schemas/PolicyDenial"}
+        local_callers:
+          description: Callers that are allowed only because they run on the container's node.
+          type: array
+          items: {$ref: "#/components/schemas/PolicyDenial"}
+        unprotected:
+          description: Overlay apps that accept all connections.
+          type: array
+          items: {type: string}
+        truncated:
+          description: True if there were too many callers or ports to list.
+          type: boolean
         problems:
           description: Open containers, unknown groups and other problems.
           type: array
           items: {type: string}
         suggestion:
-          description: MUSTER_ALLOW that also allows the listed callers; present only with the `app` parameter.
+          description: MUSTER_ALLOW that also allows the audited and local callers; present only with the `app` parameter.
           type: string
         unheard:
           description: Nodes whose data is missing.
@@ -2142,6 +2584,43 @@ components:
               why:
                 description: Reason why the data is missing.
                 type: string
+
+    PolicyDenial:
+      description: Connections of one caller to one port.
+      type: object
+      required: [from, source, to, port, protocol, enforced, packets, last_seconds]
+      properties:
+        from:
+          description: App or address of the caller.
+          type: string
+        source:
+          description: MUSTER_ALLOW source that matches the caller; empty for a container without a group.
+          type: string
+        to:
+          description: Target app.
+          type: string
+        port:
+          description: Port in the container.
+          type: integer
+        protocol:
+          description: Transport protocol.
+          type: string
+          enum: [tcp, udp]
+        enforced:
+          description: False in audit mode.
+          type: boolean
+        packets:
+          description: TCP connection attempts, or UDP datagrams.
+          type: integer
+        last_seconds:
+          description: Age of the latest packet.
+          type: integer
+        kind:
+          description: >-
+            `probe` comes from `muster trace` or `muster connectivity`. `unidentified` has lost its address to a node's NAT.
+            `egress` matches `policy.egress_deny`. `own_node` occurs only in `local_callers`.
+          type: string
+          enum: [client, probe, unidentified, egress, own_node]
 
     PolicyVerdicts:
       description: Verdicts of network policy.

@@ -33,4 +33,8 @@ void drop_kept_sockets();
 /// hangs is noticed. Returns at once where no watchdog is set; else runs until cancelled.
 boost::asio::awaitable<void> keep_watchdog();
 
+/// Returns true if stderr is connected to the journal, which reads a priority such as `<3>` from
+/// the start of each line (systemd.exec(5), JOURNAL_STREAM).
+bool stderr_is_journal();
+
 }  // namespace muster::host

@@ -1,7 +1,6 @@
 #include "host/own_address.hpp"
 
 #include <exception>
-#include <memory>
 #include <sys/socket.h>
 #include <utility>
 
@@ -40,50 +39,46 @@ std::optional<IpAddress> route_source(const IpAddress& destination) {
   return source.is_loopback() || !source.is_unicast() ? std::nullopt : std::optional{source};
 }
 
-asio::awaitable<std::vector<IpAddress>> resolve(std::shared_ptr<Resolver> resolver,
-                                                std::string name, Duration timeout) {
-  auto addresses = co_await resolver->resolve(std::move(name), timeout);
-  if (!addresses) co_return std::vector<IpAddress>{};
-  co_return std::move(*addresses);
-}
-
-/// Returns no addresses if the lookup fails.
-std::vector<IpAddress> resolve_blocking(const std::string& name, Duration timeout) {
-  std::vector<IpAddress> found;
-  asio::io_context context;
-  auto resolver = std::make_shared<Resolver>(context.get_executor());
-  asio::co_spawn(context, resolve(std::move(resolver), name, timeout),
-                 [&](const std::exception_ptr& error, std::vector<IpAddress> addresses) {
-                   if (!error) found = std::move(addresses);
-                   context.stop();
-                 });
-  context.run();
-  return found;
-}
-
 }  // namespace
 
-std::optional<OwnAddress> find_own_address(const std::vector<RouteTarget>& targets,
-                                           Duration timeout) {
+asio::awaitable<std::optional<OwnAddress>> detect_own_address(std::vector<RouteTarget> targets,
+                                                              Duration timeout,
+                                                              std::vector<Endpoint> name_servers) {
   const TimePoint deadline = Clock::now() + timeout;
+  const auto executor = co_await asio::this_coro::executor;
+  Resolver resolver{executor, Resolver::Options{std::move(name_servers)}};
   for (const RouteTarget& target : targets) {
-    const auto literal = IpAddress::parse(target.host);
     const auto remaining = std::chrono::duration_cast<Duration>(deadline - Clock::now());
-    if (!literal && remaining <= Duration{0}) continue;
-    for (const IpAddress& destination :
-         literal ? std::vector{*literal} : resolve_blocking(target.host, remaining)) {
+    if (!IpAddress::parse(target.host) && remaining <= Duration{0}) continue;
+    auto resolving = resolver.resolve(target.host, remaining);
+    const auto destinations = co_await std::move(resolving);
+    if (!destinations) continue;
+    for (const IpAddress& destination : *destinations) {
       const auto source = route_source(destination);
       if (!source) continue;
-      return OwnAddress{
+      co_return OwnAddress{
           *source, "source address of the route to " + target.host + " (" + target.key + ')', true};
     }
   }
   for (const IpAddress& destination : {kUnassignedV4, kUnassignedV6}) {
     if (const auto source = route_source(destination)) {
-      return OwnAddress{*source, "source address of the default route", false};
+      co_return OwnAddress{*source, "source address of the default route", false};
     }
   }
-  return std::nullopt;
+  co_return std::nullopt;
+}
+
+std::optional<OwnAddress> find_own_address(const std::vector<RouteTarget>& targets,
+                                           Duration timeout, std::vector<Endpoint> name_servers) {
+  std::optional<OwnAddress> found;
+  asio::io_context context;
+  asio::co_spawn(context, detect_own_address(targets, timeout, std::move(name_servers)),
+                 [&](const std::exception_ptr& error, std::optional<OwnAddress> result) {
+                   if (!error) found = std::move(result);
+                   context.stop();
+                 });
+  context.run();
+  return found;
 }
 
 }  // namespace muster::host

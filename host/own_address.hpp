@@ -4,6 +4,8 @@
 #include <string>
 #include <vector>
 
+#include <boost/asio/awaitable.hpp>
+
 #include "base/endpoint.hpp"
 #include "base/time.hpp"
 
@@ -22,13 +24,19 @@ struct OwnAddress {
   bool from_target = false;  // false: it is the source address of the default route
 };
 
-/// The time that a start waits for the host names of all targets.
+/// The time that a detection waits for the host names of all targets.
 inline constexpr Duration kLookupTimeout{2'000};
 
 /// Returns the source address of the route to the first target that has one, or else that of the
 /// default route. It is never a loopback address. No packet is sent to the targets. Resolving host
-/// names blocks for at most `timeout` in total; with 0, host names are skipped.
+/// names takes at most `timeout` in total; with 0, host names are skipped. If `name_servers` is
+/// empty, those of /etc/resolv.conf are used.
+boost::asio::awaitable<std::optional<OwnAddress>> detect_own_address(
+    std::vector<RouteTarget> targets, Duration timeout, std::vector<Endpoint> name_servers);
+
+/// Like detect_own_address(), but blocks.
 std::optional<OwnAddress> find_own_address(const std::vector<RouteTarget>& targets,
-                                           Duration timeout);
+                                           Duration timeout,
+                                           std::vector<Endpoint> name_servers = {});
 
 }  // namespace muster::host

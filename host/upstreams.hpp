@@ -9,15 +9,19 @@
 
 namespace muster::host {
 
-/// The name servers that this machine has from its network.
 struct SystemUpstreams {
   std::vector<dns::Upstream> servers;
-  std::string problem;  // why there are none, and what to do; empty: there are
+  std::string problem;  // the cause and the fix if there are no servers
 };
 
-/// Those of /etc/resolv.conf, without muster itself (`own`) and without systemd-resolved;
-/// if none is left, those that systemd-resolved asks. `root` is where / is, for tests.
+/// Returns the name servers that the host has from its resolver manager, in the host's order. They
+/// exclude muster itself (`own`), and systemd-resolved is replaced by its servers. Reads only
+/// world-readable files. `root` is "/" except in tests.
 SystemUpstreams system_upstreams(const std::vector<Endpoint>& own,
                                  const std::filesystem::path& root = "/");
+
+/// Returns the servers that the host's programs can use while the daemon is stopped.
+std::vector<dns::Upstream> fallback_servers(const std::vector<Endpoint>& own,
+                                            const std::filesystem::path& root = "/");
 
 }  // namespace muster::host

@@ -1,8 +1,8 @@
 find_package(prometheus-cpp CONFIG REQUIRED COMPONENTS core)
 
 muster_library(lb::core
-  HEADERS core/address_book.hpp core/calls.hpp core/range_conflicts.hpp core/forward.hpp core/ipset_protocol.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/probe_schedule.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
-    core/superseded.hpp core/unserved_vips.hpp
+  HEADERS core/address_book.hpp core/calls.hpp core/range_conflicts.hpp core/forward.hpp core/ipset_protocol.hpp core/netns.hpp core/netns_choice.hpp core/outliers.hpp core/plan.hpp core/policy_scope.hpp core/probe_vip.hpp core/reserved_addresses.hpp core/select.hpp core/service.hpp core/slots.hpp core/slow_start.hpp core/probe_schedule.hpp core/vip_outages.hpp core/vip_table.hpp core/weights.hpp core/kinds.hpp
+    core/published_ports.hpp core/superseded.hpp core/unserved_vips.hpp
   SOURCES core/address_book.cpp core/calls.cpp core/range_conflicts.cpp core/forward.cpp core/ipset_protocol.cpp core/netns.cpp core/netns_choice.cpp core/outliers.cpp core/plan.cpp core/select.cpp core/slots.cpp core/slow_start.cpp core/probe_schedule.cpp core/vip_outages.cpp core/vip_table.cpp core/weights.cpp
     core/superseded.cpp core/unserved_vips.cpp
   DEPENDS muster::base)
@@ -69,12 +69,12 @@ muster_library(lb::io
     io/ipvs/cleanup.hpp io/ipvs/driver.hpp io/ipvs/guard.hpp io/ipvs/guards.hpp
     io/ipvs/guards_parts.hpp io/ipvs/kernel.hpp io/ipvs/messages.hpp io/ipvs/plan.hpp
     io/kernel/conntrack.hpp io/kernel/driver.hpp io/kernel/flow_timeouts.hpp io/kernel/limits.hpp
-    io/kernel/monitor.hpp io/kernel/routes.hpp io/kernel/routes_message.hpp io/kernel/sysctl.hpp
-    io/kernel/inet_sockets.hpp io/kernel/tcp_reset.hpp io/kernel/unanswered.hpp
+    io/kernel/monitor.hpp io/kernel/routes.hpp io/kernel/sysctl.hpp
+    io/kernel/tcp_reset.hpp io/kernel/unanswered.hpp
     io/netns/client.hpp io/netns/folder_watch.hpp io/netns/namespace_metrics.hpp io/netns/namespaces.hpp
     io/nft/affinity.hpp io/nft/driver.hpp io/nft/elements.hpp io/nft/link.hpp io/nft/notes.hpp
     io/nft/rules.hpp io/nft/schema.hpp io/nft/schema_parts.hpp
-    io/kernel/removed_slots.hpp io/kernel/route_table.hpp io/nft/address_vips.hpp io/nft/final_counts.hpp io/nft/slot_reader.hpp
+    io/kernel/removed_slots.hpp io/kernel/route_table.hpp io/nft/address_vips.hpp io/nft/counter_pacer.hpp io/nft/final_counts.hpp io/nft/slot_reader.hpp
   SOURCES
     io/balancer.cpp io/balancer_cleanup.cpp
     io/forward_rules.cpp
@@ -89,8 +89,8 @@ muster_library(lb::io
     io/netns/client.cpp io/netns/folder_watch.cpp io/netns/namespace_check.cpp io/netns/namespaces.cpp
     io/nft/affinity.cpp io/nft/classes.cpp io/nft/driver.cpp io/nft/elements.cpp io/nft/link.cpp io/nft/notes.cpp
     io/nft/schema.cpp io/nft/flow_writer.cpp io/nft/udp.cpp
-    io/kernel/route_table.cpp io/nft/address_vips.cpp io/nft/final_counts.cpp io/nft/slot_reader.cpp
-    io/connections_metrics.cpp io/connections_traffic.cpp io/kernel/inet_sockets.cpp
+    io/kernel/route_table.cpp io/nft/address_vips.cpp io/nft/counter_pacer.cpp io/nft/final_counts.cpp io/nft/slot_reader.cpp
+    io/connections_metrics.cpp io/connections_traffic.cpp
   DEPENDS muster::lb::core muster::lb::netns muster::base::io muster::metrics::instruments ${bpf_libraries})
 
 # The service map, which is read on demand.

@@ -1,8 +1,8 @@
 muster_library(mesos::core
-  HEADERS core/agent_state.hpp core/elements.hpp core/event.hpp core/label_errors.hpp core/master_info.hpp core/master_state.hpp core/packed_task.hpp core/recordio.hpp core/snapshot.hpp core/snapshot_builder.hpp
+  HEADERS core/agent_state.hpp core/elements.hpp core/event.hpp core/label_errors.hpp core/label_hints.hpp core/leader_monitor.hpp core/master_info.hpp core/master_state.hpp core/packed_task.hpp core/recordio.hpp core/snapshot.hpp core/snapshot_builder.hpp
     core/task_info.hpp core/task_labels.hpp core/vip_label.hpp core/zk_url.hpp core/zk_wire.hpp
     core/single_label.hpp
-  SOURCES core/agent_state.cpp core/elements.cpp core/event.cpp core/label_errors.cpp core/master_info.cpp
+  SOURCES core/agent_state.cpp core/elements.cpp core/event.cpp core/label_errors.cpp core/label_hints.cpp core/leader_monitor.cpp core/master_info.cpp
     core/json_members.cpp core/master_state.cpp core/packed_task.cpp core/recordio.cpp core/snapshot.cpp core/snapshot_builder.cpp
     core/task_info.cpp core/task_json.cpp core/task_ports.cpp core/vip_label.cpp core/zk_url.cpp
     core/zk_wire.cpp core/task_labels.cpp core/single_label.cpp
@@ -10,10 +10,10 @@ muster_library(mesos::core
 
 muster_library(mesos::io
   HEADERS io/agent_poller.hpp io/http.hpp io/observer.hpp io/observer_impl.hpp io/observer_metrics.hpp
-    io/master_client.hpp
+    io/leader_prober.hpp io/master_client.hpp
     io/record_queue.hpp io/redirect.hpp io/zk_detector.hpp
   SOURCES io/agent_poller.cpp io/observer.cpp
-    io/master_client.cpp
+    io/leader_prober.cpp io/master_client.cpp
     io/observer_metrics.cpp io/redirect.cpp io/zk_detector.cpp
   DEPENDS muster::mesos::core muster::base::http muster::metrics::instruments)
 

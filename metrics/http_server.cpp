@@ -33,6 +33,7 @@
 #include <prometheus/gauge.h>
 
 #include "base/assert.hpp"
+#include "base/io/free_bind.hpp"
 #include "base/io/task_group.hpp"
 #include "base/io/to_asio.hpp"
 #include "base/io/token.hpp"
@@ -250,6 +251,7 @@ Result<void> HttpServer::start() {
   acceptor.open(at.protocol(), error);
   if (!error) acceptor.set_option(tcp::acceptor::reuse_address{true}, error);
   if (!error && at.protocol() == tcp::v6()) acceptor.set_option(asio::ip::v6_only{true}, error);
+  if (!error) error = allow_free_bind(acceptor.native_handle());
   if (!error) acceptor.bind(at, error);
   if (!error) acceptor.listen(kBacklog, error);
   if (error) return error;

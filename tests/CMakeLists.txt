@@ -3,10 +3,10 @@
 # Further labels:
 #   unit, sim, scenario, e2e, fuzz       the kind of test
 #   asan, threads                        CI also runs the test under ASan and UBSan, or under TSan
-#   timing, bpf, vm, page, alerts, long  tests/run leaves the test to tests/stage
+#   timing, bpf, vm, docker, page, alerts, long  tests/run leaves the test to tests/stage, like those of the area hosts
 #
 # A test skips by printing "SKIPPED: reason" and exiting with status 77 before its first check.
-set(areas base mesos marathon gossip cluster lb dns edge network metrics dev api daemon cli package released chaos)
+set(areas base mesos marathon gossip cluster lb dns edge network metrics dev api daemon cli package hosts released kernels chaos)
 
 include(doctest)
 set(tests_together ${CMAKE_UNITY_BUILD})
@@ -58,7 +58,8 @@ endfunction()
 # muster_script_test(<name> [LABELS <label>...] [TIMED] [TIMEOUT <seconds>] [PROCESSORS <slots>] COMMAND <script> <argument>...)
 #
 # Registers a script under tests/. The default label is e2e. TIMED registers the script a second time with the label
-# timing; tests/stage then sets MUSTER_TIMING=1, which makes the script enforce its time limits.
+# timing; tests/stage then sets MUSTER_TIMING=1, which makes the script enforce its time limits. Of a pytest file, that
+# second test runs only the cases with the mark `timed`.
 function(muster_script_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "TIMED;PYTEST" "TIMEOUT;PROCESSORS" "LABELS;COMMAND")
   set(defaults LABELS e2e TIMEOUT 300 PROCESSORS 1)
@@ -87,6 +88,9 @@ function(muster_script_test name)
       PROCESSORS ${arg_PROCESSORS} SKIP_RETURN_CODE 77
       ENVIRONMENT "MUSTER_BUILD=${PROJECT_BINARY_DIR};PYTEST_DISABLE_PLUGIN_AUTOLOAD=1")
     list(APPEND arg_LABELS timing)
+    if(arg_PYTEST)
+      list(APPEND command -m timed)
+    endif()
   endforeach()
 endfunction()
 

@@ -8,13 +8,18 @@ muster_test(cluster_test LABEL unit
   DEPENDS muster::cluster::core)
 
 muster_test(cluster_exclusions_test LABEL unit
-  SOURCES unit/cluster/drain_test.cpp unit/cluster/succession_test.cpp
+  SOURCES unit/cluster/drain_test.cpp unit/cluster/start_times_test.cpp unit/cluster/succession_test.cpp
+    unit/cluster/unwanted_tasks_test.cpp
   DEPENDS muster::cluster::core)
 muster_pytest("stateful apps: a replaced instance does not come back" e2e/stateful_test.py TIMED)
+muster_pytest("task identity: other schedulers, and tasks that Marathon no longer wants" e2e/task_identity_test.py)
+muster_test(cluster_provenance_test LABEL unit SOURCES unit/cluster/provenance_test.cpp DEPENDS muster::cluster::core)
+muster_pytest("provenance: old state and other clusters do not spread" e2e/provenance_test.py)
 muster_pytest("drain: a drained task gets no connections on any node" e2e/drain_test.py)
 
 muster_test(cluster_sim_test LABEL sim
   SOURCES sim/agents_sim_test.cpp sim/churn_sim_test.cpp sim/streamed_master.cpp sim/subnets_sim_test.cpp sim/whole_sim_test.cpp
+    sim/faulty_mesos.cpp sim/provenance_sim_test.cpp sim/whole.cpp
   DEPENDS muster::cluster::core muster::dev::core muster::mesos::core muster_gossip_sim)
 
 muster_fuzzer(record_fuzz muster::cluster::core)

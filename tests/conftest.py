@@ -8,7 +8,7 @@ import pytest
 
 pytest.register_assert_rewrite("testkit")  # must precede the first import
 
-from testkit import require_namespaces, require_programs  # noqa: E402
+from testkit import checks, require_namespaces, require_programs  # noqa: E402
 from testkit.logs import watched_logs  # noqa: E402
 from testkit.namespaces import private_namespaces  # noqa: E402
 from testkit.skips import SKIP_STATUS  # noqa: E402
@@ -40,6 +40,16 @@ def temporary_directory():
 
 directory = pytest.fixture(temporary_directory, name="directory")
 module_directory = pytest.fixture(temporary_directory, name="module_directory", scope="module")
+
+
+@pytest.fixture(autouse=True)
+def time_limits_are_marked(request):
+    """Fails a case whose time limit the timing stage would never enforce, because it runs only marked cases."""
+    yield
+    limits = checks.time_limits.copy()
+    checks.time_limits.clear()
+    if limits and not request.node.get_closest_marker("timed"):
+        pytest.fail(f"the time limit for {limits[0]!r} is never enforced: add @pytest.mark.timed to the case", pytrace=False)
 
 
 def pytest_addoption(parser):

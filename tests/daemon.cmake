@@ -4,31 +4,44 @@ muster_test(config_test LABEL unit
   DEPENDS muster::config muster_test_netns)
 muster_test(host_test LABEL unit
   SOURCES unit/host/file_access_test.cpp unit/host/notify_test.cpp unit/host/only_one_test.cpp unit/host/port_owner_test.cpp
-    unit/host/system_test.cpp unit/host/upstreams_test.cpp
+    unit/host/resolver_text_test.cpp unit/host/sandbox_test.cpp unit/host/system_test.cpp unit/host/upstreams_test.cpp
   DEPENDS muster::host muster_test_netns)
+muster_fuzzer(resolver_text_fuzz muster::host)
 muster_test(daemon_test LABEL unit
-  SOURCES unit/daemon/agent_address_test.cpp unit/daemon/changes_test.cpp
+  SOURCES unit/daemon/address_policy_test.cpp unit/daemon/agent_address_test.cpp unit/daemon/changes_test.cpp
     unit/daemon/control_test.cpp
     unit/daemon/identity_test.cpp unit/daemon/zone_cache_test.cpp unit/daemon/name_queue_test.cpp
     unit/daemon/publishers_test.cpp
     unit/daemon/saver_test.cpp
   DEPENDS muster::daemon muster_test_netns)
 muster_test(daemon_health_test LABEL unit
-  SOURCES unit/daemon/health_test.cpp unit/daemon/policy_test.cpp
+  SOURCES unit/daemon/health_test.cpp unit/daemon/policy_test.cpp unit/daemon/self_test_results_test.cpp
+    unit/daemon/task_policy_test.cpp
   DEPENDS muster::daemon)
 muster_test(daemon_listings_test LABEL unit
-  SOURCES unit/daemon/calls_test.cpp unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp
+  SOURCES unit/daemon/calls_test.cpp unit/daemon/diagnosis_test.cpp unit/daemon/listings_test.cpp unit/daemon/vip_feed_test.cpp
   DEPENDS muster::daemon muster::cli)
 muster_test(daemon_queries_test LABEL unit
-  SOURCES unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp unit/daemon/blocking_queries_test.cpp unit/daemon/rollout_test.cpp
+  SOURCES unit/daemon/app_directory_test.cpp unit/daemon/connection_sums_test.cpp unit/daemon/failed_checks_test.cpp
+    unit/daemon/blocking_queries_test.cpp unit/daemon/rollout_test.cpp
   DEPENDS muster::daemon)
 muster_test(limits_page_test LABEL unit
   SOURCES unit/daemon/limits_page_test.cpp
   DEPENDS muster::daemon muster::lb::io muster::marathon::io muster::mesos::io muster::metrics)
+muster_fuzzer(unit_file_fuzz muster::host)
 
 muster_pytest("daemon: missing state, reloads and check-config" e2e/daemon_test.py LABELS e2e asan)
+muster_pytest("daemon: an address that arrives late or changes needs no manual restart" e2e/node_address_test.py LABELS e2e asan)
+muster_pytest("daemon: an invalid file or a path outside the sandbox is reported" e2e/invalid_config_test.py)
+muster_pytest("daemon: an expired client certificate is reported" e2e/client_certificates_test.py TIMEOUT 120)
 muster_pytest("daemon: the startup log reports version, driver, addresses and readiness" e2e/startup_log_test.py TIMEOUT 120)
+muster_pytest("self-test: damaged kernel objects are repaired" e2e/damage_test.py SELECT "not interference" TIMEOUT 600)
+muster_pytest("self-test: interference is reported" e2e/damage_test.py SELECT interference TIMEOUT 600)
+set(all_damages "self-test: every generated damage is repaired or reported within 15 s")
+muster_pytest("${all_damages}" e2e/damage_test.py LABELS long TIMEOUT 3600)
+set_property(TEST "${all_damages}" APPEND PROPERTY ENVIRONMENT MUSTER_DAMAGES=all)
 muster_pytest("api: blocking queries, deployments and the example programs" e2e/programs_test.py TIMED)
+muster_pytest("diagnosis: all commands give the same reason for an incident" e2e/incidents_test.py TIMEOUT 900)
 muster_pytest("api: 200 blocking queries return together" e2e/many_waiters_test.py TIMED)
 muster_pytest("api: responses match openapi.yaml" e2e/openapi_test.py)
 muster_pytest("migration: the documented steps work on a former DC/OS node" e2e/migration_test.py)

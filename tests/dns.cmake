@@ -1,8 +1,8 @@
 muster_test(dns_core_test LABEL unit
   SOURCES unit/dns/answer_test.cpp unit/dns/cache_test.cpp unit/dns/catalog_test.cpp unit/dns/compliance_test.cpp
-    unit/dns/forwarder_edns_test.cpp unit/dns/forwarder_test.cpp unit/dns/forwarder_upstreams_test.cpp unit/dns/guard_test.cpp unit/dns/listing_test.cpp unit/dns/mesos_dns_api_test.cpp
+    unit/dns/forwarder_edns_test.cpp unit/dns/forwarder_order_test.cpp unit/dns/forwarder_test.cpp unit/dns/forwarder_upstreams_test.cpp unit/dns/guard_test.cpp unit/dns/listing_test.cpp unit/dns/mesos_dns_api_test.cpp
     unit/dns/mesos_names_test.cpp unit/dns/name_test.cpp unit/dns/names_file_test.cpp unit/dns/settings_test.cpp unit/dns/transfer_test.cpp
-    unit/dns/upstream_stream_test.cpp unit/dns/zone_changes_test.cpp unit/dns/last_resort_test.cpp
+    unit/dns/upstream_stream_test.cpp unit/dns/zone_changes_test.cpp unit/dns/last_resort_test.cpp unit/dns/resolv_conf_test.cpp
   DEPENDS muster::dns::core)
 target_include_directories(dns_core_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit/dns)
 muster_test(dns_io_test LABEL unit THREADS
@@ -22,6 +22,10 @@ endforeach()
 muster_test(dns_import_test LABEL unit
   SOURCES unit/dns/import_test.cpp
   DEPENDS muster::cli muster::config)
+
+muster_pytest("dns: external names resolve as with glibc alone" e2e/dns_glibc_test.py TIMED)
+muster_pytest("dns: status reports missing, failing and looping upstreams" e2e/dns_upstream_status_test.py)
+muster_pytest("dns: loopback queries bypass conntrack" e2e/dns_conntrack_test.py)
 
 # For bench/run dns. The tests with real clients also use the server.
 foreach(program server load)

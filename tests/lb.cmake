@@ -73,29 +73,11 @@ if(MUSTER_BPF)
     PROPERTIES LABELS lb LABELS bpf TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT MUSTER_LB_DRIVER=bpf)
 endif()
 
-# muster_vm_test(<name> <environment> <doctest filter> <labels> [<option of vm/run>...]) runs scenarios on a kernel with IPVS.
-function(muster_vm_test name environment filter labels)
-  muster_script_test("vm: ${name}" LABELS ${labels} TIMEOUT 1600 PROCESSORS 4
-    COMMAND vm/run -t 1500 ${ARGN} "${environment} exec '$<TARGET_FILE:lb_scenarios>' -nc -d '${filter}'")
-endfunction()
-set(ipvs_iptables "MUSTER_LB_DRIVER=ipvs MUSTER_LB_GUARD=iptables")
-
-# CI runs the main scenarios, and every scenario that needs IPVS. The machine is emulated, and therefore slow.
-set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,udp*and*IPv6*")
-muster_vm_test("ipvs, main scenarios" "MUSTER_LB_DRIVER=ipvs MUSTER_CONNECTS=500"
-  "-tc=${main_scenarios},*ipvs*,*IPVS*,from*one*driver*,auto*takes*,what*the*kernel*refuses*,the*preflight*" vm)
-muster_vm_test("ipvs with ipset and iptables, main scenarios" "${ipvs_iptables} MUSTER_CONNECTS=500"
-  "-tc=${main_scenarios},iptables*guard*" vm -x nf_tables)
-
-set(all_scenarios "-tce=*ten*thousand*,from*a*file*,what*one*change*costs*,on*bpf*,bpf*and*nft*")
-muster_vm_test("ipvs, all scenarios" MUSTER_LB_DRIVER=ipvs "${all_scenarios}" "vm;long")
-muster_vm_test("nft, all scenarios" MUSTER_LB_DRIVER=nft "${all_scenarios}" "vm;long")
-muster_vm_test("ipvs with ipset and iptables, all scenarios" "${ipvs_iptables} MUSTER_CONNECTS=10000"
-  "${all_scenarios},*driver*bpf*,*bpf*has*connected*" "vm;long" -x nf_tables)
-
 muster_pytest("namespaces: a daemon without CAP_SYS_ADMIN serves a container that bypasses the node" e2e/namespace_test.py TIMED)
 muster_pytest("lb: without a usable driver, DNS serves all names except those of VIPs" e2e/unbalanced_test.py TIMEOUT 120)
 muster_pytest("lb: a VIP whose backends all fail is a problem until one recovers" e2e/vip_outage_test.py)
+muster_pytest("lb: a restart flushes the UDP flows of a removed VIP" e2e/lb_restart_test.py SELECT "not slow")
+muster_pytest("lb: a restart does not hide a VIP without backends" e2e/lb_restart_test.py SELECT slow LABELS long)
 muster_pytest("lb: VIP and egress connections that begin during a firewall reload complete" e2e/firewall_reload_test.py)
 muster_pytest("service map: callers on the host network and in containers are identified" e2e/calls_test.py)
 if(TARGET muster-ipset)
@@ -111,8 +93,17 @@ foreach(case docker docker-ipv6 docker-legacy docker-network firewalld firewalld
   muster_script_test("firewalls: ${case} coexists with muster" LABELS long TIMEOUT 600
     COMMAND firewalls/firewalls_test.py ${muster} ${PROJECT_SOURCE_DIR}/build/firewalls ${case})
 endforeach()
+muster_pytest("docker: names, VIPs and the overlay on two nodes" firewalls/docker_test.py SELECT "native and not long" LABELS docker TIMEOUT 600)
+muster_pytest("docker: restarts under load, and problems" firewalls/docker_test.py SELECT "native and long" LABELS long TIMEOUT 900)
+foreach(selection trixie sid upgrade)
+  muster_pytest("docker: newer engines (${selection})" firewalls/docker_test.py SELECT ${selection} LABELS long TIMEOUT 1200)
+endforeach()
 
 # For bench/run lb.
 add_executable(lb_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/lb_bench.cpp)
 target_include_directories(lb_bench PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(lb_bench PRIVATE muster::lb::io muster_options)
+
+# For bench/run namespaces.
+add_executable(lb_namespace_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/lb_namespace_bench.cpp)
+target_link_libraries(lb_namespace_bench PRIVATE muster_test_main muster_test_netns muster::lb::io)

@@ -1,7 +1,7 @@
 muster_test(mesos_core_test LABEL unit
   SOURCES unit/mesos/agent_state_test.cpp unit/mesos/many_tasks_test.cpp unit/mesos/master_state_test.cpp unit/mesos/ports_test.cpp unit/mesos/recordio_test.cpp unit/mesos/schedulers_test.cpp
     unit/mesos/snapshot_test.cpp unit/mesos/text_test.cpp unit/mesos/undeclared_ports_test.cpp unit/mesos/vip_label_test.cpp unit/mesos/zookeeper_test.cpp
-    unit/mesos/single_label_test.cpp
+    unit/mesos/label_hints_test.cpp unit/mesos/leader_monitor_test.cpp unit/mesos/single_label_test.cpp unit/mesos/task_identity_test.cpp
   DEPENDS muster::mesos::core)
 muster_test(mesos_io_test LABEL unit THREADS
   SOURCES unit/mesos/agent_poller_test.cpp unit/mesos/connect_test.cpp unit/mesos/observer_poll_test.cpp unit/mesos/observer_test.cpp
@@ -16,6 +16,8 @@ add_test(NAME "mesos: masters are found in a real ZooKeeper" COMMAND mesos_zooke
 set_tests_properties("mesos: masters are found in a real ZooKeeper" PROPERTIES LABELS "mesos;long" TIMEOUT 300 SKIP_RETURN_CODE 77)
 
 muster_pytest("mesos: no backend is lost to master failovers or corrupt responses" e2e/mesos_test.py LABELS e2e asan TIMEOUT 400)
+muster_pytest("mesos: a frozen or disconnected leader is replaced" e2e/silent_master_test.py SELECT "not slow" LABELS e2e asan TIMED)
+muster_pytest("mesos: dead streams, partitions, proxies and slow masters" e2e/silent_master_test.py SELECT slow LABELS long TIMEOUT 900)
 muster_pytest("mesos: tasks from local agents reach all nodes, with or without a master" e2e/agent_test.py TIMEOUT 600)
 
 muster_pytest("mesos: pods and tasks without DiscoveryInfo are served" e2e/task_forms_test.py)

@@ -3,7 +3,7 @@ muster_test(metrics_test LABEL unit THREADS
     unit/metrics/exposition_test.cpp unit/metrics/instruments_test.cpp unit/metrics/markdown_test.cpp unit/metrics/state_file_test.cpp
   DEPENDS muster::metrics)
 
-muster_script_test("status page: works in a browser" LABELS page TIMEOUT 600 COMMAND page/run ${dev_and_muster})
+muster_script_test("status page: works in a browser" LABELS page TIMEOUT 900 COMMAND page/run ${dev_and_muster})
 muster_script_test("alerts: each rule links to a dashboard panel and a runbook section" LABELS unit TIMEOUT 60
   COMMAND package/dashboard_test.py ${PROJECT_SOURCE_DIR})
 muster_script_test("alerts: promtool accepts the rules, and each rule fires on sample data" LABELS alerts TIMEOUT 60

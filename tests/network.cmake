@@ -1,8 +1,9 @@
 muster_test(network_core_test LABEL unit
-  SOURCES unit/network/address_request_test.cpp unit/network/container_dns_test.cpp
+  SOURCES unit/network/address_request_test.cpp unit/network/bgp_test.cpp unit/network/container_dns_test.cpp
     unit/network/cni_test.cpp unit/network/dcos_overlay_test.cpp unit/network/files_test.cpp unit/network/tunnel_plan_test.cpp
     unit/network/policy_test.cpp unit/network/previous_ranges_test.cpp unit/network/direct_routes_test.cpp unit/network/path_selector_test.cpp
   DEPENDS muster::network::core)
+muster_fuzzer(network_bgp_fuzz muster::network::core)
 muster_fuzzer(network_cni_fuzz muster::network::core)
 muster_fuzzer(network_files_fuzz muster::network::core)
 muster_fuzzer(network_policy_fuzz muster::network::core)
@@ -26,25 +27,26 @@ muster_pytest("network: a saved nftables ruleset loads and carries traffic" e2e/
 muster_pytest("network: each container gets an IP address, and faults are reported" e2e/own_address_test.py)
 muster_pytest("network: direct routes are probed, and fall back to the tunnel" e2e/network_direct_test.py TIMED TIMEOUT 900)
 muster_pytest("network: BIRD announces subnets to a router" e2e/network_bgp_test.py TIMEOUT 500)
+muster_pytest("network: nodes announce VIPs only while they serve them" e2e/bgp_vips_test.py TIMEOUT 600)
+muster_pytest("network: the documented BIRD router works" e2e/bgp_peering_test.py SELECT bird_router TIMEOUT 600)
+muster_pytest("network: the documented FRR router, local settings and link-local peers work" e2e/bgp_peering_test.py
+  SELECT "not bird_router" LABELS long TIMEOUT 600)
 muster_pytest("network: outside clients reach announced VIPs" e2e/lb_outside_test.py TIMEOUT 500)
 if(MUSTER_BPF)
   muster_pytest("bpf: outside clients reach announced VIPs" e2e/lb_outside_test.py LABELS bpf TIMEOUT 500)
   set_property(TEST "bpf: outside clients reach announced VIPs" APPEND PROPERTY ENVIRONMENT MUSTER_LB_DRIVER=bpf)
 endif()
-muster_script_test("vm: ipvs, outside clients reach announced VIPs" LABELS vm TIMEOUT 1600 PROCESSORS 4
-  COMMAND vm/run -t 1500 "MUSTER_LB_DRIVER=ipvs MUSTER_BUILD='${PROJECT_BINARY_DIR}' \
-exec /usr/bin/python3 -B -m pytest '${CMAKE_CURRENT_SOURCE_DIR}/e2e/lb_outside_test.py'")
 
 muster_pytest("policy: containers stay closed through launches, restarts and damaged rules" e2e/policy_test.py TIMED TIMEOUT 500)
 muster_pytest("policy: the kernel's verdicts match an independent model" e2e/policy_model_test.py)
+muster_pytest("policy: a sample of callers keep their identity on every path" e2e/policy_matrix_test.py)
+muster_pytest("policy: all callers keep their identity on every path" e2e/policy_matrix_test.py LABELS long TIMEOUT 3000)
+set_property(TEST "policy: all callers keep their identity on every path" APPEND PROPERTY ENVIRONMENT POLICY_MATRIX=all)
 muster_pytest("policy: the example of the manual isolates two tenants" e2e/policy_example_test.py)
 if(MUSTER_BPF)
   muster_pytest("policy: the example with the bpf driver" e2e/policy_example_test.py LABELS bpf TIMEOUT 500)
   set_tests_properties("policy: the example with the bpf driver" PROPERTIES ENVIRONMENT_MODIFICATION MUSTER_LB_DRIVER=set:bpf)
 endif()
-muster_script_test("vm: the example of network policy with the ipvs driver" LABELS vm TIMEOUT 1600 PROCESSORS 4
-  COMMAND vm/run -t 1500 "MUSTER_LB_DRIVER=ipvs MUSTER_BUILD='${PROJECT_BINARY_DIR}' exec '${Python3_EXECUTABLE}' -B -m pytest \
--k 'not ingress' '${CMAKE_CURRENT_SOURCE_DIR}/e2e/policy_example_test.py'")
 
 # For bench/run network and bench/run policy.
 add_executable(network_load EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/network_load.cpp)

@@ -3,9 +3,12 @@ muster_script_test("package: configuration, manuals and completions match the pr
   COMMAND package/files_test.py ${muster_and_source})
 muster_script_test("package: cmake --install writes only below its prefix" LABELS unit TIMEOUT 60
   COMMAND package/prefix ${PROJECT_BINARY_DIR})
+muster_pytest("package: no driver is omitted silently" package/drivers_test.py LABELS unit)
+muster_pytest("manual: the index, the list of alerts and the production configuration are valid" package/docs_test.py LABELS unit)
 muster_script_test("tooling: dependencies, skips and test reports" LABELS unit TIMEOUT 180
   COMMAND package/tooling_test.py $<TARGET_FILE:skip_samples>)
 muster_pytest("tooling: the benchmark runner and its report" package/bench_test.py LABELS unit TIMEOUT 120)
+muster_pytest("tooling: the verdicts of benchmarks" package/bench_verdict_test.py LABELS unit)
 add_executable(skip_samples support/skip_samples.cpp)
 target_link_libraries(skip_samples PRIVATE muster_test_main)
 
@@ -23,11 +26,6 @@ endforeach()
 muster_script_test("package: systemd accepts the units" LABELS long TIMEOUT 60 COMMAND package/files_test.py ${muster_and_source} units)
 muster_script_test("security: hardening" LABELS long TIMEOUT 60
   COMMAND package/security_test.py ${muster_and_source} hardening $<$<BOOL:${MUSTER_HARDEN}>:all>)
-set(install_test "package: installed, run, upgraded, removed on a clean Debian")
-set(drivers_test "package: the unit permits every driver, and only the sysctls of IPVS")
-muster_script_test("${install_test}" LABELS long TIMEOUT 600 COMMAND package/built ${PROJECT_BINARY_DIR})
-muster_script_test("${drivers_test}" LABELS long TIMEOUT 600 COMMAND package/built ${PROJECT_BINARY_DIR} drivers)
-set_tests_properties("${drivers_test}" PROPERTIES DEPENDS "${install_test}")
 foreach(case bullseye bookworm trixie rpm exchange upgrade)
   muster_script_test("portable packages: ${case}" LABELS long TIMEOUT 1800 COMMAND package/built ${PROJECT_BINARY_DIR} portable ${case})
 endforeach()

@@ -7,6 +7,7 @@ set_tests_properties(
   "a connection costs the same among ten thousand VIPs as among ten"
   "no client is refused during a rolling restart of backends that are slow to listen"
   "a VIP's open connections, their bytes and the time to connect are shown"
+  "whoever looks sees the connections of this moment"
   # gossip
   "100,000 records published and fetched by a newcomer delay no heartbeat"
   "100,000 records of one shard, as VIPs are, delay no heartbeat either"
@@ -21,14 +22,12 @@ set_tests_properties(
 
 # These cases can time out on an overloaded machine, so each claims a whole core (see test_slots in common.sh).
 set(load_sensitive
-  "whoever looks sees the connections of this moment"
-  "from a file to a connection, and what a namespace holds"
-  "many namespaces are served, and a change reaches them all"
-  "what one change costs with one namespace and with fifty")
+  "many namespaces are served, and a change reaches them all")
 set_tests_properties(${load_sensitive} PROPERTIES PROCESSORS 4)
 
 # The bpf stage runs them, and the load balancer's cases with time limits, under ASan. There they run alone.
 foreach(name ${load_sensitive}
+    "whoever looks sees the connections of this moment"
     "a few foreign flushes in a row are each mended at once, and a stream of them is not"
     "a connection costs the same among ten thousand VIPs as among ten"
     "no client is refused during a rolling restart of backends that are slow to listen"

@@ -7,6 +7,7 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 
+#include "base/io/kernel_features.hpp"
 #include "base/io/nft/fields.hpp"
 
 namespace muster::conntrack {
@@ -70,8 +71,10 @@ Result<void> dump(netlink::Socket& socket, Family family, std::optional<std::uin
   });
   // EINTR means that the table changed during the dump. That is harmless: the dump still contains
   // every flow that existed throughout.
-  if (!done && done.error().value() != EINTR) return done.error();
-  return {};
+  if (done || done.error().value() == EINTR) return {};
+  if (done.error().value() != EINVAL) return done.error();
+  const KernelFeatures missing = find_missing_features(socket, {KernelFeature::conntrack_netlink});
+  return missing.empty() ? done.error() : missing_features_error(missing);
 }
 
 Result<void> send_delete(netlink::Socket& socket, Family family, const Flow& flow) {

@@ -61,6 +61,17 @@ void Writer::end() {
   std::memcpy(bytes_.data() + message_, &length, sizeof length);
 }
 
+void Writer::append(const Message& message) {
+  message_ = bytes_.size();
+  raw(message.header);
+  append(message.payload);
+}
+
+void Writer::append(Bytes attributes) {
+  bytes_.insert(bytes_.end(), attributes.begin(), attributes.end());
+  pad();
+}
+
 void Writer::attribute(std::uint16_t type, Bytes value) {
   const nlattr start{.nla_len = static_cast<std::uint16_t>(sizeof(nlattr) + value.size()),
                      .nla_type = type};
@@ -328,6 +339,17 @@ Result<void> Socket::request(Bytes request, const std::function<void(const Messa
       each(*message);
     }
   }
+}
+
+Result<void> Socket::dump(Bytes message, const std::function<void()>& restart,
+                          const std::function<void(const Message&)>& each) {
+  constexpr int kMaxAttempts = 5;
+  for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
+    restart();
+    auto done = request(message, each);
+    if (done || done.error().value() != EINTR) return done;
+  }
+  return {};
 }
 
 }  // namespace muster::netlink

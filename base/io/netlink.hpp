@@ -22,6 +22,8 @@ namespace muster::netlink {
 
 using Bytes = std::span<const std::uint8_t>;
 
+struct Message;
+
 /// Writes messages one behind the other. Numbers are in host byte order unless named be.
 class Writer {
  public:
@@ -39,6 +41,10 @@ class Writer {
     raw(header);
   }
   void end();
+  /// Copies a whole message.
+  void append(const Message& message);
+  /// Copies encoded attributes into the open message.
+  void append(Bytes attributes);
 
   void attribute(std::uint16_t type, Bytes value);
   void text(std::uint16_t type, std::string_view value);  // with the closing zero
@@ -165,6 +171,12 @@ class Socket {
   /// Sends a request and hands each message of the answer to `each`, to the end of the dump or
   /// the acknowledgement. Errors: interrupted if the table changed meanwhile.
   Result<void> request(Bytes message, const std::function<void(const Message&)>& each);
+
+  /// Like request(), but repeats a dump that a concurrent change has interrupted. Calls `restart`
+  /// before each attempt. If all attempts are interrupted, the last one counts: it can lack only
+  /// entries near the ones that changed.
+  Result<void> dump(Bytes message, const std::function<void()>& restart,
+                    const std::function<void(const Message&)>& each);
 
   /// One datagram that is already there; empty: nothing more. Valid until any socket next receives
   /// on this thread. Errors: no_buffer_space if some were lost.

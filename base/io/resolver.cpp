@@ -129,6 +129,11 @@ class Resolver::Impl {
     return {};
   }
 
+  /// Abandons the queries that no caller awaits. Their retries would delay a shutdown by 14 s.
+  void stop_waiting() {
+    if (--waiting_ == 0) close();
+  }
+
   std::size_t waiting_ = 0;  // resolve() coroutines between start and answer
   const asio::any_io_executor& executor() const { return executor_; }
 
@@ -264,12 +269,12 @@ asio::awaitable<Result<Resolver::Answer>> Resolver::resolve_with_ttl(std::string
     asio::steady_timer waiter{impl->executor(), at_first};
     struct Leave {
       Pending& pending;
-      std::size_t& waiting;
+      Impl& impl;
       ~Leave() {
         pending.waiter = nullptr;
-        --waiting;
+        impl.stop_waiting();
       }
-    } leave{*pending, impl->waiting_};
+    } leave{*pending, *impl};
     pending->waiter = &waiter;
     ++impl->waiting_;
     co_await waiter.async_wait(asio::as_tuple(asio::use_awaitable));

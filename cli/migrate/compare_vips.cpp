@@ -8,7 +8,6 @@
 #include "base/id.hpp"
 #include "base/text.hpp"
 #include "cli/migrate/compare.hpp"
-#include "cli/show/backend_states.hpp"
 #include "cli/show/find_vip.hpp"
 
 namespace muster::cli {
@@ -107,7 +106,7 @@ class VipComparer {
                              " is a backend in dcos-net, but muster has no task that declares it");
     }
     for (const auto& [endpoint, task] : entry.endpoints) {
-      if (entry.dcos_backends.contains(endpoint) || !is_eligible(*task)) continue;
+      if (entry.dcos_backends.contains(endpoint) || task->reason != "ok") continue;
       result_.look.push_back(label + ": " + to_string(endpoint) + " (" + task->id +
                              ") is a backend in muster but not in dcos-net");
     }
@@ -130,7 +129,7 @@ class VipComparer {
 
   void report_muster_only(const std::string& label, const ComparedVip& entry) {
     const bool usable = std::ranges::any_of(
-        entry.endpoints, [](const auto& endpoint) { return is_eligible(*endpoint.second); });
+        entry.endpoints, [](const auto& endpoint) { return endpoint.second->reason == "ok"; });
     if (usable) {
       result_.look.push_back(label + " is a VIP in muster but not in dcos-net");
     } else {

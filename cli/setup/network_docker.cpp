@@ -2,10 +2,11 @@
 
 #include <system_error>
 
-#include "base/io/process.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
+#include "cli/setup/docker_engine.hpp"
+#include "host/docker_bridges.hpp"
 #include "network/core/addresses.hpp"
 #include "network/io/state_directory.hpp"
 
@@ -16,13 +17,6 @@ namespace files = std::filesystem;
 
 /// From this version on, Docker by default drops traffic to unpublished container ports.
 constexpr int kFirstFilteringEngine = 28;
-
-/// Returns Docker's major version, or 0 if Docker is unreachable.
-int docker_version() {
-  const auto output = run_program({"docker", "version", "--format", "{{.Server.Version}}"});
-  if (!output) return 0;
-  return parse_number<int>(trim(output->text.substr(0, output->text.find('.')))).value_or(0);
-}
 
 /// Lists the addresses in Docker's half that running muster-cni containers still use.
 std::string conflicting_addresses(const network::StateDirectory& directory, const files::path& root,
@@ -40,58 +34,83 @@ std::string conflicting_addresses(const network::StateDirectory& directory, cons
 
 }  // namespace
 
-std::string docker_command(const network::NodeNetwork& network, int engine) {
+std::vector<std::string> docker_subnets(const network::NodeNetwork& network) {
   const Prefix half = network::docker_half(network.subnets.front());
-  std::string out = "docker network create --driver bridge --subnet " + half.to_string();
-  if (network.subnet6) {
-    out += " --ipv6 --subnet " + network::docker_half6(*network.subnet6, half).to_string();
-  }
-  // muster masquerades only egress traffic, so containers see their clients' addresses.
-  for (const std::string& option :
-       {"bridge.name=d-" + network.name, std::string{"bridge.enable_ip_masquerade=false"},
-        "driver.mtu=" + std::to_string(network.mtu)}) {
-    out += " --opt com.docker.network." + option;
-  }
-  if (engine >= kFirstFilteringEngine) {
-    out += " --opt com.docker.network.bridge.gateway_mode_ipv4=nat-unprotected";
-    if (network.subnet6) {
-      out += " --opt com.docker.network.bridge.gateway_mode_ipv6=nat-unprotected";
-    }
-  }
-  return out + ' ' + network.name;
+  if (!network.subnet6) return {half.to_string()};
+  return {half.to_string(), network::docker_half6(*network.subnet6, half).to_string()};
 }
 
-int network_docker(const NetworkOptions& options, const std::string& name) {
+std::vector<std::pair<std::string, std::string>> docker_options(const network::NodeNetwork& network,
+                                                                int engine) {
+  const std::string bridge = "com.docker.network.bridge.";
+  // muster masquerades only egress traffic, so containers see their clients' addresses.
+  std::vector<std::pair<std::string, std::string>> options{
+      {bridge + "name", host::docker_bridge_name(network.name)},
+      {bridge + "enable_ip_masquerade", "false"},
+      {"com.docker.network.driver.mtu", std::to_string(network.mtu)}};
+  if (engine < kFirstFilteringEngine) return options;
+  options.emplace_back(bridge + "gateway_mode_ipv4", "nat-unprotected");
+  if (network.subnet6) options.emplace_back(bridge + "gateway_mode_ipv6", "nat-unprotected");
+  return options;
+}
+
+std::vector<std::string> docker_create_arguments(const network::NodeNetwork& network, int engine) {
+  const std::vector<std::string> subnets = docker_subnets(network);
+  std::vector<std::string> words{"network", "create", "--driver", "bridge", "--subnet", subnets[0]};
+  if (network.subnet6) words.insert(words.end(), {"--ipv6", "--subnet", subnets[1]});
+  for (const auto& [key, value] : docker_options(network, engine)) {
+    words.insert(words.end(), {"--opt", key + '=' + value});
+  }
+  words.push_back(network.name);
+  return words;
+}
+
+std::string docker_command(const network::NodeNetwork& network, int engine) {
+  return "docker " + join(docker_create_arguments(network, engine), " ");
+}
+
+Result<network::NodeNetwork, UnusableNetwork> find_docker_network(const NetworkOptions& options,
+                                                                  const std::string& name) {
   const std::string path = options.state / network::kStateSubdirectory;
   const auto directory =
       network::StateDirectory::open(options.root / files::path{path}.relative_path());
   const auto node = directory ? directory->read_node_file()
                               : Result<network::NodeFile, std::string>{directory.error().message()};
   if (!node) {
-    return complain("cannot read this node's network state from " + path + ": " + node.error() +
-                    "; check that the daemon is running with a [network.NAME] section");
+    return UnusableNetwork{"cannot read this node's network state from " + path + ": " +
+                           node.error() +
+                           "; check that the daemon is running with a [network.NAME] section"};
   }
   const network::NodeNetwork* const network = node->find(name);
   if (network == nullptr) {
     std::string names;
     for (const network::NodeNetwork& one : node->networks) names += ' ' + one.name;
-    return complain("missing or unknown network name; networks on this node:" +
-                        (names.empty() ? " none" : names),
-                    kUsage);
+    return UnusableNetwork{"missing or unknown network name; networks on this node:" +
+                               (names.empty() ? " none" : names),
+                           true};
   }
   if (!network->docker) {
-    return complain("network " + name +
-                    " has no address range for Docker; set `docker = true` in [network." + name +
-                    "] on all nodes");
+    return UnusableNetwork{"network " + name +
+                           " has no address range for Docker; set `docker = true` in [network." +
+                           name + "] on all nodes"};
   }
   if (network->subnets.empty()) {
-    return complain("this node has no subnet in network " + name + " yet; try again shortly");
+    return UnusableNetwork{"this node has no subnet in network " + name +
+                           " yet; try again shortly"};
   }
   const std::string conflicts = conflicting_addresses(
       *directory, options.root, network::docker_half(network->subnets.front()));
   if (!conflicts.empty()) {
-    return complain("Docker's half of the subnet is in use by other containers: " + conflicts +
-                    "; restart those containers first");
+    return UnusableNetwork{"Docker's half of the subnet is in use by other containers: " +
+                           conflicts + "; restart those containers first"};
+  }
+  return *network;
+}
+
+int network_docker(const NetworkOptions& options, const std::string& name) {
+  const auto network = find_docker_network(options, name);
+  if (!network) {
+    return complain(network.error().message, network.error().is_unknown ? kUsage : kFailed);
   }
   print(docker_command(*network, docker_version()) + '\n');
   return kGood;

@@ -8,8 +8,11 @@
 #include <unistd.h>
 #include <utility>
 
+#include "api/reports.hpp"
 #include "base/io/local_addresses.hpp"
+#include "base/text.hpp"
 #include "cli/ask.hpp"
+#include "cli/setup/docker.hpp"
 #include "cli/show/status.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/packet_queues.hpp"
@@ -25,40 +28,80 @@ namespace {
 using config::Config;
 using host::Transport;
 
-// `needed` is false for a feature that the configuration does not use.
-void show(const PreflightResult& finding, bool needed = true) {
-  const char* mark = finding.level == PreflightResult::Level::good      ? "good   "
-                     : !needed                                          ? "unused "
-                     : finding.level == PreflightResult::Level::missing ? "missing"
-                                                                        : "advice ";
-  std::printf("  %s  %s\n", mark, finding.what.c_str());
-  if (!finding.remedy.empty()) std::printf("           fix: %s\n", finding.remedy.c_str());
+// Prints the sections and findings as they arrive, or collects them for --json.
+class CheckOutput {
+ public:
+  explicit CheckOutput(bool json) : json_{json} {}
+
+  void text(const std::string& lines) const {
+    if (!json_) print(lines);
+  }
+  void section(const std::string& title) {
+    section_ = title;
+    text(title + '\n');
+  }
+  void record(const std::string& level, const std::string& what, const std::string& fix = {}) {
+    report_.findings.push_back({section_, level, what, fix});
+  }
+  // `needed` is false for a feature that the configuration does not use.
+  void show(const PreflightResult& finding, bool needed = true) {
+    std::string level = finding.level == PreflightResult::Level::good      ? "good"
+                        : !needed                                          ? "unused"
+                        : finding.level == PreflightResult::Level::missing ? "missing"
+                                                                           : "advice";
+    record(level, finding.what, finding.remedy);
+    level.resize(std::string_view{"missing"}.size(), ' ');
+    text("  " + level + "  " + finding.what + '\n');
+    if (!finding.remedy.empty()) text("           fix: " + finding.remedy + '\n');
+  }
+  // Returns the exit status.
+  int finish(bool good, const std::string& verdict) {
+    report_.good = good;
+    report_.verdict = verdict;
+    text(verdict + '\n');
+    if (json_) print_json(api::to_json(report_));
+    return good ? kGood : kFailed;
+  }
+
+ private:
+  bool json_;
+  std::string section_;
+  api::CheckReport report_;
+};
+
+// Prints a section unless it is empty. Returns false if a prerequisite is missing.
+bool show_section(const char* title, const std::vector<PreflightResult>& findings,
+                  CheckOutput& out) {
+  if (!findings.empty()) out.section(title);
+  for (const PreflightResult& finding : findings) out.show(finding);
+  return std::ranges::count(findings, PreflightResult::Level::missing, &PreflightResult::level) ==
+         0;
 }
 
 // By which address other nodes reach this one, and why by that.
-void check_address(Config& config) {
+void check_address(Config& config, CheckOutput& out) {
   using Level = PreflightResult::Level;
-  std::printf("address\n");
+  out.section("address");
   for (const auto& at : {config.node.v4, config.node.v6}) {
-    if (at) show({Level::good, at->to_string() + ": node.address", ""});
+    if (at) out.show({Level::good, at->to_string() + ": node.address", ""});
   }
   if (config.node.own()) return;
   const auto found = host::find_own_address(config::route_targets(config), host::kLookupTimeout);
   if (!found) {
-    return show({Level::advice, "no route to other nodes: this node would run standalone",
-                 "set node.address to the address that other nodes use to reach this host"});
+    return out.show({Level::advice, "no route to other nodes: this node would run standalone",
+                     "set node.address to the address that other nodes use to reach this host"});
   }
   config.node.found = found->address;
-  show({Level::good, found->address.to_string() + ": " + found->reason, ""});
+  out.show({Level::good, found->address.to_string() + ": " + found->reason, ""});
 }
 
 // Rules of another balancer's that outlived it. Without them there is nothing to say.
-void check_queues() {
+void check_queues(CheckOutput& out) {
   for (const std::string& rule : cli::orphaned_queue_rules()) {
     std::string mend = rule;
     if (const std::size_t add = mend.find(" -A "); add != std::string::npos) mend[add + 2] = 'D';
-    show({PreflightResult::Level::advice,
-          "connections may hang: an NFQUEUE rule has no listening process: " + rule, mend});
+    out.show({PreflightResult::Level::advice,
+              "connections may hang: an NFQUEUE rule has no listening process: " + rule, mend});
   }
 }
 
@@ -70,9 +113,9 @@ std::optional<api::Status> local_daemon_status(const Config& config) {
 }
 
 // Whether the daemon can have the addresses that it is to listen on, or has them.
-bool check_ports(const Config& config, const std::optional<api::Status>& status) {
+bool check_ports(const Config& config, const std::optional<api::Status>& status, CheckOutput& out) {
   using Level = PreflightResult::Level;
-  std::printf("ports\n");
+  out.section("ports");
   bool good = true;
   // Only root can see which process holds another user's socket. Without root, a port counts as the
   // daemon's if it has the same owner as the HTTP port on which the daemon just responded.
@@ -89,7 +132,7 @@ bool check_ports(const Config& config, const std::optional<api::Status>& status)
                  "stop that process, or choose another address in " + option};
       good = false;
     }
-    show(finding);
+    out.show(finding);
   };
   for (const config::Listener& listener : config.listeners) {
     // During a migration, marathon-lb may still hold the ingress ports.
@@ -103,14 +146,14 @@ bool check_ports(const Config& config, const std::optional<api::Status>& status)
 }
 
 // Whether the machine has the address by which others are to know it.
-bool check_own_address(const Config& config) {
+bool check_own_address(const Config& config, CheckOutput& out) {
   const auto ours = local_addresses();
   bool good = true;
   for (const auto& at : {config.node.v4, config.node.v6}) {
     if (!at || std::ranges::find(ours, *at) != ours.end()) continue;
-    show({PreflightResult::Level::missing,
-          "no interface on this host has the address " + at->to_string(),
-          "set node.address to a local address (see `ip address`)"});
+    out.show({PreflightResult::Level::missing,
+              "no interface on this host has the address " + at->to_string(),
+              "set node.address to a local address (see `ip address`)"});
     good = false;
   }
   return good;
@@ -118,7 +161,7 @@ bool check_own_address(const Config& config) {
 
 // Checks every driver and returns the one that the daemon would use, or an empty string if none
 // works. A driver that this configuration does not need is never reported as missing.
-std::string check_drivers(const Config& given) {
+std::string check_drivers(const Config& given, CheckOutput& out) {
   using Level = PreflightResult::Level;
   lb::DriverConfig config = driver_config(given.lb);
   config.needed = needed_addresses(given);
@@ -141,55 +184,68 @@ std::string check_drivers(const Config& given) {
   for (const Checked& driver : drivers) {
     const bool needed =
         given.lb.enabled && (selected.empty() ? driver.eligible : driver.name == selected);
-    std::printf("driver %s%s\n", driver.name.c_str(), needed ? "" : " (not used)");
-    for (const PreflightResult& finding : driver.findings) show(finding, needed);
+    out.section("driver " + driver.name + (needed ? "" : " (not used)"));
+    for (const PreflightResult& finding : driver.findings) out.show(finding, needed);
   }
   return selected;
 }
 
 // What the daemon that runs here, if one does, says is wrong with its node.
-void show_problems_here(const std::optional<api::Status>& status) {
+void show_problems_here(const std::optional<api::Status>& status, CheckOutput& out) {
   if (!status) return;
-  const std::string problems = cli::show_problems(*status);
-  std::printf("running daemon\n%s",
-              problems.empty() ? "  good     no problems\n" : problems.c_str());
+  out.section("running daemon");
+  out.text(cli::show_problems(*status));
+  for (const api::Problem& problem : status->problems) out.record("advice", problem.text);
+  if (!status->problems.empty()) return;
+  if (status->ready) return out.show({PreflightResult::Level::good, "no problems", ""});
+  out.show({PreflightResult::Level::advice, "not ready: " + join(status->not_ready), ""});
 }
 
 }  // namespace
 
-int preflight(const std::string& config_file, const std::function<void()>& check_config) {
+int preflight(const std::string& config_file, bool json,
+              const std::function<std::vector<std::string>()>& check_config) {
+  CheckOutput out{json};
   Config given = config::config_or_defaults(config_file);
   const std::string& wanted = given.lb.driver;
-  std::printf("system\n");
-  for (const PreflightResult& finding : host::check_system()) show(finding);
-  const std::string taken = check_drivers(given);
+  out.section("system");
+  for (const PreflightResult& finding : host::check_system()) out.show(finding);
+  const std::string taken = check_drivers(given, out);
   const std::vector<std::string>& folders = given.lb.namespace_folders;
   std::error_code ignored;
   if (std::ranges::any_of(folders,
                           [&](auto& at) { return std::filesystem::exists(at, ignored); })) {
-    std::printf("container network namespaces\n");
+    out.section("container network namespaces");
     for (const auto& finding : lb::check_namespaces(folders, given.lb.namespace_helper)) {
-      show(finding);
+      out.show(finding);
     }
   }
-  check_queues();
-  check_address(given);
-  const std::vector<PreflightResult> overlay = check_networks(given);
-  if (!overlay.empty()) std::printf("overlay networks\n");
-  for (const PreflightResult& finding : overlay) show(finding);
-  const bool overlay_works =
-      std::ranges::count(overlay, PreflightResult::Level::missing, &PreflightResult::level) == 0;
+  check_queues(out);
+  check_address(given, out);
+  const bool overlay_works = show_section("overlay networks", check_networks(given), out);
+  const std::vector<PreflightResult> docker = check_docker(given);
+  const bool docker_works = show_section("docker", docker, out);
   const auto status = local_daemon_status(given);
-  const bool ports = check_ports(given, status);
-  const bool address = check_own_address(given);
+  const bool ports = check_ports(given, status, out);
+  const bool address = check_own_address(given, out);
   if (!config_file.empty() && std::filesystem::exists(config_file, ignored)) {
-    std::printf("configuration\n  ");
-    check_config();
+    out.section("configuration");
+    const std::vector<std::string> warnings = check_config();
+    out.record("good", config_file + ": valid");
+    out.text("  " + config_file + ": valid\n");
+    for (const std::string& warning : warnings) {
+      out.record("advice", warning);
+      out.text("  warning: " + printable(warning) + '\n');
+    }
   }
-  show_problems_here(status);
+  show_problems_here(status, out);
   const bool balances = !given.lb.enabled || !taken.empty();
   std::string verdict = "muster can run here" + (taken.empty() ? "" : ", with driver " + taken);
   if (!overlay_works) verdict += ", but the overlay network has problems";
+  const auto is_good = [](const PreflightResult& one) {
+    return one.level == PreflightResult::Level::good;
+  };
+  if (!std::ranges::all_of(docker, is_good)) verdict += "; Docker needs attention";
   if (!balances) {
     verdict = ::geteuid() == 0
                   ? "muster cannot load balance here: no driver works for lb.driver = " + wanted
@@ -198,8 +254,7 @@ int preflight(const std::string& config_file, const std::function<void()>& check
   }
   if (!ports) verdict = "muster cannot start here: another process is using a required port";
   if (!address) verdict = "muster cannot run here: node.address is not a local address";
-  std::printf("%s\n", verdict.c_str());
-  return balances && ports && address && overlay_works ? 0 : 1;
+  return out.finish(balances && ports && address && overlay_works && docker_works, verdict);
 }
 
 }  // namespace muster::cli

@@ -17,7 +17,8 @@ NetworkOptions network_options(const config::Config&);
 std::vector<PreflightResult> check_networks(const config::Config&);
 
 /// `muster check`: prints what this machine lacks and what would mend it. Returns 1 if the daemon
-/// could not serve here. Calls `check_config` if the file exists.
-int preflight(const std::string& config_file, const std::function<void()>& check_config);
+/// could not serve here. Calls `check_config` for the warnings if the file exists.
+int preflight(const std::string& config_file, bool json,
+              const std::function<std::vector<std::string>()>& check_config);
 
 }  // namespace muster::cli

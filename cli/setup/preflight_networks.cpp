@@ -6,6 +6,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "api/networks.hpp"
+#include "base/io/kernel_features.hpp"
 #include "base/io/netlink.hpp"
 #include "base/io/process.hpp"
 #include "cli/ask.hpp"
@@ -16,9 +17,11 @@
 #include "host/agent_cni_check.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/bird_config.hpp"
+#include "network/io/kernel_requirements.hpp"
 #include "network/io/path_checks.hpp"
 #include "network/io/state_directory.hpp"
 #include "network/io/tunnel.hpp"
+#include "network/io/vip_obstacles.hpp"
 
 namespace muster::cli {
 namespace {
@@ -75,6 +78,31 @@ void add_missing(const std::vector<network::PathProblem>& problems,
     found.push_back({PreflightResult::Level::missing, cli::printable(problem.description),
                      cli::printable(problem.remedy)});
   }
+}
+
+void check_kernel_features(const Config& config, std::vector<PreflightResult>& found) {
+  using Level = PreflightResult::Level;
+  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
+  if (!socket) {
+    found.push_back(
+        {Level::missing, "cannot open a netfilter socket: " + socket.error().message(), ""});
+    return;
+  }
+  const auto require = [&](const KernelFeatures& features, Level level, const char* consequence) {
+    const KernelFeatures missing = find_missing_features(*socket, features);
+    if (!missing.empty()) {
+      found.push_back({level, consequence, missing_features_error(missing).message()});
+    }
+  };
+  const network::NodeFile node = expected_node_file(config);
+  require(network::overlay_requirements(*socket, node), Level::missing,
+          "the overlay network cannot work on this kernel");
+  if (config.policy.mode != "off") {
+    require(network::policy_requirements(*socket, node), Level::missing,
+            "network policy cannot work on this kernel");
+  }
+  require({KernelFeature::nftables_of_linux_5_10}, Level::advice,
+          "the overlay network works on this kernel only if its vendor backported newer features");
 }
 
 void check_packet_path(const Config& config, std::vector<PreflightResult>& found) {
@@ -137,17 +165,46 @@ void add_daemon_problems(const Config& config, std::vector<PreflightResult>& fou
   }
 }
 
-/// Reports the sessions of `muster network bird` that are down. BIRD is optional, because routers
-/// may have static routes.
+void check_outside_clients(const Config& config, std::vector<PreflightResult>& found) {
+  for (const std::string& text : {config.lb.vip_range_v4, config.lb.vip_range_v6}) {
+    const Prefix range = *Prefix::parse(text);
+    const bool has_clients = std::ranges::any_of(config.lb.outside, [&range](const Prefix& one) {
+      return one.address.family() == range.address.family();
+    });
+    if (!config.lb.enabled || !has_clients) continue;
+    const auto obstacle = network::find_vip_obstacle(
+        range, config.lb.outside, config::with_own_address(config).node.addresses());
+    if (!obstacle) continue;
+    found.push_back({PreflightResult::Level::missing,
+                     "outside clients cannot reach VIPs through this node: " + obstacle->cause,
+                     obstacle->fix});
+  }
+}
+
+/// Adds BIRD's own description of the sessions that are down. The daemon reports a BIRD that does
+/// not run. Without bgp.peers, BIRD is optional, because routers may have static routes.
 void check_bgp_sessions(const Config& config, std::vector<PreflightResult>& found) {
+  using Level = PreflightResult::Level;
   if (config.networks.all.empty() && config.lb.outside.empty()) return;
-  const auto protocols = run_program({"birdc", "-r", "show", "protocols"});
-  if (!protocols) return;
-  for (const std::string& session : network::failed_bgp_sessions(protocols->text)) {
-    found.push_back({PreflightResult::Level::advice,
+  const auto output = run_program({"birdc", "-r", "show", "protocols"});
+  if (!output) return;
+  const network::BirdProtocols protocols = network::parse_bird_protocols(output->text);
+  const bool is_monitored = !config.bgp.peers.empty();
+  for (const std::string& session : protocols.failed_sessions) {
+    found.push_back({is_monitored ? Level::missing : Level::advice,
                      "a BGP session is down, so its router has no routes to this node (" +
                          cli::printable(session) + ')',
                      "check the router, and run: birdc show protocols all"});
+  }
+  if (protocols.has_sessions && !is_monitored) {
+    found.push_back({Level::advice, "the daemon does not monitor this node's BGP sessions",
+                     "list the routers in bgp.peers"});
+  }
+  if (protocols.ignores_vip_lease) {
+    found.push_back({Level::advice,
+                     "BIRD announces the VIP range even while this node cannot serve it, because "
+                     "an earlier release generated its configuration",
+                     "generate it again: muster network bird --vips ..."});
   }
 }
 
@@ -183,7 +240,9 @@ cli::NetworkOptions network_options(const Config& config) {
 std::vector<PreflightResult> check_networks(const Config& config) {
   std::vector<PreflightResult> found;
   check_bgp_sessions(config, found);
+  check_outside_clients(config, found);
   if (config.networks.all.empty()) return found;
+  check_kernel_features(config, found);
   check_routes(config, found);
   check_packet_path(config, found);
   check_cni_setup(config, found);

@@ -2,38 +2,44 @@
 
 #include <filesystem>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/endpoint.hpp"
+#include "base/time.hpp"
+#include "dns/core/upstream.hpp"
 
+/// `muster resolv`. Each command prints its result and returns the exit status.
 namespace muster::cli {
 
 struct ResolvOptions {
-  /// Where muster's DNS listens (dns.listen). Resolvers are given the first with port 53, which is
-  /// the only one that resolv.conf can name; an unspecified address means loopback.
+  /// `dns.listen`. The resolver is given the first address with port 53.
   std::vector<Endpoint> listen{{IpAddress{IpAddress::V4{127, 0, 0, 1}}, *Port::from(53)}};
   std::string domain = "mesos";
-  std::filesystem::path root = "/";  // for tests, as is:
-  /// The addresses that this machine's resolver has for a name; empty: system_resolve().
+  /// `dns.upstreams`, if it is set.
+  std::optional<std::vector<dns::Upstream>> upstreams = {};
+  bool skip_verification = false;
+
+  // Tests replace the host with these. Under another root, no real program or lookup is run.
+  std::filesystem::path root = "/";
+  /// Returns the system resolver's addresses for a name.
   std::function<std::vector<IpAddress>(const std::string&)> resolve = {};
+  /// Runs a resolver manager's command, and returns true if it succeeded.
+  std::function<bool(const std::vector<std::string>&)> run = {};
+  /// The time for a manager to apply its settings, and for a starting daemon to respond.
+  Duration verification_timeout{10'000};
 };
 
-/// Makes this machine ask muster: a drop-in for systemd-resolved where that manages resolv.conf
-/// (which then asks nobody else for the cluster's domains), else a resolv.conf with muster first
-/// and the former servers behind it, `timeout:1 attempts:3`. The former file is kept beside it, and
-/// a hook of dhclient keeps muster first in what a new lease makes of it.
-/// Each says what it did, and returns kGood or kFailed; kUsage if muster has no port 53. Doing it
-/// twice changes nothing more; after another `listen` it mends the address.
-int resolv_install(const ResolvOptions&);
-/// Undoes resolv_install(), wherever muster listens by now; what somebody changed since is left
-/// alone, and said.
-int resolv_remove(const ResolvOptions&);
-/// Whether a name that only muster knows is found by this machine's resolver. kTrouble: it is not.
-int resolv_check(const ResolvOptions&);
+/// Registers muster with the resolver's manager. Then verifies that a cluster name resolves and
+/// that the host has kept its servers; otherwise restores the previous settings and returns
+/// kFailed. Returns kUsage if muster does not listen on port 53.
+int resolv_install(const ResolvOptions& options);
 
-/// The resolv.conf that puts `server` before those of `former`; at most three, which is all that
-/// glibc reads. search and options of `former` are kept, but for timeout, attempts and rotate.
-std::string resolv_conf_with(const std::string& former, const IpAddress& server);
+/// Undoes resolv_install() of any release. Uses no option that comes from the configuration.
+int resolv_remove(const ResolvOptions& options);
+
+/// Returns kTrouble if the system resolver does not resolve a name that only muster knows.
+int resolv_check(const ResolvOptions& options);
 
 }  // namespace muster::cli

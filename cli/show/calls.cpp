@@ -1,12 +1,14 @@
 // `muster calls`: the service map.
 
 #include <algorithm>
+#include <functional>
 #include <string>
 
 #include "api/queries.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/show/connection_rate.hpp"
+#include "cli/show/diagnosis.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
@@ -77,6 +79,17 @@ std::string show_omissions(const api::Calls& map) {
   return lines.empty() ? lines : '\n' + lines;
 }
 
+api::Calls with_app_ids(api::Calls map, const AppIds& id_of) {
+  for (api::Call& call : map.calls) {
+    if (call.kind != "process" && call.kind != "edge") call.from = id_of(call.from);
+    std::ranges::transform(call.apps, call.apps.begin(), std::cref(id_of));
+  }
+  api::Strings selected = *map.apps;
+  std::ranges::transform(selected, selected.begin(), std::cref(id_of));
+  map.apps = std::move(selected);
+  return map;
+}
+
 }  // namespace
 
 int calls(const Target& target, const std::string& name) {
@@ -87,7 +100,7 @@ int calls(const Target& target, const std::string& name) {
   if (target.json) {
     print_json(*response);
   } else {
-    const auto map = api::from_json<api::Calls>(*response);
+    const auto map = with_app_ids(api::from_json<api::Calls>(*response), AppIds{target});
     print((name.empty() ? show_all_calls(map) : show_calls_of_app(map)) + show_omissions(map));
   }
   return kGood;

@@ -3,12 +3,13 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <cstdio>
 #include <ctime>
 
 #include "base/app_name.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
-#include "cli/show/backend_states.hpp"
+#include "cli/show/diagnosis.hpp"
 #include "cli/show/find_vip.hpp"
 #include "cli/table.hpp"
 
@@ -32,8 +33,10 @@ int ask_cluster(const Target& target, const std::string& path, std::string (*sho
   return kGood;
 }
 
-std::string show_vips(const api::Vips& vips) {
-  if (vips.empty()) return "no VIPs\n";
+std::string show_vips(const api::Vips& unsorted) {
+  if (unsorted.empty()) return "no VIPs\n";
+  api::Vips vips = unsorted;
+  std::ranges::stable_sort(vips, {}, &api::Vip::vip);
   Rows rows{{"VIP", "ADDRESS", "BACKEND", "STATE", "CONNECTIONS"}};
   for (const api::Vip& vip : vips) {
     std::string name = label_of(vip);
@@ -42,28 +45,26 @@ std::string show_vips(const api::Vips& vips) {
     for (const api::Backend& backend : vip.backend) {
       const std::string weight =
           backend.weight > 1 ? ", weight " + std::to_string(backend.weight) : "";
-      rows.push_back({name, address, backend.endpoint, state_of(backend) + weight,
+      rows.push_back({name, address, backend.endpoint, describe_backend_state(backend) + weight,
                       std::to_string(backend.connections)});
       name.clear();
       address.clear();
     }
   }
-  return dry_run_notice(vips.front()) + table(rows);
+  return std::string{*vips.front().planned ? kDryRunNotice : ""} + table(rows);
 }
 
 std::string show_tasks(const api::Tasks& tasks) {
   if (tasks.empty()) return "no tasks\n";
-  Rows rows{{"TASK", "FRAMEWORK", "STATE", "HEALTH", "AGENT", "ENDPOINTS", "ID"}};
+  Rows rows{{"APP", "FRAMEWORK", "STATE", "HEALTH", "AGENT", "ENDPOINTS", "ID"}};
   for (const api::Task& task : tasks) {
     api::Strings endpoints;
     for (const api::TaskPort& port : task.ports) {
       endpoints.insert(endpoints.end(), port.endpoints.begin(), port.endpoints.end());
     }
-    const std::string health = is_excluded(task)   ? task.exclusion
-                               : task.agent_unseen ? "agent unseen"
-                               : task.host_down    ? "host down"
-                                                   : task.health;
-    rows.push_back({task.name, task.framework, task.state, health, join(task.agent_addresses),
+    const bool is_plain = task.reason == "ok" || task.reason.empty();
+    rows.push_back({task.app.empty() ? task.name : task.app, task.framework, task.state,
+                    is_plain ? task.health : reason_words(task.reason), join(task.agent_addresses),
                     join(endpoints.empty() ? task.addresses : endpoints), task.id});
   }
   return table(rows);
@@ -107,27 +108,61 @@ std::string clock_time(double unix_time) {
   return {out.data(), std::strftime(out.data(), out.size(), "%Y-%m-%d %H:%M:%S", &parts)};
 }
 
-std::string show_changes(const api::Changes& recent) {
+std::string show_changes(const api::Changes& recent, bool is_filtered) {
   const std::chrono::duration<double> now = std::chrono::system_clock::now().time_since_epoch();
   Rows rows{{"AGE", "TIME (UTC)", "EVENT"}};
   for (const api::Change& change : recent.changes) {
     rows.push_back({span(now.count() - change.at), clock_time(change.at), change.text});
   }
-  return rows.size() == 1 ? "no changes since the daemon started\n" : table(rows);
+  if (rows.size() > 1) return table(rows);
+  return is_filtered ? "no recent change matches\n" : "no changes since the daemon started\n";
 }
 
 }  // namespace
 
-int vips(const Target& target) {
-  return ask_cluster(target, "/v1/vips", show_vips);
+int vips(const Target& target, const std::string& name) {
+  if (name.empty()) return ask_cluster(target, "/v1/vips", show_vips);
+  return ask_cluster(target, "/v1/vips?vip=" + escaped(name), show_vips,
+                     "no VIP named \"" + name + "\"; run `muster vips` to list all VIPs");
 }
-int tasks(const Target& target, const std::string& app) {
-  if (marathon_task_name(app).empty()) return ask_cluster(target, "/v1/tasks", show_tasks);
-  return ask_cluster(target, "/v1/tasks?app=" + escaped(app), show_tasks,
-                     "no task named \"" + app + "\"; run `muster tasks` to list all tasks");
+int tasks(const Target& target, const std::string& app, const std::string& node) {
+  const bool has_app = !marathon_task_name(app).empty();
+  if (!has_app && node.empty()) return ask_cluster(target, "/v1/tasks", show_tasks);
+  const std::string path =
+      "/v1/tasks?app=" + escaped(has_app ? app : "") + "&node=" + escaped(node);
+  const int status = ask_cluster(target, path, show_tasks,
+                                 has_app ? "no task named \"" + app + '"' +
+                                               (node.empty() ? "" : " runs on " + node) +
+                                               "; run `muster tasks` to list all tasks"
+                                         : "");
+  if (status != kGood || !has_app || target.json) return status;
+  if (const auto diagnosed = fetch_app(target, app); diagnosed && !diagnosed->status.is_ok()) {
+    std::fflush(stdout);  // scripts read the table from stdout
+    std::fputs(('\n' + show_diagnosis(diagnosed->status)).c_str(), stderr);
+  }
+  return status;
 }
-int changes(const Target& target) {
-  return show_document(target, "/v1/changes", show_changes);
+int changes(const Target& target, const std::string& part) {
+  const auto response = ask_daemon(target, "/v1/changes");
+  if (!response) return complain(target, response.error());
+  auto recent = api::from_json<api::Changes>(*response);
+  // An app's events name its VIPs, whose names may differ from the app's.
+  std::vector<std::string> words{ascii_lower(part)};
+  if (const auto app = part.empty() ? AskError{} : fetch_app(target, part)) {
+    words.push_back(ascii_lower(app->app));
+    for (const api::VipReport& vip : app->vips) words.push_back(vip.label);
+  }
+  std::erase_if(recent.changes, [&words](const api::Change& change) {
+    const std::string text = ascii_lower(change.text);
+    return std::ranges::none_of(
+        words, [&text](const std::string& word) { return text.find(word) != std::string::npos; });
+  });
+  if (target.json) {
+    print_json(part.empty() ? *response : api::to_json(recent));
+  } else {
+    print(show_changes(recent, !part.empty()));
+  }
+  return kGood;
 }
 
 int members(const Target& target) {

@@ -27,7 +27,7 @@ std::string show_connectivity(const api::Connectivity& test) {
 
 int connectivity(const Target& target) {
   return show_document<api::Connectivity>(
-      target, "/v1/connectivity", show_connectivity,
+      target, "/v1/connectivity?unprotected=true", show_connectivity,
       [](const api::Connectivity& test) { return test.failed.empty(); }, kConnectivityTimeout);
 }
 

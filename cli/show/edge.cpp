@@ -1,11 +1,30 @@
+#include <algorithm>
+
 #include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/commands.hpp"
+#include "cli/show/diagnosis.hpp"
 #include "cli/show/edge_response.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
 namespace {
+
+std::string describe_route_state(const api::EdgeApp& app) {
+  if (app.status.is_ok()) return "good";
+  const bool has_last_resort = std::ranges::any_of(app.instances, &api::EdgeInstance::last_resort);
+  return reason_words(app.status.reason) + (has_last_resort ? " (last resort)" : "");
+}
+
+/// Explains the routes that fail. HAProxy's own failure is shown only once.
+std::string show_failed_routes(const api::Edge& ingress) {
+  std::string out;
+  for (const api::EdgeApp& app : ingress.apps) {
+    if (!app.status.has_failed() || !ingress.haproxy.answers) continue;
+    out += '\n' + printable(app.app) + '\n' + show_diagnosis(app.status, "  ");
+  }
+  return out;
+}
 
 std::string show_apps(const std::vector<api::EdgeApp>& apps) {
   if (apps.empty()) return "no running app matches edge.groups\n";
@@ -14,12 +33,11 @@ std::string show_apps(const std::vector<api::EdgeApp>& apps) {
     const auto errors = app.responses.find("5xx");
     const std::string canary =
         app.canary_percent ? " (" + std::to_string(*app.canary_percent) + "% canary)" : "";
-    rows.push_back(
-        {join(describe_routes(app)), app.app + canary,
-         std::to_string(count_serving(app)) + " of " + std::to_string(app.instances.size()),
-         std::to_string(app.sessions),
-         errors == app.responses.end() ? "" : std::to_string(errors->second),
-         describe_app_state(app)});
+    rows.push_back({join(app.routes), app.app + canary,
+                    std::to_string(app.usable) + " of " + std::to_string(app.instances.size()),
+                    std::to_string(app.sessions),
+                    errors == app.responses.end() ? "" : std::to_string(errors->second),
+                    describe_route_state(app)});
   }
   return table(rows);
 }
@@ -44,6 +62,10 @@ std::string show_edge_problems(const api::Edge& ingress) {
     add(route.app + " receives no requests for " + route.what + ": " + route.goes_to +
         " takes precedence");
   }
+  for (const api::RouteOverride& route : ingress.overrides) {
+    add(route.label + " of " + route.by + " also applies to " + route.app +
+        ", because their routes overlap");
+  }
   for (const api::EdgeProblem& problem : ingress.problems) {
     add((problem.app.empty() ? "" : problem.app + ": ") + problem.label + ' ' + problem.what);
   }
@@ -61,9 +83,12 @@ int edge(const Target& target) {
     print_json(*response);
   } else {
     print((error.empty() ? "" : printable(error) + "\n\n") + show_apps(ingress.apps) +
-          show_certificates(ingress.certificates.served) + show_edge_problems(ingress));
+          show_failed_routes(ingress) + show_certificates(ingress.certificates.served) +
+          show_edge_problems(ingress));
   }
-  return ingress.haproxy.answers && error.empty() ? kGood : kTrouble;
+  const auto has_failed = [](const api::EdgeApp& app) { return app.status.has_failed(); };
+  const bool serves = ingress.haproxy.answers && std::ranges::none_of(ingress.apps, has_failed);
+  return serves && error.empty() ? kGood : kTrouble;
 }
 
 }  // namespace muster::cli

@@ -12,18 +12,11 @@
 
 namespace muster::cli {
 
-/// Returns the app's routes: "www.example.org/api", ":10001".
-std::vector<std::string> describe_routes(const api::EdgeApp& app);
 /// Returns the number of instances that receive requests.
 std::size_t count_serving(const api::EdgeApp& app);
-/// Returns "good", or the reasons why some instances receive no requests.
-std::string describe_app_state(const api::EdgeApp& app);
-/// Returns the display text for the state of an instance.
-std::string describe_instance_state(const std::string& state);
 
-/// Rebuilds the routes of all apps, or with `serving_only` of the apps that have a healthy
-/// instance.
-edge::Routes routes_of(const api::Edge& ingress, bool serving_only = false);
+/// Rebuilds the routes of all apps.
+edge::Routes routes_of(const api::Edge& ingress);
 /// Returns null if the port is not listed.
 const api::EdgeApp* find_app(const api::Edge& ingress, const edge::AppPort& port);
 

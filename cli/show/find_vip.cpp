@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <map>
 
-#include "api/status.hpp"
 #include "base/app_name.hpp"
 #include "base/nearest.hpp"
 #include "base/text.hpp"
 #include "base/vip_query.hpp"
 #include "cli/ask.hpp"
+#include "cli/show/diagnosis.hpp"
 
 namespace muster::cli {
 namespace {
@@ -27,17 +27,14 @@ std::string short_name(const std::string& label) {
   return label.substr(0, label.find_first_of(".:"));
 }
 
-/// All tasks of that name as one; none: there is no such task.
-std::optional<MeantTask> task_called(const api::Tasks& tasks, const std::string& name) {
-  std::optional<MeantTask> found;
-  for (const api::Task& task : tasks) {
-    if (name.empty() || task.name != name) continue;
-    if (!found) found = MeantTask{name, {}};
-    for (const api::TaskPort& port : task.ports) {
-      found->vips.insert(port.vips.begin(), port.vips.end());
-    }
+std::string explain_missing_vip(const api::App& app) {
+  const std::string hint = "; for details, run `muster trace " + app.app + '`';
+  if (!app.vips.empty()) return app.app + " is an app; its VIP is " + app.vips.front().label + hint;
+  if (!app.status.is_ok()) {
+    return app.app + " has no VIP on this node: " + describe_cause(app.status) + hint;
   }
-  return found;
+  return app.app + " has no VIP; add a label such as VIP_0: " + app.app +
+         ":80 to one of its ports, not to the app";
 }
 
 }  // namespace
@@ -88,43 +85,42 @@ std::string no_such_vip(const api::Vips& vips, std::string_view name) {
          (hints.empty() ? "; run `muster vips` to list all VIPs" : "; did you mean " + hints + "?");
 }
 
-std::optional<MeantTask> find_task(const api::Tasks& tasks, const api::Vips& vips,
-                                   std::string_view name) {
+Result<api::VipReports, AskError> fetch_reports(const Target& target, const api::Vips& vips,
+                                                bool probe) {
+  std::map<std::string, api::VipReports> by_label;  // a label may have several addresses
+  api::VipReports reports;
+  for (const api::Vip& vip : vips) {
+    const auto [known, is_new] = by_label.try_emplace(label_of(vip));
+    if (is_new) {
+      auto fetched = fetch_vip(target, known->first, probe);
+      if (!fetched) return fetched.error();
+      known->second = std::move(*fetched);
+    }
+    const auto report = std::ranges::find(known->second, vip.address, &api::VipReport::address);
+    if (report == known->second.end()) return AskError{known->first + " has just been removed"};
+    reports.push_back(*report);
+  }
+  return reports;
+}
+
+std::vector<std::string> candidate_apps(const api::Vips& vips, std::string_view name) {
   const VipQuery wanted = VipQuery::parse(name);
   const std::string task_name = marathon_task_name(wanted.path);
   const std::string first = task_name.substr(0, task_name.find('.'));
-  if (first != task_name) {
-    if (auto task = task_called(tasks, task_name)) return task;
-  }
-  // It has a VIP, but not with this port, protocol or domain.
-  if (std::ranges::any_of(vips,
-                          [&](const auto& vip) { return short_name(label_of(vip)) == first; })) {
-    return std::nullopt;
-  }
-  return task_called(tasks, first);
+  std::vector<std::string> names;
+  if (first != task_name) names.push_back(task_name);
+  // A VIP with this name but another port, protocol or domain is the better hint.
+  const auto has_name = [&first](const auto& vip) { return short_name(label_of(vip)) == first; };
+  if (!first.empty() && std::ranges::none_of(vips, has_name)) names.push_back(first);
+  return names;
 }
 
 std::string why_no_vip(const Target& target, const api::Vips& vips, std::string_view name) {
   if (std::string unknown = not_known_yet(target); !unknown.empty()) return unknown;
-  const auto task = find_task(fetch_or_empty<api::Tasks>(target, "/v1/tasks"), vips, name);
-  if (!task) return no_such_vip(vips, name);
-  if (!task->vips.empty()) {
-    const std::string& label = *task->vips.begin();
-    const std::string start = "\"" + task->name + "\" is a task; its VIP ";
-    if (std::ranges::any_of(vips, [&](auto& vip) { return label_of(vip) == label; })) {
-      return start + "is " + label;
-    }
-    const bool off = fetch_or_empty<api::Status>(target, "/v1/status").lb.driver == "off";
-    return start + label + " is not active on this node: " +
-           (off ? "load balancing is off (see the lb line of `muster status`)"
-                : "its address may have been rejected (check `journalctl -u muster` for the "
-                  "reason)");
+  for (const std::string& candidate : candidate_apps(vips, name)) {
+    if (const auto app = fetch_app(target, candidate)) return explain_missing_vip(*app);
   }
-  return "task \"" + task->name +
-         "\" has no VIP: the label is missing or invalid. Add a label VIP_0 with a value like /" +
-         task->name +
-         ":80 to the port, not to the Marathon app. The publisher (see `muster members`) logs "
-         "invalid labels";
+  return no_such_vip(vips, name);
 }
 
 }  // namespace muster::cli

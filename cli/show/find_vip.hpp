@@ -1,13 +1,12 @@
 #pragma once
 
-#include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "api/app.hpp"
 #include "api/cluster.hpp"
-#include "cli/commands.hpp"
+#include "cli/ask.hpp"
 
 namespace muster::cli {
 
@@ -22,18 +21,15 @@ api::Vips find_vips(const api::Vips& vips, std::string_view name);
 /// What to say when there is none: names that look alike.
 std::string no_such_vip(const api::Vips& vips, std::string_view name);
 
-/// A task that somebody asks for as if it were a VIP, and the VIPs that it declares.
-struct MeantTask {
-  std::string name;
-  std::set<std::string> vips;
-  friend bool operator==(const MeantTask&, const MeantTask&) = default;
-};
-/// Of /v1/tasks, by its name, by that with a domain behind it, or by its app: `/shop/web` is
-/// web.shop.
-std::optional<MeantTask> find_task(const api::Tasks& tasks, const api::Vips& vips,
-                                   std::string_view name);
+/// Returns the daemon's reports on these VIPs. With `probe`, it first tests their backends.
+Result<api::VipReports, AskError> fetch_reports(const Target& target, const api::Vips& vips,
+                                                bool probe = false);
 
-/// The same with what the daemon knows besides: that it has no state yet, or a task of that name.
+/// Returns the app names that a user may mean by a name that matches no VIP, the likeliest first:
+/// `/shop/web`, or `web` for `web.marathon.mesos`.
+std::vector<std::string> candidate_apps(const api::Vips& vips, std::string_view name);
+
+/// Explains why no VIP has this name. The node may have no state yet, or the name is an app's.
 std::string why_no_vip(const Target&, const api::Vips& vips, std::string_view name);
 
 }  // namespace muster::cli

@@ -6,6 +6,7 @@
 #include "api/policy.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
+#include "cli/show/diagnosis.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
@@ -29,38 +30,92 @@ std::string show_policy_problems(const api::Policy& policy) {
   for (const api::UnreachableNode& node : policy.unheard) {
     lines += "incomplete: " + printable(node.node) + ' ' + printable(node.why) + '\n';
   }
+  if (policy.truncated) lines += "incomplete: there were too many callers or ports to record\n";
   return lines;
+}
+
+std::string describe_source(const api::PolicyDenial& denial) {
+  if (denial.kind == "unidentified") return "unidentified";
+  if (denial.kind == "probe") return "muster's probe";
+  return denial.source.empty() ? "no group" : denial.source;
+}
+
+std::string describe_verdict(const api::PolicyDenial& denial) {
+  return std::string{denial.enforced ? "denied" : "audited"} +
+         (denial.kind == "egress" ? " egress" : "");
+}
+
+std::string describe_caller(const api::PolicyDenial& caller) {
+  return printable(caller.from + " (" + describe_source(caller) + ") to port " +
+                   std::to_string(caller.port) + '/' + caller.protocol + ", " +
+                   span(std::optional{caller.last_seconds}) + " ago");
+}
+
+/// Returns a line for each caller that the suggestion includes, and for each denied one.
+std::string show_evidence(const api::Policy& policy) {
+  std::string included;
+  std::string denied;
+  for (const api::PolicyDenial& caller : policy.denied) {
+    if (is_accepted_client(caller) && !caller.source.empty()) {
+      included += "included: " + describe_caller(caller) + '\n';
+    } else if (caller.kind != "probe" && !is_accepted_client(caller)) {
+      denied += "not included, " + describe_verdict(caller) + ": " + describe_caller(caller) + '\n';
+    }
+  }
+  for (const api::PolicyDenial& caller : policy.local_callers) {
+    included += "included, on the app's node: " + describe_caller(caller) + '\n';
+  }
+  return included + denied;
 }
 
 std::string show_policy(const api::Policy& policy) {
   Rows apps{{"APP", "GROUP", "MODE", "CONTAINERS", "ALLOW"}};
   for (const api::PolicyApp& app : policy.apps) {
-    apps.push_back({app.app, app.group, app.enforced ? "enforce" : "audit",
-                    std::to_string(app.containers), app.allow});
+    apps.push_back({app.app, app.group.empty() ? "-" : app.group,
+                    app.enforced ? "enforce" : "audit", std::to_string(app.containers), app.allow});
   }
   Rows denials{{"CALLER", "SOURCE", "TARGET", "PORT", "VERDICT", "PACKETS", "LAST"}};
   for (const api::PolicyDenial& denial : policy.denied) {
-    denials.push_back({denial.from, denial.source.empty() ? "no group" : denial.source, denial.to,
+    denials.push_back({denial.from, describe_source(denial), denial.to,
                        std::to_string(denial.port) + '/' + denial.protocol,
-                       denial.enforced ? "denied" : "audited", std::to_string(denial.packets),
+                       describe_verdict(denial), std::to_string(denial.packets),
                        span(std::optional{denial.last_seconds}) + " ago"});
   }
   std::string out = show_policy_modes(policy);
   for (const Rows* rows : {&apps, &denials}) {
     if (rows->size() > 1) out += '\n' + table(*rows);
   }
+  if (!policy.unprotected.empty()) {
+    out += "\nunprotected: " + printable(join(policy.unprotected)) + '\n';
+  }
   const std::string problems = show_policy_problems(policy);
   return problems.empty() ? out : out + '\n' + problems;
 }
 
-bool has_no_policy_problem(const api::Policy& policy) {
-  return policy.problems.empty();
+api::Policy with_app_ids(api::Policy policy, const AppIds& id_of) {
+  for (api::PolicyApp& app : policy.apps) app.app = id_of(app.app);
+  for (std::string& app : policy.unprotected) app = id_of(app);
+  for (auto* list : {&policy.denied, &policy.local_callers}) {
+    for (api::PolicyDenial& denial : *list) {
+      denial.from = id_of(denial.from);
+      denial.to = id_of(denial.to);
+    }
+  }
+  return policy;
 }
 
 }  // namespace
 
 int policy(const Target& target) {
-  return show_document<api::Policy>(target, "/v1/policy", show_policy, has_no_policy_problem);
+  const auto response = ask_daemon(target, "/v1/policy");
+  if (!response) return complain(target, response.error());
+  const auto document = api::from_json<api::Policy>(*response);
+  if (target.json) {
+    print_json(*response);
+  } else {
+    print(show_policy(with_app_ids(document, AppIds{target})));
+  }
+  return document.problems.empty() ? kGood : kTrouble;
 }
 
 int suggest_policy(const Target& target, const std::string& app) {
@@ -73,10 +128,10 @@ int suggest_policy(const Target& target, const std::string& app) {
     print_json(*response);
     return kGood;
   }
-  const auto document = api::from_json<api::Policy>(*response);
+  const auto document = with_app_ids(api::from_json<api::Policy>(*response), AppIds{target});
   print("\"MUSTER_ALLOW\": \"" + printable(*document.suggestion) + "\"\n");
-  const std::string problems = show_policy_problems(document);
-  for (const std::string_view line : split(problems, "\n")) complain(std::string{line});
+  const std::string notes = show_evidence(document) + show_policy_problems(document);
+  for (const std::string_view line : split(notes, "\n")) complain(std::string{line});
   return kGood;
 }
 

@@ -1,6 +1,7 @@
 #include <cstdio>
 #include <random>
 
+#include "api/reports.hpp"
 #include "api/status.hpp"
 #include "cli/ask.hpp"
 #include "cli/block_on.hpp"
@@ -31,8 +32,8 @@ std::string explained(unsigned rcode, const ResolveOptions& options) {
     case 0:
       return "the name exists but has no " + options.type + " record";
     case kServfail:
-      return "SERVFAIL: the cluster state is not available yet, or no upstream responded; check "
-             "the ready and dns lines of `muster status`";
+      return "SERVFAIL: no upstream has answered an external name, or the cluster state is not "
+             "available yet; check the dns and ready lines of `muster status`";
     case kNxdomain:
       return "NXDOMAIN: the name does not exist; run `muster records FILTER` to search for similar "
              "names";
@@ -83,12 +84,19 @@ int resolve(const Target& target, const ResolveOptions& options) {
   if (!reply) {
     return complain("no response from " + to_string(*server) + ": " + reply.error().message());
   }
-  std::fputs(dns::reply_text(*reply).c_str(), stdout);
-  std::printf(";; from %s\n", to_string(*server).c_str());
+  if (!target.json) print(dns::reply_text(*reply) + ";; from " + to_string(*server) + '\n');
   const auto octet = [&](std::size_t at) { return std::to_integer<unsigned>((*reply)[at]); };
   if (reply->size() < dns::kHeaderSize) return kFailed;
   const unsigned rcode = octet(kRcodeAt) & 0x0FU;
   const bool answered = (octet(kAnswerCountAt) << 8U | octet(kAnswerCountAt + 1)) != 0;
+  if (target.json) {
+    api::Resolution result{
+        to_string(*server), dns::rcode_text(static_cast<std::uint16_t>(rcode)), {}};
+    for (auto& record : dns::answer_texts(*reply)) {
+      result.answers.push_back({record.name, record.type, record.data});
+    }
+    print_json(api::to_json(result));
+  }
   if (rcode == 0 && answered) return kGood;
   return complain(explained(rcode, options));
 }

@@ -106,6 +106,40 @@ std::string dns_line(const api::DnsStatus& dns) {
                     *dns.last_error);
 }
 
+std::string self_test_line(const std::vector<api::SelfTestResult>& results) {
+  std::vector<std::string> parts;
+  for (const std::string_view outcome : {"failed", "passed"}) {
+    std::vector<std::string> paths;
+    api::Age oldest;
+    for (const api::SelfTestResult& one : results) {
+      if (one.result != outcome) continue;
+      paths.push_back(one.path);
+      oldest = std::max(oldest, one.age_seconds);
+    }
+    if (paths.empty()) continue;
+    parts.push_back(join(paths) + ' ' + std::string{outcome} + ' ' + span(oldest) + " ago");
+  }
+  for (const api::SelfTestResult& one : results) {
+    if (one.result == "not_tested") parts.push_back(one.path + " not tested: " + one.detail);
+  }
+  return join(parts, "; ");
+}
+
+void add_impaired(const api::Status& status, Rows& rows) {
+  constexpr std::size_t kMaxRows = 5;
+  const std::size_t shown = std::min(status.impaired.size(), kMaxRows);
+  for (std::size_t i = 0; i < shown; ++i) {
+    const api::Impairment& entry = status.impaired[i];
+    const std::string& name = entry.app.empty() ? entry.vip : entry.app;
+    const std::string count =
+        entry.count == 0 ? "" : ": " + plural(entry.count, entry.app.empty() ? "backend" : "task");
+    rows.push_back({i == 0 ? "impaired" : "",
+                    name + count + " [" + entry.reason + "]; run `muster trace " + name + '`'});
+  }
+  const std::uint64_t more = status.impaired.size() - shown + status.more_impaired;
+  if (more > 0) rows.push_back({"", "and " + std::to_string(more) + " more"});
+}
+
 std::string show_status(const api::Status& status) {
   Rows rows;
   const auto add = [&rows](const char* title, const std::string& line) {
@@ -126,6 +160,8 @@ std::string show_status(const api::Status& status) {
     add("namespaces", namespaces_line(*namespaces));
   }
   add("dns", dns_line(status.dns));
+  add("self-test", self_test_line(status.self_test));
+  add_impaired(status, rows);
   return show_problems(status) + (status.problems.empty() ? "" : "\n") + table(rows);
 }
 

@@ -1,9 +1,15 @@
 #include "cli/trace/container_path.hpp"
 
+#include <algorithm>
 #include <net/if.h>
+#include <utility>
 
+#include "api/cluster.hpp"
 #include "base/container_network.hpp"
+#include "base/io/local_addresses.hpp"
+#include "base/io/rtnetlink.hpp"
 #include "base/text.hpp"
+#include "cli/ask.hpp"
 #include "cli/trace/probe.hpp"
 #include "network/core/addresses.hpp"
 
@@ -27,7 +33,69 @@ std::optional<Prefix> find_subnet(const IpAddress& address, const api::Network& 
   return std::nullopt;
 }
 
+constexpr std::uint16_t kDiscardPort = 9;  // closed in almost every container
+
+/// The kernel does not list a bridge's addresses, so only a response proves that one is in use.
+void trace_docker_link(const IpAddress& address, const host::DockerBridge& bridge,
+                       TraceReport& report) {
+  const Probe probe = connect_to({{address, *Port::from(kDiscardPort)}}, kConnectLimit).front();
+  const bool responds = probe.accepted || probe.error.find("refused") != std::string::npos;
+  report.check(
+      responds, "link",
+      (responds ? "a Docker container has the address " : "no Docker container responds at ") +
+          address.to_string() + " on bridge " + bridge.name);
+}
+
+/// Reports a route of another program that captures the address of a remote container. muster's
+/// routes to other nodes all have a gateway.
+bool is_diverted(const IpAddress& address, TraceReport& report) {
+  auto socket = netlink::Socket::open(NETLINK_ROUTE);
+  const auto route = socket ? rtnl::route_to(*socket, address) : socket.error();
+  if (!route || route->gateway || route->type != RTN_UNICAST) return false;
+  const auto link = rtnl::find_link(*socket, route->link);
+  if (!link || !*link || (*link)->kind == "vxlan") return false;
+  report.add(Verdict::bad, "tunnel",
+             "another program's route sends " + address.to_string() + " to interface " +
+                 (*link)->name +
+                 " instead of the overlay network; give that interface a subnet "
+                 "outside the network");
+  return true;
+}
+
+/// Addresses on Docker's bridges repeat on every node, so only local tasks count.
+void identify_docker_task(const Target& target, const IpAddress& address, TraceReport& report) {
+  const std::vector<IpAddress> own = local_addresses();
+  const auto is_own = [&own](const std::string& text) {
+    const auto parsed = IpAddress::parse(text);
+    return parsed && std::ranges::count(own, *parsed) > 0;
+  };
+  for (const api::Task& task : fetch_or_empty<api::Tasks>(target, "/v1/tasks")) {
+    if (std::ranges::count(task.addresses, address.to_string()) > 0 &&
+        std::ranges::any_of(task.agent_addresses, is_own)) {
+      return report.add(Verdict::good, "task", task.id + " of app " + task.name);
+    }
+  }
+  report.add(Verdict::unknown, "task", "Mesos reports no task with this address on this node");
+}
+
 }  // namespace
+
+ContainerTracer::ContainerTracer(api::Networks overlay) : overlay_{std::move(overlay)} {
+  auto socket = netlink::Socket::open(NETLINK_ROUTE);
+  auto bridges = socket ? host::read_docker_bridges(*socket) : socket.error();
+  if (bridges) docker_bridges_ = *std::move(bridges);
+}
+
+const host::DockerBridge* ContainerTracer::docker_bridge_of(const IpAddress& address) const {
+  auto socket = netlink::Socket::open(NETLINK_ROUTE);
+  if (docker_bridges_.empty() || !socket) return nullptr;
+  const auto route = rtnl::route_to(*socket, address);
+  if (!route || route->type != RTN_UNICAST || route->gateway) return nullptr;
+  const auto found = std::ranges::find_if(docker_bridges_, [&route](const auto& bridge) {
+    return ::if_nametoindex(bridge.name.c_str()) == route->link;
+  });
+  return found == docker_bridges_.end() ? nullptr : &*found;
+}
 
 const api::Network* ContainerTracer::network_of(const IpAddress& address) const {
   for (const api::Network& network : overlay_.networks) {
@@ -40,7 +108,11 @@ const api::Network* ContainerTracer::network_of(const IpAddress& address) const 
 
 void ContainerTracer::trace(const IpAddress& address, TraceReport& report) {
   const api::Network* const network = network_of(address);
-  if (network == nullptr) return;
+  const host::DockerBridge* const bridge = docker_bridge_of(address);
+  if (network == nullptr) {
+    if (bridge != nullptr) trace_docker_link(address, *bridge, report);
+    return;
+  }
   const std::string membership = address.to_string() + " belongs to network " + network->name;
   for (const api::NetworkNode& node : network->nodes) {
     const auto subnet = find_subnet(address, *network, node);
@@ -54,7 +126,9 @@ void ContainerTracer::trace(const IpAddress& address, TraceReport& report) {
       report.add(Verdict::good, "path",
                  node.path->type + " to " + node.address + ": " + node.path->detail);
     }
-    if (!local) return trace_tunnel(node, report);
+    if (!local && !is_diverted(address, report)) trace_tunnel(node, report);
+    if (!local) return;
+    if (bridge != nullptr) return trace_docker_link(address, *bridge, report);
     const std::string link = network::container_interface(network::embedded_v4(address));
     const bool exists = ::if_nametoindex(link.c_str()) != 0;
     return report.check(exists, "link",
@@ -88,12 +162,14 @@ void ContainerTracer::trace_tunnel(const api::NetworkNode& node, TraceReport& re
   }
 }
 
-int trace_container(ContainerTracer& tracer, const std::string& destination, TraceReport& report) {
-  constexpr std::uint16_t kAnyPort = 9;  // a route lookup needs a port, but sends nothing
+int trace_container(const Target& target, ContainerTracer& tracer, const std::string& destination,
+                    TraceReport& report) {
   const auto endpoint = Endpoint::parse(destination);
   const Endpoint to =
-      endpoint ? *endpoint : Endpoint{*IpAddress::parse(destination), *Port::from(kAnyPort)};
+      endpoint ? *endpoint : Endpoint{*IpAddress::parse(destination), *Port::from(kDiscardPort)};
   tracer.trace(to.address, report);
+  if (tracer.docker_bridge_of(to.address) != nullptr)
+    identify_docker_task(target, to.address, report);
   const Probe route = route_to(to);
   report.check(route.accepted, "route",
                route.accepted ? "to " + to.address.to_string() + " from " + route.source

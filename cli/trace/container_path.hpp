@@ -2,22 +2,28 @@
 
 #include <set>
 #include <string>
-#include <utility>
+#include <vector>
 
 #include "api/networks.hpp"
 #include "base/endpoint.hpp"
+#include "cli/commands.hpp"
 #include "cli/trace/trace_report.hpp"
+#include "host/docker_bridges.hpp"
 
 namespace muster::cli {
 
-/// Traces the paths from this node to containers in overlay networks.
+/// Traces the paths from this node to containers in overlay networks and on local Docker bridges.
 class ContainerTracer {
  public:
-  explicit ContainerTracer(api::Networks overlay) : overlay_{std::move(overlay)} {}
+  explicit ContainerTracer(api::Networks overlay);
 
-  bool is_overlay_address(const IpAddress& address) const { return network_of(address) != nullptr; }
+  bool is_container_address(const IpAddress& address) const {
+    return network_of(address) != nullptr || docker_bridge_of(address) != nullptr;
+  }
+  /// Returns null unless the address belongs to a Docker network on this node.
+  const host::DockerBridge* docker_bridge_of(const IpAddress& address) const;
   /// Reports the node that owns the address and the state of the tunnel to it, once for each node.
-  /// Ignores addresses outside the overlay networks.
+  /// Ignores other addresses than those of containers.
   void trace(const IpAddress& address, TraceReport& report);
 
  private:
@@ -25,11 +31,13 @@ class ContainerTracer {
   void trace_tunnel(const api::NetworkNode& node, TraceReport& report) const;
 
   api::Networks overlay_;
+  std::vector<host::DockerBridge> docker_bridges_;
   std::set<std::string> traced_nodes_;
 };
 
 /// Traces a container and returns the exit status. `destination` must be a valid address or
 /// endpoint, such as `9.0.2.5` or `[fd01:b::2]:80`. With a port, a connection is tested as well.
-int trace_container(ContainerTracer& tracer, const std::string& destination, TraceReport& report);
+int trace_container(const Target& target, ContainerTracer& tracer, const std::string& destination,
+                    TraceReport& report);
 
 }  // namespace muster::cli

@@ -7,11 +7,13 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/ip/udp.hpp>
+#include <boost/asio/ip/unicast.hpp>
 
 #include "base/io/process.hpp"
 #include "base/io/resolver.hpp"
 #include "base/io/to_asio.hpp"
 #include "base/io/token.hpp"
+#include "base/policy_labels.hpp"
 #include "base/text.hpp"
 #include "cli/block_on.hpp"
 #include "cli/trace/trace_report.hpp"
@@ -25,7 +27,11 @@ using asio::ip::udp;
 
 Operation dial(Endpoint target, std::string& source) {
   tcp::socket socket{co_await asio::this_coro::executor};
-  const auto [error] = co_await socket.async_connect(to_asio<tcp::endpoint>(target), kToken);
+  const auto remote = to_asio<tcp::endpoint>(target);
+  ErrorCode ignored;  // async_connect() reports a failure to open the socket
+  socket.open(remote.protocol(), ignored);
+  socket.set_option(asio::ip::unicast::hops{kProbeTtl}, ignored);
+  const auto [error] = co_await socket.async_connect(remote, kToken);
   if (error) co_return error;
   ErrorCode unknown;
   const auto local = socket.local_endpoint(unknown);

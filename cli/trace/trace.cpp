@@ -6,12 +6,14 @@
 #include "api/status.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
-#include "cli/show/backend_states.hpp"
+#include "cli/show/diagnosis.hpp"
 #include "cli/show/find_vip.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/container_path.hpp"
 #include "cli/trace/packet_queues.hpp"
 #include "cli/trace/probe.hpp"
+#include "cli/trace/trace_app.hpp"
+#include "cli/trace/trace_policy.hpp"
 #include "cli/trace/trace_report.hpp"
 #include "cli/trace/trace_url.hpp"
 #include "dns/core/query.hpp"
@@ -22,7 +24,7 @@ namespace {
 
 using api::BackendState;
 
-constexpr std::size_t kMaxProbed = 16;  // backends called one by one
+constexpr std::size_t kMaxTracedVips = 4;  // addresses of one app
 
 // This node's own connections pass no such chain, so what is found is no verdict on them.
 void check_firewall(const api::Strings& chains, TraceReport& steps) {
@@ -48,6 +50,11 @@ std::string check_daemon(const Target& target, TraceReport& steps) {
     steps.add(Verdict::good, "daemon", "ready" + state);
   } else {
     steps.add(Verdict::bad, "daemon", "not ready: " + join(status.not_ready) + state);
+  }
+  for (const api::Problem& problem : status.problems) {
+    const bool is_ingress = problem.kind == "edge" || problem.kind == "certificates";
+    const bool fails = problem.kind == "state_old" || (problem.level == "bad" && !is_ingress);
+    steps.add(fails ? Verdict::bad : Verdict::warning, "daemon", problem.text);
   }
   check_firewall(*status.lb.dropping, steps);
   return status.lb.driver.empty() ? "off" : status.lb.driver;
@@ -135,30 +142,26 @@ void check_kernel(const KernelView& view, const std::vector<BackendState>& state
   steps.add(Verdict::bad, "kernel", differs + "; the daemon repairs this within 30 s");
 }
 
-void check_connections(const Vip& vip, const std::vector<BackendState>& states, Verdict failed,
-                       TraceReport& steps) {
+void report_probes(const std::vector<BackendState>& states, TraceReport& steps) {
+  for (const BackendState& row : states) {
+    if (row.probe.empty()) continue;
+    steps.check(row.probe == "accepts connections", "backend", row.endpoint + ' ' + row.probe);
+  }
+}
+
+void check_connection(const Vip& vip, Verdict failed, TraceReport& steps) {
   if (vip.protocol == Protocol::udp) {
     return steps.add(Verdict::unknown, "connect",
                      "skipped: UDP services cannot be tested with a generic probe");
   }
-  std::vector<Endpoint> targets{vip.endpoint};
-  for (const BackendState& row : states) {
-    const auto endpoint = Endpoint::parse(row.endpoint);
-    // Whether one that did not answer does by now is what people come to see.
-    const bool tried = row.takes_connections() || row.state == "ejected";
-    if (tried && endpoint && targets.size() <= kMaxProbed) targets.push_back(*endpoint);
-  }
-  const auto probes = connect_to(targets, kConnectLimit);
-  for (std::size_t i = 1; i < probes.size(); ++i) {
-    steps.check(probes[i].accepted, "backend", describe_connection(targets[i], probes[i]));
-  }
+  const Probe probe = connect_to({vip.endpoint}, kConnectLimit).front();
   for (const std::string& rule :
-       probes[0].accepted ? std::vector<std::string>{} : orphaned_queue_rules()) {
+       probe.accepted ? std::vector<std::string>{} : orphaned_queue_rules()) {
     steps.add(failed, "packets",
               "dropped by an NFQUEUE rule that has no listening process: " + rule);
   }
-  steps.add(probes[0].accepted ? Verdict::good : failed, "connect",
-            describe_connection(vip.endpoint, probes[0]));
+  steps.add(probe.accepted ? Verdict::good : failed, "connect",
+            describe_connection(vip.endpoint, probe));
 }
 
 /// Whether backends in containers are reached at all.
@@ -174,35 +177,19 @@ void check_ways(ContainerTracer& ways, const std::vector<BackendState>& states,
 bool is_container(const ContainerTracer& ways, const std::string& what) {
   const auto endpoint = Endpoint::parse(what);
   const auto address = endpoint ? std::optional{endpoint->address} : IpAddress::parse(what);
-  return address && ways.is_overlay_address(*address);
+  return address && ways.is_container_address(*address);
 }
 
-int trace_one(const Target& target, const TraceOptions& options, const api::Vip& vip,
-              const std::string& driver, ContainerTracer& ways, TraceReport& steps) {
-  const std::string label = label_of(vip);
-  const auto response = ask_daemon(target, "/v1/tasks?vip=" + escaped(label));
-  if (!response) return complain(target, response.error());
-  const auto tasks = api::from_json<api::Tasks>(*response);
-  const std::size_t declared = tasks.size();
-  steps.check(
-      declared > 0, "label",
-      std::to_string(declared) + (declared == 1 ? " task declares " : " tasks declare ") + label);
-  const auto states = backend_states(vip, tasks);
-  const auto in = std::ranges::count_if(states, &BackendState::takes_connections);
-  const std::string take =
-      *vip.planned ? " backends would receive connections" : " backends receive connections";
-  steps.check(in > 0 && !vip.quarantined, "vip",
-              vip.address + ", " + std::to_string(in) + " of " + std::to_string(states.size()) +
-                  take +
-                  (in == static_cast<std::ptrdiff_t>(states.size())
-                       ? ""
-                       : "; for details run: muster vip " + label) +
-                  (vip.quarantined ? "; the kernel rejected this VIP" : ""));
+/// Follows a connection from this node to one address of a VIP. `denied` is the verdict if network
+/// policy does not admit this node.
+void trace_path(const Target& target, const TraceOptions& options, const api::VipReport& vip,
+                Verdict denied, const std::string& driver, ContainerTracer& ways,
+                TraceReport& steps) {
   const auto endpoint = Endpoint::parse(vip.address);
-  if (!endpoint) return complain("the daemon returned no address for " + label);
+  if (!endpoint) return steps.add(Verdict::bad, "vip", vip.label + " has no address");
   const Vip key{vip.protocol == "udp" ? Protocol::udp : Protocol::tcp, *endpoint};
   // Where nobody balances yet the way to the VIP may be another program's, or none.
-  const Verdict failed = *vip.planned ? Verdict::unknown : Verdict::bad;
+  const Verdict failed = vip.planned ? Verdict::unknown : Verdict::bad;
   const std::string whole = vip.vip;
   if (whole != vip.address)
     check_name(target, whole.substr(0, whole.rfind(':')), *endpoint, failed, steps);
@@ -213,30 +200,32 @@ int trace_one(const Target& target, const TraceOptions& options, const api::Vip&
                        .backends = {},
                        .problem = "skipped: load balancing is off on this node (lb.enabled)"}
           : options.kernel(key, driver),
-      states, steps);
-  check_ways(ways, states, steps);
-  check_connections(key, states, failed, steps);
-  return kGood;
+      vip.backends, steps);
+  check_ways(ways, vip.backends, steps);
+  report_probes(vip.backends, steps);
+  api::Strings backends;
+  for (const BackendState& row : vip.backends) {
+    if (vip.has_group && row.takes_connections()) backends.push_back(row.endpoint);
+  }
+  if (check_node_policy(target, backends, vip.protocol, denied, steps)) return;
+  check_connection(key, failed, steps);
 }
 
-}  // namespace
-
-int trace(const Target& target, const TraceOptions& options) {
-  if (options.what.find("://") != std::string::npos) return trace_url(target, options.what);
-  const auto response = ask_daemon(target, "/v1/vips");
-  if (!response) return complain(target, response.error());
-  const auto vips = api::from_json<api::Vips>(*response);
-  const auto found = find_vips(vips, options.what);
-  // Earlier releases have no networks.
-  ContainerTracer ways{fetch_or_empty<api::Networks>(target, "/v1/networks")};
-  if (found.empty() && is_container(ways, options.what)) {
-    TraceReport steps{target.json};
-    (void)check_daemon(target, steps);
-    return trace_container(ways, options.what, steps);
+int trace_app(const Target& target, const TraceOptions& options, const api::App& app,
+              ContainerTracer& ways) {
+  TraceReport steps{target.json};
+  const std::string driver = check_daemon(target, steps);
+  report_app(app, steps);
+  for (std::size_t i = 0; i < std::min(app.vips.size(), kMaxTracedVips); ++i) {
+    trace_path(target, options, app.vips[i], Verdict::unknown, driver, ways, steps);
   }
-  if (found.empty()) return complain(why_no_vip(target, vips, options.what));
+  return steps.finish();
+}
+
+int trace_vips(const Target& target, const TraceOptions& options, const api::Vips& vips,
+               ContainerTracer& ways) {
   std::set<std::string> labels;  // one VIP may have an address of each family, and a former one
-  for (const api::Vip& vip : found) labels.insert(label_of(vip));
+  for (const api::Vip& vip : vips) labels.insert(label_of(vip));
   if (labels.size() > 1) {
     return complain("\"" + options.what + "\" is ambiguous: it matches " + join(labels) +
                         "; specify one of them",
@@ -244,12 +233,47 @@ int trace(const Target& target, const TraceOptions& options) {
   }
   TraceReport steps{target.json};
   const std::string driver = check_daemon(target, steps);
-  int done = kGood;
-  for (const api::Vip& vip : found) {
-    if (done == kGood) done = trace_one(target, options, vip, driver, ways, steps);
+  const auto reports = fetch_reports(target, vips, true);
+  if (!reports) return complain(target, reports.error());
+  for (const api::VipReport& vip : *reports) {
+    steps.add(
+        Verdict::good, "label",
+        vip.label + " is declared by " + (vip.apps.empty() ? "[[vip]]" : some_of(vip.apps, 3)));
+    steps.add_diagnosis(
+        "vip", vip.address, vip.status,
+        describe_usable(vip.usable, vip.total, "backend") + (vip.planned ? " (planned only)" : ""));
+    trace_path(target, options, vip, Verdict::bad, driver, ways, steps);
   }
-  const int verdict = steps.finish();
-  return done != kGood ? done : verdict;
+  return steps.finish();
+}
+
+}  // namespace
+
+int trace(const Target& target, const TraceOptions& options) {
+  const std::string& what = options.what;
+  if (what.find("://") != std::string::npos) return trace_url(target, what);
+  // Earlier releases have no networks.
+  ContainerTracer ways{fetch_or_empty<api::Networks>(target, "/v1/networks")};
+  std::string unknown_app;
+  if (what.starts_with('/') && what.find(':') == std::string::npos) {
+    const auto app = fetch_app(target, what, true);
+    if (app) return trace_app(target, options, *app, ways);
+    if (app.error().status == kHttpNotFound) unknown_app = app.error().line;
+  }
+  const auto response = ask_daemon(target, "/v1/vips");
+  if (!response) return complain(target, response.error());
+  const auto vips = api::from_json<api::Vips>(*response);
+  const auto found = find_vips(vips, what);
+  if (!found.empty()) return trace_vips(target, options, found, ways);
+  if (is_container(ways, what)) {
+    TraceReport steps{target.json};
+    (void)check_daemon(target, steps);
+    if (Endpoint::parse(what) && check_node_policy(target, {what}, "tcp", Verdict::bad, steps)) {
+      return steps.finish();
+    }
+    return trace_container(target, ways, what, steps);
+  }
+  return complain(unknown_app.empty() ? why_no_vip(target, vips, what) : unknown_app);
 }
 
 }  // namespace muster::cli

@@ -5,6 +5,8 @@
 #include <span>
 
 #include "api/policy.hpp"
+#include "api/status.hpp"
+#include "base/external_vip.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/show/find_vip.hpp"
@@ -15,19 +17,41 @@ namespace {
 
 constexpr std::size_t kMaxPolicyBackends = 8;  // the limit of /v1/policy/verdicts
 
-/// Returns the endpoints to check, by protocol.
-std::map<std::string, api::Strings> policy_destinations(const api::Vips& vips,
-                                                        std::string_view name) {
-  std::map<std::string, api::Strings> endpoints;
-  for (const api::Vip& vip : find_vips(vips, name)) {
-    api::Strings& list = endpoints[vip.protocol];
-    for (const api::Backend& backend : vip.backend) list.push_back(backend.endpoint);
+/// The backends of one VIP, or an endpoint that the user has named.
+struct PolicyDestination {
+  std::string protocol;
+  api::Strings endpoints;
+  std::string vip = {};
+};
+
+PolicyDestination backends_of(const api::Vip& vip) {
+  PolicyDestination destination{vip.protocol, {}, vip.address};
+  // Only the container's own node bypasses the host port that a static VIP lists.
+  const bool is_static =
+      label_of(vip).find('.' + std::string{kExternal} + ':') != std::string::npos;
+  for (const api::Backend& backend : vip.backend) {
+    const std::string& host_port = *backend.host_endpoint;
+    destination.endpoints.push_back(is_static && !host_port.empty() ? host_port : backend.endpoint);
   }
-  if (!endpoints.empty()) return endpoints;
+  return destination;
+}
+
+/// A destination has no endpoints only if no VIP of its protocol has a backend.
+std::vector<PolicyDestination> policy_destinations(const api::Vips& vips, std::string_view name) {
+  std::vector<PolicyDestination> destinations;
+  std::map<std::string, bool> has_backends;  // by protocol
+  for (const api::Vip& vip : find_vips(vips, name)) {
+    has_backends[vip.protocol] |= !vip.backend.empty();
+    if (!vip.backend.empty()) destinations.push_back(backends_of(vip));
+  }
+  for (const auto& [protocol, is_served] : has_backends) {
+    if (!is_served) destinations.push_back({protocol, {}});
+  }
+  if (!destinations.empty()) return destinations;
   const bool is_udp = name.ends_with("/udp");
   if (is_udp || name.ends_with("/tcp")) name = name.substr(0, name.rfind('/'));
-  if (Endpoint::parse(name)) endpoints[is_udp ? "udp" : "tcp"].emplace_back(name);
-  return endpoints;
+  if (Endpoint::parse(name)) destinations.push_back({is_udp ? "udp" : "tcp", {std::string{name}}});
+  return destinations;
 }
 
 void add_policy_step(const std::string& from, const std::string& protocol,
@@ -44,6 +68,27 @@ void add_policy_step(const std::string& from, const std::string& protocol,
 
 }  // namespace
 
+bool check_node_policy(const Target& target, const std::vector<std::string>& endpoints,
+                       const std::string& protocol, Verdict denied, TraceReport& report) {
+  const auto status = fetch_or_empty<api::Status>(target, "/v1/status");
+  if (!status.policy || status.node.addresses.empty() || endpoints.empty()) return false;
+  const auto checked = std::span{endpoints}.first(std::min(endpoints.size(), kMaxPolicyBackends));
+  const auto response = fetch_or_empty<api::PolicyVerdicts>(
+      target, "/v1/policy/verdicts?from=" + escaped(status.node.addresses.front()) +
+                  "&protocol=" + protocol + "&to=" + escaped(join(checked, ",")));
+  const auto denial = std::ranges::find(response.verdicts, "denied", &api::PolicyVerdict::verdict);
+  if (denial != response.verdicts.end()) {
+    report.add(denied, "policy",
+               "this node may not connect to " + denial->to + ": " + denial->reason +
+                   " [policy_denied]; to check an app as the caller, add --from APP");
+    return true;
+  }
+  if (!response.verdicts.empty() && response.verdicts.front().verdict != "open") {
+    add_policy_step("this node", protocol, response.verdicts.front(), report);
+  }
+  return false;
+}
+
 int trace_policy(const Target& target, const std::string& from, const std::string& destination) {
   const auto vips_response = ask_daemon(target, "/v1/vips");
   if (!vips_response) return complain(target, vips_response.error());
@@ -51,7 +96,7 @@ int trace_policy(const Target& target, const std::string& from, const std::strin
   const auto destinations = policy_destinations(vips, destination);
   if (destinations.empty()) return complain(why_no_vip(target, vips, destination));
   TraceReport report{target.json};
-  for (const auto& [protocol, endpoints] : destinations) {
+  for (const auto& [protocol, endpoints, vip] : destinations) {
     if (endpoints.empty()) {
       report.add(Verdict::bad, "vip", destination + " has no " + protocol + " backend");
       continue;
@@ -59,7 +104,8 @@ int trace_policy(const Target& target, const std::string& from, const std::strin
     const auto checked = std::span{endpoints}.first(std::min(endpoints.size(), kMaxPolicyBackends));
     const auto response =
         ask_daemon(target, "/v1/policy/verdicts?from=" + escaped(from) + "&protocol=" + protocol +
-                               "&to=" + escaped(join(checked, ",")));
+                               "&to=" + escaped(join(checked, ",")) +
+                               (vip.empty() ? "" : "&vip=" + escaped(vip)));
     if (!response && response.error().status == kHttpNotFound)
       return complain(response.error().said);
     if (!response) return complain(target, response.error());

@@ -1,26 +1,64 @@
 #include "cli/trace/trace_report.hpp"
 
+#include <algorithm>
+#include <array>
 #include <cstdio>
+#include <cstdlib>
 #include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include "cli/ask.hpp"
+#include "cli/show/diagnosis.hpp"
 #include "cli/table.hpp"
 
 namespace muster::cli {
+namespace {
 
-TraceReport::TraceReport(bool json) : json_{json}, use_color_{isatty(STDOUT_FILENO) != 0} {}
+/// Follows https://no-color.org.
+bool terminal_has_color() {
+  const auto variable = [](const char* name) {
+    const char* const value = std::getenv(name);
+    return std::string_view{value == nullptr ? "" : value};
+  };
+  return isatty(STDOUT_FILENO) != 0 && variable("NO_COLOR").empty() && variable("TERM") != "dumb";
+}
+
+}  // namespace
+
+TraceReport::TraceReport(bool json) : json_{json}, use_color_{terminal_has_color()} {}
+
+void TraceReport::print_step(const std::string& mark, const std::string& step,
+                             const std::string& message) const {
+  if (json_) return;
+  print(fmt::format("{} {:10}{}\n", mark, step, printable(message)));
+  std::fflush(stdout);
+}
 
 void TraceReport::add(Verdict verdict, const std::string& step, const std::string& message) {
+  constexpr std::array kMarks{"✓", "✗", "!", "–"};  // by Verdict
+  constexpr std::array kColors{"\x1b[32m", "\x1b[31m", "\x1b[33m", "\x1b[2m"};
   const bool good = verdict == Verdict::good;
   const bool bad = verdict == Verdict::bad;
   if (bad) trace_.good = false;
   trace_.steps.push_back({step, good || bad ? std::optional{good} : std::nullopt, message});
-  if (json_) return;
-  std::string mark = good ? "✓" : bad ? "✗" : "–";
-  if (use_color_) mark = (good ? "\x1b[32m" : bad ? "\x1b[31m" : "\x1b[2m") + mark + "\x1b[0m";
-  print(fmt::format("{} {:10}{}\n", mark, step, printable(message)));
-  std::fflush(stdout);
+  const auto index = static_cast<std::size_t>(verdict);
+  const std::string mark = kMarks.at(index);
+  print_step(use_color_ ? kColors.at(index) + mark + "\x1b[0m" : mark, step, message);
+}
+
+void TraceReport::add_diagnosis(const std::string& step, const std::string& subject,
+                                const api::Diagnosis& diagnosis, const std::string& summary) {
+  if (trace_.status->is_ok()) trace_.status = diagnosis;
+  if (diagnosis.is_ok()) return add(Verdict::good, step, subject + ": " + summary);
+  const Verdict verdict = diagnosis.has_failed()          ? Verdict::bad
+                          : diagnosis.state == "degraded" ? Verdict::warning
+                                                          : Verdict::unknown;
+  if (std::ranges::count(trace_.steps, diagnosis.cause, &api::TraceStep::what) > 0) {
+    return add(verdict, step,
+               subject + ": affected by the problem above [" + diagnosis.reason + ']');
+  }
+  add(verdict, step, subject + ": " + describe_cause(diagnosis));
+  print_step(" ", "next step", diagnosis.next_step);
 }
 
 int TraceReport::finish() const {

@@ -7,7 +7,7 @@
 
 namespace muster::cli {
 
-enum class Verdict : std::uint8_t { good, bad, unknown };
+enum class Verdict : std::uint8_t { good, bad, warning, unknown };
 
 /// The output of `muster trace`. In text mode each step is printed immediately, so that the user
 /// can see where a trace hangs.
@@ -19,11 +19,18 @@ class TraceReport {
   void check(bool good, const std::string& step, const std::string& message) {
     add(good ? Verdict::good : Verdict::bad, step, message);
   }
+  /// Adds the daemon's verdict on `subject`, and its next step. `summary` describes the state "ok".
+  /// The report's status is the first verdict that is not "ok".
+  void add_diagnosis(const std::string& step, const std::string& subject,
+                     const api::Diagnosis& diagnosis, const std::string& summary = {});
 
   /// Prints the report in JSON mode. Returns kTrouble if a step failed, and otherwise kGood.
   int finish() const;
 
  private:
+  void print_step(const std::string& mark, const std::string& step,
+                  const std::string& message) const;
+
   bool json_;
   bool use_color_;
   api::Trace trace_;

@@ -1,12 +1,14 @@
 #include "cli/trace/trace_url.hpp"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "base/nearest.hpp"
 #include "base/text.hpp"
 #include "cli/ask.hpp"
 #include "cli/http_client.hpp"
+#include "cli/show/diagnosis.hpp"
 #include "cli/show/edge_response.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/probe.hpp"
@@ -18,16 +20,15 @@ namespace {
 
 constexpr Duration kResponseTimeout{5'000};
 constexpr std::size_t kMaxProbedInstances = 16;
+constexpr unsigned kBadRequest = 400;
 constexpr unsigned kFirstServerError = 500;
 
 /// The route that a request matches.
 struct RouteMatch {
   bool by_host = false;  // otherwise by service port
   bool tls = false;      // the port expects TLS
-  std::optional<edge::Route> current;
-  std::optional<edge::Route> configured;  // the route if every app were healthy
-
-  const std::optional<edge::Route>& route() const { return current ? current : configured; }
+  std::optional<edge::Route> route;
+  std::string replaced_app;  // has no instances, so its canary receives all requests
 };
 
 std::optional<edge::Route> find_route(const edge::Routes& routes, const Url& url, bool by_host) {
@@ -45,8 +46,18 @@ RouteMatch match_route(const api::Edge& ingress, const Url& url) {
   RouteMatch match;
   match.tls = ingress.haproxy.https_port == url.port.number();
   match.by_host = match.tls || ingress.haproxy.http_port == url.port.number();
-  match.current = find_route(routes_of(ingress, true), url, match.by_host);
-  match.configured = find_route(routes_of(ingress), url, match.by_host);
+  match.route = find_route(routes_of(ingress), url, match.by_host);
+  if (!match.route || !match.route->canary) return match;
+  const edge::Canary canary = *std::exchange(match.route->canary, std::nullopt);
+  const auto serves = [&ingress](const edge::AppPort& port) {
+    return count_serving(*find_app(ingress, port)) > 0;
+  };
+  if (!serves(canary.to)) return match;
+  if (serves(match.route->to)) {
+    match.route->canary = canary;
+  } else {
+    match.replaced_app = std::exchange(match.route->to, canary.to).app;
+  }
   return match;
 }
 
@@ -92,7 +103,7 @@ std::string explain_missing_route(const api::Edge& ingress, const Url& url, bool
     for (const std::string& host : app.hosts) {
       hosts.push_back(host);
       if (host != url.host && host != wildcard_for(url.host)) continue;
-      for (const std::string& route : describe_routes(app)) {
+      for (const std::string& route : app.routes) {
         if (route.starts_with(host)) routes.push_back(route);
       }
     }
@@ -190,22 +201,40 @@ class UrlTracer {
 
  private:
   void check_rule() {
-    const auto& current = match_.current;
+    const auto& current = match_.route;
     report_.add(Verdict::good, "rule",
                 describe_rule(app_, url_, match_.by_host) + " routes to " + app_.app);
-    if (current && current->canary) {
+    if (current->canary) {
       report_.add(Verdict::good, "rule",
                   std::to_string(current->canary->percent) + "% of the requests go to the canary " +
                       current->canary->to.app);
     }
-    if (current && match_.configured && match_.configured->to != current->to) {
+    if (!match_.replaced_app.empty()) {
       report_.add(Verdict::unknown, "rule",
-                  match_.configured->to.app + " would take precedence but has no healthy instance");
+                  match_.replaced_app + " would take precedence but has no healthy instance");
+    }
+    for (const api::EdgeApp& other : ingress_.apps) {
+      if (other.status.reason != "route_shadowed" || !claims_same_route(other)) continue;
+      report_.add_diagnosis("conflict", other.app, other.status);
+    }
+    if (current->guard) {
+      report_.add(Verdict::good, "rule", "requires the password of " + current->guard->app);
     }
     for (const api::EdgeProblem& problem : ingress_.problems) {
       if (problem.app != app_.app) continue;
       report_.add(Verdict::bad, "label", problem.label + ' ' + problem.what);
     }
+  }
+
+  /// Returns true if `other` has lost the route of the traced request to the app.
+  bool claims_same_route(const api::EdgeApp& other) const {
+    const std::string rule = describe_rule(app_, url_, match_.by_host);
+    const std::string route =
+        match_.by_host ? rule.substr(0, rule.find(' ')) : ':' + std::to_string(url_.port.number());
+    return std::ranges::any_of(ingress_.shadowed, [&](const api::ShadowedRoute& lost) {
+      return lost.app == other.app && lost.port == other.port && lost.goes_to == app_.app &&
+             trim(lost.what, "/") == trim(route, "/");
+    });
   }
 
   /// Returns the address at which this command can reach HAProxy.
@@ -225,7 +254,7 @@ class UrlTracer {
 
   /// Checks the scheme, redirects, certificate and response.
   void check_scheme() {
-    const edge::Route& route = *match_.route();
+    const edge::Route& route = *match_.route;
     const bool tls =
         match_.by_host ? match_.tls : !app_.certificate.empty() || app_.tls_passthrough;
     if (url_.https != tls) {
@@ -265,9 +294,21 @@ class UrlTracer {
                       "; add a certificate to /etc/muster/certs");
     };
     const PeerCertificate& certificate = probe.certificate;
+    const bool is_placeholder = !certificate.expiry_date.empty() && certificate.hosts.empty();
+    if (match_.route->to_https &&
+        (is_placeholder || probe.error.find("refused") != std::string::npos)) {
+      return report_.add(
+          Verdict::bad, "tls",
+          app_.app +
+              " redirects to HTTPS, but the ingress has no certificate; "
+              "add one to /etc/muster/certs. If a load balancer in front terminates TLS, "
+              "the redirect loops: remove the label HAPROXY_" +
+              std::to_string(app_.port) + "_REDIRECT_TO_HTTPS");
+    }
     if (certificate.expiry_date.empty()) {
       return fail("the TLS handshake failed (" + probe.error + ")");
     }
+    if (is_placeholder) return fail("clients receive a placeholder and will reject it");
     std::string name = certificate_file(ingress_, certificate.hosts, certificate.expiry_date);
     if (name.empty()) {
       name = "a certificate for " + join(certificate.hosts) +
@@ -295,18 +336,15 @@ class UrlTracer {
 
   void check_instances() {
     const std::size_t total = app_.instances.size();
-    const std::string app_state = describe_app_state(app_);
-    report_.check(count_serving(app_) > 0 && !app_.waits_for_reload, "app",
-                  std::to_string(count_serving(app_)) + " of " + std::to_string(total) +
-                      " instances receive requests" +
-                      (app_state == "good" ? "" : ": " + app_state));
+    report_.add_diagnosis("app", app_.app, app_.status,
+                          describe_usable(app_.usable, total, "instance"));
     std::vector<Endpoint> endpoints;
     std::vector<std::string> states;
     for (const api::EdgeInstance& instance : app_.instances) {
       const auto endpoint = Endpoint::parse(instance.endpoint);
       if (!endpoint || endpoints.size() == kMaxProbedInstances) continue;
       endpoints.push_back(*endpoint);
-      states.push_back(instance.state);
+      states.push_back(instance.state == "in" ? instance.state : reason_words(instance.reason));
     }
     const std::vector<HttpProbe> probes = probe_instances(app_, endpoints, url_);
     for (std::size_t i = 0; i < probes.size(); ++i) {
@@ -315,14 +353,26 @@ class UrlTracer {
       if (states[i] == "in") {
         report_.check(succeeded(probes[i]), "instance", name + result);
       } else {
-        report_.add(Verdict::unknown, "instance",
-                    name + " (" + describe_instance_state(states[i]) + ")" + result);
+        report_.add(Verdict::unknown, "instance", name + " (" + states[i] + ")" + result);
       }
     }
+    if (!probes.empty()) check_for_tls(endpoints.front(), probes.front());
     if (total > probes.size()) {
       report_.add(Verdict::unknown, "instance",
                   std::to_string(total - probes.size()) + " more not tested");
     }
+  }
+
+  /// A TLS server closes a plain HTTP connection, or responds with status 400.
+  void check_for_tls(const Endpoint& instance, const HttpProbe& plain) {
+    if (!accepts_plain_http(app_) || (plain.error.empty() && plain.reply.status != kBadRequest)) {
+      return;
+    }
+    if (probe_https(instance, url_, kConnectLimit).certificate.expiry_date.empty()) return;
+    report_.add(
+        Verdict::bad, "protocol",
+        "the instances expect TLS, but the ingress sends plain HTTP; set the label HAPROXY_" +
+            std::to_string(app_.port) + "_BACKEND_PROTOCOL to https");
   }
 
   const Target& target_;
@@ -342,11 +392,16 @@ int trace_url(const Target& target, const std::string& text) {
   if (!response) return report_edge_error(target, response.error());
   const auto ingress = api::from_json<api::Edge>(*response);
   const RouteMatch match = match_route(ingress, *url);
-  const api::EdgeApp* const app = match.route() ? find_app(ingress, match.route()->to) : nullptr;
+  const api::EdgeApp* const app = match.route ? find_app(ingress, match.route->to) : nullptr;
   if (app != nullptr) return UrlTracer{target, ingress, *app, *url, match}.run();
   const std::string not_ready = not_known_yet(target);
-  return complain(not_ready.empty() ? explain_missing_route(ingress, *url, match.by_host)
-                                    : not_ready);
+  if (!not_ready.empty()) return complain(not_ready);
+  const std::string missing = explain_missing_route(ingress, *url, match.by_host);
+  const auto owner =
+      fetch_or_empty<api::App>(target, "/v1/diagnosis/app?host=" + escaped(url->host));
+  if (!match.by_host || owner.status.is_ok() || !owner.routes.empty()) return complain(missing);
+  return complain("no route matches host " + url->host + " of " + owner.app + ": " +
+                  describe_cause(owner.status) + ". " + owner.status.next_step);
 }
 
 }  // namespace muster::cli

@@ -47,7 +47,8 @@ Checks::Changes Checks::receive(std::span<const RecordWrite> writes, TimePoint n
     update_validity(*entry, now, changes);
     const Marathon& marathon = entry->second;
     if (marathon.tasks.empty() && marathon.apps.empty() && marathon.watcher == WatcherRecord{} &&
-        marathon.app_statuses.empty() && marathon.connection == ConnectionRecord{}) {
+        marathon.app_statuses.empty() && marathon.unlisted.empty() &&
+        marathon.connection == ConnectionRecord{}) {
       marathons_.erase(entry);
     }
   }
@@ -97,6 +98,12 @@ void Checks::apply_status(Entry& entry, const RecordWrite& write) {
     auto record = write.value ? decode_connection(write.key, *write.value) : ConnectionRecord{};
     if (!record) return reject(record.error());
     marathon.connection = std::move(*record);
+  } else if (write.key.kind == RecordKind::marathon_unlisted_task) {
+    if (!write.value) {
+      marathon.unlisted.erase(TaskId{write.key.id});
+    } else if (marathon.unlisted.size() < kMaxTasks) {
+      marathon.unlisted.emplace(write.key.id);
+    }
   } else if (write.key.kind == RecordKind::marathon_app_status) {
     const std::string prefix = task_prefix(std::string_view{write.key.id});
     if (!write.value) {
@@ -255,6 +262,7 @@ Checks::Changes Checks::observe(const MarathonUpdate& update, TimePoint now) {
   put_tasks(entry, update, changes);
   put_apps(entry, update);
   put_app_statuses(entry, update);
+  put_task_lists(entry.second, update);
   if (update.connection) put_connection(entry, *update.connection);
   return changes;
 }
@@ -300,6 +308,46 @@ void Checks::put_app_statuses(Entry& entry, const MarathonUpdate& update) {
     if (known == statuses.end() ? statuses.size() >= kMaxApps : known->second == status) continue;
     statuses.insert_or_assign(prefix, status);
     write(entry, app_status_key(status.id), status);
+  }
+}
+
+void Checks::put_task_lists(Marathon& marathon, const MarathonUpdate& update) {
+  auto& lists = marathon.task_lists;
+  if (update.snapshot || update.task_lists_reset) lists.clear();
+  // Deleted apps keep their empty lists, because Mesos may lose their agents later.
+  if (lists.size() >= 2 * kMaxApps) {
+    std::erase_if(lists, [](const auto& list) { return list.second.empty(); });
+  }
+  for (const MarathonTaskList& list : update.task_lists) {
+    std::string prefix = task_prefix(std::string_view{list.app_id});
+    if (lists.size() < 2 * kMaxApps || lists.contains(prefix)) {
+      lists.insert_or_assign(std::move(prefix), list.tasks);
+    }
+  }
+}
+
+void Checks::publish_unlisted(const std::set<TaskKey>& unreachable) {
+  for (Entry& entry : marathons_) {
+    Marathon& marathon = entry.second;
+    if (!marathon.own || !marathon.is_connected()) continue;
+    std::set<TaskId> unlisted;
+    for (auto key = unreachable.lower_bound({entry.first, TaskId{}});
+         key != unreachable.end() && key->framework == entry.first && unlisted.size() < kMaxTasks;
+         ++key) {
+      // An app without a list may be hidden from this account, so its tasks keep their state.
+      const auto list = marathon.task_lists.find(task_prefix(key->task));
+      const bool is_unlisted = list == marathon.task_lists.end()
+                                   ? marathon.unlisted.contains(key->task)
+                                   : !std::ranges::binary_search(list->second, key->task);
+      if (is_unlisted) unlisted.insert(key->task);
+    }
+    for (const TaskId& task : marathon.unlisted) {
+      if (!unlisted.contains(task)) write_deletion(entry, unlisted_key(task));
+    }
+    for (const TaskId& task : unlisted) {
+      if (!marathon.unlisted.contains(task)) write(entry, unlisted_key(task), UnlistedRecord{});
+    }
+    marathon.unlisted = std::move(unlisted);
   }
 }
 
@@ -350,6 +398,10 @@ RecordWrite Checks::read(const Entry& entry, const RecordKey& key) const {
   if (key.kind == RecordKind::marathon_app_status) {
     const auto status = marathon.app_statuses.find(task_prefix(std::string_view{key.id}));
     if (status != marathon.app_statuses.end()) put(encode(status->second));
+  }
+  if (key.kind == RecordKind::marathon_unlisted_task &&
+      marathon.unlisted.contains(TaskId{key.id})) {
+    put(encode(UnlistedRecord{}));
   }
   if (key.kind == RecordKind::checked_task) {
     const auto task = marathon.tasks.find(TaskId{key.id});

@@ -17,6 +17,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -52,6 +53,9 @@ class Checks {
     std::map<TaskId, CheckedTask> tasks;
     std::map<std::string, MarathonApp> apps;
     std::map<std::string, MarathonAppStatus, std::less<>> app_statuses;  // by task_prefix()
+    std::set<TaskId> unlisted;  // tasks on unreachable agents that Marathon no longer lists
+    /// By task_prefix(). Only the watcher has them, because they are not replicated.
+    std::map<std::string, std::vector<TaskId>, std::less<>> task_lists;
     ConnectionRecord connection;
     bool own = false;           // this node is the watcher
     bool results_valid = true;  // the watcher is alive, or left less than kGrace ago
@@ -59,6 +63,7 @@ class Checks {
 
     /// Returns true if `connection` and `app_statuses` come from the current, live watcher.
     bool has_status() const noexcept { return results_valid && connection.watcher == watcher; }
+    bool is_connected() const noexcept { return has_status() && connection.connection.connected; }
     /// Returns null if the app with this task_prefix() is unknown.
     const MarathonAppStatus* find_app_status(std::string_view prefix) const;
   };
@@ -81,6 +86,8 @@ class Checks {
   bool is_watching() const;
   /// Applies an update from the local client. The first update of each Marathon must be a snapshot.
   Changes observe(const MarathonUpdate&, TimePoint now);
+  /// Publishes which of the `unreachable` tasks Marathon no longer lists.
+  void publish_unlisted(const std::set<TaskKey>& unreachable);
   /// Notes that another node has taken over one of this node's shards with a higher term.
   void lost(const ShardId&, TimePoint now);
   /// Returns true once when the client must fetch a new snapshot to reclaim a lost shard.
@@ -116,6 +123,7 @@ class Checks {
   void apply_status(Entry&, const RecordWrite&);
   void put_tasks(Entry&, const MarathonUpdate&, Changes&);
   void put_app_statuses(Entry&, const MarathonUpdate&);
+  static void put_task_lists(Marathon&, const MarathonUpdate&);
   void put_connection(Entry&, MarathonConnection);
   bool is_alive(const WatcherRecord&) const;
   void update_validity(Entry&, TimePoint now, Changes&);

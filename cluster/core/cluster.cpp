@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/assert.hpp"
+#include "base/external_vip.hpp"
 #include "cluster/core/join_deltas.hpp"
 #include "cluster/core/saved_state.hpp"
 
@@ -47,9 +48,45 @@ std::vector<Said> decode_tasks(std::span<const RecordWrite> writes) {
   return tasks;
 }
 
+/// Returns true if only the publisher lists a task, although its agent has a speaker. The publisher
+/// deletes such a record after Editor::kHandOver, but a partition can prevent that.
+bool is_unreported(const Table& table, const TaskRow& row) {
+  if (row.is_local()) return false;
+  const auto speaker = table.speakers().find(*row.agent);
+  return speaker != table.speakers().end() && !speaker->second.resigned;
+}
+
+/// Returns true if the write deletes a publisher's task record that has not been confirmed.
+bool deletes_unconfirmed_task(const Table& table, const RecordWrite& write) {
+  if (write.value || write.shard.kind != ShardKind::agent) return false;
+  const auto key = parse_task_key(write.key);
+  const auto row = key ? table.rows().find(*key) : table.rows().end();
+  return row != table.rows().end() && !row->second.is_local() && !table.is_confirmed(row->second);
+}
+
+/// Returns the deletions of termination records that are due. Call it once per Editor::kHandOver.
+///
+/// A node that receives such a deletion before the speaker's own would revive the task. The
+/// speaker's deletion therefore waits in the queue for one call, and the publisher's for another.
+std::vector<RecordWrite> take_expired_terminations(Terminations& terminations, const Table& table) {
+  std::vector<RecordWrite> expired;
+  for (RecordWrite& deletion : terminations.take_deletions()) {
+    if (deletion.shard.kind == ShardKind::agent_tasks) {
+      deletion.shard.kind = ShardKind::agent;
+      terminations.schedule_deletion(std::move(deletion));
+    } else if (const RecordWrite current = table.read(deletion.shard, deletion.key);
+               current.value) {
+      // A task with the same ID may have replaced the record.
+      const auto task = decode_task(current.shard, current.key, *current.value);
+      if (task && is_terminal(task->state)) expired.push_back(std::move(deletion));
+    }
+  }
+  return expired;
+}
+
 }  // namespace
 
-Cluster::Cluster(ClusterOptions options) : options_{options} {
+Cluster::Cluster(ClusterOptions options) : options_{std::move(options)} {
   if (!options_.replicated) editor_ = make_editor();
 }
 
@@ -59,7 +96,10 @@ std::unique_ptr<Editor> Cluster::make_editor() {
                     .vips = options_.vips,
                     .max_tasks = options_.max_tasks,
                     .outlived = [this](const AgentId& id) { return outlived(id); },
-                    .on_task = [this](const Task& task) { succession_.report(task); }});
+                    .on_task =
+                        [this](const Task& task) {
+                          succession_.report(task, options_.on_task && options_.on_task(task));
+                        }});
 }
 
 /// Returns a lost agent if its tasks presumably still run, and null otherwise. They do if the host
@@ -81,16 +121,17 @@ std::shared_ptr<const Agent> Cluster::outlived(const AgentId& id) const {
 
 // ---- leading and following -------------------------------------------------------------------
 
-void Cluster::lead() {
+void Cluster::lead(bool after_gap) {
   MUSTER_ASSERT(!leading());
   editor_ = make_editor();
-  adoption_ = Adoption{};
+  if (after_gap) editor_->note_gap();
   succession_ = Succession{table_};
   append(writes_, overrides_.commit());
-  // A complete state was heard without them: they are over, unless the snapshot names them. Else
-  // nobody has said more than this node knows, and what it knows is what is published.
+  // A complete state was heard without them: they are over, unless the snapshot names them.
+  // Otherwise this node serves its saved tasks until the master has decided.
   const bool heard_all = drop_at_ && last_now_ >= *drop_at_ - kDropUnconfirmed + kSettle;
-  if (!heard_all) table_.confirm();
+  adoption_ = Adoption{};
+  adoption_->takes_saved_tasks = !heard_all;
   settled_at_.reset();
   drop_at_.reset();
   claims_.set_collecting(false);
@@ -110,12 +151,17 @@ std::shared_ptr<void> Cluster::follow() {
   writes_.clear();
   in_work_.reset();
   snapshot_in_work_ = false;
-  drop_at_.reset();
   next_burial_.reset();
   wants_snapshot_ = false;
-  table_.unconfirm();
+  unconfirm();
   claims_.set_collecting(observed_);
   return former;
+}
+
+void Cluster::unconfirm() {
+  drop_at_.reset();
+  table_.unconfirm();
+  reuse_.scan_on_next_start();
 }
 
 std::vector<RecordWrite> Cluster::take_writes() {
@@ -123,6 +169,7 @@ std::vector<RecordWrite> Cluster::take_writes() {
 }
 
 ClusterDelta Cluster::set_members(std::span<const Member> members, TimePoint now) {
+  last_now_ = now;
   liveness_.update(members, now);
   if (leading()) editor_->hosts_changed();
   return finish(table_.set_down(liveness_.down()));
@@ -134,6 +181,13 @@ ClusterDelta Cluster::set_checked(std::span<const std::pair<TaskKey, Health>> ve
 
 ClusterDelta Cluster::set_apps(std::span<const AppChange> changes) {
   return finish(note_for_succession(table_.set_apps(changes)));
+}
+
+ClusterDelta Cluster::set_unwanted(std::span<const TaskKey> tasks) {
+  if (leading()) {
+    for (const TaskKey& key : tasks) succession_.set_unwanted(key);
+  }
+  return finish({});
 }
 
 std::optional<ClusterDelta> Cluster::set_drained(const TaskKey& key, bool drained, TimePoint now,
@@ -188,6 +242,7 @@ ClusterDelta Cluster::advance(std::size_t records, TimePoint now, WallTime wall)
 /// What stands in the table, as writes: for the publisher to know, and for the others' replicas.
 std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now, WallTime wall) {
   std::vector<RecordWrite> known;
+  std::vector<RecordWrite> saved;
   last_now_ = now;
   const auto take = [&](const ShardId& shard, const RecordKey& key) {
     RecordWrite write = table_.read(shard, key);
@@ -212,10 +267,13 @@ std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now
     const auto& [key, row] = *task;
     const auto* word = row.publisher_record();
     if (word != nullptr && !row.is_local() && word->has_ended()) {
-      // The end of a told task whose own record has gone.
-      terminations_.schedule_deletion({row.shard_of(*word), record_key(key), std::nullopt});
+      // The speaker no longer reports the task, so terminations_ will delete the record.
     } else if (word != nullptr && table_.is_confirmed(row)) {
       take(row.shard_of(*word), record_key(key));
+    } else if (word != nullptr && adoption_->takes_saved_tasks) {
+      // No master confirms static backends and terminations, so they are published as they are.
+      const bool is_stale = !word->has_ended() && key.framework.str() != kExternalFramework;
+      (is_stale ? saved : known).push_back(table_.read(row.shard_of(*word), record_key(key)));
     }
     terminations_.adopt(key, row);
     if (row.is_local() && row.visible) {
@@ -226,6 +284,7 @@ std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now
   adoption_->from.reset();
   if (task != table_.rows().end()) adoption_->from = task->first;
   editor_->adopt_some(known);
+  editor_->adopt_some(saved, Editor::Source::unpublished);
   if (!adoption_->from) {
     succession_.adopt_all();
     for (const auto& [key, row] : table_.instances()) {
@@ -234,6 +293,7 @@ std::vector<RecordWrite> Cluster::adopt_slice(std::size_t records, TimePoint now
   }
   if (options_.replicated) append(writes_, std::move(known));
   if (adoption_->from) return {};
+  if (adoption_->takes_saved_tasks) table_.confirm();
   adoption_.reset();
   return editor_->settle(now, wall);
 }
@@ -250,6 +310,7 @@ void Cluster::start(std::shared_ptr<Observation> observation, TimePoint now) {
     for (auto& [id, resigned] : resigned_) resigned.in_work = true;
   }
   succession_.begin(*in_work_);
+  if (options_.on_observation) options_.on_observation(*in_work_);
   editor_->begin(in_work_.get(), now, &in_work_->tasks);
 }
 
@@ -278,7 +339,13 @@ ClusterDelta Cluster::on_timer(TimePoint now, WallTime wall) {
       drop_at_.reset();
       join(delta, apply(table_.all_from_disk()));
     }
-    if (next_burial_ && now >= *next_burial_) join(delta, bury_abandoned(now));
+    if (terminations_.has_deletions() && !next_burial_) next_burial_ = now + Editor::kHandOver;
+    if (next_burial_ && now >= *next_burial_) {
+      join(delta, bury_abandoned(now));
+      // In front of the editor's writes, which the table does not contain yet.
+      const auto expired = take_expired_terminations(terminations_, table_);
+      writes.insert(writes.begin(), expired.begin(), expired.end());
+    }
   } else {
     if (settled_at_ && now >= *settled_at_) {
       settled_at_.reset();
@@ -306,13 +373,14 @@ std::optional<TimePoint> Cluster::next_deadline() const {
   consider(drop_at_);
   if (speaker_) consider(speaker_->next_deadline());
   consider(take_back_at_);
+  if (!busy()) consider(reuse_.next_deadline());
   consider(drains_.next_deadline());
   for (const auto& [agent, drop_at] : drop_told_at_) consider(drop_at);
   if (leading()) consider(next_burial_);
   if (wants_snapshot_) consider(asked_anew_ ? *asked_anew_ + kAskAnew : last_now_);
   if (may_drop_tasks() && !drop_at_) consider(last_now_);
   if (leading() && !adoption_) consider(editor_->next_deadline());
-  if (leading() && terminations_.has_deletions()) consider(last_now_);
+  if (leading() && terminations_.has_deletions() && !next_burial_) consider(last_now_);
   return first;
 }
 
@@ -334,7 +402,6 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
     if (observed_ && !editor_->recovering()) complete_ = true;
     if (observed_ && waiting_.empty() && claims_.has_received()) append(writes, settle_claims());
   }
-  if (leading()) append(writes, terminations_.take_deletions());
   ClusterDelta delta = apply(writes, Table::Source::node, std::move(said));
   if (leading() && observed_ && !table_.all_confirmed()) {
     // What was not adopted (lead()), and the first snapshot has not named either.
@@ -359,7 +426,7 @@ ClusterDelta Cluster::loop_back(std::vector<RecordWrite> writes) {
 void Cluster::mark_complete(std::vector<RecordWrite>& writes) {
   if (!complete_ || !observed_ || busy()) return;
   // While a master recovers, this node's disk is not the whole: others would drop what it lacks.
-  if (editor_->recovering() && !table_.complete_record()) return;
+  if (!is_verified() && !table_.complete_record()) return;
   const CompleteRecord now{table_.agents().size(), table_.speakers().size()};
   if (table_.complete_record() == now) return;
   auto encoded = encode(now);
@@ -376,12 +443,75 @@ ClusterDelta Cluster::note_for_succession(ClusterDelta delta) {
 /// Completes every delta. The publisher adds the exclusions that follow from it, so that no
 /// consumer sees a replaced task in service.
 ClusterDelta Cluster::finish(ClusterDelta delta) {
+  watch_endpoints(delta);
+  if (const auto ended = reuse_.take_ended(); !ended.empty()) join(delta, end_tasks(ended));
   if (leading() && !adoption_) {
     auto writes = succession_.reconcile(editor_->held_tasks(), !editor_->busy());
     if (!writes.empty()) join(delta, table_.apply(writes));
     if (options_.replicated) append(writes_, std::move(writes));
   }
   delta.complete = complete_;
+  return delta;
+}
+
+// ---- reused endpoints --------------------------------------------------------------------------
+
+/// Followers leave the tasks of failed hosts to the publisher.
+bool Cluster::is_unverified(const TaskKey& key, const TaskRow& row) const {
+  if (row.from_disk || (speaker_ && speaker_->held_tasks().holds(key))) return true;
+  if ((!row.is_local() && !table_.is_confirmed(row)) || is_unreported(table_, row)) return true;
+  return leading() && (row.value->host_down() || editor_->held_tasks().holds(key));
+}
+
+void Cluster::watch_endpoints(const ClusterDelta& delta) {
+  std::uint64_t begun = 0;
+  bool any = !table_.all_confirmed() || table_.from_disk() > 0;
+  for (const HoldDown<TaskKey>* const held : {leading() ? &editor_->held_tasks() : nullptr,
+                                              speaker_ ? &speaker_->held_tasks() : nullptr}) {
+    begun += held != nullptr ? held->holds_begun() : 0;
+    any = any || (held != nullptr && held->size() > 0);
+  }
+  const auto goes_down = [](const Change<Task>& change) {
+    return change.after && change.after->host_down && !(change.before && change.before->host_down);
+  };
+  const auto loses_report = [](const Change<Task>& change) {
+    return change.before && change.before->told && change.after && !change.after->told;
+  };
+  if (std::ranges::any_of(delta.tasks, loses_report)) reuse_.request_scan(last_now_);
+  const bool has_new_holds = std::exchange(holds_begun_, begun) != begun;
+  const bool has_cleared = std::exchange(had_unverified_, any) && !any;
+  if (has_new_holds || has_cleared || (leading() && std::ranges::any_of(delta.tasks, goes_down))) {
+    reuse_.request_scan(last_now_);
+  }
+  if (adoption_) return;
+  reuse_.note(delta, last_now_);
+  // During a snapshot, the tasks that it omits are not held yet.
+  if (!busy()) reuse_.scan(last_now_);
+}
+
+/// Removes unverified tasks. Those that this node does not write leave only its own view.
+ClusterDelta Cluster::end_tasks(const std::set<TaskKey>& keys) {
+  std::vector<RecordWrite> own;
+  std::vector<RecordWrite> published;
+  std::vector<RecordWrite> local;
+  Observation reported;
+  for (const TaskKey& key : keys) {
+    const TaskRow& row = table_.rows().at(key);
+    if (row.is_local() && is_own(row.shard_of(*row.value))) {
+      speaker_->end_task(key, own);
+    } else if (row.is_local() ? row.from_disk
+                              : !table_.is_confirmed(row) || is_unreported(table_, row)) {
+      local.push_back({row.shard_of(*row.value), record_key(key), std::nullopt});
+    } else if (row.is_local()) {
+      reported.tasks_gone.push_back({key, GoneReason::terminal});
+    }
+    if (leading()) editor_->end_task(key, published);
+  }
+  append(published, terminations_.observe(reported));
+  ClusterDelta delta = apply(local);
+  join(delta, apply(published));
+  join(delta, write_own(std::move(own)));
+  if (options_.replicated) append(writes_, std::move(published));
   return delta;
 }
 
@@ -405,7 +535,7 @@ Result<ClusterDelta, DecodeError> Cluster::restore(std::span<const std::byte> by
   while (saved->remaining() > 0) {
     std::vector<RecordWrite> writes = saved->next(kRestoredPart);
     std::vector<Said> tasks = decode_tasks(writes);
-    if (leading()) editor_->adopt_some(writes, tasks);
+    if (leading()) editor_->adopt_some(writes, Editor::Source::saved, tasks);
     ClusterDelta part = table_.apply(writes, Table::Source::disk, std::move(tasks));
     part.complete = complete_ && saved->remaining() == 0;
     if (tell) tell(part);
@@ -418,6 +548,7 @@ Result<ClusterDelta, DecodeError> Cluster::restore(std::span<const std::byte> by
                          std::to_string(saved->unreadable()) + " records could not be read"});
   }
   delta = finish(std::move(delta));
+  reuse_.scan_on_next_start();
   drains_.on_restored(now);
   if (!leading()) return delta;
   auto corrected = editor_->settle(now, wall);
@@ -489,9 +620,16 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
   std::vector<RecordWrite> rest;
   std::span<const RecordWrite> others =
       writes;  // copied only where speakers or drains are among them
-  if (std::ranges::any_of(writes, is_local) || std::ranges::any_of(writes, is_drain)) {
+  // After a merge, the task may be in a speaker's shard that is yet to arrive. Otherwise it is
+  // dropped with the other unconfirmed records.
+  const bool is_merging = options_.speaks && !leading() && !table_.all_confirmed();
+  const auto is_premature = [&](const RecordWrite& write) {
+    return is_merging && deletes_unconfirmed_task(table_, write);
+  };
+  if (std::ranges::any_of(writes, is_local) || std::ranges::any_of(writes, is_drain) ||
+      std::ranges::any_of(writes, is_premature)) {
     for (const RecordWrite& write : writes) {
-      if (is_own(write.shard) || is_drain(write)) continue;
+      if (is_own(write.shard) || is_drain(write) || is_premature(write)) continue;
       (is_local(write) ? of_agents : rest).push_back(write);
     }
     others = rest;
@@ -509,8 +647,11 @@ ClusterDelta Cluster::replicate(std::span<const RecordWrite> writes, TimePoint n
     if (write.shard.kind == ShardKind::claims || write.key.kind > RecordKind::speaker) continue;
     RecordWrite own = table_.read(write.shard, write.key);
     const bool same = own.value == write.value;
+    // Any publisher's record is newer than the saved state.
     const Resolution verdict =
-        resolve_conflict(standing(), same, !same && editor_->has_named(write));
+        editor_->is_stale(write)
+            ? Resolution::accept
+            : resolve_conflict(standing(), same, !same && editor_->has_named(write));
     if (verdict == Resolution::overwrite) writes_.push_back(std::move(own));
     if (verdict != Resolution::accept) continue;
     // What this node has published since of the same thing may stand above it by now, and gossip
@@ -642,20 +783,17 @@ ClusterDelta Cluster::observe_agent(const Observation& observation, TimePoint no
     own_foreign_.clear();
     join(delta, empty_shard(former));
   }
-  std::vector<RecordWrite> writes;
   if (!speaker_) {
     const ShardId shard{ShardKind::agent_tasks, id};
+    std::vector<RecordWrite> known;
     for (const TaskKey& key : table_.told_by(id)) {
-      writes.push_back(table_.read(shard, record_key(key)));
+      known.push_back(table_.read(shard, record_key(key)));
     }
-    speaker_ = std::make_unique<Speaker>(options_.hold_down, id, self_.str(), writes, now, wall);
+    speaker_ = std::make_unique<Speaker>(options_.hold_down, id, self_.str(), known, now, wall);
     table_.confirm_told(id);
     if (options_.replicated) own_out_.take.push_back(shard);
   }
-  for (RecordWrite& write : speaker_->observe(observation, now, wall)) {
-    writes.push_back(std::move(write));
-  }
-  join(delta, write_own(std::move(writes)));
+  join(delta, write_own(speaker_->observe(observation, now, wall)));
   if (leading()) join(delta, loop_back({}));
   return finish(std::move(delta));
 }

@@ -27,7 +27,7 @@
 //
 // After a start there is a first state from disk. It is served at once, and each part of it stays
 // "unconfirmed" until somebody names it. What nobody has named once the cluster's state is
-// complete goes.
+// complete goes. Tasks from disk are never published until Mesos reports them again.
 //
 // With `source = "agent"` a node writes the tasks of its own agent to a shard of its own
 // (`Speaker`), and the publisher leaves them alone.
@@ -53,6 +53,7 @@
 #include "base/time.hpp"
 #include "cluster/core/drain_replicator.hpp"
 #include "cluster/core/editor.hpp"
+#include "cluster/core/endpoint_reuse.hpp"
 #include "cluster/core/hold_down.hpp"
 #include "cluster/core/liveness.hpp"
 #include "cluster/core/own_shards.hpp"
@@ -80,6 +81,10 @@ struct ClusterOptions {
   /// This node asks the agent beside it: observe_agent(). False: should it have done so in an
   /// earlier life, it resigns.
   bool speaks = false;
+  /// Called on the publisher when it starts an observation, and then for each task in it. `on_task`
+  /// returns true for a task that was launched since the previous snapshot; see StartTimes.
+  std::function<void(const Observation&)> on_observation = {};
+  std::function<bool(const Task&)> on_task = {};
 };
 
 /// Observations waiting while another is worked off; beyond, the work is finished in one go.
@@ -142,12 +147,20 @@ class Cluster {
 
   /// This node publishes from now on: what it knows is adopted, in slices by advance(), before
   /// the first observation; all of it comes out of take_writes() too, because the others may
-  /// lack some. To be called when an observation, a snapshot, is at hand. Must be following.
-  void lead();
+  /// lack some. The exception are tasks that are known only from the saved state. To be called when
+  /// a snapshot is at hand. `after_gap`: this node may have missed updates. Must be following.
+  void lead(bool after_gap = false);
   /// Another publishes: whatever is in work is dropped, and what this node wrote last has to be
   /// confirmed: give replicate() everything that is replicated. Returns what is no longer needed;
   /// at 100,000 tasks its destruction takes tens of milliseconds.
   std::shared_ptr<void> follow();
+  /// The replica was discarded: all records are unconfirmed until replicate() brings them again.
+  void unconfirm();
+  /// Returns true if this node publishes, and a master that is not recovering has confirmed or
+  /// refuted all tasks of the saved state.
+  bool is_verified() const noexcept {
+    return leading() && observed_ && !editor_->recovering() && !editor_->holds_stale_tasks();
+  }
   bool leading() const noexcept { return editor_ != nullptr; }
 
   /// What replication brought. While leading, what differs from this node's own is set right
@@ -191,6 +204,8 @@ class Cluster {
   ClusterDelta set_checked(std::span<const std::pair<TaskKey, Health>>);
   /// What Marathons say of these apps; see Checks::take_apps().
   ClusterDelta set_apps(std::span<const AppChange>);
+  /// On the publisher, excludes these lost tasks until Mesos reports them again; see UnwantedTasks.
+  ClusterDelta set_unwanted(std::span<const TaskKey>);
   /// Drains a task on all nodes, or undoes that. The record is published through take_own().
   /// Returns nothing if kMaxDrains other tasks have a drain record.
   std::optional<ClusterDelta> set_drained(const TaskKey&, bool drained, TimePoint now,
@@ -235,8 +250,8 @@ class Cluster {
   /// The whole state: versioned, checksummed. See SaveJob for doing it piece by piece.
   std::vector<std::byte> save() const;
   /// Brings a saved state back, at start, before anything was observed. delta.complete is true
-  /// if the state was complete when it was saved. What the first snapshots then leave out is held
-  /// or believed by the usual rules. Errors: the bytes as a whole are wrong, nothing was taken. A
+  /// if the state was complete when it was saved. Its tasks are stale (Editor::Source).
+  /// Errors: the bytes as a whole are wrong, nothing was taken. A
   /// single bad record is a Problem, and so is a record of a later version.
   /// `tell` has all of that in parts, as soon as each is known.
   using Tell = std::function<void(const ClusterDelta& part)>;
@@ -295,10 +310,14 @@ class Cluster {
   bool detects_new_tasks() const noexcept { return complete_ && (observed_ || busy()); }
   ClusterDelta note_for_succession(ClusterDelta);
   ClusterDelta hear_instances(std::span<const RecordWrite> writes);
+  bool is_unverified(const TaskKey&, const TaskRow&) const;
+  void watch_endpoints(const ClusterDelta&);
+  ClusterDelta end_tasks(const std::set<TaskKey>&);
 
   /// Where the adoption of what is known has got to.
   struct Adoption {
     bool owners = false;
+    bool takes_saved_tasks = false;
     std::optional<TaskKey> from;
   };
 
@@ -338,6 +357,10 @@ class Cluster {
   StaticVipOverrides overrides_{table_};
   Terminations terminations_{table_};  // used only while leading
   VipClaims claims_{table_};
+  EndpointReuse reuse_{
+      table_, [this](const TaskKey& key, const TaskRow& row) { return is_unverified(key, row); }};
+  std::uint64_t holds_begun_ = 0;  // these two as of the last watch_endpoints()
+  bool had_unverified_ = false;
   std::shared_ptr<Observation> in_work_;
   std::deque<std::shared_ptr<Observation>> waiting_;
   bool snapshot_in_work_ = false;

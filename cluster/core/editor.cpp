@@ -65,6 +65,7 @@ void Editor::begin(const Observation* observation, TimePoint now, std::vector<Ta
   late_ = false;
   last_now_ = now;
   recovering_ = observation->recovering;
+  after_gap_ = std::exchange(gap_, false);
   if (!observation->snapshot) return;
   ++snapshot_;
   ended_.clear();
@@ -224,8 +225,13 @@ bool Editor::put_tasks(const std::vector<Task>& tasks, std::vector<Task>* may_ta
 void Editor::sweep_tasks(std::size_t& budget) {
   auto task = sweep_from_ ? tasks_.lower_bound(*sweep_from_) : tasks_.begin();
   for (; task != tasks_.end() && budget > 0; ++task, --budget) {
-    if (task->second.seen == snapshot_ || hold_tasks_.holds(task->first)) continue;
+    if (task->second.seen == snapshot_) continue;
     if (task->first.framework.str() == kExternalFramework) continue;  // not in Mesos snapshots
+    if (has_ended_unnoticed(task->first, task->second)) {
+      removing_.push_back(task->first);
+      continue;
+    }
+    if (hold_tasks_.holds(task->first)) continue;
     if (task->second.agent->second.unseen) continue;
     absent_.push_back(task->first);
     absent_weight_ += task->second.weight;
@@ -234,11 +240,28 @@ void Editor::sweep_tasks(std::size_t& budget) {
   if (task != tasks_.end()) sweep_from_ = task->first;
 }
 
+/// Returns true if a task that the snapshot omits has ended while this node missed updates. However
+/// many tasks did so, that is no sign of a faulty master if it lists their agents and frameworks.
+bool Editor::has_ended_unnoticed(const TaskKey& key, const Entry& task) const {
+  if (recovering_ || (task.seen != kStale && !after_gap_)) return false;
+  // A snapshot without any task more likely means that muster has lost its permissions.
+  if (observation_->task_count() + observation_->tasks_gone.size() == 0) return false;
+  if (options_.speaker) return true;
+  return task.agent->second.seen == snapshot_ && frameworks_.at(key.framework).seen == snapshot_;
+}
+
+void Editor::set_seen(Entry& task, std::uint32_t seen) noexcept {
+  stale_ -= task.seen == kStale ? 1 : 0;
+  stale_ += seen == kStale ? 1 : 0;
+  task.seen = seen;
+}
+
 void Editor::judge_absent(TimePoint heard, Writes& out) {
   const std::size_t weight = std::exchange(absent_weight_, 0);
   if (hold_tasks_.believes(GoneReason::absent, weight, weight_, recovering_, heard)) {
     hold_tasks_.spend(weight, heard);
-    removing_ = std::exchange(absent_, {});
+    std::ranges::move(absent_, std::back_inserter(removing_));
+    absent_ = {};
   }
   sweep_owners(frameworks_, hold_frameworks_, heard, out);
   sweep_owners(agents_, hold_agents_, heard, out);
@@ -248,7 +271,9 @@ void Editor::hold_absent(std::size_t& budget, TimePoint heard) {
   for (; !absent_.empty() && budget > 0; --budget) {
     // A timer may have ended it since the sweep went by.
     if (const auto task = tasks_.find(absent_.back()); task != tasks_.end()) {
-      hold_tasks_.hold(task->first, task->second.weight, recovering_, heard);
+      // The agents of stale tasks get only the grace period that follows a recovery.
+      const bool until_recovered = recovering_ || task->second.seen == kStale;
+      hold_tasks_.hold(task->first, task->second.weight, until_recovered, heard);
     }
     absent_.pop_back();
   }
@@ -260,7 +285,9 @@ bool Editor::put_task(const Task& task, Writes& out) {
   auto encoded = encode(task);
   if (!encoded) {
     // It was seen all the same: an earlier state of it stays, as after any problem.
-    if (const auto known = tasks_.find(key); known != tasks_.end()) known->second.seen = snapshot_;
+    if (const auto known = tasks_.find(key); known != tasks_.end()) {
+      set_seen(known->second, snapshot_);
+    }
     refuse("task", name_of(key), std::string{to_string(encoded.error())});
     return false;
   }
@@ -269,7 +296,7 @@ bool Editor::put_task(const Task& task, Writes& out) {
   Entry* const found = move_or_add(key, task, out);
   if (found == nullptr) return false;
   Entry& entry = *found;
-  entry.seen = snapshot_;
+  set_seen(entry, snapshot_);
   hold_tasks_.forget(key);
   const std::uint64_t hash = content_hash(*encoded);
   if (entry.hash == hash) return false;
@@ -348,6 +375,7 @@ void Editor::remove_task(const TaskKey& key, Writes& out) {
   const auto framework = frameworks_.find(key.framework);
   out.push_back({task_shard(agent->first), record_key(key), std::nullopt});
   release(task->second.uses);
+  set_seen(task->second, 0);
   weight_ -= task->second.weight;
   tasks_.erase(task);
   --agent->second.tasks;
@@ -559,21 +587,15 @@ std::vector<Problem> Editor::take_problems() {
 
 // What was published before this node did: from its disk, or by another.
 
-std::vector<RecordWrite> Editor::adopt(std::span<const RecordWrite> writes, TimePoint now,
-                                       WallTime wall) {
-  MUSTER_ASSERT(!busy());
-  adopt_some(writes);
-  return settle(now, wall);
-}
-
-void Editor::adopt_some(std::span<const RecordWrite> writes, std::span<const Said> decoded) {
+void Editor::adopt_some(std::span<const RecordWrite> writes, Source source,
+                        std::span<const Said> decoded) {
   auto next = decoded.begin();
   for (std::size_t i = 0; i < writes.size(); ++i) {
     const RecordWrite& write = writes[i];
     if (next != decoded.end() && next->write == i) {
-      adopt_task(*(next++)->task, content_hash(*write.value));
+      adopt_task(*(next++)->task, content_hash(*write.value), source);
     } else if (write.value) {
-      adopt_one(write);
+      adopt_one(write, source);
     } else if (const auto key = parse_task_key(write.key)) {
       adopt_end(*key, write.shard.agent);
     }
@@ -609,6 +631,12 @@ bool Editor::has_seen(const TaskKey& key) const {
   return task != tasks_.end() && task->second.seen == snapshot_;
 }
 
+bool Editor::is_stale(const RecordWrite& write) const {
+  const auto key = stale_ > 0 ? parse_task_key(write.key) : std::nullopt;
+  const auto task = key ? tasks_.find(*key) : tasks_.end();
+  return task != tasks_.end() && task->second.seen == kStale;
+}
+
 bool Editor::has_named(const RecordWrite& write) const {
   const auto task = parse_task_key(write.key);
   if (!write.value) {
@@ -628,7 +656,7 @@ bool Editor::has_named(const RecordWrite& write) const {
   return task && (has_seen(*task) || ended_.contains(*task));
 }
 
-void Editor::adopt_one(const RecordWrite& write) {
+void Editor::adopt_one(const RecordWrite& write, Source source) {
   if (!is_in_place(write)) return;
   const std::vector<std::byte>& value = *write.value;
   late_ = late_ || (busy() && observation_->snapshot);
@@ -662,6 +690,7 @@ void Editor::adopt_one(const RecordWrite& write) {
     case RecordKind::watcher:
     case RecordKind::marathon_connection:
     case RecordKind::marathon_app_status:
+    case RecordKind::marathon_unlisted_task:
     case RecordKind::checked_task:
     case RecordKind::marathon_app:
     case RecordKind::subnet:
@@ -671,10 +700,12 @@ void Editor::adopt_one(const RecordWrite& write) {
     case RecordKind::task:
       break;
   }
-  if (const auto task = decode_task(write.shard, write.key, value)) adopt_task(*task, hash);
+  if (const auto task = decode_task(write.shard, write.key, value)) {
+    adopt_task(*task, hash, source);
+  }
 }
 
-void Editor::adopt_task(const Task& task, std::uint64_t hash) {
+void Editor::adopt_task(const Task& task, std::uint64_t hash, Source source) {
   if (task.told != options_.speaker) return;
   if (is_terminal(task.state)) return;  // Terminations tracks a speaker's ended tasks
   Writes moved;                         // a task under two agents: the last one counts, as in Table
@@ -682,7 +713,12 @@ void Editor::adopt_task(const Task& task, std::uint64_t hash) {
   if (found == nullptr) return;
   Entry& entry = *found;
   note_uses(entry, task);
-  entry.hash = hash;
+  entry.hash = source == Source::unpublished ? 0 : hash;
+  if (source != Source::replica && task.framework_id.str() != kExternalFramework) {
+    set_seen(entry, kStale);
+  } else if (entry.seen == kStale) {
+    set_seen(entry, 0);
+  }
 }
 
 // ---- speakers ----------------------------------------------------------------------------------

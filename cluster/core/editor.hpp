@@ -57,16 +57,31 @@ class Editor {
 
   explicit Editor(EditorOptions options);
 
-  /// Records that are published already: a restored state, or what an earlier publisher wrote.
-  /// Returns what has to be corrected in it. Records it cannot read are ignored.
-  std::vector<RecordWrite> adopt(std::span<const RecordWrite>, TimePoint now, WallTime wall);
-  /// Adopts one slice of the records; settle() then returns the corrections. `decoded` may hold
-  /// tasks that the caller has already decoded, in the order of the writes.
-  void adopt_some(std::span<const RecordWrite>, std::span<const Said> decoded = {});
+  /// The source of adopted tasks. The last two are stale: they may have ended long ago, so
+  /// hold-down protects them only while the master recovers.
+  enum class Source : std::uint8_t {
+    replica,      // an earlier publisher
+    saved,        // the saved state of a node that replicates nothing
+    unpublished,  // the saved state; a task is written once Mesos reports it
+  };
+
+  /// Adopts one slice of existing records, and ignores invalid ones; settle() then returns the
+  /// corrections. `decoded` may hold tasks that the caller has already decoded, in the order of the
+  /// writes.
+  void adopt_some(std::span<const RecordWrite>, Source = Source::replica,
+                  std::span<const Said> decoded = {});
   std::vector<RecordWrite> settle(TimePoint now, WallTime wall);
   /// The snapshot last begun has named what this record is about, or told that a task has ended:
   /// whatever was written before is older. VIPs it never speaks of.
   bool has_named(const RecordWrite&) const;
+
+  /// Returns true if the record is about a stale task that Mesos has not reported yet.
+  bool is_stale(const RecordWrite&) const;
+  bool holds_stale_tasks() const noexcept { return stale_ > 0 && hold_tasks_.size() > 0; }
+  /// Declares that updates were missed before the next snapshot.
+  void note_gap() noexcept { gap_ = true; }
+  /// Removes a task that has evidently ended, although Mesos has not reported that.
+  void end_task(const TaskKey& key, std::vector<RecordWrite>& out) { remove_task(key, out); }
 
   /// Allocations of VIP addresses that another made in vain. Returns what has to be corrected.
   std::vector<RecordWrite> claim(std::span<const RecordWrite>);
@@ -92,7 +107,10 @@ class Editor {
 
   /// A master was heard last at `at`, be it a heartbeat. Holds do not run out while none is; if
   /// this is never called one always is.
-  void hear(TimePoint at) { heard_.hear(at); }
+  void hear(TimePoint at) {
+    gap_ = gap_ || heard_.ends_silence(at);
+    heard_.hear(at);
+  }
 
   std::vector<RecordWrite> on_timer(TimePoint now, WallTime wall);
   std::optional<TimePoint> next_deadline() const;
@@ -125,6 +143,8 @@ class Editor {
   using Frameworks = std::map<FrameworkId, Owner>;
   /// What a task uses, and how many use just that: all tasks of an app do.
   using UsedBy = std::map<std::vector<VipUse>, std::size_t>;
+  /// The value of Entry::seen for a stale task.
+  static constexpr std::uint32_t kStale = ~std::uint32_t{0};
   struct Entry {
     Agents::iterator agent;
     std::uint64_t hash = 0;
@@ -168,6 +188,8 @@ class Editor {
   bool put_tasks(const std::vector<Task>&, std::vector<Task>* may_take, std::size_t& budget,
                  Writes& out);
   void sweep_tasks(std::size_t& budget);
+  bool has_ended_unnoticed(const TaskKey&, const Entry&) const;
+  void set_seen(Entry&, std::uint32_t seen) noexcept;
   void judge_absent(TimePoint heard, Writes& out);
   void hold_absent(std::size_t& budget, TimePoint heard);
 
@@ -195,8 +217,8 @@ class Editor {
   void hold_unaccounted(TimePoint heard);
   std::vector<HoldDown<TaskKey>::Candidate> unaccounted() const;
   void write_vips(const std::vector<VipAllocator::Changed>&, Writes& out);
-  void adopt_one(const RecordWrite&);
-  void adopt_task(const Task&, std::uint64_t hash);
+  void adopt_one(const RecordWrite&, Source);
+  void adopt_task(const Task&, std::uint64_t hash, Source);
   void adopt_end(const TaskKey&, const AgentId&);
   bool has_seen(const TaskKey&) const;
   template <class Map, class Value, class Hold>
@@ -230,6 +252,9 @@ class Editor {
   std::size_t told_weight_ = 0;          // of all in told_
   std::size_t weight_ = 0;               // of all in tasks_
   std::uint32_t snapshot_ = 0;           // counts snapshots; Entry::seen compares
+  std::size_t stale_ = 0;                // the number of entries with kStale
+  bool gap_ = false;                     // see note_gap()
+  bool after_gap_ = false;               // of the current snapshot
   bool recovering_ = false;
   std::uint32_t masters_seen_ = 0;  // the snapshot that named them last
   std::set<TaskKey> ended_;         // as the last snapshot began

@@ -16,9 +16,12 @@ class HeardTime {
 
   /// A master was heard at `at`, which never goes backwards. Never called: one always is.
   void hear(TimePoint at) {
-    if (last_ && at > *last_ + kSilence) silent_ += at - (*last_ + kSilence);
+    if (ends_silence(at)) silent_ += at - (*last_ + kSilence);
     last_ = std::max(at, last_.value_or(at));
   }
+
+  /// Returns true if a master's response at `at` ends an outage.
+  bool ends_silence(TimePoint at) const noexcept { return last_ && at > *last_ + kSilence; }
 
   /// Whether there is a master to hear: hear() has been called.
   bool listens() const noexcept { return last_.has_value(); }

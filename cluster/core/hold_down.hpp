@@ -74,6 +74,8 @@ class HoldDown {
 
   bool holds(const Key& key) const { return held_.contains(key); }
   std::size_t size() const noexcept { return held_.size(); }
+  /// Counts the holds that have begun.
+  std::uint64_t holds_begun() const noexcept { return next_order_; }
   /// Whether time matters to it: something is held, or went so lately that more would be a burst.
   bool counts_time() const noexcept { return !held_.empty() || !taken_.empty(); }
   std::optional<TimePoint> since() const;

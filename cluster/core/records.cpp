@@ -70,6 +70,7 @@ bool is_in_place(const RecordWrite& write) {
     case RecordKind::watcher:
     case RecordKind::marathon_connection:
     case RecordKind::marathon_app_status:
+    case RecordKind::marathon_unlisted_task:
     case RecordKind::checked_task:
     case RecordKind::marathon_app:
       return write.shard.kind == ShardKind::marathon;

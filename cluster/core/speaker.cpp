@@ -19,7 +19,8 @@ Speaker::Speaker(HoldDownOptions hold_down, AgentId agent, std::string node,
     : agent_{std::move(agent)},
       node_{std::move(node)},
       editor_{{.hold_down = strict(hold_down), .vips = {}, .speaker = true}} {
-  editor_.adopt(known, now, wall);
+  editor_.adopt_some(known, Editor::Source::unpublished);
+  editor_.settle(now, wall);
 }
 
 std::vector<RecordWrite> Speaker::observe(const Observation& observation, TimePoint now,

@@ -24,6 +24,7 @@ class Speaker {
   using WallTime = Editor::WallTime;
 
   /// `known`: what stands in that shard, of an earlier life of this node or of another node.
+  /// These tasks are stale, and are written only if the agent reports them.
   Speaker(HoldDownOptions hold_down, AgentId agent, std::string node,
           std::span<const RecordWrite> known, TimePoint now, WallTime wall);
 
@@ -37,6 +38,8 @@ class Speaker {
 
   std::size_t tasks() const noexcept { return editor_.tasks(); }
   std::size_t held() const noexcept { return editor_.held_tasks().size(); }
+  const HoldDown<TaskKey>& held_tasks() const noexcept { return editor_.held_tasks(); }
+  void end_task(const TaskKey& key, std::vector<RecordWrite>& out) { editor_.end_task(key, out); }
   std::optional<TimePoint> held_since() const { return editor_.held_since(); }
   std::vector<Problem> take_problems() { return editor_.take_problems(); }
 

@@ -104,6 +104,16 @@ std::string_view StoredTask::name() const noexcept {
   return reader.varint() == task_field::name ? reader.text() : std::string_view{};
 }
 
+std::string_view StoredTask::discovery_name() const noexcept {
+  ByteReader reader{head().subspan(1)};
+  auto field = reader.varint();
+  if (field == task_field::name) {
+    (void)reader.text();
+    field = reader.varint();
+  }
+  return field == task_field::discovery_name ? reader.text() : std::string_view{};
+}
+
 bool StoredTask::is_same(const StoredTask& other) const {
   const auto same = [](const auto& a, const auto& b) {
     return a == b || (a != nullptr && b != nullptr && *a == *b);

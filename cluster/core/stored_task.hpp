@@ -90,6 +90,7 @@ class StoredTask {
   bool has_record(std::span<const std::byte> record) const noexcept;
   /// Returns Task::name without decoding the rest of the record.
   std::string_view name() const noexcept;
+  std::string_view discovery_name() const noexcept;
   /// A cheap comparison without decoding. If it returns false, the decoded tasks may still be
   /// equal.
   bool is_same(const StoredTask& other) const;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/marathon_id.hpp"
+#include "base/task_identity.hpp"
 
 namespace muster::cluster {
 namespace {
@@ -25,8 +26,15 @@ bool begins_to_serve(const Change<Task>& change) {
 }  // namespace
 
 Succession::AppKey Succession::app_key_of(const Task& task) {
-  const TaskId instance{std::string{incarnation_of(task.id).instance}};
-  return {task.framework_id, std::string{task_prefix(instance)}, task.name};
+  AppKey key{task.framework_id, app_id_of(task), {}};
+  if (has_declared_app(task)) return key;
+  for (const TaskPort& port : task.ports) {
+    for (const VipLabel& label : port.vips) {
+      std::string host = host_text(label);
+      if (key.vip.empty() || host < key.vip) key.vip = std::move(host);
+    }
+  }
+  return key;
 }
 
 /// Returns null if the task is not tracked. Otherwise also schedules its app for reconciliation.
@@ -39,10 +47,16 @@ Succession::Instance* Succession::touch(const TaskKey& key) {
 
 Succession::Instance& Succession::track(const Task& task) {
   const TaskKey key = key_of(task);
-  if (Instance* const known = touch(key)) return *known;
-  const AppKey& app = app_of_.emplace(key, app_key_of(task)).first->second;
+  AppKey app = app_key_of(task);
   changed_.insert(app);
-  return apps_[app].emplace(key, Instance{.agent = task.agent_id}).first->second;
+  Instances& instances = apps_[app];
+  const auto [known, is_new] = app_of_.try_emplace(key, app);
+  if (!is_new && known->second != app) {
+    // A VIP can appear only once the task runs, and a reused task ID can belong to another app.
+    instances.insert(apps_.at(known->second).extract(key));
+    changed_.insert(std::exchange(known->second, std::move(app)));
+  }
+  return instances.try_emplace(key, Instance{.agent = task.agent_id}).first->second;
 }
 
 void Succession::adopt_all() {
@@ -69,6 +83,7 @@ void Succession::begin(const Observation& observation) {
   observing_ = true;
   if (observation.snapshot) {
     ++snapshot_;
+    snapshot_order_ = ++launches_;
     for (const auto& [app, instances] : apps_) unsettled_.insert(app);
   } else {
     // Events arrive in order, so a task that already serves preceded any loss in this event. A
@@ -87,7 +102,7 @@ void Succession::begin(const Observation& observation) {
   }
 }
 
-void Succession::report(const Task& task) {
+void Succession::report(const Task& task, bool is_new) {
   if (!task.single && (app_of_.empty() || !tracks(key_of(task)))) return;
   Instance& instance = track(task);
   const bool launching = task.state == TaskState::staging || task.state == TaskState::starting;
@@ -97,8 +112,10 @@ void Succession::report(const Task& task) {
   instance.reported_in = snapshot_;
   instance.lost = false;
   if (task.single && task.state == TaskState::running && !instance.record.single) {
+    if (is_new && !std::exchange(instance.launching, true)) instance.launch_order = snapshot_order_;
     note_first_run(task, instance);
   }
+  if (task.single && launching && !instance.launching) instance.launch_order = ++launches_;
   instance.launching = task.single && launching;
 }
 
@@ -106,11 +123,16 @@ void Succession::report(const Task& task) {
 void Succession::note_first_run(const Task& task, Instance& instance) {
   std::int64_t started_ms = task.started_ms;
   if (instance.launching) {
-    // Mesos reported this launch after the other tasks ran, which outranks the agents' clocks.
+    // A launch that Mesos reported after another task ran is newer, regardless of clocks.
+    // Concurrent launches keep their times, so that all containers of one pod instance win
+    // together.
     for (const auto& [key, other] : apps_.at(app_of_.at(key_of(task)))) {
-      if (other.record.single) started_ms = std::max(started_ms, other.record.started_ms + 1);
+      if (other.record.single && other.run_order < instance.launch_order) {
+        started_ms = std::max(started_ms, other.record.started_ms + 1);
+      }
     }
   }
+  instance.run_order = launches_;
   instance.record = {.single = true,
                      .started_ms = std::clamp<std::int64_t>(started_ms, 0, kMaxRecordTimeMs),
                      .replaced = false};
@@ -128,6 +150,16 @@ void Succession::note(const ClusterDelta& delta, bool new_tasks) {
     if (apps_.contains(app)) changed_.insert(app);
     ++successors_[std::move(app)];
   }
+}
+
+void Succession::set_unwanted(const TaskKey& key) {
+  const auto app = app_of_.find(key);
+  if (app == app_of_.end()) return;
+  Instance& instance = apps_.at(app->second).at(key);
+  if (!instance.lost || instance.record.replaced) return;
+  instance.record.replaced = true;
+  instance.record.started_ms = 0;  // so that it supersedes no other instance
+  changed_.insert(app->second);
 }
 
 std::vector<RecordWrite> Succession::reconcile(const HoldDown<TaskKey>& held, bool settled) {
@@ -213,6 +245,26 @@ void Succession::write(const TaskKey& key, const InstanceRecord& record, const A
   if (!wanted) return;
   writes_.push_back(
       {{ShardKind::agent, agent}, mark_key(RecordKind::instance, key), encode(record)});
+}
+
+std::vector<std::string> shared_single_vips(const Table& table) {
+  std::map<std::pair<std::string, Protocol>, std::set<TaskKey>> serving;
+  for (const auto& [key, row] : table.instances()) {
+    const auto task = row.record.single ? table.task(key) : nullptr;
+    if (task == nullptr || task->host_down || backend_weight(*task).value_or(0) == 0) continue;
+    for (const TaskPort& port : task->ports) {
+      for (const VipLabel& label : port.vips)
+        serving[{to_string(label), label.protocol}].insert(key);
+    }
+  }
+  std::vector<std::string> shared;
+  for (const auto& [vip, tasks] : serving) {
+    if (tasks.size() < 2) continue;
+    std::string text =
+        vip.first + " (" + tasks.begin()->task.str() + ", " + tasks.rbegin()->task.str() + ')';
+    if (shared.empty() || shared.back() != text) shared.push_back(std::move(text));
+  }
+  return shared;
 }
 
 }  // namespace muster::cluster

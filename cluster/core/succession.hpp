@@ -6,7 +6,8 @@
 // rules keep clients away from the old task:
 //
 // - Any app: a task that Mesos reports as lost or unreachable is replaced once another task of the
-//   app begins to serve. It returns to service only if Mesos reports it again.
+//   app begins to serve, or its scheduler no longer wants it. It returns to service only if Mesos
+//   reports it again.
 // - An app with MUSTER_SINGLE: every task but the newest one that has run is replaced. A replaced
 //   task returns to service only if Mesos reports it and no newer task is left.
 //
@@ -44,9 +45,13 @@ class Succession {
 
   /// Starts an observation. Call report() for each of its tasks afterwards.
   void begin(const Observation& observation);
-  void report(const Task& task);
+  /// `is_new` means that the task was launched since the previous snapshot.
+  void report(const Task& task, bool is_new);
   /// Takes each change of the view. Added tasks can be successors only if they are `new_tasks`.
   void note(const ClusterDelta& delta, bool new_tasks);
+
+  /// Replaces a lost task that its scheduler no longer wants. Other tasks are not affected.
+  void set_unwanted(const TaskKey& key);
 
   /// Returns the writes that bring the table's instance records up to date. A task returns to
   /// service only when `settled`, because the rest of an observation may contain a newer task.
@@ -55,14 +60,16 @@ class Succession {
  private:
   struct AppKey {
     FrameworkId framework;
-    std::string id_prefix;  // distinguishes equally named containers of different pods
-    std::string name;
+    std::string app_id;
+    std::string vip;  // separates unrelated services whose apps were inferred from equal names
     friend auto operator<=>(const AppKey&, const AppKey&) = default;
   };
   struct Instance {
     AgentId agent;
     InstanceRecord record = {};
-    std::uint32_t reported_in = 0;  // the value of snapshot_ when Mesos last listed the task
+    std::uint32_t reported_in = 0;   // the value of snapshot_ when Mesos last listed the task
+    std::uint64_t launch_order = 0;  // the value of launches_ when the launch was reported
+    std::uint64_t run_order = 0;     // the value of launches_ when the task first ran
     bool lost = false;
     bool launching = false;  // has MUSTER_SINGLE and has not run yet
   };
@@ -86,8 +93,14 @@ class Succession {
   std::set<AppKey> changed_;
   std::set<AppKey> unsettled_;  // to reconcile again after the observation
   std::vector<RecordWrite> writes_;
-  std::uint32_t snapshot_ = 1;  // counts snapshots
+  std::uint32_t snapshot_ = 1;        // counts snapshots
+  std::uint64_t launches_ = 0;        // counts the launches of tasks with MUSTER_SINGLE
+  std::uint64_t snapshot_order_ = 0;  // the launch_order of the new tasks in the latest snapshot
   bool observing_ = false;
 };
+
+/// Returns the VIPs at which several tasks with MUSTER_SINGLE receive traffic, each with two of
+/// those tasks: `db.marathon:5432 (a.1, b.1)`. Any node can call it.
+std::vector<std::string> shared_single_vips(const Table& table);
 
 }  // namespace muster::cluster

@@ -77,6 +77,7 @@ void Table::apply_one(const RecordWrite& write, Batch& batch) {
     case RecordKind::watcher:
     case RecordKind::marathon_connection:
     case RecordKind::marathon_app_status:
+    case RecordKind::marathon_unlisted_task:
     case RecordKind::checked_task:
     case RecordKind::marathon_app:
     case RecordKind::subnet:
@@ -312,6 +313,11 @@ void Table::delete_task_record(const TaskKey& key, const ShardId& shard, Batch& 
   if (task == tasks_.end() || *task->second.agent != shard.agent) return;
   TaskRow& row = task->second;
   const bool is_speaker_shard = shard.kind == ShardKind::agent_tasks;
+  if (row.from_disk && row.overridden_has_ended() && !is_speaker_shard) {
+    // The saved report predates the termination. If the ID was reused, the speaker sends a new one.
+    remove_task(task, batch);
+    return;
+  }
   if (row.is_local() && !is_speaker_shard) return set_overridden(*task, nullptr, batch);
   if (!row.is_local() && is_speaker_shard) return;
   if (row.overridden == nullptr) {
@@ -657,6 +663,7 @@ RecordWrite Table::read(const ShardId& shard, const RecordKey& key) const {
 
 void Table::unconfirm() {
   ++round_;
+  complete_record_.reset();
   all_confirmed_ = false;
   unconfirmed_agents_ = agents_.size();
 }

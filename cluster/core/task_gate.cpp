@@ -8,7 +8,7 @@ Duration TaskGate::timeout_for(const TaskKey& key, const Checks& checks) const {
   const auto found = checks.marathons().find(key.framework);
   if (found == checks.marathons().end()) return {};
   const Checks::Marathon& marathon = found->second;
-  if (!marathon.has_status() || !marathon.connection.connection.connected) return {};
+  if (!marathon.is_connected()) return {};
   if (marathon.tasks.contains(key.task) || marathon.tasks.size() >= Checks::kMaxTasks) return {};
   const std::string_view prefix = task_prefix(key.task);
   if (prefix.empty() || is_pod_task(key.task)) return {};  // Marathon never checks pods itself

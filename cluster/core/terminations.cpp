@@ -46,6 +46,8 @@ std::vector<RecordWrite> Terminations::observe(const Observation& observation) {
       const auto known = decode_task(shard, current.key, *current.value);
       if (known && is_terminal(known->state)) writes.push_back({shard, current.key, std::nullopt});
     }
+    std::erase_if(deletions_,
+                  [&current](const RecordWrite& deletion) { return deletion.key == current.key; });
     terminated_.erase(end);
   };
   if (terminated_.empty()) return writes;
@@ -59,17 +61,23 @@ std::vector<RecordWrite> Terminations::observe(const Observation& observation) {
 void Terminations::confirm(std::span<const RecordWrite> writes) {
   if (terminated_.empty()) return;
   for (const RecordWrite& write : writes) {
-    if (write.shard.kind != ShardKind::agent_tasks || write.value) continue;
+    if (write.value) continue;
     const auto key = parse_task_key(write.key);
     const auto end = key ? terminated_.find(*key) : terminated_.end();
     if (end == terminated_.end() || end->second != write.shard.agent) continue;
-    deletions_.push_back({{ShardKind::agent, end->second}, write.key, std::nullopt});
-    terminated_.erase(end);
+    if (write.shard.kind == ShardKind::agent_tasks) {
+      deletions_.push_back(write);  // see take_expired_terminations() in cluster.cpp
+    } else if (!table_.read(write.shard, write.key).value) {
+      terminated_.erase(end);
+    }
   }
 }
 
 void Terminations::adopt(const TaskKey& key, const TaskRow& row) {
-  if (row.overridden_has_ended()) terminated_.insert_or_assign(key, *row.agent);
+  const StoredTask* const record = row.publisher_record();
+  if (record == nullptr || !record->has_ended()) return;
+  terminated_.insert_or_assign(key, *row.agent);
+  if (!row.is_local()) schedule_deletion({row.shard_of(*record), record_key(key), std::nullopt});
 }
 
 void Terminations::clear() {

@@ -1,6 +1,7 @@
 #include "daemon/dns/dns_module.hpp"
 
 #include <algorithm>
+#include <fcntl.h>
 #include <iterator>
 #include <spdlog/spdlog.h>
 #include <utility>
@@ -53,8 +54,7 @@ DnsModule::DnsModule(Runtime& runtime, const ClusterState& state, LbModule& lb,
 
 // ---- Starting and stopping ----
 
-bool DnsModule::listen() {
-  auto kept = host::take_kept_sockets();  // closes them if DNS is disabled
+bool DnsModule::listen(std::vector<UniqueFd> kept) {
   if (server_ == nullptr) return true;
   if (const auto done = server_->bind(std::move(kept)); !done) {
     spdlog::error("dns: {}{}", server_->status().last_error,
@@ -63,6 +63,16 @@ bool DnsModule::listen() {
   }
   host::keep_sockets(server_->sockets());
   return true;
+}
+
+std::vector<UniqueFd> DnsModule::duplicate_sockets() const {
+  std::vector<UniqueFd> copies;
+  if (server_ == nullptr) return copies;
+  for (const int socket : server_->sockets()) {
+    UniqueFd copy{::fcntl(socket, F_DUPFD_CLOEXEC, 0)};
+    if (copy.valid()) copies.push_back(std::move(copy));
+  }
+  return copies;
 }
 
 void DnsModule::serve_cached_zones() {
@@ -95,12 +105,15 @@ void DnsModule::log_startup() const {
 void DnsModule::start(TaskGroup& tasks) {
   tasks.spawn(run_queue());
   if (server_ == nullptr) return;
+  conntrack_bypass_ = std::make_unique<dns::ConntrackBypass>(
+      server_->bound(), server_->loop_probe(), lb_.is_running(), runtime_.registry);
   tasks.spawn(every(kUpstreamInterval, [this] { return refresh_upstreams(); }));
   tasks.spawn(every(
       kResolverInterval, [this] { return check_resolver(); }, FirstRun::immediately));
 }
 
 void DnsModule::stop() {
+  conntrack_bypass_.reset();
   if (server_ != nullptr) server_->stop();
 }
 
@@ -145,7 +158,9 @@ CachedZones DnsModule::zones() const {
 
 void DnsModule::reconfigure() {
   if (server_ == nullptr) return;
-  server_->reconfigure(config::dns_options(runtime_.config, upstreams_, client_ranges_));
+  std::vector<Prefix> clients = client_ranges_;
+  clients.insert(clients.end(), docker_subnets_.begin(), docker_subnets_.end());
+  server_->reconfigure(config::dns_options(runtime_.config, upstreams_, clients));
 }
 
 void DnsModule::reload() {
@@ -157,6 +172,23 @@ void DnsModule::allow_clients(const std::vector<Prefix>& ranges) {
   if (ranges == client_ranges_) return;  // reconfiguring empties the caches
   client_ranges_ = ranges;
   reconfigure();
+}
+
+void DnsModule::allow_docker_clients(const std::vector<Prefix>& subnets) {
+  // Reconfiguring empties the caches, and most of Docker's subnets are allowed anyway.
+  const auto additional = [this](std::vector<Prefix> list) {
+    std::erase_if(list, [this](const Prefix& subnet) {
+      const auto covers = [&subnet](const Prefix& range) {
+        return range.contains(subnet.address) && range.length <= subnet.length;
+      };
+      return std::ranges::any_of(runtime_.config.dns.recursion_from, covers) ||
+             std::ranges::any_of(client_ranges_, covers);
+    });
+    return list;
+  };
+  const bool has_effect = additional(subnets) != additional(docker_subnets_);
+  docker_subnets_ = subnets;
+  if (has_effect) reconfigure();
 }
 
 std::string DnsModule::listen_also(const IpAddress& address) {
@@ -182,9 +214,11 @@ asio::awaitable<void> DnsModule::refresh_upstreams() {
                to_string(upstreams_.front()));
 }
 
-/// Detects that a DHCP client or cloud-init has undone `muster resolv install`.
+/// Detects that another program or setting has defeated `muster resolv install`.
 asio::awaitable<void> DnsModule::check_resolver() {
-  auto read = [own = runtime_.config.dns.listen] { return host::resolv_undone(own); };
+  auto read = [own = runtime_.config.dns.listen, domain = runtime_.config.dns.domain] {
+    return host::resolver_bypass_reason(own, domain);
+  };
   auto reading = on_worker_abandonable<std::string>(runtime_.disk, std::move(read));
   std::string error = co_await std::move(reading);
   if (!error.empty() && error != resolver_error_) spdlog::warn("dns: {}", error);

@@ -12,6 +12,7 @@
 #include "daemon/dns/zone_cache.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/runtime.hpp"
+#include "dns/io/conntrack_bypass.hpp"
 #include "dns/io/server.hpp"
 
 namespace muster::daemon {
@@ -27,9 +28,8 @@ class DnsModule final : public Module {
             std::vector<Prefix> client_ranges);
 
   // The startup steps, in order.
-  /// Binds the sockets, or adopts those that systemd has kept. Returns false after logging an
-  /// error.
-  bool listen();
+  /// Binds the sockets, or adopts those of the previous run. Returns false after logging an error.
+  bool listen(std::vector<UniqueFd> kept);
   /// Serves the previous run's zones while the saved state loads.
   void serve_cached_zones();
   /// Builds the zones on another thread from the state that is being loaded.
@@ -37,6 +37,8 @@ class DnsModule final : public Module {
   void serve();
   void log_startup() const;
   void start(TaskGroup& tasks) override;
+  /// Returns copies of the sockets for the next run's listen(). Call it before stop().
+  std::vector<UniqueFd> duplicate_sockets() const;
   void stop();
 
   void add_routes(Router& router) override;
@@ -54,11 +56,17 @@ class DnsModule final : public Module {
   void apply(const ClusterDelta& delta);
   bool has_pending_names() const noexcept { return queue_.waits(); }
   CachedZones zones() const;
+  /// Returns null if DNS is disabled.
+  const dns::Server* server() const noexcept { return server_.get(); }
+  /// Returns true if the system resolver's files no longer name muster.
+  bool is_bypassed() const noexcept { return !resolver_error_.empty(); }
 
   /// Also serves port 53 of a local address. Returns an error, or an empty string.
   std::string listen_also(const IpAddress& address);
   /// Lets clients in these ranges query external names, whatever `dns.recursion_from` is.
   void allow_clients(const std::vector<Prefix>& ranges);
+  /// Does the same for the subnets of Docker's bridges.
+  void allow_docker_clients(const std::vector<Prefix>& subnets);
 
  private:
   void reconfigure();
@@ -72,7 +80,9 @@ class DnsModule final : public Module {
   LbModule& lb_;
   std::vector<dns::Upstream> upstreams_;
   std::vector<Prefix> client_ranges_;
+  std::vector<Prefix> docker_subnets_;
   std::unique_ptr<dns::Server> server_;  // null if DNS is disabled
+  std::unique_ptr<dns::ConntrackBypass> conntrack_bypass_;
   NameQueue queue_;
   asio::steady_timer queue_timer_;
   std::string resolver_error_;  // why the host's resolver no longer uses muster

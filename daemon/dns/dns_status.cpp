@@ -7,10 +7,20 @@
 namespace muster::daemon {
 
 void check_dns(const DnsHealth& dns, HealthReport& report) {
-  if (!dns.resolver_error.empty()) report.warn("resolver", dns.resolver_error);
+  if (!dns.resolver_error.empty()) {
+    report.fail("resolver",
+                "The system resolver bypasses muster, so cluster names fail on this host: " +
+                    dns.resolver_error);
+  }
   const dns::Server::Status& server = dns.server;
   if (!server.ready && dns.has_state) {
     report.fail("dns", "Cluster names do not resolve: the DNS server is not ready");
+  }
+  if (server.upstreams_missing) {
+    return report.fail("upstreams",
+                       "External names do not resolve because there is no DNS upstream other than "
+                       "muster itself; add a name server to the host, or set dns.upstreams ([] "
+                       "disables forwarding)");
   }
   if (server.last_error.empty()) return;
   if (server.upstreams > 0 && server.upstreams_failing >= server.upstreams) {

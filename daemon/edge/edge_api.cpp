@@ -1,9 +1,12 @@
 #include "daemon/edge/edge_api.hpp"
 
+#include <algorithm>
 #include <map>
 #include <utility>
 
 #include "api/edge.hpp"
+#include "daemon/diagnosis/reasons.hpp"
+#include "daemon/diagnosis/route_status.hpp"
 #include "edge/core/stats_csv.hpp"
 #include "edge/io/certificate_watch.hpp"
 #include "edge/io/certs/fields.hpp"
@@ -18,30 +21,26 @@ using edge::ServedPort;
 
 constexpr Duration kStatsTimeout{3'000};
 
-/// The states of the instances that are out of service for a reason that the edge does not track.
-using OutOfService = std::map<TaskKey, const char*>;
+/// The reasons of the instances that are unhealthy or unreachable.
+using OutOfService = std::map<TaskKey, Reason>;
 
-OutOfService out_of_service(const edge::Edge& edge, const cluster::Table& view) {
-  OutOfService states;
-  for (const auto& [port, served] : edge.apps().ports()) {
-    for (const edge::Instance& instance : served.instances) {
-      const auto task =
-          instance.healthy && !instance.host_down ? nullptr : view.task(instance.task);
-      if (task == nullptr) continue;
-      if (task->exclusion != Exclusion::none) {
-        states.emplace(instance.task, is_replaced(*task) ? "replaced" : "drained");
-      } else if (task->agent_unreachable) {
-        states.emplace(instance.task, "agent unreachable");
-      }
-    }
+void add_out_of_service(const ServedPort& served, const cluster::Table& view, OutOfService& out) {
+  for (const edge::Instance& instance : served.instances) {
+    const auto task = instance.healthy && !instance.host_down ? nullptr : view.task(instance.task);
+    if (task != nullptr) out.emplace(instance.task, task_reason(*task));
   }
-  return states;
 }
 
-const char* state_of(const edge::Instance& instance, const ServedPort& served,
-                     const OutOfService& out) {
-  if (served.serving.contains(instance.endpoint)) return "in";
-  if (const auto state = out.find(instance.task); state != out.end()) return state->second;
+OutOfService out_of_service(const edge::Edge& edge, const cluster::Table& view) {
+  OutOfService reasons;
+  for (const auto& [port, served] : edge.apps().ports()) add_out_of_service(served, view, reasons);
+  return reasons;
+}
+
+const char* unserved_state(const edge::Instance& instance, Reason reason) {
+  if (reason == Reason::replaced || reason == Reason::superseded) return "replaced";
+  if (reason == Reason::drained) return "drained";
+  if (reason == Reason::agent_unreachable) return "agent unreachable";
   if (instance.draining) return "rests";
   return !instance.healthy ? "unfit" : "host down";
 }
@@ -49,8 +48,17 @@ const char* state_of(const edge::Instance& instance, const ServedPort& served,
 std::vector<api::EdgeInstance> describe_instances(const ServedPort& served,
                                                   const OutOfService& out) {
   return convert_all(served.instances, [&](const edge::Instance& instance) {
-    return api::EdgeInstance{to_string(instance.endpoint), state_of(instance, served, out),
-                             instance.task.task.str()};
+    const bool serves = served.serving.contains(instance.endpoint);
+    const auto known = out.find(instance.task);
+    // The ingress itself drains only the instances that a newer version replaces.
+    const Reason reason = known != out.end() ? known->second
+                          : serves           ? Reason::ok
+                                             : Reason::superseded;
+    return api::EdgeInstance{.endpoint = to_string(instance.endpoint),
+                             .state = serves ? "in" : unserved_state(instance, reason),
+                             .task = instance.task.task.str(),
+                             .reason = std::string{to_string(reason)},
+                             .last_resort = serves && instance.host_down};
   });
 }
 
@@ -82,6 +90,7 @@ api::EdgeApp describe_app_port(const AppPort& port, const ServedPort& served,
       .certificate = rules.dedicated.certificate,
       .bind_address = rules.dedicated.bind_address ? rules.dedicated.bind_address->to_string() : "",
       .canary_percent = rules.canary_percent,
+      .standby = rules.standby,
       .tls_passthrough = rules.dedicated.tls_passthrough,
       .server_options = rules.dedicated.server_options,
       .backend = place.backend,
@@ -117,6 +126,39 @@ api::HaproxyStatus haproxy_status(const edge::Edge& edge, TimePoint now) {
 
 api::ShadowedRoute describe_shadowed(const edge::Shadowed& route) {
   return {route.loser.app, route.loser.index, route.what, route.winner.app};
+}
+
+/// Sorted by app, as diagnose_route() requires.
+std::vector<api::ShadowedRoute> shadowed_routes(const edge::Edge& edge) {
+  auto routes = convert_all(edge.apps().routes().shadowed(), describe_shadowed);
+  std::ranges::stable_sort(routes, {}, &api::ShadowedRoute::app);
+  return routes;
+}
+
+api::AppRoute summarize_route(const api::EdgeApp& port) {
+  constexpr std::size_t kMaxListed = 32;  // keeps a query's response small
+  api::AppRoute route{port.routes, {}, {}, port.usable, port.instances.size(), port.status};
+  if (route.routes.size() > kMaxListed) route.routes.resize(kMaxListed);
+  for (const api::EdgeInstance& instance : port.instances) {
+    if (instance.state == "in" && route.endpoints.size() < kMaxListed) {
+      route.endpoints.push_back(instance.endpoint);
+    }
+  }
+  return route;
+}
+
+/// Apps of a deployment group, and those of several frameworks, are served under another name.
+bool belongs_to_app(const AppPort& port, const ServedPort& served, const std::string& app,
+                    const std::string& prefix) {
+  return port.app == app || port.app.starts_with(app + '@') ||
+         std::ranges::any_of(served.instances, [&prefix](const edge::Instance& instance) {
+           return task_prefix(instance.task.task) == prefix;
+         });
+}
+
+api::RouteOverride describe_override(const edge::Override& route) {
+  return {route.affected.app, route.by.app,
+          "HAPROXY_" + std::to_string(route.by.index) + '_' + route.label};
 }
 
 api::Certificates describe_certificates(const edge::CertificateWatch& certificates) {
@@ -212,6 +254,47 @@ Reply haproxy_stats_reply(const edge::Edge& edge) {
           Cost::listing};
 }
 
+void describe_app_routes(const edge::Edge& edge, const cluster::Table& view, const std::string& app,
+                         api::AppPart& part) {
+  api::Edge context;
+  context.haproxy.answers = edge.status().responsive;
+  context.shadowed = shadowed_routes(edge);
+  const std::string prefix = task_prefix(app);
+  for (const auto& [port, served] : edge.apps().ports()) {
+    if (!belongs_to_app(port, served, app, prefix)) continue;
+    OutOfService reasons;
+    add_out_of_service(served, view, reasons);
+    const auto excluded = edge.proxy().excluded_ports().find(port);
+    const auto& closed_ports = edge.proxy().closed_ports();
+    const auto closed = closed_ports.find(port);
+    api::EdgeApp described = describe_app_port(
+        port, served, edge.proxy().placement_of(port),
+        excluded == edge.proxy().excluded_ports().end() ? "" : excluded->second.reason,
+        closed == closed_ports.end() ? "" : closed->second, {}, reasons);
+    diagnose_route(described, context);
+    if (!described.routes.empty()) part.routes.push_back(summarize_route(described));
+  }
+  const auto problems = edge.apps().problems().find(app);
+  if (problems == edge.apps().problems().end()) return;
+  for (const edge::LabelProblem& problem : problems->second) {
+    if (problem.label == "HAPROXY_GROUP") continue;  // diagnose_app() knows all nodes' groups
+    const bool has_lost_route = !problem.hosts.empty() || part.routes.empty();
+    part.labels.push_back(diagnosis(has_lost_route ? Severity::failed : Severity::degraded,
+                                    Reason::label_invalid, problem.label + ' ' + problem.what));
+  }
+}
+
+std::vector<std::string> route_conflicts(const edge::Edge& edge) {
+  std::vector<std::string> conflicts;
+  for (const edge::Shadowed& route : edge.apps().routes().shadowed()) {
+    const auto loser = edge.apps().ports().find(route.loser);
+    if (loser == edge.apps().ports().end() || loser->second.instances.empty()) continue;
+    conflicts.push_back(route.what + " goes to " + route.winner.app + " instead of " +
+                        route.loser.app);
+  }
+  return conflicts;
+}
+
 Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certificates,
                  const std::string& health_port_error, const cluster::Table& view) {
   std::map<AppPort, edge::Proxy::Placement> places;
@@ -223,7 +306,8 @@ Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certifica
   }
   api::Edge out{.haproxy = haproxy_status(edge, Clock::now()),
                 .certificates = describe_certificates(certificates),
-                .shadowed = convert_all(edge.apps().routes().shadowed(), describe_shadowed),
+                .shadowed = shadowed_routes(edge),
+                .overrides = convert_all(edge.apps().routes().overrides(), describe_override),
                 .problems = describe_problems(edge, health_port_error),
                 .apps = {}};
   return {[out = std::move(out), ports = edge.apps().ports(), places = std::move(places),
@@ -234,6 +318,7 @@ Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certifica
               out.apps.push_back(describe_app_port(port, served, places.at(port),
                                                    exclusion_reason[port], closed[port],
                                                    totals[port], states));
+              diagnose_route(out.apps.back(), out);
             }
             return list_response(out);
           },

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
+#include "api/app.hpp"
 #include "cluster/core/table.hpp"
 #include "daemon/http/responses.hpp"
 
@@ -15,6 +17,12 @@ namespace muster::daemon {
 /// Serves /v1/edge.
 Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certificates,
                  const std::string& health_port_error, const cluster::Table& view);
+
+/// Adds the app's routes and the errors in its ingress labels to `part`.
+void describe_app_routes(const edge::Edge& edge, const cluster::Table& view, const std::string& app,
+                         api::AppPart& part);
+/// Describes each route that an app with instances loses to another app.
+std::vector<std::string> route_conflicts(const edge::Edge& edge);
 
 /// Serves HAProxy's statistics as CSV, with the backend names of marathon-lb.
 Reply haproxy_stats_reply(const edge::Edge& edge);

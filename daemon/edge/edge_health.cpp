@@ -21,6 +21,10 @@ void check_edge(const EdgeHealth& edge, HealthReport& report) {
     report.fail("edge", "Ingress is down on " + ports +
                             " of this node: another process is listening there; run `ss -ltnp` to "
                             "identify it");
+  } else if (!edge.emptied_directory.empty()) {
+    report.fail("edge", "HTTPS is down on this node: the certificates in " +
+                            edge.emptied_directory +
+                            " were deleted; run `systemctl start muster-edge-certs`");
   } else if (!edge.error.empty()) {
     report.warn("edge", "The ingress configuration is out of date: " + edge.error);
   } else if (!edge.disk_error.empty()) {
@@ -34,7 +38,7 @@ void check_edge(const EdgeHealth& edge, HealthReport& report) {
                             "it, or set marathon.urls");
   } else if (!edge.rejected_apps.empty()) {
     report.warn("edge", "Ingress is down for " + join(edge.rejected_apps) +
-                            ": HAProxy rejects the configuration generated from the labels; run "
+                            ": HAProxy cannot apply the labels, or they conflict with edge.d; run "
                             "`muster edge` for details");
   } else if (!edge.health_port_error.empty()) {
     report.warn("edge",
@@ -46,6 +50,13 @@ void check_edge(const EdgeHealth& edge, HealthReport& report) {
     report.warn("edge", "The ingress ignores " + first_names(edge.rejected_files) +
                             " in edge.d; run `muster edge` for details");
   }
+}
+
+void check_route_conflicts(const std::vector<std::string>& conflicts, HealthReport& report) {
+  if (conflicts.empty()) return;
+  report.warn("route_shadowed",
+              "Several apps claim the same ingress route: " + some_of(conflicts, kMaxListed) +
+                  "; give them different hosts, paths or ports");
 }
 
 }  // namespace muster::daemon

@@ -19,9 +19,11 @@ struct EdgeHealth {
   std::string outdated_publisher = {};        // its address, if it publishes no labels
   std::set<std::string> closed_apps = {};     // their service port cannot be opened
   std::set<std::string> rejected_files = {};  // in edge.d
+  std::string emptied_directory = {};         // edge.certificates, if its files were deleted
 };
 
 /// Reports the most serious problem of the ingress.
 void check_edge(const EdgeHealth& edge, HealthReport& report);
+void check_route_conflicts(const std::vector<std::string>& conflicts, HealthReport& report);
 
 }  // namespace muster::daemon

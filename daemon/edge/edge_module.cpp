@@ -9,9 +9,11 @@
 #include "api/status.hpp"
 #include "base/io/either.hpp"
 #include "base/io/task_group.hpp"
+#include "base/policy_labels.hpp"
 #include "daemon/capabilities.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/config.hpp"
+#include "daemon/diagnosis/reasons.hpp"
 #include "daemon/dns/dns_module.hpp"
 #include "daemon/edge/edge_api.hpp"
 #include "daemon/edge/edge_health.hpp"
@@ -32,6 +34,8 @@ constexpr Duration kSchedulerTimeout{15'000};
 /// The saved state is older than HAProxy's, so it is used only if no update arrives in this time.
 constexpr Duration kFirstUpdateTimeout{60'000};
 constexpr Duration kFirstUpdateSettleTime{1'000};  // lets the first update be applied completely
+/// A large delta is applied in slices, all within this time.
+constexpr Duration kConflictSearchTime{30'000};
 constexpr Duration kHealthPortRetry{5'000};
 
 /// The gossip tag that is "yes" while the node's ingress serves.
@@ -52,8 +56,13 @@ EdgeModule::EdgeModule(Runtime& runtime, const ClusterState& state, GossipModule
     : runtime_{runtime}, state_{state}, gossip_{gossip}, scheduler_{scheduler}, dns_{dns} {
   const Config& config = runtime.config;
   if (!config.edge.enabled) return;
-  edge_ = std::make_unique<edge::Edge>(runtime.control(), runtime.disk,
-                                       config::edge_options(config), runtime.registry);
+  edge::EdgeOptions options = config::edge_options(config);
+  options.find_app = [&scheduler](const FrameworkId& framework, const std::string& id) {
+    return edge::ScheduledApp{scheduler.find_app(framework, id),
+                              scheduler.is_suspended(framework, id)};
+  };
+  edge_ = std::make_unique<edge::Edge>(runtime.control(), runtime.disk, std::move(options),
+                                       runtime.registry);
   runtime.exposition.add(edge_->stats_collector());
   certificates_ = std::make_unique<edge::CertificateWatch>(
       runtime.control(), runtime.disk, config.edge.certificates, runtime.registry,
@@ -85,7 +94,23 @@ void EdgeModule::start(TaskGroup& tasks) {
 }
 
 void EdgeModule::apply(const ClusterDelta& delta) {
-  if (edge_ != nullptr) edge_->apply(delta);
+  if (edge_ == nullptr) return;
+  edge_->apply(delta);
+  changed_at_ = Clock::now();
+}
+
+void EdgeModule::set_policy_check(edge::PolicyCheck check) {
+  if (edge_ != nullptr) edge_->set_policy_check(std::move(check));
+}
+
+std::vector<std::string> EdgeModule::apps_denied_by_policy() const {
+  std::vector<std::string> apps;
+  if (edge_ == nullptr) return apps;
+  for (const auto& [app, problems] : edge_->apps().problems()) {
+    if (std::ranges::count(problems, kAllowLabel, &edge::LabelProblem::label) > 0)
+      apps.push_back(app);
+  }
+  return apps;
 }
 
 void EdgeModule::poll() {
@@ -170,6 +195,7 @@ Reply EdgeModule::handle_health_request(const Request& request) const {
   if (request.path != "/_haproxy_health_check")
     return text_reply(404, "not found: " + request.path);
   if (!state_.is_complete() || !edge_->status().responsive) return text_reply(503, "not ready");
+  if (certificates_->has_lost_certificates()) return text_reply(503, "certificates are missing");
   if (edge_->is_ready()) return text_reply(200, "ok");
   return text_reply(503, "another process is using port " +
                              std::to_string(edge_->unavailable_http_ports().front().number()));
@@ -233,6 +259,41 @@ std::string EdgeModule::outdated_publisher() const {
   return gossip_.status().publisher_address;
 }
 
+std::optional<std::set<Port>> EdgeModule::expected_ports() const {
+  if (edge_ == nullptr) return std::nullopt;
+  const edge::Edge::Status& status = edge_->status();
+  const edge::Proxy& proxy = edge_->proxy();
+  const bool is_current = status.responsive && status.pending_reload.empty() &&
+                          !proxy.has_structural_changes() &&
+                          status.config_digest == proxy.config_digest();
+  return is_current ? proxy.open_ports() : std::set<Port>{};
+}
+
+void EdgeModule::describe_app(const std::string& app, api::AppPart& part) const {
+  if (edge_ == nullptr) return;
+  part.edge_groups = runtime_.config.edge.scope.groups;
+  describe_app_routes(*edge_, state_.view(), app, part);
+}
+
+std::vector<api::Impairment> EdgeModule::rejected_apps() const {
+  std::vector<api::Impairment> apps;
+  if (edge_ == nullptr) return apps;
+  const auto add = [&apps](const std::string& app, Reason reason) {
+    const std::string code{to_string(reason)};
+    const bool is_listed = !apps.empty() && apps.back().app == app && apps.back().reason == code;
+    if (!is_listed) apps.push_back({app, "", code, 0});
+  };
+  for (const auto& entry : edge_->proxy().excluded_ports())
+    add(entry.first.app, Reason::route_rejected);
+  for (const auto& entry : edge_->proxy().closed_ports())
+    add(entry.first.app, Reason::route_rejected);
+  for (const auto& [app, problems] : edge_->apps().problems()) {
+    const bool lacks_group = !problems.empty() && problems.front().label == "HAPROXY_GROUP";
+    add(app, lacks_group ? Reason::no_edge_group : Reason::label_invalid);
+  }
+  return apps;
+}
+
 void EdgeModule::check_health(HealthReport& report) {
   if (edge_ == nullptr) return;
   const edge::Edge::Status& status = edge_->status();
@@ -242,6 +303,9 @@ void EdgeModule::check_health(HealthReport& report) {
                     .unavailable_ports = edge_->unavailable_http_ports(),
                     .health_port_error = health_port_error_,
                     .outdated_publisher = outdated_publisher()};
+  if (certificates_->has_lost_certificates()) {
+    health.emptied_directory = runtime_.config.edge.certificates;
+  }
   for (const auto& entry : edge_->proxy().excluded_ports()) {
     health.rejected_apps.insert(entry.first.app);
   }
@@ -249,6 +313,11 @@ void EdgeModule::check_health(HealthReport& report) {
     health.closed_apps.insert(entry.first.app);
   for (const auto& [file, reason] : status.rejected_files) health.rejected_files.insert(file);
   check_edge(health, report);
+  // The search visits every route, so an idle node without conflicts skips it.
+  if (!route_conflicts_.empty() || report.now - changed_at_ < kConflictSearchTime) {
+    route_conflicts_ = route_conflicts(*edge_);
+  }
+  check_route_conflicts(route_conflicts_, report);
 
   if (!certificates_->report()) return;
   for (const auto& one : certificates_->report()->certificates) {

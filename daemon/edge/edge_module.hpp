@@ -1,9 +1,13 @@
 #pragma once
 
+#include <functional>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
+#include "api/app.hpp"
 #include "daemon/http/router.hpp"
 #include "daemon/queries/local_calls.hpp"
 #include "daemon/runtime.hpp"
@@ -41,6 +45,17 @@ class EdgeModule final : public Module {
   /// Does the bookkeeping for a delta, before apply() passes it to HAProxy.
   void record(const ClusterDelta& delta) { dns_names_.apply(delta); }
   void apply(const ClusterDelta& delta);
+  /// `check` is an edge::PolicyCheck.
+  void set_policy_check(std::function<bool(const Task&, const TaskPort&)> check);
+  /// Returns the exposed apps that have instances which network policy closes to this node.
+  std::vector<std::string> apps_denied_by_policy() const;
+  /// Returns the ports on which HAProxy must listen, or nothing without an ingress. The set is
+  /// empty while HAProxy does not run the current configuration.
+  std::optional<std::set<Port>> expected_ports() const;
+  /// Adds this node's routes of the app to `part`, if it is an edge node.
+  void describe_app(const std::string& app, api::AppPart& part) const;
+  /// Returns the apps whose ingress labels or ports this node rejects.
+  std::vector<api::Impairment> rejected_apps() const;
 
  private:
   struct HealthListener {
@@ -70,6 +85,8 @@ class EdgeModule final : public Module {
   std::unique_ptr<edge::CertificateWatch> certificates_;
   std::vector<HealthListener> health_listeners_;
   std::string health_port_error_;
+  std::vector<std::string> route_conflicts_;
+  TimePoint changed_at_{};  // of the last delta
   TimePoint serving_since_{};
   TimePoint first_update_{};  // when the first fresh cluster state arrived
 };

@@ -11,8 +11,18 @@ namespace {
 /// Replicas converge well within this time.
 constexpr std::chrono::seconds kMaxStateAge{60};
 
-void check_down_nodes(const DownNodes::Addresses& down, HealthReport& report) {
+void check_down_nodes(const GossipHealth& gossip, HealthReport& report) {
+  DownNodes::Addresses down = gossip.down;
+  std::map<std::string, std::vector<std::string>> rejected;  // by cause
+  for (const auto& [peer, cause] : gossip.failed_handshakes) {
+    const auto count = std::erase(down.hosts, peer) + std::erase(down.daemons, peer);
+    if (count > 0) rejected[cause].push_back(peer);
+  }
   std::vector<std::string> parts;
+  parts.reserve(rejected.size() + 2);
+  for (const auto& [cause, peers] : rejected) {
+    parts.push_back("Cannot exchange gossip with " + some_of(peers, kMaxListed) + ": " + cause);
+  }
   if (!down.hosts.empty()) {
     parts.push_back(plural(down.hosts.size(), "host is", "hosts are") +
                     " unreachable: " + some_of(down.hosts, kMaxListed));
@@ -23,6 +33,31 @@ void check_down_nodes(const DownNodes::Addresses& down, HealthReport& report) {
                     ": " + some_of(down.daemons, kMaxListed));
   }
   if (!parts.empty()) report.warn("nodes_down", join(parts, "; "));
+}
+
+void check_cluster_conflict(const GossipHealth& gossip, HealthReport& report) {
+  const std::string own = "This node belongs to " + gossip.own_cluster + ", but ";
+  if (gossip.distrusts_master) {
+    report.warn("cluster_conflict", own +
+                                        "its master lists none of that cluster's agents, so its "
+                                        "updates are ignored; check mesos.masters");
+  } else if (!gossip.foreign_nodes.empty()) {
+    report.warn("cluster_conflict",
+                own + some_of(gossip.foreign_nodes, kMaxListed) +
+                    ". The nodes do not exchange state; check mesos.masters and gossip.join on "
+                    "both, and give each cluster its own gossip.cluster or key");
+  }
+}
+
+/// Returns the advice for a node that reaches no other node.
+std::string partition_fix(const GossipHealth& gossip) {
+  if (!gossip.rejection.empty()) {
+    return "; other nodes reject this node: " + gossip.rejection +
+           (gossip.key_id.empty() ? "" : " (this node uses key " + gossip.key_id + ')');
+  }
+  if (!gossip.foreign_nodes.empty()) return "; the nodes that respond belong to another cluster";
+  return "; check that UDP and TCP port " + std::to_string(gossip.port) +
+         " is open between the nodes";
 }
 
 }  // namespace
@@ -47,10 +82,12 @@ std::string partition_text(const GossipHealth& gossip) {
   const std::size_t reachable = gossip.alive - std::min<std::size_t>(gossip.alive, 1);
   const std::size_t hosts = gossip.down.hosts.size();
   const std::size_t unreachable = hosts + gossip.down.daemons.size();
-  const std::string fix =
-      "; check that UDP and TCP port " + std::to_string(gossip.port) + " is open between the nodes";
+  const std::string fix = partition_fix(gossip);
   if (gossip.isolated || (reachable == 0 && unreachable > 1)) {
     return "This node is partitioned from the cluster: all other nodes are unreachable" + fix;
+  }
+  if (reachable == 0 && !gossip.rejection.empty()) {
+    return "This node is partitioned from the cluster" + fix;
   }
   if (reachable == 0 && unreachable == 0 && !gossip.error.empty()) {
     return "This node has not joined the cluster: " + gossip.error + fix;
@@ -76,13 +113,14 @@ void check_gossip(const GossipHealth& gossip, HealthReport& report) {
                 "This node's state differs from that of the other nodes; restart the daemon to "
                 "resynchronize (connections are not interrupted)");
   }
+  check_cluster_conflict(gossip, report);
   if (gossip.held_hosts > 0) {
     report.warn("hosts_held",
                 plural(gossip.held_hosts, "host", "hosts") +
                     " failed simultaneously, which suggests a network partition: hold-down keeps "
                     "the affected backends in service, and connections to them may fail");
   }
-  if (partition.empty()) check_down_nodes(gossip.down, report);
+  if (partition.empty()) check_down_nodes(gossip, report);
 }
 
 }  // namespace muster::daemon

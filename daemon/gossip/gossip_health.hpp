@@ -42,6 +42,13 @@ struct GossipHealth {
   bool is_publisher = false;
   std::string publisher = {};  // the address of another node that publishes, if one is known
   bool publisher_has_no_master = false;
+  std::string rejection = {};  // why other nodes reject this node's handshake, if they do
+  std::string key_id = {};     // of the key that encrypts
+  std::map<std::string, std::string> failed_handshakes = {};  // the cause, by peer address
+  std::string own_cluster = {};
+  /// "10.0.0.7 belongs to Mesos cluster ...", for one node of each other cluster.
+  std::vector<std::string> foreign_nodes = {};
+  bool distrusts_master = false;  // the master lists only agents of another cluster
 };
 
 /// Describes how this node is separated from the cluster, or returns an empty string if it is not.

@@ -11,12 +11,14 @@
 #include "base/io/local_addresses.hpp"
 #include "base/io/periodic.hpp"
 #include "base/io/task_group.hpp"
+#include "base/io/token.hpp"
 #include "base/text.hpp"
 #include "config/own_address.hpp"
 #include "daemon/capabilities.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/agent_address.hpp"
 #include "daemon/gossip/gossip_api.hpp"
+#include "daemon/gossip/mesos_cluster.hpp"
 #include "daemon/http/router.hpp"
 #include "gossip/core/key_rings.hpp"
 #include "host/port_owner.hpp"
@@ -48,8 +50,9 @@ std::string describe_member_change(const Member& member, bool is_new) {
 
 }  // namespace
 
-GossipModule::GossipModule(Runtime& runtime, ClusterState& state)
-    : runtime_{runtime}, state_{state} {
+GossipModule::GossipModule(Runtime& runtime, ClusterState& state,
+                           std::optional<cluster::MesosFingerprint>& next_cluster)
+    : runtime_{runtime}, state_{state}, next_cluster_{next_cluster} {
   const Config& config = runtime.config;
   if (!config.gossip.enabled) {
     const IpAddress unspecified{IpAddress::V4{}};
@@ -58,15 +61,6 @@ GossipModule::GossipModule(Runtime& runtime, ClusterState& state)
     return;
   }
   publishers_.emplace(config, self());
-  Tags tags = publishers_->endorsement();
-  tags.emplace("version", kVersion);
-  tags.emplace(kCapabilitiesTag, kCapabilities);
-  if (const std::string boot = boot_id(); !boot.empty()) tags.emplace(cluster::kBootKey, boot);
-  const bool is_candidate = config.mesos.has_masters() && signing_error().empty();
-  const bool alone = !config.mesos.has_masters() && config.gossip.join.empty() &&
-                     load_members(config.state.directory).empty();
-  participant_.emplace(state.cluster(), self(), is_candidate ? config.mesos.observer : "no", alone,
-                       std::move(tags), Clock::now());
   is_publisher_gauge_ = &metrics::gauge(runtime.registry, "muster_cluster_publisher",
                                         "1 while this node is the publisher");
   held_hosts_gauge_ = &metrics::gauge(runtime.registry, "muster_cluster_held_host_deaths",
@@ -97,6 +91,20 @@ void GossipModule::set_observer(mesos::Observer& observer) {
 
 // ---- Starting and stopping ----
 
+/// Starts the wait for peers, which must not include the time to load the saved state.
+void GossipModule::join_election() {
+  const Config& config = runtime_.config;
+  Tags tags = publishers_->endorsement();
+  tags.emplace("version", kVersion);
+  tags.emplace(kCapabilitiesTag, kCapabilities);
+  if (const std::string boot = boot_id(); !boot.empty()) tags.emplace(cluster::kBootKey, boot);
+  const bool is_candidate = config.mesos.has_masters() && signing_error().empty();
+  const bool alone = !config.mesos.has_masters() && config.gossip.join.empty() &&
+                     load_members(config.state.directory).empty();
+  participant_.emplace(state_.cluster(), self(), is_candidate ? config.mesos.observer : "no", alone,
+                       std::move(tags), Clock::now(), identity_options(config, handed_over_));
+}
+
 /// Also passes this node's addresses to the components that depend on them.
 gossip::NodeOptions GossipModule::node_options() {
   const Config& config = runtime_.config;
@@ -107,13 +115,16 @@ gossip::NodeOptions GossipModule::node_options() {
   options.keys = read_keys();
   options.insecure = config.gossip.insecure;
   options.notary = publishers_->notary();
-  const std::vector<Endpoint> listen = config::gossip_listen(config);
+  options.access = gossip_access;
+  std::vector<Endpoint> listen = config::gossip_listen(config);
+  // A wildcard has no address to advertise until the node has one, which causes a restart.
+  if (listen.front().address.is_unspecified() && config.gossip.advertise.empty() &&
+      !config.node.own()) {
+    listen.front().address = IpAddress{IpAddress::V4{127, 0, 0, 1}};
+  }
   options.listen = listen.front();
   options.listen_also.assign(listen.begin() + 1, listen.end());
   const bool has_node_address = config.node.v4 || config.node.v6;
-  if (!config.gossip.listen && !has_node_address && (options.insecure || has_keys())) {
-    address_watcher_.enable(config.node.own());
-  }
   options.advertised = config.gossip.advertise;
   if (options.advertised.empty() && !options.listen.address.is_unicast()) {
     const bool dual_stack = options.listen.address.is_v6();  // [::] also accepts IPv4
@@ -159,6 +170,7 @@ gossip::NodeCallbacks GossipModule::node_callbacks() {
 
 bool GossipModule::listen() {
   if (!enabled()) return true;
+  join_election();
   gossip::NodeOptions options = node_options();
   for (const auto& attached : replicator_.owners()) {
     attached.owner->set_identity(self(), identity_.epoch(), signing_error().empty());
@@ -192,6 +204,7 @@ void GossipModule::start(TaskGroup& tasks) {
   tasks.spawn(every(
       kElectionInterval, [this] { tick(); }, FirstRun::immediately));
   tasks.spawn(discovery_.run(*node_, observer_));
+  if (observer_ != nullptr) tasks.spawn(run_agent_queries());
 }
 
 void GossipModule::stop() {
@@ -291,10 +304,13 @@ std::vector<Member> GossipModule::members_with_tag(std::string_view key) const {
 bool GossipModule::reaches_master() const {
   if (observer_ == nullptr) return false;
   const mesos::Observer::Status& master = observer_->status();
-  return !master.blind && (master.state == "subscribed" || master.state == "polling");
+  // An open session has an error if it has stalled.
+  return !master.blind && master.last_error.empty() &&
+         (master.state == "subscribed" || master.state == "polling");
 }
 
 void GossipModule::tick() {
+  participant_->set_rejected(*node_->rejected());
   elect();
   ++ticks_;
   if (ticks_ % kSaveMembersTicks == 0) discovery_.save_members(*node_);
@@ -314,7 +330,6 @@ void GossipModule::elect() {
     if (!delta.empty()) state_.deliver(delta);
   }
   for (const auto& attached : replicator_.owners()) attached.owner->update(*all);
-  address_watcher_.poll(*node_, status_.alive <= 1);
   is_publisher_gauge_->Set(participant_->role() == cluster::Role::publisher ? 1 : 0);
   held_hosts_gauge_->Set(static_cast<double>(status_.held_hosts));
 }
@@ -322,6 +337,14 @@ void GossipModule::elect() {
 void GossipModule::perform(cluster::Steps steps) {
   if (steps.observe) spdlog::info("cluster: this node is now {}", to_string(participant_->role()));
   if (steps.stop_publishing) node_->stop_publishing();
+  if (steps.yield_to) {
+    spdlog::info("cluster: rejoined the cluster; replacing this node's state with the publisher's");
+    node_->discard(cluster::published_prefixes(), *steps.yield_to);
+  }
+  if (steps.metadata) {
+    election_tags_ = std::move(*steps.metadata);
+    node_->set_metadata(metadata());
+  }
   if (steps.begin_publishing) node_->begin_publishing(cluster::published_prefixes());
   if (steps.read_replica) {
     node_->snapshot([this](auto records) { replicator_.receive(std::move(records)); });
@@ -330,13 +353,41 @@ void GossipModule::perform(cluster::Steps steps) {
     if (steps.observe) observer_->set_active(*steps.observe);
     if (steps.observe_anew) observer_->restart();
   }
-  if (steps.metadata) {
-    election_tags_ = std::move(*steps.metadata);
-    node_->set_metadata(metadata());
-  }
+  if (steps.query_agents) query_timer_.expires_at(TimePoint::min());
+  if (steps.restart_in) restart_in(*steps.restart_in);
   if (steps.former != nullptr) {
     asio::post(runtime_.workers, [former = std::move(steps.former)]() mutable { former.reset(); });
   }
+}
+
+asio::awaitable<void> GossipModule::run_agent_queries() {
+  const auto state = co_await asio::this_coro::cancellation_state;
+  const auto stopping = [&state] { return state.cancelled() != asio::cancellation_type::none; };
+  for (;;) {
+    co_await query_timer_.async_wait(kToken);
+    if (stopping()) co_return;
+    query_timer_.expires_at(TimePoint::max());
+    const auto agents = co_await observer_->agent_list();
+    if (stopping()) co_return;
+    std::optional<cluster::MesosFingerprint> listed;
+    if (agents) {
+      listed = cluster::MesosFingerprint::of(*agents);
+    } else {
+      spdlog::debug("cluster: cannot verify this node's Mesos cluster: {}", agents.error());
+    }
+    perform(participant_->agents_listed(listed, Clock::now()));
+  }
+}
+
+void GossipModule::restart_in(const cluster::MesosFingerprint& cluster) {
+  if (std::exchange(next_cluster_, cluster)) return;
+  cluster::Provenance next = participant_->identity().provenance();
+  next.cluster = cluster;
+  spdlog::warn(
+      "cluster: this node belongs to {}, but its state or its peers are from another cluster; "
+      "restarting without them",
+      describe_cluster(next));
+  asio::post(runtime_.context, [this] { runtime_.restart(); });
 }
 
 bool GossipModule::admit(const Observation& observation) {
@@ -356,7 +407,7 @@ void GossipModule::update_status(const std::vector<Member>& members) {
     if (member.status != MemberStatus::alive) continue;
     ++status.alive;
     const bool publishes = member.tag(cluster::kRoleKey) == to_string(cluster::Role::publisher);
-    if (!publishes || member.id == self()) continue;
+    if (!publishes || member.id == self() || participant_->ignores(member)) continue;
     status.publisher = member.id;
     status.publisher_address = member.address();
     status.publisher_has_no_master = member.tag(cluster::kReachKey) == "no";
@@ -451,7 +502,11 @@ void GossipModule::check_health(HealthReport& report) {
              .state_age = stats.state_age,
              .is_publisher = !is_follower(),
              .publisher = status_.publisher_address,
-             .publisher_has_no_master = status_.publisher_has_no_master};
+             .publisher_has_no_master = status_.publisher_has_no_master,
+             .rejection = stats.rejection,
+             .key_id = has_keys() ? key_ids_.front() : "",
+             .failed_handshakes = stats.failed_handshakes};
+  add_identity(participant_->identity(), health_);
   check_gossip(health_, report);
 }
 

@@ -6,10 +6,13 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/steady_timer.hpp>
+
 #include "cluster/core/participant.hpp"
-#include "daemon/gossip/address_watcher.hpp"
 #include "daemon/gossip/cluster_query.hpp"
 #include "daemon/gossip/gossip_health.hpp"
 #include "daemon/gossip/node_identity.hpp"
@@ -38,7 +41,9 @@ class GossipModule final : public Module {
     std::size_t held_hosts = 0;  // host failures that hold-down ignores
   };
 
-  GossipModule(Runtime& runtime, ClusterState& state);
+  /// `next_cluster` survives a restart within the process; see ClusterIdentity::next_cluster().
+  GossipModule(Runtime& runtime, ClusterState& state,
+               std::optional<cluster::MesosFingerprint>& next_cluster);
   ~GossipModule() override;
 
   /// Opens the sockets and joins the cluster. Returns false after logging an error.
@@ -72,10 +77,17 @@ class GossipModule final : public Module {
   /// Reads the key file again. Returns an error, in which case the keys stay unchanged.
   std::string reload_keys();
 
-  bool enabled() const noexcept { return participant_.has_value(); }
+  bool enabled() const noexcept { return publishers_.has_value(); }
+  /// Returns true if the saved state belongs to another Mesos cluster, and must not be loaded.
+  bool has_changed_cluster() const noexcept { return handed_over_.has_value(); }
   /// Returns true if this node depends on another node for the master's state.
   bool is_follower() const noexcept {
     return enabled() && status_.role != cluster::Role::publisher;
+  }
+  /// Returns true if this node reaches other nodes. A single node can declare only a few others
+  /// dead, so the number of live members does not suffice.
+  bool has_peers() const {
+    return node_ != nullptr && status_.alive > 1 && !node_->stats().isolated;
   }
   const NodeId& self() const noexcept { return identity_.id(); }
   const Status& status() const noexcept { return status_; }
@@ -101,6 +113,7 @@ class GossipModule final : public Module {
  private:
   std::string election_error() const;
   std::vector<gossip::Key> read_keys();
+  void join_election();
   gossip::NodeOptions node_options();
   gossip::NodeCallbacks node_callbacks();
   Tags metadata() const;
@@ -109,24 +122,29 @@ class GossipModule final : public Module {
   void tick();
   void elect();
   void perform(cluster::Steps steps);
+  asio::awaitable<void> run_agent_queries();
+  void restart_in(const cluster::MesosFingerprint& cluster);
   void update_status(const std::vector<Member>& members);
   void on_members(const std::vector<Member>& changed);
   void record_member_changes(const std::vector<Member>& changed);
 
   Runtime& runtime_;
   ClusterState& state_;
+  std::optional<cluster::MesosFingerprint>& next_cluster_;
+  const std::optional<cluster::MesosFingerprint> handed_over_ = std::exchange(next_cluster_, {});
   NodeIdentity identity_{runtime_};
   Replicator replicator_{runtime_, state_};
   PeerDiscovery discovery_{runtime_};
-  AddressWatcher address_watcher_{runtime_};
   ClusterQueries queries_{runtime_.control(), *this};
   mesos::Observer* observer_ = nullptr;  // null if no masters are configured
   // These are empty or null without gossip.
   std::optional<Publishers> publishers_;
-  std::optional<cluster::Participant> participant_;
   prometheus::Gauge* is_publisher_gauge_ = nullptr;
   prometheus::Gauge* held_hosts_gauge_ = nullptr;
-  std::unique_ptr<gossip::Node> node_;  // null until listen()
+  std::optional<cluster::Participant> participant_;  // empty until listen()
+  std::unique_ptr<gossip::Node> node_;               // null until listen()
+  /// Expires when the master must be queried for its agents.
+  asio::steady_timer query_timer_{runtime_.context, TimePoint::max()};
 
   Tags election_tags_;
   Tags tags_;

@@ -28,34 +28,42 @@ struct Kind {
 };
 /// Problems of the same level are listed in this order.
 inline constexpr std::array kKinds{
-    Kind{"no_state", Duration{20'000}},        // the node has no cluster state yet
-    Kind{"kernel", Duration{5'000}},           // the load balancer rules are missing or stale
-    Kind{"left_behind", Duration{0}},          // rules of a previous run still route traffic
-    Kind{"rules_changed", Duration{0}},        // another process repeatedly changes the rules
-    Kind{"dns", Duration{10'000}},             // cluster names do not resolve
-    Kind{"cut_off", Duration{10'000}},         // the other nodes are unreachable
-    Kind{"gossip", Duration{10'000}},          // they are reachable, but replication fails
-    Kind{"state_old", Duration{20'000}},       // no updates arrive from Mesos
-    Kind{"agent_silent", Duration{30'000}},    // the local Mesos agent does not respond
-    Kind{"marathon", Duration{30'000}},        // its health check results are unavailable
-    Kind{"tasks_held", Duration{30'000}},      // many tasks disappeared simultaneously
-    Kind{"hosts_held", Duration{0}},           // many hosts failed simultaneously
-    Kind{"nodes_down", Duration{10'000}},      // other hosts or daemons are down
-    Kind{"agents_unseen", Duration{30'000}},   // the master cannot reach agents on live hosts
-    Kind{"agents_untold", Duration{120'000}},  // the daemon that reports an agent is stopped
-    Kind{"vips_declared", Duration{10'000}},   // `[[vip]]` entries conflict or do not resolve
-    Kind{"vips_empty", Duration{0}},           // VIPs have no usable backend
-    Kind{"edge", Duration{10'000}},            // the ingress is down or degraded
-    Kind{"networks", Duration{10'000}},        // the overlay is down or degraded
-    Kind{"policy", Duration{10'000}},          // containers with a group may be open
-    Kind{"ports", Duration{0}},                // the source ports toward an endpoint run out
-    Kind{"limits", Duration{0}},               // another kernel limit is nearly reached
-    Kind{"descriptors", Duration{5'000}},      // the daemon runs out of file descriptors
-    Kind{"upstreams", Duration{10'000}},       // upstream DNS servers fail
-    Kind{"resolver", Duration{10'000}},        // the host's resolver no longer uses muster
-    Kind{"not_saved", Duration{0}},            // the state cannot be saved
-    Kind{"certificates", Duration{0}},         // certificates expire soon or are unusable
-    Kind{"namespaces", Duration{30'000}},      // containers' namespaces have no VIPs
+    Kind{"address", Duration{10'000}},          // no interface has an address that the node uses
+    Kind{"no_state", Duration{20'000}},         // the node has no cluster state yet
+    Kind{"kernel", Duration{5'000}},            // the load balancer rules are missing or stale
+    Kind{"self_test", Duration{0}},             // test traffic fails on this node
+    Kind{"left_behind", Duration{0}},           // rules of a previous run still route traffic
+    Kind{"rules_changed", Duration{0}},         // another process repeatedly changes the rules
+    Kind{"dns", Duration{10'000}},              // cluster names do not resolve
+    Kind{"cluster_conflict", Duration{5'000}},  // nodes of two Mesos clusters contact each other
+    Kind{"cut_off", Duration{10'000}},          // the other nodes are unreachable
+    Kind{"gossip", Duration{10'000}},           // they are reachable, but replication fails
+    Kind{"state_old", Duration{20'000}},        // no updates arrive from Mesos
+    Kind{"agent_silent", Duration{30'000}},     // the local Mesos agent does not respond
+    Kind{"marathon", Duration{30'000}},         // its health check results are unavailable
+    Kind{"tasks_held", Duration{30'000}},       // many tasks disappeared simultaneously
+    Kind{"hosts_held", Duration{0}},            // many hosts failed simultaneously
+    Kind{"nodes_down", Duration{10'000}},       // other hosts or daemons are down
+    Kind{"agents_unseen", Duration{30'000}},    // the master cannot reach agents on live hosts
+    Kind{"agents_untold", Duration{120'000}},   // the daemon that reports an agent is stopped
+    Kind{"vips_declared", Duration{10'000}},    // `[[vip]]` entries conflict or do not resolve
+    Kind{"vips_single", Duration{10'000}},      // several tasks with MUSTER_SINGLE share a VIP
+    Kind{"vips_empty", Duration{0}},            // VIPs have no usable backend
+    Kind{"edge", Duration{10'000}},             // the ingress is down or degraded
+    Kind{"route_shadowed", Duration{10'000}},   // an app loses an ingress route to another app
+    Kind{"networks", Duration{10'000}},         // the overlay is down or degraded
+    Kind{"bgp", Duration{15'000}},              // a session is down, or VIPs are withdrawn
+    Kind{"docker", Duration{10'000}},           // Docker containers lack names, VIPs or the overlay
+    Kind{"policy", Duration{10'000}},           // containers with a group may be open
+    Kind{"ports", Duration{0}},                 // the source ports toward an endpoint run out
+    Kind{"limits", Duration{0}},                // another kernel limit is nearly reached
+    Kind{"descriptors", Duration{5'000}},       // the daemon runs out of file descriptors
+    Kind{"upstreams", Duration{10'000}},        // upstream DNS servers fail
+    Kind{"resolver", Duration{10'000}},         // the host's resolver no longer uses muster
+    Kind{"config", Duration{0}},                // the configuration file is invalid or unusable
+    Kind{"not_saved", Duration{0}},             // the state cannot be saved
+    Kind{"certificates", Duration{0}},          // certificates expire soon or are unusable
+    Kind{"namespaces", Duration{30'000}},       // containers' namespaces have no VIPs
 };
 
 /// All occurrences of one kind of problem, in one sentence. The sentence must not contain a running

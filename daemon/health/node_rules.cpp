@@ -63,6 +63,16 @@ void check_state_source(const cluster::Cluster::Status& cluster,
   }
 }
 
+void add_certificates(const std::map<std::string, http::Validity>& certificates,
+                      const std::string& server, const std::string& key, HealthReport& report) {
+  for (const auto& [owner, validity] : certificates) {
+    report.certificates.push_back({owner == "client"
+                                       ? "This node's client certificate (" + key + ')'
+                                       : server + "'s certificate",
+                                   validity.begins, validity.ends});
+  }
+}
+
 void check_certificates(std::int64_t unix_time, HealthReport& report) {
   Level level = Level::warn;
   std::string text;

@@ -1,7 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
+#include <string>
 
+#include "base/io/http/validity.hpp"
 #include "cluster/core/cluster.hpp"
 #include "daemon/gossip/gossip_health.hpp"
 #include "daemon/health/health.hpp"
@@ -19,6 +22,11 @@ void check_state_source(const cluster::Cluster::Status& cluster,
 /// Returns true if the master is waiting for its agents. The cluster also holds its state while
 /// credentials hide all tasks, but that does not end by itself. `master` may be null.
 bool is_recovering(const cluster::Cluster::Status& cluster, const mesos::Observer::Status* master);
+
+/// Adds the certificates that a client has used or seen. `server` starts a sentence, and `key` is
+/// the configuration key of the client certificate.
+void add_certificates(const std::map<std::string, http::Validity>& certificates,
+                      const std::string& server, const std::string& key, HealthReport& report);
 
 /// Evaluates the certificates that the modules have added to the report.
 void check_certificates(std::int64_t unix_time, HealthReport& report);

@@ -6,7 +6,6 @@
 #include "api/status.hpp"
 #include "base/hash.hpp"
 #include "base/io/task_group.hpp"
-#include "config/own_address.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/health/health_module.hpp"
 #include "daemon/http/blocking_queries.hpp"
@@ -16,22 +15,17 @@
 namespace muster::daemon {
 namespace {
 
-/// Identifies this process. The value grows with every start.
-const std::string& start_id() {
-  static const std::string id = std::to_string(
+/// Identifies one run of the daemon. The value grows with every start.
+std::string new_start_id() {
+  return std::to_string(
       std::chrono::duration_cast<Duration>(std::chrono::system_clock::now().time_since_epoch())
           .count());
-  return id;
 }
 
 api::NodeStatus own_node_status(const Config& config) {
   api::Strings addresses;
   for (const auto& address : {config.node.v4, config.node.v6, config.node.found}) {
     if (address) addresses.emplace_back(address->to_string());
-  }
-  if (addresses.empty()) {
-    const auto found = host::find_own_address(config::route_targets(config), Duration{0});
-    if (found) addresses.emplace_back(found->address.to_string());
   }
   return {std::move(addresses)};
 }
@@ -40,7 +34,11 @@ api::NodeStatus own_node_status(const Config& config) {
 
 HttpApi::HttpApi(Runtime& runtime, const ClusterState& state, const HealthModule& health,
                  const Router& router)
-    : runtime_{runtime}, state_{state}, health_{health}, router_{router} {
+    : runtime_{runtime},
+      state_{state},
+      health_{health},
+      router_{router},
+      start_id_{new_start_id()} {
   const Config& config = runtime.config;
   // muster's own DNS names are safe from DNS rebinding, because no one else controls them.
   std::vector<std::string> hosts = config.metrics.allowed_hosts;
@@ -133,9 +131,9 @@ Reply HttpApi::with_headers(Reply reply) const {
       const auto elapsed = Clock::now() - state_.confirmed_at();
       age = std::to_string(std::chrono::floor<std::chrono::seconds>(elapsed).count());
     }
-    reply.make = [make = std::move(reply.make), age = std::move(age)] {
+    reply.make = [make = std::move(reply.make), age = std::move(age), id = start_id_] {
       HttpResponse response = make();
-      response.headers.emplace_back("Muster-Start", start_id());
+      response.headers.emplace_back("Muster-Start", id);
       if (!age.empty()) response.headers.emplace_back("Muster-Age", age);
       return response;
     };

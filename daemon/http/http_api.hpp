@@ -44,6 +44,7 @@ class HttpApi final : public Module {
   const ClusterState& state_;
   const HealthModule& health_;
   const Router& router_;
+  std::string start_id_;
   std::vector<Listener> listeners_;
 };
 

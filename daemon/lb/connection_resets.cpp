@@ -12,6 +12,7 @@
 #include "base/io/token.hpp"
 #include "base/io/worker.hpp"
 #include "base/time.hpp"
+#include "host/docker_ports.hpp"
 #include "lb/core/superseded.hpp"
 #include "lb/io/kernel/tcp_reset.hpp"
 
@@ -35,7 +36,13 @@ lb::TcpResets reset_superseded(const std::vector<cluster::StoredTask::Ptr>& task
   const std::vector<IpAddress> node = local_addresses();
   lb::SupersededEndpoints superseded{node};
   for (const auto& task : tasks) superseded.add(task->task());
-  return lb::reset_tcp_connections(superseded.endpoints(), delete_flows);
+  std::set<Endpoint> endpoints = superseded.endpoints();
+  const lb::PublishedPorts published = host::read_published_ports(true);
+  for (const Endpoint& endpoint : superseded.endpoints()) {
+    const auto container = lb::find_container(published, Protocol::tcp, endpoint);
+    if (container && std::ranges::count(node, endpoint.address) > 0) endpoints.insert(*container);
+  }
+  return lb::reset_tcp_connections(endpoints, delete_flows);
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/io/local_addresses.hpp"
 #include "lb/core/vip_table.hpp"
 
 namespace muster::daemon {
@@ -45,19 +46,29 @@ std::vector<lb::Balancer::VipStatus> plan_vips(const ClusterDelta& all,
     auto& status = out.emplace_back(
         lb::Balancer::VipStatus{.name = table.name_of(vip), .vip = vip, .backends = {}});
     const auto standby = table.standby(vip);
+    const auto host_endpoints = table.host_endpoints(vip);
+    const auto faults = table.faults(vip);
     const auto service = table.desired(vip);
     if (service) {
       status.policy = service->policy;
       status.affinity_seconds = service->affinity_seconds;
     }
     for (const Backend& backend : service ? service->backends : std::vector<Backend>{}) {
-      status.backends.push_back(
-          {.endpoint = backend.endpoint,
-           .weight = backend.weight,
-           .stands_by = std::ranges::binary_search(standby, backend.endpoint)});
+      status.backends.push_back({.endpoint = backend.endpoint,
+                                 .weight = backend.weight,
+                                 .stands_by = std::ranges::binary_search(standby, backend.endpoint),
+                                 .host_down = faults.contains(backend.endpoint)});
+      if (const auto host = host_endpoints.find(backend.endpoint); host != host_endpoints.end()) {
+        status.backends.back().host_endpoint = host->second;
+      }
     }
   }
   return out;
+}
+
+std::vector<lb::Balancer::VipStatus> plan_local_vips(const ClusterDelta& all) {
+  const std::vector<IpAddress> node = local_addresses();
+  return plan_vips(all, {node.begin(), node.end()});
 }
 
 }  // namespace muster::daemon

@@ -20,5 +20,7 @@ std::function<ClusterDelta()> deferred_snapshot(const cluster::Table& view);
 /// thread.
 std::vector<lb::Balancer::VipStatus> plan_vips(const ClusterDelta& all,
                                                const std::set<IpAddress>& node);
+/// The same for the current addresses of this host.
+std::vector<lb::Balancer::VipStatus> plan_local_vips(const ClusterDelta& all);
 
 }  // namespace muster::daemon

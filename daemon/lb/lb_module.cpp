@@ -97,7 +97,8 @@ bool LbModule::take_over_kernel() {
   running_ = done.has_value();
   if (running_) return true;
   const std::string detail = balancer_->status().last_error;
-  const std::string reason = (detail.empty() ? "" : detail + ": ") + done.error().message();
+  const std::string cause = done.error().message();
+  const std::string reason = detail.empty() || detail == cause ? cause : detail + ": " + cause;
   // Only a start with other privileges or another configuration can fix these errors.
   if (done.error() == lb::Errc::not_permitted || done.error() == lb::Errc::bad_range) {
     spdlog::error("lb: {}", reason);
@@ -234,6 +235,7 @@ void LbModule::check_health(HealthReport& report) {
     health.foreign_changes = foreign_changes_.update(health.balancer->foreign_changes, report.now);
     outages = balancer_->check_outages();
   }
+  if (state_.is_complete() && !std::exchange(outages_inherited_, true)) unserved_.inherit_outages();
   health.unserved =
       unserved_.check(report.now, outages, unreachable_agents_on_live_hosts(state_.cluster()));
   export_unserved(health.unserved.names);

@@ -50,6 +50,8 @@ class LbModule final : public Module {
 
   /// Returns null if load balancing is disabled.
   const lb::Balancer* balancer() const noexcept { return balancer_.get(); }
+  /// Returns null unless is_running().
+  lb::Balancer* running_balancer() noexcept { return running_ ? balancer_.get() : nullptr; }
   /// Returns false if load balancing is disabled or no driver works.
   bool is_running() const noexcept { return running_; }
 
@@ -71,6 +73,7 @@ class LbModule final : public Module {
   ConnectionResets resets_;
   VipsApi api_;
   lb::UnservedVips unserved_;
+  bool outages_inherited_ = false;
   ForeignChanges foreign_changes_;
   prometheus::Family<prometheus::Gauge>& unserved_family_;
   std::map<std::string, prometheus::Gauge*> unserved_gauges_;

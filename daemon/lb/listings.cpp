@@ -5,7 +5,9 @@
 #include <variant>
 
 #include "base/marathon_id.hpp"
+#include "base/task_identity.hpp"
 #include "base/text.hpp"
+#include "daemon/diagnosis/reasons.hpp"
 #include "daemon/http/responses.hpp"
 
 namespace muster::daemon {
@@ -47,6 +49,17 @@ std::string vip_label(const VipLabel& label) {
   return with_port(host_text(label), label.port) + '/' + std::string{to_string(label.protocol)};
 }
 
+std::string_view backend_state(const lb::Balancer::VipStatus::B& backend) {
+  if (backend.weight > 0) return "in";
+  if (backend.rests) return "ejected";
+  if (backend.pending) return "pending";
+  return backend.stands_by ? "standby" : "draining";
+}
+
+bool is_last_resort(const lb::Balancer::VipStatus::B& backend) {
+  return backend.weight > 0 && (backend.host_down || backend.fails);
+}
+
 api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
   const std::string endpoint = to_string(vip.vip.endpoint);
   const std::string name = name_of(vip);
@@ -61,7 +74,10 @@ api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
                         .ejected = backend.rests,
                         .starting = backend.starts,
                         .standby = backend.stands_by,
-                        .pending = backend.pending});
+                        .pending = backend.pending,
+                        .state = std::string{backend_state(backend)},
+                        .last_resort = is_last_resort(backend)});
+    if (backend.host_endpoint) backends.back().host_endpoint = to_string(*backend.host_endpoint);
   }
   return {.vip = name.empty() ? endpoint
                               : with_port(name + std::string{kVipSuffix}, vip.vip.endpoint.port),
@@ -74,7 +90,7 @@ api::Vip describe_vip(const lb::Balancer::VipStatus& vip) {
           .affinity_seconds = vip.affinity_seconds};
 }
 
-api::Task describe_task(const Task& task, bool unseen) {
+api::Task describe_task(const Task& task) {
   const auto created_ms = uuid_time_ms(task.id);
   return {.id = task.id.str(),
           .name = task.name,
@@ -89,10 +105,12 @@ api::Task describe_task(const Task& task, bool unseen) {
           .health = std::string{to_string(health_of(task))},
           .health_reason = {},
           .host_down = task.host_down,
-          .agent_unseen = unseen,
+          .agent_unseen = task.agent_unreachable,
           .exclusion = std::string{to_string(task.exclusion)},
           .addresses = to_strings(task.addresses),
-          .ports = convert_all(task.ports, describe_port)};
+          .ports = convert_all(task.ports, describe_port),
+          .app = app_id_of(task),
+          .reason = std::string{to_string(task_reason(task))}};
 }
 
 std::optional<std::size_t> record_limit(std::string_view text) {
@@ -143,7 +161,8 @@ bool VipFilter::matches(const Task& task) const {
 
 bool TaskFilter::matches(const Task& task) const {
   const auto is_node = [this](const IpAddress& address) { return address.to_string() == node; };
-  return (id.empty() || task.id.str() == id) && app.matches(task.id, task.name) &&
+  return (id.empty() || task.id.str() == id) &&
+         app.matches(task.id, task.name, task.discovery_name) &&
          (node.empty() || task.agent_id.str() == node ||
           std::ranges::any_of(task.agent_addresses, is_node)) &&
          vip.matches(task);

@@ -17,8 +17,15 @@
 namespace muster::daemon {
 
 api::Vip describe_vip(const lb::Balancer::VipStatus&);
-/// `unseen` is true if the master cannot reach the task's agent. Leaves `health_reason` empty.
-api::Task describe_task(const Task&, bool unseen = false);
+/// Leaves `health_reason` empty.
+api::Task describe_task(const Task&);
+
+/// Returns "in" (receives new connections), "ejected" (connections from this node failed),
+/// "pending" (the kernel has not been updated yet), "standby" (closer backends are preferred) or
+/// "draining".
+std::string_view backend_state(const lb::Balancer::VipStatus::B& backend);
+/// Returns true if the backend receives connections although it is known to fail.
+bool is_last_resort(const lb::Balancer::VipStatus::B& backend);
 
 std::string vip_label(const lb::Balancer::VipStatus&);
 std::string vip_label(const VipLabel&);

@@ -6,6 +6,7 @@
 
 #include <boost/json.hpp>
 
+#include "daemon/diagnosis/vip_status.hpp"
 #include "daemon/lb/listings.hpp"
 
 namespace muster::daemon {
@@ -14,19 +15,22 @@ namespace {
 bool is_same(const lb::Balancer::VipStatus& a, const lb::Balancer::VipStatus& b) {
   const auto same = [](const auto& x, const auto& y) {
     return x.endpoint == y.endpoint && x.weight == y.weight && x.rests == y.rests &&
-           x.starts == y.starts && x.stands_by == y.stands_by && x.pending == y.pending;
+           x.starts == y.starts && x.stands_by == y.stands_by && x.pending == y.pending &&
+           x.host_down == y.host_down && x.fails == y.fails && x.refuses == y.refuses &&
+           x.host_endpoint == y.host_endpoint;
   };
   return a.name == b.name && a.quarantined == b.quarantined && a.policy == b.policy &&
          a.affinity_seconds == b.affinity_seconds &&
          std::ranges::equal(a.backends, b.backends, same);
 }
 
-/// Omits the false flags, the redundant keys and the connection count of a backend.
+/// Omits the false flags, the redundant keys, the state "in" and the connection count of a backend.
 boost::json::object brief_backend(const boost::json::object& backend) {
   boost::json::object brief;
   for (const auto& [key, value] : backend) {
     const bool included =
-        value.is_bool() ? value.get_bool() : key != "ip" && key != "port" && key != "connections";
+        value.is_bool() ? value.get_bool()
+                        : key != "ip" && key != "port" && key != "connections" && value != "in";
     if (included) brief.emplace(key, value);
   }
   return brief;
@@ -36,16 +40,6 @@ boost::json::array texts_of(const std::set<std::string>& all) {
   boost::json::array texts;
   for (const std::string& one : all) texts.emplace_back(one);
   return texts;
-}
-
-/// Returns the position on the status page: 0 refuses connections, 1 is degraded, 2 is healthy.
-int rank_of(const lb::Balancer::VipStatus& vip) {
-  const auto serves = [](const auto& backend) { return backend.weight > 0; };
-  const auto is_healthy = [](const auto& backend) {
-    return backend.weight > 0 || (backend.stands_by && !backend.rests && !backend.pending);
-  };
-  if (vip.quarantined || std::ranges::none_of(vip.backends, serves)) return 0;
-  return std::ranges::all_of(vip.backends, is_healthy) ? 2 : 1;
 }
 
 void append(std::string& list, std::string_view item) {
@@ -62,6 +56,7 @@ void VipFeed::index_tasks(const Tasks& tasks) {
     for (const TaskPort& port : task.ports) {
       for (const VipLabel& label : port.vips) {
         Owners& owners = owners_[vip_label(label)];
+        if (owners.tasks.empty() || owners.tasks.back() != stored) owners.tasks.push_back(stored);
         owners.apps.insert(task.name);
         if (!task.agent_addresses.empty()) {
           owners.nodes.insert(task.agent_addresses.front().to_string());
@@ -71,7 +66,7 @@ void VipFeed::index_tasks(const Tasks& tasks) {
   }
 }
 
-std::string VipFeed::serialize_row(const Row& row) {
+void VipFeed::serialize_row(Row& row) {
   boost::json::object text = api::to_json(describe_vip(row.vip)).as_object();
   text.erase("connections");
   for (auto& backend : text.at("backend").as_array()) {
@@ -83,7 +78,21 @@ std::string VipFeed::serialize_row(const Row& row) {
   text.emplace("id", row.id);
   text.emplace("apps", texts_of(row.owners.apps));
   text.emplace("nodes", texts_of(nodes));
-  return boost::json::serialize(text);
+  TaskList tasks;
+  tasks.reserve(row.owners.tasks.size());
+  for (const auto& stored : row.owners.tasks) {
+    tasks.push_back(std::make_shared<const Task>(stored->task()));
+  }
+  const api::VipReport report = diagnose_vip(row.vip, tasks, {});
+  // Most VIPs are healthy, so their rows omit the keys that would only say so.
+  if (!report.status.is_ok()) {
+    text.emplace("state", report.status.state);
+    text.emplace("reason", report.status.reason);
+    text.emplace("usable", report.usable);
+    text.emplace("total", report.total);
+  }
+  row.rank = report.status.has_failed() ? 0 : report.status.is_ok() ? 2 : 1;
+  row.text = boost::json::serialize(text);
 }
 
 void VipFeed::update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t version,
@@ -105,7 +114,7 @@ void VipFeed::update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t ve
   }
   if (!changed) return;
   row.changed = version;
-  row.text = serialize_row(row);
+  serialize_row(row);
 }
 
 void VipFeed::update(Vips vips, Tasks tasks) {
@@ -175,7 +184,7 @@ std::string VipFeed::first_page(std::size_t limit, const VipFilter& filter) cons
   std::vector<std::pair<int, const Row*>> ranked;
   ranked.reserve(rows_.size());
   for (const auto& [vip, row] : rows_) {
-    if (filter.matches(row.vip)) ranked.emplace_back(rank_of(row.vip), &row);
+    if (filter.matches(row.vip)) ranked.emplace_back(row.rank, &row);
   }
   if (ranked.size() <= limit) return changes(0, {}, filter);
   const auto end = ranked.begin() + static_cast<std::ptrdiff_t>(limit);

@@ -57,8 +57,9 @@ class VipFeed {
   }
 
  private:
-  /// The names and nodes of a VIP's tasks.
+  /// A VIP's tasks, with their names and nodes.
   struct Owners {
+    Tasks tasks;
     std::set<std::string> apps;
     std::set<std::string> nodes;
     friend bool operator==(const Owners&, const Owners&) = default;
@@ -71,6 +72,7 @@ class VipFeed {
     std::string label = {};  // vip_label()
     Owners owners = {};
     std::string text = {};
+    int rank = 0;  // on the status page: 0 has failed, 1 is degraded, 2 is healthy
   };
   struct Removed {
     std::uint64_t id;
@@ -81,7 +83,8 @@ class VipFeed {
   void index_tasks(const Tasks& tasks);
   /// `tasks_changed` is true if the VIP may have other tasks than before.
   void update_row(Row& row, lb::Balancer::VipStatus vip, std::uint64_t version, bool tasks_changed);
-  static std::string serialize_row(const Row& row);
+  /// Sets the row's `text` and `rank`.
+  static void serialize_row(Row& row);
   static std::string serialize_counts(std::span<const Row* const> rows);
 
   std::uint64_t initial_version_;

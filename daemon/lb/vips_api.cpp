@@ -6,7 +6,6 @@
 #include <optional>
 #include <string_view>
 
-#include "base/io/local_addresses.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/lb/dry_run.hpp"
 #include "metrics/http_encoding.hpp"
@@ -67,10 +66,7 @@ struct VipsApi::Sample {
   VipFeed::Tasks tasks = {};
   Duration cost{0};
 
-  VipFeed::Vips plan() const {
-    const std::vector<IpAddress> node = local_addresses();
-    return plan_vips(cluster(), {node.begin(), node.end()});
-  }
+  VipFeed::Vips plan() const { return plan_local_vips(cluster()); }
 };
 
 VipsApi::VipsApi(const ClusterState& state, const lb::Balancer* balancer)

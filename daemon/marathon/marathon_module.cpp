@@ -13,11 +13,14 @@
 #include "daemon/cluster_state.hpp"
 #include "daemon/config.hpp"
 #include "daemon/gossip/gossip_module.hpp"
+#include "daemon/health/node_rules.hpp"
 
 namespace muster::daemon {
 namespace {
 
 constexpr Duration kHoldCheckInterval{1'000};  // precise enough for timeouts of 10 s and more
+/// Each search for unwanted tasks scans the apps of all unreachable tasks.
+constexpr Duration kUnwantedCheckInterval{500};
 
 std::int64_t current_unix_time() {
   return std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
@@ -45,7 +48,10 @@ void MarathonModule::start(TaskGroup& tasks) {
   if (client_ == nullptr) return;
   tasks.spawn(client_->run());
   // Without gossip, nothing calls update().
-  tasks.spawn(every(kHoldCheckInterval, [this] { release_held_tasks(); }));
+  tasks.spawn(every(kHoldCheckInterval, [this] {
+    release_held_tasks();
+    exclude_unwanted_tasks();
+  }));
 }
 
 void MarathonModule::release_held_tasks() {
@@ -53,8 +59,18 @@ void MarathonModule::release_held_tasks() {
   if (!changes.empty()) state_.deliver(state_.cluster().set_checked(changes));
 }
 
+void MarathonModule::exclude_unwanted_tasks() {
+  const TimePoint now = Clock::now();
+  if (now < next_unwanted_check_) return;
+  next_unwanted_check_ = now + kUnwantedCheckInterval;
+  checks_.publish_unlisted(unwanted_.unreachable());
+  if (!state_.cluster().leading()) return;
+  const std::vector<TaskKey> tasks = unwanted_.find(state_.view(), checks_);
+  if (!tasks.empty()) state_.deliver(state_.cluster().set_unwanted(tasks));
+}
+
 std::optional<ClusterDelta> MarathonModule::hold_new_tasks(const ClusterDelta& delta) {
-  restart_times_.note(delta, current_unix_time());
+  unwanted_.note(delta);
   const auto changes = gate_.hold(delta, checks_, Clock::now());
   if (changes.empty()) return std::nullopt;
   ClusterDelta held = delta;
@@ -122,6 +138,7 @@ void MarathonModule::update(std::span<const Member> members) {
   const TimePoint now = Clock::now();
   if (const auto changes = checks_.on_timer(now); !changes.empty()) deliver(changes);
   release_held_tasks();
+  exclude_unwanted_tasks();
   if (election_ != nullptr) {
     NodeId watcher;
     for (const auto& [framework, marathon] : checks_.marathons()) {
@@ -174,6 +191,10 @@ void MarathonModule::add_status(api::Status& status, TimePoint now) const {
 
 void MarathonModule::check_health(HealthReport& report) {
   check_marathon(current_status(), report);
+  // An idle client remembers certificates that may have been replaced since.
+  if (client_ != nullptr && client_->is_active()) {
+    add_certificates(client_->certificates(), "Marathon", "marathon.cert_file", report);
+  }
 }
 
 // ---- Scheduler ----
@@ -190,6 +211,23 @@ AppName MarathonModule::parse_app(const std::string& text) const {
     if (marathon.find_app_status(name.prefix()) != nullptr) name.note_app_exists();
   }
   return name;
+}
+
+const MarathonApp* MarathonModule::find_app(const FrameworkId& framework,
+                                            const std::string& id) const {
+  const auto marathon = checks_.marathons().find(framework);
+  if (marathon == checks_.marathons().end()) return nullptr;
+  const auto app = marathon->second.apps.find(id);
+  return app == marathon->second.apps.end() ? nullptr : &app->second;
+}
+
+bool MarathonModule::is_suspended(const FrameworkId& framework, const std::string& id) const {
+  const auto marathon = checks_.marathons().find(framework);
+  if (marathon == checks_.marathons().end()) return false;
+  // An outdated status is better than none: a change of the watcher must not move routes.
+  const auto& statuses = marathon->second.app_statuses;
+  const auto status = statuses.find(task_prefix(std::string_view{id}));
+  return status != statuses.end() && status->second.instances == 0U;
 }
 
 std::optional<std::size_t> MarathonModule::configured_instances(

@@ -5,10 +5,10 @@
 
 #include "base/io/log_once.hpp"
 #include "cluster/core/task_gate.hpp"
+#include "cluster/core/unwanted_tasks.hpp"
 #include "cluster/core/watch.hpp"
 #include "daemon/gossip/shard_owner.hpp"
 #include "daemon/marathon/marathon_status.hpp"
-#include "daemon/marathon/restart_times.hpp"
 #include "daemon/runtime.hpp"
 #include "daemon/scheduler.hpp"
 
@@ -33,12 +33,11 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
 
   Connection connection() const override;
   AppName parse_app(const std::string& text) const override;
+  const MarathonApp* find_app(const FrameworkId& framework, const std::string& id) const override;
+  bool is_suspended(const FrameworkId& framework, const std::string& id) const override;
   std::map<TaskKey, std::string> health_reasons() const override;
   std::optional<std::size_t> configured_instances(
       std::span<const std::shared_ptr<const Task>> tasks) const override;
-  std::optional<std::int64_t> restart_time(const TaskKey& task) const override {
-    return restart_times_.find(task);
-  }
 
  private:
   void set_identity(const NodeId& self, std::uint32_t epoch, bool may_write) override;
@@ -53,13 +52,15 @@ class MarathonModule final : public Module, public Scheduler, private ShardOwner
   void update_status(std::span<const Member> members);
   void deliver(cluster::Checks::Changes changes);
   void release_held_tasks();
+  void exclude_unwanted_tasks();
   FrameworkId find_framework(const std::vector<TaskId>& tasks) const;
 
   ClusterState& state_;
   GossipModule& gossip_;
   cluster::Checks checks_;
   cluster::TaskGate gate_;
-  RestartTimes restart_times_;
+  cluster::UnwantedTasks unwanted_;
+  TimePoint next_unwanted_check_{};
   std::unique_ptr<marathon::Client> client_;  // null without a [marathon] section
   std::unique_ptr<cluster::Watch> election_;  // null without gossip or without a client
   MarathonStatus status_;                     // without the local client's part

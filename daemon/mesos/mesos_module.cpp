@@ -6,11 +6,15 @@
 #include <string_view>
 #include <utility>
 
+#include <boost/asio/post.hpp>
+
 #include "base/io/periodic.hpp"
 #include "base/io/task_group.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/config.hpp"
 #include "daemon/gossip/gossip_module.hpp"
+#include "daemon/health/node_rules.hpp"
+#include "daemon/mesos/master_cache.hpp"
 #include "daemon/mesos/mesos_status.hpp"
 
 namespace muster::daemon {
@@ -24,14 +28,18 @@ constexpr std::string_view kSourceTag = "source";
 /// The gossip tag that is "yes" while the node's local Mesos agent does not respond.
 constexpr std::string_view kAgentSilentTag = "agent_silent";
 
-void add_certificates(const std::map<std::string, http::Validity>& certificates,
-                      const std::string& peer, const std::string& key, HealthReport& report) {
-  for (const auto& [owner, validity] : certificates) {
-    report.certificates.push_back({owner == "client"
-                                       ? "This node's client certificate (" + key + ')'
-                                       : "The Mesos " + peer + "'s certificate",
-                                   validity.begins, validity.ends});
-  }
+/// Lets a daemon that starts during a ZooKeeper outage find the leader.
+void persist_masters(Runtime& runtime, const mesos::ZkUrl& zookeeper, mesos::Observer& observer) {
+  const std::filesystem::path directory = runtime.config.state.directory;
+  const auto store = [&runtime, directory, zookeeper](std::vector<mesos::MasterInfo> masters) {
+    asio::post(runtime.disk, [directory, zookeeper, masters = std::move(masters)] {
+      if (const auto stored = store_masters(directory, zookeeper, masters); !stored) {
+        spdlog::warn("Mesos: cannot save the list of masters in {}: {}", directory.string(),
+                     stored.error().message());
+      }
+    });
+  };
+  observer.set_saved_masters(load_masters(directory, zookeeper), store);
 }
 
 }  // namespace
@@ -48,8 +56,11 @@ MesosModule::MesosModule(Runtime& runtime, ClusterState& state, GossipModule& go
           state_.observe(std::move(observation));
         });
     gossip.set_observer(*observer_);
+    if (config.mesos.zookeeper && !config.state.directory.empty()) {
+      persist_masters(runtime, *config.mesos.zookeeper, *observer_);
+    }
   }
-  if (config.mesos.source_is_agent) {
+  if (config::can_poll_agent(config)) {
     agent_ = std::make_unique<mesos::AgentPoller>(
         runtime.control(), runtime.workers, config::agent_options(config), runtime.registry,
         [this](const Observation& observation) {
@@ -80,6 +91,7 @@ void MesosModule::check_agent_silence() {
 
 /// Updates the age of the state, from the master's last event or from the publisher's.
 void MesosModule::poll() {
+  report_master_activity();
   if (!state_.is_complete()) return;
   const GossipModule::Status& roles = gossip_.status();
   if (!gossip_.is_follower()) {
@@ -115,11 +127,16 @@ std::vector<std::string> MesosModule::nodes_with_silent_agent() const {
   return addresses;
 }
 
-std::string MesosModule::label_error(const TaskId& task) const {
-  std::string error;
-  if (observer_ != nullptr) error = observer_->label_errors().find(task);
-  if (error.empty() && agent_ != nullptr) error = agent_->label_errors().find(task);
-  return error;
+bool MesosModule::has_label_errors() const {
+  return (observer_ != nullptr && !observer_->label_errors().empty()) ||
+         (agent_ != nullptr && !agent_->label_errors().empty());
+}
+
+std::vector<mesos::LabelErrors::Error> MesosModule::label_errors(const TaskId& task) const {
+  std::vector<mesos::LabelErrors::Error> errors;
+  if (observer_ != nullptr) errors = observer_->label_errors().find(task);
+  if (errors.empty() && agent_ != nullptr) errors = agent_->label_errors().find(task);
+  return errors;
 }
 
 void MesosModule::add_status(api::Status& status, TimePoint now) const {
@@ -131,10 +148,10 @@ void MesosModule::add_status(api::Status& status, TimePoint now) const {
 void MesosModule::check_health(HealthReport& report) {
   // An idle observer remembers certificates that may have been replaced since.
   if (observer_ != nullptr && is_active(observer_->status())) {
-    add_certificates(observer_->certificates(), "master", "mesos.cert_file", report);
+    add_certificates(observer_->certificates(), "The Mesos master", "mesos.cert_file", report);
   }
   if (agent_ != nullptr) {
-    add_certificates(agent_->certificates(), "agent", "mesos.agent_cert_file", report);
+    add_certificates(agent_->certificates(), "The Mesos agent", "mesos.agent_cert_file", report);
   }
   check_agents(agent_ == nullptr ? nullptr : &agent_->status(), stopped_reporters(), report);
 }

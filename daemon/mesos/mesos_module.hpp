@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "daemon/runtime.hpp"
+#include "mesos/core/label_errors.hpp"
 #include "mesos/io/agent_poller.hpp"
 #include "mesos/io/observer.hpp"
 
@@ -33,8 +34,10 @@ class MesosModule final : public Module {
   const mesos::Observer::Status* master_status() const;
   /// Returns the addresses of the live nodes whose local Mesos agent does not respond.
   std::vector<std::string> nodes_with_silent_agent() const;
-  /// Returns why a VIP label of the task was rejected, if this node has read the task from Mesos.
-  std::string label_error(const TaskId& task) const;
+  bool has_label_errors() const;
+  /// Returns why labels of the task were ignored. Only a node that reads the task from Mesos knows
+  /// this.
+  std::vector<mesos::LabelErrors::Error> label_errors(const TaskId& task) const;
 
  private:
   void check_agent_silence();

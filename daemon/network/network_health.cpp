@@ -92,7 +92,9 @@ void add_peer_problems(const OverlayState& state, std::vector<std::string>& prob
   }
   for (const auto& [node, size] : state.prober.reduced_mtus()) {
     problems.push_back("packets larger than " + std::to_string(size) + " bytes do not arrive at " +
-                       node.to_string() + ": the path MTU is smaller than the interface MTU");
+                       node.to_string() +
+                       ": the path MTU is smaller than the interface MTU; correct the MTU of the "
+                       "switches and routers between the hosts, or lower that of the hosts");
   }
   for (const ContainerNetwork& settings : state.config.networks.all) {
     const std::uint32_t here = cluster::settings_of(settings);

@@ -21,6 +21,7 @@
 #include "daemon/network/network_adoption.hpp"
 #include "daemon/network/network_api.hpp"
 #include "daemon/network/network_health.hpp"
+#include "daemon/policy/policy_settings.hpp"
 #include "host/agent_cni_check.hpp"
 #include "network/core/addresses.hpp"
 #include "network/core/previous_ranges.hpp"
@@ -368,12 +369,13 @@ void NetworkModule::apply() {
   const std::string refusal = checked ? state_.overlay->status().refusal : node_file_.refusal;
   node_file_ = spec.node;
   node_file_.refusal = refusal;
-  node_file_.policy_mode = *network::parse_policy_mode(config_.policy.mode);
-  node_file_.policy_always = config_.policy.always;
+  add_policy_settings(config_, node_file_);
   write_files();
   if (listener_) listener_();
   dns_.set_ranges(ranges());
-  lb_.set_overlay(state_.traffic());
+  lb::forward::OverlayTraffic traffic = state_.traffic();
+  traffic.policy = policy_scope(node_file_);
+  lb_.set_overlay(std::move(traffic));
   if (state_.overlay == nullptr) {
     state_.overlay =
         std::make_unique<network::Overlay>(runtime_.control(), [this] { dirty_ = true; });

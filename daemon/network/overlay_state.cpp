@@ -236,7 +236,10 @@ lb::forward::OverlayTraffic OverlayState::traffic() const {
   lb::forward::OverlayTraffic traffic;
   for (const ContainerNetwork& network : active_networks()) {
     traffic.ranges.push_back(network.subnet);
-    if (network.subnet6) traffic.ranges.push_back(*network.subnet6);
+    // A previous range can share its network's subnet6.
+    if (network.subnet6 && std::ranges::count(traffic.ranges, *network.subnet6) == 0) {
+      traffic.ranges.push_back(*network.subnet6);
+    }
     traffic.docker_bridges = traffic.docker_bridges || network.docker;
   }
   traffic.direct_routes = direct.is_enabled();

@@ -6,6 +6,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/cluster_delta.hpp"
@@ -20,8 +21,14 @@ class ContainerIndex {
   struct Container {
     std::string task;
     std::string app;
+    std::string app_id;
     std::string group;  // empty if it has none
     bool host_down = false;
+    network::TaskLabels task_labels = {};  // only on this node, and without network labels
+    bool is_local = false;
+    std::vector<Port> declared_ports = {};      // only on this node
+    std::map<Port, Port> published_ports = {};  // container ports by host port, if it is local
+    std::shared_ptr<const network::RemoteContainer> remote = {};  // see remote_container()
   };
   /// A running task of this node that has a policy label.
   struct LabeledTask {
@@ -38,12 +45,19 @@ class ContainerIndex {
   /// Returns null if no task has the address, or if tasks of different groups claim it.
   const Container* find(const IpAddress& address) const;
   network::Memberships remote_members() const;
+  network::RemoteContainers protected_remote_containers() const;
+  /// Returns the changes of protected_remote_containers() since the last call.
+  network::RemoteChanges consume_remote_changes() { return std::exchange(remote_changes_, {}); }
+  /// Returns the labels of this node's tasks if they may have changed since the last call.
+  std::optional<network::TaskLabelsByAddress> consume_task_labels();
   bool has_group(const std::string& group) const { return group_sizes_.contains(group); }
   /// Returns true if some containers are ignored because there are too many groups.
   bool exceeds_group_limit() const noexcept { return !ignored_.empty(); }
   const std::map<TaskKey, LabeledTask>& labeled_local_tasks() const noexcept { return labeled_; }
 
  private:
+  bool is_local(const Task& task) const;
+  std::optional<network::RemoteContainer> remote_at(const IpAddress& address) const;
   void add(const Task& task, const IpAddress& address);
   void remove(const Task& task, const IpAddress& address);
 
@@ -53,6 +67,9 @@ class ContainerIndex {
   std::multimap<IpAddress, Container> containers_;
   std::map<std::string, std::size_t> group_sizes_;
   std::set<TaskKey> ignored_;
+  std::multiset<IpAddress> local_addresses_;
+  network::RemoteChanges remote_changes_;
+  bool has_local_changes_ = true;
   std::map<TaskKey, LabeledTask> labeled_;
 };
 

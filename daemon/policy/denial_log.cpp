@@ -18,15 +18,31 @@ double decayed_packets(double packets, TimePoint since, TimePoint now) {
 }  // namespace
 
 DenialKey denial_key(const api::PolicyDenial& denial) {
-  return {denial.to, denial.from, denial.source, denial.port, denial.protocol, denial.enforced};
+  return {denial.to,       denial.from,     denial.source, denial.port,
+          denial.protocol, denial.enforced, denial.kind};
+}
+
+/// Returns false if the caller already has too many rows.
+bool DenialLog::make_room(const api::PolicyDenial& denial, TimePoint now) {
+  std::size_t own_rows = 0;
+  for (auto row = rows_.lower_bound({denial.to, denial.from, "", 0, "", false, ""});
+       row != rows_.end() && row->second.denial.to == denial.to &&
+       row->second.denial.from == denial.from;
+       ++row) {
+    if (now - row->second.last <= kRetention) ++own_rows;
+  }
+  if (own_rows >= kMaxRowsPerCaller) return false;
+  if (rows_.size() < kMaxRows) return true;
+  const auto oldest =
+      std::ranges::min_element(rows_, {}, [](const auto& row) { return row.second.last; });
+  if (now - oldest->second.last <= kRetention) add_loss(now);
+  rows_.erase(oldest);
+  return true;
 }
 
 void DenialLog::add(const api::PolicyDenial& denial, std::uint64_t packets, TimePoint now) {
   const DenialKey key = denial_key(denial);
-  if (rows_.size() >= kMaxRows && !rows_.contains(key)) {
-    rows_.erase(
-        std::ranges::min_element(rows_, {}, [](const auto& row) { return row.second.last; }));
-  }
+  if (!rows_.contains(key) && !make_room(denial, now)) return add_loss(now);
   Row& row = rows_.try_emplace(key, Row{denial, now}).first->second;
   row.denial.packets += packets;
   row.recent_packets =

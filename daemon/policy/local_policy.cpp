@@ -1,11 +1,17 @@
 #include "daemon/policy/local_policy.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <set>
 #include <tuple>
 
 #include "base/policy_labels.hpp"
-#include "network/io/policy_connections.hpp"
+#include "base/problems.hpp"
+#include "base/task_identity.hpp"
+#include "base/text.hpp"
+#include "daemon/policy/task_policy.hpp"
+#include "network/core/docker_containers.hpp"
+#include "network/io/egress_filter.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -26,35 +32,46 @@ network::Caller caller_at(const LocalPolicy& local, const IpAddress& address) {
 struct LocalDestination {
   const network::ContainerFile* container;
   Port port;
-  bool is_host_port;
+
+  Endpoint endpoint(Family family) const {
+    const IpAddress& v4 = container->address;
+    return {family == Family::v4 ? v4 : container->address6.value_or(v4), port};
+  }
 };
 
 std::optional<LocalDestination> resolve_destination(const LocalPolicy& local, const Endpoint& to,
                                                     Protocol protocol) {
-  if (const auto* file = local.find_container(to.address)) return {{file, to.port, false}};
+  if (const auto* file = local.find_container(to.address)) return {{file, to.port}};
   if (!local.settings.own.contains(to.address)) return std::nullopt;
   for (const network::ContainerFile& file : *local.containers) {
     for (const network::HostPort& port : file.ports) {
       if (port.port == to.port && port.protocol == protocol) {
-        return {{&file, port.container_port, true}};
+        return {{&file, port.container_port}};
       }
+    }
+    // Docker maps the host ports of its containers, so only their tasks list them.
+    const ContainerIndex::Container* const task =
+        file.container == network::kDockerContainer ? local.index.find(file.address) : nullptr;
+    if (task != nullptr && task->published_ports.contains(to.port)) {
+      return {{&file, task->published_ports.at(to.port)}};
     }
   }
   return std::nullopt;
 }
 
-/// Returns the source address with which the caller's packets arrive.
+/// Returns the source address with which the caller's packets arrive. A container uses its first
+/// network, unless it connects directly to an address in one of its other networks.
 std::optional<IpAddress> arriving_source(const LocalPolicy& local, const VerdictRequest& request,
-                                         const Endpoint& to, bool is_host_port) {
+                                         const Endpoint& to) {
   const network::NodeFile& node = local.settings.node;
   std::optional<IpAddress> source;
   for (const IpAddress& address : request.addresses) {
     const network::NodeNetwork* const network = network::network_of(node, address);
     if (network == nullptr || address.family() != to.address.family()) continue;
-    if (!source || network == network::network_of(node, to.address)) source = address;
+    const bool is_direct = !request.vip && network == network::network_of(node, to.address);
+    if (!source || is_direct) source = address;
   }
-  // A connection to another node's host port is masqueraded.
-  if (source && (!is_host_port || local.find_container(*source) != nullptr)) return source;
+  if (source) return source;
   for (const IpAddress& address : request.agent_addresses) {
     if (address.family() == to.address.family()) return address;
   }
@@ -64,6 +81,7 @@ std::optional<IpAddress> arriving_source(const LocalPolicy& local, const Verdict
 
 std::string denial_reason(const LocalPolicy& local, const network::Policy& policy,
                           const network::Caller& caller) {
+  if (policy.group.empty()) return "policy.default_deny closes containers without a MUSTER_GROUP";
   std::string who = "a caller without a group";
   if (!caller.group.empty()) {
     who = "group " + caller.group;
@@ -75,6 +93,101 @@ std::string denial_reason(const LocalPolicy& local, const network::Policy& polic
   }
   return std::string{kGroupLabel} + '=' + policy.group + " and " + std::string{kAllowLabel} +
          "=\"" + allow_label(policy) + "\" do not allow " + who + " on this port";
+}
+
+/// Returns true if the caller's node masquerades the connection to a host port of this node.
+/// It can bypass the host port only for a container with a group, and not after a VIP's DNAT.
+bool is_unidentified(const LocalPolicy& local, const VerdictRequest& request,
+                     const network::Caller& caller, const Endpoint& to,
+                     const network::ContainerFile& server) {
+  const network::NodeFile& node = local.settings.node;
+  return local.settings.own.contains(to.address) && (request.vip || server.group.empty()) &&
+         !caller.is_node && network::is_overlay_address(node, caller.address) &&
+         !network::is_in_own_subnet(node, caller.address);
+}
+
+/// Applies the labels of a local container.
+api::PolicyVerdict label_verdict(const LocalPolicy& local, const VerdictRequest& request,
+                                 const IpAddress& source, const Endpoint& to,
+                                 const LocalDestination& destination) {
+  const auto result = [&](const char* verdict, std::string reason) {
+    return api::PolicyVerdict{to_string(to), source.to_string(), verdict, std::move(reason)};
+  };
+  const auto policy = policy_of(local.settings.node, *destination.container);
+  if (!policy) return result("open", "the container has no MUSTER_GROUP");
+  const char* const rejection = local.enforces(*policy) ? "denied" : "audited";
+  const network::Caller caller = caller_at(local, source);
+  const auto allows_unidentified = [&to](const network::AllowEntry& entry) {
+    return allows_everyone(entry, to.address.family());
+  };
+  if (is_unidentified(local, request, caller, to, *destination.container)) {
+    network::Policy open_part{.group = {}};
+    std::ranges::copy_if(policy->allow, std::back_inserter(open_part.allow), allows_unidentified);
+    if (auto label = allowed_by(open_part, {}, caller, request.protocol, destination.port)) {
+      return result("allowed", *std::move(label));
+    }
+    return result(rejection, policy->group.empty()
+                                 ? denial_reason(local, *policy, caller)
+                                 : "the VIP's backend is a host port, so the caller is "
+                                   "unidentified; use the app's own VIP");
+  }
+  auto label = allowed_by(*policy, local.settings.node.policy_always, caller, request.protocol,
+                          destination.port);
+  return label ? result("allowed", *std::move(label))
+               : result(rejection, denial_reason(local, *policy, caller));
+}
+
+/// Returns the policy that this node applies to connections to an address.
+std::optional<network::Policy> applied_policy(const LocalPolicy& local, const IpAddress& address) {
+  if (const auto* file = local.find_container(address))
+    return policy_of(local.settings.node, *file);
+  const ContainerIndex::Container* const container = local.index.find(address);
+  if (container == nullptr || container->remote == nullptr) return std::nullopt;
+  return container->remote->outside_policy;
+}
+
+/// The Mesos agent connects to its executors, on ports that their tasks do not declare.
+bool is_undeclared_port(const LocalPolicy& local, const Endpoint& endpoint) {
+  const ContainerIndex::Container* const container = local.index.find(endpoint.address);
+  return container != nullptr && !container->declared_ports.empty() &&
+         std::ranges::count(container->declared_ports, endpoint.port) == 0;
+}
+
+/// Returns the source in MUSTER_ALLOW that describes the caller, or an empty string.
+std::string allow_source(const LocalPolicy& local, const network::Caller& caller) {
+  if (caller.is_node)
+    return std::string{caller.is_edge ? network::kAllowEdge : network::kAllowNodes};
+  if (network::is_overlay_address(local.settings.node, caller.address)) return caller.group;
+  return Prefix::whole(caller.address).to_string();
+}
+
+/// Returns the distinct groups that a local task has in its networks.
+std::vector<std::string> groups_of(const LocalPolicy& local, const Task& task) {
+  std::set<std::string> groups;
+  for (const IpAddress& address : task.addresses) {
+    const network::ContainerFile* const file = local.find_container(address);
+    if (file != nullptr && !file->group.empty()) groups.insert(file->group);
+  }
+  return {groups.begin(), groups.end()};
+}
+
+/// Returns why the task's own labels do not have their intended effect, or an empty string.
+std::string task_label_error(const Task& task) {
+  const network::TaskLabels own = task_labels_of(task);
+  if (own == network::TaskLabels{}) return {};
+  const auto policy = network::parse_policy(own.group, own.allow);
+  const std::string prefix = group_key("");
+  for (const auto& [key, group] : *task.edge_labels) {
+    if (!key.starts_with(prefix) || key == prefix) continue;
+    const std::string network = key.substr(prefix.size());
+    const auto allow = task.edge_labels->find(allow_key(network));
+    if (allow == task.edge_labels->end()) continue;
+    const auto effective = network::parse_policy(group, allow->second);
+    if (policy && effective && *policy == *effective) continue;
+    return "has different policy labels on the task and on its network " + in_quotes(network) +
+           ", and only the network's apply; remove one pair";
+  }
+  return policy ? "" : "denies all other groups because of an " + policy.error();
 }
 
 }  // namespace
@@ -91,10 +204,15 @@ std::string LocalPolicy::app_at(const IpAddress& address) const {
   return container == nullptr ? address.to_string() : container->app;
 }
 
+std::string LocalPolicy::app_id_at(const IpAddress& address) const {
+  const ContainerIndex::Container* const container = index.find(address);
+  return container == nullptr ? address.to_string() : container->app_id;
+}
+
 std::vector<api::PolicyApp> LocalPolicy::apps() const {
   std::map<std::tuple<std::string, std::string, std::string>, api::PolicyApp> rows;
   for (const network::ContainerFile& file : *containers) {
-    const auto policy = policy_of(file);
+    const auto policy = policy_of(settings.node, file);
     if (!policy) continue;
     const api::PolicyApp row{app_at(file.address), file.group, file.allow, enforces(*policy), 0};
     ++rows.try_emplace({row.app, row.group, row.allow}, row).first->second.containers;
@@ -105,45 +223,75 @@ std::vector<api::PolicyApp> LocalPolicy::apps() const {
   return list;
 }
 
+std::vector<std::string> LocalPolicy::open_apps() const {
+  std::set<std::string> names;
+  for (const network::ContainerFile& file : *containers) {
+    if (!policy_of(settings.node, file)) names.insert(app_at(file.address));
+  }
+  return {names.begin(), names.end()};
+}
+
 std::optional<api::PolicyDenial> LocalPolicy::describe(const network::Denial& denial) const {
-  const network::ContainerFile* const server = find_container(denial.destination.address);
-  const auto policy = server == nullptr ? std::nullopt : policy_of(*server);
+  using network::CallerKind;
+  const Endpoint& to = denial.destination;
+  const bool is_own_node = denial.kind == CallerKind::own_node;
+  if (is_own_node && (settings.own.empty() || is_undeclared_port(*this, to))) return std::nullopt;
+  network::Caller caller = caller_at(*this, is_own_node ? *settings.own.begin() : denial.source);
+  caller.is_own_node = false;
+  api::PolicyDenial row{.from = app_at(denial.source),
+                        .source = allow_source(*this, caller),
+                        .to = app_at(to.address),
+                        .port = to.port.number(),
+                        .protocol = std::string{to_string(denial.protocol)},
+                        .enforced = settings.node.policy_mode == network::PolicyMode::enforce};
+  const auto policy = applied_policy(*this, to.address);
+  // A block may also match the address before DNAT, or any address of this node.
+  const bool may_be_blocked =
+      !caller.is_node && network::EgressFilter::applies_to(settings, denial.source);
+  if (may_be_blocked && (!policy || find_container(to.address) == nullptr ||
+                         network::EgressFilter{settings, {}}.find_block(
+                             caller.group, {denial.protocol, to, to}) != nullptr)) {
+    row.kind = "egress";
+    return row;
+  }
   if (!policy) return std::nullopt;
-  const network::Caller caller = caller_at(*this, denial.source);
-  const Port port = denial.destination.port;
-  if (allowed_by(*policy, settings.node.policy_always, caller, denial.protocol, port)) {
+  row.enforced = enforces(*policy) && !is_own_node;
+  if (denial.kind == CallerKind::unidentified) {
+    row.source.clear();
+    row.kind = "unidentified";
+    return row;
+  }
+  if (allowed_by(*policy, settings.node.policy_always, caller, denial.protocol, to.port)) {
     return std::nullopt;
   }
-  std::string source = caller.group;
-  if (caller.is_node) {
-    source = caller.is_edge ? network::kAllowEdge : network::kAllowNodes;
-  } else if (!network::is_overlay_address(settings.node, denial.source)) {
-    source = Prefix::whole(denial.source).to_string();
-  }
-  return api::PolicyDenial{.from = app_at(denial.source),
-                           .source = std::move(source),
-                           .to = app_at(server->address),
-                           .port = port.number(),
-                           .protocol = std::string{to_string(denial.protocol)},
-                           .enforced = enforces(*policy)};
+  if (is_own_node) row.kind = "own_node";
+  if (denial.kind == CallerKind::probe) row.kind = "probe";
+  return row;
 }
 
 std::vector<api::PolicyVerdict> LocalPolicy::verdicts(const VerdictRequest& request) const {
   std::vector<api::PolicyVerdict> list;
+  std::optional<network::EgressFilter> egress;
   for (const Endpoint& to : request.destinations) {
-    const auto destination = resolve_destination(*this, to, request.protocol);
-    if (!destination) continue;
-    const auto source = arriving_source(*this, request, to, destination->is_host_port);
+    const auto source = arriving_source(*this, request, to);
     if (!source) continue;
-    api::PolicyVerdict& verdict = list.emplace_back(api::PolicyVerdict{
-        to_string(to), source->to_string(), "open", "the container has no MUSTER_GROUP"});
-    const auto policy = policy_of(*destination->container);
-    if (!policy) continue;
-    const network::Caller caller = caller_at(*this, *source);
-    const auto label = allowed_by(*policy, settings.node.policy_always, caller, request.protocol,
-                                  destination->port);
-    verdict.verdict = label ? "allowed" : enforces(*policy) ? "denied" : "audited";
-    verdict.reason = label ? *label : denial_reason(*this, *policy, caller);
+    if (!request.vip && *source == to.address && find_container(to.address) != nullptr) {
+      list.push_back({to_string(to), source->to_string(), "allowed",
+                      "the connection does not leave the container"});
+      continue;
+    }
+    const auto destination = resolve_destination(*this, to, request.protocol);
+    if (network::EgressFilter::applies_to(settings, *source)) {
+      if (!egress) egress.emplace(settings, index.protected_remote_containers());
+      const network::FlowDestination flow{
+          request.protocol, request.vip.value_or(to),
+          destination ? destination->endpoint(to.address.family()) : to};
+      if (const auto* block = egress->find_block(caller_at(*this, *source).group, flow)) {
+        list.push_back({to_string(to), source->to_string(), enforces({}) ? "denied" : "audited",
+                        "policy.egress_deny entry " + to_string(*block)});
+      }
+    }
+    if (destination) list.push_back(label_verdict(*this, request, *source, to, *destination));
   }
   return list;
 }
@@ -153,6 +301,15 @@ std::vector<std::string> LocalPolicy::unprotected_apps(TimePoint now) const {
   for (const auto& [key, labeled] : index.labeled_local_tasks()) {
     const Task& task = *labeled.task;
     if (now - labeled.since < kContainerListLag) continue;
+    if (const std::string error = task_label_error(task); !error.empty()) {
+      messages.insert("app " + app_id_of(task) + ' ' + error);
+    }
+    if (const std::vector<std::string> groups = groups_of(*this, task); groups.size() > 1) {
+      messages.insert("app " + app_id_of(task) + " has different groups in its networks (" +
+                      join(groups) +
+                      "), so its group as a caller depends on the path; use the same "
+                      "MUSTER_GROUP in each network");
+    }
     const auto open = std::ranges::find_if(task.addresses, [this](const IpAddress& address) {
       const network::ContainerFile* const file = find_container(address);
       return file == nullptr || file->group.empty();
@@ -160,13 +317,15 @@ std::vector<std::string> LocalPolicy::unprotected_apps(TimePoint now) const {
     if (open == task.addresses.end() && !task.addresses.empty()) continue;
     const bool has_file = open != task.addresses.end() && find_container(*open) != nullptr;
     const char* const cause =
-        task.edge_labels->contains(group_key(""))
-            ? "its policy labels are on the app; move them to its network"
-        : has_file ? "one of its networks has no valid MUSTER_GROUP, or it started before the "
-                     "node's upgrade; check its labels and restart it"
-                   : "muster-cni did not attach it; use the Mesos containerizer and an overlay "
-                     "network";
-    messages.insert("app " + task.name + " is not protected: " + cause);
+        !has_file ? "it has no address in an overlay network; attach it to one"
+        : task.edge_labels->contains(group_key(""))
+            ? "its MUSTER_GROUP is empty, or the publisher is older than 0.4.0 and omits task "
+              "labels; set the label, or upgrade that node"
+        : !network::is_plugin_address(settings.node, *open)
+            ? "Docker tasks ignore network labels; set MUSTER_GROUP and MUSTER_ALLOW as task labels"
+            : "one of its networks has no valid MUSTER_GROUP, or it started before the "
+              "node's upgrade; check its labels and restart it";
+    messages.insert("app " + app_id_of(task) + " is not protected: " + cause);
   }
   return {messages.begin(), messages.end()};
 }
@@ -182,7 +341,7 @@ std::vector<std::string> LocalPolicy::unknown_groups() const {
       if (!entry.is_group() || index.has_group(entry.name) || local_groups.contains(entry.name)) {
         continue;
       }
-      messages.insert("app " + app_at(file.address) + " allows the unknown group " + entry.name +
+      messages.insert("app " + app_id_at(file.address) + " allows the unknown group " + entry.name +
                       ": no running task has this MUSTER_GROUP; check the spelling");
     }
   }

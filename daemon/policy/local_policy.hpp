@@ -18,6 +18,7 @@ struct VerdictRequest {
   std::vector<IpAddress> addresses;        // of the calling task
   std::vector<IpAddress> agent_addresses;  // of its node
   std::vector<Endpoint> destinations;      // container addresses or host ports
+  std::optional<Endpoint> vip = {};        // if the destinations are its backends
 };
 
 /// What this node knows about the policy of its own containers. PolicyModule updates it.
@@ -30,17 +31,22 @@ struct LocalPolicy {
   const network::ContainerFile* find_container(const IpAddress& address) const;
   /// Returns the address itself if no task has it.
   std::string app_at(const IpAddress& address) const;
+  /// The same, but returns the app's ID instead of its task name.
+  std::string app_id_at(const IpAddress& address) const;
   bool enforces(const network::Policy& policy) const {
     return settings.node.policy_mode == network::PolicyMode::enforce && !policy.audit;
   }
 
   std::vector<api::PolicyApp> apps() const;
+  /// Returns the apps whose containers accept all connections.
+  std::vector<std::string> open_apps() const;
   /// Names the apps of a denial. Returns nothing if the connection is allowed by now, which is the
   /// case for the first packets of a new caller.
   std::optional<api::PolicyDenial> describe(const network::Denial& denial) const;
-  /// Returns the verdicts for those destinations that are containers of this node.
+  /// Returns the verdicts for those destinations that are containers of this node, and for the
+  /// blocked egress of a caller on this node.
   std::vector<api::PolicyVerdict> verdicts(const VerdictRequest& request) const;
-  /// Returns a message for each app that has policy labels but is open.
+  /// Returns a message for each app that has policy labels without their intended effect.
   std::vector<std::string> unprotected_apps(TimePoint now) const;
   /// Returns a message for each allowed group that has no running container.
   std::vector<std::string> unknown_groups() const;

@@ -1,6 +1,9 @@
 #include "daemon/policy/policy_api.hpp"
 
 #include <algorithm>
+#include <iterator>
+#include <span>
+#include <tuple>
 #include <utility>
 
 #include <boost/json/parse.hpp>
@@ -8,6 +11,7 @@
 
 #include "base/app_name.hpp"
 #include "base/problems.hpp"
+#include "base/text.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/cluster_query.hpp"
 #include "daemon/http/router.hpp"
@@ -23,6 +27,7 @@ constexpr std::size_t kMaxPolicyPartBytes = std::size_t{64} << 10;
 constexpr std::size_t kMaxPolicyAppBytes = 500;
 constexpr std::size_t kMaxVerdictDestinations = 8;
 constexpr std::size_t kMaxVerdictSources = 6;
+constexpr std::size_t kMaxVerdictRequestBytes = 900;
 
 using NodeResponses = std::vector<NodeResponse>;
 
@@ -31,11 +36,14 @@ std::string encode_policy_part(api::Policy part) {
   for (;;) {
     std::string text = json::serialize(api::to_json(part));
     if (text.size() <= kMaxPolicyPartBytes) return text;
-    if (!part.denied.empty()) {
+    if (!part.denied.empty() || !part.local_callers.empty()) {
       part.denied.resize(part.denied.size() / 2);
+      part.local_callers.resize(part.local_callers.size() / 2);
+      part.truncated = true;
       continue;
     }
     part.apps.resize(part.apps.size() / 2);
+    part.unprotected.resize(part.unprotected.size() / 2);
     part.problems.resize(part.problems.size() / 2);
     part.problems.emplace_back("the list of apps is incomplete; request one app at a time");
   }
@@ -81,13 +89,28 @@ HttpResponse policy_response(const NodeResponses& responses, const std::string& 
 }
 
 HttpResponse verdicts_response(const NodeResponses& responses,
-                               const std::vector<Endpoint>& destinations) {
+                               const std::vector<Endpoint>& destinations,
+                               std::size_t skipped_callers) {
   api::PolicyVerdicts all{{}, silent_policy_nodes(responses)};
   for (const NodeResponse& response : responses) {
     if (response.result != QueryResult::ok) continue;
     const auto part = decode_policy_response<api::PolicyVerdicts>(response);
-    all.verdicts.insert(all.verdicts.end(), part.verdicts.begin(), part.verdicts.end());
+    for (const api::PolicyVerdict& verdict : part.verdicts) {
+      const auto is_same = [&verdict](const api::PolicyVerdict& other) {
+        return std::tie(other.to, other.verdict, other.reason) ==
+               std::tie(verdict.to, verdict.verdict, verdict.reason);
+      };
+      if (std::ranges::none_of(all.verdicts, is_same)) all.verdicts.push_back(verdict);
+    }
   }
+  // The caller's node denies blocked egress, whatever the destination's node would allow.
+  const std::vector<api::PolicyVerdict> reported = all.verdicts;
+  std::erase_if(all.verdicts, [&reported](const api::PolicyVerdict& verdict) {
+    return verdict.verdict != "denied" && std::ranges::any_of(reported, [&](const auto& other) {
+             return other.verdict == "denied" && other.to == verdict.to &&
+                    other.source == verdict.source;
+           });
+  });
   for (const Endpoint& destination : destinations) {
     const std::string to = to_string(destination);
     if (std::ranges::count(all.verdicts, to, &api::PolicyVerdict::to) > 0) continue;
@@ -98,10 +121,15 @@ HttpResponse verdicts_response(const NodeResponses& responses,
           {to, "", "unknown", "its node may be among those that did not respond"});
     }
   }
+  if (skipped_callers > 0) {
+    all.verdicts.push_back(
+        {to_string(destinations.front()), "", "unknown",
+         "skipped " + plural(skipped_callers, "more instance") + " of the caller"});
+  }
   return json_response(api::to_json(all));
 }
 
-/// The format is `tcp a=ADDRESS n=AGENT d=ENDPOINT`, in which each key may repeat.
+/// The format is `tcp a=ADDRESS n=AGENT d=ENDPOINT v=VIP`, in which keys may repeat.
 std::string encode_verdict_request(const VerdictRequest& request) {
   std::string text{to_string(request.protocol)};
   for (std::size_t i = 0; i < kMaxVerdictSources; ++i) {
@@ -109,35 +137,60 @@ std::string encode_verdict_request(const VerdictRequest& request) {
     if (i < request.agent_addresses.size()) text += " n=" + request.agent_addresses[i].to_string();
   }
   for (const Endpoint& destination : request.destinations) text += " d=" + to_string(destination);
+  if (request.vip) text += " v=" + to_string(*request.vip);
   return text;
 }
 
-VerdictRequest decode_verdict_request(std::string_view text) {
-  VerdictRequest request;
-  for (const std::string_view word : split(text)) {
-    if (word == "udp") request.protocol = Protocol::udp;
-    const std::string_view value = word.substr(word.find('=') + 1);
-    const auto address = IpAddress::parse(value);
-    if (address && word.starts_with("a=")) request.addresses.push_back(*address);
-    if (address && word.starts_with("n=")) request.agent_addresses.push_back(*address);
-    if (const auto endpoint = Endpoint::parse(value)) request.destinations.push_back(*endpoint);
-  }
-  return request;
+/// Returns ` c=AGENT,ADDRESS,…` for a further instance of the caller. Older releases ignore it.
+std::string encode_further_caller(const Task& task) {
+  if (task.agent_addresses.empty()) return {};
+  std::string text = " c=" + task.agent_addresses.front().to_string();
+  for (const IpAddress& address : task.addresses) text += ',' + address.to_string();
+  return text;
 }
 
-std::shared_ptr<const Task> find_running_task(const ClusterState& cluster, const std::string& app) {
+/// Returns one request for each instance of the caller.
+std::vector<VerdictRequest> decode_verdict_requests(std::string_view text) {
+  std::vector<VerdictRequest> requests(1);
+  for (const std::string_view word : split(text)) {
+    if (word == "udp") requests.front().protocol = Protocol::udp;
+    const std::string_view value = word.substr(word.find('=') + 1);
+    if (word.starts_with("c=")) requests.emplace_back();
+    VerdictRequest& request = requests.back();
+    for (const std::string_view item : split(value, ",")) {
+      const auto address = IpAddress::parse(item);
+      if (!address) continue;
+      const bool is_agent =
+          word.starts_with("n=") || (word.starts_with("c=") && request.agent_addresses.empty());
+      (is_agent ? request.agent_addresses : request.addresses).push_back(*address);
+    }
+    const auto endpoint = word.starts_with("d=") ? Endpoint::parse(value) : std::nullopt;
+    if (endpoint) requests.front().destinations.push_back(*endpoint);
+    if (word.starts_with("v=")) requests.front().vip = Endpoint::parse(value);
+  }
+  for (VerdictRequest& request : std::span{requests}.subspan(1)) {
+    request.protocol = requests.front().protocol;
+    request.destinations = requests.front().destinations;
+    request.vip = requests.front().vip;
+  }
+  return requests;
+}
+
+std::vector<std::shared_ptr<const Task>> find_running_tasks(const ClusterState& cluster,
+                                                            const std::string& app) {
   AppName name{app};
-  std::vector<std::shared_ptr<const Task>> candidates;
+  std::vector<std::shared_ptr<const Task>> tasks;
   for (const auto& entry : cluster.view().tasks()) {
     name.note(entry.second->id);
     if (entry.second->state == TaskState::running &&
-        name.matches(entry.second->id, entry.second->name)) {
-      candidates.push_back(entry.second);
+        name.matches(entry.second->id, entry.second->name, entry.second->discovery_name)) {
+      tasks.push_back(entry.second);
     }
   }
-  const auto found = std::ranges::find_if(
-      candidates, [&name](const auto& task) { return name.matches(task->id, task->name); });
-  return found == candidates.end() ? nullptr : *found;
+  std::erase_if(tasks, [&name](const auto& task) {
+    return !name.matches(task->id, task->name, task->discovery_name);
+  });
+  return tasks;
 }
 
 using PolicyRenderer = std::function<HttpResponse(const NodeResponses&)>;
@@ -173,17 +226,36 @@ Reply handle_verdicts(ClusterQueries& queries, const ClusterState& cluster,
       wanted.destinations.size() != items.size()) {
     return text_reply(400, "to: expected 1 to 8 endpoints like 9.0.1.2:80, separated by commas");
   }
+  if (const std::string vip = request.text("vip"); !vip.empty()) {
+    wanted.vip = Endpoint::parse(vip);
+    if (!wanted.vip) return text_reply(400, "vip: expected an endpoint like 11.0.0.1:80");
+  }
   const std::string from = request.text("from");
   if (trim(from).empty()) return text_reply(400, "from: expected an app");
-  const auto task = find_running_task(cluster, from);
-  if (task == nullptr)
+  const auto node = IpAddress::parse(from);
+  const auto tasks =
+      node ? decltype(find_running_tasks(cluster, from)){} : find_running_tasks(cluster, from);
+  if (node) {
+    wanted.addresses = wanted.agent_addresses = {*node};
+  } else if (tasks.empty()) {
     return text_reply(404, "the app " + in_quotes(from) + " has no running task");
-  wanted.addresses = task->addresses;
-  wanted.agent_addresses = task->agent_addresses;
-  return query_policy(queries, kVerdictsTopic, encode_verdict_request(wanted),
-                      [destinations = wanted.destinations](const NodeResponses& responses) {
-                        return verdicts_response(responses, destinations);
-                      });
+  } else {
+    wanted.addresses = tasks.front()->addresses;
+    wanted.agent_addresses = tasks.front()->agent_addresses;
+  }
+  std::string argument = encode_verdict_request(wanted);
+  std::size_t skipped = 0;
+  for (const auto& task : std::span{tasks}.subspan(node ? 0 : 1)) {
+    const std::string caller = encode_further_caller(*task);
+    const bool fits = argument.size() + caller.size() <= kMaxVerdictRequestBytes;
+    if (fits) argument += caller;
+    if (!fits) ++skipped;
+  }
+  return query_policy(
+      queries, kVerdictsTopic, argument,
+      [destinations = wanted.destinations, skipped](const NodeResponses& responses) {
+        return verdicts_response(responses, destinations, skipped);
+      });
 }
 
 }  // namespace
@@ -198,7 +270,10 @@ void add_policy_routes(Router& router, ClusterQueries& queries, const ClusterSta
               });
   queries.add(kVerdictsTopic,
               [source](const std::string& text, const ClusterQueries::Respond& respond) {
-                const api::PolicyVerdicts part{source.verdicts(decode_verdict_request(text))};
+                api::PolicyVerdicts part;
+                for (const VerdictRequest& request : decode_verdict_requests(text)) {
+                  std::ranges::move(source.verdicts(request), std::back_inserter(part.verdicts));
+                }
                 respond(json::serialize(api::to_json(part)));
               });
   router.get("/v1/policy", {.needs_state = true}, [&queries](const Request& request) {

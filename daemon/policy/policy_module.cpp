@@ -4,15 +4,20 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "base/policy_labels.hpp"
+#include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "cluster/core/participant.hpp"
 #include "daemon/capabilities.hpp"
 #include "daemon/cluster_state.hpp"
+#include "daemon/edge/edge_module.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/health/health.hpp"
 #include "daemon/network/network_module.hpp"
 #include "daemon/policy/policy_api.hpp"
+#include "daemon/policy/policy_settings.hpp"
 #include "daemon/policy/policy_summary.hpp"
+#include "daemon/policy/task_policy.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "network/core/addresses.hpp"
 
@@ -23,7 +28,7 @@ namespace {
 constexpr Duration kPolicyJoinTime{10'000};
 /// A new publisher reports within this time that it has no master.
 constexpr Duration kPolicyPublisherGrace = cluster::Participant::kStreamGrace + Duration{2'000};
-/// How long a repair remains a problem.
+/// How long a repair or the denial of an unidentified caller remains a problem.
 constexpr Duration kPolicyRepairNotice{60'000};
 
 /// Returns true if every address has the same network and owner under both node files.
@@ -34,14 +39,35 @@ bool has_same_ranges(const network::NodeFile& a, const network::NodeFile& b) {
   });
 }
 
+std::string_view mode_capability(const Config::Policy& policy) {
+  return policy.mode == "enforce" ? kEnforcingCapability : kAuditingCapability;
+}
+
+std::string settings_capability(const Config::Policy& policy) {
+  return std::string{kPolicySettingsPrefix} + policy_settings_digest(policy);
+}
+
+/// Records that all of these addresses belong to one node, as do those known to share one with
+/// them.
+void add_node(std::vector<IpAddress> addresses, network::NodeAddresses& nodes) {
+  std::set<IpAddress> all{addresses.begin(), addresses.end()};
+  for (const IpAddress& address : addresses) {
+    const auto known = nodes.find(address);
+    if (known != nodes.end()) all.insert(known->second.begin(), known->second.end());
+  }
+  addresses.assign(all.begin(), all.end());
+  for (const IpAddress& address : addresses) nodes[address] = addresses;
+}
+
 }  // namespace
 
 PolicyModule::PolicyModule(Runtime& runtime, const ClusterState& cluster, GossipModule& gossip,
-                           NetworkModule& network, QueryModule& queries)
+                           NetworkModule& network, QueryModule& queries, EdgeModule& edge)
     : runtime_{runtime},
       cluster_{cluster},
       gossip_{gossip},
       network_{network},
+      edge_{edge},
       may_have_table_{network.node_file().policy_mode != network::PolicyMode::off} {
   advertise();
   network.set_listener([this] { configure(); });
@@ -55,7 +81,13 @@ PolicyModule::PolicyModule(Runtime& runtime, const ClusterState& cluster, Gossip
 /// Extends the capabilities, because a node has no room for further tags.
 void PolicyModule::advertise() {
   std::string words{kCapabilities};
-  if (runtime_.config.policy.mode != "off") words.append(" ").append(kFilteringCapability);
+  if (const Config::Policy& policy = runtime_.config.policy; policy.mode != "off") {
+    words.append(" ").append(kFilteringCapability);
+    words.append(" ")
+        .append(mode_capability(policy))
+        .append(" ")
+        .append(settings_capability(policy));
+  }
   if (runtime_.config.edge.enabled) words.append(" ").append(kIngressCapability);
   gossip_.set_tag(kCapabilitiesTag, words);
 }
@@ -100,10 +132,9 @@ network::PolicyEnforcer::Settings PolicyModule::current_settings() const {
 
 /// A node's connections come from one of its own addresses, or from its address in a network.
 void PolicyModule::add_node_addresses(network::PolicyEnforcer::Settings& settings) const {
-  for (const IpAddress& address : runtime_.config.node.addresses()) {
-    settings.own.insert(address);
-    settings.nodes.insert(address);
-  }
+  for (const IpAddress& address : runtime_.config.node.addresses()) settings.own.insert(address);
+  add_node({settings.own.begin(), settings.own.end()}, settings.nodes);
+  std::set<IpAddress> not_enforcing;
   const gossip::MemberList members = gossip_.advertised_members();
   for (const Member& member : *members) {
     std::vector<IpAddress> addresses;
@@ -112,7 +143,11 @@ void PolicyModule::add_node_addresses(network::PolicyEnforcer::Settings& setting
     if (member.agent_endpoint) addresses.push_back(member.agent_endpoint->address);
     if (const auto part = cluster::network_part(member)) addresses.push_back(part->address);
     std::erase_if(addresses, [](const IpAddress& address) { return address.is_loopback(); });
-    settings.nodes.insert(addresses.begin(), addresses.end());
+    add_node(addresses, settings.nodes);
+    if (settings.node.policy_mode == network::PolicyMode::enforce &&
+        !has_capability(member, kEnforcingCapability)) {
+      not_enforcing.insert(addresses.begin(), addresses.end());
+    }
     if (member.id == gossip_.self()) settings.own.insert(addresses.begin(), addresses.end());
     // Older releases have only the tag, which is absent while the edge starts or drains.
     if (has_capability(member, kIngressCapability) || member.tag("edge")) {
@@ -122,15 +157,33 @@ void PolicyModule::add_node_addresses(network::PolicyEnforcer::Settings& setting
   for (const auto& [key, record] : network_.allocations()) {
     const network::NodeNetwork* const network = network_of(settings.node, key.subnet.address);
     if (network == nullptr) continue;
-    std::vector<IpAddress> gateways{network::node_address(key.subnet)};
-    if (network->cluster6) {
-      gateways.push_back(network::node_address(subnet6_of(*network->cluster6, key.subnet)));
+    std::vector<Prefix> subnets{key.subnet};
+    if (network->cluster6) subnets.push_back(subnet6_of(*network->cluster6, key.subnet));
+    std::vector<IpAddress> gateways;
+    for (const Prefix& subnet : subnets) {
+      gateways.push_back(network::node_address(subnet));
+      add_node({record.node, gateways.back()}, settings.nodes);
+      // A node in audit mode also relays the clients that the labels do not allow.
+      if (!not_enforcing.contains(record.node))
+        settings.relays.insert(network::relay_address(subnet));
     }
-    settings.nodes.insert(gateways.begin(), gateways.end());
     for (std::set<IpAddress>* const set : {&settings.edges, &settings.own}) {
       if (set->contains(record.node)) set->insert(gateways.begin(), gateways.end());
     }
   }
+}
+
+/// The kernel lets HAProxy reach the containers of its own node, so the ingress checks them itself.
+void PolicyModule::update_ingress(const network::PolicyEnforcer::Settings& settings) {
+  if (local_ && local_->settings.node == settings.node && local_->settings.own == settings.own)
+    return;
+  if (settings.node.policy_mode != network::PolicyMode::enforce || settings.own.empty()) {
+    return edge_.set_policy_check({});
+  }
+  const std::vector<IpAddress> own{settings.own.begin(), settings.own.end()};
+  edge_.set_policy_check([node = settings.node, own](const Task& task, const TaskPort& port) {
+    return denies_ingress(node, own, task, port);
+  });
 }
 
 /// Applies the node file and the member list.
@@ -139,6 +192,7 @@ void PolicyModule::configure() {
   const bool is_on = settings.node.policy_mode != network::PolicyMode::off;
   if (is_on ? local_ && local_->settings == settings : !may_have_table_) return;
   may_have_table_ = is_on;
+  update_ingress(settings);
   if (enforcer_ == nullptr) {
     enforcer_ = std::make_unique<network::PolicyEnforcer>(
         runtime_.control(), [this](const auto& report) { on_report(report); });
@@ -148,28 +202,52 @@ void PolicyModule::configure() {
   }
   if (!is_on) {
     local_.reset();
-    return enforcer_->configure(std::move(settings), {});
+    return enforcer_->configure(std::move(settings), {}, {});
   }
   if (local_ && has_same_ranges(local_->settings.node, settings.node) &&
-      local_->settings.own == settings.own) {
+      local_->settings.own == settings.own &&
+      local_->settings.node.policy_default_deny == settings.node.policy_default_deny &&
+      local_->settings.node.policy_egress_deny.empty() ==
+          settings.node.policy_egress_deny.empty()) {
     local_->settings = settings;
     return enforcer_->configure(std::move(settings));
   }
-  local_.emplace(LocalPolicy{settings, ContainerIndex{settings.node, settings.own}});
+  LocalPolicy rebuilt{settings, ContainerIndex{settings.node, settings.own}};
+  if (local_) rebuilt.containers = local_->containers;  // the next report is up to a second away
+  local_.emplace(std::move(rebuilt));
   const TimePoint now = Clock::now();
   network::MembershipChanges unused;
   for (const auto& entry : cluster_.view().tasks()) {
     local_->index.apply({nullptr, entry.second}, now, unused);
   }
-  enforcer_->configure(std::move(settings), local_->index.remote_members());
+  enforcer_->set_task_labels(*local_->index.consume_task_labels());
+  (void)local_->index.consume_remote_changes();
+  enforcer_->configure(std::move(settings), local_->index.remote_members(),
+                       local_->index.protected_remote_containers());
+}
+
+void PolicyModule::track_labeled_tasks(const ClusterDelta& delta) {
+  const auto own = runtime_.config.node.addresses();
+  for (const auto& [before, after] : delta.tasks) {
+    if (before && has_group_label(*before->edge_labels)) labeled_apps_.erase(key_of(*before));
+    if (after && has_group_label(*after->edge_labels) && after->state == TaskState::running &&
+        std::ranges::find_first_of(own, after->agent_addresses) != own.end()) {
+      labeled_apps_.emplace(key_of(*after), app_id_of(*after));
+    }
+  }
 }
 
 void PolicyModule::apply(const ClusterDelta& delta) {
+  track_labeled_tasks(delta);
   if (!local_) return;
   const TimePoint now = Clock::now();
   network::MembershipChanges changes;
   for (const Change<Task>& change : delta.tasks) local_->index.apply(change, now, changes);
-  if (!changes.empty()) enforcer_->update(std::move(changes));
+  network::RemoteChanges remote = local_->index.consume_remote_changes();
+  if (!changes.empty() || !remote.empty()) enforcer_->update(std::move(changes), std::move(remote));
+  if (auto labels = local_->index.consume_task_labels()) {
+    enforcer_->set_task_labels(*std::move(labels));
+  }
 }
 
 void PolicyModule::poll() {
@@ -204,8 +282,20 @@ void PolicyModule::on_report(const network::PolicyEnforcer::Report& report) {
   }
   local_->containers = report.containers;
   for (const auto& [denial, packets] : report.denials) {
-    if (const auto row = local_->describe(denial)) denials_.add(*row, packets, now);
+    const auto row = local_->describe(denial);
+    if (!row) continue;
+    (denial.kind == network::CallerKind::own_node ? local_callers_ : denials_)
+        .add(*row, packets, now);
+    // A container without a group would deny the caller under any identity.
+    const network::ContainerFile* const server = local_->find_container(denial.destination.address);
+    if (row->kind == "unidentified" && row->enforced && server != nullptr &&
+        !server->group.empty()) {
+      unidentified_ = row;
+      unidentified_->to = local_->app_id_at(denial.destination.address);
+      unidentified_at_ = now;
+    }
   }
+  if (report.lost_denials) denials_.add_loss(now);
 }
 
 std::vector<std::string> PolicyModule::cluster_problems() const {
@@ -235,9 +325,73 @@ std::vector<std::string> PolicyModule::cluster_problems() const {
   return found;
 }
 
+/// Compares the other nodes that have policy on with this one.
+std::vector<std::string> PolicyModule::settings_problems() const {
+  const Config::Policy& policy = runtime_.config.policy;
+  const std::string own_settings = settings_capability(policy);
+  std::map<std::string, std::vector<std::string>> nodes;  // by problem
+  const gossip::MemberList members = gossip_.advertised_members();
+  for (const Member& member : *members) {
+    if (member.status != MemberStatus::alive || !member.tag(cluster::kNetworkKey) ||
+        !has_capability(member, kFilteringCapability) || member.id == gossip_.self()) {
+      continue;
+    }
+    const bool enforces = has_capability(member, kEnforcingCapability);
+    std::string problem;
+    if (policy.mode == "off") {
+      problem = "this node's containers are open because policy.mode is off; set it as on ";
+    } else if (!enforces && !has_capability(member, kAuditingCapability)) {
+      problem =
+          "older releases let their containers pass as their node, and ignore task labels, "
+          "policy.default_deny and policy.egress_deny; upgrade muster on ";
+    } else if (!has_capability(member, mode_capability(policy))) {
+      problem = "containers are open where policy.mode is audit; it is " + policy.mode +
+                " here, but " + (enforces ? "enforce" : "audit") + " on ";
+    } else if (!has_capability(member, own_settings)) {
+      problem =
+          "verdicts depend on placement, because policy.always, policy.default_deny or "
+          "policy.egress_deny differ; use the same values here and on ";
+    }
+    if (!problem.empty()) nodes[problem].push_back(member.address());
+  }
+  std::vector<std::string> found;
+  found.reserve(nodes.size());
+  for (const auto& [problem, addresses] : nodes) {
+    found.push_back(problem + some_of(addresses, kMaxListed));
+  }
+  return found;
+}
+
+std::vector<std::string> PolicyModule::problems_while_off() const {
+  const bool has_networks = !runtime_.config.networks.all.empty();
+  const bool is_off = runtime_.config.policy.mode == "off";
+  std::vector<std::string> found;
+  if (has_networks && is_off) found = settings_problems();
+  std::set<std::string> apps;
+  for (const auto& entry : labeled_apps_) apps.insert(entry.second);
+  if (apps.empty() || (has_networks && !is_off)) return found;
+  found.push_back("the policy labels of " +
+                  some_of(std::vector<std::string>{apps.begin(), apps.end()}, kMaxListed) +
+                  " have no effect, because " +
+                  (has_networks
+                       ? "policy.mode is off; set it, or remove the labels"
+                       : "this node has no overlay network; add one, or remove the labels"));
+  return found;
+}
+
 std::vector<std::string> PolicyModule::problems(TimePoint now) const {
-  if (!local_) return {};
+  if (!local_) return problems_while_off();
   std::vector<std::string> found = cluster_problems();
+  for (std::string& text : settings_problems()) found.push_back(std::move(text));
+  if (const std::vector<std::string> apps = edge_.apps_denied_by_policy(); !apps.empty()) {
+    found.push_back("the ingress cannot reach " + some_of(apps, kMaxListed) +
+                    "; add @edge to MUSTER_ALLOW, or remove HAPROXY_GROUP");
+  }
+  if (unidentified_ && now - unidentified_at_ < kPolicyRepairNotice) {
+    found.push_back(
+        "app " + unidentified_->to + " denied a caller whose address node " + unidentified_->from +
+        " had replaced; run `muster status` there, and connect through the app's own VIP");
+  }
   if (!error_.empty()) found.insert(found.begin(), "containers may be open: " + error_);
   if (repaired_at_ != TimePoint{} && now - repaired_at_ < kPolicyRepairNotice) {
     found.push_back(
@@ -259,13 +413,17 @@ void PolicyModule::check_health(HealthReport& report) {
 api::Policy PolicyModule::local_part() const {
   api::Policy part;
   api::PolicyNode& node = part.nodes.emplace_back(api::PolicyNode{"", "off", 0});
-  if (!local_) return part;
   const TimePoint now = Clock::now();
+  part.problems = problems(now);
+  if (!local_) return part;
   node.mode = to_string(local_->settings.node.policy_mode);
   part.apps = local_->apps();
-  for (const api::PolicyApp& app : part.apps) node.containers += app.containers;
+  for (const api::PolicyApp& app : part.apps)
+    node.containers += app.group.empty() ? 0 : app.containers;
+  part.unprotected = local_->open_apps();
   part.denied = denials_.rows(now);
-  part.problems = problems(now);
+  part.local_callers = local_callers_.rows(now);
+  part.truncated = denials_.is_truncated(now) || local_callers_.is_truncated(now);
   // An unknown group is no health problem, because its app may only be scaled to zero.
   if (local_->settings.containers_complete) {
     for (std::string& text : local_->unknown_groups()) part.problems.push_back(std::move(text));

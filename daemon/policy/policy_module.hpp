@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -14,16 +15,17 @@
 namespace muster::daemon {
 
 class ClusterState;
+class EdgeModule;
 class GossipModule;
 class NetworkModule;
 class QueryModule;
 
 /// Network policy: tells the kernel the group of every container and the addresses of nodes, and
-/// reports denials. While policy is off, it has no thread and ignores the cluster state.
+/// reports denials. While policy is off, it has no thread and only looks for ignored labels.
 class PolicyModule final : public Module {
  public:
   PolicyModule(Runtime& runtime, const ClusterState& cluster, GossipModule& gossip,
-               NetworkModule& network, QueryModule& queries);
+               NetworkModule& network, QueryModule& queries, EdgeModule& edge);
 
   void add_routes(Router& router) override;
   void reload() override { advertise(); }
@@ -31,30 +33,41 @@ class PolicyModule final : public Module {
   void check_health(HealthReport& report) override;
 
   void apply(const ClusterDelta& delta);
+  /// Returns this node's part of /v1/policy.
+  api::Policy local_part() const;
+  bool is_on() const noexcept { return local_.has_value(); }
 
  private:
   void advertise();
   void configure();
   network::PolicyEnforcer::Settings current_settings() const;
   void add_node_addresses(network::PolicyEnforcer::Settings& settings) const;
+  void update_ingress(const network::PolicyEnforcer::Settings& settings);
+  void track_labeled_tasks(const ClusterDelta& delta);
   void track_confirmation();
   bool has_current_state() const;
   bool knows_all_nodes() const;
   void on_report(const network::PolicyEnforcer::Report& report);
   std::vector<std::string> problems(TimePoint now) const;
   std::vector<std::string> cluster_problems() const;
-  api::Policy local_part() const;
+  std::vector<std::string> settings_problems() const;
+  std::vector<std::string> problems_while_off() const;
 
   Runtime& runtime_;
   const ClusterState& cluster_;
   GossipModule& gossip_;
   const NetworkModule& network_;
+  EdgeModule& edge_;
   bool may_have_table_;               // the kernel may have a table from this or the previous run
   std::optional<LocalPolicy> local_;  // empty while policy is off
   NodeId publisher_;
   TimePoint publisher_since_{};
-  bool confirmed_by_mesos_ = false;  // at any time since the daemon started
+  bool confirmed_by_mesos_ = false;              // at any time since the daemon started
+  std::map<TaskKey, std::string> labeled_apps_;  // of this node's tasks that have policy labels
   DenialLog denials_;
+  DenialLog local_callers_;
+  std::optional<api::PolicyDenial> unidentified_;  // the latest such denial
+  TimePoint unidentified_at_{};
   std::string error_;
   TimePoint repaired_at_{};
   LogOnce log_once_;

@@ -1,6 +1,7 @@
 #include "daemon/policy/policy_summary.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <set>
 #include <tuple>
@@ -22,6 +23,28 @@ std::string suggested_entry(const api::PolicyDenial& denial) {
          (denial.protocol == "udp" ? "/udp" : "");
 }
 
+/// Sums one list of all parts, most recent first. Sets `truncated` if it is too long.
+std::vector<api::PolicyDenial> merge_denials(const std::vector<api::Policy>& parts,
+                                             std::vector<api::PolicyDenial> api::Policy::*list,
+                                             bool& truncated) {
+  std::map<DenialKey, api::PolicyDenial> sums;
+  for (const api::Policy& part : parts) {
+    for (const api::PolicyDenial& row : part.*list) {
+      const auto [sum, is_new] = sums.try_emplace(denial_key(row), row);
+      if (is_new) continue;
+      sum->second.packets += row.packets;
+      sum->second.last_seconds = std::min(sum->second.last_seconds, row.last_seconds);
+    }
+  }
+  std::vector<api::PolicyDenial> rows;
+  rows.reserve(sums.size());
+  for (auto& entry : sums) rows.push_back(std::move(entry.second));
+  std::ranges::stable_sort(rows, {}, &api::PolicyDenial::last_seconds);
+  truncated = truncated || rows.size() > kMaxListedDenials;
+  rows.resize(std::min(rows.size(), kMaxListedDenials));
+  return rows;
+}
+
 }  // namespace
 
 void check_policy(std::vector<std::string> problems, bool rules_failed, HealthReport& report) {
@@ -40,32 +63,31 @@ void keep_policy_of_app(api::Policy& policy, std::string_view app) {
   };
   std::erase_if(policy.apps, [&](const api::PolicyApp& row) { return is_other(row.app); });
   std::erase_if(policy.denied, [&](const api::PolicyDenial& row) { return is_other(row.to); });
+  std::erase_if(policy.local_callers,
+                [&](const api::PolicyDenial& row) { return is_other(row.to); });
+  std::erase_if(policy.unprotected, is_other);
 }
 
 api::Policy merge_policy_parts(const std::vector<api::Policy>& parts) {
   api::Policy all;
   std::map<std::tuple<std::string, std::string, std::string, bool>, api::PolicyApp> apps;
-  std::map<DenialKey, api::PolicyDenial> denials;
+  std::set<std::string> unprotected;
   std::set<std::string> problems;
   for (const api::Policy& part : parts) {
     all.nodes.insert(all.nodes.end(), part.nodes.begin(), part.nodes.end());
     problems.insert(part.problems.begin(), part.problems.end());
+    unprotected.insert(part.unprotected.begin(), part.unprotected.end());
+    all.truncated = all.truncated || part.truncated;
     for (const api::PolicyApp& row : part.apps) {
       const auto [sum, is_new] =
           apps.try_emplace({row.app, row.group, row.allow, row.enforced}, row);
       if (!is_new) sum->second.containers += row.containers;
     }
-    for (const api::PolicyDenial& row : part.denied) {
-      const auto [sum, is_new] = denials.try_emplace(denial_key(row), row);
-      if (is_new) continue;
-      sum->second.packets += row.packets;
-      sum->second.last_seconds = std::min(sum->second.last_seconds, row.last_seconds);
-    }
   }
   for (auto& entry : apps) all.apps.push_back(std::move(entry.second));
-  for (auto& entry : denials) all.denied.push_back(std::move(entry.second));
-  std::ranges::stable_sort(all.denied, {}, &api::PolicyDenial::last_seconds);
-  if (all.denied.size() > kMaxListedDenials) all.denied.resize(kMaxListedDenials);
+  all.denied = merge_denials(parts, &api::Policy::denied, all.truncated);
+  all.local_callers = merge_denials(parts, &api::Policy::local_callers, all.truncated);
+  all.unprotected.assign(unprotected.begin(), unprotected.end());
   all.problems.assign(problems.begin(), problems.end());
   return all;
 }
@@ -76,9 +98,11 @@ void suggest_allow_label(api::Policy& policy) {
     for (const std::string_view entry : split(app.allow, ", ")) entries.emplace(entry);
   }
   entries.erase(std::string{network::kAuditEntry});
-  const bool with_ports = entries.size() + policy.denied.size() <= network::kMaxAllowEntries;
+  std::vector<api::PolicyDenial> callers = policy.local_callers;
+  std::ranges::copy_if(policy.denied, std::back_inserter(callers), api::is_accepted_client);
+  const bool with_ports = entries.size() + callers.size() <= network::kMaxAllowEntries;
   std::set<std::string> without_group;
-  for (const api::PolicyDenial& denial : policy.denied) {
+  for (const api::PolicyDenial& denial : callers) {
     if (denial.source.empty()) {
       without_group.insert(denial.from);
     } else if (!entries.contains(denial.source)) {
@@ -88,6 +112,9 @@ void suggest_allow_label(api::Policy& policy) {
   for (const std::string& caller : without_group) {
     policy.problems.push_back("the caller " + caller +
                               " cannot be allowed because it has no group; give it a MUSTER_GROUP");
+  }
+  if (std::ranges::count(policy.apps, "", &api::PolicyApp::group) > 0) {
+    policy.problems.emplace_back("MUSTER_ALLOW requires a MUSTER_GROUP; give the app one");
   }
   policy.suggestion = join(entries);
 }

@@ -19,8 +19,9 @@ void keep_policy_of_app(api::Policy& policy, std::string_view app);
 /// Sums the parts of all nodes.
 api::Policy merge_policy_parts(const std::vector<api::Policy>& parts);
 
-/// Sets the suggestion: a MUSTER_ALLOW with the app's current entries and the callers that were
-/// denied or audited. Adds a problem for each caller that no entry can describe.
+/// Sets the suggestion: a MUSTER_ALLOW with the app's current entries and its audited and local
+/// callers, but no denied ones and no probes. Adds a problem for each caller that no entry can
+/// describe.
 void suggest_allow_label(api::Policy& policy);
 
 }  // namespace muster::daemon

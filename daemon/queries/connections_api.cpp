@@ -7,6 +7,7 @@
 
 #include "api/queries.hpp"
 #include "base/io/worker.hpp"
+#include "base/policy_labels.hpp"
 #include "base/text.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
@@ -16,6 +17,7 @@
 #include "daemon/queries/connection_sums.hpp"
 #include "daemon/queries/query_module.hpp"
 #include "daemon/scheduler.hpp"
+#include "host/docker_ports.hpp"
 #include "lb/io/calls/open_connections.hpp"
 
 namespace muster::daemon {
@@ -75,6 +77,11 @@ TaskLocation locate_task(const Task& task, const VipFilter& vip) {
     if (port.protocol == "udp" || !vip.matches(port)) continue;
     location.endpoints.insert(location.endpoints.end(), port.endpoints.begin(),
                               port.endpoints.end());
+    // With network policy, clients bypass the host ports of a container that has a group.
+    if (!port.container_port || !has_group_label(*task.edge_labels)) continue;
+    for (const IpAddress& address : task.addresses) {
+      location.endpoints.push_back({address, *port.container_port});
+    }
   }
   return location;
 }
@@ -89,9 +96,9 @@ SelectedBackends select_backends(const std::vector<cluster::StoredTask::Ptr>& ta
     Task task = stored->task();
     const std::string& id = task.id.str();
     TaskLocation location = locate_task(task, selector.vip);
-    const bool selected =
-        by_id ? selector.ids.contains(id)
-              : selector.app.matches(task.id, task.name) && selector.vip.matches(task);
+    const bool selected = by_id ? selector.ids.contains(id)
+                                : selector.app.matches(task.id, task.name, task.discovery_name) &&
+                                      selector.vip.matches(task);
     if (!selected) {
       found.of_other_tasks.insert(location.endpoints.begin(), location.endpoints.end());
       continue;
@@ -236,7 +243,10 @@ Reply connections_reply(const QueryModule::Dependencies& modules,
 
 void add_connections_route(Router& router, const QueryModule::Dependencies& modules) {
   const auto reader =
-      std::make_shared<lb::ConnectionReader>(modules.runtime.control(), modules.runtime.conntrack);
+      std::make_shared<lb::ConnectionReader>(modules.runtime.control(), modules.runtime.conntrack,
+                                             [accepts = modules.runtime.config.lb.forward_accept] {
+                                               return host::read_published_ports(accepts);
+                                             });
   modules.gossip.queries().add(kConnectionsTopic, [reader](const std::string& argument,
                                                            const ClusterQueries::Respond& respond) {
     reader->read([argument, respond](const lb::OpenConnections& open) {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "api/queries.hpp"
+#include "base/policy_labels.hpp"
 #include "daemon/capabilities.hpp"
 #include "daemon/cluster_state.hpp"
 #include "daemon/gossip/gossip_module.hpp"
@@ -26,10 +27,12 @@ constexpr Duration kPingTimeout{2'000};
 constexpr std::size_t kMaxPingBytes = 100;
 constexpr std::size_t kMaxProbedNodes = 250;  // by each node
 
-/// Returns a named TCP VIP that has a usable backend, or an empty string.
-std::string choose_vip(const cluster::Table& view) {
+/// Returns a named TCP VIP that has a usable backend, or an empty string. With `unprotected`,
+/// skips the tasks that network policy may close to nodes.
+std::string choose_vip(const cluster::Table& view, bool unprotected) {
   for (const auto& [key, task] : view.tasks()) {
     if (task->host_down || backend_weight(*task).value_or(0) == 0) continue;
+    if (unprotected && has_group_label(*task->edge_labels)) continue;
     for (const TaskPort& port : task->ports) {
       for (const VipLabel& label : port.vips) {
         const bool named = std::holds_alternative<VipName>(label.host);
@@ -108,7 +111,7 @@ void parse_failures(const NodeResponse& node, const std::string& vip,
 }
 
 api::Connectivity summarize_probes(const std::string& vip, const std::vector<NodeResponse>& nodes,
-                                   const std::vector<Member>& members) {
+                                   const std::vector<Member>& members, const GossipHealth* health) {
   const std::string& self = std::ranges::find(nodes, true, &NodeResponse::self)->address;
   std::vector<FailedCheck> checks;
   std::size_t responded = 0;
@@ -121,11 +124,16 @@ api::Connectivity summarize_probes(const std::string& vip, const std::vector<Nod
           {.from = self, .what = "answer", .to = node.address, .why = failure_reason(node)});
     }
   }
+  const GossipHealth gossip = health == nullptr ? GossipHealth{} : *health;
   std::vector<api::FailedPath> failed;
-  for (const FailedCheck& check : explain_failures(checks, members)) {
+  for (const FailedCheck& check : explain_failures(checks, members, gossip.failed_handshakes)) {
     failed.push_back({check.from, check.to, check.what, check.why, check.remedy});
   }
-  return {.good = checks.empty(),
+  // A node that has never joined knows no peers to test.
+  if (const std::string partition = partition_text(gossip); failed.empty() && !partition.empty()) {
+    failed.push_back({self, "other nodes", "answer", partition, "run `muster status` on " + self});
+  }
+  return {.good = failed.empty(),
           .nodes = responded,
           .tries = kMaxProbedNodes,
           .vip = vip,
@@ -139,7 +147,8 @@ asio::awaitable<Reply> query_connectivity(GossipModule* gossip, std::string vip)
                               .timeout = kProbeTimeout,
                               .max_age = ProbeCache::kMaxAge};
   const ClusterQueries::Responses responses = co_await gossip->queries().run(std::move(query));
-  const auto body = summarize_probes(vip, *responses, *gossip->advertised_members());
+  const auto body =
+      summarize_probes(vip, *responses, *gossip->advertised_members(), gossip->health());
   co_return [body] { return json_response(body); };
 }
 
@@ -159,8 +168,9 @@ void add_connectivity_route(Router& router, const QueryModule::Dependencies& mod
     };
     cache->run(probe, respond);
   });
-  router.get("/v1/connectivity", {}, [&modules](const Request&) {
-    return metrics::work_after([&modules, vip = choose_vip(modules.state.view())] {
+  router.get("/v1/connectivity", {}, [&modules](const Request& request) {
+    const bool unprotected = request.text("unprotected") == "true";
+    return metrics::work_after([&modules, vip = choose_vip(modules.state.view(), unprotected)] {
       return query_connectivity(&modules.gossip, vip);
     });
   });

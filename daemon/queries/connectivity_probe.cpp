@@ -5,10 +5,12 @@
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/ip/unicast.hpp>
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/io/resolver.hpp"
 #include "base/io/to_asio.hpp"
+#include "base/policy_labels.hpp"
 
 namespace muster::daemon {
 namespace {
@@ -44,6 +46,9 @@ class ProbeRun : public std::enable_shared_from_this<ProbeRun> {
   void connect(const Endpoint& at, std::string label) {
     ++pending_;
     tcp::socket& socket = sockets_.emplace_back(control_);
+    ErrorCode not_opened;  // async_connect() reports a failure to open the socket
+    socket.open(to_asio<tcp::endpoint>(at).protocol(), not_opened);
+    socket.set_option(asio::ip::unicast::hops{kProbeTtl}, not_opened);
     socket.async_connect(
         to_asio<tcp::endpoint>(at),
         [self = shared_from_this(), &socket, label = std::move(label)](const ErrorCode& error) {

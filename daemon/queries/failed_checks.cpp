@@ -74,14 +74,20 @@ std::string remedy_for(const FailedCheck& check, const MembersByAddress& members
 
 }  // namespace
 
-std::vector<FailedCheck> explain_failures(std::vector<FailedCheck> checks,
-                                          const std::vector<Member>& members) {
+std::vector<FailedCheck> explain_failures(
+    std::vector<FailedCheck> checks, const std::vector<Member>& members,
+    const std::map<std::string, std::string>& failed_handshakes) {
   const MembersByAddress by_address = index_by_address(members);
   const auto down_nodes = find_down_nodes(checks, by_address);
   std::vector<FailedCheck> explained;
   for (FailedCheck& check : checks) {
     const auto down = down_nodes.find(target_address(check));
-    if (down == down_nodes.end()) {
+    const auto rejection = failed_handshakes.find(target_address(check));
+    if (rejection != failed_handshakes.end()) {
+      if (check.what != "answer") continue;
+      check.why = "the gossip handshake fails";
+      check.remedy = rejection->second;
+    } else if (down == down_nodes.end()) {
       check.remedy = remedy_for(check, by_address);
     } else if (check.what != "answer") {
       continue;

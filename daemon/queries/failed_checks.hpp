@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -17,8 +18,10 @@ struct FailedCheck {
 };
 
 /// Adds a remedy to each check. The failures toward a node that is down are merged into that node's
-/// "answer" entry, because they have one cause and do not indicate a firewall.
-std::vector<FailedCheck> explain_failures(std::vector<FailedCheck> checks,
-                                          const std::vector<Member>& members);
+/// "answer" entry, because they have one cause and do not indicate a firewall. The same
+/// applies to the peers in `failed_handshakes`, whose values are the causes.
+std::vector<FailedCheck> explain_failures(
+    std::vector<FailedCheck> checks, const std::vector<Member>& members,
+    const std::map<std::string, std::string>& failed_handshakes = {});
 
 }  // namespace muster::daemon

@@ -1,8 +1,10 @@
 #pragma once
 
+#include <functional>
 #include <utility>
 
 #include "daemon/queries/local_calls.hpp"
+#include "daemon/queries/rollout.hpp"
 #include "daemon/runtime.hpp"
 
 namespace muster::daemon {
@@ -17,6 +19,13 @@ class Scheduler;
 /// The read-only routes that combine several features or query all nodes.
 class QueryModule final : public Module {
  public:
+  /// The checks with which a deployment must agree with the diagnosis of its app.
+  struct ServingChecks {
+    /// Returns why this node cannot serve the tasks' VIPs, or an empty string.
+    std::function<std::string(const AppTasks&)> failure;
+    /// Probes the tasks, and returns a reason if one refuses connections.
+    std::function<asio::awaitable<std::string>(AppTasks)> refusal;
+  };
   struct Dependencies {
     Runtime& runtime;
     const ClusterState& state;
@@ -25,6 +34,7 @@ class QueryModule final : public Module {
     const Scheduler& scheduler;
     const LbModule& lb;
     const DnsModule& dns;
+    ServingChecks serving = {};  // see set_serving_checks()
   };
 
   explicit QueryModule(const Dependencies& modules) : modules_{modules} {}
@@ -33,6 +43,7 @@ class QueryModule final : public Module {
   void poll() override { calls_.release_if_idle(); }
   /// Adds traffic that conntrack does not show to the service map.
   void add_call_source(LocalCalls::Source source) { calls_.add_source(std::move(source)); }
+  void set_serving_checks(ServingChecks checks) { modules_.serving = std::move(checks); }
 
  private:
   Dependencies modules_;

@@ -6,7 +6,6 @@
 #include <iterator>
 #include <set>
 
-#include "base/marathon_id.hpp"
 #include "base/text.hpp"
 #include "gossip/core/types.hpp"
 
@@ -29,12 +28,8 @@ std::string unready_reason(const Task& task) {
 
 std::string too_old_reason(const Task& task, const RolloutGoal& goal) {
   if (goal.since <= 0) return {};
-  std::optional<std::int64_t> created;
-  if (const auto milliseconds = uuid_time_ms(task.id)) created = *milliseconds / 1000;
-  if (goal.restart_time) {
-    created = std::max(created, goal.restart_time(key_of(task)));
-  }
-  if (!created) return "has no creation time in its ID";
+  const auto created = goal.start_times->find(task);
+  if (!created) return "has no known start time";
   return *created + kClockSkewSeconds < goal.since ? "was created before the given time" : "";
 }
 
@@ -49,7 +44,9 @@ std::string framework_hint(const AppTasks& tasks) {
 
 }  // namespace
 
-AppTasks counted_tasks(const AppTasks& tasks) {
+AppTasks counted_tasks(const AppTasks& tasks, std::optional<std::size_t> instances) {
+  const auto is_excluded = [](const auto& task) { return task->host_down && is_replaced(*task); };
+  if (instances == 0U && std::ranges::all_of(tasks, is_excluded)) return {};
   AppTasks reachable;
   std::ranges::copy_if(tasks, std::back_inserter(reachable),
                        [](const auto& task) { return !task->host_down && !is_replaced(*task); });

@@ -8,13 +8,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "base/task.hpp"
+#include "cluster/core/start_times.hpp"
 
 namespace muster::daemon {
 
@@ -25,13 +25,14 @@ struct RolloutGoal {
   std::int64_t since = 0;                     // no task may be older; in Unix seconds
   /// The scheduler's number of instances, if it is known. `instances` takes precedence.
   std::optional<std::size_t> configured_instances = {};
-  /// Scheduler::restart_time(), if available.
-  std::function<std::optional<std::int64_t>(const TaskKey&)> restart_time = {};
+  /// Required for `since`.
+  const cluster::StartTimes* start_times = nullptr;
 };
 
 /// Returns the tasks that count toward a deployment. Tasks on unreachable agents cannot be stopped,
-/// so they count only while the app has no other task.
-AppTasks counted_tasks(const AppTasks& tasks);
+/// so they count only while the app has no other task. If the goal is to have no
+/// `instances`, replaced tasks never count.
+AppTasks counted_tasks(const AppTasks& tasks, std::optional<std::size_t> instances = {});
 /// Returns why the deployment is incomplete, or an empty string.
 std::string unfinished_reason(const AppTasks& tasks, const std::string& app,
                               const RolloutGoal& goal);

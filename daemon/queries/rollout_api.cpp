@@ -1,14 +1,14 @@
 // /v1/arrived: whether a deployment has reached all nodes. `muster wait` polls it.
 
 #include <algorithm>
-#include <set>
 #include <utility>
-#include <variant>
 
 #include "api/queries.hpp"
+#include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "daemon/cluster_state.hpp"
+#include "daemon/diagnosis/app_directory.hpp"
 #include "daemon/dns/dns_module.hpp"
 #include "daemon/gossip/gossip_module.hpp"
 #include "daemon/lb/lb_module.hpp"
@@ -21,24 +21,14 @@ namespace muster::daemon {
 namespace {
 
 constexpr const char* kRolloutTopic = "arrived";
+constexpr const char* kStartTimeTopic = "started";
 constexpr std::size_t kMaxAppName = 500;
 constexpr std::size_t kMaxFrameworkName = 400;      // fits into one query together with the app
 constexpr std::size_t kMaxLabelError = 900;         // fits into one response together with the hash
 constexpr std::size_t kMaxRolloutResponse = 1'000;  // a hash and a reason
 
-AppTasks tasks_of_app(const QueryModule::Dependencies& modules, const std::string& app) {
-  const auto& rows = modules.state.view().rows();
-  AppName name = modules.scheduler.parse_app(app);
-  for (const auto& [key, row] : rows) {
-    if (row.visible) name.note(key.task);
-  }
-  AppTasks found;
-  for (const auto& [key, row] : rows) {
-    if (row.visible && name.matches(key.task, row.value->name())) {
-      found.push_back(cluster::value_of(row));
-    }
-  }
-  return found;
+AppTasks tasks_named(const QueryModule::Dependencies& modules, const std::string& app) {
+  return tasks_of_app(modules.state.view(), modules.scheduler.parse_app(app));
 }
 
 /// Keeps the tasks of the framework with this name or ID. An empty name keeps all tasks.
@@ -54,32 +44,12 @@ AppTasks of_framework(AppTasks tasks, const std::string& framework) {
 /// knows this, so every node includes it in its response.
 std::string rejected_label(const MesosModule& mesos, const AppTasks& tasks) {
   for (const auto& task : tasks) {
-    const std::string error = mesos.label_error(task->id);
-    if (error.empty()) continue;
-    return std::string{
-        cut_text("ignores a VIP of " + task->id.str() + ": " + error, kMaxLabelError)};
-  }
-  return {};
-}
-
-/// Returns a reason if the load balancer rejects an address VIP of these tasks. The reserved
-/// addresses depend on each node's configuration, so the label itself is valid.
-std::string rejected_address(const lb::Balancer* balancer, const AppTasks& tasks) {
-  std::set<Vip> missing;
-  for (const auto& task : tasks) {
-    for (const TaskPort& port : task->ports) {
-      if (port.endpoints.empty()) continue;
-      for (const VipLabel& label : port.vips) {
-        const auto* const address = std::get_if<IpAddress>(&label.host);
-        if (address != nullptr) missing.insert({label.protocol, {*address, label.port}});
-      }
+    for (const auto& error : mesos.label_errors(task->id)) {
+      if (error.kind == "vip_label")
+        return "ignores a VIP of " + task->id.str() + ": " + error.text;
     }
   }
-  if (missing.empty() || balancer == nullptr) return {};
-  for (const lb::Balancer::VipStatus& status : balancer->vips()) missing.erase(status.vip);
-  if (missing.empty()) return {};
-  return "ignores the VIP " + to_string(missing.begin()->endpoint) +
-         " (its log gives the reason); use a named VIP or an address that the cluster does not use";
+  return {};
 }
 
 /// Returns why this node does not serve its current cluster state yet, or an empty string.
@@ -92,17 +62,35 @@ std::string lag_reason(const QueryModule::Dependencies& modules) {
   return modules.dns.has_pending_names() ? "has not updated its DNS records yet" : "";
 }
 
-/// Returns this node's response: the hash of the app's tasks, a space, and why they are not served.
 /// `argument` is the app, optionally followed by a newline and a framework.
-std::string local_rollout(const QueryModule::Dependencies& modules, const std::string& argument) {
+AppTasks queried_tasks(const QueryModule::Dependencies& modules, const std::string& argument) {
   const std::size_t end = std::min(argument.find('\n'), argument.size());
-  const AppTasks tasks = of_framework(tasks_of_app(modules, argument.substr(0, end)),
-                                      argument.substr(std::min(end + 1, argument.size())));
+  return of_framework(tasks_named(modules, argument.substr(0, end)),
+                      argument.substr(std::min(end + 1, argument.size())));
+}
+
+/// Returns the publisher's response: the hash of the app's tasks, a space, and why one of them is
+/// too old. Other nodes return an empty string. `argument` is a Unix time, a space, and the
+/// argument of queried_tasks().
+std::string local_start_check(const QueryModule::Dependencies& modules,
+                              const std::string& argument) {
+  const std::size_t end = argument.find(' ');
+  const auto since = parse_number<std::int64_t>(std::string_view{argument}.substr(0, end));
+  if (!modules.state.cluster().leading() || !since || end == std::string::npos) return {};
+  const AppTasks tasks = queried_tasks(modules, argument.substr(end + 1));
+  const std::string reason = unfinished_reason(
+      counted_tasks(tasks), {}, {.since = *since, .start_times = &modules.state.start_times()});
+  return digest_of(tasks) + ' ' + std::string{cut_text(reason, kMaxLabelError)};
+}
+
+/// Returns this node's response: the hash of the app's tasks, a space, and why they are not served.
+std::string local_rollout(const QueryModule::Dependencies& modules, const std::string& argument) {
+  const AppTasks tasks = queried_tasks(modules, argument);
   const AppTasks counted = counted_tasks(tasks);
   std::string reason = rejected_label(modules.mesos, counted);
   if (reason.empty()) reason = lag_reason(modules);
-  if (reason.empty()) reason = rejected_address(modules.lb.balancer(), counted);
-  return digest_of(tasks) + ' ' + reason;
+  if (reason.empty()) reason = modules.serving.failure(counted);
+  return digest_of(tasks) + ' ' + std::string{cut_text(reason, kMaxLabelError)};
 }
 
 /// Returns why a node does not serve the tasks with this digest, or an empty string if it does.
@@ -118,6 +106,8 @@ struct Rollout {
   std::size_t tasks = 0;
   std::string unfinished_reason = {};  // if set, no node was queried
   std::string digest = {};
+  std::int64_t publisher_since = 0;     // if set, the publisher must check the tasks' start times
+  std::string local_start_reason = {};  // applies if no publisher does so
 };
 
 api::Rollout describe_rollout(const Rollout& rollout, const std::vector<NodeResponse>& responses) {
@@ -141,11 +131,39 @@ api::Rollout describe_rollout(const Rollout& rollout, const std::vector<NodeResp
           .nodes = std::move(nodes)};
 }
 
-asio::awaitable<Reply> query_rollout(ClusterQueries* queries, std::string argument,
-                                     Rollout rollout) {
+/// Returns why the tasks are too old. A publisher of an earlier release does not respond.
+std::string start_reason(const Rollout& rollout, const std::vector<NodeResponse>& responses) {
+  for (const NodeResponse& node : responses) {
+    if (node.result != QueryResult::ok || node.text.empty()) continue;
+    const std::string prefix = rollout.digest + ' ';
+    return node.text.starts_with(prefix) ? node.text.substr(prefix.size())
+                                         : "the publisher has other tasks than this node";
+  }
+  return rollout.local_start_reason;
+}
+
+asio::awaitable<Reply> query_rollout(const QueryModule::Dependencies* modules, std::string argument,
+                                     AppTasks tasks, Rollout rollout) {
+  ClusterQueries* const queries = &modules->gossip.queries();
+  if (rollout.publisher_since > 0) {
+    ClusterQueries::Query check{
+        .topic = kStartTimeTopic,
+        .argument = std::to_string(rollout.publisher_since) + ' ' + argument,
+        .max_response_bytes = kMaxRolloutResponse};
+    const ClusterQueries::Responses checked = co_await queries->run(std::move(check));
+    rollout.unfinished_reason = start_reason(rollout, *checked);
+    if (!rollout.unfinished_reason.empty()) {
+      co_return [rollout] { return json_response(describe_rollout(rollout, {})); };
+    }
+  }
   ClusterQueries::Query query{
       .topic = kRolloutTopic, .argument = argument, .max_response_bytes = kMaxRolloutResponse};
   const ClusterQueries::Responses responses = co_await queries->run(std::move(query));
+  // The backends are probed last, so that a deployment in progress causes no connections.
+  if (describe_rollout(rollout, *responses).arrived) {
+    auto probing = modules->serving.refusal(std::move(tasks));
+    rollout.unfinished_reason = co_await std::move(probing);
+  }
   co_return [rollout, responses] { return json_response(describe_rollout(rollout, *responses)); };
 }
 
@@ -163,16 +181,22 @@ Reply rollout_reply(const QueryModule::Dependencies& modules, const Request& req
   if ((request.has("instances") && !instances) || (request.has("since") && since < 0)) {
     return text_reply(400, "instances, since: expected numbers");
   }
-  const AppTasks matches = tasks_of_app(modules, app);
+  const AppTasks matches = tasks_named(modules, app);
   const AppTasks selected = of_framework(matches, framework);
-  const AppTasks tasks = counted_tasks(selected);
-  const RolloutGoal goal{.instances = instances,
-                         .since = since,
-                         .configured_instances = modules.scheduler.configured_instances(tasks),
-                         .restart_time = [&modules](const TaskKey& task) {
-                           return modules.scheduler.restart_time(task);
-                         }};
+  const AppTasks tasks = counted_tasks(selected, instances);
+  RolloutGoal goal{.instances = instances,
+                   .since = since,
+                   .configured_instances = modules.scheduler.configured_instances(tasks),
+                   .start_times = &modules.state.start_times()};
   Rollout rollout{app, tasks.size()};
+  const auto has_time_in_id = [](const auto& task) {
+    return marathon_start_ms(task->id, task->name).has_value();
+  };
+  if (since > 0 && !modules.state.cluster().leading() &&
+      !std::ranges::all_of(tasks, has_time_in_id)) {
+    rollout.local_start_reason = unfinished_reason(tasks, app, goal);
+    rollout.publisher_since = std::exchange(goal.since, 0);
+  }
   rollout.unfinished_reason =
       unfinished_reason(tasks, app + (framework.empty() ? "" : " in framework " + framework), goal);
   if (!rollout.unfinished_reason.empty()) {
@@ -181,8 +205,8 @@ Reply rollout_reply(const QueryModule::Dependencies& modules, const Request& req
   rollout.digest = digest_of(selected);
   // Older releases do not understand a framework, so it is sent only if it makes a difference.
   const std::string argument = app + (selected.size() == matches.size() ? "" : '\n' + framework);
-  return metrics::work_after([&modules, argument, rollout] {
-    return query_rollout(&modules.gossip.queries(), argument, rollout);
+  return metrics::work_after([&modules, argument, tasks, rollout] {
+    return query_rollout(&modules, argument, tasks, rollout);
   });
 }
 
@@ -192,6 +216,10 @@ void add_rollout_route(Router& router, const QueryModule::Dependencies& modules)
   modules.gossip.queries().add(kRolloutTopic, [&modules](const std::string& argument,
                                                          const ClusterQueries::Respond& respond) {
     respond(local_rollout(modules, argument));
+  });
+  modules.gossip.queries().add(kStartTimeTopic, [&modules](const std::string& argument,
+                                                           const ClusterQueries::Respond& respond) {
+    respond(local_start_check(modules, argument));
   });
   router.get("/v1/arrived", {.needs_state = true},
              [&modules](const Request& request) { return rollout_reply(modules, request); });

@@ -26,18 +26,17 @@ std::string serialize_task(const api::Task& task) {
 /// Serializes task by task, because a JSON tree of 100,000 tasks is many times larger than its
 /// text.
 HttpResponse tasks_response(const std::vector<cluster::StoredTask::Ptr>& tasks, TaskFilter filter,
-                            const std::set<AgentId>& unreachable_agents,
                             const std::map<TaskKey, std::string>& health_reasons) {
   for (const auto& stored : tasks) filter.app.note(stored->id());
   std::string body = "[";
   std::uint64_t hash = 0;
   for (const auto& stored : tasks) {
     // Each blocking query rebuilds its list after every change, so skip other apps cheaply.
-    if (!filter.app.matches(stored->id(), stored->name())) continue;
+    if (!filter.app.matches(stored->id(), stored->name(), stored->discovery_name())) continue;
     const Task task = stored->task();
     if (!filter.matches(task)) continue;
     if (body.size() > 1) body += ",\n";
-    api::Task entry = describe_task(task, unreachable_agents.contains(task.agent_id));
+    api::Task entry = describe_task(task);
     const std::size_t begin = body.size();
     body += serialize_task(entry);
     hash = mix(hash, std::hash<std::string_view>{}(std::string_view{body}.substr(begin)));
@@ -59,9 +58,9 @@ void add_tasks_route(Router& router, const QueryModule::Dependencies& modules) {
                       .node = request.text("node"),
                       .app = modules.scheduler.parse_app(request.text("app")),
                       .id = request.text("id")};
-    return cacheable({[tasks = view.list(), filter = std::move(filter), agents = view.unseen(),
+    return cacheable({[tasks = view.list(), filter = std::move(filter),
                        reasons = modules.scheduler.health_reasons()] {
-                        return tasks_response(tasks, filter, agents, reasons);
+                        return tasks_response(tasks, filter, reasons);
                       },
                       Cost::listing});
   };

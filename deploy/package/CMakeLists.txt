@@ -17,6 +17,21 @@ set(linking dynamic)
 if(MUSTER_PORTABLE)
   set(linking static)
 endif()
+# A package omits a driver only on request. `omitted` lists the disabled drivers, and `missing` the unbuildable ones.
+set(omitted)
+set(missing)
+if(NOT MUSTER_BPF_DRIVER)
+  list(APPEND omitted "the bpf driver")
+elseif(NOT MUSTER_BPF)
+  list(APPEND missing "the bpf driver needs clang and libbpf")
+endif()
+if(MUSTER_PORTABLE)
+  list(APPEND omitted "the ipset helper of the ipvs driver")
+elseif(NOT TARGET muster-ipset)
+  list(APPEND missing "the ipset helper of the ipvs driver needs libipset")
+endif()
+list(JOIN omitted " and " omitted)
+list(JOIN missing ", and " missing)
 string(REPLACE "'" "" maintainer "${maintainer}")  # the value goes into a single-quoted shell string
 configure_file(settings.in settings @ONLY)
 
@@ -37,13 +52,16 @@ add_custom_target(muster_manuals ALL DEPENDS ${gzipped})
 
 # The component `server` excludes muster-dev and the libraries.
 install(TARGETS muster DESTINATION bin COMPONENT server)
+install(PROGRAMS muster-restart-delay DESTINATION libexec COMPONENT server)
 install(TARGETS muster-netns DESTINATION libexec COMPONENT server)
 install(FILES muster.service muster-netns.service muster-netns.socket DESTINATION lib/systemd/system COMPONENT server)
+install(FILES muster-docker.service muster-docker.timer DESTINATION lib/systemd/system COMPONENT server)
 install(TARGETS muster-edge-certs DESTINATION libexec COMPONENT server)
 install(TARGETS muster-cni DESTINATION libexec/cni COMPONENT server)  # where runtimes look for plugins
 install(FILES 05-muster.network DESTINATION lib/systemd/network COMPONENT server)
 install(FILES NetworkManager.conf DESTINATION lib/NetworkManager/conf.d RENAME muster.conf COMPONENT server)
-install(FILES muster-edge.service muster-edge.path muster-edge-certs.service muster-edge-certs.path muster-edge-certs.timer
+install(FILES muster-edge.service muster-edge.path muster-edge-start.service
+  muster-edge-certs.service muster-edge-certs-watch.service muster-edge-certs.path muster-edge-certs.timer
   DESTINATION lib/systemd/system COMPONENT server)
 if(TARGET muster-ipset)
   install(TARGETS muster-ipset DESTINATION libexec COMPONENT server)
@@ -88,7 +106,9 @@ add_custom_target(programs)
 add_dependencies(programs ${programs} muster-dev muster_manuals)
 set(pack ${CMAKE_CURRENT_SOURCE_DIR}/pack)
 add_custom_target(deb COMMAND ${pack} deb ${PROJECT_BINARY_DIR} VERBATIM)
-add_dependencies(deb ${programs} muster_manuals)
+if(NOT missing)  # otherwise `pack` fails, and the user need not wait for the compiler first
+  add_dependencies(deb ${programs} muster_manuals)
+endif()
 if(MUSTER_PORTABLE)
   add_custom_target(packages COMMAND ${pack} deb ${PROJECT_BINARY_DIR} COMMAND ${pack} rpm ${PROJECT_BINARY_DIR}
     COMMAND ${pack} tar.gz ${PROJECT_BINARY_DIR} VERBATIM)

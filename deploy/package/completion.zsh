@@ -6,8 +6,10 @@ _muster() {
     'agent:Run the muster daemon'
     'check:Check that this host can run muster'
     'check-config:Validate a configuration file'
+    'reload:Reload the configuration of the daemon'
     'cleanup:Remove muster rules and routes from the kernel'
     'resolv:Configure the host resolver to use muster'
+    'docker:Give Docker containers cluster names, VIPs and overlay networks'
     'network:Set up the Mesos agent, Docker or BIRD for overlay networks'
     'keys:List, generate and rotate gossip keys'
     'status:Show the health and problems of this node'
@@ -50,19 +52,22 @@ _muster() {
   (( CURRENT-- ))
   case $words[1] in
     help) _describe command commands ;;
-    version) ;;
+    version) _arguments $json ;;
     agent) _arguments $config $override '--print-config[Print the effective configuration]' ;;
-    check) _arguments $config ;;
+    check) _arguments $config $json ;;
     check-config) _arguments $config $override '--reference[List all configuration keys]' '1:file:_files' ;;
+    reload) _arguments $config '--pid[process to signal if the control socket is unavailable]:pid:_pids' ;;
     cleanup) _arguments $config $override ;;
     import) _files ;;
-    resolv) _arguments $config '1:action:(install remove check)' ;;
+    resolv) _arguments $config '--no-verify[Install without testing the result]' '1:action:(install remove check)' ;;
+    docker) _arguments $config '--dry-run[Print the changes without making them]' '1:action:(install remove sync)' ;;
     network) _arguments $config '--folder[CNI configuration directory]:directory:_files -/' '--as[AS number of this node]:number:' '*--peer[address of a router]:address:' '--peer-as[AS number of the routers]:number:' '--vips[also announce the VIP range]' '--public[allow public address ranges]' '1:action:(install remove docker bird)' '2:network:' ;;
     keys) _arguments $config $json '--socket[Control socket of the daemon]:file:_files' '--force[Proceed even if nodes would lose contact]' '1:action:(list new public add use drop)' '2:key ID:' ;;
     policy) _arguments $client '1:action:(suggest)' '2:app:' ;;
     trace) _arguments $client '--from[Calling app]:app:' '1:name:' ;;
+    tasks) _arguments $client '--node[Host address or Mesos agent ID]:node:' '1:app:' ;;
     status) _arguments $client '--ready[Base the exit status on readiness only]' ;;
-    resolve) _arguments $address '--server[DNS server to query]:host and port:' '*:name and type:' ;;
+    resolve) _arguments $client '--server[DNS server to query]:host and port:' '*:name and type:' ;;
     wait) _arguments $client $timeout '--instances[Required number of tasks]:number:' '--since[Earliest task creation time]:Unix time:' '--framework[Framework of the app]:name:' '1:app:' ;;
     drained) _arguments $client $timeout '*:task ID:' ;;
     drain|undrain) _arguments $config $json '--socket[Control socket of the daemon]:file:_files' '--framework[Framework name or ID]:framework:' '*:task ID:' ;;

@@ -1,8 +1,4 @@
-# Installation steps for the .rpm and the .tar.gz. `pack` inserts this file into the scripts that need it.
-
-units="muster.service muster-edge.path muster-edge.service muster-edge-certs.path muster-edge-certs.timer muster-edge-certs.service
-  muster-netns.socket muster-netns.service muster-ipset.socket muster-ipset.service"
-has_systemd() { [ -d /run/systemd/system ]; }
+# Installation steps for the .rpm and the .tar.gz. `pack` inserts this file, after services.sh, into the scripts that need it.
 
 add_user() {  # add_user NAME
   getent passwd "$1" >/dev/null || useradd --system --user-group --no-create-home --home-dir "/var/lib/$1" --shell /sbin/nologin "$1"
@@ -28,7 +24,7 @@ make_directories() {
 write_systemd_overrides() {
   version=${1:-$(systemctl --version 2>/dev/null | sed -n '1s/^systemd \([0-9]*\).*/\1/p')}
   [ -n "$version" ] && [ "$version" -lt 239 ] || return 0
-  for unit in muster muster-edge muster-edge-certs muster-netns muster-ipset; do
+  for unit in muster muster-edge muster-edge-certs muster-edge-certs-watch muster-netns muster-ipset; do
     drop_in=/etc/systemd/system/$unit.service.d
     mkdir -p $drop_in
     {
@@ -44,22 +40,10 @@ write_systemd_overrides() {
     /var/lib/muster/edge /var/lib/muster/edge/backends
 }
 
-# Restarts the daemon only if it is running. Connections continue, because the kernel balances without the daemon.
-restart_if_running() {
-  has_systemd || return 0
-  systemctl daemon-reload
-  systemctl stop muster-netns.service muster-ipset.service 2>/dev/null || true
-  systemctl try-restart muster.service || echo "muster: the daemon failed to restart after the upgrade; for the cause, run: journalctl -u muster -n 20" >&2
-}
-
-# Restores the resolver and removes the kernel rules, which would otherwise become stale. DNS clients return to the
-# previous servers, and VIP connections fail immediately. Usage: stop_and_clean_up PROGRAM
-stop_and_clean_up() {
-  ! has_systemd || systemctl stop muster.service 2>/dev/null || true
-  "$1" resolv remove >/dev/null 2>&1 || true
-  "$1" cleanup >/dev/null 2>&1 || true
+uninstall() {  # uninstall PROGRAM
+  stop_and_clean_up "$1"
+  remove_overlay_sysctls
   for unit in $units; do
-    ! has_systemd || systemctl stop "$unit" 2>/dev/null || true
     systemctl disable "$unit" >/dev/null 2>&1 || true
   done
 }

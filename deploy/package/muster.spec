@@ -28,10 +28,12 @@ cp -a %{root}/. %{buildroot}
 %files -f %{list}
 
 %pre
+#include services.sh
 #include host.sh
 add_users
 
 %post
+#include services.sh
 #include host.sh
 make_directories
 write_systemd_overrides
@@ -43,9 +45,11 @@ else
 fi
 
 %preun
+#include services.sh
 #include host.sh
-[ "$1" != 0 ] || stop_and_clean_up /usr/bin/muster
+[ "$1" != 0 ] || uninstall /usr/bin/muster
 
 %postun
+#include services.sh
 #include host.sh
 [ "$1" != 0 ] || remove_systemd_overrides

@@ -52,7 +52,7 @@ bool read_networks(const JsonPlace& app, App& into) {
   for (const JsonPlace& item : items) {
     const auto name = item.find_filled("name");
     const auto labels = item.find_filled("labels");
-    if (name && labels) into.network_labels[std::string{name->text()}] = labels_field(*labels);
+    if (labels) into.network_labels[std::string{name ? name->text() : ""}] = labels_field(*labels);
   }
   return true;
 }
@@ -62,10 +62,13 @@ bool read_networks(const JsonPlace& app, App& into) {
 void read_legacy_network(const JsonPlace& app, App& into) {
   const auto address = app.find("ipAddress");
   if (address) {
-    address->only({"networkName", "discovery"}, {"groups", "labels"});
+    address->only({"networkName", "discovery", "labels"}, {"groups"});
     into.network = NetworkMode::container;
     if (const auto name = address->find_filled("networkName")) into.network_name = name->text();
     if (into.network_name == kMesosBridge) into.network = NetworkMode::bridge;
+    if (const auto labels = address->find_filled("labels")) {
+      into.network_labels[into.network_name] = labels_field(*labels);
+    }
   }
   const auto docker = member(member(app.find("container"), "docker"), "network");
   if (!docker) return;
@@ -197,6 +200,11 @@ void read_network(const JsonPlace& app, App& into) {
   if (!into.network_name.empty()) return;
   if (into.network == NetworkMode::bridge) into.network_name = kMesosBridge;
   if (into.network == NetworkMode::container) into.network_name = "dcos";  // DC/OS's default
+  // The labels of an unnamed network belong to that default.
+  if (auto labels = into.network_labels.extract("")) {
+    labels.key() = into.network_name;
+    into.network_labels.insert(std::move(labels));
+  }
 }
 
 void read_ports(const JsonPlace& app, App& into) {

@@ -187,6 +187,10 @@ std::vector<MesosNetwork> mesos_networks(const App& app, const Placement& at, bo
     const std::string& name = app.further_networks[i];
     networks.push_back({at.further_addresses[i], name, forwards(app, at, name)});
   }
+  for (MesosNetwork& network : networks) {
+    const auto labels = app.network_labels.find(network.name);
+    if (labels != app.network_labels.end()) network.labels = labels->second;
+  }
   return networks;
 }
 

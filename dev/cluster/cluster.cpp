@@ -129,6 +129,7 @@ int Cluster::run() {
                        .reaper = reaper_,
                        .muster = options_.muster,
                        .extra_config = options_.extra_config,
+                       .haproxy = options_.haproxy,
                        .marathon = options_.marathon,
                        .marathon_credentials = options_.marathon_credentials,
                        .source = options_.source,

@@ -18,6 +18,7 @@ struct ClusterOptions {
   std::string muster;                // absolute path of the daemon's binary
   std::string cni;                   // the same of muster-cni; empty: none is there
   std::string source = "master";     // who tells the daemons what runs: "master" or "agent"
+  std::string haproxy;               // the program for the ingress; empty: no ingress
   bool marathon = false;             // the daemons follow it
   std::string marathon_credentials;  // "user:password" that it asks for
   std::string extra_config;          // TOML, laid over every node's configuration

@@ -20,6 +20,20 @@ namespace {
 
 constexpr const char* kMarathonPassword = "/run/muster-dev/marathon.password";
 
+constexpr unsigned kEdgeNode = 1;
+constexpr const char* kEdgeSection = R"([edge]
+groups = ["external"]
+directory = "/run/muster-dev/edge"
+sockets = "/run/muster-dev"
+certificates = "/run/muster-dev/certs"
+additions = "/run/muster-dev/edge.d"
+)";
+/// Like the packaged units, starts HAProxy ($0) once its configuration exists, and after a failure.
+constexpr const char* kHaproxyLoop = R"(cd /run/muster-dev
+while sleep 0.3; do
+  [ ! -e edge/haproxy.cfg ] || "$0" -W -S "$PWD/master.sock" -f "$PWD/edge/haproxy.cfg" -f "$PWD/edge/backends"
+done >haproxy.log 2>&1)";
+
 std::string marathon_section(const std::string& credentials) {
   const std::string port = ":" + std::to_string(kMarathonPort) + "\"";
   const std::string urls =
@@ -58,8 +72,10 @@ std::string daemon_config(unsigned node, const Daemons::Context& context) {
                            "[gossip]\nkey_file = \"/run/muster-dev/gossip.key\"\n" +
                            join + "[state]\ndirectory = \"/run/muster-dev/state\"\n" +
                            (context.marathon ? marathon_section(context.marathon_credentials) : "");
-  return merge_toml(ours + network_sections(context.networks, has_ipv6(), context.allow_marathon),
-                    context.extra_config);
+  const char* const edge = node == kEdgeNode && !context.haproxy.empty() ? kEdgeSection : "";
+  return merge_toml(
+      ours + edge + network_sections(context.networks, has_ipv6(), context.allow_marathon),
+      context.extra_config);
 }
 
 void Daemons::start_all() {
@@ -79,6 +95,16 @@ void Daemons::start_all() {
     }
     start(node.number);
   }
+  if (!context_.haproxy.empty()) start_haproxy();
+}
+
+void Daemons::start_haproxy() {
+  const UniqueFd log{::open(log_of(kEdgeNode).c_str(), O_WRONLY | O_APPEND | O_CLOEXEC)};
+  spawn({.argv = {"/bin/sh", "-c", kHaproxyLoop, context_.haproxy},
+         .environment = {"PATH=" + context_.path},
+         .directory = "/",
+         .entry = context_.nodes[kEdgeNode - 1].spaces.entry(),
+         .output = log.get()});
 }
 
 std::string Daemons::log_of(unsigned node) const {

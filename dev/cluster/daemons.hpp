@@ -18,7 +18,8 @@ class Daemons {
     Reaper& reaper;
     std::string muster;
     std::string extra_config;
-    bool marathon;  // they follow it
+    std::string haproxy;  // the program for the ingress; empty: no ingress
+    bool marathon;        // they follow it
     std::string marathon_credentials;
     std::string source;                 // `mesos.source`
     std::vector<std::string> networks;  // of containers
@@ -42,6 +43,7 @@ class Daemons {
   std::string log_of(unsigned node) const;
 
  private:
+  void start_haproxy();
   void ended(unsigned node, int status);
 
   Context context_;

@@ -38,7 +38,7 @@ void executor(JsonWriter& out, const Master& master, const Master::TaskRecord& r
 void framework(JsonWriter& out, const Master& master, const std::string& agent_id) {
   out.begin_object().text("id", master.framework_id()).text("name", "marathon");
   out.text("user", "root").number("failover_timeout", 604800).boolean("checkpoint", true);
-  out.text("hostname", "marathon.mesos").text("principal", "marathon");
+  out.text("hostname", "").text("principal", "marathon");
   out.begin_array("roles").text("*").end_array().begin_array("executors");
   for (const auto* task : master.tasks_on(agent_id, false)) executor(out, master, *task, "tasks");
   for (const auto* task : master.tasks_on(agent_id, true)) {

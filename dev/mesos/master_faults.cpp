@@ -111,7 +111,7 @@ std::string MasterFaults::arm(const json::object& fault, const std::string& kind
 void MasterFaults::spoil(const ApiRequest& request, ApiResponse& response) {
   const std::string path = request.target.substr(0, request.target.find('?'));
   const auto fault = std::find_if(armed_.begin(), armed_.end(), [&](const Armed& one) {
-    return one.path.empty() || one.path == path;
+    return one.path.empty() ? path != "/redirect" : one.path == path;  // muster probes /redirect
   });
   if (fault == armed_.end()) return;
   if (fault->kind == "stall") {

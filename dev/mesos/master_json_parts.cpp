@@ -177,7 +177,8 @@ void health_check(JsonWriter& out, const MesosHealthCheck& check) {
   out.end_object();
 }
 
-void network_infos(JsonWriter& out, const std::vector<MesosNetwork>& networks) {
+void network_infos(JsonWriter& out, const std::vector<MesosNetwork>& networks,
+                   void (*labels)(JsonWriter&, const std::vector<Label>&)) {
   if (networks.empty()) return;
   out.begin_array("network_infos");
   for (const MesosNetwork& network : networks) {
@@ -189,6 +190,7 @@ void network_infos(JsonWriter& out, const std::vector<MesosNetwork>& networks) {
     }
     out.end_array();
     if (!network.name.empty()) out.text("name", network.name);
+    labels(out, network.labels);
     port_mappings(out, network.forwards);
     out.end_object();
   }

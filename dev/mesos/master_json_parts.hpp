@@ -53,7 +53,9 @@ bool visible(const Master&, const Master::TaskRecord&);
 void discovery(JsonWriter&, const MesosTask&);
 void container(JsonWriter&, const MesosContainer&);
 void health_check(JsonWriter&, const MesosHealthCheck&);
-void network_infos(JsonWriter&, const std::vector<MesosNetwork>&);
+/// `labels` is flat_labels() for /state, and nested_labels() for the operator API.
+void network_infos(JsonWriter&, const std::vector<MesosNetwork>&,
+                   void (*labels)(JsonWriter&, const std::vector<Label>&));
 
 /// A task, in the list it is in.
 void v0_task(JsonWriter&, const Master::TaskRecord&, const std::string& framework_id);

@@ -21,7 +21,7 @@ void status(JsonWriter& out, const MesosStatus& status) {
   if (!status.container_id.empty()) {
     out.begin_object("container_status").begin_object("container_id");
     out.text("value", status.container_id).end_object();
-    network_infos(out, status.networks);
+    network_infos(out, status.networks, flat_labels);
     out.end_object();
   }
   if (status.healthy) out.boolean("healthy", *status.healthy);
@@ -70,7 +70,7 @@ void framework(JsonWriter& out, const Master& master) {
   v0_resources(out, "offered_resources", {}, {});
   names(out, "capabilities",
         {"PARTITION_AWARE", "TASK_KILLING_STATE", "REGION_AWARE", "MULTI_ROLE"});
-  out.text("hostname", "marathon.mesos").text("webui_url", "http://marathon.mesos:8080");
+  out.text("hostname", "").text("webui_url", "http://marathon.mesos:8080");
   out.boolean("active", record.active).boolean("connected", record.active);
   out.boolean("recovered", record.recovered).text("user", "root");
   out.number("failover_timeout", 604800).boolean("checkpoint", true);

@@ -59,7 +59,7 @@ void status(JsonWriter& out, const MesosTask& task, const MesosStatus& status) {
   if (!status.container_id.empty()) {
     out.begin_object("container_status");
     id(out, "container_id", status.container_id);
-    network_infos(out, status.networks);
+    network_infos(out, status.networks, nested_labels);
     if (status.executor_pid > 0) out.integer("executor_pid", status.executor_pid);
     out.end_object();
   }
@@ -71,7 +71,7 @@ void framework_info(JsonWriter& out, const Master::FrameworkRecord& framework) {
   id(out, "id", framework.id);
   out.number("failover_timeout", 604800).boolean("checkpoint", true);
   out.begin_array("roles").text("*").end_array();
-  out.text("hostname", "marathon.mesos").text("principal", "marathon");
+  out.text("hostname", "").text("principal", "marathon");
   out.text("webui_url", "http://marathon.mesos:8080").begin_array("capabilities");
   for (const std::string_view name : kFrameworkCapabilities) {
     out.begin_object().text("type", name).end_object();

@@ -41,6 +41,7 @@ struct MesosNetwork {
   std::vector<std::string> addresses;  // IPv6 carries its prefix length, as Mesos' CNI leaves it
   std::string name;                    // empty for host networking
   std::vector<PortForward> forwards;
+  std::vector<Label> labels = {};
 };
 
 struct MesosContainer {

@@ -202,10 +202,16 @@ void Catalog::tell(const Record& record, const Of& of, int by) {
   if (record.type == type::kSrv) return tell_service(record, change);
   changes_.add(record, change);
   if (of.agent == 0 || address_size(record.type) == 0) return;
-  Address& address = addresses_.emplace_back();
+  Address address{};
   address.owner = change.key;
   address.size = static_cast<std::uint8_t>(record.data.copy(address.octets.data(), 16));
   address.local = change.local;
+  // Each port repeats its target's address, but a response must not (RFC 2181 §5).
+  const auto same = [&](const Address& known) {
+    return known.owner == address.owner && known.size == address.size &&
+           known.octets == address.octets;
+  };
+  if (std::ranges::none_of(addresses_, same)) addresses_.push_back(address);
 }
 
 /// A task's SRV records point at names of its own, whose addresses it tells before. A loopback

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <functional>
 #include <span>
 #include <utility>
 
@@ -48,61 +47,35 @@ constexpr Duration kMaxHedge{400};
 /// the network or the upstream would swallow them all.
 constexpr Duration kLastAttemptDelay{1'000};
 
-// Adds the question to an error reply that has only a header. glibc ignores a reply without it.
-Bytes with_question(std::span<const std::byte> header, std::span<const std::byte> question) {
-  Bytes out{header.begin(), header.end()};
-  write16(&out[4], 1);
-  out.insert(out.end(), question.begin(), question.end());
-  return out;
-}
-
-// Returns the reply in the form that clients expect, or nothing if it needs no change.
-std::optional<Bytes> normalize_reply(std::span<const std::byte> reply, const ReplyShape& shape,
-                                     std::span<const std::byte> query, std::size_t question_end) {
-  std::optional<Bytes> normalized = for_clients(reply, shape);
-  if (normalized) reply = *normalized;
-  if (reply.size() == kHeaderSize) {
-    normalized = with_question(reply, question_of(query, question_end));
-    reply = *normalized;
-  }
-  if (shape.opt_size == 0 && has_opt(query)) normalized = with_opt(reply, query);
-  return normalized;
-}
-
 // NXDOMAIN is a valid answer, and so is YXDOMAIN for an overlong DNAME result (RFC 6672 §2.2).
 bool is_failure(std::uint16_t code) {
   return code != rcode::kNoError && code != rcode::kNxDomain && code != rcode::kYxDomain;
 }
 
+// An empty response of a server that is neither authoritative nor recursive. glibc skips it, too.
+bool is_lame(const ReplyShape& shape) {
+  return shape.rcode == rcode::kNoError && shape.answers == 0 && !shape.negative_ttl &&
+         (shape.flags & (flag::kAuthoritative | flag::kRecursionAvailable)) == 0;
+}
+
+// A fallback may not know the names of the first upstream, which can recover at any time.
+std::chrono::seconds fallback_ttl(const ReplyShape& shape) {
+  const bool positive = shape.rcode == rcode::kNoError && shape.answers > 0 && !shape.negative_ttl;
+  return positive ? ReplyCache::kFailureTtl : std::chrono::seconds{0};
+}
+
+// The extra time for a query that is repeated with OPT, in addition to twice the elapsed time.
+constexpr Duration kOptRetryMargin{200};
+
 }  // namespace
 
 Forwarder::Forwarder(ForwarderOptions options)
-    : options_{std::move(options)}, cache_{options_.cache_octets} {
-  const auto group = [this](const std::vector<Upstream>& wanted) {
-    std::vector<std::size_t> out;
-    for (const Upstream& upstream : wanted) {
-      const auto known = std::find(upstreams_.begin(), upstreams_.end(), upstream);
-      const auto index = static_cast<std::size_t>(known - upstreams_.begin());
-      if (upstream.tls && std::find(out.begin(), out.end(), index) != out.end()) continue;
-      out.push_back(index);
-      if (known == upstreams_.end()) upstreams_.push_back(upstream);
-    }
-    return out;
-  };
-  default_group_ = group(options_.upstreams);
+    : options_{std::move(options)},
+      pool_{options_.upstreams, options_.ordered_upstreams},
+      cache_{options_.cache_octets} {
   for (const auto& [zone, upstreams] : options_.zone_upstreams) {
-    zone_groups_.emplace(zone, group(upstreams));
+    pool_.add_zone(zone, upstreams, options_.ordered_zones);
   }
-  health_.resize(upstreams_.size());
-}
-
-// The longest suffix with upstreams of its own, from the whole name down to the root.
-const std::vector<std::size_t>* Forwarder::group_for(const Query& query) const noexcept {
-  for (std::size_t i = 0; i < query.label_count && !zone_groups_.empty(); ++i) {
-    const auto found = zone_groups_.find(query.wire().substr(query.label_at[i]));
-    if (found != zone_groups_.end()) return &found->second;
-  }
-  return &default_group_;
 }
 
 Bytes Forwarder::room() {
@@ -114,63 +87,20 @@ Bytes Forwarder::room() {
 
 void Forwarder::recycle(Bytes&& octets) {
   // What a large reply needed is not kept for small ones.
-  if (idle_octets_.size() >= kMaxIdle || octets.capacity() > kMaxIdleRoom) return;
+  if (idle_octets_.size() >= ExchangeTable::kMaxIdle || octets.capacity() > kMaxIdleRoom) return;
   octets.clear();
   idle_octets_.push_back(std::move(octets));
 }
 
-Forwarder::Exchange& Forwarder::open_exchange(const CacheKey& key) {
-  const auto [id, exchange] = exchanges_.add();
-  exchange.id = id;
-  exchange.key = key.view();
-  by_key_.emplace(exchange.key, id);
-  if (by_age_.size() >= kMaxTimers) {
-    std::erase_if(by_age_, [this](ExchangeId old) { return exchanges_.find(old) == nullptr; });
-  }
-  by_age_.push_back(id);
-  return exchange;
-}
-
 void Forwarder::give_up_oldest(TimePoint now, Actions& actions) {
-  while (exchanges_.find(by_age_.front()) == nullptr) by_age_.pop_front();
-  Exchange& oldest = *exchanges_.find(by_age_.front());
+  Exchange& oldest = exchanges_.oldest();
   oldest.given_up = true;
   ++stats_.given_up;
   fail(now, oldest, ede::kNotReady, actions);
 }
 
-// The vectors keep their room for the next exchange; all else is as in a new one.
-void Forwarder::close_exchange(Exchange& old) {
-  const ExchangeId id = old.id;
-  by_key_.erase(old.key);
-  Exchange empty;
-  empty.key.swap(old.key);
-  empty.query.swap(old.query);
-  empty.order.swap(old.order);
-  empty.sent_at.swap(old.sent_at);
-  waiters_ -= old.waiters.size();
-  if (old.waiters.capacity() <= kMaxIdleWaiters) empty.waiters.swap(old.waiters);
-  empty.key.clear();
-  empty.sent_at.clear();
-  empty.waiters.clear();
-  old = std::move(empty);
-  exchanges_.drop(id);
-}
-
-void Forwarder::set_wake(Exchange& exchange, TimePoint wake) {
-  exchange.wake = std::min(wake, exchange.deadline);
-  if (timers_.size() >= kMaxTimers) drop_idle_timers();
-  timers_.emplace_back(exchange.wake, exchange.id);
-  std::push_heap(timers_.begin(), timers_.end(), std::greater<>{});
-}
-
-// At most one entry an exchange is left, so this frees most of them.
-void Forwarder::drop_idle_timers() {
-  std::erase_if(timers_, [this](const Timer& timer) {
-    const Exchange* const exchange = exchanges_.find(timer.second);
-    return exchange == nullptr || exchange->wake != timer.first;
-  });
-  std::make_heap(timers_.begin(), timers_.end(), std::greater<>{});
+void Forwarder::fail_all(TimePoint now, Actions& actions) {
+  while (!exchanges_.empty()) give_up_oldest(now, actions);
 }
 
 std::optional<ReplyCache::Hit> Forwarder::cached(TimePoint now, std::span<const std::byte> message,
@@ -214,71 +144,54 @@ void Forwarder::start(TimePoint now, std::span<const std::byte> message, const Q
     }
     actions.replies.push_back(reply_to(*waiter, question, *reply, shape_of(*reply)));
   };
-  const auto full = [&] { return waiters_ >= kMaxWaiters; };
+  const auto full = [&] { return exchanges_.waiter_count() >= kMaxWaiters; };
   const auto join = [&](Exchange& exchange) {
     const auto asked = question_of(exchange.query, query.question_end);
     if (!std::equal(question.begin(), question.end(), asked.begin(), asked.end())) {
       waiter->question.assign(question.begin(), question.end());
     }
-    exchange.waiters.push_back(std::move(*waiter));
-    ++waiters_;
+    exchanges_.add_waiter(exchange, std::move(*waiter));
   };
-  if (const auto known = by_key_.find(key.view()); known != by_key_.end()) {
+  if (Exchange* const known = exchanges_.find_by_key(key.view())) {
     if (!waiter) return;
     if (full()) return refuse(ede::kNotReady);
-    join(*exchanges_.find(known->second));
+    join(*known);
     ++stats_.coalesced;
     return;
   }
-  const auto* const group = group_for(query);
-  if (group->empty()) return refuse(ede::kNoReachableAuthority);
+  const UpstreamPool::Group& group = pool_.group_for(query);
+  if (group.members.empty()) return refuse(ede::kNoReachableAuthority);
   while (full() || exchanges_.size() >= kMaxExchanges) {
     if (!waiter) return refuse(ede::kNotReady);  // only the cache would have it
     give_up_oldest(now, actions);
   }
 
   ++stats_.questions;
-  Exchange& exchange = open_exchange(key);
+  Exchange& exchange = exchanges_.open(key.view());
   make_upstream_query(message, query, exchange.query);
   exchange.question_end = query.question_end;
-  rank(now, *group, exchange.order);
+  exchange.ordered = group.ordered;
+  pool_.rank(now, group, exchange.order);
   exchange.sent_at.resize(exchange.order.size());
   exchange.started = now;
   const bool fallback = cache_.has_stale(now, key.view());
-  exchange.deadline = now + (fallback ? options_.stale_budget : options_.budget);
+  const Duration budget = exchange.ordered ? options_.ordered_budget : options_.budget;
+  exchange.deadline = now + (fallback ? options_.stale_budget : budget);
   if (waiter) join(exchange);
   attempt(now, exchange, actions);
+  if (exchange.ordered) return;
   const std::size_t at_once = std::min<std::size_t>(options_.parallel, exchange.order.size());
   while (exchange.attempts < at_once) attempt(now, exchange, actions);
-}
-
-std::optional<TimePoint> Forwarder::next_deadline() const {
-  if (timers_.empty()) return std::nullopt;
-  return timers_.front().first;
 }
 
 // ---- upstream selection, retries and EDNS fallback ---------------------------------------------
 
 // A `place` is an index into Exchange::order, and a `bare` query has no OPT record.
 
-// Sorts the best upstream first. Ties keep the configured order.
-void Forwarder::rank(TimePoint now, const std::vector<std::size_t>& group,
-                     std::vector<std::size_t>& out) const {
-  const auto better = [&](std::size_t a, std::size_t b) {
-    const bool a_down = health_[a].is_down(now);
-    const bool b_down = health_[b].is_down(now);
-    if (a_down != b_down) return b_down;
-    return health_[a].expected(now) < health_[b].expected(now);
-  };
-  out.clear();
-  for (const std::size_t upstream : group) {
-    out.insert(std::upper_bound(out.begin(), out.end(), upstream, better), upstream);
-  }
-}
-
 unsigned Forwarder::max_attempts(const Exchange& exchange) const noexcept {
   // Two rounds, or four attempts for a single upstream, so that one lost packet causes no error.
   const auto upstreams = static_cast<unsigned>(exchange.order.size());
+  if (exchange.ordered) return std::min(kMaxAttempts, upstreams);
   return std::min(kMaxAttempts, upstreams == 1 ? 4 : 2 * upstreams);
 }
 
@@ -289,35 +202,39 @@ bool Forwarder::attempt(TimePoint now, Exchange& exchange, Actions& actions) {
   for (; exchange.attempts < limit; ++exchange.attempts) {
     const std::size_t place = exchange.attempts % upstreams;
     // TLS is reliable, so repeating a pending query is useless.
-    if (exchange.attempts >= upstreams && upstreams_[exchange.order[place]].tls) continue;
+    if (exchange.attempts >= upstreams && pool_.uses_tls(exchange.order[place])) continue;
     send_to(now, exchange, place, actions);
     return true;
   }
-  set_wake(exchange, exchange.deadline);
+  exchanges_.set_wake(exchange, exchange.deadline);
   return false;
 }
 
 void Forwarder::send_to(TimePoint now, Exchange& exchange, std::size_t place, Actions& actions) {
-  const UpstreamHealth& health = health_[exchange.order[place]];
+  const UpstreamHealth& health = pool_.health(exchange.order[place]);
   const unsigned round = exchange.attempts / static_cast<unsigned>(exchange.order.size());
   const bool bare = goes_without_opt(now, exchange, place);
   ++exchange.attempts;
+  exchange.current = OrderedAttempt{now};
   if (!bare) send_copy(now, exchange, place, false, actions);
   const bool both = round == 0 && health.edns(now) == UpstreamHealth::Edns::doubtful &&
                     has_opt(exchange.query) && !wants_dnssec(exchange.query) &&
-                    !upstreams_[exchange.order[place]].tls;  // see Send
+                    !pool_.uses_tls(exchange.order[place]);  // see Send
   if (bare || both) send_copy(now, exchange, place, true, actions);
+  if (exchange.ordered)
+    return exchanges_.set_wake(exchange, exchange.current.next_step(now, health));
   const Duration usual = health.smoothed_rtt() + health.smoothed_rtt() / 2;
   const Duration hedge_delay =
       std::clamp(usual, kMinHedge, kMaxHedge) * (1U << std::min(round, 3U));
   const unsigned limit = max_attempts(exchange);
-  if (exchange.attempts >= limit) return set_wake(exchange, exchange.deadline);
+  if (exchange.attempts >= limit) return exchanges_.set_wake(exchange, exchange.deadline);
   // After a refusal, do not delay the last attempt: it may be the first retry of the one upstream
   // that can answer.
   const bool one_left = exchange.refusal.empty() && exchange.attempts + 1 == limit &&
                         exchange.attempts >= exchange.order.size();
-  set_wake(exchange, one_left ? std::max(now + hedge_delay, exchange.started + kLastAttemptDelay)
-                              : now + hedge_delay);
+  exchanges_.set_wake(exchange,
+                      one_left ? std::max(now + hedge_delay, exchange.started + kLastAttemptDelay)
+                               : now + hedge_delay);
 }
 
 void Forwarder::send_copy(TimePoint now, Exchange& exchange, std::size_t place, bool bare,
@@ -326,13 +243,41 @@ void Forwarder::send_copy(TimePoint now, Exchange& exchange, std::size_t place, 
   ++stats_.sent;
   exchange.sent_at[place] = now;
   const std::size_t upstream = exchange.order[place];
-  const bool tls = upstreams_[upstream].tls;
+  const bool tls = pool_.uses_tls(upstream);
   actions.sends.push_back({exchange.id, upstream, tls ? Transport::tls : Transport::udp, room()});
   std::vector<std::byte>& query = actions.sends.back().query;
   query = exchange.query;
   if (bare) remove_opt(query);
   if (tls) pad_query(query);
   exchange.bare[place] = exchange.bare[place] || bare;
+  if (!bare && place + 1 == exchange.attempts) exchange.current.record_query_with_opt();
+}
+
+void Forwarder::continue_in_order(TimePoint now, Exchange& exchange, Actions& actions) {
+  const std::size_t place = exchange.attempts - 1;
+  const std::size_t upstream = exchange.order[place];
+  UpstreamHealth& health = pool_.health(upstream);
+  const OrderedAttempt::Step step = exchange.current.advance(now, health);
+  if (step.probe) actions.suspects.push_back(upstream);
+  if (step.timed_out && exchange.attempts < max_attempts(exchange)) {
+    note_failure(now, upstream, actions);
+    attempt(now, exchange, actions);
+    return;
+  }
+  if (step.retransmit && !pool_.uses_tls(upstream) &&
+      exchange.retransmissions < kMaxRetransmissions) {
+    ++exchange.retransmissions;
+    ++stats_.hedged;
+    const auto edns = health.edns(now);
+    const bool rejects_opt = exchange.refused_opt[place] || edns == UpstreamHealth::Edns::none;
+    const bool last = exchange.current.retransmissions() > 1;
+    const bool may_drop_opt = wants_dnssec(exchange.query)
+                                  ? last && edns == UpstreamHealth::Edns::doubtful
+                                  : last || edns != UpstreamHealth::Edns::good;
+    const bool bare = has_opt(exchange.query) && (rejects_opt || may_drop_opt);
+    send_copy(now, exchange, place, bare, actions);
+  }
+  exchanges_.set_wake(exchange, exchange.current.next_step(now, health));
 }
 
 // Some servers and middleboxes drop queries with OPT, so retries omit it. DNSSEC needs OPT, so such
@@ -340,7 +285,7 @@ void Forwarder::send_copy(TimePoint now, Exchange& exchange, std::size_t place, 
 bool Forwarder::goes_without_opt(TimePoint now, const Exchange& exchange,
                                  std::size_t place) const noexcept {
   if (!has_opt(exchange.query)) return false;
-  const auto edns = health_[exchange.order[place]].edns(now);
+  const auto edns = pool_.health(exchange.order[place]).edns(now);
   if (exchange.refused_opt[place] || edns == UpstreamHealth::Edns::none) return true;
   const auto upstreams = static_cast<unsigned>(exchange.order.size());
   if (exchange.attempts < upstreams) return false;
@@ -350,9 +295,8 @@ bool Forwarder::goes_without_opt(TimePoint now, const Exchange& exchange,
 }
 
 // Returns true if the OPT record may have caused the failure, which warrants a retry without it.
-bool Forwarder::may_be_for_opt(const Exchange& exchange, std::size_t place,
-                               const ReplyShape& shape) noexcept {
-  if (!has_opt(exchange.query) || exchange.over_tcp || exchange.bare[place]) return false;
+bool Forwarder::may_be_for_opt(const Exchange& exchange, const ReplyShape& shape) noexcept {
+  if (!has_opt(exchange.query) || exchange.over_tcp) return false;
   switch (shape.rcode) {
     case rcode::kFormErr:
     case rcode::kNotImp:
@@ -366,14 +310,21 @@ bool Forwarder::may_be_for_opt(const Exchange& exchange, std::size_t place,
   }
 }
 
-void Forwarder::next_or_fail(TimePoint now, Exchange& exchange, Actions& actions) {
+// Continues after the upstream at `place` has failed.
+void Forwarder::next_or_fail(TimePoint now, Exchange& exchange, std::size_t place,
+                             Actions& actions) {
+  if (place + 1 == exchange.attempts) exchange.current.record_failure();
   if (exchange.over_tcp) return;
+  if (exchange.ordered && !exchange.current.has_failed()) {
+    return continue_in_order(now, exchange, actions);
+  }
   // After a refusal, try only upstreams that have not been queried yet.
   if (exchange.attempts < std::min<std::size_t>(exchange.order.size(), kMaxAttempts)) {
     attempt(now, exchange, actions);
     return;
   }
-  if (exchange.outstanding > 0) return;
+  if (!exchange.ordered && exchange.outstanding > 0) return;
+  if (!exchange.truncated.empty()) return finish_cut(now, exchange, actions);
   if (!exchange.refusal.empty()) {
     const std::vector<std::byte> refusal = std::move(exchange.refusal);
     return finish(now, exchange, refusal, actions);
@@ -385,24 +336,30 @@ void Forwarder::next_or_fail(TimePoint now, Exchange& exchange, Actions& actions
 // Retries after a lost connection: at an untried upstream if there is one, else once at the same.
 void Forwarder::ask_anew(TimePoint now, Exchange& exchange, std::size_t upstream,
                          Actions& actions) {
-  const bool has_untried_upstream = exchange.attempts < exchange.order.size();
+  const std::size_t place = place_of(exchange, upstream);
+  // A closed connection is no reason to leave the order.
+  const bool has_untried_upstream = !exchange.ordered && exchange.attempts < exchange.order.size();
   if (exchange.over_tcp || (exchange.asked_anew && !has_untried_upstream)) {
-    return next_or_fail(now, exchange, actions);
+    return next_or_fail(now, exchange, place, actions);
   }
   ++stats_.asked_again;
-  if (has_untried_upstream) return next_or_fail(now, exchange, actions);
+  if (has_untried_upstream) return next_or_fail(now, exchange, place, actions);
   exchange.asked_anew = true;
-  send_to(now, exchange, place_of(exchange, upstream), actions);
+  if (exchange.ordered) return send_copy(now, exchange, place, exchange.bare[place], actions);
+  send_to(now, exchange, place, actions);
 }
 
 void Forwarder::on_time(TimePoint now, Actions& actions) {
-  while (!timers_.empty() && timers_.front().first <= now) {
-    const auto [due, id] = timers_.front();
-    std::pop_heap(timers_.begin(), timers_.end(), std::greater<>{});
-    timers_.pop_back();
-    Exchange* const found = exchanges_.find(id);
-    if (found == nullptr || found->wake != due) continue;
+  while (Exchange* const found = exchanges_.take_due(now)) {
     Exchange& exchange = *found;
+    if (now < exchange.deadline && exchange.tcp_failed_at) {
+      on_tcp_failure(now, exchange, *exchange.tcp_failed_at, actions);
+      continue;
+    }
+    if (now < exchange.deadline && !exchange.over_tcp && exchange.ordered) {
+      continue_in_order(now, exchange, actions);
+      continue;
+    }
     if (now < exchange.deadline && !exchange.over_tcp &&
         exchange.attempts < max_attempts(exchange)) {
       if (attempt(now, exchange, actions)) ++stats_.hedged;
@@ -443,7 +400,7 @@ bool Forwarder::on_reply(TimePoint now, ExchangeId id, std::size_t upstream, Tra
     return is_final;
   }
   const std::size_t place = place_of(exchange, upstream);
-  const bool failed = is_failure(shape->rcode);
+  const bool failed = is_failure(shape->rcode) || (exchange.ordered && is_lame(*shape));
   if (transport != Transport::tcp) note_reply(now, exchange, place, *shape);
   if (exchange.outstanding > 0) --exchange.outstanding;
   const std::optional<Bytes> normalized =
@@ -451,38 +408,80 @@ bool Forwarder::on_reply(TimePoint now, ExchangeId id, std::size_t upstream, Tra
   if (normalized) reply = *normalized;
 
   if (shape->truncated && transport == Transport::udp) {
-    if (exchange.over_tcp) return true;
-    exchange.over_tcp = true;
-    ++exchange.outstanding;
-    ++stats_.tcp_retries;
-    exchange.truncated.assign(reply.begin(), reply.end());
-    actions.sends.push_back({id, upstream, Transport::tcp, exchange.query});
-    if (exchange.bare[place]) remove_opt(actions.sends.back().query);
-    set_wake(exchange, exchange.deadline);
-    return true;
+    on_truncated(now, exchange, place, reply, actions);
+  } else if (failed && transport == Transport::tcp) {
+    on_tcp_failure(now, exchange, place, actions);
+  } else if (failed) {
+    on_error_response(now, exchange, place, reply, *shape, actions);
+  } else {
+    if (!exchange.ordered) note_silent(now, exchange, actions);
+    exchange.from_fallback = exchange.ordered && place > 0;
+    finish(now, exchange, reply, actions);
   }
-  if (failed) {
-    if (transport == Transport::tcp) {
-      finish_cut(now, exchange, actions);
-      return true;
-    }
-    const bool retry_without_opt = may_be_for_opt(exchange, place, *shape);
-    // Keep the failure for the client, unless OPT caused it. A SERVFAIL may have an extended error.
-    if (exchange.refusal.empty() && (!retry_without_opt || shape->rcode == rcode::kServFail)) {
-      exchange.refusal.assign(reply.begin(), reply.end());
-    }
-    if (retry_without_opt) {
-      exchange.refused_opt[place] = shape->rcode != rcode::kServFail;
-      send_copy(now, exchange, place, true, actions);
-      return true;
-    }
-    // Another upstream may succeed.
-    next_or_fail(now, exchange, actions);
-    return true;
-  }
-  note_silent(now, exchange, actions);
-  finish(now, exchange, reply, actions);
   return true;
+}
+
+// Retries over TCP. Some upstreams have no TCP, so a query without OPT is also repeated with OPT,
+// which raises the UDP size limit.
+void Forwarder::on_truncated(TimePoint now, Exchange& exchange, std::size_t place,
+                             std::span<const std::byte> reply, Actions& actions) {
+  if (exchange.over_tcp) return;
+  const std::size_t upstream = exchange.order[place];
+  exchange.over_tcp = true;
+  ++exchange.outstanding;
+  ++stats_.tcp_retries;
+  exchange.truncated.assign(reply.begin(), reply.end());
+  actions.sends.push_back({exchange.id, upstream, Transport::tcp, exchange.query});
+  if (exchange.bare[place]) remove_opt(actions.sends.back().query);
+  if (!has_opt(exchange.query) && !exchange.added_opt[place]) {
+    exchange.added_opt[place] = true;
+    exchange.opt_retry_until = now + 2 * (now - exchange.started) + kOptRetryMargin;
+    send_copy(now, exchange, place, false, actions);
+    add_opt(actions.sends.back().query);
+  }
+  exchanges_.set_wake(exchange, exchange.deadline);
+}
+
+void Forwarder::on_tcp_failure(TimePoint now, Exchange& exchange, std::size_t place,
+                               Actions& actions) {
+  if (now < exchange.opt_retry_until) {
+    exchange.tcp_failed_at = place;
+    return exchanges_.set_wake(exchange, exchange.opt_retry_until);
+  }
+  if (!exchange.ordered) return finish_cut(now, exchange, actions);
+  exchange.tcp_failed_at.reset();
+  exchange.over_tcp = false;
+  next_or_fail(now, exchange, place, actions);
+}
+
+void Forwarder::on_error_response(TimePoint now, Exchange& exchange, std::size_t place,
+                                  std::span<const std::byte> reply, const ReplyShape& shape,
+                                  Actions& actions) {
+  const bool opt_suspected = may_be_for_opt(exchange, shape);
+  const bool retry_without_opt = opt_suspected && !exchange.bare[place];
+  // The upstream has not failed yet if a copy without OPT is still pending.
+  const bool copy_pending = opt_suspected && exchange.ordered && place + 1 == exchange.attempts &&
+                            exchange.current.take_query_with_opt();
+  const bool conclusive = !retry_without_opt && !copy_pending;
+  // Keep the failure for the client, unless OPT caused it. A SERVFAIL may have an extended error.
+  if (exchange.refusal.empty() && (conclusive || shape.rcode == rcode::kServFail)) {
+    exchange.refusal.assign(reply.begin(), reply.end());
+  }
+  if (!conclusive) {
+    exchange.refused_opt[place] = shape.rcode != rcode::kServFail;
+    if (retry_without_opt) send_copy(now, exchange, place, true, actions);
+    return;
+  }
+  const std::size_t upstream = exchange.order[place];
+  UpstreamHealth& health = pool_.health(upstream);
+  if (is_failure(shape.rcode)) {
+    const std::string_view key = exchange.key;
+    health.record_error(shape.rcode, key.substr(0, exchange.question_end - kHeaderSize - 4));
+  }
+  const bool failing =
+      pool_.uses_tls(upstream) ? health.fails_many_names() : health.fails_repeatedly();
+  if (failing && health.should_check(now)) actions.suspects.push_back(upstream);
+  next_or_fail(now, exchange, place, actions);
 }
 
 std::size_t Forwarder::place_of(const Exchange& exchange, std::size_t upstream) {
@@ -494,10 +493,15 @@ std::size_t Forwarder::place_of(const Exchange& exchange, std::size_t upstream) 
 void Forwarder::note_reply(TimePoint now, Exchange& exchange, std::size_t place,
                            const ReplyShape& shape) {
   TimePoint& sent = exchange.sent_at[place];
-  UpstreamHealth& health = health_[exchange.order[place]];
+  UpstreamHealth& health = pool_.health(exchange.order[place]);
   if (sent != TimePoint{}) health.record_rtt(now, sent);
   sent = {};
-  health.record_reply();
+  health.record_response(now);
+  if (place + 1 == exchange.attempts) exchange.current.record_response(now, health);
+  if (!is_failure(shape.rcode)) health.record_success();
+  if (shape.rcode == rcode::kNoError && shape.answers > 0) {
+    health.record_resolved_query(now, exchange.query);
+  }
   if (!has_opt(exchange.query) || is_failure(shape.rcode)) return;
   if (shape.opt_size != 0 || !exchange.bare[place]) {
     health.record_edns_success();
@@ -510,7 +514,7 @@ void Forwarder::note_reply(TimePoint now, Exchange& exchange, std::size_t place,
 void Forwarder::note_silent(TimePoint now, const Exchange& exchange, Actions& actions) {
   for (std::size_t place = 0; place < exchange.order.size(); ++place) {
     const TimePoint sent = exchange.sent_at[place];
-    UpstreamHealth& health = health_[exchange.order[place]];
+    UpstreamHealth& health = pool_.health(exchange.order[place]);
     if (sent == TimePoint{} || now - sent <= health.smoothed_rtt()) continue;
     health.record_rtt(now, sent);
     if (health.should_check(now)) actions.suspects.push_back(exchange.order[place]);
@@ -518,8 +522,8 @@ void Forwarder::note_silent(TimePoint now, const Exchange& exchange, Actions& ac
 }
 
 void Forwarder::note_failure(TimePoint now, std::size_t upstream, Actions& actions) {
-  health_[upstream].record_failure(now);
-  if (health_[upstream].should_check(now)) actions.suspects.push_back(upstream);
+  pool_.health(upstream).record_failure(now);
+  if (pool_.health(upstream).should_check(now)) actions.suspects.push_back(upstream);
 }
 
 void Forwarder::on_error(TimePoint now, ExchangeId id, std::size_t upstream, Transport transport,
@@ -529,8 +533,9 @@ void Forwarder::on_error(TimePoint now, ExchangeId id, std::size_t upstream, Tra
   if (found == nullptr) return;
   Exchange& exchange = *found;
   if (exchange.outstanding > 0) --exchange.outstanding;
-  if (transport == Transport::tcp) return finish_cut(now, exchange, actions);
-  next_or_fail(now, exchange, actions);
+  const std::size_t place = place_of(exchange, upstream);
+  if (transport == Transport::tcp) return on_tcp_failure(now, exchange, place, actions);
+  next_or_fail(now, exchange, place, actions);
 }
 
 void Forwarder::on_connection_lost(TimePoint now, std::size_t upstream, bool was_open,
@@ -543,7 +548,7 @@ void Forwarder::on_connection_lost(TimePoint now, std::size_t upstream, bool was
     if (was_open) {
       ask_anew(now, *exchange, upstream, actions);
     } else {
-      next_or_fail(now, *exchange, actions);
+      next_or_fail(now, *exchange, place_of(*exchange, upstream), actions);
     }
   }
 }
@@ -575,7 +580,8 @@ void Forwarder::finish(TimePoint now, Exchange& exchange, std::span<const std::b
     shape = shape_of(reply);
     stats_.cache_stale += exchange.waiters.size();
   } else if (!exchange.given_up) {
-    cache_.store(now, exchange.key, reply, shape);
+    cache_.store(now, exchange.key, reply, shape,
+                 exchange.from_fallback ? fallback_ttl(shape) : ReplyCache::kMaxTtl);
   }
   const auto upstream_question = question_of(exchange.query, exchange.question_end);
   const std::size_t share = kMaxBurst / std::max<std::size_t>(1, exchange.waiters.size());
@@ -587,10 +593,7 @@ void Forwarder::finish(TimePoint now, Exchange& exchange, std::span<const std::b
     actions.replies.push_back(reply_to(waiter, question, reply, shape));
   }
   actions.done.push_back(exchange.id);
-  close_exchange(exchange);
-  if (!exchanges_.empty()) return;
-  timers_.clear();
-  by_age_.clear();
+  exchanges_.close(exchange);
 }
 
 // Adapts a reply to one client: its message ID, letter case, size limit and EDNS options.

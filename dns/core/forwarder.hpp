@@ -1,21 +1,16 @@
 #pragma once
 
-#include <bitset>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
-#include <boost/unordered/unordered_flat_map.hpp>
-
-#include "base/slab.hpp"
 #include "base/time.hpp"
+#include "dns/core/exchange_table.hpp"
 #include "dns/core/message_writer.hpp"
 #include "dns/core/query.hpp"
 #include "dns/core/reply.hpp"
@@ -23,17 +18,23 @@
 #include "dns/core/types.hpp"
 #include "dns/core/upstream.hpp"
 #include "dns/core/upstream_health.hpp"
+#include "dns/core/upstream_pool.hpp"
 
 namespace muster::dns {
 
 struct ForwarderOptions {
   std::vector<Upstream> upstreams;
   std::map<std::string, std::vector<Upstream>> zone_upstreams;  // wire name -> its own upstreams
-  Duration budget{2500};  // clients give up after 3 s in all (resolv.conf: 1 s x 3)
+  Duration budget{2500};  // containers give up after 3 s (timeout:1 attempts:3)
   /// Where there is an old reply to fall back on, it is given after this (RFC 8767 §5).
   Duration stale_budget{1800};
   unsigned parallel = 1;         // upstreams asked at once; 2 is what Spartan did
   std::size_t cache_octets = 0;  // 0: no cache
+  /// Whether `upstreams`, and the lists in `zone_upstreams`, are tried in order (OrderedAttempt).
+  /// Otherwise the upstreams of a list are equivalent, and the fastest one is preferred.
+  bool ordered_upstreams = false;
+  bool ordered_zones = false;
+  Duration ordered_budget{4800};  // glibc waits 5 s for a server by default
 };
 
 /// Relays queries to upstreams: which to ask, when to ask another, which reply to believe and
@@ -45,19 +46,21 @@ struct ForwarderOptions {
 class Forwarder {
  public:
   /// Above it the oldest makes room: who asks for ever new names of silent servers stops nobody.
-  static constexpr std::size_t kMaxExchanges = 4096;
+  static constexpr std::size_t kMaxExchanges = ExchangeTable::kMaxExchanges;
   /// Of all exchanges. One may have them all, whose replies are then made at once.
   static constexpr std::size_t kMaxWaiters = 65'536;
   /// Of such replies together: where they would be more, each is cut, over TCP as well.
   static constexpr std::size_t kMaxBurst = std::size_t{80} << 20;
-  static constexpr unsigned kMaxAttempts = 6;  // of one exchange, retransmissions included
+  static constexpr unsigned kMaxAttempts = Exchange::kMaxAttempts;
+  /// Of one exchange with ordered upstreams, where each attempt goes to another upstream.
+  static constexpr unsigned kMaxRetransmissions = 4;
   /// Of one exchange: each upstream may be asked once more at the same time, without OPT.
-  static constexpr unsigned kMaxSends = 2 * kMaxAttempts;
+  static constexpr unsigned kMaxSends = 2 * kMaxAttempts + kMaxRetransmissions;
   /// Over all zones; a configuration with more is refused. The machine's own may come on top.
   static constexpr std::size_t kMaxUpstreams = 256;
-  static constexpr std::size_t kMaxTimers = 16 * kMaxExchanges;
+  static constexpr std::size_t kMaxTimers = ExchangeTable::kMaxTimers;
 
-  using ExchangeId = std::uint64_t;
+  using ExchangeId = Exchange::Id;
 
   /// Ask upstreams()[upstream] `query`, under an id of the caller's choice. An upstream with TLS is
   /// asked by Transport::tls and never otherwise; it has no question twice at a time.
@@ -107,10 +110,16 @@ class Forwarder {
   void count_on_from(const Forwarder& before) noexcept { stats_ = before.stats_; }
 
   /// All upstreams of all zones, each once.
-  const std::vector<Upstream>& upstreams() const noexcept { return upstreams_; }
-  bool can_forward() const noexcept { return !upstreams_.empty(); }
+  const std::vector<Upstream>& upstreams() const noexcept { return pool_.upstreams(); }
+  /// For the results of probes, and for responses that arrive after their exchange has ended.
+  UpstreamHealth& health(std::size_t upstream) noexcept { return pool_.health(upstream); }
+  /// Returns the wire name of a zone that is forwarded to the upstream, preferably the root.
+  std::string_view zone_of(std::size_t upstream) const noexcept { return pool_.zone_of(upstream); }
+  bool can_forward() const noexcept { return !upstreams().empty(); }
   /// Whether there is one for this name.
-  bool can_forward(const Query& query) const noexcept { return !group_for(query)->empty(); }
+  bool can_forward(const Query& query) const noexcept {
+    return !pool_.group_for(query).members.empty();
+  }
 
   /// Answers from the cache, into `out`, within what this client takes, with what OPT is to say to
   /// it. Nothing: ask(). With `refresh` set the caller should refresh() too.
@@ -142,64 +151,36 @@ class Forwarder {
 
   /// Sends what is due and ends what is overdue. To be called at next_deadline().
   void on_time(TimePoint now, Actions& actions);
+  /// Ends every exchange with a stale response or SERVFAIL.
+  void fail_all(TimePoint now, Actions& actions);
   /// Octets that a Send or a Deliver had, for the next one: a flood then allocates nothing.
   void recycle(std::vector<std::byte>&& octets);
   /// Perhaps too early, never too late.
-  std::optional<TimePoint> next_deadline() const;
+  std::optional<TimePoint> next_deadline() const { return exchanges_.next_wake(); }
 
   const Stats& stats() const noexcept { return stats_; }
   std::size_t in_flight() const noexcept { return exchanges_.size(); }
   const ReplyCache& cache() const noexcept { return cache_; }
 
  private:
-  struct Waiter {
-    std::uint64_t client;
-    std::uint16_t id;
-    std::uint16_t limit;  // octets of a reply
-    OptContent opt;
-    std::vector<std::byte> question;  // in this client's spelling; empty: as it went upstream
-  };
-  struct Exchange {
-    ExchangeId id = 0;
-    std::string key;
-    std::vector<std::byte> query;
-    std::size_t question_end = 0;    // of `query`
-    std::vector<std::size_t> order;  // upstreams, best first
-    std::vector<TimePoint> sent_at;  // by place in `order`; of the last send
-    // By place, too: no more than kMaxAttempts are asked.
-    std::bitset<kMaxAttempts> bare;         // was sent a copy without OPT
-    std::bitset<kMaxAttempts> refused_opt;  // had said that it cannot answer the one with it
-    unsigned attempts = 0;
-    unsigned outstanding = 0;
-    TimePoint started;
-    TimePoint deadline;
-    TimePoint wake;
-    bool over_tcp = false;             // a TCP retry runs
-    bool asked_anew = false;           // of an upstream that cut the connection
-    bool given_up = false;             // which says nothing of the name
-    std::vector<std::byte> truncated;  // what UDP brought before it
-    std::vector<std::byte> refusal;    // the first failure: for when nobody says better
-    std::vector<Waiter> waiters;
-  };
-  using Timer = std::pair<TimePoint, ExchangeId>;
+  using Waiter = Exchange::Waiter;
 
-  const std::vector<std::size_t>* group_for(const Query& query) const noexcept;
-  void rank(TimePoint now, const std::vector<std::size_t>& group,
-            std::vector<std::size_t>& out) const;
   std::vector<std::byte> room();
-  Exchange& open_exchange(const CacheKey&);
-  void close_exchange(Exchange&);
   void give_up_oldest(TimePoint now, Actions& actions);
   bool attempt(TimePoint now, Exchange& exchange, Actions& actions);
   void send_to(TimePoint now, Exchange& exchange, std::size_t place, Actions& actions);
   void send_copy(TimePoint now, Exchange& exchange, std::size_t place, bool bare, Actions& actions);
   bool goes_without_opt(TimePoint now, const Exchange& exchange, std::size_t place) const noexcept;
-  static bool may_be_for_opt(const Exchange& exchange, std::size_t place,
-                             const ReplyShape& shape) noexcept;
+  static bool may_be_for_opt(const Exchange& exchange, const ReplyShape& shape) noexcept;
+  void continue_in_order(TimePoint now, Exchange& exchange, Actions& actions);
+  void on_truncated(TimePoint now, Exchange& exchange, std::size_t place,
+                    std::span<const std::byte> reply, Actions& actions);
+  void on_error_response(TimePoint now, Exchange& exchange, std::size_t place,
+                         std::span<const std::byte> reply, const ReplyShape& shape,
+                         Actions& actions);
+  void on_tcp_failure(TimePoint now, Exchange& exchange, std::size_t place, Actions& actions);
   void ask_anew(TimePoint now, Exchange& exchange, std::size_t upstream, Actions& actions);
-  void next_or_fail(TimePoint now, Exchange& exchange, Actions& actions);
-  void drop_idle_timers();
-  void set_wake(Exchange& exchange, TimePoint wake);
+  void next_or_fail(TimePoint now, Exchange& exchange, std::size_t place, Actions& actions);
   void start(TimePoint now, std::span<const std::byte> message, const Query& query,
              std::optional<Waiter> waiter, Actions& actions);
   void finish(TimePoint now, Exchange& exchange, std::span<const std::byte> reply,
@@ -215,21 +196,9 @@ class Forwarder {
   unsigned max_attempts(const Exchange& exchange) const noexcept;
 
   ForwarderOptions options_;
-  std::vector<Upstream> upstreams_;
-  std::vector<UpstreamHealth> health_;
-  std::vector<std::size_t> default_group_;
-  std::map<std::string, std::vector<std::size_t>, std::less<>> zone_groups_;  // by wire name
-  static constexpr std::size_t kMaxIdle = 512;        // of what is kept to be used again
-  static constexpr std::size_t kMaxIdleWaiters = 64;  // there is room for in each of it
-
-  Slab<Exchange> exchanges_{kMaxIdle};
-  std::size_t waiters_ = 0;                                         // of all exchanges
-  boost::unordered_flat_map<std::string_view, ExchangeId> by_key_;  // of the exchanges' own keys
+  UpstreamPool pool_;
+  ExchangeTable exchanges_;
   std::vector<std::vector<std::byte>> idle_octets_;
-  /// A heap, the next first. Entries of exchanges that ended, or that wake at another time, stay
-  /// until they are due or there are kMaxTimers: cheaper than taking each out.
-  std::vector<Timer> timers_;
-  std::deque<ExchangeId> by_age_;  // the oldest first; those that ended stay as in timers_
   ReplyCache cache_;
   Stats stats_;
 };

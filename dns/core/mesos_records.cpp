@@ -373,6 +373,9 @@ void master_records(const std::set<Master>& masters, const Suffixes& suffixes,
                   suffixes.naming.srv_weight);
     }
   }
+  if (!addresses.empty() && !suffixes.naming.zookeepers.empty()) {
+    addresses = suffixes.naming.zookeepers;
+  }
   for (std::size_t i = 0; i < kZkNames && !addresses.empty(); ++i) {
     const std::string label = "zk-" + std::to_string(i + 1);
     put_address(sink, join({label}, suffixes.zk), addresses[i % addresses.size()]);

@@ -21,6 +21,8 @@ struct Naming {
   std::uint16_t srv_weight = 1;  // SRVRecordDefaultWeight
   /// IPSources: the first that has an address gives all of its addresses.
   std::vector<IpSource> ip_sources{IpSource::netinfo, IpSource::host};
+  /// The addresses of zk-1.zk to zk-5.zk. If empty, the masters' addresses are used.
+  std::vector<IpAddress> zookeepers{};
 };
 
 /// The apexes that records of the cluster go under, in wire form, and how labels are made.

@@ -41,6 +41,7 @@ std::uint64_t hash_of_options(const CatalogOptions& options) {
   add_number(static_cast<int>(options.naming.rfc952));
   add_number(options.naming.srv_weight);
   for (const IpSource source : options.naming.ip_sources) add_number(static_cast<int>(source));
+  add_addresses(options.naming.zookeepers);
   add_addresses(options.node_addresses);
   add_addresses(options.public_addresses);
   for (const auto& [suffix, zone] : options.aliases) {

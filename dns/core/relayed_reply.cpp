@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "base/assert.hpp"
 #include "dns/core/octets.hpp"
+#include "dns/core/upstream_query.hpp"
 
 namespace muster::dns {
 namespace {
@@ -22,6 +24,24 @@ void write_bare_opt(MessageWriter& to, std::span<const std::byte> reply, const R
   to.u8(0);
   to.raw(reply.data() + skip_name(reply, shape.opt_at), kOptLengthAt - 1);
   to.u16(0);
+}
+
+// Adds the question to an error reply that has only a header. glibc ignores a reply without it.
+std::vector<std::byte> with_question(std::span<const std::byte> header,
+                                     std::span<const std::byte> question) {
+  std::vector<std::byte> out{header.begin(), header.end()};
+  write16(&out[4], 1);
+  out.insert(out.end(), question.begin(), question.end());
+  return out;
+}
+
+// `reply` must come from for_clients(), which moves OPT to the end.
+void remove_reply_opt(std::vector<std::byte>& reply) {
+  const auto shape = walk_reply(reply);
+  MUSTER_ASSERT(shape.has_value());
+  if (shape->opt_size == 0) return;
+  reply.resize(shape->opt_at);
+  write16(&reply[kAdditionalAt], at16(reply, kAdditionalAt) - std::size_t{1});
 }
 
 }  // namespace
@@ -102,6 +122,24 @@ std::size_t say_to_client(const OptContent& content, std::byte* reply, std::size
   write_options(writer, content);
   write16(reply + opt_at + kOptLengthAt, writer.size() - opt_at - kOptSize);
   return writer.size();
+}
+
+std::optional<std::vector<std::byte>> normalize_reply(std::span<const std::byte> reply,
+                                                      const ReplyShape& shape,
+                                                      std::span<const std::byte> query,
+                                                      std::size_t question_end) {
+  std::optional<std::vector<std::byte>> normalized = for_clients(reply, shape);
+  if (normalized) reply = *normalized;
+  if (reply.size() == kHeaderSize) {
+    normalized = with_question(reply, query.subspan(kHeaderSize, question_end - kHeaderSize));
+    reply = *normalized;
+  }
+  if (shape.opt_size == 0 && has_opt(query)) normalized = with_opt(reply, query);
+  if (shape.opt_size != 0 && !has_opt(query)) {  // see Forwarder::on_truncated()
+    if (!normalized) normalized.emplace(reply.begin(), reply.end());
+    remove_reply_opt(*normalized);
+  }
+  return normalized;
 }
 
 }  // namespace muster::dns

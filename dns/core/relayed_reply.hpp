@@ -17,6 +17,13 @@ namespace muster::dns {
 std::optional<std::vector<std::byte>> for_clients(std::span<const std::byte> reply,
                                                   const ReplyShape& shape);
 
+/// Like for_clients(), and also gives the reply the question of `query`, and an OPT record if and
+/// only if `query` has one. Returns nothing if the reply needs no change.
+std::optional<std::vector<std::byte>> normalize_reply(std::span<const std::byte> reply,
+                                                      const ReplyShape& shape,
+                                                      std::span<const std::byte> query,
+                                                      std::size_t question_end);
+
 struct CutReply {
   std::size_t size = 0;     // octets written
   std::size_t answers = 0;  // the first so many of the reply's records are left

@@ -86,7 +86,10 @@ Result<ReplyShape, DecodeError> walk_reply(std::span<const std::byte> message) {
                             : i >= shape.answers ? Section::authority
                                                  : Section::answer;
     shape.cut = !take_record(message, at, section, shape);
-    if (shape.cut && !shape.truncated) return DecodeError::truncated;
+    if (!shape.cut || shape.truncated) continue;
+    // Some servers and middleboxes cut a response at the size limit without setting TC.
+    shape.truncated = message.size() == kMinUdpSize || message.size() == kDefaultUdpSize;
+    if (!shape.truncated) return DecodeError::truncated;
   }
   shape.end = at;
   return shape;

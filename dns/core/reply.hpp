@@ -33,7 +33,8 @@ struct ReplyShape {
 };
 
 /// Walks a reply without decoding its data: names are skipped, so it cannot loop. Untrusted
-/// input. A truncated reply (TC) may end in the middle of a record; any other may not.
+/// input. A truncated reply (TC) may end in the middle of a record. Any other may do so only
+/// at a UDP size limit, and then counts as truncated.
 Result<ReplyShape, DecodeError> walk_reply(std::span<const std::byte> message);
 
 /// True if `reply` answers exactly `query`: same id, a response, same opcode and the same

@@ -100,7 +100,7 @@ std::optional<std::vector<std::byte>> ReplyCache::stale(TimePoint now, std::stri
   return out;
 }
 
-// Nothing: it is not to be kept at all.
+// Returns nothing for a response that says nothing about the name, and zero for an uncacheable one.
 std::optional<std::chrono::seconds> ReplyCache::time_to_keep(const ReplyShape& shape) {
   if (shape.truncated) return std::nullopt;
   if (shape.rcode == rcode::kServFail) return kFailureTtl;
@@ -109,7 +109,7 @@ std::optional<std::chrono::seconds> ReplyCache::time_to_keep(const ReplyShape& s
   // the SOA record.
   if (shape.rcode == rcode::kNxDomain || shape.answers == 0 || shape.negative_ttl) {
     // Without one nobody said for how long (RFC 2308 §5); also: a referral.
-    if (!shape.negative_ttl) return std::nullopt;
+    if (!shape.negative_ttl) return std::chrono::seconds{0};
     return std::min({kMaxNegativeTtl, std::chrono::seconds{*shape.negative_ttl},
                      std::chrono::seconds{shape.min_ttl}});
   }
@@ -117,9 +117,10 @@ std::optional<std::chrono::seconds> ReplyCache::time_to_keep(const ReplyShape& s
 }
 
 void ReplyCache::store(TimePoint now, std::string_view key, std::span<const std::byte> reply,
-                       const ReplyShape& shape) {
-  const auto keep = time_to_keep(shape);
-  if (max_octets_ == 0 || !keep || reply.size() > kMaxReply) return;
+                       const ReplyShape& shape, std::chrono::seconds max_ttl) {
+  auto keep = time_to_keep(shape);
+  if (max_octets_ == 0 || !keep) return;
+  keep = reply.size() > kMaxReply ? std::chrono::seconds{0} : std::min(*keep, max_ttl);
   const auto known = by_key_.find(key);
   const bool failure = shape.rcode == rcode::kServFail;
   // A failure never takes the place of something that may yet serve.

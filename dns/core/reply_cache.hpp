@@ -66,8 +66,9 @@ class ReplyCache {
   bool has_stale(TimePoint now, std::string_view key) const;
 
   /// Keeps a reply if it may be kept: one of for_clients(), and `shape` is walk_reply(reply).
+  /// An uncacheable answer still removes the previous one. `max_ttl` limits the entry's lifetime.
   void store(TimePoint now, std::string_view key, std::span<const std::byte> reply,
-             const ReplyShape& shape);
+             const ReplyShape& shape, std::chrono::seconds max_ttl = kMaxTtl);
 
   std::size_t size() const noexcept { return by_key_.size(); }
   std::size_t octets() const noexcept { return octets_; }

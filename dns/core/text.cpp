@@ -137,13 +137,20 @@ class ReplyPrinter {
  public:
   explicit ReplyPrinter(View message) : message_{message}, reader_{message} {}
 
-  std::string print() && {
+  std::vector<RecordText> answers() && {
+    (void)print();
+    records_.resize(std::min(records_.size(), answer_count_));
+    return std::move(records_);
+  }
+
+  std::string print() {
     const std::uint16_t id = reader_.u16();
     const std::uint16_t flags = reader_.u16();
     std::array<std::uint16_t, 4> counts{};
     for (std::uint16_t& count : counts) count = reader_.u16();
     if (!reader_.ok()) return ";; the response is shorter than a DNS header\n";
     code_ = flags & flag::kRcodeMask;
+    answer_count_ = counts[1];
     bool whole = true;
     for (unsigned i = 0; whole && i < counts[0]; ++i) whole = question();
     constexpr std::array<std::string_view, 3> kSections{"ANSWER", "AUTHORITY", "ADDITIONAL"};
@@ -204,8 +211,10 @@ class ReplyPrinter {
       opt(rclass, ttl, message_.subspan(at, size));
       return true;
     }
-    lines += name->to_string() + '\t' + std::to_string(ttl) + '\t' + class_text(rclass) + '\t' +
-             type_text(rtype) + '\t' + data_text(rtype, message_, at, size) + '\n';
+    const RecordText& text = records_.emplace_back(
+        RecordText{name->to_string(), type_text(rtype), data_text(rtype, message_, at, size)});
+    lines += text.name + '\t' + std::to_string(ttl) + '\t' + class_text(rclass) + '\t' + text.type +
+             '\t' + text.data + '\n';
     return true;
   }
 
@@ -221,8 +230,29 @@ class ReplyPrinter {
       constexpr std::uint16_t kExtendedError = 15;  // RFC 8914 §2
       if (code != kExtendedError || value.size() < 2) continue;
       ByteReader error{value};
-      edns_ += ";; extended error " + std::to_string(error.u16());
+      const std::uint16_t number = error.u16();
+      edns_ += ";; extended error " + std::to_string(number) + extended_error_name(number);
       edns_ += value.size() > 2 ? ": " + quoted(value.subspan(2)) + '\n' : std::string{"\n"};
+    }
+  }
+
+  /// Names the errors that muster's server returns.
+  static const char* extended_error_name(std::uint16_t number) {
+    switch (number) {
+      case ede::kStale:
+        return " (Stale Answer)";
+      case ede::kCachedError:
+        return " (Cached Error)";
+      case ede::kNotReady:
+        return " (Not Ready)";
+      case ede::kProhibited:
+        return " (Prohibited)";
+      case ede::kNoReachableAuthority:
+        return " (No Reachable Authority)";
+      case ede::kNetworkError:
+        return " (Network Error)";
+      default:
+        return "";
     }
   }
 
@@ -235,6 +265,8 @@ class ReplyPrinter {
   std::uint16_t code_ = 0;
   std::string edns_;
   std::string body_;
+  std::vector<RecordText> records_;
+  std::size_t answer_count_ = 0;
 };
 
 }  // namespace
@@ -270,6 +302,10 @@ std::string data_text(std::uint16_t rtype, View message, std::size_t at, std::si
   DataReader in{message, at, size};
   std::string text = known_data(rtype, in);
   return in.ok() ? text : unknown_data(message.subspan(at, size));
+}
+
+std::vector<RecordText> answer_texts(View message) {
+  return ReplyPrinter{message}.answers();
 }
 
 std::string reply_text(View message) {

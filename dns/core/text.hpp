@@ -6,6 +6,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace muster::dns {
 
@@ -27,5 +28,13 @@ std::string data_text(std::uint16_t type, std::span<const std::byte> message, st
 /// A whole reply the way dig prints one: header line, OPT, question and the sections. Ends with
 /// a line that says so if the message is cut short or malformed. Safe for a terminal.
 std::string reply_text(std::span<const std::byte> message);
+
+struct RecordText {
+  std::string name;
+  std::string type;
+  std::string data;
+};
+/// Returns the records of the answer section, as far as the message is valid.
+std::vector<RecordText> answer_texts(std::span<const std::byte> message);
 
 }  // namespace muster::dns

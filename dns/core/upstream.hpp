@@ -22,6 +22,8 @@ struct Upstream {
   /// nothing without. Empty for all others.
   std::string interface {};
   bool tls = false;
+  /// Queries use TCP instead of UDP (`options use-vc` in resolv.conf). Never set with `tls`.
+  bool tcp_only = false;
   /// Whom the certificate must be for, also sent as SNI: lower case, no final dot. Empty: the
   /// certificate must be for the address. Always empty without `tls`.
   std::string name{};

@@ -1,6 +1,9 @@
 #include "dns/core/upstream_health.hpp"
 
 #include <algorithm>
+#include <functional>
+
+#include "dns/core/upstream_query.hpp"
 
 namespace muster::dns {
 namespace {
@@ -8,6 +11,16 @@ namespace {
 constexpr Duration kMaxDown{30'000};
 constexpr Duration kDecayTime{60'000};
 constexpr unsigned kMaxFailures = 16;
+/// Probes renew the state. A TLS upstream receives none, and then gets its full timeout again.
+constexpr Duration kSilenceExpiry{30'000};
+/// Outlasts the pauses between the queries of a quiet host.
+constexpr Duration kSlownessExpiry{300'000};
+/// The number of consecutive failures that justifies a probe.
+constexpr unsigned kRepeatedFailures = 3;
+/// More names than one client tries for a broken domain.
+constexpr std::size_t kManyNames = 10;
+/// Copying every resolved query would slow down forwarding.
+constexpr Duration kResolvedQueryInterval{60'000};
 
 }  // namespace
 
@@ -20,12 +33,55 @@ void UpstreamHealth::record_rtt(TimePoint now, TimePoint sent) noexcept {
   measured_ = now;
 }
 
-void UpstreamHealth::record_reply() noexcept {
+bool UpstreamHealth::fails_repeatedly() const noexcept {
+  return unsuccessful_ >= kRepeatedFailures;
+}
+
+bool UpstreamHealth::fails_many_names() const noexcept {
+  return failed_names_.count() >= kManyNames;
+}
+
+void UpstreamHealth::record_response(TimePoint now) noexcept {
   failures_ = 0;
   down_until_ = {};
+  silent_until_ = {};
+  last_response_ = now;
+}
+
+void UpstreamHealth::record_late_response(TimePoint now) noexcept {
+  if (is_silent(now)) record_slowness(now);
+  record_response(now);
+}
+
+void UpstreamHealth::record_slowness(TimePoint now) noexcept {
+  slow_until_ = now + kSlownessExpiry;
+}
+
+void UpstreamHealth::record_success() noexcept {
+  unsuccessful_ = 0;
+  failed_names_.reset();
+  last_error_code_.reset();
+}
+
+void UpstreamHealth::record_resolved_query(TimePoint now, std::span<const std::byte> query) {
+  if (now < resolved_query_expiry_) return;
+  resolved_query_expiry_ = now + kResolvedQueryInterval;
+  resolved_query_.assign(query.begin(), query.end());
+  remove_opt(resolved_query_);
+}
+
+void UpstreamHealth::record_error(std::uint16_t code, std::string_view name) noexcept {
+  unsuccessful_ = std::min(unsuccessful_ + 1, kRepeatedFailures);
+  failed_names_[std::hash<std::string_view>{}(name) % failed_names_.size()] = true;
+  last_error_code_ = code;
+}
+
+void UpstreamHealth::record_silence(TimePoint now) noexcept {
+  silent_until_ = now + kSilenceExpiry;
 }
 
 void UpstreamHealth::record_failure(TimePoint now) noexcept {
+  unsuccessful_ = std::min(unsuccessful_ + 1, kRepeatedFailures);
   failures_ = std::min(failures_ + 1, kMaxFailures);
   // Tolerate one lost packet. From the second failure on, prefer other upstreams for a while.
   if (failures_ < 2) return;

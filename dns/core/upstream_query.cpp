@@ -25,13 +25,17 @@ void make_upstream_query(std::span<const std::byte> message, const Query& query,
   write16(&out[4], 1);
   write16(&out[6], 0);
   write16(&out[8], 0);
-  write16(&out[kAdditionalAt], query.edns ? 1 : 0);
-  if (!query.edns) return;
-  const std::size_t at = out.size();
-  out.resize(at + kOptSize);
-  write16(&out[at + 1], type::kOpt);
-  write16(&out[at + 3], kDefaultUdpSize);
-  write16(&out[at + 7], query.dnssec_ok ? 0x8000 : 0);
+  write16(&out[kAdditionalAt], 0);
+  if (query.edns) add_opt(out, query.dnssec_ok);
+}
+
+void add_opt(std::vector<std::byte>& query, bool dnssec_ok) {
+  write16(&query[kAdditionalAt], 1);
+  const std::size_t at = query.size();
+  query.resize(at + kOptSize);
+  write16(&query[at + 1], type::kOpt);
+  write16(&query[at + 3], kDefaultUdpSize);
+  write16(&query[at + 7], dnssec_ok ? 0x8000 : 0);
 }
 
 bool has_opt(std::span<const std::byte> query) noexcept {

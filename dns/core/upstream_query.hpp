@@ -20,6 +20,8 @@ bool has_opt(std::span<const std::byte> query) noexcept;
 bool wants_dnssec(std::span<const std::byte> query) noexcept;
 /// Removes the OPT record, if any, for a server without EDNS.
 void remove_opt(std::vector<std::byte>& query);
+/// Adds an OPT record to a query that has none.
+void add_opt(std::vector<std::byte>& query, bool dnssec_ok = false);
 /// Adds OPT to the reply of a server without EDNS, so that the client does not conclude that muster
 /// lacks it (RFC 6891 §7). The reply must not end inside a record.
 std::vector<std::byte> with_opt(std::span<const std::byte> reply, std::span<const std::byte> query);

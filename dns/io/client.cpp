@@ -74,6 +74,11 @@ asio::awaitable<Result<Bytes>> tcp_exchange(Upstream server, Bytes query) {
 }  // namespace
 
 asio::awaitable<Result<Bytes>> ask(Upstream server, Bytes query, Duration limit) {
+  if (server.tcp_only) {
+    auto asking = ask_tcp(server, std::move(query), limit);
+    Result<Bytes> response = co_await std::move(asking);
+    co_return response;
+  }
   const TimePoint start = Clock::now();
   auto over_udp = with_timeout(udp_exchange(server, query), limit);
   Result<Bytes> reply = co_await std::move(over_udp);

@@ -16,6 +16,7 @@ namespace muster::dns {
 /// `query` is sent as it is, its id included. Replies are believed only from `server` and for
 /// exactly that id and question; others are ignored. Errors: timed_out after `limit` over all,
 /// connection_refused and what else the kernel says. In the clear, also what has `tls`.
+/// A `tcp_only` server is queried only over TCP.
 boost::asio::awaitable<Result<std::vector<std::byte>>> ask(Upstream server,
                                                            std::vector<std::byte> query,
                                                            Duration limit);

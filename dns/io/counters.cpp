@@ -211,6 +211,13 @@ std::vector<prometheus::MetricFamily> Counters::Collect() const {
   add("muster_dns_forward_asked_again_total", "Queries retried because a TLS connection was lost",
       kCounter, &W::forward_asked_again);
   collect_tls(out);
+  auto& problems = out.emplace_back(
+      family("muster_dns_upstream_problems", "Missing or unusable upstreams, by cause", kGauge));
+  add_sample(problems, {{"cause", "missing"}}, upstream_problems_.missing.get());
+  for (std::size_t cause = 0; cause < UpstreamProblem::kCauseNames.size(); ++cause) {
+    add_sample(problems, {{"cause", UpstreamProblem::kCauseNames[cause]}},
+               upstream_problems_.by_cause[cause].get());
+  }
   add("muster_dns_transfers_total", "Full zone transfers to secondary servers", kCounter,
       &W::transfers);
   add("muster_dns_cache_hits_total", "Queries answered from the forwarding cache", kCounter,

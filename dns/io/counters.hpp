@@ -13,6 +13,7 @@
 
 #include "dns/core/answer.hpp"
 #include "dns/core/forwarder.hpp"
+#include "dns/core/upstream_problem.hpp"
 #include "dns/core/upstream_stream.hpp"
 
 namespace muster::dns {
@@ -71,11 +72,18 @@ struct alignas(64) WorkerCounters {
   void copy(const Forwarder& forwarder) noexcept;
 };
 
+/// The problems with upstreams. Written by the control thread.
+struct UpstreamProblemCounts {
+  Tally missing;  // 1 if upstreams are expected and there is none
+  std::array<Tally, UpstreamProblem::kCauseNames.size()> by_cause;
+};
+
 /// Sums the workers' counters when a scrape asks. Outlives the server that made it.
 class Counters : public prometheus::Collectable {
  public:
   Counters(unsigned workers, std::vector<std::string> zones);
   WorkerCounters& of_worker(unsigned index) { return *workers_[index]; }
+  UpstreamProblemCounts& upstream_problems() { return upstream_problems_; }
   std::vector<prometheus::MetricFamily> Collect() const override;  // NOLINT: prometheus' name
 
  private:
@@ -86,6 +94,7 @@ class Counters : public prometheus::Collectable {
 
   std::vector<std::unique_ptr<WorkerCounters>> workers_;
   std::vector<std::string> zones_;
+  UpstreamProblemCounts upstream_problems_;
 };
 
 }  // namespace muster::dns

@@ -9,7 +9,6 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include "base/io/random.hpp"
-#include "base/io/token.hpp"
 #include "dns/io/client.hpp"
 #include "dns/io/sockets.hpp"
 
@@ -20,10 +19,7 @@ namespace asio = boost::asio;
 // Turns of one wake-up over a socket, so that a flood cannot starve the others.
 constexpr unsigned kReadsPerWake = 64;
 constexpr Duration kTcpLimit{2000};
-constexpr Duration kLookLimit{2000};
-constexpr std::chrono::seconds kLookAgain{10};
-// One packet may be the network's loss.
-constexpr int kSilences = 2;
+constexpr Duration kTcpOnlyLimit{5000};  // beyond ForwarderOptions::ordered_budget
 
 }  // namespace
 
@@ -36,7 +32,7 @@ Relay::Relay(asio::io_context& context, ForwarderOptions options, Tls tls, TlsTa
       open_(forwarder_.upstreams().size()),
       timer_{context},
       tcp_{context.get_executor()},
-      report_{tls.report},
+      monitor_{forwarder_, tcp_, tls.loop_probe, tls.report},
       buffer_{std::make_unique_for_overwrite<std::byte[]>(kReceiveBatch * kMaxMessageSize)} {
   for (std::size_t i = 0; i < kReceiveBatch; ++i) {
     places_[i] = {buffer_.get() + i * kMaxMessageSize, kMaxMessageSize};
@@ -61,14 +57,14 @@ void Relay::add_tls(std::size_t upstream, const Tls& tls, TlsTallies& tallies) {
     forwarder_.on_connection_lost(Clock::now(), upstream, was_open, waiting, from_tls_);
     perform_tls();
   };
-  events.report = [report = tls.report, name = to_string(to)](const std::string& problem) {
-    if (report) report(name, problem);
+  events.report = [this, upstream](const std::string& problem) {
+    monitor_.set_connection_error(upstream, problem);
   };
   tls_.try_emplace(upstream, context_, to, tls.context, tallies, std::move(events));
 }
 
 bool Relay::idle() const noexcept {
-  return ports_.empty() && tcp_running_ == 0 && watched_.empty() && !flushing_ &&
+  return ports_.empty() && tcp_running_ == 0 && monitor_.idle() && !flushing_ &&
          std::all_of(tls_.begin(), tls_.end(), [](const auto& at) { return at.second.idle(); });
 }
 
@@ -112,20 +108,22 @@ void Relay::perform(Forwarder::Actions& actions) {
     Forwarder::Actions more;
     replied = replied || !actions.replies.empty();
     for (Forwarder::Send& send : actions.sends) {
-      if (send.transport == Transport::udp) {
+      // The forwarder treats a connection to a `tcp_only` upstream as a datagram. It therefore
+      // retransmits a query that is dropped here because there are too many connections.
+      if (send.transport == Transport::udp && !forwarder_.upstreams()[send.upstream].tcp_only) {
         send_udp(send, more);
       } else if (send.transport == Transport::tls) {
         send_tls(send, more);
-      } else if (tcp_running_ < kMaxTcp) {
+      } else if (can_connect(send.upstream)) {
         ++tcp_running_;
         const Upstream& upstream = forwarder_.upstreams()[send.upstream];
         tcp_.spawn(send_tcp(std::move(send), upstream));
-      } else {
+      } else if (send.transport == Transport::tcp) {
         forwarder_.on_error(Clock::now(), send.exchange, send.upstream, Transport::tcp, more);
       }
     }
     for (const Forwarder::ExchangeId exchange : actions.done) forget(exchange);
-    for (const std::size_t upstream : std::exchange(actions.suspects, {})) look_after(upstream);
+    for (const std::size_t upstream : std::exchange(actions.suspects, {})) monitor_.check(upstream);
     for (Forwarder::Deliver& deliver : actions.replies) reply_(std::move(deliver));
     if (more.empty()) break;
     actions = std::move(more);
@@ -294,53 +292,27 @@ void Relay::send_tls(Forwarder::Send& send, Forwarder::Actions& more) {
   forwarder_.on_error(Clock::now(), send.exchange, send.upstream, Transport::tls, more);
 }
 
-// Those with TLS tell by themselves.
-void Relay::look_after(std::size_t upstream) {
-  if (stopping_ || !report_ || forwarder_.upstreams()[upstream].tls) return;
-  if (watched_.try_emplace(upstream, false).second) tcp_.spawn(watch(upstream));
-}
-
-// Asks one that did not answer until it does, and says what is wrong meanwhile: others may answer
-// in its place, and clients never notice. What it says to the question is all the same.
-asio::awaitable<void> Relay::watch(std::size_t upstream) {
-  const struct Watched {
-    std::map<std::size_t, bool>& all;
-    std::size_t one;
-    ~Watched() { all.erase(one); }
-  } watched{watched_, upstream};
-  const Upstream at = forwarder_.upstreams()[upstream];
-  asio::steady_timer timer{context_};
-  bool told = false;
-  for (int silences = 0; !stopping_;) {
-    auto asked =
-        dns::ask(at, make_query(*Name::parse("."), type::kNs, {.id = random16(), .udp_size = 0}),
-                 kLookLimit);
-    const Result<std::vector<std::byte>> reply = co_await std::move(asked);
-    if (stopping_ || reply || watched_[upstream]) break;
-    const bool silent = reply.error() == boost::system::errc::timed_out;
-    if (silent && ++silences < kSilences) continue;
-    told = true;
-    report_(to_string(at), silent ? "query timed out" : "query failed: " + reply.error().message());
-    timer.expires_after(kLookAgain);
-    const auto [error] = co_await timer.async_wait(kToken);
-    if (error) co_return;
-  }
-  if (told && !stopping_) report_(to_string(at), "");
+// Connections to a silent upstream last until their timeout, and must leave room for the others.
+bool Relay::can_connect(std::size_t upstream) {
+  const bool silent = forwarder_.health(upstream).is_silent(Clock::now());
+  return tcp_running_ < (silent ? kMaxTcp / 4 : kMaxTcp);
 }
 
 asio::awaitable<void> Relay::send_tcp(Forwarder::Send send, Upstream upstream) {
   const std::uint16_t id = random16();
   send.query[0] = static_cast<std::byte>(id >> 8);
   send.query[1] = static_cast<std::byte>(id & 0xFF);
-  auto asked = ask_tcp(upstream, std::move(send.query), kTcpLimit);
+  const Duration limit = upstream.tcp_only ? kTcpOnlyLimit : kTcpLimit;
+  auto asked = ask_tcp(upstream, std::move(send.query), limit);
   const Result<std::vector<std::byte>> reply = co_await std::move(asked);
   --tcp_running_;
   Forwarder::Actions actions;
   const TimePoint now = Clock::now();
   if (reply) {
-    forwarder_.on_reply(now, send.exchange, send.upstream, Transport::tcp, id, *reply, actions);
+    if (upstream.tcp_only) forwarder_.health(send.upstream).record_late_response(now);
+    forwarder_.on_reply(now, send.exchange, send.upstream, send.transport, id, *reply, actions);
   } else {
-    forwarder_.on_error(now, send.exchange, send.upstream, Transport::tcp, actions);
+    forwarder_.on_error(now, send.exchange, send.upstream, send.transport, actions);
   }
   perform(actions);
 }
@@ -385,13 +357,10 @@ void Relay::receive(Port& port) {
 void Relay::take_reply(Port& port, std::span<const std::byte> reply, TimePoint now,
                        Forwarder::Actions& actions) {
   if (reply.size() < kHeaderSize) return;
-  if (const auto doubted = watched_.find(port.upstream); doubted != watched_.end()) {
-    doubted->second = true;
-  }
   const auto id = static_cast<std::uint16_t>(std::to_integer<unsigned>(reply[0]) << 8 |
                                              std::to_integer<unsigned>(reply[1]));
   const auto exchange = port.sent_as(id);
-  if (!exchange) return;
+  if (!exchange) return forwarder_.health(port.upstream).record_late_response(now);
   if (forwarder_.on_reply(now, *exchange, port.upstream, Transport::udp, id, reply, actions)) {
     port.forget(id);
   }
@@ -427,8 +396,16 @@ void Relay::arm() {
   });
 }
 
+void Relay::fail_pending() {
+  if (stopping_) return;
+  Forwarder::Actions actions;
+  forwarder_.fail_all(Clock::now(), actions);
+  perform(actions);
+}
+
 void Relay::stop() {
   stopping_ = true;
+  monitor_.stop();
   timer_.cancel();
   for (auto& [upstream, connection] : tls_) connection.stop();
   tcp_.stop();

@@ -20,6 +20,7 @@
 #include "base/io/task_group.hpp"
 #include "dns/core/forwarder.hpp"
 #include "dns/io/tls_upstream.hpp"
+#include "dns/io/upstream_monitor.hpp"
 
 namespace muster::dns {
 
@@ -33,9 +34,8 @@ class Relay {
 
   struct Tls {
     std::shared_ptr<const TlsContext> context;  // null: there is no upstream with TLS
-    /// Any upstream, as it is written, and what is wrong with it; empty: it is well again. On the
-    /// worker's thread.
-    std::function<void(const std::string& upstream, const std::string& problem)> report;
+    UpstreamMonitor::Report report;             // for all upstreams, on the worker's thread
+    LoopProbe loop_probe{};
   };
 
   static constexpr std::size_t kSocketsPerUpstream = 8;
@@ -61,6 +61,8 @@ class Relay {
   /// See Forwarder::ask().
   void ask(std::span<const std::byte> message, const Query& query, Transport transport,
            std::uint64_t client, const OptContent& opt);
+  /// Responds to all waiting clients; see Forwarder::fail_all().
+  void fail_pending();
   /// Ends what is under way. The object may go once it is idle().
   void stop();
   bool stopped() const noexcept { return stopping_; }
@@ -117,8 +119,7 @@ class Relay {
   void add_tls(std::size_t upstream, const Tls& tls, TlsTallies& tallies);
   void send_tls(Forwarder::Send& send, Forwarder::Actions& more);
   void perform_tls();
-  void look_after(std::size_t upstream);
-  boost::asio::awaitable<void> watch(std::size_t upstream);
+  bool can_connect(std::size_t upstream);
   boost::asio::awaitable<void> send_tcp(Forwarder::Send send, Upstream upstream);
   Port* port_for(std::size_t upstream);
   Port* open_port(std::size_t upstream);
@@ -146,9 +147,8 @@ class Relay {
   TaskGroup tcp_;
   std::size_t tcp_running_ = 0;
   std::map<std::size_t, TlsUpstream> tls_;  // by upstream
-  std::function<void(const std::string& upstream, const std::string& problem)> report_;
-  std::map<std::size_t, bool> watched_;  // upstreams, and whether one has answered meanwhile
-  Forwarder::Actions from_tls_;          // what its replies ask for, not performed yet
+  UpstreamMonitor monitor_;
+  Forwarder::Actions from_tls_;  // what its replies ask for, not performed yet
   std::array<std::uint16_t, 128> random_{};
   std::size_t random_left_ = 0;
   bool armed_ = false;

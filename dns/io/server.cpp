@@ -207,22 +207,22 @@ class Server::Impl {
     out.serial = snapshot()->serial();
     out.ready = snapshot()->complete();
     out.last_error = last_error_;
-    std::string_view said;  // by the workers, of one upstream
-    for (const auto& [at, text] : troubles_) {
-      if (text != said) out.last_error += (out.last_error.empty() ? "" : "; ") + text;
-      said = text;
+    for (const auto& [upstream, problem] : upstream_problems()) {
+      out.last_error += (out.last_error.empty() ? "" : "; ") + describe(upstream, problem);
     }
-    out.upstreams = options_.upstreams.size();
+    out.upstreams = usable_upstreams_.size();
     out.upstreams_failing = static_cast<std::size_t>(
-        std::ranges::count_if(options_.upstreams, [this](const Upstream& at) {
+        std::ranges::count_if(usable_upstreams_, [this](const Upstream& at) {
           const auto first = troubles_.lower_bound({to_string(at), 0});
           return first != troubles_.end() && first->first.first == to_string(at);
         }));
+    out.upstreams_missing = upstreams_missing();
     return out;
   }
 
   const std::vector<Endpoint>& bound() const { return bound_; }
   const std::vector<int>& sockets() const { return sockets_; }
+  const LoopProbe& loop_probe() const { return loop_probe_; }
   const Suffixes& suffixes() const { return zones_.suffixes(); }
   const std::shared_ptr<const ZoneSnapshot>& snapshot() const { return zones_.snapshot(); }
   std::shared_ptr<prometheus::Collectable> collectable() const { return counters_; }
@@ -293,6 +293,9 @@ class Server::Impl {
     options_.upstreams = options.upstreams;
     options_.zone_upstreams = options.zone_upstreams;
     options_.parallel_upstreams = options.parallel_upstreams;
+    options_.ordered_upstreams = options.ordered_upstreams;
+    options_.ordered_zones = options.ordered_zones;
+    options_.expects_upstreams = options.expects_upstreams;
     options_.cache_octets = options.cache_octets;
     options_.recursion_from = options.recursion_from;
     options_.transfer_to = options.transfer_to;
@@ -325,7 +328,10 @@ class Server::Impl {
     ForwarderOptions out;
     out.parallel = options_.parallel_upstreams;
     out.cache_octets = options_.cache_octets;
-    out.upstreams = others(options_.upstreams);
+    out.ordered_upstreams = options_.ordered_upstreams;
+    out.ordered_zones = options_.ordered_zones;
+    out.upstreams = usable_upstreams_ = others(options_.upstreams);
+    count_upstream_problems();
     for (const auto& [zone, upstreams] : options_.zone_upstreams) {
       if (const auto name = Name::parse(zone)) {
         out.zone_upstreams.emplace(name->wire(), others(upstreams));
@@ -338,8 +344,9 @@ class Server::Impl {
     Worker::Policy out;
     out.forwarder = forwarding;
     out.tls.context = tls_;
+    out.tls.loop_probe = loop_probe_;
     out.tls.report = [this, closed = closed_, worker, policy = policy_](
-                         const std::string& upstream, const std::string& problem) {
+                         const std::string& upstream, const UpstreamProblem& problem) {
       boost::asio::post(control_, [this, closed, worker, policy, upstream, problem] {
         if (!*closed && policy == policy_) note_upstream(upstream, worker, problem);
       });
@@ -374,14 +381,41 @@ class Server::Impl {
     return out;
   }
 
-  void note_upstream(const std::string& upstream, std::size_t worker, const std::string& problem) {
-    if (problem.empty()) {
+  void note_upstream(const std::string& upstream, std::size_t worker,
+                     const UpstreamProblem& problem) {
+    if (problem.text.empty()) {
       troubles_.erase({upstream, worker});
-      return;
+    } else {
+      log_.warn("dns: " + describe(upstream, problem));
+      troubles_[{upstream, worker}] = problem;
     }
-    std::string text = "upstream " + upstream + ": " + problem;
-    log_.warn("dns: " + text);
-    troubles_[{upstream, worker}] = std::move(text);
+    count_upstream_problems();
+  }
+
+  static std::string describe(const std::string& upstream, const UpstreamProblem& problem) {
+    return "upstream " + upstream + ": " + problem.text;
+  }
+
+  // Returns one problem for each failing upstream. If workers disagree, the most specific wins.
+  std::map<std::string, UpstreamProblem> upstream_problems() const {
+    std::map<std::string, UpstreamProblem> out;
+    for (const auto& [key, problem] : troubles_) {
+      UpstreamProblem& chosen = out.try_emplace(key.first, problem).first->second;
+      if (problem.cause > chosen.cause) chosen = problem;
+    }
+    return out;
+  }
+
+  bool upstreams_missing() const { return options_.expects_upstreams && usable_upstreams_.empty(); }
+
+  void count_upstream_problems() {
+    std::array<std::uint64_t, UpstreamProblem::kCauseNames.size()> counts{};
+    for (const auto& [upstream, problem] : upstream_problems()) {
+      ++counts[static_cast<std::size_t>(problem.cause)];
+    }
+    UpstreamProblemCounts& gauges = counters_->upstream_problems();
+    for (std::size_t i = 0; i < counts.size(); ++i) gauges.by_cause[i].set(counts[i]);
+    gauges.missing.set(upstreams_missing() ? 1 : 0);
   }
 
   boost::asio::any_io_executor control_;
@@ -403,7 +437,9 @@ class Server::Impl {
   std::uint64_t reconfigured_ = 0;  // times; what is read for an earlier one is too late
   std::uint64_t policy_ = 0;        // that the workers have; reports of an earlier one too
   /// By upstream and worker, what is wrong between them.
-  std::map<std::pair<std::string, std::size_t>, std::string> troubles_;
+  std::map<std::pair<std::string, std::size_t>, UpstreamProblem> troubles_;
+  std::vector<Upstream> usable_upstreams_;  // options_.upstreams without the server's own addresses
+  LoopProbe loop_probe_{random_seed()};
   std::shared_ptr<bool> closed_ = std::make_shared<bool>(false);  // the control thread's
 };
 
@@ -467,6 +503,10 @@ Server::Status Server::status() const {
 
 std::shared_ptr<const ZoneSnapshot> Server::snapshot() const {
   return impl_->snapshot();
+}
+
+const LoopProbe& Server::loop_probe() const noexcept {
+  return impl_->loop_probe();
 }
 
 const Suffixes& Server::suffixes() const noexcept {

@@ -18,6 +18,7 @@
 #include "base/time.hpp"
 #include "dns/core/access.hpp"
 #include "dns/core/catalog.hpp"
+#include "dns/core/loop_probe.hpp"
 #include "dns/core/query_log.hpp"
 #include "dns/core/upstream.hpp"
 #include "dns/io/sockets.hpp"
@@ -59,6 +60,9 @@ struct ServerOptions {
   std::size_t cache_octets = 16U << 20;  // of each worker, for forwarded answers; 0: no cache
   unsigned query_log = 0;                // each worker logs every so-manieth query; 0: none
   QueryLog::Sink query_sink{};           // where to: called on the workers' threads
+  bool ordered_upstreams = false;        // see ForwarderOptions
+  bool ordered_zones = false;
+  bool expects_upstreams = false;  // an empty `upstreams` is a problem, not a choice
 };
 
 /// DNS for the node: UDP and TCP on every address of `listen`, answered by worker threads from
@@ -142,11 +146,15 @@ class Server {
     std::string last_error;
     std::size_t upstreams = 0;          // for all names that are not ours
     std::size_t upstreams_failing = 0;  // of these
+    bool upstreams_missing = false;     // ServerOptions::expects_upstreams, but none is usable
   };
   Status status() const;
 
   /// What is being answered from, for whoever wants to read it on another thread.
   std::shared_ptr<const ZoneSnapshot> snapshot() const;
+
+  /// Builds queries that only this server recognizes.
+  const LoopProbe& loop_probe() const noexcept;
 
   /// How the names are made.
   const Suffixes& suffixes() const noexcept;

@@ -12,7 +12,7 @@
 namespace muster::dns {
 namespace {
 
-constexpr Duration kRetire{3000};  // beyond ForwarderOptions::budget
+constexpr Duration kRetire{5000};  // beyond ForwarderOptions::ordered_budget
 
 }  // namespace
 
@@ -20,6 +20,7 @@ Worker::Worker(Options options, SnapshotCell<ZoneSnapshot>& cell, WorkerCounters
     : reader_{cell},
       counters_{counters},
       cookies_{std::move(options.cookies)},
+      loop_probe_{options.policy.tls.loop_probe},
       recursion_{std::move(options.policy.recursion)},
       transfer_{std::move(options.policy.transfer)},
       rate_limit_{options.policy.rate_limit, options.policy.rate_seed},
@@ -34,6 +35,10 @@ Worker::Worker(Options options, SnapshotCell<ZoneSnapshot>& cell, WorkerCounters
 std::unique_ptr<Relay> Worker::make_relay(ForwarderOptions options, Relay::Tls tls) {
   forwarded_.clear();
   for (const auto& [zone, upstreams] : options.zone_upstreams) forwarded_.push_back(zone);
+  // Ordered upstreams replace the host's resolver, which queries this domain (RFC 8375 §4).
+  if (options.ordered_upstreams && !options.upstreams.empty()) {
+    forwarded_.emplace_back(Name::parse("home.arpa")->wire());
+  }
   return std::make_unique<Relay>(
       context_, std::move(options), std::move(tls), counters_.tls,
       [this](Forwarder::Deliver&& made) { deliver(std::move(made)); }, [this] { flush_soon(); });
@@ -65,6 +70,10 @@ void Worker::run() {
 void Worker::stop() {
   if (!thread_.joinable()) return;
   boost::asio::post(context_, [this] {
+    // After SERVFAIL, clients retry immediately instead of waiting for their timeout.
+    relay_->fail_pending();
+    for (const auto& relay : retired_) relay->fail_pending();
+    for (const auto& socket : udp_) socket->flush();
     for (const auto& socket : udp_) socket->close();
     tcp_->close();
     relay_->stop();
@@ -147,6 +156,11 @@ Answer Worker::respond(std::span<const std::byte> message, const Query& query, Q
                               .forwarded = forwarded_,
                               .vips_served = vips_served_};
   Answer made = answer(message, query, verdict, zones, options, out);
+  if (verdict == QueryVerdict::ok && loop_probe_.matches(query)) {
+    made.kind = Answer::Kind::reply;
+    made.size = LoopProbe::write_response(message, query, out);
+    return made;  // not a client's query, so it is neither counted nor logged
+  }
   const bool unproven = transport == Transport::udp && !made.cookie_valid;
   if (made.kind != Answer::Kind::drop && unproven && limited(client, query, out, made)) {
     // Nothing more to do: what was made is taken back.

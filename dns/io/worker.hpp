@@ -137,6 +137,7 @@ class Worker {
   SnapshotCell<ZoneSnapshot>::Reader reader_;
   WorkerCounters& counters_;
   std::shared_ptr<const Cookies> cookies_;
+  LoopProbe loop_probe_;
   AccessList recursion_;
   AccessList transfer_;
   RateLimit rate_limit_;

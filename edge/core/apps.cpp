@@ -3,17 +3,16 @@
 #include <algorithm>
 #include <utility>
 
-#include "edge/core/app_id.hpp"
+#include "base/policy_labels.hpp"
+#include "base/task_identity.hpp"
+#include "edge/core/backends.hpp"
+#include "edge/core/domains.hpp"
 
 namespace muster::edge {
 namespace {
 
 constexpr std::string_view kDefaultFramework =
     "marathon";  // its app names never get the framework name as a suffix
-
-const Labels& labels_of(const Task& task) {
-  return task.app ? task.app->labels : *task.edge_labels;
-}
 
 /// A task's labels may also contain its network policy group.
 bool has_edge_labels(const Labels& labels) {
@@ -64,21 +63,63 @@ AppVersion version_of(const std::string& app, const AppRules& rules, const Tasks
   return version;
 }
 
-void add_instances(const Tasks& tasks, const std::set<TaskId>& draining, ServedPort& served) {
+/// Returns true if network policy denies an instance.
+bool add_instances(const Tasks& tasks, const std::set<TaskId>& draining,
+                   const PolicyCheck& is_denied, ServedPort& served) {
+  bool has_denied = false;
   for (const auto& [key, task] : tasks) {
     const auto ports = indexed_ports(task->ports, task->app->service_ports.size());
     if (served.rules.index >= ports.size()) continue;
     const Endpoint* const at = endpoint_of(*task, *ports[served.rules.index]);
     if (at == nullptr) continue;
+    if (is_denied && is_denied(*task, *ports[served.rules.index])) {
+      has_denied = true;
+      continue;
+    }
     served.instances.push_back(
         {key, *at, can_serve(*task), task->host_down, draining.contains(key.task)});
   }
+  return has_denied;
+}
+
+/// Returns a task with the labels of most healthy instances. Ties go to the greater label set.
+std::shared_ptr<const Task> label_source(const Tasks& tasks) {
+  const bool any_healthy =
+      std::ranges::any_of(tasks, [](const auto& entry) { return can_serve(*entry.second); });
+  struct Votes {
+    std::size_t count = 0;
+    std::shared_ptr<const Task> first;
+  };
+  const auto less = [](const Labels* a, const Labels* b) { return a != b && *a < *b; };
+  std::map<const Labels*, Votes, decltype(less)> votes{less};
+  for (const auto& [key, task] : tasks) {
+    if (any_healthy && !can_serve(*task)) continue;
+    Votes& tally = votes[&labels_of(*task)];
+    if (tally.count++ == 0) tally.first = task;
+  }
+  auto most = votes.begin();
+  for (auto at = votes.begin(); at != votes.end(); ++at) {
+    if (at->second.count >= most->second.count) most = at;
+  }
+  return most->second.first;
+}
+
+/// Ignores the ports that only one of the apps exposes.
+bool has_same_routes(const AppRules& a, const AppRules& b) {
+  return std::ranges::all_of(a.ports, [&b](const PortRules& port) {
+    const PortRules* const other = find_port(b, port.index);
+    return other == nullptr || (other->hosts == port.hosts && other->paths == port.paths);
+  });
 }
 
 }  // namespace
 
+Apps::Apps(Scope scope) : scope_{std::move(scope)} {
+  routes_.set(domain_boundaries(scope_.domains));
+}
+
 Apps::Key Apps::app_key_of(const Task& task) {
-  return {task.framework_id, app_id_of(task)};
+  return {task.framework_id, task.app ? task.app->id : app_id_of(task)};
 }
 
 // Two frameworks may have an app of the same id.
@@ -103,17 +144,20 @@ std::shared_ptr<const Task> Apps::with_known_labels(std::shared_ptr<const Task> 
   return std::make_shared<const Task>(std::move(labeled));
 }
 
-void Apps::remove_task(const Task& task, std::set<Key>& touched) {
+void Apps::remove_task(const Task& task, bool has_ended, std::set<Key>& touched) {
   const Key key = app_key_of(task);
   const auto app = apps_.find(key);
-  if (app != apps_.end() && app->second.tasks.erase(key_of(task)) > 0) touched.insert(key);
+  if (app == apps_.end() || app->second.tasks.erase(key_of(task)) == 0) return;
+  touched.insert(key);
+  // A task that loses its labels or joins another app leaves no routes behind.
+  if (!has_ended) app->second.memory.source = nullptr;
 }
 
 void Apps::apply(const ClusterDelta& delta) {
   std::set<Key> touched;
   for (const Change<Task>& change : delta.tasks) {
     const std::shared_ptr<const Task> task = with_known_labels(change.after);
-    if (change.before) remove_task(*change.before, touched);
+    if (change.before) remove_task(*change.before, task == nullptr, touched);
     if (task == nullptr) continue;
     if (!has_edge_labels(labels_of(*task)) && !(scope_.unlabeled && task->app)) continue;
     Key key = app_key_of(*task);
@@ -127,8 +171,122 @@ void Apps::apply(const ClusterDelta& delta) {
   }
   std::set<std::string> stale;
   apply_vips(delta, stale);
-  for (const Key& key : touched) update_app(key, stale);
+  update_apps(touched, std::move(stale));
+}
+
+void Apps::set_policy_check(PolicyCheck check) {
+  is_denied_ = std::move(check);
+  std::set<std::string> names;
+  for (const auto& entry : members_) names.insert(entry.first);
+  update_apps({}, std::move(names));
+}
+
+void Apps::update_apps(const std::set<Key>& keys, std::set<std::string> stale) {
+  for (const Key& key : keys) update_app(key, stale);
   for (const std::string& name : stale) refresh(name);
+  if (std::exchange(sticky_ports_changed_, false)) assign_cookies();
+}
+
+/// Returns true if the memory has changed.
+bool Apps::review(AppMemory& memory, const ScheduledApp& scheduled, bool marathon_known,
+                  std::chrono::sys_seconds now) const {
+  if (scheduled.definition != nullptr) {
+    if (memory.from_marathon && memory.suspended == scheduled.suspended &&
+        *memory.source->app == *scheduled.definition) {
+      return false;
+    }
+    Task source = *memory.source;
+    source.app = Shared{*scheduled.definition};
+    memory = {std::make_shared<const Task>(std::move(source)), true, memory.has_served,
+              scheduled.suspended};
+    return true;
+  }
+  // A step of the clock to the past restarts the timeout.
+  if (!memory.from_marathon && (!memory.empty_since || *memory.empty_since > now)) {
+    memory.empty_since = now;
+    return true;
+  }
+  const bool gone =
+      memory.from_marathon ? marathon_known : now - *memory.empty_since >= scope_.empty_app_timeout;
+  if (gone) memory.source = nullptr;
+  return gone;
+}
+
+void Apps::review_empty_apps(const AppLookup& find, bool marathon_known,
+                             std::chrono::sys_seconds now) {
+  std::set<Key> changed;
+  for (const Key& key : empty_apps_) {
+    if (review(apps_.at(key).memory, find(key.framework, key.id), marathon_known, now)) {
+      changed.insert(key);
+    }
+  }
+  update_apps(changed, {});
+}
+
+std::optional<std::vector<EmptyApp>> Apps::consume_empty_apps() {
+  if (!std::exchange(empty_apps_changed_, false)) return std::nullopt;
+  std::vector<EmptyApp> out;
+  for (const std::set<Key>* keys : {&empty_apps_, &unhealthy_apps_}) {
+    for (const Key& key : *keys) {
+      const App& app = apps_.at(key);
+      if (!app.rules.ports.empty()) out.push_back({key.framework, key.id, app.name, app.memory});
+    }
+  }
+  return out;
+}
+
+void Apps::restore(std::vector<EmptyApp> apps) {
+  std::set<Key> restored;
+  for (EmptyApp& saved : apps) {
+    empty_apps_changed_ = true;  // also removes outdated entries from the file
+    Key key{saved.framework, saved.id};
+    if (const auto known = apps_.find(key); known != apps_.end()) {
+      known->second.memory.has_served |= saved.memory.has_served;
+    } else if (names_.emplace(saved.name, key).second) {
+      apps_[key] = {std::move(saved.name), {}, std::move(saved.memory), {}, {}};
+    } else {
+      continue;
+    }
+    restored.insert(std::move(key));
+  }
+  update_apps(restored, {});
+}
+
+void Apps::update_memory(const Key& key, App& app) {
+  AppMemory& memory = app.memory;
+  if (empty_apps_.erase(key) + unhealthy_apps_.erase(key) > 0) empty_apps_changed_ = true;
+  if (!app.tasks.empty()) {
+    auto source = label_source(app.tasks);
+    const bool from_marathon = memory.from_marathon || source->app;
+    const bool serves = can_serve(*source);
+    memory = {std::move(source), from_marathon, memory.has_served || serves};
+    if (serves || !memory.has_served) return;
+    unhealthy_apps_.insert(key);
+    empty_apps_changed_ = true;
+    return;
+  }
+  // An app that this node does not serve has nothing to keep. A restored app has no rules yet.
+  const bool is_served = app.rules.name.empty() || !app.rules.ports.empty();
+  if (!is_served || empty_apps_.size() >= kMaxEmptyApps ||
+      (!memory.from_marathon && scope_.empty_app_timeout == Duration::zero())) {
+    memory.source = nullptr;
+  }
+  if (memory.source == nullptr) return;
+  empty_apps_.insert(key);
+  empty_apps_changed_ = true;
+}
+
+void Apps::assign_cookies() {
+  const std::set<AppPort> separate = ports_with_separate_cookie(sticky_ports_);
+  for (const auto& [port, routes] : sticky_ports_) {
+    constexpr std::size_t kSuffixDigits = 8;
+    std::string suffix;
+    if (separate.contains(port)) {
+      suffix = '_' + digest(port.app + ':' + std::to_string(port.index)).substr(0, kSuffixDigits);
+    }
+    std::string& current = ports_.at(port).rules.dedicated.cookie_suffix;
+    if (std::exchange(current, suffix) != suffix) changed_.insert(port);
+  }
 }
 
 void Apps::apply_vips(const ClusterDelta& delta, std::set<std::string>& stale) {
@@ -153,13 +311,17 @@ void Apps::update_app(const Key& key, std::set<std::string>& stale) {
     stale.insert(app.rules.name);
     canary_access_.remove(app.name, app.rules, stale);
   }
-  if (app.tasks.empty()) {
+  update_memory(key, app);
+  if (app.memory.source == nullptr) {
     index_protected_vips(key, app, nullptr, stale);
     names_.erase(app.name);
     apps_.erase(key);
     return;
   }
-  index_protected_vips(key, app, &parse_labels(app), stale);
+  const Task& source = *app.memory.source;
+  app.rules =
+      read_rules(app.name, labels_of(source), source.app->service_ports, source.ports, scope_);
+  index_protected_vips(key, app, &source, stale);
   canary_access_.add(app.name, app.rules, stale);
   members_[app.rules.name].insert(key);
   stale.insert(app.rules.name);
@@ -187,30 +349,6 @@ void Apps::index_protected_vips(const Key& key, App& app, const Task* task,
   }
 }
 
-// Uses the labels of the majority of healthy instances. Ties go to the greater label set.
-const Task& Apps::parse_labels(App& app) const {
-  const bool any_healthy =
-      std::ranges::any_of(app.tasks, [](const auto& entry) { return can_serve(*entry.second); });
-  struct Votes {
-    std::size_t count = 0;
-    const Task* first = nullptr;
-  };
-  const auto less = [](const Labels* a, const Labels* b) { return a != b && *a < *b; };
-  std::map<const Labels*, Votes, decltype(less)> votes{less};
-  for (const auto& [key, task] : app.tasks) {
-    if (any_healthy && !can_serve(*task)) continue;
-    Votes& tally = votes[&labels_of(*task)];
-    if (tally.count++ == 0) tally.first = task.get();
-  }
-  auto most = votes.begin();
-  for (auto at = votes.begin(); at != votes.end(); ++at) {
-    if (at->second.count >= most->second.count) most = at;
-  }
-  const Task& task = *most->second.first;
-  app.rules = read_rules(app.name, *most->first, task.app->service_ports, task.ports, scope_);
-  return task;
-}
-
 // Each VIP is one instance, which is healthy while any of the app's own tasks is.
 void Apps::add_vip_instances(const App& app, const PortRules& rules, ServedPort& served,
                              AppRules& out) const {
@@ -233,7 +371,7 @@ void Apps::add_vip_instances(const App& app, const PortRules& rules, ServedPort&
       report(
           "belongs to an app with different access rules; use the same AUTH, "
           "BACKEND_NETWORK_ALLOWED_ACL, BIND_ADDR and empty templates");
-    } else {
+    } else if (!app.tasks.empty()) {
       served.instances.push_back(
           {app.tasks.begin()->first, {address->second, vip.port}, healthy, false, false});
     }
@@ -261,13 +399,25 @@ std::vector<AppVersion> Apps::versions_of(const Members& members) {
 }
 
 // The oldest version's rules apply to all. Each port gets only the members that expose it.
-Apps::Merged Apps::merge(const Members& members, const std::string& name) const {
+Apps::Merged Apps::merge(Members members, const std::string& name) const {
+  // A version that has crashed keeps its role, but a suspended one was retired.
+  const auto is_suspended = [](const App* app) { return app->memory.suspended; };
+  if (!std::ranges::all_of(members, is_suspended)) std::erase_if(members, is_suspended);
   const App* const leader =
       members.size() == 1 ? members.front() : members[plan_rollout(versions_of(members)).leader];
   Merged out{leader->rules, {}};
+  const auto has_served = [](const App* app) { return app->memory.has_served; };
+  for (PortRules& port : out.rules.ports) {
+    port.standby = leader->memory.suspended || std::ranges::none_of(members, has_served);
+  }
   out.rules.name = name;
   for (const App* app : members) {
     if (app == leader) continue;
+    if (!has_same_routes(app->rules, leader->rules)) {
+      out.rules.problems.push_back(
+          {"HAPROXY_DEPLOYMENT_GROUP", "makes " + app->name + " use the hosts and paths of " +
+                                           leader->name + " instead of its own"});
+    }
     for (LabelProblem problem : app->rules.problems) {
       problem.what += " (in " + app->name + ')';
       out.rules.problems.push_back(std::move(problem));
@@ -284,7 +434,12 @@ Apps::Merged Apps::merge(const Members& members, const std::string& name) const 
     ServedPort served{port, {}, {}};
     for (const App* app : exposing) {
       const PortRules& own = *find_port(app->rules, port.index);
-      if (own.vips.empty()) add_instances(app->tasks, draining, served);
+      if (own.vips.empty() && add_instances(app->tasks, draining, is_denied_, served)) {
+        out.rules.problems.push_back(
+            {std::string{kAllowLabel}, "does not allow the ingress on port index " +
+                                           std::to_string(port.index) + " of " + app->name +
+                                           "; add @edge with the container port"});
+      }
       add_vip_instances(*app, own, served, out.rules);
     }
     served.serving = serving_endpoints(served.instances);
@@ -294,7 +449,8 @@ Apps::Merged Apps::merge(const Members& members, const std::string& name) const 
 }
 
 // Apps share a backend only if they all carry the deployment group label and have the same access
-// rules. The other apps with this name are served separately, under a qualified name.
+// rules and reserved domains. The other apps with this name are served separately, under a
+// qualified name.
 std::vector<Apps::Merged> Apps::merge_all(const std::string& name) const {
   std::vector<Merged> out;
   Members group;
@@ -309,10 +465,13 @@ std::vector<Apps::Merged> Apps::merge_all(const std::string& name) const {
   if (group.empty()) return out;
   const bool name_in_use = !out.empty();
   const App& leader = *group[plan_rollout(versions_of(group)).leader];
-  std::map<std::map<std::size_t, AccessRules>, Members> by_access;
-  for (const App* app : group) by_access[access_rules_of(app->rules)].push_back(app);
-  for (const auto& [access, members] : by_access) {
-    const bool leads = access == access_rules_of(leader.rules);
+  const auto rights_of = [this](const App& app) {
+    return std::pair{access_rules_of(app.rules), reserved_groups_of(app.name, scope_.domains)};
+  };
+  std::map<decltype(rights_of(leader)), Members> by_rights;
+  for (const App* app : group) by_rights[rights_of(*app)].push_back(app);
+  for (const auto& [rights, members] : by_rights) {
+    const bool leads = rights == rights_of(leader);
     const std::string qualifier = " (" + (leads ? "group" : members.front()->name) + ')';
     out.push_back(merge(members, leads && !name_in_use ? name : name + qualifier));
     if (leads && !name_in_use) continue;
@@ -320,7 +479,8 @@ std::vector<Apps::Merged> Apps::merge_all(const std::string& name) const {
         {"HAPROXY_DEPLOYMENT_GROUP",
          leads ? "matches the ID of an app without this label; that app is served separately"
                : "is shared with " + leader.name +
-                     ", which has different access rules; the apps are served separately"});
+                     ", which has different access rules or reserved domains; the apps are "
+                     "served separately"});
   }
   return out;
 }
@@ -355,11 +515,9 @@ void Apps::publish(Merged now) {
   for (auto at = ports_.lower_bound({name, 0}); at != ports_.end() && at->first.app == name;) {
     const bool stays = now.ports.contains(at->first);
     if (!stays) changed_.insert(at->first);
+    if (!stays && sticky_ports_.erase(at->first) > 0) sticky_ports_changed_ = true;
     at = stays ? std::next(at) : ports_.erase(at);
   }
-  std::erase_if(now.rules.ports, [&](const PortRules& port) {
-    return now.ports.at({name, port.index}).serving.empty();
-  });
   for (auto& [port, served] : now.ports) put(port, std::move(served));
   if (now.rules.problems.empty()) {
     problems_.erase(name);
@@ -375,6 +533,14 @@ void Apps::publish(Merged now) {
 
 void Apps::put(const AppPort& port, ServedPort served) {
   const auto [at, fresh] = ports_.try_emplace(port);
+  PortRules& rules = served.rules;
+  if (rules.sticky && !rules.hosts.empty()) {
+    const StickyRoutes routes{rules.hosts, !rules.paths.empty(), rules.canary_percent.has_value()};
+    if (std::exchange(sticky_ports_[port], routes) != routes) sticky_ports_changed_ = true;
+    rules.dedicated.cookie_suffix = at->second.rules.dedicated.cookie_suffix;
+  } else if (sticky_ports_.erase(port) > 0) {
+    sticky_ports_changed_ = true;
+  }
   if (!fresh && at->second == served) return;
   at->second = std::move(served);
   changed_.insert(port);

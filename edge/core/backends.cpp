@@ -50,6 +50,7 @@ BackendSpec backend_spec_of(const AppPort& port, const PortRules& rules) {
   for (const std::string* part : {&text.userlist, &text.frontend, &text.backend, &binds}) {
     all += '\n' + *part;
   }
+  all += rules.dedicated.cookie_suffix;
   return {{},
           std::string{kDedicatedPrefix} + digest(all),
           rules.dedicated.auth || !rules.dedicated.allowed.empty()};

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/text.hpp"
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/lookup.hpp"
 #include "edge/core/passthrough.hpp"
 #include "edge/core/sections.hpp"
@@ -48,14 +49,20 @@ constexpr std::string_view kRepeatLines =
 constexpr std::string_view kRepeatLimitLine =
     "  tcp-response content reject unless { status -m found }\n";
 
+/// Returns true if one of the operator's lines starts with these words.
+bool has_directive(std::string_view lines, std::string_view first, std::string_view second = {}) {
+  return std::ranges::any_of(split(lines, "\n"), [&](std::string_view line) {
+    const auto words = split(line);
+    return words.size() > 1 && words[0] == first && (second.empty() || words[1] == second);
+  });
+}
+
 /// Without `maxconn`, HAProxy sizes its tables by the file descriptor limit, which is a billion in
 /// some containers. The cap is HAProxy 3.0's default.
 std::string descriptor_cap(const std::string& custom_global) {
-  for (const std::string_view line : split(custom_global, "\n")) {
-    const auto words = split(line);
-    if (words.empty()) continue;
-    // HAProxy ignores a second `fd-hard-limit`.
-    if (words[0] == "maxconn" || words[0] == "ulimit-n" || words[0] == "fd-hard-limit") return {};
+  // HAProxy ignores a second `fd-hard-limit`.
+  for (const std::string_view limit : {"maxconn", "ulimit-n", "fd-hard-limit"}) {
+    if (has_directive(custom_global, limit)) return {};
   }
   return "  fd-hard-limit 1048576\n";
 }
@@ -82,7 +89,11 @@ std::string defaults(const MainSettings& settings) {
   const std::string app = "%[be_name,map_str(" + owners + ",-),field(1,|)]";
   const std::string times = std::string{kTimeoutLines} + settings.additions.defaults;
   // HAProxy warns about a log format if there is no log target.
-  const bool logs = settings.additions.defaults.find("log ") != std::string::npos;
+  const std::string& custom = settings.additions.defaults;
+  const bool logs = has_directive(custom, "log") && !has_directive(custom, "log-format") &&
+                    !has_directive(custom, "option", "httplog") &&
+                    !has_directive(custom, "option", "httpslog") &&
+                    !has_directive(custom, "option", "tcplog");
   return "\ndefaults muster_http\n"
          "  mode http\n"
          "  timeout http-request 15s\n"
@@ -137,6 +148,69 @@ std::string acme_line(const std::string& thumbprint) {
          "!{ path,field(5,/) -m found }\n";
 }
 
+/// The parts of a frontend, in order. The operator's rules go between `prologue` and `routing`.
+struct Frontend {
+  /// Selects the operator's rules.
+  enum class Role : std::uint8_t {
+    http,           // http.cfg
+    tls_selector,   // its connection rules, in front of passthrough apps
+    tls_inner,      // its other rules, behind the selector
+    service_ports,  // tcp.cfg
+    app_port,       // tcp.cfg, except for its listeners, which only one frontend can have
+  };
+  Role role;
+  std::string name;
+  Mode mode;
+  std::string prologue;  // listeners, and rules that neither forward nor route a request
+  std::string routing;
+};
+
+std::string operator_rules(Frontend::Role role, const Additions& additions) {
+  switch (role) {
+    case Frontend::Role::http:
+      return additions.http;
+    case Frontend::Role::tls_selector:
+      return connection_rules(additions.http);
+    case Frontend::Role::tls_inner:
+      return without_connection_rules(additions.http);
+    case Frontend::Role::service_ports:
+      return additions.tcp;
+    case Frontend::Role::app_port:
+      break;
+  }
+  std::string out;
+  for (const std::string_view line : split(additions.tcp, "\n")) {
+    if (!has_directive(line, "bind")) out.append(line).append("\n");
+  }
+  return out;
+}
+
+/// Writes every frontend, so that none can omit the operator's rules.
+std::string frontend_text(const Frontend& frontend, const MainSettings& settings) {
+  return "\nfrontend " + frontend.name +
+         (frontend.mode == Mode::http ? " from muster_http\n" : " from muster_tcp\n") +
+         frontend.prologue + operator_rules(frontend.role, settings.additions) + frontend.routing;
+}
+
+std::string bind_lines(const MainSettings& settings, const std::string& ports,
+                       const std::string& options = {}) {
+  std::string out;
+  for (const IpAddress& address : settings.addresses) {
+    out += listen_line(address, ports) + options + '\n';
+  }
+  return out;
+}
+
+std::string tls_selector(const MainSettings& settings, const std::string& acls) {
+  // The inner frontend logs the requests and enforces the timeouts of terminated connections.
+  return frontend_text(
+             {Frontend::Role::tls_selector, "muster_tls", Mode::tcp,
+              bind_lines(settings, std::to_string(settings.https)) + "  timeout client 1h\n",
+              passthrough_routing(settings, acls)},
+             settings) +
+         passthrough_backends(settings);
+}
+
 /// Ports 80 and 443 have separate frontends, so that no request needs a rule to test its scheme.
 std::string http_frontend(const MainSettings& settings, const ServicePorts& ports, bool tls,
                           const std::string& frontend_rules) {
@@ -144,36 +218,30 @@ std::string http_frontend(const MainSettings& settings, const ServicePorts& port
   if (!port || ports.unavailable.contains({*port, {}})) return {};
   const std::string acls = tls ? passthrough_acls(frontend_rules) : std::string{};
   const bool passthrough = !acls.empty();
-  std::string out = passthrough ? passthrough_sections(settings, acls) : std::string{};
+  std::string out = passthrough ? tls_selector(settings, acls) : std::string{};
   if (tls && settings.crt_list.empty()) return out;
-  out += "\nfrontend " + std::string{tls ? kHttpsFrontend : kHttpFrontend} + " from muster_http\n";
-  const std::string options =
-      tls ? " ssl crt-list " + settings.crt_list + " alpn h2,http/1.1\n" : "\n";
-  if (passthrough) {
-    out += "  bind " + termination_bind(settings) + options;
-  } else {
-    for (const IpAddress& address : settings.addresses) {
-      out += listen_line(address, std::to_string(port->number())) + options;
-    }
-  }
-  const std::string& custom = settings.additions.http;
-  return out + (tls ? tls_lines(settings) : plain_http_lines(settings)) +
-         acme_line(settings.acme_thumbprint) +
-         (passthrough ? without_connection_rules(custom) : custom) +
-         route_lookup_lines(settings.directory, tls) + frontend_rules +
-         route_dispatch_lines(passthrough ? kMisdirectedRule : "");
+  const std::string options = tls ? " ssl crt-list " + settings.crt_list + " alpn h2,http/1.1" : "";
+  const std::string binds = passthrough
+                                ? "  bind " + termination_bind(settings) + options + '\n'
+                                : bind_lines(settings, std::to_string(port->number()), options);
+  return out + frontend_text(
+                   {passthrough ? Frontend::Role::tls_inner : Frontend::Role::http,
+                    std::string{tls ? kHttpsFrontend : kHttpFrontend}, Mode::http,
+                    binds + (tls ? tls_lines(settings) : plain_http_lines(settings)) +
+                        acme_line(settings.acme_thumbprint),
+                    route_lookup_lines(settings.directory, tls, {settings.http, settings.https}) +
+                        frontend_rules + route_dispatch_lines(passthrough ? kMisdirectedRule : "")},
+                   settings);
 }
 
 std::string app_ids_frontend(const MainSettings& settings, const ServicePorts& ports) {
   const auto port = Port::from(settings.app_ids);
   if (!port || ports.unavailable.contains({*port, {}})) return {};
-  std::string out = "\nfrontend " + std::string{kAppIdFrontend} + " from muster_http\n";
-  for (const IpAddress& address : settings.addresses) {
-    out += listen_line(address, std::to_string(settings.app_ids)) + '\n';
-  }
-  return out + settings.additions.http +
-         "  use_backend %[req.fhdr(x-marathon-app-id,1),lower,map_str(" + settings.directory + '/' +
-         std::string{kAppsMap} + ")]\n";
+  return frontend_text({Frontend::Role::http, std::string{kAppIdFrontend}, Mode::http,
+                        bind_lines(settings, std::to_string(settings.app_ids)),
+                        "  use_backend %[req.fhdr(x-marathon-app-id,1),lower,map_str(" +
+                            settings.directory + '/' + std::string{kAppsMap} + ")]\n"},
+                       settings);
 }
 
 /// Splits the range around the excluded ports: "10000-10002" and "10004-10100".
@@ -194,15 +262,18 @@ std::string tcp_frontend(const MainSettings& settings, const ServicePorts& open)
   std::vector<std::string> ports = split_range(settings.ports, open.excluded);
   for (const Port port : open.extra) ports.push_back(std::to_string(port.number()));
   std::string out;
-  // Opening or closing one of these listeners must change the digest, which triggers a reload.
-  if (!open.dedicated.empty()) out += "\n# Dedicated listeners: " + open.dedicated + '\n';
-  if (ports.empty()) return out;
-  out += "\nfrontend muster_ports from muster_tcp\n";
-  for (const IpAddress& address : settings.addresses) {
-    for (const std::string& port : ports) out += listen_line(address, port) + '\n';
+  // A change of these frontends must change the digest, which triggers a reload.
+  if (!open.dedicated.empty()) {
+    out += "\n# Dedicated listeners: " + digest(open.dedicated + settings.additions.tcp) + '\n';
   }
-  return out + settings.additions.tcp + "  use_backend %[dst_port,map_int(" + settings.directory +
-         '/' + std::string{kPortsMap} + ")]\n";
+  if (ports.empty()) return out;
+  std::string binds;
+  for (const std::string& port : ports) binds += bind_lines(settings, port);
+  // Unlike dst_port, fc_dst_port does not come from a PROXY header.
+  return out + frontend_text({Frontend::Role::service_ports, "muster_ports", Mode::tcp, binds,
+                              "  use_backend %[fc_dst_port,map_int(" + settings.directory + '/' +
+                                  std::string{kPortsMap} + ")]\n"},
+                             settings);
 }
 
 /// HAProxy loads only maps that a rule refers to. This backend receives no requests.
@@ -221,25 +292,6 @@ std::string sections(const MainSettings& settings) {
   if (settings.additions.sections.empty()) return {};
   return "\ndefaults muster_others\n  mode http\n" + std::string{kTimeoutLines} +
          settings.additions.defaults + settings.additions.sections;
-}
-
-bool is_unreserved(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-         std::string_view{"-._~/@"}.find(c) != std::string_view::npos;
-}
-
-std::string escaped_id(std::string_view app) {
-  std::string out;
-  for (const char c : app) {
-    if (is_unreserved(c)) {
-      out += c;
-      continue;
-    }
-    constexpr std::string_view kHex = "0123456789abcdef";
-    const auto byte = static_cast<unsigned char>(c);
-    out.append(1, '%').append(1, kHex[byte >> 4]).append(1, kHex[byte & 15]);
-  }
-  return out;
 }
 
 }  // namespace
@@ -287,7 +339,10 @@ std::string backend_text(const std::string& name, std::size_t slots,
   const bool http = kind.mode == Mode::http;
   out += "backend " + name + (http ? " from muster_http_backend\n" : " from muster_tcp\n");
   if (pooled && kind.balance == Balance::least_connections) out += "  balance leastconn\n";
-  if (http && kind.sticky) out += "  cookie mesosphere_server_id insert indirect nocache dynamic\n";
+  if (http && kind.sticky) {
+    out += "  cookie mesosphere_server_id" + (pooled ? "" : rules->dedicated.cookie_suffix) +
+           " insert indirect nocache dynamic\n";
+  }
   if (http) out += kRepeatLimitLine;
   out += own.backend;
   // A connection may be attempted to every instance before the request fails.
@@ -299,8 +354,10 @@ std::string backend_text(const std::string& name, std::size_t slots,
   }
   if (binds.empty()) return out;
   const bool tls = http && !rules->dedicated.certificate.empty();
-  return out + "frontend " + name + "_port from " + (http ? "muster_http\n" : "muster_tcp\n") +
-         binds + (tls ? tls_lines(settings) : "") + "  default_backend " + name + '\n';
+  return out + frontend_text(
+                   {Frontend::Role::app_port, name + "_port", kind.mode,
+                    binds + (tls ? tls_lines(settings) : ""), "  default_backend " + name + '\n'},
+                   settings);
 }
 
 Backends read_backends(std::string_view text) {
@@ -341,11 +398,11 @@ std::string map_text(const std::map<std::string, std::string>& map) {
 }
 
 std::string owner_text(const AppPort& port, bool hsts) {
-  return escaped_id(port.app) + ':' + std::to_string(port.index) + (hsts ? "|h" : "");
+  return percent_encode(port.app) + ':' + std::to_string(port.index) + (hsts ? "|h" : "");
 }
 
 std::string app_key(std::string_view app) {
-  return ascii_lower(escaped_id(app));
+  return ascii_lower(percent_encode(app));
 }
 
 std::optional<AppPort> parse_owner(std::string_view text) {
@@ -353,19 +410,9 @@ std::optional<AppPort> parse_owner(std::string_view text) {
   const std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) return std::nullopt;
   const auto index = parse_number<std::size_t>(text.substr(colon + 1));
-  if (!index) return std::nullopt;
-  AppPort port{{}, *index};
-  for (std::size_t i = 0; i < colon; ++i) {
-    if (text[i] != '%') {
-      port.app += text[i];
-      continue;
-    }
-    const auto byte = parse_number<unsigned char>(text.substr(i + 1, 2), 16);
-    if (colon - i < 3 || !byte) return std::nullopt;
-    port.app += static_cast<char>(*byte);
-    i += 2;
-  }
-  return port;
+  auto app = percent_decode(text.substr(0, colon));
+  if (!index || !app) return std::nullopt;
+  return AppPort{std::move(*app), *index};
 }
 
 }  // namespace muster::edge

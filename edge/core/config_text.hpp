@@ -65,6 +65,7 @@ struct MainSettings {
   PortRange ports;                          // service ports that are always bound
   Additions additions;
   std::vector<NodeListener> node_listeners;
+  bool unfiltered_passthrough = false;    // passthrough apps may bypass the rules in http.cfg
   std::vector<PortRange> reserved_ports;  // closed to apps, unless they are in `ports`
 
   /// Returns true for the HTTP, HTTPS and app ID ports, which no app may use as a service port.

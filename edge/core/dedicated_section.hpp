@@ -36,6 +36,7 @@ struct DedicatedSection {
   std::vector<std::string> server_options;    // "ssl", "proto h2", "send-proxy"
   std::vector<std::string> closed_frontends;  // shared frontends that must not serve the app
   bool tls_passthrough = false;  // the HTTPS port forwards the hosts' connections undecrypted
+  std::string cookie_suffix;     // distinguishes the cookies of sticky apps that share a host
 
   // These settings apply only to the service port.
   std::optional<IpAddress> bind_address;

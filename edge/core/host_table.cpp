@@ -14,16 +14,20 @@ constexpr std::size_t kNoClaim = std::numeric_limits<std::size_t>::max();
 /// The combined effect of all rules that match a prefix. Claims are identified by index.
 struct Match {
   std::size_t first = kNoClaim;
-  std::size_t guard = kNoClaim;  // the first that has AUTH
-  bool to_https = false;
+  std::size_t guard = kNoClaim;     // the first that has AUTH
+  std::size_t redirect = kNoClaim;  // the first that redirects to HTTPS
 
   Match& operator|=(const Match& other) {
     first = std::min(first, other.first);
     guard = std::min(guard, other.guard);
-    to_https = to_https || other.to_https;
+    redirect = std::min(redirect, other.redirect);
     return *this;
   }
 };
+
+bool is_ambiguous_path(std::string_view path) {
+  return path.find('%') != std::string_view::npos || path.find("//") != std::string_view::npos;
+}
 
 using Matches = std::map<std::string, Match>;  // by prefix
 
@@ -39,31 +43,57 @@ void inherit(Matches& matches) {
 
 class HostTableBuilder {
  public:
-  HostTableBuilder(const std::string& host, const std::vector<const Claim*>& claims)
-      : host_{host}, claims_{claims} {
-    for (std::size_t i = 0; i < claims.size(); ++i) {
-      const PortRules& rules = *claims[i]->rules;
-      const Match match{i, rules.dedicated.auth ? i : kNoClaim, rules.redirect_to_https};
-      if (rules.paths.empty()) exact_["/"] |= match;
-      for (const PathPrefix& path : rules.paths) matches_of(path)[path.text] |= match;
+  HostTableBuilder(const std::string& host, const std::vector<const Claim*>& claims,
+                   std::size_t host_claims, const std::set<AppPort>& standby)
+      : host_{host}, claims_{claims}, host_claims_{host_claims} {
+    std::set<PathPrefix> active;  // the paths of apps that standby ports yield to
+    for (const bool yields : {false, true}) {
+      for (std::size_t i = 0; i < claims.size(); ++i) {
+        if ((claims[i]->rules->standby || standby.contains(claims[i]->to)) == yields) {
+          add_matches(i, yields, active);
+        }
+      }
     }
     inherit(exact_);
     inherit(any_case_);
   }
 
-  HostTable make(std::size_t host_claims) && {
+  HostTable make() && {
     if (claims_.empty()) return {};
-    canaries_ = Canaries{claims_, host_claims};
-    host_claims_ = host_claims;
+    canaries_ = Canaries{claims_, host_claims_};
     apply_passthrough();
     out_.zones.emplace(host_ + '/', base());
     for (const auto& [path, match] : exact_) add(zone_of(path), path, match);
     add_zones();
-    for (std::size_t i = 0; i < host_claims; ++i) record_if_shadowed(i);
+    for (std::size_t i = 0; i < host_claims_; ++i) record_if_shadowed(i);
     return std::move(out_);
   }
 
  private:
+  static const std::vector<PathPrefix>& paths_of(const PortRules& rules) {
+    static const std::vector<PathPrefix> root{{"/", false}};
+    return rules.paths.empty() ? root : rules.paths;
+  }
+
+  void add_matches(std::size_t index, bool yields, std::set<PathPrefix>& active) {
+    const PortRules& rules = *claims_[index]->rules;
+    const bool redirects = rules.redirect_to_https && !rules.dedicated.tls_passthrough;
+    const Match match{index, rules.dedicated.auth ? index : kNoClaim, redirects ? index : kNoClaim};
+    const bool is_active =
+        index < host_claims_ && !yields && !rules.canary_percent && !claims_[index]->to.app.empty();
+    for (const PathPrefix& path : paths_of(rules)) {
+      if (yields && index < host_claims_ && active.contains(path)) continue;
+      if (is_active) active.insert(path);
+      matches_of(path)[path.text] |= match;
+    }
+  }
+
+  void record_override(const Claim& affected, std::size_t by, const char* label) {
+    const std::string& app = affected.to.app;
+    if (by == kNoClaim || app.empty() || app == claims_[by]->to.app) return;
+    out_.overrides.insert({affected.to, claims_[by]->to, label});
+  }
+
   /// `-i /` matches every path, like `/`.
   Matches& matches_of(const PathPrefix& path) {
     return path.any_case && path.text != "/" ? any_case_ : exact_;
@@ -100,9 +130,16 @@ class HostTableBuilder {
     }
     if (match.first >= host_claims_) return;  // the lookup falls back to the wildcard
     const Claim& first = *claims_[match.first];
-    Route route{first.to, match.to_https, std::nullopt, {}};
-    if (!first.rules->dedicated.auth && match.guard != kNoClaim)
+    Route route{
+        first.to, match.redirect != kNoClaim || first.rules->redirect_to_https, std::nullopt, {}};
+    if (!first.rules->redirect_to_https)
+      record_override(first, match.redirect, "REDIRECT_TO_HTTPS");
+    if (!first.rules->dedicated.auth && match.guard != kNoClaim) {
       route.guard = claims_[match.guard]->to;
+      record_override(first, match.guard, "AUTH");
+    }
+    route.literal_path =
+        is_ambiguous_path(path) || (zone != any_case_.end() && is_ambiguous_path(zone->first));
     if (path == "/" && zone == any_case_.end()) route.root_redirect = first.rules->root_redirect;
     canaries_.attach(match.first, route);
     out_.paths.emplace(key + path, std::move(route));
@@ -129,6 +166,7 @@ class HostTableBuilder {
 
   void record_if_shadowed(std::size_t index) {
     const Claim& claim = *claims_[index];
+    if (claim.to.app.empty()) return;
     const auto check_path = [&](const PathPrefix& path) {
       Match match = matches_of(path).at(path.text);
       const bool any_case = &matches_of(path) == &any_case_;
@@ -137,8 +175,7 @@ class HostTableBuilder {
       if (match.first == index || canaries_.find(match.first) == &claim) return;
       out_.shadowed.push_back({claim.to, claims_[match.first]->to, host_ + path.text});
     };
-    if (claim.rules->paths.empty()) check_path({"/", false});
-    for (const PathPrefix& path : claim.rules->paths) check_path(path);
+    for (const PathPrefix& path : paths_of(*claim.rules)) check_path(path);
   }
 
   const std::string& host_;
@@ -153,8 +190,8 @@ class HostTableBuilder {
 }  // namespace
 
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
-                          std::size_t host_claims) {
-  return HostTableBuilder{host, claims}.make(host_claims);
+                          std::size_t host_claims, const std::set<AppPort>& standby) {
+  return HostTableBuilder{host, claims, host_claims, standby}.make();
 }
 
 }  // namespace muster::edge

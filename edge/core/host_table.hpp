@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,12 +15,13 @@ struct HostTable {
   std::map<std::string, std::string> zones;
   std::map<std::string, Route> paths;
   std::vector<Shadowed> shadowed;
+  std::set<Override> overrides;
 };
 
 /// `claims` is in order of precedence: the first `host_claims` belong to the host, and the rest to
-/// its wildcard.
+/// its wildcard. `standby` lists ports that are treated like those with PortRules::standby.
 HostTable make_host_table(const std::string& host, const std::vector<const Claim*>& claims,
-                          std::size_t host_claims);
+                          std::size_t host_claims, const std::set<AppPort>& standby);
 
 /// Returns the entry whose key is the longest prefix of `text`.
 template <class Map>

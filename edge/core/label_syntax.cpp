@@ -36,4 +36,33 @@ bool is_redirect_target(std::string_view text) noexcept {
   return (absolute || text.starts_with('/')) && consists_of(text, "-._~!$&()*+,=:@%/?#");
 }
 
+std::string percent_encode(std::string_view text) {
+  constexpr std::string_view kHex = "0123456789abcdef";
+  std::string out;
+  for (const char c : text) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (consists_of({&c, 1}, "-._~/@")) {
+      out += c;
+    } else {
+      out.append(1, '%').append(1, kHex[byte >> 4]).append(1, kHex[byte & 15]);
+    }
+  }
+  return out;
+}
+
+std::optional<std::string> percent_decode(std::string_view text) {
+  std::string out;
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    if (text[i] != '%') {
+      out += text[i];
+      continue;
+    }
+    const auto byte = parse_number<unsigned char>(text.substr(i + 1, 2), 16);
+    if (text.size() - i < 3 || !byte) return std::nullopt;
+    out += static_cast<char>(*byte);
+    i += 2;
+  }
+  return out;
+}
+
 }  // namespace muster::edge

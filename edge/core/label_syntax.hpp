@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "base/text.hpp"
@@ -32,5 +33,10 @@ std::optional<Number> parse_label_number(std::string_view text) noexcept {
   if (text.starts_with('+')) text.remove_prefix(1);
   return parse_number<Number>(text);
 }
+
+/// Percent-encodes all characters other than letters, digits and "-._~/@".
+std::string percent_encode(std::string_view text);
+/// Returns nothing if the text contains an invalid escape.
+std::optional<std::string> percent_decode(std::string_view text);
 
 }  // namespace muster::edge

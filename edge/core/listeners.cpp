@@ -47,6 +47,7 @@ std::optional<NodeListener> parse_listener(std::string_view text) {
   if (colon == std::string_view::npos) return std::nullopt;
   std::string_view host = text.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+  if (host == "localhost") host = wildcard.is_v4() ? "127.0.0.1" : "::1";
   const auto address = host.empty() || host == "*" ? wildcard : IpAddress::parse(host);
   const std::string_view ports = text.substr(colon + 1);
   const std::size_t dash = ports.find('-');
@@ -107,8 +108,9 @@ std::string reservation_reason(const Bind& bind, const MainSettings& settings) {
 std::vector<NodeListener> read_listeners(std::string_view text, const std::string& owner) {
   std::vector<NodeListener> listeners;
   for (const std::string_view line : split(without_bom(text), "\n")) {
-    if (!trim(line).starts_with("bind")) continue;
-    const std::vector<std::string> words = line_words(line);
+    if (!trim(line).starts_with("bind") && !trim(line).starts_with("stats")) continue;
+    std::vector<std::string> words = line_words(line);
+    if (words.size() > 2 && words[0] == "stats" && words[1] == "socket") words = {"bind", words[2]};
     if (words.size() < 2 || words[0] != "bind") continue;
     for (const std::string_view address : split(words[1], ",")) {
       auto listener = parse_listener(address);

@@ -11,19 +11,26 @@ std::string map_path(std::string_view directory, std::string_view map) {
   return std::string{directory} + '/' + std::string{map};
 }
 
-/// Returns the rules that look up `host` and txn.path in the order of matching_hosts(). The host is
+/// The HAProxy variables of one lookup. The lookup is skipped if `route` is already set.
+struct LookupVariables {
+  std::string path = "txn.path";
+  std::string route = "txn.route";
+};
+
+/// Returns the rules that look up `host` and a path in the order of matching_hosts(). The host is
 /// untrusted. Truncating it at the first separator ensures that it matches only its own keys. With
 /// `stop_at_host`, a host that has routes only for other paths does not fall back to a wildcard.
 std::string host_lookup_lines(const std::string& rule, std::string_view host,
-                              std::string_view directory, bool stop_at_host) {
+                              std::string_view directory, bool stop_at_host,
+                              const LookupVariables& variables = {}) {
   const std::string name = std::string{host} + ",field(1,:/>),rtrim(.)";
-  const std::string set_route = rule + " set-var(txn.route) ";
-  const std::string in_paths = ",concat(,txn.path),map_beg(" + map_path(directory, kPathsMap);
-  const std::string if_missing = " if !{ var(txn.route) -m found }\n";
-  const std::string in_zones = ",concat(,txn.path),lower,map_beg(" +
-                               map_path(directory, kZonesMap) + ')' + in_paths +
-                               (stop_at_host ? ",-)" : ")") + if_missing;
-  std::string out = set_route + name + in_paths + ")\n" + set_route + name + in_zones;
+  const std::string set_route = rule + " set-var(" + variables.route + ") ";
+  const std::string with_path = ",concat(," + variables.path + ')';
+  const std::string in_paths = with_path + ",map_beg(" + map_path(directory, kPathsMap);
+  const std::string if_missing = " if !{ var(" + variables.route + ") -m found }\n";
+  const std::string in_zones = with_path + ",lower,map_beg(" + map_path(directory, kZonesMap) +
+                               ')' + in_paths + (stop_at_host ? ",-)" : ")") + if_missing;
+  std::string out = set_route + name + in_paths + ')' + if_missing + set_route + name + in_zones;
   for (std::size_t depth = 1; depth <= kMaxSubdomainDepth; ++depth) {
     out += rule + " set-var(txn.rest) " + (depth == 1 ? name : "var(txn.rest)") + ",field(2,.,0)" +
            if_missing;
@@ -32,12 +39,52 @@ std::string host_lookup_lines(const std::string& rule, std::string_view host,
   return out + set_route + "str(*)" + in_zones;
 }
 
+/// Returns the rules that reject a request if the app might read its path as that of another route.
+/// Apps differ in how they treat escapes and repeated slashes, so the path is forwarded unchanged.
+/// It must select the same route after decoding, and must not contain dot segments.
+std::string ambiguous_path_lines(std::string_view directory) {
+  // Rebuilds txn.decoded from its segments, if it contains one of the `triggers`.
+  const auto rebuild = [](const std::string& filter, const char* triggers) {
+    constexpr std::size_t kSegments = 16;  // routes with longer paths are implausible
+    std::string format;
+    for (std::size_t i = 1; i <= kSegments; ++i) {
+      format += "/%[var(txn.decoded),word(" + std::to_string(i) + R"(,/\\))" + filter + ']';
+    }
+    return "  http-request set-var-fmt(txn.decoded) '" + format +
+           "' if { var(txn.decoded) -m sub " + triggers + " }\n";
+  };
+  const std::string reject = "  http-request deny deny_status 400 if { var(txn.route) -m found } ";
+  // Some servers ignore the parameters of a segment, merge slashes, or take a backslash for a
+  // slash.
+  return "  http-request set-var(txn.decoded) path,url_dec\n" +
+         (reject + "{ path -m sub % } !{ var(txn.decoded) -m found }\n") +
+         (reject + R"({ var(txn.decoded) -m sub '/..;' '/.;' '/..\' '\..' })" + '\n') +
+         (reject + "{ var(txn.decoded),concat(/) -m sub /./ /../ }\n") +
+         rebuild(",field(1,;)", ";") + rebuild("", R"(// '\')") +
+         "  http-request set-var(txn.decoded_route) var(txn.route) if" +
+         R"( !{ path -m sub % // ; '\' } || { var(txn.route),field(2,|) -m end l })" + '\n' +
+         host_lookup_lines("  http-request", "req.hdr(host)", directory, false,
+                           {"txn.decoded", "txn.decoded_route"}) +
+         reject + "!{ var(txn.route),strcmp(txn.decoded_route) -m int eq 0 }\n";
+}
+
+/// A Host header with the HTTP port gets the HTTPS port. Any other port belongs to a load balancer.
+std::string redirect_lines(RedirectPorts ports) {
+  const std::string condition = " if { var(txn.route),field(2,|) -m beg s }";
+  const std::string port = ports.https == RedirectPorts{}.https || ports.https == 0
+                               ? std::string{}
+                               : ':' + std::to_string(ports.https);
+  return "  http-request set-header Host %[req.hdr(host),field(1,:)]" + port + condition +
+         " { req.hdr(host),field(2,:,0) -m str " + std::to_string(ports.http) +
+         " }\n  http-request redirect scheme https code 301" + condition + '\n';
+}
+
 /// Returns the rule that gives the kAcmePath route of kAnyHost precedence. Its key contains a `>`
 /// if kAnyHost has zones.
 std::string acme_lookup_line(std::string_view directory) {
   const std::string path{kAcmePath};
   const auto found = [&](const char* host) {
-    return "{ path_beg " + path + " } { str(" + host + path + "),map_str(" +
+    return "{ path_beg " + path + " } !{ path -m sub .. % } { str(" + host + path + "),map_str(" +
            map_path(directory, kPathsMap) + "),field(1,|),set-var(txn.route) -m found }";
   };
   return "  http-request allow if " + found("*") + " || " + found("*>") + '\n';
@@ -45,14 +92,14 @@ std::string acme_lookup_line(std::string_view directory) {
 
 }  // namespace
 
-// A route's map value has up to six fields, separated by bars: the backend, `s` for an HTTPS
-// redirect, the backend whose AUTH applies, the redirect target for "/", the canary's backend, and
-// the canary's percentage.
+// A route's map value has up to six fields, separated by bars: the backend, flags (`s` for an HTTPS
+// redirect, then `l` for Route::literal_path), the backend whose AUTH applies, the redirect target
+// for "/", the canary's backend, and the canary's percentage.
 
 std::string route_text(const Route& route, std::string_view backend, std::string_view guard,
                        std::string_view canary) {
   std::string out{backend};
-  out += route.to_https ? "|s|" : "||";
+  out.append(route.to_https ? "|s" : "|").append(route.literal_path ? "l|" : "|");
   out.append(guard).append(1, '|').append(route.root_redirect);
   if (route.canary) out += '|' + std::string{canary} + '|' + std::to_string(route.canary->percent);
   while (out.ends_with('|')) out.pop_back();
@@ -73,19 +120,21 @@ std::string_view single_route_host(const std::map<std::string, Route>& paths,
 
 // The first lookup resolves most requests, in 1 µs of CPU. The rules avoid regular expressions,
 // which HAProxy cannot compile when it validates them in muster's unit.
-std::string route_lookup_lines(std::string_view directory, bool tls) {
-  // An exact match needs no normalization, and skips the remaining rules.
-  const auto exact = [directory](std::string_view map) {
-    return "{ req.fhdr(host,1),map_str(" + map_path(directory, map) +
-           "),set-var(txn.route) -m found }";
+std::string route_lookup_lines(std::string_view directory, bool tls, RedirectPorts ports) {
+  // A host with a single route skips the remaining rules.
+  const auto single_route_line = [directory, tls](const std::string& host) {
+    const auto found = [&](std::string_view map) {
+      return "{ " + host + ",map_str(" + map_path(directory, map) +
+             "),set-var(txn.route) -m found }";
+    };
+    return "  http-request allow if " + found(kHostsMap) +
+           (tls ? " || " + found(kTlsHostsMap) : std::string{}) + '\n';
   };
-  return acme_lookup_line(directory) + "  http-request allow if " + exact(kHostsMap) +
-         (tls ? " || " + exact(kTlsHostsMap) : std::string{}) +
-         "\n  http-request set-var(txn.path) path\n" +
+  return acme_lookup_line(directory) + single_route_line("req.fhdr(host,1)") +
+         single_route_line("req.hdr(host),field(1,:/>),rtrim(.),lower") +
+         "  http-request set-var(txn.path) path\n" +
          host_lookup_lines("  http-request", "req.hdr(host)", directory, false) +
-         (tls ? ""
-              : "  http-request redirect scheme https code 301 if"
-                " { var(txn.route),field(2,|) -m str s }\n");
+         ambiguous_path_lines(directory) + (tls ? std::string{} : redirect_lines(ports));
 }
 
 // The condition of the first rule waits for the complete ClientHello.
@@ -95,12 +144,17 @@ std::string sni_lookup_lines(std::string_view directory) {
          host_lookup_lines("  tcp-request content", "var(txn.sni)", directory, true);
 }
 
+// A canary gets its share while it has instances, and all requests while the main app has none.
 std::string route_dispatch_lines(std::string_view backend_rules) {
+  const std::string has_canary = " { var(txn.route),field(5,|),nbsrv -m int gt 0 }";
   return "  http-request redirect location %[var(txn.route),field(4,|)] code 301"
          " if { path / } { var(txn.route),field(4,|) -m len gt 0 }\n"
-         "  http-request set-var(txn.route) var(txn.route),field(5,|) if"
+         "  http-request set-var(txn.route) var(txn.route),field(5,|) if" +
+         has_canary +
          " { var(txn.route),field(6,|),set-var(txn.percent) -m found }"
-         " { rand(100),sub(txn.percent) -m int lt 0 }\n"
+         " { rand(100),sub(txn.percent) -m int lt 0 } ||" +
+         has_canary +
+         " !{ var(txn.route),field(1,|),nbsrv -m int gt 0 }\n"
          "  http-request set-var(txn.route) var(txn.route),field(1,|)\n" +
          std::string{backend_rules} + "  use_backend %[var(txn.route)]\n";
 }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <string>
 #include <string_view>
@@ -19,6 +20,9 @@ inline constexpr std::string_view kPathsMap = "paths.map";
 inline constexpr std::string_view kHostsMap = "hosts.map";
 inline constexpr std::string_view kTlsHostsMap = "tls_hosts.map";
 
+/// No backend has this name, so HAProxy responds with status 503 or closes the connection.
+inline constexpr std::string_view kNoBackend = "none";
+
 /// Returns a route's map value. `backend`, `guard` and `canary` are the backend names of Route::to,
 /// Route::guard and Route::canary. The value of a simple route is only the backend name.
 std::string route_text(const Route&, std::string_view backend, std::string_view guard = {},
@@ -29,9 +33,15 @@ std::string route_text(const Route&, std::string_view backend, std::string_view 
 std::string_view single_route_host(const std::map<std::string, Route>& paths,
                                    std::map<std::string, Route>::const_iterator entry);
 
-/// Returns the frontend rules that store a request's route_text() in txn.route. Without `tls`, they
-/// also redirect to HTTPS if the route requires it.
-std::string route_lookup_lines(std::string_view directory, bool tls = false);
+struct RedirectPorts {
+  std::uint16_t http = 80;
+  std::uint16_t https = 443;
+};
+
+/// Returns the frontend rules that store a request's route_text() in txn.route, and reject
+/// ambiguous paths. Without `tls`, they also redirect to HTTPS if the route requires it.
+std::string route_lookup_lines(std::string_view directory, bool tls = false,
+                               RedirectPorts ports = {});
 
 /// Returns the TCP rules that store the route of the TLS server name and the path "/" in txn.route.
 std::string sni_lookup_lines(std::string_view directory);

@@ -1,8 +1,12 @@
 #include "edge/core/passthrough.hpp"
 
+#include <algorithm>
+#include <array>
+#include <vector>
+
 #include "base/text.hpp"
+#include "edge/core/label_syntax.hpp"
 #include "edge/core/lookup.hpp"
-#include "edge/core/sections.hpp"
 
 namespace muster::edge {
 namespace {
@@ -30,6 +34,35 @@ bool belongs_in_tcp_frontend(std::string_view line) {
          (!words.empty() && (words[0] == "acl" || words[0] == "stick-table"));
 }
 
+/// Returns true if the rule tests the client's address or its counters, directly or through an ACL.
+bool depends_on_client(const std::vector<std::string_view>& rule, std::string_view rules) {
+  const auto is_client_fetch = [](std::string_view word) {
+    return word.starts_with("src") || word.starts_with("sc_") || word.starts_with("sc0_") ||
+           word.starts_with("fc_src");
+  };
+  const auto is_client_acl = [&](std::string_view line) {
+    const auto words = split(line);
+    return words.size() > 2 && words[0] == "acl" && is_client_fetch(words[2]) &&
+           (is_one_of(rule, words[1]) || is_one_of(rule, '!' + std::string{words[1]}));
+  };
+  return std::ranges::any_of(rule, is_client_fetch) ||
+         std::ranges::any_of(split(rules, "\n"), is_client_acl);
+}
+
+/// Returns true if the line, which is one of `rules`, denies requests or diverts certain clients.
+bool restricts_access(std::string_view line, std::string_view rules) {
+  constexpr auto kDenials =
+      std::to_array<std::string_view>({"auth", "deny", "reject", "silent-drop", "tarpit"});
+  constexpr auto kDiversions =
+      std::to_array<std::string_view>({"redirect", "return", "use-service", "use_backend"});
+  const auto words = split(line);
+  if (words.size() < 2) return false;
+  const std::size_t at = words[0] == "tcp-request" ? 2 : words[0] == "http-request" ? 1 : 0;
+  if (at >= words.size()) return false;
+  return is_one_of(kDenials, words[at]) ||
+         (is_one_of(kDiversions, words[at]) && depends_on_client(words, rules));
+}
+
 std::string termination_socket(const MainSettings& settings) {
   const std::string& stats = settings.stats_socket;
   return "unix@" + stats.substr(0, stats.rfind('/') + 1) + "https.sock";
@@ -47,19 +80,15 @@ std::string passthrough_acls(std::string_view frontend_lines) {
                       [](std::string_view line) { return line.starts_with(kPassthroughAcl); });
 }
 
-std::string passthrough_sections(const MainSettings& settings, const std::string& acls) {
-  std::string out = "\nfrontend muster_tls from muster_tcp\n";
-  for (const IpAddress& address : settings.addresses) {
-    out += listen_line(address, std::to_string(settings.https)) + '\n';
-  }
-  // The inner frontend logs the requests and enforces the timeouts of terminated connections.
-  out += "  timeout client 1h\n" + filter_lines(settings.additions.http, belongs_in_tcp_frontend) +
-         "  tcp-request inspect-delay 5s\n" + sni_lookup_lines(settings.directory) + acls +
-         "  use_backend %[var(txn.route),field(1,|)] if passthrough\n";
-  if (settings.crt_list.empty()) return out;
-  return out +
-         "  default_backend muster_terminate\n"
-         "\nbackend muster_terminate from muster_tcp\n"
+std::string passthrough_routing(const MainSettings& settings, const std::string& acls) {
+  return "  tcp-request inspect-delay 5s\n" + sni_lookup_lines(settings.directory) + acls +
+         "  use_backend %[var(txn.route),field(1,|)] if passthrough\n" +
+         (settings.crt_list.empty() ? "" : "  default_backend muster_terminate\n");
+}
+
+std::string passthrough_backends(const MainSettings& settings) {
+  if (settings.crt_list.empty()) return {};
+  return "\nbackend muster_terminate from muster_tcp\n"
          "  timeout server 1h\n"
          "  server https " +
          termination_socket(settings) +
@@ -71,6 +100,21 @@ std::string passthrough_sections(const MainSettings& settings, const std::string
 // Only HAProxy may connect, because the PROXY header determines the client address.
 std::string termination_bind(const MainSettings& settings) {
   return termination_socket(settings) + " mode 600 accept-proxy";
+}
+
+std::string passthrough_conflict(const MainSettings& settings) {
+  if (settings.unfiltered_passthrough) return {};
+  for (const std::string_view line : split(settings.additions.http, "\n")) {
+    if (is_connection_rule(line) || !restricts_access(line, settings.additions.http)) continue;
+    return "TLS passthrough would bypass `" + std::string{trim(line)} +
+           "` in http.cfg; use `tcp-request connection` for that rule, or set "
+           "edge.unfiltered_passthrough";
+  }
+  return {};
+}
+
+std::string connection_rules(std::string_view rules) {
+  return filter_lines(rules, belongs_in_tcp_frontend);
 }
 
 std::string without_connection_rules(std::string_view rules) {

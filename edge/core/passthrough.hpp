@@ -17,8 +17,18 @@ std::string passthrough_acl_line(std::string_view backend);
 /// Returns the passthrough_acl_line() lines among the frontend lines of all apps.
 std::string passthrough_acls(std::string_view frontend_lines);
 
-/// Returns the TCP frontend for the HTTPS port, and the backends that passthrough needs.
-std::string passthrough_sections(const MainSettings& settings, const std::string& acls);
+/// Returns the rules that select a backend in the TCP frontend of the HTTPS port.
+std::string passthrough_routing(const MainSettings& settings, const std::string& acls);
+
+/// Returns the backends that passthrough needs.
+std::string passthrough_backends(const MainSettings& settings);
+
+/// Returns why no app may use passthrough, or an empty string. HAProxy cannot apply the operator's
+/// access rules for requests to connections that it does not decrypt.
+std::string passthrough_conflict(const MainSettings& settings);
+
+/// Returns the lines of the operator's HTTP rules that the TCP frontend can apply.
+std::string connection_rules(std::string_view rules);
 
 /// Returns the address and options of the HTTPS frontend's `bind` line during passthrough.
 std::string termination_bind(const MainSettings& settings);

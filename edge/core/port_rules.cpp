@@ -1,6 +1,7 @@
 #include "edge/core/port_rules.hpp"
 
 #include <algorithm>
+#include <array>
 #include <iterator>
 #include <set>
 #include <span>
@@ -17,6 +18,11 @@
 
 namespace muster::edge {
 namespace {
+
+/// In marathon-lb, each of these templates contains the only rule that leads to the app.
+constexpr auto kRouteTemplates =
+    std::to_array<std::string_view>({"FRONTEND_BACKEND_GLUE", "HTTP_FRONTEND_ACL",
+                                     "HTTPS_FRONTEND_ACL", "HTTP_FRONTEND_APPID_ACL"});
 
 constexpr std::string_view kTruncationMark = "…";  // see keep_edge_label()
 
@@ -381,7 +387,13 @@ class PortReader {
     }
     for (const std::string_view name : active) {
       Template parsed = read_template(labels_.at(name), scope_of_template(name), acls);
-      if (parsed.empty) apply_empty_template(name);
+      if (parsed.empty) {
+        apply_empty_template(name);
+      } else if (!parsed.has_route && is_one_of(kRouteTemplates, name)) {
+        report(name,
+               "has no `use_backend`, but unlike marathon-lb, muster still routes to the app; add "
+               "the directive, or leave the label empty to close the route");
+      }
       apply_settings(name, parsed);
       apply_routes(name, parsed);
       if (parsed.has_frontend && !parsed.has_bind && name == "FRONTEND_HEAD")

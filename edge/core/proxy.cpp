@@ -5,6 +5,7 @@
 
 #include "edge/core/listeners.hpp"
 #include "edge/core/lookup.hpp"
+#include "edge/core/passthrough.hpp"
 #include "edge/core/sections.hpp"
 
 namespace muster::edge {
@@ -60,6 +61,9 @@ void Proxy::release_idle_slots(const std::vector<StatsRow>& servers) {
 
 void Proxy::set_settings(MainSettings settings) {
   if (settings == settings_) return;
+  if (passthrough_conflict(settings) != passthrough_conflict(settings_)) {
+    for (const auto& [port, demand] : demands_) ports_to_retry_.insert(port);
+  }
   settings_ = std::move(settings);
   retry_excluded();
 }
@@ -112,6 +116,13 @@ bool Proxy::update_demand(const Apps& apps, const AppPort& port) {
   const BackendDemand demand{backend_spec_of(port, rules), served->second.serving.size(),
                              rules.hsts};
   if (is_excluded(port, demand.spec)) return false;
+  if (rules.dedicated.tls_passthrough) {
+    if (std::string conflict = passthrough_conflict(settings_); !conflict.empty()) {
+      excluded_.emplace(port, ExcludedPort{demand.spec.dedicated_name, std::move(conflict)});
+      unplaced_instances_.erase(port);
+      return demands_.erase(port) > 0;
+    }
+  }
   const auto [known, fresh] = demands_.try_emplace(port, demand);
   if (known->second.hsts != demand.hsts) send_maps_ = true;
   if (fresh || known->second.spec != demand.spec) {
@@ -222,24 +233,28 @@ void Proxy::send_maps(const Apps& apps, std::vector<std::string>& commands) {
 std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
                                                        const Assignment& places) const {
   std::map<std::string, Map, std::less<>> maps;
-  // These ports are excluded or wait for a reload. Meanwhile, the next matching app gets their
-  // requests.
+  // Ports that are excluded or wait for a reload have no backend. They keep only the routes that no
+  // other app has.
   std::set<AppPort> absent;
   for (const auto& [port, served] : apps.ports()) {
     if (!places.contains(port)) absent.insert(absent.end(), port);
   }
-  const Routes::Tables remaining =
-      absent.empty() ? Routes::Tables{} : apps.routes().without(absent);
-  const Routes::Tables& routes = absent.empty() ? apps.routes().tables() : remaining;
+  const auto backend_of = [&places](const AppPort& port) {
+    const auto place = places.find(port);
+    return place == places.end() ? kNoBackend : std::string_view{place->second};
+  };
+  const Routes::Tables adjusted =
+      absent.empty() ? Routes::Tables{} : apps.routes().with_standby(absent);
+  const Routes::Tables& routes = absent.empty() ? apps.routes().tables() : adjusted;
   maps[std::string{kZonesMap}] = routes.zones;
   Map& paths = maps[std::string{kPathsMap}];
   Map& hosts = maps[std::string{kHostsMap}];
   Map& tls_hosts = maps[std::string{kTlsHostsMap}];
   for (auto entry = routes.paths.begin(); entry != routes.paths.end(); ++entry) {
     const auto& [key, route] = *entry;
-    const std::string& backend = places.at(route.to);
-    const std::string guard = route.guard ? places.at(*route.guard) : std::string{};
-    const std::string canary = route.canary ? places.at(route.canary->to) : std::string{};
+    const std::string_view backend = backend_of(route.to);
+    const std::string_view guard = route.guard ? backend_of(*route.guard) : "";
+    const std::string_view canary = route.canary ? backend_of(route.canary->to) : "";
     paths.emplace(key, route_text(route, backend, guard, canary));
     const std::string_view host = single_route_host(routes.paths, entry);
     if (!host.empty()) (route.to_https ? tls_hosts : hosts).emplace(host, backend);
@@ -247,7 +262,7 @@ std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
   Map& ports = maps[std::string{kPortsMap}];
   for (const auto& [bind, port] : routes.ports) {
     if (apps.ports().at(port).rules.dedicated.has_dedicated_bind()) continue;
-    ports.emplace(std::to_string(bind.port.number()), places.at(port));
+    ports.emplace(std::to_string(bind.port.number()), backend_of(port));
   }
   Map& owners = maps[std::string{kOwnersMap}];
   Map& ids = maps[std::string{kAppsMap}];
@@ -276,7 +291,7 @@ std::map<std::string, Map, std::less<>> Proxy::maps_of(const Apps& apps,
 // ---- the files that the next HAProxy process reads ---------------------------------------------
 
 /// Assigns the port's listener to it, or returns why the service port stays closed.
-std::string Proxy::claim_bind(const Apps& apps, const AppPort& port, const PortRules& rules) {
+std::string Proxy::claim_bind(const AppPort& port, const PortRules& rules) {
   const Bind bind{*rules.port, rules.dedicated.bind_address};
   if (std::string reason = reservation_reason(bind, settings_); !reason.empty()) return reason;
   const std::string& certificate = rules.dedicated.certificate;
@@ -290,30 +305,24 @@ std::string Proxy::claim_bind(const Apps& apps, const AppPort& port, const PortR
   for (auto other = bind_owners_.lower_bound({bind.port, {}});
        other != bind_owners_.end() && other->first.port == bind.port; ++other) {
     if (!binds_overlap(bind, other->first, settings_)) continue;
-    // The shared frontend falls back to this app while the owner has no healthy instance.
-    const auto route = apps.routes().ports().find(bind);
-    const bool shared = !rules.dedicated.has_dedicated_bind() &&
-                        !apps.ports().at(other->second).rules.dedicated.has_dedicated_bind();
-    if (shared && route != apps.routes().ports().end() && route->second == port) return {};
     return "it belongs to the app " + other->second.app + "; use a different port";
   }
   bind_owners_.emplace(bind, port);
   return {};
 }
 
-/// An app keeps its service port while it has no healthy instance, which avoids a reload.
-/// Overlapping listeners would share connections, so the first app by name wins. Canaries come
-/// last.
+/// Overlapping listeners would share connections, so the first app by name wins. Canaries and
+/// standby ports come last.
 void Proxy::assign_binds(const Apps& apps) {
   wanted_binds_.clear();
   closed_ports_.clear();
   bool needs_https = !settings_.crt_list.empty();
-  for (const bool canaries : {false, true}) {
+  for (const bool yielding : {false, true}) {
     for (const auto& [port, served] : apps.ports()) {
-      if (served.rules.canary_percent.has_value() != canaries || excluded_.contains(port)) continue;
+      if (served.rules.yields_service_port() != yielding || excluded_.contains(port)) continue;
       needs_https = needs_https || served.rules.dedicated.tls_passthrough;
       if (!served.rules.port) continue;
-      std::string reason = claim_bind(apps, port, served.rules);
+      std::string reason = claim_bind(port, served.rules);
       if (!reason.empty()) closed_ports_.emplace(port, std::move(reason));
     }
   }
@@ -448,8 +457,7 @@ FileUpdates Proxy::render_files(const Apps& apps) const {
 }
 
 std::string_view Proxy::reload_reason(std::string_view running_digest) const {
-  const auto serves = [this](const AppPort& port) { return demands_.at(port).instances > 0; };
-  if (std::ranges::any_of(layout_.waiting, serves)) return "apps";
+  if (!layout_.waiting.empty()) return "apps";
   if (!config_digest_.empty() && running_digest != config_digest_) return "settings";
   if (!unplaced_instances_.empty()) return "slots";
   return {};

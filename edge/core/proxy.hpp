@@ -134,7 +134,7 @@ class Proxy {
   bool apply_exclusions();
   bool matches_known_state(const HaproxyState& state) const;
   void assign_binds(const Apps& apps);
-  std::string claim_bind(const Apps& apps, const AppPort& port, const PortRules& rules);
+  std::string claim_bind(const AppPort& port, const PortRules& rules);
   bool owns_listener(const AppPort& port, const PortRules& rules) const;
   void place_port(const Apps& apps, const AppPort& port, std::vector<std::string>& commands);
   void drain_unassigned_backends(std::vector<std::string>& commands);

@@ -53,24 +53,21 @@ Bind bind_of(const PortRules& rules) {
   return {*rules.port, rules.dedicated.bind_address};
 }
 
-/// Returns the first of `claims` that is not absent, or null. A canary gets a service port only if
-/// no other app requests it.
+/// Returns the claim that gets a service port, or null if there are none.
 const AppPort* service_port_owner(
     const std::map<std::string, std::vector<PortRules>, std::less<>>& apps,
-    const std::set<AppPort>& claims, const std::set<AppPort>& absent) {
-  const AppPort* canary = nullptr;
+    const std::set<AppPort>& claims, const std::set<AppPort>& standby) {
   for (const AppPort& claim : claims) {
-    if (absent.contains(claim)) continue;
     const auto rules = std::ranges::find(apps.at(claim.app), claim.index, &PortRules::index);
-    if (!rules->canary_percent) return &claim;
-    if (canary == nullptr) canary = &claim;
+    if (!rules->yields_service_port() && !standby.contains(claim)) return &claim;
   }
-  return canary;
+  return claims.empty() ? nullptr : &*claims.begin();
 }
 
 }  // namespace
 
 bool operator<(const Claim& a, const Claim& b) {
+  if (a.to.app.empty() != b.to.app.empty()) return b.to.app.empty();  // a domain's boundary
   // A canary takes over a route only if no other app has it.
   const bool canary = a.rules->canary_percent.has_value();
   if (canary != b.rules->canary_percent.has_value()) return !canary;
@@ -161,6 +158,7 @@ void Routes::update_inheritance() const {
     std::size_t budget = kFreeInheritedPaths + kMaxPortRoutes / std::max<std::size_t>(count, 1);
     for (const Claim& claim : wildcard.claims) {
       if (!claim.rules->dedicated.auth && !claim.rules->redirect_to_https) continue;
+      if (claim.rules->dedicated.tls_passthrough) continue;  // it redirects only its own requests
       if (claim.rules->paths.size() > budget) {
         wildcard.uninherited.insert(claim.to);
         continue;
@@ -189,18 +187,17 @@ void Routes::add_hosts_below_wildcards(std::set<std::string>& hosts) const {
   }
 }
 
-HostTable Routes::table_of(const std::string& host, const std::set<AppPort>& absent) const {
+HostTable Routes::table_of(const std::string& host, const std::set<AppPort>& standby) const {
   std::vector<const Claim*> claims;
-  const auto add = [&](const auto& candidates) {
-    for (const Claim& claim : candidates) {
-      if (!absent.contains(claim.to)) claims.push_back(&claim);
-    }
-  };
-  if (const auto found = hosts_.find(host); found != hosts_.end()) add(found->second.claims);
+  for (const Claim& claim : hosts_.at(host).claims) claims.push_back(&claim);
   const std::size_t own = claims.size();
-  const auto wildcard = own > 0 ? hosts_.find(wildcard_of(host)) : hosts_.end();
-  if (wildcard != hosts_.end()) add(wildcard->second.inherited);
-  return make_host_table(host, claims, own);
+  // The wildcard above a reserved domain is outside that domain.
+  const bool inherits = own > 0 && !claims.back()->to.app.empty();
+  const auto wildcard = inherits ? hosts_.find(wildcard_of(host)) : hosts_.end();
+  if (wildcard != hosts_.end()) {
+    for (const Claim& claim : wildcard->second.inherited) claims.push_back(&claim);
+  }
+  return make_host_table(host, claims, own, standby);
 }
 
 void Routes::rebuild(const std::string& host) const {
@@ -209,14 +206,15 @@ void Routes::rebuild(const std::string& host) const {
   replace(tables_.paths, host, std::move(table.paths), changes_.paths);
   const auto own = hosts_.find(host);
   own->second.shadowed = std::move(table.shadowed);
+  own->second.overrides = std::move(table.overrides);
   if (own->second.claims.empty()) hosts_.erase(own);
 }
 
-Routes::Tables Routes::without(const std::set<AppPort>& absent) const {
+Routes::Tables Routes::with_standby(const std::set<AppPort>& standby) const {
   rebuild_stale_hosts();
   std::set<std::string> hosts;
   std::set<Bind> binds;
-  for (const AppPort& port : absent) {
+  for (const AppPort& port : standby) {
     const auto app = apps_.find(port.app);
     if (app == apps_.end()) continue;
     for (const PortRules& rules : app->second) {
@@ -229,17 +227,12 @@ Routes::Tables Routes::without(const std::set<AppPort>& absent) const {
   Tables out = tables_;
   std::set<std::string> changed;  // unused
   for (const std::string& host : hosts) {
-    HostTable table = table_of(host, absent);
+    HostTable table = table_of(host, standby);
     replace(out.zones, host, std::move(table.zones), changed);
     replace(out.paths, host, std::move(table.paths), changed);
   }
   for (const Bind& bind : binds) {
-    const AppPort* const first = service_port_owner(apps_, binds_.at(bind), absent);
-    if (first == nullptr) {
-      out.ports.erase(bind);
-    } else {
-      out.ports.insert_or_assign(bind, *first);
-    }
+    out.ports.insert_or_assign(bind, *service_port_owner(apps_, binds_.at(bind), standby));
   }
   return out;
 }
@@ -272,9 +265,16 @@ const Route* Routes::find(std::string_view host, std::string_view path) const {
     const auto zone = find_longest(zones(), candidate + ascii_lower(path));
     if (zone == zones().end()) continue;
     const auto route = find_longest(paths(), zone->second + std::string{path});
-    if (route != paths().end()) return &route->second;
+    if (route != paths().end()) return route->second.to.app.empty() ? nullptr : &route->second;
   }
   return nullptr;
+}
+
+std::set<Override> Routes::overrides() const {
+  rebuild_stale_hosts();
+  std::set<Override> out;
+  for (const auto& [name, host] : hosts_) out.insert(host.overrides.begin(), host.overrides.end());
+  return out;
 }
 
 std::vector<Shadowed> Routes::shadowed() const {

@@ -41,7 +41,7 @@ namespace muster::edge {
 
 /// The owner of an HAProxy backend: port {n} of an app or deployment group.
 struct AppPort {
-  std::string app;  // AppRules::name
+  std::string app;  // AppRules::name; empty for domain_boundaries()
   std::size_t index = 0;
   friend auto operator<=>(const AppPort&, const AppPort&) = default;
 };
@@ -62,6 +62,8 @@ struct Route {
   std::optional<AppPort> guard;
   std::string root_redirect;  // redirect target for exactly "/", or empty
   std::optional<Canary> canary = {};
+  /// The label spells the path with an escape or a repeated slash, so requests must do so too.
+  bool literal_path = false;
   friend auto operator<=>(const Route&, const Route&) = default;
 };
 
@@ -78,6 +80,14 @@ struct Shadowed {
   AppPort winner;
   std::string what;  // "www.example.org/api", ":10001"
   friend auto operator<=>(const Shadowed&, const Shadowed&) = default;
+};
+
+/// A route whose requests are redirected or need a password because of another app's label.
+struct Override {
+  AppPort affected;
+  AppPort by;
+  std::string label;  // "AUTH"
+  friend auto operator<=>(const Override&, const Override&) = default;
 };
 
 /// An app port's rule for one host. Claims sort in marathon-lb's rule order.
@@ -114,8 +124,8 @@ class Routes {
   void erase(std::string_view app);
 
   const Tables& tables() const;
-  /// Returns the tables without the rules of `absent`, so the next matching rules apply.
-  Tables without(const std::set<AppPort>& absent) const;
+  /// Returns the tables as if these ports also had PortRules::standby.
+  Tables with_standby(const std::set<AppPort>& standby) const;
   const std::map<std::string, std::string>& zones() const { return tables().zones; }
   const std::map<std::string, Route>& paths() const { return tables().paths; }
   const std::map<Bind, AppPort>& ports() const { return tables().ports; }
@@ -127,6 +137,7 @@ class Routes {
   /// Returns the route for a request, or null if no rule matches. `host` may include a port.
   const Route* find(std::string_view host, std::string_view path) const;
   std::vector<Shadowed> shadowed() const;
+  std::set<Override> overrides() const;
   /// Returns the ports whose wildcard rules exceed the limit for inheritance, with the wildcard.
   std::map<AppPort, std::string> uninherited() const;
 
@@ -134,6 +145,7 @@ class Routes {
   struct Host {
     std::set<Claim> claims;
     std::vector<Shadowed> shadowed;
+    std::set<Override> overrides;
     // For a wildcard: its restricting claims, split by whether the hosts below it inherit them.
     std::vector<Claim> inherited;
     std::set<AppPort> uninherited;
@@ -141,7 +153,7 @@ class Routes {
 
   void put(std::string app, std::vector<PortRules> ports);
   void add_hosts_below_wildcards(std::set<std::string>& hosts) const;
-  HostTable table_of(const std::string& host, const std::set<AppPort>& absent) const;
+  HostTable table_of(const std::string& host, const std::set<AppPort>& standby) const;
   void rebuild_stale_hosts() const;
   void update_inheritance() const;
   void rebuild(const std::string& host) const;

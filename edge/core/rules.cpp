@@ -6,6 +6,7 @@
 
 #include "base/problems.hpp"
 #include "base/text.hpp"
+#include "edge/core/domains.hpp"
 #include "edge/core/label_names.hpp"
 #include "edge/core/label_syntax.hpp"
 #include "edge/core/port_rules.hpp"
@@ -148,6 +149,7 @@ AppRules read_rules(std::string_view app, const Labels& labels,
   if (!in_scope) return out;
   report_unknown_labels(labels, count, out.problems);
   read_deployment(labels, out);
+  enforce_reservations(app, scope.domains, out);
   return out;
 }
 

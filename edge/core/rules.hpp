@@ -9,6 +9,8 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,6 +19,7 @@
 #include "base/app.hpp"
 #include "base/endpoint.hpp"
 #include "base/task.hpp"
+#include "base/time.hpp"
 #include "edge/core/dedicated_section.hpp"
 
 namespace muster::edge {
@@ -26,11 +29,18 @@ enum class Mode : std::uint8_t { tcp, http };
 /// The algorithms that spare backends support. For the others, see DedicatedSection::balance.
 enum class Balance : std::uint8_t { round_robin, least_connections };
 
+/// The Marathon group that owns each domain and its subdomains. The key kAnyHost reserves the
+/// routes for any host.
+using ReservedDomains = std::map<std::string, std::string, std::less<>>;
+
 /// Selects the apps that an edge node serves.
 struct Scope {
   std::vector<std::string> groups;  // `*`: all
   bool strict = false;              // only ports with HAPROXY_{n}_ENABLED
   bool unlabeled = false;           // with `*`, also Marathon apps that have no HAPROXY_ label
+  ReservedDomains domains = {};
+  /// How long an app that Marathon does not list keeps its routes after its last task.
+  Duration empty_app_timeout{0};
 };
 
 /// A path prefix: `/ap` also matches `/apple`.
@@ -67,9 +77,13 @@ struct PortRules {
   std::string root_redirect;  // redirect target for `/`, or empty
   /// If set, the port receives this share of the requests of another app with the same route.
   std::optional<unsigned> canary_percent;
+  /// The app has not served yet, or is suspended. It yields to apps with exactly the same route.
+  bool standby = false;
   std::vector<VipTarget> vips;
   DedicatedSection dedicated;
 
+  /// Returns true if the port gets its service port only while no other app requests it.
+  bool yields_service_port() const noexcept { return canary_percent || standby; }
   bool needs_dedicated_section() const noexcept { return dedicated != DedicatedSection{}; }
   friend auto operator<=>(const PortRules&, const PortRules&) = default;
 };

@@ -62,6 +62,8 @@ std::string rewrite_lines(const PortRules& rules) {
       out += "  http-request set-header Host " + rules.hosts.front() + '\n';
     }
     out += "  http-request replace-path '(?i)^" + escape_regex(prefix) + "/?(.*)' '/\\1'\n";
+    // Stripping "/api" from "/api../x" creates a dot segment.
+    out += "  http-request deny deny_status 400 if { path,url_dec -m beg /../ }\n";
   }
   if (const std::string& path = rules.dedicated.location_path; !path.empty()) {
     const std::string host =

@@ -350,6 +350,7 @@ class TemplateReader {
   }
 
   bool translate_use_backend(Words words) {
+    out_.has_route = true;
     if (words.size() < 2 || words[1] != "{backend}") return false;
     auto route = translate_route(words.subspan(2), acls_);
     if (!route) return false;

@@ -25,6 +25,7 @@ struct Template {
   bool any_host = false;           // the route does not test the host
   bool redirect_to_https = false;  // same as REDIRECT_TO_HTTPS; other redirects are in `settings`
   bool empty = true;               // there is no directive
+  bool has_route = false;          // there is a `use_backend` or `default_backend`
   bool has_frontend = false;
   bool has_bind = false;
 

@@ -57,10 +57,14 @@ class RejectionSearch {
   Rejections result_;
 };
 
-std::string without_regex(std::string_view text) {
+/// Omits the lines with regular expressions, and those with a map that may not be written yet.
+std::string without_external_needs(std::string_view text) {
   std::string out;
   for (const std::string_view line : split(text, "\n")) {
-    if (line.find(" replace-") == std::string_view::npos) out.append(line).append("\n");
+    if (line.find(" replace-") == std::string_view::npos &&
+        line.find(kOwnersMap) == std::string_view::npos) {
+      out.append(line).append("\n");
+    }
   }
   return out;
 }
@@ -99,7 +103,7 @@ std::string validation_config_text(const MainSettings& settings,
   std::string sections;
   for (const ConfigFragment& fragment : fragments) {
     frontend_rules += fragment.frontend_rules;
-    sections += without_regex(fragment.text);
+    sections += without_external_needs(fragment.text);
   }
   MainSettings with_tls = settings;
   with_tls.crt_list =

@@ -31,8 +31,11 @@ void CertificateWatch::refresh() {
     const auto bytes = read_file(file, kMaxReportBytes);
     std::string text;
     if (bytes) text.assign(reinterpret_cast<const char*>(bytes->data()), bytes->size());
-    boost::asio::post(control_, [this, text = std::move(text)]() mutable {
+    const bool is_missing =
+        !bytes && bytes.error() == boost::system::errc::no_such_file_or_directory;
+    boost::asio::post(control_, [this, is_missing, text = std::move(text)]() mutable {
       reading_ = false;
+      is_missing_ = is_missing;
       update(std::move(text));
     });
   });

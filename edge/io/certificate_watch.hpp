@@ -28,6 +28,10 @@ class CertificateWatch {
   void refresh();
   /// Returns nothing until muster-edge-certs has run.
   const std::optional<certs::Report>& report() const noexcept { return report_; }
+  /// Returns true if the latest report listed certificates, and its file no longer exists.
+  bool has_lost_certificates() const noexcept {
+    return is_missing_ && report_ && !report_->certificates.empty();
+  }
 
  private:
   void update(std::string text);
@@ -37,6 +41,7 @@ class CertificateWatch {
   const std::filesystem::path directory_;
   std::function<void()> on_change_;
   bool reading_ = false;
+  bool is_missing_ = false;
   std::string text_;
   std::optional<certs::Report> report_;
   prometheus::Family<prometheus::Gauge>& expiry_;

@@ -78,6 +78,7 @@ ConfigDirectory::Contents ConfigDirectory::read() {
     contents.state.maps.emplace(name, read_map_text(content_of(path_ / name)));
   }
   contents.ports.merge(bound_ports(content_of(path_ / kMainFile)));
+  contents.empty_apps = read_empty_apps(content_of(path_ / kEmptyAppsFile));
   contents.loaded_additions = read_copies(kLoadedAdditions);
   contents.active_additions = read_copies(kActiveAdditions);
   // Earlier versions of muster saved only the loaded files.

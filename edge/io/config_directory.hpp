@@ -28,6 +28,7 @@ class ConfigDirectory {
     std::set<Port> ports;            // that the files open
     AdditionFiles loaded_additions;  // the last known good versions of the files in edge.d
     AdditionFiles active_additions;  // the versions in these files, which may be newer
+    std::vector<EmptyApp> empty_apps;
   };
   /// Reads the files of an earlier run. Call it once, before the other methods.
   Contents read();

@@ -32,7 +32,8 @@ constexpr Duration kPollInterval{2'000};        // detects a new process
 constexpr Duration kStateReadInterval{30'000};  // detects drift
 constexpr Duration kWriteInterval{500};         // the minimum time between writes
 constexpr Duration kIdleTick{1'000};
-constexpr Duration kBusyTick{100};  // while a write or reload is pending
+constexpr Duration kBusyTick{100};        // while a write or reload is pending
+constexpr Duration kReviewInterval{500};  // of the apps without tasks
 constexpr Duration kRepairInterval{2'000};
 constexpr Duration kStateTimeout{15'000};    // the state of 10,000 apps is 7 MB
 constexpr std::size_t kItemsPerSlice = 250;  // hosts or app ports; see kTasksPerSlice
@@ -71,9 +72,6 @@ ConfigItem section_item(const ConfigFragment& fragment) {
           digest(fragment.frontend_rules + fragment.text)};
 }
 
-constexpr Duration kReloadDelay{1'000};       // batches changes into one reload
-constexpr Duration kMaxReloadPause{300'000};  // backoff after failed reloads
-constexpr Duration kReloadTimeout{60'000};    // a large configuration loads in seconds
 constexpr Duration kVersionCheckInterval{60'000};
 constexpr int kOldestMinor = 6;  // 2.6 has named `defaults` with rules
 
@@ -99,16 +97,6 @@ bool is_too_old(const std::string& version) {
   int minor = 0;
   if (std::sscanf(version.c_str(), "%d.%d", &major, &minor) != 2) return false;
   return major < 2 || (major == 2 && minor < kOldestMinor);
-}
-
-constexpr Duration kStartTimeout{5'000};
-constexpr Duration kStartTimeoutPerBackend{2};  // several times HAProxy's CPU time for one
-/// After this many failed starts, even the items that HAProxy has loaded before are suspects.
-constexpr unsigned kMaxFailedStarts = 3;
-
-/// These files contain access rules, so they are withheld only as a last resort.
-bool is_rule_file(const ConfigItem& item) {
-  return item.kind == ConfigItem::Kind::file && (item.name == "http.cfg" || item.name == "tcp.cfg");
 }
 
 }  // namespace
@@ -143,6 +131,7 @@ void Edge::Controller::load_directory() {
       additions_.active = std::move(contents.active_additions);
       additions_.loaded = std::move(contents.loaded_additions);
       proxy_.adopt_haproxy_state(std::move(contents.state));
+      saved_apps_ = std::move(contents.empty_apps);
       directory_loaded_ = true;
       timer_.cancel();
     });
@@ -170,6 +159,7 @@ asio::awaitable<void> Edge::Controller::run() {
 
 /// Only this function changes `apps_`, so the rest of an iteration sees a consistent state.
 asio::awaitable<void> Edge::Controller::apply_deltas() {
+  if (policy_check_) apps_.set_policy_check(*std::exchange(policy_check_, std::nullopt));
   for (std::size_t tasks = 0; !deltas_.empty();) {
     tasks += deltas_.front().tasks.size();
     apps_.apply(deltas_.front());
@@ -178,10 +168,17 @@ asio::awaitable<void> Edge::Controller::apply_deltas() {
     tasks = 0;
     co_await yield_to_others(control_);
   }
+  apps_.restore(std::exchange(saved_apps_, {}));
+  if (knowledge_ == ClusterKnowledge::nothing || Clock::now() < next_review_) co_return;
+  next_review_ = Clock::now() + kReviewInterval;
+  apps_.review_empty_apps(
+      options_.find_app, knowledge_ == ClusterKnowledge::all,
+      std::chrono::floor<std::chrono::seconds>(std::chrono::system_clock::now()));
 }
 
 asio::awaitable<void> Edge::Controller::wait() {
-  const bool busy = reload_ || !status_.pending_reload.empty() || proxy_.has_unwritten_changes();
+  const bool busy =
+      schedule_.in_progress() || !status_.pending_reload.empty() || proxy_.has_unwritten_changes();
   timer_.expires_after(!deltas_.empty() ? Duration{0} : busy ? kBusyTick : kIdleTick);
   (void)co_await timer_.async_wait(kToken);
   co_await leave_if_cancelled();
@@ -189,7 +186,7 @@ asio::awaitable<void> Edge::Controller::wait() {
 
 /// Checks that HAProxy responds, and reads its state if the process has changed.
 asio::awaitable<void> Edge::Controller::poll_haproxy() {
-  next_poll_ = Clock::now() + (!reload_ ? kPollInterval : kBusyTick);
+  next_poll_ = Clock::now() + (schedule_.in_progress() ? kBusyTick : kPollInterval);
   auto work = [socket = options_.settings.stats_socket] {
     return query_socket(socket, "show info");
   };
@@ -204,7 +201,7 @@ asio::awaitable<void> Edge::Controller::poll_haproxy() {
   status_.version = info->version;
   status_.config_digest = info->description;
   status_.pid = info->pid;
-  if (new_process) loaded_items_current_ = false;
+  if (new_process) recovery_.record_new_process();
   if (new_process || Clock::now() >= next_state_read_) co_await read_haproxy_state();
   co_await follow_reload();
 }
@@ -217,7 +214,7 @@ asio::awaitable<void> Edge::Controller::read_haproxy_state() {
   if (!found) co_return co_await report_unreachable(found.error());
   if (!status_.responsive) {
     spdlog::info("edge: connected to HAProxy {}, pid {}", status_.version, status_.pid);
-    if (!reload_) status_.error.clear();
+    if (!schedule_.in_progress()) status_.error.clear();
   }
   status_.responsive = true;
   up_.Set(1);
@@ -310,7 +307,7 @@ asio::awaitable<void> Edge::Controller::update_running_process() {
 asio::awaitable<void> Edge::Controller::write_files() {
   const TimePoint now = Clock::now();
   // HAProxy reads the files during a reload.
-  if (writing_ || reload_ || now < next_write_) co_return;
+  if (writing_ || schedule_.in_progress() || now < next_write_) co_return;
   const bool valid = co_await validate_changes();
   if (!valid) co_return;
   files_as_of_ = now;
@@ -319,6 +316,11 @@ asio::awaitable<void> Edge::Controller::write_files() {
     auto rendering = compute([&] { files = proxy_.render_files(apps_); });
     co_await std::move(rendering);
     proxy_.mark_written(files);
+  }
+  if (const auto empty_apps = apps_.consume_empty_apps()) {
+    auto rendering =
+        compute([&] { files.texts.emplace(kEmptyAppsFile, empty_apps_text(*empty_apps)); });
+    co_await std::move(rendering);
   }
   if (!files.texts.empty()) {
     next_write_ = now + kWriteInterval;
@@ -360,7 +362,7 @@ void Edge::Controller::check_settings() {
   if (checking_settings_ || (!settings_stale_ && now < next_settings_check_)) return;
   checking_settings_ = true;
   const bool forced = settings_stale_ || now >= next_file_retry_;
-  SelectionContext context{options_, search_, ports_.haproxy_ports()};
+  SelectionContext context{options_, recovery_.search(), ports_.haproxy_ports()};
   asio::post(disk_, [this, forced, generation = settings_generation_, context = std::move(context),
                      previous = additions_] {
     std::error_code error;
@@ -402,8 +404,7 @@ void Edge::Controller::apply_settings(bool tls, FileVersions versions,
     if (selection->active != additions_.active) {
       additions_.active = std::move(selection->active);
       valid_sections_.clear();
-      search_.clear_app_culprits();
-      ++exclusions_;
+      recovery_.record_changed_files();
     }
     settings.additions = additions_of(additions_.active);
     settings.node_listeners = options_.settings.node_listeners;
@@ -445,9 +446,10 @@ boost::asio::awaitable<bool> Edge::Controller::validate_changes() {
   ConfigItems items;
   std::vector<ConfigFragment> unvalidated;
   std::map<AppPort, ExcludedPort> excluded;
+  const CulpritSearch& search = recovery_.search();
   for (auto& [item, fragment] : sections) {
-    if (search_.is_culprit(item) || search_.is_withheld(item)) {
-      const std::string_view reason = search_.is_culprit(item) ? kCulpritReason : kWithheldReason;
+    if (search.is_culprit(item) || search.is_withheld(item)) {
+      const std::string_view reason = search.is_culprit(item) ? kCulpritReason : kWithheldReason;
       excluded.emplace(fragment.port, ExcludedPort{fragment.backend, std::string{reason}});
     } else if (!valid_sections_.contains(item)) {
       unvalidated.push_back(std::move(fragment));
@@ -462,7 +464,7 @@ boost::asio::awaitable<bool> Edge::Controller::validate_changes() {
     validate_sections(std::move(unvalidated));
     co_return false;
   }
-  if (failure_) {
+  if (recovery_.has_failure()) {
     resolve_failure();
     co_return false;
   }
@@ -472,12 +474,12 @@ boost::asio::awaitable<bool> Edge::Controller::validate_changes() {
 }
 
 void Edge::Controller::check_ports() {
-  auto unavailable = ports_.check(proxy_.has_structural_changes() || failure_);
+  auto unavailable = ports_.check(proxy_.has_structural_changes() || recovery_.has_failure());
   if (!unavailable) return;
   for (const auto& [bind, reason] : *unavailable) {
     if (status_.unavailable_binds.contains(bind)) continue;
     spdlog::warn("edge: skipping port {}: {}", bind.port.number(), reason);
-    ++exclusions_;
+    recovery_.record_exclusion();
   }
   status_.unavailable_binds = *unavailable;
   proxy_.set_unavailable(std::move(*unavailable));
@@ -493,9 +495,8 @@ void Edge::Controller::record_written_items(ConfigItems sections) {
   for (const auto& [name, text] : additions_.active) {
     items.insert({ConfigItem::Kind::file, name, digest(text)});
   }
-  written_items_ = std::move(items);
+  recovery_.record_written(std::move(items));
   written_additions_ = additions_.active;
-  loaded_items_current_ = false;
   std::set<Port> ports = proxy_.open_ports();
   for (const auto& [name, text] : additions_.active) ports.merge(bound_ports(text));
   ports_.record_written(std::move(ports));
@@ -541,7 +542,7 @@ void Edge::Controller::apply_validation(const std::vector<ConfigFragment>& fragm
   for (auto& [port, rejected] : result.fragments) {
     rejected.reason = "HAProxy rejects the configuration from its labels: " + rejected.reason;
     spdlog::warn("edge: skipping port {} of {}: {}", port.index, port.app, rejected.reason);
-    ++exclusions_;
+    recovery_.record_exclusion();
   }
   if (!result.fragments.empty()) proxy_.exclude_ports(std::move(result.fragments));
 }
@@ -553,12 +554,12 @@ void Edge::Controller::apply_validation(const std::vector<ConfigFragment>& fragm
 asio::awaitable<void> Edge::Controller::report_unreachable(ErrorCode error) {
   const bool was_up = std::exchange(status_.responsive, false);
   up_.Set(0);
-  if (reload_ && has_no_listener(options_.settings.stats_socket) &&
+  if (schedule_.in_progress() && has_no_listener(options_.settings.stats_socket) &&
       has_no_listener(options_.master_socket)) {
     end_reload("HAProxy exited during a reload");
-    record_failure(false);
+    record_failed_reload();
   }
-  if (reload_ && Clock::now() - reload_->since < kReloadTimeout) co_return;
+  if (schedule_.excuses_silence(Clock::now())) co_return;
   if (error == errc::timed_out) {
     status_.error =
         "HAProxy is unresponsive: timed out on its stats socket " + options_.settings.stats_socket;
@@ -579,33 +580,30 @@ asio::awaitable<void> Edge::Controller::report_unreachable(ErrorCode error) {
       status_.error = "HAProxy " + version + " is too old; install 2.6 or later";
     } else {
       status_.error = "HAProxy is not running";
-      if (!reload_) revalidate();  // a change on the node may have made the files invalid
+      if (!schedule_.in_progress())
+        revalidate();  // a change on the node may have made the files invalid
     }
   }
   if (was_up) spdlog::warn("edge: {}", status_.error);
 }
 
 asio::awaitable<void> Edge::Controller::reload_if_due() {
-  if (reload_ || proxy_.needs_reconcile()) co_return;
-  if (!loaded_items_current_ && runs_written_config()) record_loaded_config();
+  if (schedule_.in_progress() || proxy_.needs_reconcile()) co_return;
+  if (!recovery_.is_loaded_current() && runs_written_config()) record_loaded_config();
   const TimePoint now = Clock::now();
   status_.pending_reload = proxy_.reload_reason(status_.config_digest);
-  if (status_.pending_reload.empty() && search_.needs_confirmation())
+  if (status_.pending_reload.empty() && recovery_.search().needs_confirmation())
     status_.pending_reload = "settings";
   continue_search();
   if (status_.pending_reload.empty() && proxy_.short_of_spares() && is_quiet_hour()) {
     status_.pending_reload = "spares";
   }
-  if (status_.pending_reload.empty()) {
-    reload_wanted_since_ = {};
-    co_return;
+  if (status_.pending_reload.empty()) co_return schedule_.withdraw();
+  if (schedule_.want(now) && !proxy_.backends_waiting_for_slots().empty()) {
+    co_await find_idle_slots();
   }
-  if (reload_wanted_since_ == TimePoint{}) {
-    reload_wanted_since_ = now;
-    if (!proxy_.backends_waiting_for_slots().empty()) co_await find_idle_slots();
-  }
-  if (now - reload_wanted_since_ < kReloadDelay || now < next_reload_ ||
-      files_as_of_ < reload_wanted_since_ || writing_ || failure_ || !status_.disk_error.empty()) {
+  if (!schedule_.is_due(now, files_as_of_) || writing_ || recovery_.has_failure() ||
+      !status_.disk_error.empty()) {
     co_return;
   }
   // A reload from incomplete files would succeed, and drop apps.
@@ -639,51 +637,47 @@ asio::awaitable<void> Edge::Controller::start_reload() {
     co_return end_reload("cannot reach the HAProxy master process at " + options_.master_socket +
                          ": " + request.error.message());
   }
-  reload_ = Reload{status_.pending_reload, status_.pid, request.before.failed, now};
+  schedule_.begin({status_.pending_reload, status_.pid, request.before.failed, now});
   next_poll_ = {};
 }
 
-/// A reload has finished when a new process responds or the master counts a failure.
 asio::awaitable<void> Edge::Controller::follow_reload() {
-  if (!reload_) co_return;
-  if (status_.pid != reload_->pid) {
-    spdlog::info("edge: reloaded HAProxy (reason: {}), pid {}", reload_->reason, status_.pid);
-    reloads_.Add({{"reason", reload_->reason}}).Increment();
+  using Outcome = ReloadSchedule::Outcome;
+  if (!schedule_.in_progress()) co_return;
+  Outcome outcome = schedule_.outcome(status_.pid, {}, Clock::now());
+  if (outcome != Outcome::succeeded) {
+    auto work = [socket = options_.master_socket] { return query_socket(socket, "show proc"); };
+    auto working = on_worker<Result<std::string>>(worker_, std::move(work));
+    const auto response = co_await std::move(working);
+    if (const auto counts = response ? parse_reload_counts(*response) : std::nullopt) {
+      outcome = schedule_.outcome(status_.pid, counts->failed, Clock::now());
+    }
+  }
+  if (outcome == Outcome::succeeded) {
+    const std::string& reason = schedule_.in_progress()->reason;
+    spdlog::info("edge: reloaded HAProxy (reason: {}), pid {}", reason, status_.pid);
+    reloads_.Add({{"reason", reason}}).Increment();
     end_reload({});
     if (runs_written_config()) record_loaded_config();
-    batch_loaded_ = true;
-    if (search_.record_success()) apply_search_state();
-    co_return;
-  }
-  auto work = [socket = options_.master_socket] { return query_socket(socket, "show proc"); };
-  auto working = on_worker<Result<std::string>>(worker_, std::move(work));
-  const auto response = co_await std::move(working);
-  const auto reloads = response ? parse_reload_counts(*response) : std::nullopt;
-  if (reloads && reloads->failed > reload_->failed) {
-    record_failure(false);
+    if (recovery_.record_successful_reload()) apply_search_state();
+  } else if (outcome == Outcome::rejected) {
+    record_failed_reload();
     end_reload(
         "HAProxy rejected the new configuration and continues with the previous one; see "
         "`journalctl -u muster-edge` for details");
-  } else if (Clock::now() - reload_->since > kReloadTimeout) {
+  } else if (outcome == Outcome::timed_out) {
     end_reload("HAProxy did not load the new configuration within one minute");
   }
 }
 
 void Edge::Controller::end_reload(std::string error) {
-  reload_.reset();
-  reload_wanted_since_ = {};
   status_.last_reload = Clock::now();
-  reload_pause_ = error.empty() ? kReloadPause : std::min(reload_pause_ * 2, kMaxReloadPause);
-  next_reload_ = Clock::now() + reload_pause_;
+  schedule_.end(error.empty(), status_.last_reload);
   if (!error.empty() && error != status_.error) spdlog::error("edge: {}", error);
   status_.error = std::move(error);
 }
 
 // ---- recovery ----------------------------------------------------------------------------------
-
-// Recovers from a failed reload or start. Validation runs again first, because the node may have
-// changed. If that finds no cause, the files return to the last known good configuration, and
-// CulpritSearch tries the untested items in batches.
 
 void Edge::Controller::revalidate() {
   valid_sections_.clear();
@@ -691,27 +685,20 @@ void Edge::Controller::revalidate() {
   proxy_.mark_all_dirty();
 }
 
-void Edge::Controller::record_failure(bool at_start) {
-  failure_ = Failure{at_start, exclusions_};
-  if (!at_start) ports_.record_failed_reload();
+void Edge::Controller::record_failed_reload() {
+  recovery_.record_failed_reload();
+  ports_.record_failed_reload();
   revalidate();
 }
 
 void Edge::Controller::watch_starts() {
-  const bool attempted = start_watch_.consume_attempts();
-  const TimePoint now = Clock::now();
-  if (status_.responsive || !has_no_listener(options_.settings.stats_socket)) {
-    start_seen_ = {};
-    failed_starts_ = 0;
-  } else if (start_seen_ == TimePoint{}) {
-    if (attempted && !failure_ && !proxy_.has_structural_changes()) start_seen_ = now;
-  } else if (now - start_seen_ >
-             kStartTimeout + kStartTimeoutPerBackend * std::ssize(proxy_.backends())) {
-    start_seen_ = {};
-    ++failed_starts_;
-    log_once_.warn("edge: HAProxy does not start; checking its configuration");
-    record_failure(true);
-  }
+  const Recovery::StartObservation observation{
+      .running = status_.responsive || !has_no_listener(options_.settings.stats_socket),
+      .attempted = start_watch_.consume_attempts() && !proxy_.has_structural_changes(),
+      .backends = proxy_.backends().size()};
+  if (!recovery_.watch_start(observation, Clock::now())) return;
+  log_once_.warn("edge: HAProxy does not start; checking its configuration");
+  revalidate();
 }
 
 bool Edge::Controller::runs_written_config() const {
@@ -721,12 +708,8 @@ bool Edge::Controller::runs_written_config() const {
 
 /// Records the written files, which HAProxy now runs, as the last known good configuration.
 void Edge::Controller::record_loaded_config() {
-  loaded_items_current_ = true;
   ports_.record_loaded();
-  loaded_items_ = written_items_;
-  std::erase_if(*loaded_items_, [this](const ConfigItem& item) {
-    return item.kind == ConfigItem::Kind::section && !proxy_.backends().contains(item.name);
-  });
+  recovery_.record_loaded([this](const ConfigItem& item) { return is_running(item); });
   if (additions_.loaded == written_additions_) return;
   additions_.loaded = written_additions_;
   run_on_directory([files = additions_.loaded](ConfigDirectory& directory) {
@@ -734,58 +717,39 @@ void Edge::Controller::record_loaded_config() {
   });
 }
 
-ConfigItems Edge::Controller::untested_items(bool at_start) const {
-  const auto was_loaded = [&](const ConfigItem& item) {
-    if (at_start && failed_starts_ >= kMaxFailedStarts) return false;
-    if (item.kind == ConfigItem::Kind::file) {
-      const auto loaded = additions_.loaded.find(item.name);
-      return loaded != additions_.loaded.end() && digest(loaded->second) == item.version;
-    }
-    if (loaded_items_) return loaded_items_->contains(item);
-    if (at_start) return false;
-    // The running process predates this daemon.
-    if (item.kind == ConfigItem::Kind::port) return ports_.is_loaded(*Port::parse(item.name));
-    return proxy_.backends().contains(item.name);
-  };
-  ConfigItems items = written_items_;
-  std::erase_if(items, was_loaded);
-  if (at_start || !std::ranges::all_of(items, is_rule_file)) std::erase_if(items, is_rule_file);
-  return items;
+bool Edge::Controller::is_running(const ConfigItem& item) const {
+  if (item.kind == ConfigItem::Kind::section) return proxy_.backends().contains(item.name);
+  if (item.kind == ConfigItem::Kind::port) return ports_.is_loaded(*Port::parse(item.name));
+  const auto loaded = additions_.loaded.find(item.name);
+  return loaded != additions_.loaded.end() && digest(loaded->second) == item.version;
 }
 
 /// Runs after the validation that follows a failure.
 void Edge::Controller::resolve_failure() {
-  const Failure failure = *std::exchange(failure_, std::nullopt);
-  if (failure.exclusions == exclusions_) {
-    const ConfigItems untested = untested_items(failure.at_start);
-    if (failure.at_start) {
-      search_.withhold(untested);
-    } else {
-      search_.record_failure(untested);
-    }
-    if (untested.empty()) return;  // nothing to exclude, so keep backing off
+  const Recovery::Resolution resolution =
+      recovery_.resolve([this](const ConfigItem& item) { return is_running(item); });
+  if (resolution.withheld > 0) {
     spdlog::warn("edge: restoring the last known good configuration without {} untested items",
-                 untested.size());
+                 resolution.withheld);
     apply_search_state();
   }
+  if (!resolution.retry) return;
   if (status_.responsive) status_.error.clear();
-  reload_pause_ = kReloadPause;
-  next_reload_ = std::min(next_reload_, Clock::now() + kReloadPause);
+  schedule_.reset_backoff(Clock::now());
 }
 
 /// Releases the next batch just before a reload is possible, which keeps untested items on disk for
 /// as short a time as possible.
 void Edge::Controller::continue_search() {
-  if (failure_ || Clock::now() < next_reload_) return;
+  if (schedule_.is_paused(Clock::now())) return;
   const bool settled = status_.pending_reload.empty() && !settings_stale_ && !writing_ &&
                        !proxy_.has_structural_changes();
-  if ((settled || batch_loaded_) && search_.release_next()) apply_search_state();
+  if (recovery_.release_next(settled)) apply_search_state();
 }
 
 /// Makes validation apply the search's current exclusions.
 void Edge::Controller::apply_search_state() {
-  batch_loaded_ = false;
-  reload_wanted_since_ = {};
+  schedule_.withdraw();
   invalidate_settings();
   proxy_.retry_excluded();
 }

@@ -12,17 +12,15 @@
 #include <prometheus/gauge.h>
 
 #include "base/io/log_once.hpp"
-#include "edge/core/culprit_search.hpp"
 #include "edge/core/file_selection.hpp"
+#include "edge/core/recovery.hpp"
+#include "edge/core/reload_schedule.hpp"
 #include "edge/io/config_directory.hpp"
 #include "edge/io/edge.hpp"
 #include "edge/io/port_checker.hpp"
 #include "edge/io/start_watch.hpp"
 
 namespace muster::edge {
-
-/// The minimum time between reloads. Each one leaves a process behind until its connections close.
-inline constexpr Duration kReloadPause{5'000};
 
 /// A few milliseconds of the control thread.
 inline constexpr std::size_t kTasksPerSlice = 250;
@@ -37,18 +35,6 @@ class Edge::Controller {
 
  private:
   friend class Edge;
-
-  struct Reload {
-    std::string reason;
-    std::uint64_t pid = 0;     // of the process to be replaced
-    std::uint64_t failed = 0;  // the master's failure count before this reload
-    TimePoint since{};
-  };
-  /// A failed reload or start whose cause is not known yet.
-  struct Failure {
-    bool at_start = false;
-    std::uint64_t exclusions = 0;  // the value of exclusions_ at the time
-  };
 
   // The main loop, runtime commands and file writes.
   boost::asio::awaitable<void> run();
@@ -88,11 +74,11 @@ class Edge::Controller {
 
   // Failed reloads and starts.
   void revalidate();
-  void record_failure(bool at_start);
+  void record_failed_reload();
   void watch_starts();
   bool runs_written_config() const;
   void record_loaded_config();
-  ConfigItems untested_items(bool at_start) const;
+  bool is_running(const ConfigItem& item) const;
   void resolve_failure();
   void continue_search();
   void apply_search_state();
@@ -101,8 +87,11 @@ class Edge::Controller {
   boost::asio::thread_pool& disk_;
   boost::asio::thread_pool worker_{1};  // for HAProxy's sockets and for long computations
   EdgeOptions options_;
-  std::deque<ClusterDelta> deltas_;  // not yet applied; run() empties this in every iteration
+  std::optional<PolicyCheck> policy_check_;  // not yet applied
+  std::deque<ClusterDelta> deltas_;   // not yet applied; run() empties this in every iteration
+  std::vector<EmptyApp> saved_apps_;  // likewise
   Apps apps_;
+  TimePoint next_review_{};
   Proxy proxy_;
   bool proxy_frozen_ = false;  // run() is suspended in a computation that depends on proxy_
   std::vector<std::function<void()>> deferred_changes_;
@@ -130,26 +119,14 @@ class Edge::Controller {
 
   ConfigItems valid_sections_;
   bool validating_ = false;
-  std::uint64_t exclusions_ = 0;  // counts the changes that validation made to the configuration
 
-  ConfigItems written_items_;
   AdditionFiles written_additions_;
-  std::optional<ConfigItems> loaded_items_;  // unset until HAProxy has run this daemon's files
-  bool loaded_items_current_ = false;
-  std::optional<Failure> failure_;
-  CulpritSearch search_;
-  bool batch_loaded_ = false;  // a reload has succeeded since the search last changed the files
+  ReloadSchedule schedule_;
+  Recovery recovery_;
   StartWatch start_watch_;
-  TimePoint start_seen_{};
-  unsigned failed_starts_ = 0;
-
-  std::optional<Reload> reload_;  // in progress
-  TimePoint reload_wanted_since_{};
-  TimePoint next_reload_{};
-  Duration reload_pause_ = kReloadPause;
 
   Status status_;
-  PortChecker ports_{{options_.settings, apps_, proxy_, search_, status_}};
+  PortChecker ports_{{options_.settings, apps_, proxy_, recovery_.search(), status_}};
   LogOnce log_once_;
   prometheus::Gauge& up_;
   prometheus::Counter& commands_;

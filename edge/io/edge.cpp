@@ -58,6 +58,11 @@ void Edge::set_knowledge(ClusterKnowledge knowledge) {
   controller_->timer_.cancel();
 }
 
+void Edge::set_policy_check(PolicyCheck check) {
+  controller_->policy_check_ = std::move(check);
+  controller_->timer_.cancel();
+}
+
 void Edge::set_certificate_files(std::set<std::string> files) {
   controller_->change_proxy([&proxy = controller_->proxy_, files = std::move(files)] {
     MainSettings settings = proxy.settings();

@@ -29,6 +29,8 @@ struct EdgeOptions {
   std::string crt_list;            // lists the valid certificates; may not exist yet
   std::string additions;           // the edge.d directory
   HaproxyPermissions permissions;  // HAProxy's permissions
+  /// Called on the control thread for the apps that have no tasks.
+  Apps::AppLookup find_app = [](const FrameworkId&, const std::string&) { return ScheduledApp{}; };
   Duration settings_check_interval{5'000};
   /// The interval for retrying rejected files in edge.d, whose cause may have disappeared.
   Duration rejected_retry_interval{60'000};
@@ -54,6 +56,8 @@ class Edge {
 
   /// Queues the delta for run().
   void apply(const ClusterDelta& delta);
+  /// Queues the check for run(); see Apps::set_policy_check().
+  void set_policy_check(PolicyCheck check);
   void set_knowledge(ClusterKnowledge knowledge);
   /// Sets the files that an SSL_CERT label can refer to.
   void set_certificate_files(std::set<std::string> files);

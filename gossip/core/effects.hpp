@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -58,6 +59,18 @@ struct Effects {
   std::vector<Answerer::Question> questions;  // queries from other nodes, for Gossip::answer()
   std::vector<Asker::Outcome> outcomes;       // the results of Gossip::ask_others()
 };
+
+/// Passes the events that concern the cluster state to their handlers, in the order of
+/// gossip::Node's callbacks. The simulations use it too.
+template <class OnMembers, class OnShardLost, class OnRecords, class OnSuperseded>
+void deliver_events(Effects& fx, OnMembers on_members, OnShardLost on_shard_lost,
+                    OnRecords on_records, OnSuperseded on_superseded) {
+  if (!fx.members.empty()) on_members(std::move(fx.members));
+  // An owner discards other nodes' records for its shard, so it must learn of the loss first.
+  for (std::string& shard : fx.lost_shards) on_shard_lost(std::move(shard));
+  if (!fx.records.empty()) on_records(std::move(fx.records));
+  if (fx.superseded) on_superseded();
+}
 
 struct GossipStats {
   std::uint64_t alerts_raised = 0;

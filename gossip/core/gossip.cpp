@@ -84,12 +84,23 @@ void Gossip::on_datagram(const Endpoint& from, std::span<const std::byte> bytes,
   auto received = link_.receive(from, bytes, now, fx.datagrams);
   if (!received || left_) return;
   if (received->from == options_.self) return meet_own_id(*received, from, now, fx);
+  if (filter_.is_rejected(received->from)) {
+    const auto message = decode(received->payload);
+    if (message) on_rejected_peer(received->from, from, *message, now, fx);
+    return finish(now, fx);
+  }
   if (monitor_.silent(received->from)) table_.prefer(received->from, from);
   monitor_.on_life(received->from, now);
   inquiries_.erase(received->from);
   if (!received->payload.empty()) {
     auto message = decode(received->payload);
-    if (message) {
+    // After a restart, the sender's old profile says nothing about the source of its records.
+    const auto* sender = options_.access ? table_.find(received->from) : nullptr;
+    const bool restarted = sender != nullptr && sender->profile->instance != received->session;
+    if (message && restarted &&
+        (std::holds_alternative<Items>(*message) || std::holds_alternative<Entries>(*message))) {
+      on_rejected_peer(received->from, from, *message, now, fx);
+    } else if (message) {
       dispatch(received->from, from, std::move(*message), now, fx);
     } else if (message.error() == DecodeError::unknown_kind) {
       ++stats_.unknown_kind;
@@ -134,6 +145,20 @@ void Gossip::dispatch(const NodeUid& from, const Endpoint& at, Message&& message
   std::visit(Visitor{*this, from, at, now, fx}, message);
 }
 
+/// Only the peer's own member record counts, which may have become acceptable.
+void Gossip::on_rejected_peer(const NodeUid& from, const Endpoint& at, const Message& message,
+                              TimePoint now, Effects& fx) {
+  if (const auto* join = std::get_if<Join>(&message)) return on_join(from, at, *join, now, fx);
+  const auto* items = std::get_if<Items>(&message);
+  if (items == nullptr) return;
+  for (const Item& item : items->items) {
+    const auto* record = std::get_if<MemberRecord>(&item);
+    if (record != nullptr && record->head.uid == from) {
+      learn(record->head, record->profile, from, now, fx);
+    }
+  }
+}
+
 void Gossip::on_items(const NodeUid& from, const Endpoint& at, Items&& items, TimePoint now,
                       Effects& fx) {
   for (Item& item : items.items) on_item(from, at, std::move(item), now, fx);
@@ -147,6 +172,8 @@ void Gossip::on_item(const NodeUid& from, const Endpoint& at, Item&& item, TimeP
     learn(*head, nullptr, from, now, fx);
   } else if (const auto* alert = std::get_if<Alert>(&item)) {
     on_alert(*alert, from, now, fx);
+  } else if (!filter_.accepts_records_from(from)) {
+    return;
   } else if (auto* delta = std::get_if<ShardDelta>(&item)) {
     on_delta(from, at, std::move(*delta), now);
   } else if (const auto* announce = std::get_if<ShardAnnounce>(&item)) {
@@ -182,6 +209,7 @@ void Gossip::on_timer(TimePoint now, Effects& fx) {
     std::erase_if(told_, [&](const auto& t) { return now - t.second > Duration{2'000}; });
     transfers_.close_idle(now, fx);
     answerer_.sweep(now);
+    filter_.sweep(now);
   }
   if (shards_.restamping() && now >= next_restamp_) restamp(now);
   transfers_.start_download(now, fx);
@@ -297,6 +325,8 @@ void Gossip::learn(const MemberHead& head, const ProfilePtr& profile, const Node
   if (head.uid == options_.self) return about_self(head, profile, now, fx);
   const auto* known = table_.find(head.uid);
   if (known != nullptr && !newer(head, known->head())) return;
+  if (profile && !filter_.admit({head, profile}, now)) return;
+  if (!profile && filter_.is_rejected(head.uid) && head.status == MemberStatus::alive) return;
   const bool death =
       head.status == MemberStatus::host_down || head.status == MemberStatus::daemon_down;
   const bool alive_here = known != nullptr && known->alive();
@@ -516,7 +546,7 @@ void Gossip::judge(const NodeUid* subject, TimePoint now, Effects& fx) {
 
 void Gossip::answer_outsider(const NodeUid& uid, const Endpoint& at, TimePoint now) {
   const auto* entry = table_.find(uid);
-  if (entry != nullptr && entry->alive()) return;
+  if ((entry != nullptr && entry->alive()) || filter_.is_rejected(uid)) return;
   if (entry == nullptr && table_.alive() >= kMaxMembers) return;
   auto& told = told_[uid];
   if (told != TimePoint{} && now - told < kTellGap) return;
@@ -546,8 +576,13 @@ void Gossip::on_join(const NodeUid& from, const Endpoint& at, const Join& join, 
     out_.send(at, Items{{Item{MemberRecord{known->head(), known->profile}}}});
   }
   learn(join.self.head, join.self.profile, from, now, fx);
-  if (table_.find(from) == nullptr) return link_.refuse(at, Drop::full, now, fx.datagrams);
+  const bool rejected = filter_.is_rejected(from);
+  if (!rejected && table_.find(from) == nullptr) {
+    return link_.refuse(at, Drop::full, now, fx.datagrams);
+  }
+  // A rejected node also receives this record, so that both sides can report the conflict.
   out_.send(at, Items{{Item{MemberRecord{self(), table_.find(options_.self)->profile}}}});
+  if (rejected) return;
   // A root to compare with, before anybody has subscribed to anybody.
   out_.send(at, Heartbeat{root()});
 }
@@ -556,7 +591,7 @@ void Gossip::on_entries(const NodeUid& from, const Endpoint& at, const Entries& 
                         TimePoint now, Effects& fx) {
   anti_entropy_.on_entries(at, entries,
                            [&](const MemberHead& head) { learn(head, nullptr, from, now, fx); });
-  if (entries.more_shards) transfers_.request_all(at);
+  if (entries.more_shards && filter_.accepts_records_from(from)) transfers_.request_all(at);
 }
 
 // ---- shards ------------------------------------------------------------------------------------
@@ -566,6 +601,14 @@ Term Gossip::begin_publishing(std::vector<std::string> prefixes, TimePoint now, 
   restamp(now);
   finish(now, fx);
   return term;
+}
+
+void Gossip::discard(const std::vector<std::string>& prefixes, const NodeUid& keep) {
+  shards_.stop_publishing();
+  shards_.forget([&](const std::string& id, const ShardHead& head) {
+    const auto covers = [&id](const std::string& prefix) { return id.starts_with(prefix); };
+    return head.term.publisher != keep && std::ranges::any_of(prefixes, covers);
+  });
 }
 
 Term Gossip::own(const std::string& shard, TimePoint now, Effects& fx) {

@@ -61,6 +61,7 @@
 #include "gossip/core/notary.hpp"
 #include "gossip/core/options.hpp"
 #include "gossip/core/outbox.hpp"
+#include "gossip/core/peer_filter.hpp"
 #include "gossip/core/shard_store.hpp"
 #include "gossip/core/shard_transfers.hpp"
 
@@ -77,6 +78,7 @@ struct GossipOptions {
   std::vector<Endpoint> seeds;
   Timing timing;
   const Notary* notary = nullptr;  // see ShardStore; outlives the Gossip
+  AccessRule access;               // see PeerFilter
 };
 
 /// One node of the cluster: membership, failure detection and replicated shards.
@@ -113,6 +115,9 @@ class Gossip {
 
   Term begin_publishing(std::vector<std::string> prefixes, TimePoint now, Effects&);
   void stop_publishing() noexcept { shards_.stop_publishing(); }
+  /// Stops publishing and forgets the shards with these prefixes, except for those that `keep` has
+  /// written. Other nodes are not informed.
+  void discard(const std::vector<std::string>& prefixes, const NodeUid& keep);
   /// See ShardStore::own().
   Term own(const std::string& shard, TimePoint now, Effects&);
   void disown(const std::string& shard) { shards_.disown(shard); }
@@ -132,6 +137,7 @@ class Gossip {
 
   const MemberTable& members() const noexcept { return table_; }
   const ShardStore& shards() const noexcept { return shards_; }
+  const PeerFilter& filter() const noexcept { return filter_; }
   const Monitor& monitor() const noexcept { return monitor_; }
   Link& link() noexcept { return link_; }
   const GossipStats& stats() const noexcept { return stats_; }
@@ -166,6 +172,8 @@ class Gossip {
   void set_clock(TimePoint now);
   void finish(TimePoint now, Effects&);
   void dispatch(const NodeUid& from, const Endpoint& at, Message&&, TimePoint now, Effects&);
+  void on_rejected_peer(const NodeUid& from, const Endpoint& at, const Message&, TimePoint now,
+                        Effects&);
   void on_items(const NodeUid& from, const Endpoint& at, Items&&, TimePoint now, Effects&);
   void on_item(const NodeUid& from, const Endpoint& at, Item&&, TimePoint now, Effects&);
 
@@ -196,6 +204,7 @@ class Gossip {
   GossipOptions options_;
   Rng rng_;
   MemberTable table_;
+  PeerFilter filter_{table_, options_.self, options_.access};
   ShardStore shards_;
   Jury jury_;
   Monitor monitor_;

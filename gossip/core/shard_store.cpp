@@ -85,6 +85,20 @@ void ShardStore::sweep(TimePoint now, TimePoint until) {
   if (shards_.size() - filled_ > kMaxEmptyShards) forget_empty(kMaxEmptyShards);
 }
 
+void ShardStore::forget(const std::function<bool(const std::string&, const ShardHead&)>& matches) {
+  for (auto it = shards_.begin(); it != shards_.end();) {
+    auto& [id, shard] = *it;
+    if (!matches(id, shard.head)) {
+      ++it;
+      continue;
+    }
+    records_ -= shard.records.size();
+    shard.records.clear();
+    set_head(shard, {});  // removes the shard from the hashes
+    it = shards_.erase(it);
+  }
+}
+
 void ShardStore::forget_empty(std::size_t keep) {
   std::vector<std::pair<TimePoint, std::string>> empty;
   for (const auto& [id, shard] : shards_) {

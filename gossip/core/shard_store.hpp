@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -119,6 +120,9 @@ class ShardStore {
 
   /// Forgets shards that have been empty since before `until`, and the oldest of too many.
   void sweep(TimePoint now, TimePoint until);
+
+  /// Forgets the matching shards as if they had never arrived. take_changes() does not list them.
+  void forget(const std::function<bool(const std::string& shard, const ShardHead&)>& matches);
 
   const Shard* find(const std::string& shard) const;
   const std::map<std::string, Shard>& shards() const noexcept { return shards_; }

@@ -12,6 +12,7 @@
 #include <prometheus/registry.h>
 
 #include "base/io/async.hpp"
+#include "base/io/free_bind.hpp"
 #include "gossip/io/node_impl.hpp"
 
 namespace muster::gossip {
@@ -33,7 +34,7 @@ Member to_member(const MemberRecord& record) {
   member.endpoints = record.profile->endpoints;
   member.agent = AgentId{record.profile->agent};
   member.agent_endpoint = record.profile->agent_endpoint;
-  for (const auto& [key, value] : record.profile->metadata) member.metadata.emplace(key, value);
+  member.metadata = tags_of(*record.profile);
   return member;
 }
 
@@ -42,7 +43,7 @@ Result<Profile> profile_of(const NodeOptions& options) {
   profile.endpoints = options.advertised;
   profile.agent = options.agent.str();
   profile.agent_endpoint = options.agent_endpoint;
-  profile.metadata.assign(options.metadata.begin(), options.metadata.end());
+  set_tags(profile, options.metadata);
   ByteWriter encoded;
   write_profile(encoded, profile);
   ByteReader in{encoded.bytes()};
@@ -100,11 +101,15 @@ Result<Done> Node::Impl::bind(const Endpoint& where) {
   acceptor.open(at.protocol(), error);
   if (error) return error;
   acceptor.set_option(tcp::acceptor::reuse_address{true}, error);
-  acceptor.bind(at, error);
+  // An absent second address must fail instead, so that it is not advertised.
+  const bool may_be_absent = where == options_.listen;
+  if (may_be_absent) error = allow_free_bind(acceptor.native_handle());
+  if (!error) acceptor.bind(at, error);
   if (!error) acceptor.listen(asio::socket_base::max_listen_connections, error);
   if (error) return error;
   const auto same = to_asio<udp::endpoint>(where);
   udp_socket.open(same.protocol(), error);
+  if (!error && may_be_absent) error = allow_free_bind(udp_socket.native_handle());
   if (!error) udp_socket.bind(same, error);
   if (error) return error;
   // Above net.core.rmem_max only with CAP_NET_ADMIN: take what is given.
@@ -173,6 +178,7 @@ Result<Done> Node::Impl::open() {
   core.profile = std::move(*profile);
   core.seeds = options_.join;
   core.notary = options_.notary.get();
+  core.access = options_.access;
   core_ = std::make_unique<Gossip>(std::move(core), sealer(), Rng{sealer().random()}, Clock::now());
   remember({core_->self(), core_->members().find(*uid)->profile});
   take_stats(Clock::now());
@@ -232,16 +238,16 @@ void Node::Impl::perform(Effects& fx) {
   }
   for (const auto took : fx.repaired) metrics_.observe_repair(took);
   forget(fx.forgotten);
-  tell_members(std::move(fx.members));
-  // An owner discards other nodes' records for its shard, so it must learn of the loss first.
-  for (std::string& shard : fx.lost_shards) {
-    if (!callbacks_.on_shard_lost) break;
-    asio::post(control_, [call = callbacks_.on_shard_lost, shard = std::move(shard)]() mutable {
-      call(std::move(shard));
-    });
-  }
-  tell_records(std::move(fx.records));
-  if (fx.superseded && callbacks_.on_superseded) asio::post(control_, callbacks_.on_superseded);
+  deliver_events(
+      fx, [this](std::vector<MemberChange> changes) { tell_members(std::move(changes)); },
+      [this](const std::string& shard) {
+        if (!callbacks_.on_shard_lost) return;
+        asio::post(control_, [call = callbacks_.on_shard_lost, shard] { call(shard); });
+      },
+      [this](std::vector<RecordWrite> records) { tell_records(std::move(records)); },
+      [this] {
+        if (callbacks_.on_superseded) asio::post(control_, callbacks_.on_superseded);
+      });
   for (Answerer::Question& question : fx.questions) pass_on(std::move(question));
   for (Asker::Outcome& outcome : fx.outcomes) tell_outcome(std::move(outcome));
   if (fx.epoch && callbacks_.on_epoch) {
@@ -334,8 +340,15 @@ void Node::Impl::take_stats(TimePoint now) {
   stats.state_age = core_->state_age(now);
   if (stats.state_age < kAgrees) problems_.clear_sync_problem();  // it came another way
   stats.sync_problem = problems_.sync_problem();
+  stats.rejection = problems_.recent_rejection(now);
+  stats.failed_handshakes = problems_.failed_handshakes(now);
   metrics_.update(*core_, stats, work_.rejected_writes());
+  auto rejected = std::make_shared<std::vector<Member>>();
+  for (const auto& [uid, peer] : core_->filter().rejected()) {
+    rejected->push_back(to_member(peer.record));
+  }
   const std::scoped_lock lock{mutex_};
+  rejected_ = std::move(rejected);
   stats_ = std::move(stats);
 }
 
@@ -366,6 +379,11 @@ std::vector<Endpoint> Node::Impl::last_members() const {
     }
   }
   return last;
+}
+
+MemberList Node::Impl::rejected() const {
+  const std::scoped_lock lock{mutex_};
+  return rejected_;
 }
 
 NodeStats Node::Impl::stats() const {
@@ -415,6 +433,9 @@ MemberList Node::members() const {
 std::vector<Endpoint> Node::last_members() const {
   return impl_->last_members();
 }
+MemberList Node::rejected() const {
+  return impl_->rejected();
+}
 NodeStats Node::stats() const {
   return impl_->stats();
 }
@@ -432,6 +453,9 @@ void Node::begin_publishing(std::vector<std::string> prefixes) {
 }
 void Node::stop_publishing() {
   impl_->stop_publishing();
+}
+void Node::discard(std::vector<std::string> prefixes, const NodeId& keep) {
+  impl_->discard(std::move(prefixes), keep);
 }
 void Node::own(std::string shard) {
   impl_->own(std::move(shard));
@@ -681,6 +705,13 @@ void Node::Impl::begin_publishing(std::vector<std::string> prefixes) {
 
 void Node::Impl::stop_publishing() {
   enqueue(WorkQueue::StopPublishing{});
+}
+
+void Node::Impl::discard(std::vector<std::string> prefixes, const NodeId& keep) {
+  const NodeUid uid = NodeUid::parse(keep.str()).value_or(NodeUid{});
+  post([prefixes = std::move(prefixes), uid](Gossip& core, Effects&) {
+    core.discard(prefixes, uid);
+  });
 }
 
 void Node::Impl::own(std::string shard) {

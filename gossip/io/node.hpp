@@ -17,6 +17,7 @@
 #include "base/member.hpp"
 #include "base/result.hpp"
 #include "gossip/core/asker.hpp"
+#include "gossip/core/peer_filter.hpp"
 #include "gossip/core/shard_types.hpp"
 #include "gossip/io/node_stats.hpp"
 #include "gossip/io/seal.hpp"
@@ -60,6 +61,7 @@ struct NodeOptions {
   AgentId agent;
   std::optional<Endpoint> agent_endpoint;  // probed before a verdict: does the host answer?
   std::map<std::string, std::string> metadata;
+  AccessRule access;  // empty: every node with the key and the cluster name is accepted
 };
 
 /// What one node answered.
@@ -121,6 +123,8 @@ class Node {
   /// Where others listen, the living first: to be kept on disk and given as `join` at the next
   /// start. Empty while this node knows nobody: keep what is on disk then.
   std::vector<Endpoint> last_members() const;
+  /// The nodes that NodeOptions::access has recently rejected, as of the last second.
+  MemberList rejected() const;
   /// As of the last second.
   NodeStats stats() const;
   Endpoint local_endpoint() const;
@@ -135,6 +139,8 @@ class Node {
   /// Takes over all shards whose ids start with one of the prefixes ("" is all).
   void begin_publishing(std::vector<std::string> shard_prefixes);
   void stop_publishing();
+  /// See Gossip::discard(). It precedes later calls to set_metadata() and snapshot().
+  void discard(std::vector<std::string> shard_prefixes, const NodeId& keep);
   /// Begins to write one shard, whole id, beside what this or another node publishes; at most
   /// kMaxOwnShards.
   void own(std::string shard);

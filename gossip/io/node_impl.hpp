@@ -44,6 +44,7 @@ class Node::Impl {
   void stop();
   MemberList members() const;
   std::vector<Endpoint> last_members() const;
+  MemberList rejected() const;
   NodeStats stats() const;
   Endpoint local() const { return options_.listen; }
   bool set_keys(std::vector<Key> keys);
@@ -54,6 +55,7 @@ class Node::Impl {
   void offer(std::string prefix, std::vector<RecordWrite> writes);
   void begin_publishing(std::vector<std::string> prefixes);
   void stop_publishing();
+  void discard(std::vector<std::string> prefixes, const NodeId& keep);
   void own(std::string shard);
   void disown(std::string shard);
   void snapshot(std::function<void(std::vector<RecordWrite>)> done);
@@ -170,6 +172,7 @@ class Node::Impl {
   std::map<NodeUid, Member> members_;  // those of core_; guarded by mutex_
   std::uint64_t member_changes_ = 0;   // likewise
   mutable MemberList listed_;          // likewise; null: somebody has changed
+  MemberList rejected_;                // likewise
   NodeStats stats_;                    // guarded by mutex_
 };
 

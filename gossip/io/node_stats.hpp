@@ -18,6 +18,8 @@ struct NodeStats {
   std::size_t pending_writes = 0;  // given to publish() and not yet written
   bool isolated = false;           // none of several other nodes can be heard
   std::string sync_problem;        // why bulk transfers have failed for seconds; empty: they do not
+  std::string rejection;           // why a peer has recently rejected this node, or empty
+  std::map<std::string, std::string> failed_handshakes;  // the cause, by peer address
 
   std::uint64_t alerts_raised = 0;  // by this node about others
   std::uint64_t alerts_heard = 0;

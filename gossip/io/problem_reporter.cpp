@@ -10,6 +10,8 @@ constexpr std::size_t kMaxRememberedProblems = 256;
 constexpr Duration kRepeatInterval{60'000};
 /// Per kRepeatInterval, so that datagrams from forged addresses cannot flood the log.
 constexpr std::size_t kMaxReportedRejections = 20;
+/// A node that is alone contacts its peers at least every 5 s.
+constexpr Duration kRejectionMemory{20'000};
 constexpr Duration kSyncFailureGrace{3'000};  // a peer may just be shutting down
 
 std::string explain(Drop reason) {
@@ -43,6 +45,9 @@ void ProblemReporter::report(std::string problem) {
 
 void ProblemReporter::report_rejection(const Link::Refusal& refusal) {
   const TimePoint now = Clock::now();
+  if (refusal.by_peer) rejected_by_peer_ = {refusal.reason, now};
+  if (failed_handshakes_.size() >= kMaxRememberedProblems) failed_handshakes_.clear();
+  failed_handshakes_[refusal.from.address] = {refusal.reason, now};
   if (now - rejections_since_ >= kRepeatInterval) {
     rejections_since_ = now;
     rejections_.clear();
@@ -59,6 +64,21 @@ void ProblemReporter::report_rejection(const Link::Refusal& refusal) {
   }
   rejections_.insert(problem);
   report(std::move(problem));
+}
+
+std::string ProblemReporter::recent_rejection(TimePoint now) const {
+  const bool is_recent = rejected_by_peer_ && now - rejected_by_peer_->second < kRejectionMemory;
+  return is_recent ? explain(rejected_by_peer_->first) : "";
+}
+
+std::map<std::string, std::string> ProblemReporter::failed_handshakes(TimePoint now) const {
+  std::map<std::string, std::string> causes;
+  for (const auto& [peer, failure] : failed_handshakes_) {
+    if (now - failure.second < kRejectionMemory) {
+      causes.emplace(peer.to_string(), explain(failure.first));
+    }
+  }
+  return causes;
 }
 
 void ProblemReporter::report_rejections(Gossip& core) {

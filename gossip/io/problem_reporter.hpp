@@ -27,6 +27,12 @@ class ProblemReporter {
   /// Reports the rejected peers and duplicate node IDs that `core` has seen since the last call.
   void report_rejections(Gossip& core);
 
+  /// Returns the cause of a recent failed handshake with a peer that this node has contacted, or an
+  /// empty string.
+  std::string recent_rejection(TimePoint now) const;
+  /// Returns the cause of each recent failed handshake, in either direction, by peer address.
+  std::map<std::string, std::string> failed_handshakes(TimePoint now) const;
+
   /// Records the result of connecting for a state transfer. If TCP is blocked, a new node sees all
   /// members but never receives the state.
   void record_sync_attempt(const Endpoint& peer, ErrorCode error);
@@ -42,6 +48,8 @@ class ProblemReporter {
   std::map<std::string, TimePoint> last_reported_;
   std::set<std::string> rejections_;  // reported since rejections_since_
   TimePoint rejections_since_{};
+  std::optional<std::pair<Drop, TimePoint>> rejected_by_peer_;
+  std::map<IpAddress, std::pair<Drop, TimePoint>> failed_handshakes_;
   std::string duplicate_endpoint_;  // of another process with this node's ID
   std::uint64_t reported_duplicates_ = 0;
   std::optional<TimePoint> sync_failing_since_;

@@ -14,6 +14,7 @@
 #include "base/endpoint.hpp"
 #include "base/prefix.hpp"
 #include "lb/core/plan.hpp"
+#include "lb/core/policy_scope.hpp"
 
 /// Which rules of ours other programs' firewalls are to hold, so that they let through what they
 /// forward on its way to Vips. A packet is dropped by whoever drops it first: an accept in a table
@@ -78,6 +79,7 @@ struct OverlayTraffic {
   bool docker_bridges = false;
   std::optional<Endpoint> tunnel = {};
   bool direct_routes = false;
+  PolicyScope policy = {};
   friend bool operator==(const OverlayTraffic&, const OverlayTraffic&) = default;
 };
 /// Adds containers' connections in both directions, including those to the node itself.

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <vector>
 
@@ -60,6 +61,10 @@ class Outliers {
   /// Since when the backends of `vip` rest that do.
   std::map<Endpoint, TimePoint> resting(const Vip& vip) const;
   std::size_t resting() const noexcept { return resting_; }
+  /// Adds the VIPs that have a backend with recorded failures.
+  void add_vips(std::set<Vip>& vips) const {
+    for (const auto& entry : vips_) vips.insert(entry.first);
+  }
 
  private:
   struct Past {

@@ -65,6 +65,10 @@ class ProbeSchedule {
     bool refuses = false;  // false if its connections time out instead
   };
   std::map<Endpoint, Ejection> ejections(const Vip& vip) const;
+  /// Adds the VIPs that have a probed or ejected backend.
+  void add_vips(std::set<Vip>& vips) const {
+    for (const auto& entry : vips_) vips.insert(entry.first);
+  }
   std::size_t ejected_count() const noexcept { return ejected_count_; }
 
  private:

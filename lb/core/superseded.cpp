@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "base/policy_labels.hpp"
+
 namespace muster::lb {
 
 void SupersededEndpoints::add(const Task& task) {
@@ -17,7 +19,8 @@ void SupersededEndpoints::add(const Task& task) {
     for (const Endpoint& endpoint : port.endpoints) {
       if (local || !endpoint.address.is_loopback()) endpoints.insert(endpoint);
     }
-    if (!local || !port.container_port) continue;
+    // Network policy makes all nodes use the address of a container that has a group.
+    if (!port.container_port || !(local || has_group_label(*task.edge_labels))) continue;
     for (const IpAddress& address : task.addresses) {
       if (!is_own(address)) endpoints.insert({address, *port.container_port});
     }

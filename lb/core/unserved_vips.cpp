@@ -53,6 +53,12 @@ void UnservedVips::update_outage(Vips::value_type& vip, TimePoint now) {
   }
 }
 
+void UnservedVips::inherit_outages() {
+  for (auto& [label, outage] : unserved_) {
+    if (!std::exchange(vips_.at(label).served, true)) outage.since -= kInheritedAge;
+  }
+}
+
 Duration UnservedVips::delay_for(const Instances& instances) {
   if (!instances.last_resort.empty()) return kUnreachableDelay;
   return instances.served ? Duration{kServedDelay} : Duration{kNewDelay};

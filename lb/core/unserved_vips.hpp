@@ -27,9 +27,14 @@ class UnservedVips {
   /// A VIP that no task declares for this long counts as removed. Until then, its app may be
   /// crashing at every start.
   static constexpr std::chrono::minutes kRemovedAfter{2};
+  /// The assumed age of an outage that began before the daemon started.
+  static constexpr std::chrono::seconds kInheritedAge{10};
   static constexpr std::size_t kMaxNames = 3;
 
   void apply(const ClusterDelta& delta, TimePoint now);
+  /// Call it once, when the daemon has its first complete state. VIPs that cannot serve then have
+  /// an unknown history. They do not get the delay of a new VIP, or a restart would hide an outage.
+  void inherit_outages();
 
   struct Outages {
     std::vector<std::string> names;  // like `web.marathon:80`; at most kMaxNames

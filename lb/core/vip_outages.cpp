@@ -22,6 +22,16 @@ void VipOutages::record_probe(const Vip& vip, const Endpoint& backend, ProbeResu
   found->second.failures[backend] = {.time = now, .refused = result == ProbeResult::refused};
 }
 
+std::map<Endpoint, bool> VipOutages::failures(const Vip& vip) const {
+  std::map<Endpoint, bool> backends;
+  const auto found = investigations_.find(vip);
+  if (found == investigations_.end()) return backends;
+  for (const auto& [backend, failure] : found->second.failures) {
+    backends.emplace(backend, failure.refused);
+  }
+  return backends;
+}
+
 /// Timeouts alone do not sustain an outage after clients have stopped failing, because a firewall
 /// may drop only this node's own connections.
 bool VipOutages::has_expired(const Investigation& investigation, TimePoint now) {

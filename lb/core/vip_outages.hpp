@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -41,6 +42,13 @@ class VipOutages {
   };
   /// Call every second. Pass the result of each returned probe to record_probe().
   Result check(const UsableBackends& usable_backends, TimePoint now);
+
+  /// Returns the backends whose last probe failed, with true for a refusal.
+  std::map<Endpoint, bool> failures(const Vip& vip) const;
+  /// Adds the VIPs that are being investigated.
+  void add_vips(std::set<Vip>& vips) const {
+    for (const auto& entry : investigations_) vips.insert(entry.first);
+  }
 
  private:
   struct Failure {

@@ -70,7 +70,50 @@ std::vector<Vip> VipTable::set_node(const std::set<IpAddress>& addresses) {
     });
   };
   touch_at(concerned, touched, false);
+  if (!published_.empty()) touch_published(published_, touched);
   return {touched.begin(), touched.end()};
+}
+
+std::vector<Vip> VipTable::set_published_ports(PublishedPorts ports) {
+  PublishedPorts changed;
+  std::ranges::set_symmetric_difference(published_, ports, std::inserter(changed, changed.end()));
+  published_ = std::move(ports);
+  std::set<Vip> touched;
+  if (!changed.empty()) touch_published(changed, touched);
+  return {touched.begin(), touched.end()};
+}
+
+void VipTable::touch_published(const PublishedPorts& ports, std::set<Vip>& touched) const {
+  std::set<Port> numbers;
+  for (const auto& entry : ports) numbers.insert(entry.first.endpoint.port);
+  const auto is_affected = [&numbers](const Offer& offer) {
+    return offer.at && numbers.contains(offer.at->port);
+  };
+  for (const auto& [label, offers] : declared_) {
+    if (std::ranges::none_of(offers, is_affected)) continue;
+    for (const Vip& vip : vips_of(label)) touched.insert(vip);
+  }
+}
+
+Endpoint VipTable::reachable_endpoint(const Offer& offer, Protocol protocol) const {
+  const Endpoint& declared = *offer.at;
+  if (!published_.empty() && (node_.contains(declared.address) || declared.address.is_loopback())) {
+    if (const auto container = find_container(published_, protocol, declared)) return *container;
+  }
+  // A host port would hide the client's address from the network policy of the container.
+  const bool is_direct =
+      offer.inside &&
+      (offer.place->second.local || (offer.has_group && scope_.contains(offer.inside->address)));
+  return is_direct ? *offer.inside : declared;
+}
+
+std::map<Endpoint, Endpoint> VipTable::host_endpoints(const Vip& vip) const {
+  std::map<Endpoint, Endpoint> found;
+  if (!owners_.contains(vip)) return found;
+  each_backend(offers_to(vip), vip, [&found](const Offer& offer, const Endpoint& at) {
+    if (at != *offer.at) found.emplace(at, *offer.at);
+  });
+  return found;
 }
 
 bool VipTable::is_here(const std::vector<IpAddress>& addresses) const {
@@ -243,8 +286,9 @@ std::optional<Service> VipTable::warmed_up(const Vip& vip) const {
                   .affinity_seconds = affinity_step(policy.affinity_seconds)};
   service.backends = select_from(vip, offers, policy.locality);
   std::set<IpAddress> hairpin;
-  each_backend(offers, vip.endpoint.address.family(), [&](const Offer& offer, const Endpoint& at) {
-    if (offer.place->second.local && !node_.contains(at.address)) hairpin.insert(at.address);
+  each_backend(offers, vip, [&](const Offer& offer, const Endpoint& at) {
+    const bool is_local = offer.place->second.local || (at != *offer.at && at != offer.inside);
+    if (is_local && !node_.contains(at.address)) hairpin.insert(at.address);
   });
   service.hairpin.assign(hairpin.begin(), hairpin.end());
   return service;
@@ -670,7 +714,7 @@ void VipTable::report_oversized_vips(const std::set<Vip>& touched) {
     const Offered offers = offers_to(vip);
     if (offers.size() <= kMaxBackends) continue;
     std::set<Endpoint> endpoints;
-    each_backend(offers, vip.endpoint.address.family(),
+    each_backend(offers, vip,
                  [&endpoints](const Offer&, const Endpoint& at) { endpoints.insert(at); });
     if (endpoints.size() <= kMaxBackends) continue;
     problem({"too_many_backends", "VIP " + name_of(vip),
@@ -692,12 +736,11 @@ void VipTable::forget_replaced_backends(const std::set<Vip>& touched, const Clus
     }
     std::set<Endpoint> unchanged;
     if (owners_.contains(vip)) {
-      each_backend(offers_to(vip), vip.endpoint.address.family(),
-                   [&](const Offer& offer, const Endpoint& at) {
-                     if (!new_tasks.contains({offer.place->first.framework, offer.task})) {
-                       unchanged.insert(at);
-                     }
-                   });
+      each_backend(offers_to(vip), vip, [&](const Offer& offer, const Endpoint& at) {
+        if (!new_tasks.contains({offer.place->first.framework, offer.task})) {
+          unchanged.insert(at);
+        }
+      });
     }
     const std::vector<Endpoint> backends{unchanged.begin(), unchanged.end()};
     outliers_.retain(vip, backends);
@@ -725,13 +768,12 @@ std::optional<TimePoint> VipTable::next() const {
 
 /// If there are more than kMaxBackends, healthy backends take precedence.
 Candidates VipTable::candidates_of(const Vip& vip, Offered offers) const {
-  const Family family = vip.endpoint.address.family();
   Candidates merged;
   // If two tasks share an endpoint, the healthier one counts.
   const auto rank = [](const Candidate& c) { return std::pair{c.host_down ? 0 : 1, c.weight}; };
   const auto merge = [&](bool include_healthy, bool include_unhealthy) {
     bool all_fit = true;
-    each_backend(offers, family, [&](const Offer& offer, const Endpoint& at) {
+    each_backend(offers, vip, [&](const Offer& offer, const Endpoint& at) {
       if (at == vip.endpoint) return;
       if (!(offer.weight > 0 && !offer.host_down ? include_healthy : include_unhealthy)) return;
       if (merged.size() >= kMaxBackends && !merged.contains(at)) {
@@ -778,6 +820,43 @@ std::vector<Endpoint> VipTable::standby(const Vip& vip) const {
   return found;
 }
 
+std::map<Endpoint, VipTable::Fault> VipTable::faults(const Vip& vip) const {
+  std::map<Endpoint, Fault> found;
+  if (!owners_.contains(vip)) return found;
+  const auto add = [&found](const Endpoint& backend, bool refuses) {
+    found[backend].fails = true;
+    found[backend].refuses |= refuses;
+  };
+  for (const auto& [backend, since] : outliers_.resting(vip)) add(backend, false);
+  for (const auto& [backend, ejection] : probes_.ejections(vip)) add(backend, ejection.refuses);
+  for (const auto& [backend, refuses] : outages_.failures(vip)) add(backend, refuses);
+  const Offered offers = offers_to(vip);
+  if (std::ranges::none_of(offers, &Offer::host_down)) return found;
+  for (const auto& [backend, candidate] : candidates_of(vip, offers)) {
+    if (candidate.host_down) found[backend].host_down = true;
+  }
+  return found;
+}
+
+std::set<Vip> VipTable::suspect_vips() const {
+  std::set<Vip> vips;
+  probes_.add_vips(vips);
+  outages_.add_vips(vips);
+  outliers_.add_vips(vips);
+  return vips;
+}
+
+std::vector<TaskKey> VipTable::tasks_of(const Vip& vip) const {
+  std::vector<TaskKey> keys;
+  const auto owned = owners_.find(vip);
+  if (owned == owners_.end()) return keys;
+  for (const Offer& offer : *owned->second.begin()->second) {
+    TaskKey key{offer.place->first.framework, offer.task};
+    if (keys.empty() || keys.back() != key) keys.push_back(std::move(key));
+  }
+  return keys;
+}
+
 std::vector<Endpoint> VipTable::usable_of(const Vip& vip, bool bypasses) const {
   std::vector<Endpoint> usable;
   if (vip.protocol != Protocol::tcp || !owners_.contains(vip)) return usable;
@@ -797,10 +876,27 @@ std::vector<Endpoint> VipTable::serving_backends(const Vip& vip) const {
   return backends;
 }
 
+std::vector<Vip> VipTable::set_policy_scope(PolicyScope scope) {
+  const bool has_same_ranges = scope.ranges == scope_.ranges;
+  scope_ = std::move(scope);
+  return has_same_ranges ? std::vector<Vip>{} : vips();
+}
+
 bool VipTable::is_protected(const Vip& vip, const Endpoint& backend) const {
   if (!owners_.contains(vip)) return false;
-  return std::ranges::any_of(offers_to(vip), [&backend](const Offer& offer) {
-    return offer.has_group && (offer.at == backend || offer.inside == backend);
+  // A static backend has no labels, so any container address or host port may be protected.
+  if (!scope_.ranges.empty() && is_static(vip)) {
+    const auto holders = holders_.find(backend.address);
+    return scope_.contains(backend.address) ||
+           (holders != holders_.end() && holders->second.machines > 0);
+  }
+  return std::ranges::any_of(offers_to(vip), [&](const Offer& offer) {
+    if (!offer.at || (offer.at != backend && offer.inside != backend &&
+                      reachable_endpoint(offer, vip.protocol) != backend)) {
+      return false;
+    }
+    return offer.has_group ||
+           (scope_.default_deny && scope_.contains(offer.inside.value_or(backend).address));
   });
 }
 

@@ -42,7 +42,9 @@
 #include "base/observation.hpp"
 #include "base/task.hpp"
 #include "lb/core/outliers.hpp"
+#include "lb/core/policy_scope.hpp"
 #include "lb/core/probe_schedule.hpp"
+#include "lb/core/published_ports.hpp"
 #include "lb/core/reserved_addresses.hpp"
 #include "lb/core/select.hpp"
 #include "lb/core/service.hpp"
@@ -80,6 +82,14 @@ class VipTable {
 
   /// Replaces the reserved addresses. Returns the VIPs that appear or disappear, sorted.
   std::vector<Vip> set_reserved(ReservedAddresses reserved);
+
+  /// Returns the VIPs whose Service may differ now, sorted.
+  std::vector<Vip> set_policy_scope(PolicyScope scope);
+  /// Replaces this node's published ports. A connection is translated only once, so a backend at
+  /// such a port is served at its container. Returns the VIPs that may have changed, sorted.
+  std::vector<Vip> set_published_ports(PublishedPorts ports);
+  /// Maps the VIP's backends in local containers to the host endpoints that their tasks declare.
+  std::map<Endpoint, Endpoint> host_endpoints(const Vip& vip) const;
 
   /// Takes in what changed; returns the Vips whose Service may differ now, sorted. Up to and with
   /// the first `complete` delta backends count as known for long; those that come after `now`
@@ -123,6 +133,20 @@ class VipTable {
   /// (VipPolicy::locality); sorted.
   std::vector<Endpoint> standby(const Vip& vip) const;
 
+  struct Fault {
+    bool host_down = false;
+    bool fails = false;    // connections from this node are refused or time out
+    bool refuses = false;  // the former
+  };
+  /// Returns the backends that have a fault, whether or not they still receive connections.
+  std::map<Endpoint, Fault> faults(const Vip& vip) const;
+  /// Returns the VIPs to which connections have recently failed.
+  std::set<Vip> suspect_vips() const;
+  /// Returns the tasks that declare the VIP, sorted.
+  std::vector<TaskKey> tasks_of(const Vip& vip) const;
+  /// Returns why an address label cannot be a VIP on this node, or an empty string.
+  std::string_view whose(const VipLabel& label) const;
+
   /// The address of this node by which the cluster knows it: its agent's, else its master's. None:
   /// there is neither, or not yet.
   std::optional<IpAddress> known_by(Family family) const;
@@ -134,6 +158,8 @@ class VipTable {
   /// Returns true if a `[[vip]]` entry provides the backends. `vip` must be declared.
   bool is_static(const Vip& vip) const;
   std::vector<Vip> vips() const;
+  /// Returns the VIPs that the label stands for on this node, whether or not a task declares it.
+  std::vector<Vip> vips_of(const VipLabel& label) const;
   std::size_t size() const noexcept { return owners_.size(); }
 
   std::vector<Problem> take_problems();
@@ -202,17 +228,20 @@ class VipTable {
   /// Vips with tasks at these places may have changed.
   void touch_at(const std::function<bool(const Place&)>& concerned, std::set<Vip>& touched,
                 bool recheck_addresses);
+  /// Adds the VIPs that have a backend at one of these ports.
+  void touch_published(const PublishedPorts& ports, std::set<Vip>& touched) const;
   /// Calls `visit` with each offer of an endpoint of that family that clients can be sent to, and
   /// with the endpoint as this node reaches it.
   template <class Visit>
-  void each_backend(Offered offers, Family family, Visit visit) const {
+  void each_backend(Offered offers, const Vip& vip, Visit visit) const {
     for (const Offer& offer : offers) {
       if (!offer.at || !accepts(offer)) continue;
-      const bool near = offer.place->second.local && offer.inside;
-      const Endpoint& endpoint = near ? *offer.inside : *offer.at;
-      if (endpoint.address.family() == family) visit(offer, endpoint);
+      const Endpoint endpoint = reachable_endpoint(offer, vip.protocol);
+      if (endpoint.address.family() == vip.endpoint.address.family()) visit(offer, endpoint);
     }
   }
+  /// Returns the endpoint to which this node's clients are sent. The offer must have an endpoint.
+  Endpoint reachable_endpoint(const Offer& offer, Protocol protocol) const;
   /// Whether one of them is this node's.
   bool is_here(const std::vector<IpAddress>& addresses) const;
   Candidates candidates_of(const Vip& vip, Offered offers) const;
@@ -259,9 +288,6 @@ class VipTable {
   /// `update` changes which Vips the labels of `host` are.
   template <class Update>
   void relabel(const decltype(VipLabel::host)& host, std::set<Vip>& touched, Update update);
-  std::vector<Vip> vips_of(const VipLabel& label) const;
-  /// Why `label`, an explicit address, is no Vip here; empty: it is one.
-  std::string_view whose(const VipLabel& label) const;
   bool is_former(const VipLabel& label, const Vip& vip) const;
   void own(const VipLabel& label, std::set<Vip>& touched);
   void disown(const VipLabel& label, std::set<Vip>& touched);
@@ -270,6 +296,8 @@ class VipTable {
   Policy policy_;
   std::set<IpAddress> node_;
   ReservedAddresses reserved_;
+  PolicyScope scope_;
+  PublishedPorts published_;
   AgentId node_agent_;
   std::string node_zone_;
   std::map<AgentId, std::shared_ptr<const Agent>> agents_;

@@ -18,6 +18,8 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include "base/io/bulk.hpp"
+#include "lb/core/kinds.hpp"
+#include "lb/core/probe_vip.hpp"
 #include "lb/io/balancer_impl.hpp"
 
 namespace muster::lb {
@@ -165,9 +167,16 @@ Result<void> Balancer::Impl::start() {
   if (!config) return config.error();
   shared_.range_v4 = config->range_v4;
   shared_.range_v6 = config->range_v6;
+  for (const auto& range : {config->range_v4, config->range_v6}) {
+    for (const Protocol protocol : kProtocols) {
+      if (range) reserved_.insert({protocol, probe_endpoint(*range)});
+    }
+  }
+  counter_.ignore(reserved_);
   auto opened = open(*config);
   if (!opened) {
-    host_->keep_error(host_->driver().detail());
+    const std::string detail = host_->driver().detail();
+    host_->keep_error(detail.empty() ? opened.error().message() : detail);
     return opened.error();
   }
   capabilities_ = std::move(*opened);
@@ -236,6 +245,16 @@ void Balancer::Impl::set_reserved(ReservedAddresses reserved) {
   const std::vector<Vip> touched = shared_.table.set_reserved(std::move(reserved));
   log_table_problems();
   if (!touched.empty()) reselect(touched, Clock::now());
+}
+
+void Balancer::Impl::set_published_ports(PublishedPorts ports) {
+  const std::vector<Vip> touched = shared_.table.set_published_ports(std::move(ports));
+  if (!touched.empty()) reselect(touched, Clock::now());
+}
+
+std::vector<IpAddress> Balancer::Impl::container_backends() const {
+  const std::set<IpAddress>& addresses = host_->programmer().applied_hairpin();
+  return {addresses.begin(), addresses.end()};
 }
 
 void Balancer::Impl::restore(const ClusterDelta& delta) {
@@ -324,23 +343,27 @@ void Balancer::Impl::Host::on_settled() {
 
 Balancer::Status Balancer::Impl::status() const {
   const bool healthy = host_->healthy();
-  const Programmer& programmer = host_->programmer();
+  const auto [vips, backends] = count_applied();
   return {.driver = capabilities_.driver,
           .guard = capabilities_.guard,
           .healthy = healthy,
           .last_error = healthy ? std::string{} : host_->last_error(),
-          .applied_vips = programmer.applied().size(),
-          .applied_backends = programmer.applied_backends(),
+          .applied_vips = vips,
+          .applied_backends = backends,
           .last_reconcile = host_->last_reconcile(),
           .dropping = forward_rules_->dropping(),
           .foreign_changes = shared_.metrics.foreign.Value(),
           .limits = limits_.last(),
-          .namespaces = namespaces_ ? std::optional{namespaces_->status()} : std::nullopt};
+          .namespaces = namespaces_ ? std::optional{namespaces_->status()} : std::nullopt,
+          .firewall_changes = firewall_changes_,
+          .outside_error = forward_rules_->outside_error()};
 }
 
 void Balancer::Impl::set_overlay(forward::OverlayTraffic overlay) {
   if (shared_.options.overlay == overlay) return;
   shared_.options.overlay = std::move(overlay);
+  const std::vector<Vip> touched = shared_.table.set_policy_scope(shared_.options.overlay.policy);
+  if (!touched.empty()) reselect(touched, Clock::now());
   forward_rules_->schedule();
 }
 
@@ -446,8 +469,9 @@ void Balancer::Impl::export_state() {
   BalancerMetrics& metrics = shared_.metrics;
   const auto counts = programmer.take_counts();
   metrics.changes.Increment(static_cast<double>(counts.changes));
-  metrics.vips.Set(static_cast<double>(programmer.applied().size()));
-  metrics.backends.Set(static_cast<double>(programmer.applied_backends()));
+  const auto [vips, backends] = count_applied();
+  metrics.vips.Set(static_cast<double>(vips));
+  metrics.backends.Set(static_cast<double>(backends));
   metrics.quarantined.Set(static_cast<double>(programmer.quarantined()));
   metrics.healthy.Set(host_->healthy() ? 1 : 0);
   const VipTable& table = shared_.table;
@@ -463,7 +487,10 @@ asio::awaitable<void> Balancer::Impl::watch() {
   for (;;) {
     co_await descriptor.async_wait(asio::posix::stream_descriptor::wait_read, asio::use_awaitable);
     const bool ours = driver.drain_monitor();
-    if (driver.take_firewall_change()) forward_rules_->schedule();
+    if (driver.take_firewall_change()) {
+      ++firewall_changes_;
+      forward_rules_->schedule();
+    }
     if (driver.take_address_change()) host_->addresses_changed();
     if (ours) host_->foreign_change();
   }
@@ -643,6 +670,8 @@ Balancer::VipStatus Balancer::Impl::vip_status(const Vip& vip) const {
   const auto out = table.probes().ejections(vip);
   const auto starting = table.slow_start().starting(vip);
   const auto standby = table.standby(vip);
+  const auto host_endpoints = table.host_endpoints(vip);
+  const auto faults = table.faults(vip);
   const auto service = table.warmed_up(vip);
   if (service) {
     status.policy = service->policy;
@@ -663,6 +692,14 @@ Balancer::VipStatus Balancer::Impl::vip_status(const Vip& vip) const {
                                .starts = starting.contains(backend.endpoint),
                                .stands_by = std::ranges::binary_search(standby, backend.endpoint),
                                .pending = weight != backend.weight});
+    if (const auto host = host_endpoints.find(backend.endpoint); host != host_endpoints.end()) {
+      status.backends.back().host_endpoint = host->second;
+    }
+    if (const auto fault = faults.find(backend.endpoint); fault != faults.end()) {
+      status.backends.back().host_down = fault->second.host_down;
+      status.backends.back().fails = fault->second.fails;
+      status.backends.back().refuses = fault->second.refuses;
+    }
   }
   for (const Endpoint& endpoint : in_kernel) {
     status.backends.push_back({.endpoint = endpoint, .weight = 1, .pending = true});
@@ -670,21 +707,45 @@ Balancer::VipStatus Balancer::Impl::vip_status(const Vip& vip) const {
   return status;
 }
 
-std::vector<Balancer::VipStatus> Balancer::Impl::vips() {
+std::vector<Balancer::VipStatus> Balancer::Impl::statuses_of(const std::vector<Vip>& vips) {
   count();
   connections_->note_look();
+  std::vector<VipStatus> statuses;
+  statuses.reserve(vips.size());
+  for (const Vip& vip : vips) statuses.push_back(vip_status(vip));
+  if (totals_) fill_in(*totals_, statuses);
+  return statuses;
+}
+
+std::vector<Balancer::VipStatus> Balancer::Impl::vips(const VipPredicate& is_wanted) {
   std::vector<Vip> known = shared_.table.vips();
   const auto declared = static_cast<std::ptrdiff_t>(known.size());
   for (const auto& [vip, applied] : host_->programmer().applied()) {
-    if (applied.selector && !std::binary_search(known.begin(), known.begin() + declared, vip)) {
+    if (applied.selector && !is_probe(vip) &&
+        !std::binary_search(known.begin(), known.begin() + declared, vip)) {
       known.push_back(vip);
     }
   }
-  std::vector<VipStatus> all;
-  all.reserve(known.size());
-  for (const Vip& vip : known) all.push_back(vip_status(vip));
-  if (totals_) fill_in(*totals_, all);
-  return all;
+  if (is_wanted) {
+    std::erase_if(known, [&](const Vip& vip) {
+      return !is_wanted({.name = shared_.table.name_of(vip), .vip = vip, .backends = {}});
+    });
+  }
+  return statuses_of(known);
+}
+
+std::map<std::string, Balancer::Failures> Balancer::Impl::failing_vips() const {
+  std::map<std::string, Failures> failing;
+  for (const Vip& vip : shared_.table.suspect_vips()) {
+    Failures found;
+    for (const auto& [endpoint, fault] : shared_.table.faults(vip)) {
+      if (fault.host_down) continue;
+      ++found.backends;
+      if (fault.refuses) ++found.refusing;
+    }
+    if (found.backends > 0) failing.emplace(text_of(vip), found);
+  }
+  return failing;
 }
 
 void Balancer::Impl::count_on_scrape() {
@@ -734,6 +795,64 @@ std::function<void(std::vector<Balancer::VipStatus>&)> Balancer::Impl::recount()
   };
 }
 
+// ---- support for the self-test -----------------------------------------------------------------
+
+std::pair<std::uint64_t, std::uint64_t> Balancer::Impl::count_applied() const {
+  const Programmer& programmer = host_->programmer();
+  std::pair<std::uint64_t, std::uint64_t> counts{programmer.applied().size(),
+                                                 programmer.applied_backends()};
+  for (const Vip& vip : reserved_) {
+    if (!is_probe(vip) || !programmer.applied().contains(vip)) continue;
+    counts.first -= 1;
+    counts.second -= taking(programmer.applied(), vip).size();
+  }
+  return counts;
+}
+
+std::map<Vip, IpAddress> Balancer::Impl::probe_vips() const {
+  std::map<Vip, IpAddress> vips;
+  for (const Vip& vip : reserved_) {
+    const auto& source = vip.endpoint.address.is_v4() ? host_->sources().v4 : host_->sources().v6;
+    if (source) vips.emplace(vip, *source);
+  }
+  return vips;
+}
+
+std::vector<Vip> Balancer::Impl::set_probe_backends(const std::map<Vip, Endpoint>& backends) {
+  Programmer& programmer = host_->programmer();
+  if (programmer.set_probes(backends) && !work_posted_) work(Clock::now());
+  std::vector<Vip> served;
+  if (!host_->routes_published() || !host_->healthy()) return served;
+  for (const auto& [vip, backend] : backends) {
+    if (programmer.serves_probe(vip)) served.push_back(vip);
+  }
+  return served;
+}
+
+std::vector<Balancer::VipSample> Balancer::Impl::sample_vips(const std::optional<Vip>& after,
+                                                             std::size_t count) const {
+  constexpr std::size_t kSampledBackends = 8;
+  constexpr std::size_t kMaxVisited = 1000;  // most VIPs may have no backend
+  const AppliedTable& applied = host_->programmer().applied();
+  std::vector<VipSample> samples;
+  auto next = after ? applied.upper_bound(*after) : applied.begin();
+  for (std::size_t i = 0; i < std::min(applied.size(), kMaxVisited) && samples.size() < count;
+       ++i) {
+    if (next == applied.end()) next = applied.begin();
+    const auto& [vip, entry] = *next++;
+    if (is_probe(vip) || !entry.selector) continue;
+    const std::size_t slots = std::min<std::size_t>(entry.selector->size, entry.slots.size());
+    const std::size_t step = (slots + kSampledBackends - 1) / kSampledBackends;
+    std::set<Endpoint> backends;
+    for (std::size_t at = 0; at < slots; at += step) {
+      if (entry.slots[at]) backends.insert(*entry.slots[at]);
+    }
+    if (!backends.empty())
+      samples.push_back({vip, text_of(vip), {backends.begin(), backends.end()}});
+  }
+  return samples;
+}
+
 // ---- the public interface ----------------------------------------------------------------------
 
 Balancer::Balancer(asio::any_io_executor control, std::unique_ptr<Driver> driver,
@@ -753,6 +872,12 @@ void Balancer::apply(const ClusterDelta& delta) {
 void Balancer::set_reserved(ReservedAddresses reserved) {
   impl_->set_reserved(std::move(reserved));
 }
+void Balancer::set_published_ports(PublishedPorts ports) {
+  impl_->set_published_ports(std::move(ports));
+}
+std::vector<IpAddress> Balancer::container_backends() const {
+  return impl_->container_backends();
+}
 bool Balancer::is_settled() const {
   return impl_->is_settled();
 }
@@ -760,13 +885,47 @@ asio::awaitable<void> Balancer::run() {
   return impl_->run();
 }
 std::vector<Balancer::VipStatus> Balancer::vips() const {
-  return impl_->vips();
+  return impl_->vips(nullptr);
+}
+std::vector<Balancer::VipStatus> Balancer::vips(const VipPredicate& is_wanted) const {
+  return impl_->vips(is_wanted);
+}
+std::vector<Balancer::VipStatus> Balancer::vips_of(const std::vector<VipLabel>& labels) const {
+  std::set<Vip> declared;
+  for (const VipLabel& label : labels) {
+    for (const Vip& vip : impl_->table().vips_of(label)) {
+      if (impl_->table().is_declared(vip)) declared.insert(vip);
+    }
+  }
+  return impl_->statuses_of({declared.begin(), declared.end()});
+}
+std::vector<TaskKey> Balancer::tasks_of(const Vip& vip) const {
+  return impl_->table().tasks_of(vip);
+}
+std::string_view Balancer::rejection_of(const VipLabel& label) const {
+  return impl_->table().whose(label);
+}
+std::map<std::string, Balancer::Failures> Balancer::failing_vips() const {
+  return impl_->failing_vips();
 }
 std::function<void(std::vector<Balancer::VipStatus>&)> Balancer::recount() const {
   return impl_->recount();
 }
 std::map<std::string, TimePoint> Balancer::check_outages() {
   return impl_->check_outages();
+}
+std::map<Vip, IpAddress> Balancer::probe_vips() const {
+  return impl_->probe_vips();
+}
+std::vector<Vip> Balancer::set_probe_backends(const std::map<Vip, Endpoint>& backends) {
+  return impl_->set_probe_backends(backends);
+}
+void Balancer::repair() {
+  impl_->repair();
+}
+std::vector<Balancer::VipSample> Balancer::sample_vips(const std::optional<Vip>& after,
+                                                       std::size_t count) const {
+  return impl_->sample_vips(after, count);
 }
 Balancer::Status Balancer::status() const {
   return impl_->status();

@@ -18,6 +18,7 @@
 #include "base/endpoint.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "lb/core/published_ports.hpp"
 #include "lb/core/reserved_addresses.hpp"
 #include "lb/core/service.hpp"
 #include "lb/io/kernel/driver.hpp"
@@ -100,6 +101,10 @@ class Balancer {
 
   /// Replaces the addresses that VIP labels must not claim. Call it after start().
   void set_reserved(ReservedAddresses reserved);
+  /// Replaces the published ports of local containers. Call it after start().
+  void set_published_ports(PublishedPorts ports);
+  /// Returns the addresses of the backends in local containers.
+  std::vector<IpAddress> container_backends() const;
 
   /// Whether the kernel has all of it, but for what it refuses of single Vips.
   bool is_settled() const;
@@ -124,6 +129,10 @@ class Balancer {
       /// The kernel does not have it as it should: yet to be put there, or yet to go. Of a
       /// backend that nobody declares any more the weight is 1.
       bool pending = false;
+      std::optional<Endpoint> host_endpoint = {};  // the published port of a local container
+      bool host_down = false;
+      bool fails = false;    // connections from this node are refused or time out
+      bool refuses = false;  // the former
     };
     std::vector<B> backends;
     /// New connections since this process began, also to backends that have left: never falls.
@@ -136,6 +145,21 @@ class Balancer {
   /// What is declared, beside what the kernel has of it as far as is known: it is never claimed
   /// of a backend that it takes connections before it can get one.
   std::vector<VipStatus> vips() const;
+  /// Selects VIPs. It sees only their `name` and `vip`.
+  using VipPredicate = std::function<bool(const VipStatus&)>;
+  std::vector<VipStatus> vips(const VipPredicate& is_wanted) const;
+  /// Returns the declared VIPs of these labels, sorted. The cost does not depend on other VIPs.
+  std::vector<VipStatus> vips_of(const std::vector<VipLabel>& labels) const;
+  /// Returns the tasks that declare the VIP, also those that are not backends.
+  std::vector<TaskKey> tasks_of(const Vip& vip) const;
+  /// Returns why an address label cannot be a VIP on this node, or an empty string.
+  std::string_view rejection_of(const VipLabel& label) const;
+  struct Failures {
+    std::uint64_t backends = 0;
+    std::uint64_t refusing = 0;  // the others time out
+  };
+  /// Returns the VIPs (`web.marathon:80/tcp`) with backends that fail although their hosts are up.
+  std::map<std::string, Failures> failing_vips() const;
   /// Brings the counts of connections in what vips() has just given up to date. For any other
   /// thread: it waits until the kernel has been read, some milliseconds, and not for long.
   std::function<void(std::vector<VipStatus>&)> recount() const;
@@ -144,6 +168,22 @@ class Balancer {
   /// the start of each outage. Starts the probes that keep the result current (VipOutages), so call
   /// it every second.
   std::map<std::string, TimePoint> check_outages();
+
+  /// Returns the VIPs that are reserved for the self-test, each with this node's source address.
+  /// They appear in no listing or counter.
+  std::map<Vip, IpAddress> probe_vips() const;
+  /// Sets the backends of the reserved VIPs, and returns the VIPs that the kernel should now serve.
+  std::vector<Vip> set_probe_backends(const std::map<Vip, Endpoint>& backends);
+  /// Rereads the kernel's rules and routes, and repairs them.
+  void repair();
+
+  struct VipSample {
+    Vip vip;
+    std::string label;               // `web.marathon:80/tcp`
+    std::vector<Endpoint> backends;  // a few of those that get connections
+  };
+  /// Returns up to `count` VIPs that have backends. It starts behind `after`, and wraps around.
+  std::vector<VipSample> sample_vips(const std::optional<Vip>& after, std::size_t count) const;
 
   /// Network namespaces beside the node's own.
   struct NamespaceStatus {
@@ -172,6 +212,8 @@ class Balancer {
     double foreign_changes = 0;                 // times another program changed what is ours
     std::vector<Limit> limits;                  // of this node's kernel, as last read
     std::optional<NamespaceStatus> namespaces;  // none: no folders are named
+    std::uint64_t firewall_changes = 0;  // notifications about other programs' chains and rules
+    std::string outside_error;           // why the rules for lb.outside are missing
   };
   Status status() const;
 

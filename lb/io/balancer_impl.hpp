@@ -51,11 +51,20 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   void restore(const ClusterDelta& delta);
   void apply(const ClusterDelta& delta);
   void set_reserved(ReservedAddresses reserved);
+  void set_published_ports(PublishedPorts ports);
+  std::vector<IpAddress> container_backends() const;
   asio::awaitable<void> run();
-  std::vector<VipStatus> vips();
+  std::vector<VipStatus> vips(const VipPredicate& is_wanted);
+  std::vector<VipStatus> statuses_of(const std::vector<Vip>& vips);
+  const VipTable& table() const noexcept { return shared_.table; }
+  std::map<std::string, Failures> failing_vips() const;
   VipStatus vip_status(const Vip& vip) const;
   std::function<void(std::vector<VipStatus>&)> recount() const;
   std::map<std::string, TimePoint> check_outages();
+  std::map<Vip, IpAddress> probe_vips() const;
+  std::vector<Vip> set_probe_backends(const std::map<Vip, Endpoint>& backends);
+  void repair() { host_->read_later(); }
+  std::vector<VipSample> sample_vips(const std::optional<Vip>& after, std::size_t count) const;
   Status status() const;
   bool is_settled() const noexcept { return !change_began_; }
   void set_overlay(forward::OverlayTraffic overlay);
@@ -94,6 +103,11 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   void count_on_scrape();
   void publish_counts(std::shared_ptr<const ConnectionTotals> totals);
   void export_state();
+  bool is_probe(const Vip& vip) const {
+    return reserved_.contains(vip) && !shared_.table.is_declared(vip);
+  }
+  /// Returns the numbers of VIPs and backends in the kernel, without the self-test's.
+  std::pair<std::uint64_t, std::uint64_t> count_applied() const;
   asio::awaitable<void> watch();
   asio::awaitable<void> watch_unanswered();
   asio::awaitable<void> tick();
@@ -106,6 +120,8 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   LimitWatch limits_;
   Capabilities capabilities_;
   std::set<IpAddress> node_;  // this node's addresses
+  std::set<Vip> reserved_;    // for the self-test
+  std::uint64_t firewall_changes_ = 0;
 
   std::deque<ClusterDelta> waiting_;  // parts of deltas, in order
   std::size_t waiting_changes_ = 0;

@@ -206,6 +206,7 @@ void ConnectionCounter::add(const NewConnections& growth) {
     }
   };
   for (const auto& [vip, backends] : growth) {
+    if (ignored_.contains(vip)) continue;
     ConnectionTotals::OfVip& total = total_of(vip);
     use_place(total);
     for (const auto& [backend, more] : backends) {
@@ -238,6 +239,7 @@ void ConnectionCounter::keep(const KernelState& state) {
     each = gone ? totals_.vips.erase(each) : std::next(each);
   }
   for (const auto& [vip, backends] : present) {
+    if (ignored_.contains(vip)) continue;
     ConnectionTotals::OfVip& total = total_of(vip);
     vip_places_.come(total);
     for (const Endpoint& backend : backends) {

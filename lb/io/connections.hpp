@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -105,6 +106,8 @@ class ConnectionCounter {
   static constexpr std::size_t kMaxRemovedVips = 10'000;
 
   ConnectionCounter() noexcept;
+  /// Leaves these VIPs out of all totals. Call it before begin().
+  void ignore(std::set<Vip> vips) { ignored_ = std::move(vips); }
   /// The first reading: what was counted before this process is no news.
   std::shared_ptr<const ConnectionTotals> begin(const KernelState& state);
   /// With what add() was given: of Vips and backends that `state` has. The first is begin().
@@ -126,6 +129,7 @@ class ConnectionCounter {
   ConnectionTotals::OfVip& total_of(const Vip& vip);
 
   ConnectionGrowth growth_;
+  std::set<Vip> ignored_;
   bool begun_ = false;
   ConnectionTotals totals_;
   std::map<Vip, std::uint64_t> removed_vips_;

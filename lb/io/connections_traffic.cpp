@@ -10,8 +10,8 @@
 #include <linux/netfilter/nfnetlink_conntrack.h>
 
 #include "base/io/netlink.hpp"
+#include "base/io/socket_diag.hpp"
 #include "lb/io/kernel/conntrack.hpp"
-#include "lb/io/kernel/inet_sockets.hpp"
 #include "lb/io/kernel/sysctl.hpp"
 
 namespace muster::lb {
@@ -38,7 +38,7 @@ bool is_open(netlink::Bytes attributes) {
 }
 
 /// Returns the socket's minimum round-trip time in microseconds.
-std::optional<std::uint32_t> min_rtt(const TcpSocket& socket) {
+std::optional<std::uint32_t> min_rtt(const diag::InetSocket& socket) {
   const netlink::Bytes info = netlink::find(socket.attributes, INET_DIAG_INFO).value;
   std::uint32_t rtt = 0;
   if (info.size() < kMinRttOffset + sizeof rtt) return std::nullopt;
@@ -97,11 +97,13 @@ void TrafficReader::read_flows(const IsVip& is_vip) {
 
 void TrafficReader::read_sockets(const IsVip& is_vip) {
   std::map<Vip, std::vector<std::uint32_t>> all;
-  each_tcp_socket(kEstablished, 1U << (INET_DIAG_INFO - 1), [&](const TcpSocket& socket) {
-    const Vip vip{Protocol::tcp, socket.remote};
-    if (!is_vip(vip)) return;
-    if (const auto rtt = min_rtt(socket)) all[vip].push_back(*rtt);
-  });
+  (void)diag::each_socket(IPPROTO_TCP, kEstablished, 1U << (INET_DIAG_INFO - 1),
+                          [&](const diag::InetSocket& socket) {
+                            if (!socket.remote) return;
+                            const Vip vip{Protocol::tcp, *socket.remote};
+                            if (!is_vip(vip)) return;
+                            if (const auto rtt = min_rtt(socket)) all[vip].push_back(*rtt);
+                          });
   for (auto& [vip, rtt] : all) {
     const auto middle = rtt.begin() + static_cast<std::ptrdiff_t>(rtt.size() / 2);
     std::nth_element(rtt.begin(), middle, rtt.end());

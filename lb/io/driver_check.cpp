@@ -7,7 +7,9 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 
+#include "base/io/kernel_features.hpp"
 #include "base/io/netlink.hpp"
+#include "base/io/nft/tables.hpp"
 #include "lb/io/driver_choice.hpp"
 #include "lb/io/firewall/chains.hpp"
 #include "lb/io/kernel/routes.hpp"
@@ -54,13 +56,14 @@ void check_ports(netlink::Socket& socket, std::vector<PreflightResult>& findings
     return;
   }
   const std::string port = ports.empty() ? "vethX" : one_way->name;
-  findings.push_back({Level::advice,
-                      "net.bridge.bridge-nf-call-iptables is enabled: a container can reach itself "
-                      "through a VIP only if its bridge port is in hairpin mode" +
-                          (ports.empty() ? std::string{} : "; hairpin mode is disabled on " + port),
-                      "set \"userland-proxy\": false for Docker or \"hairpinMode\": true for the "
-                      "CNI bridge plugin; for an existing port, run: bridge link set dev " +
-                          port + " hairpin on"});
+  findings.push_back(
+      {Level::advice,
+       "net.bridge.bridge-nf-call-iptables is enabled: a container can reach itself "
+       "through a VIP only if its bridge port is in hairpin mode" +
+           (ports.empty() ? std::string{} : "; hairpin mode is disabled on " + port),
+       "run `muster docker install` for Docker, or set \"hairpinMode\": true for the "
+       "CNI bridge plugin; for an existing port, run: bridge link set dev " +
+           port + " hairpin on"});
 }
 
 void check_bridges(std::vector<PreflightResult>& findings) {
@@ -142,26 +145,24 @@ void check_legacy(const DriverConfig& config, std::vector<PreflightResult>& find
 /// Driver ipvs takes forwarded packets in where the node takes its own.
 void check_input_chains(netlink::Socket& socket, const DriverConfig& config,
                         std::vector<PreflightResult>& findings) {
-  netlink::Writer out;
-  nft::begin(out, NFT_MSG_GETCHAIN, NLM_F_DUMP, socket.next_sequence(), NFPROTO_UNSPEC);
-  out.end();
-  const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
-    const netlink::Bytes chain = message.attributes(sizeof(nfgenmsg));
-    const auto policy = netlink::find(chain, NFTA_CHAIN_POLICY).u32_be();
-    const auto hook =
-        netlink::find(netlink::find(chain, NFTA_CHAIN_HOOK).value, NFTA_HOOK_HOOKNUM).u32_be();
-    if (policy != NF_DROP || hook != NF_INET_LOCAL_IN) return;
-    const std::string name = std::string{netlink::find(chain, NFTA_CHAIN_TABLE).text()} + " " +
-                             std::string{netlink::find(chain, NFTA_CHAIN_NAME).text()};
-    findings.push_back(
-        {Level::advice,
-         "firewall chain " + name +
-             " drops packets by default: driver ipvs, unlike driver nft, requires this chain to "
-             "accept traffic from containers to VIPs",
-         "add a rule that accepts the VIP range, for example: iptables -I INPUT -d " +
-             range_of(config, forward::Kind::ip) + " -j ACCEPT"});
-  });
-  if (!done) return;
+  (void)muster::nft::read_objects(
+      socket, NFPROTO_UNSPEC, NFT_MSG_GETCHAIN, {}, {}, [&](const netlink::Message& message) {
+        const netlink::Bytes chain = message.attributes(sizeof(nfgenmsg));
+        const auto policy = netlink::find(chain, NFTA_CHAIN_POLICY).u32_be();
+        const auto hook =
+            netlink::find(netlink::find(chain, NFTA_CHAIN_HOOK).value, NFTA_HOOK_HOOKNUM).u32_be();
+        if (policy != NF_DROP || hook != NF_INET_LOCAL_IN) return;
+        const std::string name = std::string{netlink::find(chain, NFTA_CHAIN_TABLE).text()} + " " +
+                                 std::string{netlink::find(chain, NFTA_CHAIN_NAME).text()};
+        findings.push_back(
+            {Level::advice,
+             "firewall chain " + name +
+                 " drops packets by default: driver ipvs, unlike driver nft, requires this chain "
+                 "to "
+                 "accept traffic from containers to VIPs",
+             "add a rule that accepts the VIP range, for example: iptables -I INPUT -d " +
+                 range_of(config, forward::Kind::ip) + " -j ACCEPT"});
+      });
 }
 
 /// The guard of iptables can tell, and put right, what no nf_tables shows.
@@ -177,6 +178,17 @@ void check_guarded(const Capabilities& opened, std::vector<PreflightResult>& fin
                             "containers that have their own IP address",
                         "set lb.forward_accept = true"});
   }
+}
+
+void check_conntrack(std::vector<PreflightResult>& findings) {
+  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
+  if (!socket) return;
+  const KernelFeatures missing = find_missing_features(*socket, {KernelFeature::conntrack_netlink});
+  if (missing.empty()) return;
+  findings.push_back({Level::missing,
+                      "muster cannot detect unresponsive backends, or move UDP flows away from "
+                      "removed ones",
+                      missing_features_error(missing).message()});
 }
 
 void check_firewalls(const DriverConfig& config, const Capabilities& opened,
@@ -236,6 +248,7 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
            "set lb.vip_range_v4 or lb.vip_range_v6 to a different range, the same on all nodes"});
     }
   }
+  check_conntrack(findings);
   check_forwarding(config, findings);
   check_bridges(findings);
   check_firewalls(config, *opened, findings);

@@ -75,10 +75,10 @@ void ForwardRules::on_reconciled(const Result<ForwardOutcome>& outcome) {
     shared.log.warn("lb: cannot read the firewall rules: " + outcome.error().message());
     return;
   }
+  outside_error_ = outcome->outside_error ? outcome->outside_error.message() : "";
   if (outcome->outside_error) {
     shared.metrics.error("forward");
-    shared.log.warn("lb: cannot apply the nftables rules for lb.outside: " +
-                    outcome->outside_error.message());
+    shared.log.warn("lb: cannot apply the nftables rules for lb.outside: " + outside_error_);
   }
   for (const std::string& refused : outcome->refused) {
     shared.metrics.error("forward");

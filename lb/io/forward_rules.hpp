@@ -36,6 +36,8 @@ class ForwardRules : public std::enable_shared_from_this<ForwardRules> {
   std::optional<TimePoint> next_due() const { return running_ ? std::nullopt : due_; }
   /// The firewall chains that drop forwarded packets by default.
   const std::vector<std::string>& dropping() const noexcept { return dropping_; }
+  /// Why the last run could not apply the rules for lb.outside, or an empty string.
+  const std::string& outside_error() const noexcept { return outside_error_; }
 
  private:
   void on_reconciled(const Result<ForwardOutcome>& outcome);
@@ -46,6 +48,7 @@ class ForwardRules : public std::enable_shared_from_this<ForwardRules> {
   std::optional<TimePoint> due_;
   TimePoint last_run_{};
   std::vector<std::string> dropping_;
+  std::string outside_error_;
 };
 
 }  // namespace muster::lb

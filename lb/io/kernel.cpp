@@ -13,8 +13,6 @@
 namespace muster::lb {
 namespace {
 
-constexpr Duration kMaxBackoff{10'000};
-constexpr Duration kMaxRouteRetry{4'000};
 /// A datagram lost now and then is what udp clients know; flows to nobody for long are not.
 constexpr Duration kFlushRetry{250};
 /// Reads after foreign changes, should somebody change things all the time. A few in a row are
@@ -122,7 +120,8 @@ std::optional<Result<KernelState>> Kernel::read_first(Duration patience) {
 
 void Kernel::begin(KernelState state) {
   // A newly registered namespace has no rules yet either, but is not worth a conntrack dump.
-  rules_were_missing_ = traits_.name.empty() && state.schema != KernelState::Schema::current;
+  rules_were_missing_ = traits_.name.empty() &&
+                        (state.schema != KernelState::Schema::current || state.repaired_tables > 0);
   programmer_.adopt(std::move(state));
   last_reconcile_ = last_try_ = Clock::now();
 }
@@ -143,7 +142,7 @@ Kernel::Turn Kernel::step() {
 }
 
 void Kernel::settle() {
-  backoff_ = kFirstBackoff;
+  backoff_.reset();
   if (!routes_published_ || driver_->routes_outdated()) publish_routes();
   on_settled();
   flush();
@@ -176,8 +175,9 @@ void Kernel::failed() {
 /// At once the first time; a table that somebody flushed must not wait.
 void Kernel::read_later() {
   read_wanted_ = true;
-  not_before_ = Clock::now() + (backoff_ == kFirstBackoff ? Duration{0} : backoff_);
-  backoff_ = std::min(backoff_ * 2, kMaxBackoff);
+  const bool at_once = backoff_.is_first();
+  const Duration delay = backoff_.next();
+  not_before_ = Clock::now() + (at_once ? Duration{0} : delay);
   wake();
 }
 
@@ -216,13 +216,12 @@ void Kernel::publish_routes() {
   if (!route_error_.empty()) shared_.log.warn(line(route_error_));
   if (!changed) {
     error("route");
-    routes_due_ = Clock::now() + route_backoff_;
-    route_backoff_ = std::min(route_backoff_ * 2, kMaxRouteRetry);
+    routes_due_ = Clock::now() + route_backoff_.next();
     wake();
     return;
   }
   routes_due_.reset();
-  route_backoff_ = kFirstRouteRetry;
+  route_backoff_.reset();
   if (is_repair) shared_.metrics.repairs.Increment(static_cast<double>(*changed));
   routes_published_ = true;
 }
@@ -232,7 +231,11 @@ void Kernel::flush() {
   // What is to be kept is known only now, and not at all while the record is in doubt: then
   // settle() comes here again.
   if (flushing_ || !programmer_.knows_kernel()) return;
-  const auto stale = programmer_.take_stale();
+  std::vector<Prefix> vip_ranges;
+  for (const auto& range : {shared_.range_v4, shared_.range_v6}) {
+    if (range) vip_ranges.push_back(*range);
+  }
+  const auto stale = programmer_.take_stale(std::move(vip_ranges));
   if (!stale) return;
   flushing_ = true;
   asio::post(worker_,
@@ -243,7 +246,9 @@ void Kernel::flush() {
                if (!stale->clients.keep().empty()) {
                  flushed.clients = driver.forget_clients(stale->clients);
                }
-               if (!stale->udp.keep().empty()) flushed.udp = driver.flush_udp(stale->udp);
+               if (!stale->udp.keep().empty() || !stale->udp.swept_ranges().empty()) {
+                 flushed.udp = driver.flush_udp(stale->udp);
+               }
                asio::post(control, [weak, flushed, stale] {
                  if (const auto self = weak.lock()) self->flushed(flushed, *stale);
                });
@@ -266,7 +271,10 @@ void Kernel::flushed(const Flushed& result, const Programmer::Stale& stale) {
     error("conntrack");
     shared_.log.warn(line("cannot flush stale flows: " + done.error().message()));
   };
-  count(result.udp, shared_.metrics.flushed);
+  // A node without UDP VIPs does not need the conntrack netlink interface.
+  const bool optional =
+      stale.udp.keep().empty() && !result.udp && !netlink::is_passing(result.udp.error());
+  if (!optional) count(result.udp, shared_.metrics.flushed);
   count(result.clients, shared_.metrics.clients);
   if (!again) {
     flush();
@@ -307,17 +315,22 @@ void Kernel::finish_read(ReadResult result, std::uint64_t epoch, bool exclusive)
     last_error_ =
         "cannot read the load balancer state from the kernel: " + result.state.error().message();
     shared_.log.warn(line(last_error_));
+    last_try_ = Clock::now();  // or else the comparison would stay due, and bypass the backoff
     if (suspicious_ || !programmer_.knows_kernel()) {
       programmer_.distrust();
       read_later();
     } else {  // nothing speaks against the record; the next comparison will do
-      last_try_ = Clock::now();
       work();
       wake();
     }
     return;
   }
   read_took_ = result.took;
+  if (const std::size_t tables = result.state->repaired_tables; tables > 0) {
+    shared_.metrics.repairs.Increment(static_cast<double>(tables));
+    shared_.log.warn(line("restored nftables rules that differed from the expected rules"));
+    rules_were_missing_ = true;
+  }
   // Something was written meanwhile, and nothing speaks against the record.
   if (epoch != epoch_ && !exclusive && !suspicious_ && read_took_ > shared_.options.slow_read) {
     return compared();

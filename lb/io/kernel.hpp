@@ -12,6 +12,7 @@
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/thread_pool.hpp>
 
+#include "base/exponential_delay.hpp"
 #include "base/io/log_once.hpp"
 #include "lb/core/vip_table.hpp"
 #include "lb/io/balancer.hpp"
@@ -25,8 +26,6 @@ namespace muster::lb {
 namespace asio = boost::asio;
 
 inline constexpr Duration kFirstBackoff{100};
-/// A route is refused while its source address is not there, or not yet tried for duplicates.
-inline constexpr Duration kFirstRouteRetry{250};
 
 /// What all kernels of a Balancer have in common: what is wanted, and who hears of trouble.
 struct Shared {
@@ -103,6 +102,7 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   std::string last_error() const;
   void keep_error(std::string error) { last_error_ = std::move(error); }
   TimePoint last_reconcile() const noexcept { return last_reconcile_; }
+  const RouteSources& sources() const noexcept { return sources_; }
   bool routes_published() const noexcept { return routes_published_; }
 
  protected:
@@ -169,8 +169,10 @@ class Kernel : public std::enable_shared_from_this<Kernel> {
   bool exclusive_ = false;  // nothing is written before the read is done
   bool read_wanted_ = false;
   TimePoint not_before_{};  // for the next read that is wanted
-  Duration backoff_{kFirstBackoff};
-  Duration route_backoff_{kFirstRouteRetry};
+  ExponentialDelay backoff_{kFirstBackoff, Duration{10'000}};
+  /// A route is refused while its source address is missing or still in duplicate address
+  /// detection.
+  ExponentialDelay route_backoff_{Duration{250}, Duration{4'000}};
   std::optional<TimePoint> routes_due_;  // again, and whose addresses they are from
   TimePoint routes_not_before_{};        // however often addresses change
   Duration read_took_{};                 // the last time

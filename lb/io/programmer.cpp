@@ -67,7 +67,29 @@ const Applied& Programmer::applied_of(const Vip& vip) const {
   return found == applied_.end() ? kNothing : found->second;
 }
 
+bool Programmer::set_probes(const std::map<Vip, Endpoint>& probes) {
+  if (probes == probes_) return false;
+  for (const auto& [vip, backend] : std::exchange(probes_, probes)) dirty_.insert(vip);
+  for (const auto& [vip, backend] : probes_) dirty_.insert(vip);
+  return true;
+}
+
+bool Programmer::serves_probe(const Vip& vip) const {
+  const Applied& applied = applied_of(vip);
+  return serving() && is_probe(vip) && applied.selector &&
+         backends_in(applied) == std::set{probes_.at(vip)};
+}
+
+std::vector<Vip> Programmer::all_vips() const {
+  std::vector<Vip> vips = table_.vips();
+  for (const auto& [vip, backend] : probes_) {
+    if (is_probe(vip)) vips.push_back(vip);
+  }
+  return vips;
+}
+
 std::optional<Service> Programmer::wanted(const Vip& vip) const {
+  if (is_probe(vip)) return Service{.vip = vip, .backends = {{.endpoint = probes_.at(vip)}}};
   auto desired = table_.desired(vip);
   if (const auto doubt = doubts_.find(vip); doubt != doubts_.end()) {
     const Doubt& found = doubt->second;
@@ -113,7 +135,7 @@ std::size_t Programmer::adopt(KernelState state) {
       quarantined_.clear();
       doubts_.clear();
     }
-    const auto all = table_.vips();
+    const auto all = all_vips();
     dirty_.insert(all.begin(), all.end());
   }
   schema_ = state.schema;
@@ -160,6 +182,7 @@ void Programmer::update(std::span<const Vip> vips, bool complete) {
   }
   if (complete && !complete_) {
     complete_ = true;
+    sweep_due_ = true;
     for (const auto& [vip, applied] : applied_) {
       dirty_.insert(vip);
       // Flows may have gone stale while nobody watched.
@@ -249,6 +272,7 @@ void Programmer::record(const std::vector<Command>& commands) {
 }
 
 void Programmer::finish(const Work& work) {
+  if (is_probe(work.vip)) return;
   ++counts_.changes;
   if (work.vip.protocol == Protocol::udp) udp_changed_.insert(work.vip);
 }
@@ -329,7 +353,7 @@ Programmer::Outcome Programmer::build_tables() {
     return Outcome::must_read;
   }
   schema_ = KernelState::Schema::current;
-  const auto all = table_.vips();
+  const auto all = all_vips();
   dirty_.insert(all.begin(), all.end());
   return Outcome::more;
 }
@@ -342,7 +366,7 @@ Programmer::Outcome Programmer::replace_tables() {
   applied_hairpin_.clear();
   Transaction transaction{.reset = true};
   Batch batch;
-  for (const Vip& vip : table_.vips()) {
+  for (const Vip& vip : all_vips()) {
     if (quarantined_.contains(vip)) continue;
     const auto service = wanted(vip);
     note_wish(vip, service);
@@ -420,14 +444,25 @@ UdpKeep Programmer::take_affinity_changes() {
   return keep;
 }
 
-std::shared_ptr<const Programmer::Stale> Programmer::take_stale() {
-  if (udp_changed_.empty() && affinity_changed_.empty()) return nullptr;
-  auto stale = std::make_shared<Stale>(take_udp_changes(), take_affinity_changes());
+std::shared_ptr<const Programmer::Stale> Programmer::take_stale(std::vector<Prefix> vip_ranges) {
+  if (!std::exchange(sweep_due_, false)) vip_ranges.clear();
+  if (!vip_ranges.empty()) {
+    const auto keep_backends = [this](const Vip& vip) {
+      if (vip.protocol == Protocol::udp) udp_changed_.insert(vip);
+    };
+    for (const Vip& vip : table_.vips()) keep_backends(vip);
+    for (const auto& [vip, applied] : applied_) keep_backends(vip);
+  } else if (udp_changed_.empty() && affinity_changed_.empty()) {
+    return nullptr;
+  }
+  auto stale =
+      std::make_shared<Stale>(take_udp_changes(), take_affinity_changes(), std::move(vip_ranges));
   stale_ = stale;
   return stale;
 }
 
 void Programmer::give_back(const Stale& stale) {
+  sweep_due_ = sweep_due_ || !stale.udp.swept_ranges().empty();
   for (const auto& [vip, backends] : stale.udp.keep()) udp_changed_.insert(vip);
   for (const auto& [vip, backends] : stale.clients.keep()) affinity_changed_.insert(vip);
 }

@@ -43,6 +43,7 @@ class Programmer {
 
   const VipTable& table() const noexcept { return table_; }
   const AppliedTable& applied() const noexcept { return applied_; }
+  const std::set<IpAddress>& applied_hairpin() const noexcept { return applied_hairpin_; }
 
   /// Takes `state` for what is there. Returns how many Vips differ from the record.
   std::size_t adopt(KernelState state);
@@ -53,6 +54,12 @@ class Programmer {
   /// What is wanted of `vips` may differ, though nobody declared so: the table's advance() or
   /// failed().
   void touch(std::span<const Vip> vips) { dirty_.insert(vips.begin(), vips.end()); }
+
+  /// Replaces the self-test's VIPs, each with its only backend. The table's VIPs take precedence.
+  /// Returns true if they changed.
+  bool set_probes(const std::map<Vip, Endpoint>& probes);
+  /// Returns true if the kernel sends `vip` to its backend from set_probes().
+  bool serves_probe(const Vip& vip) const;
 
   /// What has been taken so far is from disk, and may be some seconds older than what the kernel
   /// was told last. Until trust(), where the two differ over a backend of a Vip that the kernel
@@ -88,14 +95,16 @@ class Programmer {
 
   /// Whose old flows (udp) and remembered clients (affinity) are to be looked through.
   struct Stale {
-    Stale(UdpKeep flows, UdpKeep remembered)
-        : udp{std::move(flows)}, clients{std::move(remembered)} {}
+    Stale(UdpKeep flows, UdpKeep remembered, std::vector<Prefix> swept_ranges)
+        : udp{std::move(flows), std::move(swept_ranges)}, clients{std::move(remembered)} {}
     StaleJudge udp;
     StaleJudge clients;
   };
   /// For the Vips changed since the last call; null: none has. It spares whoever joins until it is
   /// let go, or the next is taken.
-  std::shared_ptr<const Stale> take_stale();
+  /// The first one after the state is complete also covers `vip_ranges`, because an earlier run may
+  /// have removed a VIP and died before it flushed the flows.
+  std::shared_ptr<const Stale> take_stale(std::vector<Prefix> vip_ranges = {});
   /// It could not be done: the next one has these Vips again.
   void give_back(const Stale& stale);
 
@@ -121,6 +130,8 @@ class Programmer {
   };
 
   std::optional<Service> wanted(const Vip& vip) const;
+  std::vector<Vip> all_vips() const;
+  bool is_probe(const Vip& vip) const { return probes_.contains(vip) && !table_.is_declared(vip); }
   std::vector<Backend> declared(const Vip& vip) const;
   void clear_doubts(const Vip& vip);
   Batch next_batch();
@@ -147,9 +158,11 @@ class Programmer {
   KernelState::Schema schema_ = KernelState::Schema::absent;
   bool knows_ = false;
   bool complete_ = false;
+  bool sweep_due_ = false;  // see take_stale()
   std::map<Vip, Doubt> doubts_;
   bool suspicious_ = false;  // the last transaction failed, and the record is fresh since
 
+  std::map<Vip, Endpoint> probes_;
   std::set<Vip> dirty_;
   std::set<Vip> quarantined_;
   std::set<Vip> udp_changed_;

@@ -59,6 +59,11 @@ MarathonUpdate HealthTracker::apply_all(std::vector<App> apps, bool interrupted,
   update.snapshot = !has_snapshot_;
   new_leader_ = !is_same_leader(apps, interrupted);
   if (new_leader_ || !has_snapshot_) baseline_time_ = newest_time_of(apps);
+  if (new_leader_ && has_snapshot_) {
+    update.task_lists_reset = true;
+    warmup_end_ = now + kLeaderWarmup;
+  }
+  warming_up_ = now < warmup_end_;
   std::map<std::string, AppEntry> before;
   before.swap(apps_);
   for (App& app : apps) {
@@ -66,12 +71,8 @@ MarathonUpdate HealthTracker::apply_all(std::vector<App> apps, bool interrupted,
     if (known) apps_.insert(std::move(known));
     apply(std::move(app), now, update);
   }
-  for (const auto& [id, app] : before) {
-    pending_.erase(id);
-    awaiting_readiness_.erase(id);
-    remove_tasks(app.tasks, update);
-    update.apps_gone.push_back(id);
-  }
+  for (const auto& [id, app] : before) remove_app(id, app, update);
+  publish_deleted_apps(update);
   has_snapshot_ = true;
   new_leader_ = false;
   inherited_.clear();
@@ -80,6 +81,7 @@ MarathonUpdate HealthTracker::apply_all(std::vector<App> apps, bool interrupted,
 
 MarathonUpdate HealthTracker::apply(App app, TimePoint now) {
   MarathonUpdate update = new_update();
+  warming_up_ = now < warmup_end_;
   apply(std::move(app), now, update);
   return update;
 }
@@ -88,11 +90,36 @@ MarathonUpdate HealthTracker::remove(const std::string& id) {
   MarathonUpdate update = new_update();
   const auto app = apps_.extract(id);
   if (!app) return update;
+  remove_app(id, app.mapped(), update);
+  publish_deleted_apps(update);
+  return update;
+}
+
+void HealthTracker::remove_app(const std::string& id, const AppEntry& app, MarathonUpdate& update) {
   pending_.erase(id);
   awaiting_readiness_.erase(id);
-  remove_tasks(app.mapped().tasks, update);
+  remove_tasks(app.tasks, update);
   update.apps_gone.push_back(id);
-  return update;
+  deleted_.insert(id);
+}
+
+void HealthTracker::publish_deleted_apps(MarathonUpdate& update) {
+  if (warming_up_) return;
+  for (const std::string& id : std::exchange(deleted_, {})) {
+    if (!apps_.contains(id)) update.task_lists.push_back({id, {}});
+  }
+}
+
+void HealthTracker::publish_task_list(const std::string& id, AppEntry& app,
+                                      MarathonUpdate& update) const {
+  if (new_leader_ || warming_up_) {
+    app.task_list_published = false;
+    return;
+  }
+  if (std::exchange(app.task_list_published, true)) return;
+  MarathonTaskList& list = update.task_lists.emplace_back(MarathonTaskList{id, {}});
+  list.tasks.reserve(app.tasks.size());
+  for (const auto& [task, entry] : app.tasks) list.tasks.push_back(task);
 }
 
 MarathonUpdate HealthTracker::release_pending() {
@@ -163,6 +190,7 @@ void HealthTracker::apply(App app, TimePoint now, MarathonUpdate& update) {
   for (const AppTask& task : app.tasks) {
     if (entry.tasks.contains(task.id)) continue;
     auto known = before.extract(task.id);
+    if (!known) entry.task_list_published = false;
     TaskEntry current = known ? std::move(known.mapped()) : new_entry(task);
     if (new_leader_) {
       // A pending task may have passed under the previous leader, so it keeps waiting only if other
@@ -182,6 +210,8 @@ void HealthTracker::apply(App app, TimePoint now, MarathonUpdate& update) {
     entry.tasks.emplace(task.id, std::move(current));
   }
   remove_tasks(before, update);
+  if (!before.empty()) entry.task_list_published = false;
+  publish_task_list(id, entry, update);
   const MarathonAppStatus status{id, app.instances, app.has_marathon_checks()};
   if (entry.status != status) update.app_statuses.push_back(entry.status.emplace(status));
   if (entry.definition == app.definition) return;
@@ -290,7 +320,8 @@ void HealthTracker::publish(TaskEntry& entry, CheckedTask result, bool app_has_c
 bool is_empty(const MarathonUpdate& update) noexcept {
   return !update.snapshot && update.tasks.empty() && update.tasks_gone.empty() &&
          update.apps.empty() && update.apps_gone.empty() && update.app_statuses.empty() &&
-         update.exempt.empty() && update.exempt_gone.empty() && !update.connection;
+         update.exempt.empty() && update.exempt_gone.empty() && !update.connection &&
+         !update.task_lists_reset && update.task_lists.empty();
 }
 
 }  // namespace muster::marathon

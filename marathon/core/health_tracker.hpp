@@ -25,6 +25,9 @@ namespace muster::marathon {
 /// missing result never removes an active backend.
 class HealthTracker {
  public:
+  /// A new leader's task lists are withheld for this long, because it may still load its state.
+  static constexpr Duration kLeaderWarmup{30'000};
+
   /// `known` contains the results that this node or another watcher published earlier.
   HealthTracker(FrameworkId framework, std::vector<CheckedTask> known);
 
@@ -62,6 +65,7 @@ class HealthTracker {
     std::optional<MarathonApp> definition;  // as last published
     std::optional<MarathonAppStatus> status;
     std::map<TaskId, TaskEntry> tasks;
+    bool task_list_published = false;
   };
 
   MarathonUpdate new_update() const;
@@ -71,6 +75,9 @@ class HealthTracker {
   CheckedTask update_task(TaskEntry& entry, const AppTask& task, const App& app,
                           Readiness::Context context);
   void remove_tasks(const std::map<TaskId, TaskEntry>& tasks, MarathonUpdate& update);
+  void remove_app(const std::string& id, const AppEntry& app, MarathonUpdate& update);
+  void publish_task_list(const std::string& id, AppEntry& app, MarathonUpdate& update) const;
+  void publish_deleted_apps(MarathonUpdate& update);
   TaskEntry new_entry(const AppTask& task) const;
   CheckedTask evaluate(const TaskEntry& before, const AppTask& task, const App& app) const;
   void publish(TaskEntry& entry, CheckedTask result, bool app_has_checks, MarathonUpdate& update);
@@ -80,6 +87,9 @@ class HealthTracker {
   std::map<std::string, AppEntry> apps_;
   std::set<std::string> pending_;
   std::set<std::string> awaiting_readiness_;
+  std::set<std::string> deleted_;  // apps whose empty task lists are withheld
+  TimePoint warmup_end_{};
+  bool warming_up_ = false;  // as of the latest response
   std::size_t checked_ = 0;
   bool has_snapshot_ = false;
   bool new_leader_ = false;         // the list being applied is a leader's first

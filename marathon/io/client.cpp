@@ -98,7 +98,7 @@ class Client::Impl {
     change_.cancel();
   }
 
-  const Status& status() const { return shared_.status; }
+  const Shared& shared() const { return shared_; }
 
  private:
   /// Runs the followers from index `first` on until they are canceled.
@@ -150,7 +150,13 @@ void Client::set_active(bool active) {
   impl_->set_active(active);
 }
 const Client::Status& Client::status() const {
-  return impl_->status();
+  return impl_->shared().status;
+}
+bool Client::is_active() const {
+  return impl_->shared().active;
+}
+const std::map<std::string, http::Validity>& Client::certificates() const {
+  return impl_->shared().metrics.certificates();
 }
 
 }  // namespace muster::marathon

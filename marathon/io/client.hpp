@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -11,6 +12,7 @@
 #include <boost/asio/awaitable.hpp>
 
 #include "base/io/http/url.hpp"
+#include "base/io/http/validity.hpp"
 #include "base/marathon_news.hpp"
 #include "base/time.hpp"
 
@@ -101,6 +103,9 @@ class Client {
     std::vector<Server> servers;  // in the order of ClientOptions::urls
   };
   const Status& status() const;
+  bool is_active() const;
+  /// Returns the last validity periods seen, under the keys `client` and `marathon`.
+  const std::map<std::string, http::Validity>& certificates() const;
 
  private:
   class Impl;

@@ -270,8 +270,11 @@ asio::awaitable<Follower::Response> Follower::fetch_apps(Marathon& marathon, std
     }
     co_return Response{.status = answer.status};
   }
-  if (!app.empty() && answer.status == 403) {  // events can name apps that this account cannot read
-    shared_.metrics.count_problem("app", "app " + in_quotes(app) + ": " + answer.error);
+  if (!app.empty() && answer.status == 403) {
+    // Either the account cannot read this app, or a proxy allows only the list.
+    shared_.metrics.count_problem(
+        "app", "app " + in_quotes(app) + ": " + answer.error + "; reading the app list instead");
+    schedule_refresh({});
     co_return Response{.status = answer.status};
   }
   if (!answer.error.empty()) co_return answer;

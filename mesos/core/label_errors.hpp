@@ -4,25 +4,33 @@
 #include <deque>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "base/id.hpp"
 #include "base/problems.hpp"
 
 namespace muster::mesos {
 
-/// Remembers why VIP labels were rejected, so that `muster wait` can report a deployment whose VIP
-/// does not exist. Task records contain only the valid labels.
+/// Remembers why labels were ignored, for the diagnosis of an app. Task records contain only the
+/// valid labels.
 class LabelErrors {
  public:
   static constexpr std::size_t kMaxTasks = 10'000;  // the oldest entry is dropped first
+  static constexpr std::size_t kMaxPerTask = 8;
 
-  /// Keeps the problems of kind "vip_label".
+  struct Error {
+    std::string kind;  // see Problem::kind
+    std::string text;
+    friend bool operator==(const Error&, const Error&) = default;
+  };
+
+  /// Keeps the problems that concern labels.
   void add(const Problems&);
-  /// Returns the task's first error, or an empty string.
-  std::string find(const TaskId&) const;
+  bool empty() const noexcept { return errors_.empty(); }
+  std::vector<Error> find(const TaskId&) const;
 
  private:
-  std::map<std::string, std::string> errors_;  // by `task "ID"`, the start of Problem::where
+  std::map<std::string, std::vector<Error>> errors_;  // by `task "ID"`, the start of Problem::where
   std::deque<std::string> order_;
 };
 

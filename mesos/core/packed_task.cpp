@@ -24,48 +24,57 @@ constexpr std::size_t kTypicalSliceBytes = std::size_t{32} * 1024;
 template <class T, class Plain>
 concept Is = std::same_as<std::remove_const_t<T>, Plain>;
 
+// The structured bindings below stop compiling if a type gains a field.
 template <class Codec>
-void fields(Codec& codec, Is<KeyedValue> auto& value) {
-  codec(value.key, value.value);
+void fields(Codec& codec, Is<KeyedValue> auto& label) {
+  auto& [key, value] = label;
+  codec(key, value);
 }
 template <class Codec>
 void fields(Codec& codec, Is<DeclaredPort> auto& port) {
-  codec(port.name, port.protocol, port.number, port.scope, port.network_name, port.vips,
-        port.policies);
+  auto& [name, protocol, number, scope, network_name, vips, policies] = port;
+  codec(name, protocol, number, scope, network_name, vips, policies);
 }
 template <class Codec>
 void fields(Codec& codec, Is<PortMapping> auto& mapping) {
-  codec(mapping.host_port, mapping.container_port, mapping.protocol);
+  auto& [host_port, container_port, protocol] = mapping;
+  codec(host_port, container_port, protocol);
 }
 template <class Codec>
 void fields(Codec& codec, Is<ContainerAddress> auto& from) {
-  codec(from.address, from.network);
+  auto& [address, network] = from;
+  codec(address, network);
 }
 template <class Codec>
 void fields(Codec& codec, Is<PortChoice> auto& choice) {
-  codec(choice.index, choice.name);
+  auto& [index, name] = choice;
+  codec(index, name);
 }
 template <class Codec>
 void fields(Codec& codec, Is<ChosenVip> auto& vip) {
-  codec(vip.port, vip.protocol, vip.value);
+  auto& [port, protocol, value] = vip;
+  codec(port, protocol, value);
 }
 template <class Codec>
 void fields(Codec& codec, Is<ChosenPolicy> auto& policy) {
-  codec(policy.port, policy.value);
+  auto& [port, value] = policy;
+  codec(port, value);
 }
+/// Omits the agent, which PackedTask stores unpacked.
 template <class Codec>
 void fields(Codec& codec, Is<TaskInfo> auto& info) {
-  codec(info.name, info.discovery_name, info.state, info.has_health_check, info.healthy,
-        info.network, info.ports, info.host_ports, info.chosen_vips, info.chosen_policies,
-        info.vips, info.policies, info.container_mappings, info.status_mappings, info.addresses,
-        info.edge_labels);
-  codec(info.single, info.first_status_running, info.first_status_ms);
+  auto& [agent, name, discovery_name, state, has_health_check, healthy, network, ports, host_ports,
+         chosen_vips, chosen_policies, vips, policies, container_mappings, status_mappings,
+         addresses, edge_labels, single, first_status_running, first_status_ms] = info;
+  codec(name, discovery_name, state, has_health_check, healthy, network, ports, host_ports,
+        chosen_vips, chosen_policies, vips, policies, container_mappings, status_mappings,
+        addresses, edge_labels, single, first_status_running, first_status_ms);
 }
 template <class Codec>
 void fields(Codec& codec, Is<Endpoint> auto& endpoint) {
-  codec(endpoint.address, endpoint.port);
+  auto& [address, port] = endpoint;
+  codec(address, port);
 }
-// The structured bindings below stop compiling if a type gains a field.
 template <class Codec>
 void fields(Codec& codec, Is<VipPolicy> auto& policy) {
   auto& [spread, locality, affinity_seconds, eject, slow_start_seconds] = policy;

@@ -1,11 +1,7 @@
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <string_view>
-
-#include "base/id.hpp"
-#include "mesos/core/task_info.hpp"
 
 /// The task label MUSTER_SINGLE, which lets only the newest instance of an app serve.
 namespace muster::mesos {
@@ -16,8 +12,5 @@ bool is_single_label(std::string_view key);
 /// Accepts true, yes, on and 1, or false, no, off and 0, in any letter case and with surrounding
 /// white space. Returns nothing for any other value.
 std::optional<bool> parse_single_value(std::string_view value);
-
-/// Returns when the task started, as Unix time in milliseconds, or 0 if that is unknown.
-std::int64_t start_time_ms(const TaskId& id, const TaskInfo& info);
 
 }  // namespace muster::mesos

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "mesos/core/single_label.hpp"
+#include "base/app_name.hpp"
+#include "base/marathon_id.hpp"
+#include "base/task_identity.hpp"
 
 namespace muster::mesos {
 namespace {
@@ -13,7 +15,29 @@ Health health_of(const TaskInfo& info) noexcept {
   return info.has_health_check ? Health::pending : Health::unchecked;
 }
 
+/// Returns Task::started_ms. Marathon's time comes first, because all its tasks share one clock.
+std::int64_t start_time_ms(const TaskId& id, const TaskInfo& info) {
+  if (const auto created = marathon_start_ms(id, info.name)) return *created;
+  const auto first_status = static_cast<std::int64_t>(info.first_status_ms);
+  if (!info.first_status_running || is_restarted_task(id)) return first_status;
+  // Mesos keeps only the latest of consecutive TASK_RUNNING statuses, so each health update moves
+  // that timestamp. Without an earlier status, a plausible time in the ID is more reliable.
+  constexpr std::int64_t kYear2010Ms = 1'262'304'000'000;  // no Mesos task is older
+  const std::int64_t created = uuid_time_ms(id).value_or(0);
+  return created > kYear2010Ms && created < first_status ? created : first_status;
+}
+
 }  // namespace
+
+void add_groups(TaskInfo& task, Labels groups) {
+  const auto is_known = [&task](const auto& group) {
+    return task.edge_labels->contains(group.first);
+  };
+  if (std::ranges::all_of(groups, is_known)) return;
+  Labels all = *task.edge_labels;
+  all.merge(groups);
+  task.edge_labels = Shared{std::move(all)};
+}
 
 void merge_status(TaskInfo& task, StatusInfo status) {
   task.healthy = status.healthy;
@@ -26,6 +50,7 @@ void merge_status(TaskInfo& task, StatusInfo status) {
   if (status.state != TaskState::running || !status.has_networks) return;
   if (!status.addresses.empty()) task.addresses = std::move(status.addresses);
   task.status_mappings = std::move(status.mappings);
+  add_groups(task, std::move(status.groups));  // a pod's networks appear only in its statuses
 }
 
 Task make_task(const TaskKey& key, TaskInfo info, const Agent& agent, const Framework& framework,
@@ -38,7 +63,7 @@ Task make_task(const TaskKey& key, TaskInfo info, const Agent& agent, const Fram
                Problems* problems, VipReader& vips) {
   Task task;
   task.ports = make_ports(info, agent.addresses, framework.name, key.task.str(), problems, vips);
-  if (info.single) task.started_ms = start_time_ms(key.task, info);
+  task.started_ms = start_time_ms(key.task, info);
   task.id = key.task;
   task.framework_id = key.framework;
   task.agent_id = agent.id;  // one text for all of its tasks

@@ -90,6 +90,7 @@ struct StatusInfo {
   std::vector<ContainerAddress> addresses;
   std::vector<PortMapping> mappings;
   std::uint64_t time_ms = 0;  // Unix time; 0 if the status has none
+  Labels groups = {};         // the policy group of each network, by group_key()
 };
 
 /// A task as a master tells it, before it is joined with its agent and framework: what is needed
@@ -116,6 +117,9 @@ struct TaskInfo {
   bool first_status_running = false;  // the oldest known status is TASK_RUNNING
   std::uint64_t first_status_ms = 0;  // Unix time of that status; 0 if unknown
 };
+
+/// Adds policy groups, by group_key(). A network keeps the first group that was reported for it.
+void add_groups(TaskInfo& task, Labels groups);
 
 /// Takes a newer status into the task; the task's state is not touched, as that of a status can
 /// be behind it (TASK_UPDATED has both).

@@ -4,9 +4,11 @@
 #include <cstdint>
 
 #include "base/policy_labels.hpp"
+#include "base/task_label.hpp"
 #include "base/text.hpp"
 #include "base/utf8.hpp"
 #include "mesos/core/json_members.hpp"
+#include "mesos/core/label_hints.hpp"
 #include "mesos/core/task_labels.hpp"
 #include "mesos/core/vip_label.hpp"
 
@@ -17,6 +19,34 @@ namespace dom = simdjson::dom;
 
 /// Longer than any valid name of a network or group, so that truncation cannot produce one.
 constexpr std::size_t kMaxGroupText = 80;
+
+/// Collects MUSTER_GROUP and MUSTER_ALLOW from the labels of a network or a task.
+class PolicyLabelReader {
+ public:
+  /// Returns false for other labels.
+  bool read(std::string_view key, std::string_view value) {
+    key = strip_aurora_prefix(trim(key));
+    const bool is_group = equals_ignoring_case(key, kGroupLabel);
+    if (!is_group && !equals_ignoring_case(key, kAllowLabel)) return false;
+    std::optional<std::string_view>& label = is_group ? group_ : allow_;
+    if (!label) label = trim(value);
+    return true;
+  }
+
+  void add_to(Labels& labels, std::string_view network) const {
+    if (!group_ && !allow_) return;
+    network = cut_text(network, kMaxGroupText);
+    labels.emplace(group_key(network), cut_text(group_.value_or(""), kMaxGroupText));
+    // The ellipsis makes a truncated list invalid.
+    const std::string_view allow = cut_text(allow_.value_or(""), kMaxEdgeLabel);
+    labels.emplace(allow_key(network),
+                   std::string{allow} + (allow == allow_.value_or("") ? "" : "…"));
+  }
+
+ private:
+  std::optional<std::string_view> group_;
+  std::optional<std::string_view> allow_;
+};
 
 /// One task's parts, with what a Problem needs to name it.
 class TaskReader {
@@ -36,7 +66,7 @@ class TaskReader {
   void read_port(dom::object port, std::size_t index, TaskInfo& info);
   void read_port_label(DeclaredPort& port, std::string_view key, std::string_view value,
                        std::size_t index);
-  void read_group(dom::object network, TaskInfo& info);
+  void read_group(dom::object network, Labels& groups);
   void read_range_text(std::string_view text, TaskInfo& info);
   void add_range(std::uint64_t begin, std::uint64_t end, TaskInfo& info);
   void read_networks(dom::object holder, StatusInfo& status);
@@ -47,6 +77,10 @@ class TaskReader {
       return "task " + in_quotes(task) + (port ? ", port " + std::to_string(*port) : std::string{});
     };
     problems_.add(kind, place(id_), std::move(what), name_.empty() ? std::string{} : place(name_));
+  }
+  void check_spelling(std::string_view key, std::string_view value) {
+    std::string hint = misspelled_label_hint(key, value);
+    if (!hint.empty()) complain("label_name", std::move(hint));
   }
   void limit(std::string_view what, std::size_t max) {
     complain("limit", std::string{what} + ": only the first " + std::to_string(max) + " are used");
@@ -108,6 +142,12 @@ void TaskReader::read_port(dom::object port, std::size_t index, TaskInfo& info) 
       read_port_label(declared, as_text(key), as_text(value), index);
     });
   }
+  for (const KeyedValue& policy : declared.policies) {
+    if (std::ranges::count(declared.vips, policy.key, &KeyedValue::key) > 0) continue;
+    complain("vip_policy",
+             "the policy of " + in_quotes(policy.key) + " is ignored: the port has no such label",
+             index);
+  }
   info.ports.push_back(std::move(declared));
 }
 
@@ -140,6 +180,11 @@ void TaskReader::read_port_label(DeclaredPort& port, std::string_view key, std::
     } else {
       port.scope = scope;
     }
+  } else if (is_edge_label(key)) {
+    complain("label_name",
+             "the label " + in_quotes(key) + " on a port is ignored; move it to the app", index);
+  } else {
+    check_spelling(key, value);
   }
 }
 
@@ -215,7 +260,9 @@ void TaskReader::read_container(dom::element found, TaskInfo& info) {
   dom::array networks;
   if (!list(container, "network_infos", networks)) return;
   each(networks, "networks", kMaxAddresses, [&](dom::object network, std::size_t) {
-    read_group(network, info);
+    Labels groups;
+    read_group(network, groups);
+    add_groups(info, std::move(groups));
     if (is_docker) return;  // its mode and mappings are in `docker`
     // A NetworkInfo without a name leaves the container in the host's network (network/cni).
     const std::string_view name = text_member(network, "name");
@@ -226,17 +273,15 @@ void TaskReader::read_container(dom::element found, TaskInfo& info) {
   });
 }
 
-void TaskReader::read_group(dom::object network, TaskInfo& info) {
+void TaskReader::read_group(dom::object network, Labels& groups) {
   dom::array labels;
   if (!list(network, "labels", labels)) return;
+  PolicyLabelReader policy;
   each(labels, "network labels", kMaxLabels, [&](dom::object label, std::size_t) {
     const auto [key, value] = members_of(label, "key", "value");
-    if (as_text(key) != kGroupLabel) return;
-    Labels kept = *info.edge_labels;
-    kept.emplace(group_key(cut_text(text_member(network, "name"), kMaxGroupText)),
-                 cut_text(trim(as_text(value)), kMaxGroupText));
-    info.edge_labels = Shared{std::move(kept)};
+    if (!policy.read(as_text(key), as_text(value))) check_spelling(as_text(key), as_text(value));
   });
+  policy.add_to(groups, text_member(network, "name"));
 }
 
 void TaskReader::read_mappings(dom::object holder, std::vector<PortMapping>& out) {
@@ -301,6 +346,7 @@ void TaskReader::read_networks(dom::object holder, StatusInfo& status) {
     status.has_networks = true;
     const std::string_view name = text_member(network, "name").substr(0, kMaxText);
     read_mappings(network, status.mappings);
+    read_group(network, status.groups);
     dom::array addresses;
     if (!list(network, "ip_addresses", addresses)) {
       const std::string_view legacy = text_member(network, "ip_address");  // Mesos < 0.26
@@ -331,14 +377,17 @@ void TaskReader::read_labels(dom::element found, TaskInfo& info) {
   if (!list(Found{found}, "labels", labels)) return;
   Labels edge_labels;
   Labels groups = *info.edge_labels;
+  PolicyLabelReader policy;
   each(labels, "task labels", kMaxLabels, [&](dom::object label, std::size_t) {
     const auto [key, value] = members_of(label, "key", "value");
     const std::string_view raw = as_text(key);
     if (is_edge_label(raw)) return keep_edge_label(raw, as_text(value), edge_labels);
-    if (raw == kGroupLabel || raw == kAllowLabel) groups.emplace(group_key(""), "");
+    if (policy.read(raw, as_text(value))) return;
     TaskLabelError fault = parse_task_label(raw, as_text(value), info);
     if (!fault.what.empty()) complain(fault.kind, std::move(fault.what));
+    if (!is_task_label(raw)) check_spelling(raw, as_text(value));
   });
+  policy.add_to(groups, "");
   edge_labels.merge(groups);
   if (!edge_labels.empty()) info.edge_labels = Shared{std::move(edge_labels)};
 }

@@ -4,7 +4,6 @@
 #include <optional>
 #include <utility>
 
-#include "base/app.hpp"
 #include "base/problems.hpp"
 #include "base/task_label.hpp"
 #include "base/text.hpp"
@@ -16,8 +15,6 @@ namespace {
 
 constexpr std::string_view kPortKey = "vip_port";
 constexpr std::string_view kPolicy = "_policy";
-constexpr std::size_t kUuidLength = 36;
-constexpr std::size_t kUuidVersion = 14;  // the offset of the version digit
 
 /// Parses the port selector after `vip_port`: an index (`0`) or a name (`_http`).
 std::optional<PortChoice> parse_choice(std::string_view text) {
@@ -67,6 +64,11 @@ TaskLabelError parse_single_label(std::string_view value, TaskInfo& info) {
 
 }  // namespace
 
+bool is_task_label(std::string_view key) {
+  return is_single_label(key) ||
+         equals_ignoring_case(strip_aurora_prefix(key).substr(0, 4), "vip_");
+}
+
 TaskLabelError parse_task_label(std::string_view key, std::string_view value, TaskInfo& info) {
   if (is_single_label(key)) return parse_single_label(value, info);
   key = strip_aurora_prefix(key).substr(0, kMaxText);
@@ -80,23 +82,6 @@ TaskLabelError parse_task_label(std::string_view key, std::string_view value, Ta
   const bool policy = is_policy_key(key);
   return add(policy ? info.policies : info.vips,
              {std::string{policy ? vip_key_of(key) : key}, std::string{value}});
-}
-
-bool is_marathon_task(const std::string& id, std::string_view name) {
-  if (id.find(".instance-") != std::string::npos) return true;
-  const TaskId task{id};
-  std::string_view path = task_prefix(task);
-  // Marathon uses time-based UUIDs (version 1); most other schedulers use random ones.
-  const std::size_t uuid = path.size() + 1;
-  if (id.size() >= uuid + kUuidLength && id[uuid + kUuidVersion] != '1') return false;
-  std::string reversed;
-  while (!path.empty()) {
-    const std::size_t cut = path.rfind('_');
-    const std::size_t from = cut == std::string_view::npos ? 0 : cut + 1;
-    reversed += (reversed.empty() ? "" : ".") + std::string{path.substr(from)};
-    path = path.substr(0, from == 0 ? 0 : cut);
-  }
-  return !reversed.empty() && reversed == name;
 }
 
 }  // namespace muster::mesos

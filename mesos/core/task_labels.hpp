@@ -13,15 +13,13 @@ struct TaskLabelError {
   std::string what;       // empty if the label is valid
 };
 
+/// Returns true for the labels that parse_task_label() reads.
+bool is_task_label(std::string_view key);
+
 /// Adds a task-level VIP label or MUSTER_SINGLE to `info`, and ignores other labels. A VIP label
 /// selects a port by index (`vip_port0: tcp://web:80`), name (`vip_port_http`) or container port
 /// (`vip_port_8080`). `VIP_0: /web:80` applies to a task with one port. Each can have a policy
 /// label (`vip_port0_policy`, `VIP_0_POLICY`). Aurora's key prefix is ignored.
 TaskLabelError parse_task_label(std::string_view key, std::string_view value, TaskInfo& info);
-
-/// Returns true if the ID and name follow Marathon's conventions. The ID is the app path
-/// (`shop_web.`) and a version 1 UUID. The name is the reversed path (`web.shop`), or a container
-/// name in a pod.
-bool is_marathon_task(const std::string& id, std::string_view name);
 
 }  // namespace muster::mesos

@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "base/external_vip.hpp"
+#include "base/task_identity.hpp"
 #include "base/text.hpp"
 #include "mesos/core/task_info.hpp"
-#include "mesos/core/task_labels.hpp"
 #include "mesos/core/vip_label.hpp"
 
 namespace muster::mesos {
@@ -55,9 +55,9 @@ class PortJoiner {
       draft_of(mapping.host_port, mapping.protocol.value_or(Protocol::tcp));
     }
     const auto is_for_edge = [](const auto& label) { return is_edge_label(label.first); };
-    if (info_.ports.empty() && std::ranges::any_of(*info_.edge_labels, is_for_edge)) {
-      number_undeclared_ports();
-    }
+    const bool has_edge_labels = std::ranges::any_of(*info_.edge_labels, is_for_edge);
+    if (info_.ports.empty() && has_edge_labels) number_undeclared_ports();
+    report_unmapped_host_ports(has_edge_labels);
     std::vector<TaskPort> out;
     out.reserve(drafts_.size());
     std::size_t room = kMaxVips;
@@ -98,6 +98,43 @@ class PortJoiner {
     };
     return !host_network_ && info_.network != NetworkMode::bridge &&
            (info_.addresses.empty() || std::ranges::any_of(info_.addresses, is_routable));
+  }
+
+  /// Returns true if a declared port is a host port of a container that has its own network and no
+  /// mapping for it. mesos-compose declares such ports, and the app rarely listens on them.
+  bool is_unmapped_host_port(std::size_t index) const {
+    const Draft& draft = drafts_[index];
+    return info_.ports[index].scope == PortScope::undeclared && !draft.host_port &&
+           std::ranges::find(info_.host_ports, draft.port.number) != info_.host_ports.end();
+  }
+
+  void report_unmapped_host_ports(bool has_edge_labels) const {
+    for (std::size_t i = 0; i < info_.ports.size(); ++i) {
+      const TaskPort& port = drafts_[i].port;
+      if (!is_unmapped_host_port(i) || (port.vips.empty() && !has_edge_labels)) continue;
+      complain("port", {", port ", i},
+               "connections may be refused: DiscoveryInfo declares an allocated host port, but the "
+               "container has its own network and no mapping for that port; select the container "
+               "port with a label such as vip_port_8080: tcp://web:80");
+    }
+  }
+
+  /// mesos-compose appends the container port to the name of a declared port: `mc_shop_web_8080`.
+  /// If a label confirms that number, the declared port moves there, also for DNS and the ingress.
+  Draft* move_to_container_port(Port number, Protocol protocol) {
+    for (std::size_t i = 0; i < info_.ports.size(); ++i) {
+      Draft& draft = drafts_[i];
+      const std::string_view name = draft.port.name;
+      const std::size_t digits = name.find_last_not_of("0123456789") + 1;  // npos + 1 is 0
+      if (!is_unmapped_host_port(i) || Port::parse(name.substr(digits)) != number ||
+          std::ranges::find(draft.protocols, protocol) == draft.protocols.end()) {
+        continue;
+      }
+      draft.port.container_port = draft.port.number = number;
+      draft.port.endpoints = endpoints(draft, info_.ports[i].network_name);
+      return &draft;
+    }
+    return nullptr;
   }
 
   /// The ingress selects ports by index. Without DiscoveryInfo, the port mappings come first, and
@@ -309,7 +346,10 @@ class PortJoiner {
     if (!number) return nullptr;
     const auto* mapping = find_mapping(&PortMapping::container_port, *number, {protocol});
     if (mapping != nullptr) return &draft_of(mapping->host_port, protocol);
-    if (has_routable_address()) return &add_container_port(*number, protocol);
+    if (has_routable_address()) {
+      Draft* const declared = move_to_container_port(*number, protocol);
+      return declared != nullptr ? declared : &add_container_port(*number, protocol);
+    }
     const bool is_allocated =
         std::ranges::find(info_.host_ports, *number) != info_.host_ports.end();
     return host_network_ && is_allocated ? &draft_of(*number, protocol) : nullptr;
@@ -331,7 +371,7 @@ class PortJoiner {
         std::ranges::any_of(drafts_, [](const Draft& draft) { return !draft.port.vips.empty(); });
     if (declared) return;
     const std::string label = "label " + info_.vips.front().key + " on the ";
-    if (is_marathon_task(task_id_, info_.name)) {
+    if (is_marathon_task(TaskId{task_id_}, info_.name)) {
       return complain("vip_label", {},
                       label +
                           "app is ignored; move the label to a port in portDefinitions, "

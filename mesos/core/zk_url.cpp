@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 namespace muster::mesos {
@@ -81,6 +82,16 @@ Result<ZkUrl, std::string> ZkUrl::parse(std::string_view text) {
     if (comma == hosts.size()) return url;
     hosts.remove_prefix(comma + 1);
   }
+}
+
+std::vector<IpAddress> server_addresses(const ZkUrl& url) {
+  std::set<IpAddress> addresses;
+  for (const ZkUrl::Server& server : url.servers) {
+    const auto address = IpAddress::parse(server.host);
+    if (!address || address->is_loopback()) return {};
+    addresses.insert(*address);
+  }
+  return {addresses.begin(), addresses.end()};
 }
 
 std::string to_string(const ZkUrl& url) {

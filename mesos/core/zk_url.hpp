@@ -34,6 +34,10 @@ struct ZkUrl {
 /// `zk://host1:2181,host2:2181/mesos`: without user and password, fit for logs.
 std::string to_string(const ZkUrl&);
 
+/// Returns the servers' addresses in ascending order. The result is empty if any server is a host
+/// name or a loopback address, which means nothing to other hosts.
+std::vector<IpAddress> server_addresses(const ZkUrl&);
+
 /// `text` with what stands between "://" and "@" replaced, for messages.
 std::string without_credentials(std::string_view text);
 

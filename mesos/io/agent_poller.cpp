@@ -9,6 +9,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "base/backoff.hpp"
+#include "base/exponential_delay.hpp"
 #include "base/io/either.hpp"
 #include "base/io/http/ask.hpp"
 #include "base/io/resolver.hpp"
@@ -93,7 +94,7 @@ class AgentPoller::Impl {
                {options_.connect_timeout, options_.response_timeout},
                metrics_},
         rng_{options_.seed},
-        gap_{options_.changing} {
+        gap_{options_.changing, options_.idle} {
     const std::string url = to_string(options_.agent);
     status_.agent = url.substr(url.find("//") + 2);
     status_.state = "connecting";
@@ -138,7 +139,7 @@ class AgentPoller::Impl {
   std::optional<Fingerprint> last_;
   std::string started_;  // as AgentSnapshot has them, of the last answer
   std::vector<FrameworkId> unkept_;
-  Duration gap_;
+  ExponentialDelay gap_;
   Backoff backoff_{options_.changing, options_.backoff_max};
 };
 
@@ -155,7 +156,7 @@ asio::awaitable<void> AgentPoller::Impl::run() {
       metrics_.answering.Set(0);
       metrics_.count_poll("failed");
       metrics_.count_problem("agent", outcome.error);
-      gap_ = options_.changing;
+      gap_.reset();
       last_.reset();  // its next answer is told, changed or not: others may speak for it by now
       // Whatever is wrong, it is the one agent that there is to ask.
       co_await sleep_for(backoff_.after(Attempt::denied, rng_));
@@ -170,8 +171,8 @@ asio::awaitable<void> AgentPoller::Impl::run() {
     metrics_.last_answer.Set(std::chrono::duration<double>(unix_time).count());
     metrics_.answering.Set(1);
     metrics_.count_poll(outcome.changed ? "changed" : "unchanged");
-    gap_ = outcome.changed ? options_.changing : std::min(gap_ * 2, options_.idle);
-    co_await sleep_for(std::max(gap_, taken * kSlowdown));
+    if (outcome.changed) gap_.reset();
+    co_await sleep_for(std::max(gap_.next(), taken * kSlowdown));
   }
 }
 

@@ -19,6 +19,10 @@ asio::awaitable<Result<MasterClient::Response, std::string>> MasterClient::send(
     if (!response || !is_redirect(response->head.status)) co_return response;
     auto next = context_.targets.redirect(target, response->head.location);
     if (!next) co_return sentence(target.url, next.error());
+    if (context_.knows_leader()) {
+      co_return sentence(target.url, "ignored a redirect to " + to_string(next->url) +
+                                         ", because ZooKeeper determines the leader");
+    }
     target = std::move(*next);
   }
   context_.targets.forget_leader();
@@ -29,7 +33,8 @@ asio::awaitable<Result<MasterClient::Response, std::string>> MasterClient::send(
 asio::awaitable<Result<MasterClient::Response, std::string>> MasterClient::send_once(
     Target target, HttpRequest request) {
   const MasterUrl& url = target.url;
-  if (!request.aside) context_.on_connecting(url);
+  const bool aside = request.aside;
+  if (!aside) context_.on_connecting(url);
   auto addresses = co_await context_.resolver.resolve(url.host, context_.options.connect_timeout);
   if (!addresses) {
     co_return sentence(url, "cannot resolve the host name: " + addresses.error().message());
@@ -38,9 +43,13 @@ asio::awaitable<Result<MasterClient::Response, std::string>> MasterClient::send_
     context_.on_resolved(url.host, *addresses);
   }
   if (target.trusted) request.authorization = co_await asker_.authorization();
+  if (!aside) context_.on_request(url, *addresses);
   auto sending = asker_.ask(url, std::move(*addresses), std::move(request));
   auto result = co_await std::move(sending);
   if (!result) co_return result.error();
+  if (const auto peer = result->session.peer(); peer && !aside) {
+    context_.on_request(url, {peer->address});
+  }
   co_return Response{std::move(result->session), result->head, std::move(target)};
 }
 

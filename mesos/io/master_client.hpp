@@ -32,8 +32,13 @@ class MasterClient {
     const ObserverOptions& options;
     Resolver& resolver;
     Targets& targets;
+    /// Returns true while ZooKeeper lists a leader. A new leader briefly redirects to the old one,
+    /// so redirects are not followed then.
+    std::function<bool()> knows_leader;
     /// Called before each request, unless HttpRequest::aside is set.
     std::function<void(const MasterUrl&)> on_connecting;
+    /// Called with the addresses that such a request tries, and again with the one that responded.
+    std::function<void(const MasterUrl&, std::vector<IpAddress>)> on_request;
     /// Receives the addresses of a configured master's host name.
     std::function<void(const std::string& host, const std::vector<IpAddress>&)> on_resolved;
   };

@@ -69,14 +69,15 @@ asio::awaitable<void> Observer::Impl::run() {
 /// Only while a master is to be asked: of many nodes one or two are.
 asio::awaitable<void> Observer::Impl::watch_zookeeper() {
   for (;;) {
-    while (!active_ && !asking_) co_await change_.async_wait(kToken);
+    while (!active_ && asking_ == 0) co_await change_.async_wait(kToken);
     co_await either(detector_->run(), until_inactive());
     metrics_.zookeeper_connected.Set(0);
+    zookeeper_connected_ = false;
   }
 }
 
 asio::awaitable<void> Observer::Impl::until_inactive() {
-  while (active_ || asking_) co_await change_.async_wait(kToken);
+  while (active_ || asking_ > 0) co_await change_.async_wait(kToken);
 }
 
 void Observer::Impl::follow_zookeeper() {
@@ -94,6 +95,7 @@ void Observer::Impl::follow_zookeeper() {
                                        },
                                        [this](bool connected) {
                                          metrics_.zookeeper_connected.Set(connected ? 1 : 0);
+                                         zookeeper_connected_ = connected;
                                          if (connected && std::exchange(zookeeper_fails_, false)) {
                                            spdlog::info("Mesos: reconnected to ZooKeeper");
                                          }
@@ -101,21 +103,35 @@ void Observer::Impl::follow_zookeeper() {
                                        [this](const std::string& error) {
                                          zookeeper_fails_ = true;
                                          metrics_.count_problem("zookeeper", error);
-                                         if (targets_.list().empty()) status_.last_error = error;
+                                         fall_back_to_saved_masters(error);
                                        }});
+}
+
+void Observer::Impl::fall_back_to_saved_masters(const std::string& error) {
+  if (!targets_.list().empty()) return;
+  status_.last_error = error;
+  if (!saved_masters_.empty()) use_masters(saved_masters_);
 }
 
 /// Another leader is asked at once, and the former one no more. While nobody leads, the former
 /// one is: it knows best that it has ended.
 void Observer::Impl::take_masters(std::vector<MasterInfo> masters) {
+  zookeeper_has_leader_ = !masters.empty();
   if (masters.empty()) {
     metrics_.count_problem("zookeeper", "ZooKeeper lists no leading master");
-    if (targets_.list().empty()) status_.last_error = "ZooKeeper lists no leading master";
+    fall_back_to_saved_masters("ZooKeeper lists no leading master");
     return;
   }
+  if (on_masters_) on_masters_(masters);
+  use_masters(masters);
+}
+
+void Observer::Impl::use_masters(const std::vector<MasterInfo>& masters) {
   std::vector<MasterUrl> list;
   master_addresses_.clear();
+  master_hostnames_.clear();
   for (const MasterInfo& info : masters) {
+    if (!info.hostname.empty()) master_hostnames_.emplace(info.endpoint, info.hostname);
     const bool by_name = options_.zookeeper_https && !info.hostname.empty();  // as certificates are
     const MasterUrl url{options_.zookeeper_https,
                         by_name ? info.hostname : info.endpoint.address.to_string(),
@@ -147,15 +163,27 @@ asio::awaitable<void> Observer::Impl::watch_masters() {
     }
     const TimePoint begun = Clock::now();
     Ending ending;
-    co_await either(visit_next(ending), until_changed());
+    std::optional<LeaderProber::Termination> termination;
+    prober_.reset();
+    auto visiting = either(visit_next(ending), prober_.run(termination));
+    co_await either(std::move(visiting), until_changed());
     co_await leave_if_cancelled();
+    stalled_ = false;
     metrics_.subscribed.Set(0);
     metrics_.reconnects.Increment();
     status_.polls_because.clear();
     if (!active_ || restart_) continue;
+    if (termination)
+      ending = {.error = termination->error, .learnt = status_.last_snapshot >= begun};
     if (!ending.error.empty()) fail(ending.error);
+    if (termination && termination->successor) {
+      targets_.fail_over(termination->master, *termination->successor);
+      backoff_.reset();
+      continue;  // this decision takes two rounds of probes, which limits the rate
+    }
     // The list is gone through without a pause: one of them leads.
-    const bool round_is_over = targets_.failed(ending.learnt);
+    const bool round_is_over = zookeeper_knows_leader() || targets_.failed(ending.learnt);
+    if (zookeeper_knows_leader()) targets_.replace(targets_.list());  // the others only redirect
     if (!round_is_over && !ending.learnt) continue;
     show("waiting", {});
     Attempt visit = ending.denied ? Attempt::denied : Attempt::unavailable;
@@ -263,6 +291,7 @@ void Observer::Impl::show_counts() {
 }
 
 void Observer::Impl::note_arrival() {
+  prober_.record_data();
   status_.last_event = Clock::now();
   const auto unix_time = std::chrono::system_clock::now().time_since_epoch();
   metrics_.last_event_timestamp_seconds.Set(std::chrono::duration<double>(unix_time).count());
@@ -292,6 +321,11 @@ std::vector<Master> Observer::Impl::all_masters(std::optional<Master> leader) co
   if (leader) {
     const Master master = for_others(*leader);
     out.insert_or_assign(master.endpoint, master);
+  }
+  for (const auto& [endpoint, hostname] : master_hostnames_) {
+    if (const auto master = out.find(endpoint); master != out.end()) {
+      master->second.hostname = hostname;
+    }
   }
   std::vector<Master> masters;
   masters.reserve(out.size());
@@ -361,6 +395,13 @@ void Observer::Impl::fail(const std::string& error) {
   metrics_.count_problem("master", error);
 }
 
+/// Any other error takes precedence, and remains until the next snapshot.
+void Observer::Impl::show_stall(const std::string& reason) {
+  if (!stalled_ && !status_.last_error.empty()) return;
+  stalled_ = !reason.empty();
+  status_.last_error = reason;
+}
+
 /// So that what was wrong is not the log's last word.
 void Observer::Impl::say_connected(std::string_view how, const MasterUrl& url) {
   std::string line = std::string{how} + ' ' + to_string(url);
@@ -382,6 +423,9 @@ asio::awaitable<void> Observer::run() {
 asio::awaitable<Result<std::vector<IpAddress>, std::string>> Observer::agents() {
   return impl_->agents();
 }
+asio::awaitable<Listed> Observer::agent_list() {
+  return impl_->agent_list();
+}
 void Observer::set_active(bool active) {
   impl_->set_active(active);
 }
@@ -390,6 +434,9 @@ void Observer::restart() {
 }
 void Observer::set_own_address(const IpAddress& address) {
   impl_->set_own_address(address);
+}
+void Observer::set_saved_masters(std::vector<MasterInfo> masters, OnMasters on_change) {
+  impl_->set_saved_masters(std::move(masters), std::move(on_change));
 }
 const Observer::Status& Observer::status() const {
   return impl_->status();
@@ -432,6 +479,7 @@ asio::awaitable<void> Observer::Impl::read_records(HttpSession& session, RecordQ
       why = "the master closed the event stream";
     } else {
       const TimePoint now = Clock::now();
+      prober_.record_data();
       if (decoder.at_boundary()) pace.begin(now);
       bool in_time = pace.allows(*size, now);
       decoder.feed({piece.data(), *size});
@@ -502,6 +550,7 @@ asio::awaitable<bool> Observer::Impl::take_record(std::string record, std::optio
   if (auto* snapshot = std::get_if<Snapshot>(&event->content)) {
     heartbeat_seconds_ = std::clamp(snapshot->heartbeat_seconds.value_or(kDefaultHeartbeatSeconds),
                                     0.1, kMaxHeartbeatSeconds);
+    prober_.expect_heartbeats(Duration{static_cast<std::int64_t>(heartbeat_seconds_ * 1000)});
     if (peer) leader_ = Master{*peer, url.host, true};
     take_snapshot(*snapshot, octets);
     retire(std::move(*snapshot));
@@ -555,6 +604,7 @@ asio::awaitable<Ending> Observer::Impl::poll(Target target, std::optional<TimePo
     const auto taken = std::chrono::duration_cast<Duration>(Clock::now() - begun);
     const Duration pause = std::max(options_.poll_interval, taken * kPollSlowdown);
     note_poll_interval(pause + taken);
+    prober_.record_poll_duration(taken);
     co_await sleep_for(pause);
     target = targets_.next();
   }
@@ -641,14 +691,14 @@ asio::awaitable<void> Observer::Impl::until_named() {
   while (targets_.list().empty()) co_await change_.async_wait(kToken);
 }
 
-asio::awaitable<Found> Observer::Impl::agents() {
+asio::awaitable<Listed> Observer::Impl::agent_list() {
   struct Asking {
     explicit Asking(Impl& impl) : impl_{impl} { set(true); }
     ~Asking() { set(false); }
     Asking(const Asking&) = delete;
     Asking& operator=(const Asking&) = delete;
     void set(bool asking) {
-      impl_.asking_ = asking;
+      impl_.asking_ += asking ? 1 : -1;
       impl_.change_.cancel();
     }
     Impl& impl_;
@@ -659,7 +709,7 @@ asio::awaitable<Found> Observer::Impl::agents() {
   std::string error{"no master is known yet"};
   for (const MasterUrl& url : masters) {
     Target target{url, true, true};  // GCC 12 frees a temporary in here twice
-    Found found = co_await agents_of(std::move(target));
+    Listed found = co_await list_agents(std::move(target));
     if (found) co_return found;
     error = found.error();
   }
@@ -706,8 +756,8 @@ asio::awaitable<Listed> Observer::Impl::list_agents(Target target) {
   co_return std::move(*agents);
 }
 
-asio::awaitable<Found> Observer::Impl::agents_of(Target target) {
-  auto asking = list_agents(std::move(target));
+asio::awaitable<Found> Observer::Impl::agents() {
+  auto asking = agent_list();
   const Listed agents = co_await std::move(asking);
   if (!agents) co_return agents.error();
   std::vector<IpAddress> addresses;

@@ -19,6 +19,7 @@
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "mesos/core/label_errors.hpp"
+#include "mesos/core/master_info.hpp"
 #include "mesos/core/zk_url.hpp"
 #include "mesos/io/http.hpp"
 
@@ -52,6 +53,7 @@ struct ObserverOptions {
   Duration agents_interval{10 * 60'000};  // of looking which agents are left; at least half of it
   Duration response_timeout{60'000};      // until the head of an answer is there
   std::optional<Duration> silence_limit;  // of a stream; not set: five heartbeats
+  Duration probe_interval{4000};          // see LeaderMonitor
   Duration slow_grace{30'000};            // of a record or a /state that trickles; see Pace
   Duration backoff_min{250};
   Duration backoff_max{30'000};
@@ -61,8 +63,9 @@ struct ObserverOptions {
 /// Watches the leading master of a Mesos cluster for as long as it runs, and says what it learns.
 ///
 /// Follows ZooKeeper where it has one, and redirects; subscribes again with a jittered back-off
-/// whenever the stream ends, polls where streaming is refused. What it says after a failure is
-/// simply the next snapshot; believing a suddenly smaller one or not is up to the cluster layer.
+/// whenever the stream ends or LeaderMonitor abandons it, polls where streaming is refused. What it
+/// says after a failure is simply the next snapshot; believing a suddenly smaller one or not is up
+/// to the cluster layer.
 ///
 /// Credentials go to the masters in the list, or in ZooKeeper, and to those such a one redirects
 /// to, never further, and never from https to http. The stream of a master that ZooKeeper says
@@ -90,11 +93,17 @@ class Observer {
   /// By which address other nodes know this one. To be set where they are told what is observed: it
   /// stands there for a loopback address, by which a master on this machine may be asked.
   void set_own_address(const IpAddress&);
+  /// Sets the masters to use if ZooKeeper fails before it has listed any. `on_change` receives each
+  /// list that ZooKeeper reports, so that the caller can save it for the next run.
+  using OnMasters = std::function<void(const std::vector<MasterInfo>&)>;
+  void set_saved_masters(std::vector<MasterInfo> masters, OnMasters on_change);
 
   /// Asks the leading master once for the addresses of its agents, whether or not it is observed.
   /// The error is one sentence. As cheap for the master as a page of its own; not to be repeated
   /// often. Ends with an error when cancelled; the Observer must outlive it.
   boost::asio::awaitable<Result<std::vector<IpAddress>, std::string>> agents();
+  /// Like agents(), but returns the agents themselves, including those that the master waits for.
+  boost::asio::awaitable<Result<std::vector<Agent>, std::string>> agent_list();
 
   struct Status {
     std::string state;          // "connecting", "subscribed", "polling", "waiting" or "idle"

@@ -24,6 +24,7 @@
 #include "base/io/token.hpp"
 #include "base/rng.hpp"
 #include "mesos/core/master_state.hpp"
+#include "mesos/io/leader_prober.hpp"
 #include "mesos/io/master_client.hpp"
 #include "mesos/io/observer.hpp"
 #include "mesos/io/observer_metrics.hpp"
@@ -65,6 +66,7 @@ class Observer::Impl {
   asio::awaitable<void> run();
 
   asio::awaitable<Result<std::vector<IpAddress>, std::string>> agents();
+  asio::awaitable<Result<std::vector<Agent>, std::string>> agent_list();
 
   const Status& status() const { return status_; }
   const std::map<std::string, http::Validity>& certificates() const {
@@ -82,6 +84,10 @@ class Observer::Impl {
     change_.cancel();
   }
   void set_own_address(const IpAddress& address) { own_address_ = address; }
+  void set_saved_masters(std::vector<MasterInfo> masters, OnMasters on_change) {
+    saved_masters_ = std::move(masters);
+    on_masters_ = std::move(on_change);
+  }
 
  private:
   using Opened = MasterClient::Response;
@@ -104,11 +110,13 @@ class Observer::Impl {
   asio::awaitable<void> until_inactive();
   asio::awaitable<void> until_named();
   asio::awaitable<Result<std::vector<Agent>, std::string>> list_agents(Target target);
-  asio::awaitable<Result<std::vector<IpAddress>, std::string>> agents_of(Target target);
   asio::awaitable<void> until_agents_go(Target target);
 
   void follow_zookeeper();
   void take_masters(std::vector<MasterInfo> masters);
+  void use_masters(const std::vector<MasterInfo>& masters);
+  void fall_back_to_saved_masters(const std::string& error);
+  bool zookeeper_knows_leader() const { return zookeeper_connected_ && zookeeper_has_leader_; }
   /// What comes now is of a master that is asked no more.
   bool leaving() const noexcept { return restart_ || !active_; }
   void forget();
@@ -120,6 +128,7 @@ class Observer::Impl {
   Master for_others(Master master) const;
   void show(std::string_view state, const std::string& master);
   void fail(const std::string& error);
+  void show_stall(const std::string& reason);
   void say_connected(std::string_view how, const MasterUrl& url);
   void note_arrival();
   void note_poll_interval(Duration);
@@ -136,12 +145,18 @@ class Observer::Impl {
   asio::steady_timer change_;       // cancelled when active_ or restart_ has changed
   bool active_ = true;
   bool restart_ = false;
-  bool asking_ = false;  // for agents: ZooKeeper is needed as well
+  int asking_ = 0;  // the number of queries for agents, which also need ZooKeeper
   bool names_are_new_ = false;
   Rng rng_;
   MasterState state_;
   Status status_;
   Targets targets_;
+  LeaderProber prober_{{.options = options_,
+                        .workers = workers_,
+                        .resolver = resolver_,
+                        .targets = targets_,
+                        .on_stall = [this](const std::string& reason) { show_stall(reason); }}};
+  bool stalled_ = false;  // status_.last_error is from prober_
   MasterClient client_{
       control_,
       workers_,
@@ -149,22 +164,32 @@ class Observer::Impl {
       {.options = options_,
        .resolver = resolver_,
        .targets = targets_,
+       .knows_leader = [this] { return zookeeper_knows_leader(); },
        .on_connecting =
            [this](const MasterUrl& url) {
              if (status_.state != "polling") show("connecting", to_string(url));
+           },
+       .on_request =
+           [this](const MasterUrl& url, std::vector<IpAddress> addresses) {
+             prober_.record_request(url, std::move(addresses));
            },
        .on_resolved =
            [this](const std::string& host, const std::vector<IpAddress>& addresses) {
              master_addresses_.insert_or_assign(host, addresses);
            }}};
   std::optional<ZkDetector> detector_;
+  std::vector<MasterInfo> saved_masters_;
+  OnMasters on_masters_;
+  std::map<Endpoint, std::string> master_hostnames_;                // from ZooKeeper
   std::map<std::string, std::vector<IpAddress>> master_addresses_;  // of names in the list
   std::optional<IpAddress> own_address_;                            // empty: nobody else is told
   std::optional<Master> leader_;
   std::vector<Master> masters_;  // as last published
   double heartbeat_seconds_ = kDefaultHeartbeatSeconds;
   Backoff backoff_{options_.backoff_min, options_.backoff_max};
-  std::string said_;              // the log's last word on the master; empty: what is wrong
+  std::string said_;  // the log's last word on the master; empty: what is wrong
+  bool zookeeper_connected_ = false;
+  bool zookeeper_has_leader_ = false;
   bool zookeeper_fails_ = false;  // the log's last word on ZooKeeper
   int not_found_ = 0;
   std::optional<TimePoint> forced_;

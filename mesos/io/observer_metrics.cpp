@@ -55,7 +55,12 @@ ObserverMetrics::ObserverMetrics(Registry& registry)
                                 "1 while subscribed to the event stream of the leading master")},
       zookeeper_connected{
           metrics::gauge(registry, "muster_mesos_zookeeper_connected",
-                         "1 while connected to ZooKeeper; 0 if disconnected or not configured")} {}
+                         "1 while connected to ZooKeeper; 0 if disconnected or not configured")} {
+  // A series that starts at zero lets increase() see the first invalid label.
+  metrics::counter_family(registry, "muster_mesos_problems_total",
+                          "Problems reading state from the master, by kind")
+      .Add({{"kind", "vip_label"}});
+}
 
 void ObserverMetrics::count_event(const std::string& type) {
   const bool known = std::find(kTypes.begin(), kTypes.end(), type) != kTypes.end();

@@ -6,15 +6,28 @@
 namespace muster::mesos {
 
 Target Targets::next() {
+  if (!leader_ && skips_left_ > 0 && list_[at_ % list_.size()] == former_leader_) {
+    --skips_left_;
+    ++at_;
+  }
   const Target target = leader_ ? *leader_ : in_list(list_[at_ % list_.size()]);
   asked_ = target.url;
   return target;
+}
+
+void Targets::fail_over(const MasterUrl& former, const MasterUrl& leader) {
+  constexpr int kSkippedRounds = 15;  // about 20 s; a former leader can be elected again
+  former_leader_ = former;
+  skips_left_ = kSkippedRounds;
+  leader_ = in_list(leader);
+  leader_->trusted = true;
 }
 
 void Targets::replace(std::vector<MasterUrl> list) {
   list_ = std::move(list);
   leader_.reset();
   at_ = tried_ = 0;
+  skips_left_ = 0;
 }
 
 Target Targets::in_list(const MasterUrl& url) const {

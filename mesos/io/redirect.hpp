@@ -30,7 +30,13 @@ class Targets {
   /// Where `location` (as a master's 307 has it: `//host:port`, or a whole URL) leads to from
   /// `from`; only scheme, host and port count. The error is what is wrong with it.
   Result<Target, std::string> redirect(const Target& from, std::string_view location);
-  void leads(const Target& target) { leader_ = target; }
+  void leads(const Target& target) {
+    leader_ = target;
+    skips_left_ = 0;
+  }
+  /// A listed master has reported `leader` as the successor of the unresponsive `former`, which is
+  /// skipped while the successor recovers. If it woke up, it would briefly serve its old state.
+  void fail_over(const MasterUrl& former, const MasterUrl& leader);
   void forget_leader() { leader_.reset(); }
   /// Another list, to be tried from its start.
   void replace(std::vector<MasterUrl> list);
@@ -46,6 +52,8 @@ class Targets {
   std::vector<MasterUrl> list_;
   std::optional<Target> leader_;
   std::optional<MasterUrl> asked_;  // last
+  std::optional<MasterUrl> former_leader_;
+  int skips_left_ = 0;  // of former_leader_
   std::size_t at_ = 0;
   std::size_t tried_ = 0;  // in this round
 };

@@ -25,9 +25,9 @@ let graph = graphOf([]), chosen, states = new Map(), before = new Set(), limit =
 function statesOf(vips) {
   const all = new Map(), rank = {bad: 0, warn: 1, good: 2};
   for (const vip of vips) {
-    const {state, text} = vipState(vip);
+    const {state, text, reason} = vipState(vip);
     for (const app of callNames(vip)) {
-      if (rank[state] < (rank[all.get(app)?.state] ?? 3)) all.set(app, {state, text});
+      if (rank[state] < (rank[all.get(app)?.state] ?? 3)) all.set(app, {state, text: state === 'warn' ? `${text} backends` : reason});
     }
   }
   return all;
@@ -40,7 +40,7 @@ const boxes = new List(byId('calls-boxes'), () => {
     update({item, x, y, width}) {
       const {key} = item, text = graph.names.get(key) ?? key, state = states.get(key);
       const sum = (side) => graph.links.filter((link) => link[side] === key).reduce((all, link) => all + link.perSecond, 0);
-      const trouble = state && state.state !== 'good' ? `! ${state.state === 'warn' ? `${state.text} backends` : state.text}` : '';
+      const trouble = state && state.state !== 'good' ? `! ${state.text}` : '';
       setText(name, text);
       setText(note, trouble || (sum('to') > 0 ? `${rate(sum('to'))}/s inbound` : sum('from') > 0 ? `${rate(sum('from'))}/s outbound` : ''));
       setAttr(element, 'href', linkToApp(key === chosen ? undefined : key));
@@ -129,7 +129,8 @@ function drawLines(lines, {width, height, all}) {
     const {link} = line, thick = 1.2 + 4.3 * Math.sqrt((link.perSecond + link.open / 10) / most);
     const ends = {'data-from': link.from, 'data-to': link.to};
     const quiet = lines.length > kFewLines && link.from !== chosen && link.to !== chosen ? 'quiet' : '';
-    return [draw('path', {...ends, d: path(line, width), 'stroke-width': thick.toFixed(1), 'marker-end': 'url(#calls-arrow)'}),
+    const arrow = link.kind === 'denied' || link.kind === 'audited' ? `calls-${link.kind}` : 'calls-arrow';
+    return [draw('path', {...ends, 'data-kind': link.kind, d: path(line, width), 'stroke-width': thick.toFixed(1), 'marker-end': `url(#${arrow})`}),
       draw('text', {...ends, ...labelPosition(line, width, thick), class: quiet}, amount(link))];
   });
   byId('calls-all').replaceChildren(...drawn.map(([line]) => line), ...drawn.map(([, number]) => number));
@@ -209,18 +210,18 @@ byId('calls-form').addEventListener('submit', (event) => {
 });
 new ResizeObserver(() => show()).observe(byId('calls-inside'));
 
-/** `answer` is from /v1/calls, `vips` is from /v1/vips?since=, and `app` is the app selected in the URL. */
-export async function showCalls(answer, vips, app) {
+/** `answer` is from /v1/calls, `vips` is from /v1/vips?since=, `app` is the app selected in the URL, and `idOf` translates names to IDs. */
+export async function showCalls(answer, vips, app, idOf) {
   await styled;
   omissions = [...(answer.unheard ?? []).map(({node, why}) => `No data from node ${node}, which ${why}.`),
     ...(answer.more > 0 ? [`${count(answer.more)} connections from the least active clients are omitted.`] : [])].join(' ');
-  graph = graphOf(answer.calls ?? []);
+  graph = graphOf(answer.calls ?? [], idOf);
   states = statesOf(vips);
   const isOther = app !== requestedApp;
   requestedApp = app;
   if (isOther) limit = kPage;
   chosen = graph.names.has(app) ? app : [...graph.names.keys()].find((key) => key.toLowerCase() === app?.toLowerCase()) ?? app;
-  byId('calls-names').replaceChildren(...[...graph.names.keys()].filter((key) => !key.includes(':')).sort().map((key) => make('option', {value: key})));
+  byId('calls-names').replaceChildren(...[...graph.names.keys()].filter((key) => !key.includes(':')).sort().map((key) => make('option', {value: graph.names.get(key)})));
   show();
   const own = byId('calls-boxes').querySelector('[data-chosen=true]');
   if (isOther && own) byId('calls-picture').scrollLeft = own.offsetLeft - (byId('calls-picture').clientWidth - own.offsetWidth) / 2;

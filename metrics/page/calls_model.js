@@ -16,22 +16,22 @@ const kDisplayNames = {
   denied: (name) => `${name} (denied)`,
   audited: (name) => `${name} (audited)`,
 };
-const displayName = ({kind, from}) => (kDisplayNames[kind] ?? kDisplayNames.app)(String(from));
+const displayName = ({kind, from}, idOf) => (kDisplayNames[kind] ?? kDisplayNames.app)(kind === 'process' ? String(from) : idOf(String(from)));
 
 /**
- * Merges the calls between each pair of services into one link: {id, from, to, open, perSecond, vias, nodes}. `names`
- * maps keys to display names.
+ * Merges the calls between each pair of services into one link: {id, kind, from, to, open, perSecond, vias, nodes}. `names`
+ * maps keys to display names. `idOf` translates an app's name to its ID.
  */
-export function graphOf(calls) {
+export function graphOf(calls, idOf = String) {
   const names = new Map(), links = new Map();
   for (const call of calls) {
     const from = call.kind === 'app' ? call.from : `${call.kind}:${call.from}`;
-    names.set(from, displayName(call));
+    names.set(from, displayName(call, idOf));
     const apps = call.apps?.length > 0 ? call.apps : [call.to];
     for (const to of apps) {
-      names.set(to, to);
+      names.set(to, idOf(to));
       const id = `${from}\n${to}`;
-      const link = links.get(id) ?? {id, from, to, open: 0, perSecond: 0, vias: new Set(), nodes: new Set()};
+      const link = links.get(id) ?? {id, kind: call.kind, from, to, open: 0, perSecond: 0, vias: new Set(), nodes: new Set()};
       // The distribution among a VIP's apps is unknown, so assume equal shares.
       link.open += call.open / apps.length;
       link.perSecond += call.per_second / apps.length;
@@ -167,6 +167,7 @@ export function findApp(graph, text) {
   const wanted = text.trim().toLowerCase();
   if (wanted === '') return undefined;
   const all = [...graph.names.keys()].sort();
-  return all.find((key) => key.toLowerCase() === wanted) ?? all.find((key) => key.toLowerCase().startsWith(wanted)) ??
+  return all.find((key) => [key, graph.names.get(key)].some((name) => name.toLowerCase() === wanted)) ??
+    all.find((key) => key.toLowerCase().startsWith(wanted)) ??
     all.find((key) => graph.names.get(key).toLowerCase().includes(wanted));
 }

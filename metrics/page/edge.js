@@ -1,43 +1,35 @@
 // The ingress section. Loaded only on an edge node.
 
 import {byId, kPage, List, make, more, setText, setAttr} from './dom.js';
-import {count, duration} from './model.js';
+import {count, duration, levelOf, words} from './model.js';
+import {linkTo} from './place.js';
 
 const kExpiryWarning = 14 * 86_400; // s; the daemon warns at the same threshold
 
-/** Returns the app's external addresses, such as "www.example.org/api". */
-function addressesOf(app) {
-  const paths = [...(app.paths ?? []), ...(app.any_case_paths ?? [])];
-  const hosts = (app.hosts ?? []).flatMap((host) => (paths.length > 0 ? paths.map((path) => host + path) : [host]));
-  return [...hosts, ...(app.service_port ? [`:${app.service_port}`] : [])].join(', ');
+/** "2 of 3: host down (last resort)" */
+function instancesOf({usable, instances = [], status}) {
+  const isLastResort = instances.some((instance) => instance.last_resort);
+  return `${count(usable)} of ${count(instances.length)}${status.state === 'ok' ? '' : `: ${words(status.reason)}`}${isLastResort ? ' (last resort)' : ''}`;
 }
 
-const kInstanceLabels = new Map([['unfit', 'unhealthy'], ['rests', 'draining']]);
-
-/** "2 active, 1 unhealthy" */
-function instancesOf(app) {
-  const all = app.instances ?? [], out = all.filter(({state}) => state !== 'in');
-  const counts = [...new Set(out.map(({state}) => state))]
-    .map((state) => `${count(out.filter((instance) => instance.state === state).length)} ${kInstanceLabels.get(state) ?? state}`);
-  return {out: out.length, none: out.length === all.length, text: [`${count(all.length - out.length)} active`, ...counts].join(', ')};
-}
-
-/** Sorts apps without an active instance first, then partially available apps, then by address. */
+/** Sorts failed routes first, then degraded routes, then by address. */
 function rowsOf(edge) {
-  const rank = ({instances}) => (instances.none ? 0 : instances.out > 0 ? 1 : 2);
+  const rank = ({level}) => ['bad', 'warn', 'good', 'quiet'].indexOf(level);
   return (edge.apps ?? []).map((app) => ({
-    key: `${app.app} ${app.port}`, addresses: addressesOf(app), app: String(app.app), instances: instancesOf(app),
+    key: `${app.app} ${app.port}`, addresses: app.routes.join(', '), app: String(app.app), instances: instancesOf(app), level: levelOf(app.status.state),
     requests: app.sessions, errors: (app.responses?.['5xx'] ?? 0) + (app.connect_errors ?? 0),
   })).sort((a, b) => rank(a) - rank(b) || (a.addresses < b.addresses ? -1 : 1));
 }
 
-function appRow() {
+function appRow({app}) {
   const cells = ['', '', '', 'num', 'num'].map((name) => make('td', {class: name}));
+  cells[1].append(make('a', {href: linkTo({app: app.split('@')[0]})}, app));
   return {
     element: make('tr', {}, ...cells),
-    update({addresses, app, instances, requests, errors}) {
-      [addresses || '–', app, instances.text, count(requests), count(errors)].forEach((text, i) => setText(cells[i], text));
-      setAttr(cells[2], 'class', instances.none || instances.out > 0 ? 'state-drain' : '');
+    update({addresses, instances, level, requests, errors}) {
+      setText(cells[0], addresses || '–');
+      [instances, count(requests), count(errors)].forEach((text, i) => setText(cells[i + 2], text));
+      setAttr(cells[2], 'class', level === 'bad' ? 'state-failed' : level === 'warn' ? 'state-drain' : '');
     },
   };
 }
@@ -56,9 +48,11 @@ const certificates = new List(byId('edge-certificates'), () => {
 });
 const problems = new List(byId('edge-problems'), (text) => ({element: make('li', {}, text), update() {}}));
 
-/** Returns one line for each label, port or file that the edge node ignores. Such routes are missing from the table. */
+/** Returns one line for each route conflict, and for each label, port or file that the edge node ignores. */
 function problemTexts(edge) {
-  const texts = [...new Set((edge.problems ?? []).map(({app, label, what}) => `${app ? `${app}: ` : ''}${label} ${what}`))];
+  const texts = [...new Set([
+    ...(edge.shadowed ?? []).map(({app, what, goes_to: winner}) => `${app} receives no requests for ${what}: ${winner} takes precedence`),
+    ...(edge.problems ?? []).map(({app, label, what}) => `${app ? `${app}: ` : ''}${label} ${what}`)])];
   const kMaxShown = 10;
   return texts.length <= kMaxShown ? texts : [...texts.slice(0, kMaxShown), `${count(texts.length - kMaxShown)} more. Run "muster edge" for the full list.`];
 }

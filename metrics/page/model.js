@@ -1,5 +1,6 @@
 // Derives the displayed data from the daemon's responses. No DOM access; tests/page runs it in Node.js.
 
+import {backendsOf} from './feed.js';
 import {hostOf} from './place.js';
 import {vipKey} from './rates.js';
 
@@ -36,49 +37,34 @@ export function duration(seconds) {
   return `${Math.round(s / 86400)} d`;
 }
 
-const kBackendLabels = {
-  active: 'active', slow_start: 'slow start', standby: 'standby (closer backends preferred)', draining: 'draining', ejected: 'ejected',
-  not_programmed: 'not in the kernel yet', updating: 'update pending', last_resort: 'last resort',
-  unhealthy: 'unhealthy', host_down: 'host down', agent_unseen: 'Mesos agent unreachable', unchecked: 'awaiting health check',
-  drained: 'drained by an operator', replaced: 'replaced', superseded: 'superseded by a newer instance',
-};
+/** Returns "host down" for the reason code `host_down`, as the CLI does. */
+export const words = (reason) => String(reason).replaceAll('_', ' ');
 
-/** Returns the reason why a task should get no connections, as a key of kBackendLabels, or undefined. */
-function taskFailure(task) {
-  if (['drained', 'replaced', 'superseded'].includes(task?.exclusion)) return task.exclusion;
-  if (task?.host_down) return 'host_down';
-  if (task?.agent_unseen) return 'agent_unseen';
-  if (task?.state === 'TASK_KILLING') return undefined;  // Health checks are expected to fail during shutdown.
-  return task?.health === 'unhealthy' ? 'unhealthy' : task?.health === 'pending' ? 'unchecked' : undefined;
-}
+const kLevels = new Map([['failed', 'bad'], ['degraded', 'warn'], ['inactive', 'quiet']]);
+/** Returns the color of a diagnosis' state. */
+export const levelOf = (state) => kLevels.get(state) ?? 'good';
 
-function backendKind(backend, task) {
-  const failure = taskFailure(task);
-  if (backend.ejected) return 'ejected';
-  if (backend.pending) return backend.weight === 0 ? 'not_programmed' : 'updating';
-  if (backend.weight === 0) return backend.standby ? 'standby' : failure ?? 'draining';
-  if (failure) return 'last_resort';
-  return backend.starting ? 'slow_start' : 'active';
-}
+/** Returns the state of a backend in the words of the CLI. The feed omits the state "in". */
+export const backendText = (backend) => (backend.last_resort ? 'last resort' : String(backend.state ?? 'in'));
 
-/** Returns {kind, text, out}. `out` is true if the backend is failing or out of rotation. `task`, if known, adds the reason. */
-export function backendState(backend, task) {
-  const kind = backendKind(backend, task);
-  const out = !['active', 'slow_start', 'standby', 'updating'].includes(kind);
-  return {kind, out, text: kind === 'active' && backend.weight !== 1 ? `weight ${backend.weight}` : kBackendLabels[kind]};
-}
-
-/** Returns the state `good` (serving), `warn` (some backends are out of rotation) or `bad` (no usable backend). */
+/** Returns the color and summary of the daemon's verdict. The feed omits the verdict of a healthy VIP. */
 export function vipState(vip) {
-  const backends = vip.backend ?? [];
-  const serving = backends.filter((b) => b.weight > 0 && !b.ejected).length;
-  if (vip.quarantined) return {state: 'bad', serving, text: 'rejected by the kernel'};
-  if (backends.length === 0) return {state: 'bad', serving, text: 'no backends'};
-  if (serving === 0 && backends.some((b) => b.pending)) return {state: 'bad', serving, text: kBackendLabels.not_programmed};
-  if (serving === 0 || vip.unserved) return {state: 'bad', serving, text: 'no healthy backend'};
-  const standby = backends.filter((b) => b.weight === 0 && b.standby && !b.ejected && !b.pending).length;
-  const text = serving < backends.length ? `${serving} of ${backends.length}` : String(serving);
-  return {state: serving + standby < backends.length ? 'warn' : 'good', serving, text};
+  const state = levelOf(vip.state);
+  if (state === 'good') return {state, text: String((vip.backend ?? []).length)};
+  return {state, text: `${vip.usable} of ${vip.total}`, reason: words(vip.reason)};
+}
+
+/** Merges the addresses of a dual-stack VIP into one entry, which has the backends and state of the worst address. */
+export function mergeAddresses(vips) {
+  const byLabel = new Map();
+  for (const vip of vips) byLabel.set(vipLabel(vip), [...(byLabel.get(vipLabel(vip)) ?? []), vip]);
+  return [...byLabel.values()].map((parts) => {
+    if (parts.length === 1) return parts[0];
+    parts.sort((a, b) => byText(a.address, b.address));
+    const worst = parts.reduce((a, b) => (kOrder[levelOf(b.state)] < kOrder[levelOf(a.state)] ? b : a));
+    return {...worst, ids: parts.map(({id}) => id), address: parts.map(({address}) => address).join(' '),
+      connections: parts.reduce((sum, {connections}) => sum + (connections ?? 0), 0), detailedBackends: parts.flatMap(backendsOf)};
+  });
 }
 
 const kNodeStates = {
@@ -140,13 +126,22 @@ export function health({status, nodes = null, answering, seen}) {
   return {level: 'good', mark: '✓', kind: 'healthy', title: 'Healthy', details: [detail(`${parts.join('; ')}.`)]};
 }
 
+/** Returns the figure for the self-test's results, or null if it has none. */
+export function selfTestFigure(status) {
+  const tested = (status.self_test ?? []).filter((entry) => entry.result !== 'not_tested');
+  if (tested.length === 0) return null;
+  const passed = tested.filter((entry) => entry.result === 'passed').length;
+  const age = Math.max(...tested.map((entry) => entry.age_seconds ?? 0));
+  return {name: 'Self-test', value: `${passed} of ${tested.length}`, unit: `passed ${duration(age)} ago`};
+}
+
 const kOrder = {bad: 0, warn: 1, good: 2, quiet: 3};
 const byText = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
 const wordsOf = (filter) => filter.toLowerCase().split(/\s+/).filter(Boolean);
-const hasAll = (words, parts) => {
+const hasAll = (terms, parts) => {
   const text = parts.join(' ').toLowerCase();
-  return words.every((word) => text.includes(word));
+  return terms.every((word) => text.includes(word));
 };
 
 /** Returns the names of a VIP's apps as in /v1/calls, where a static VIP is `db.external`. */
@@ -155,14 +150,14 @@ export const callNames = (vip) => (vip.apps ?? []).map((app) => (shortName(vip).
 /** Returns `web.marathon:80/tcp`, which identifies a VIP in links and in `/v1/tasks?vip=`. */
 export const vipLabel = (vip) => `${shortName(vip)}/${vip.protocol}`;
 
-const isOn = (vip, node) => (vip.nodes ?? []).includes(node) || (vip.backend ?? []).some((b) => hostOf(b.endpoint) === node);
+const isOn = (vip, node) => (vip.nodes ?? []).includes(node) || backendsOf(vip).some((b) => hostOf(b.endpoint) === node);
 
 /** Filters and sorts VIPs: the one selected in `place` first, then by rate if requested, then unhealthy first, then by name. */
-export function pickVips(vips, {filter, sort, rates, place = {}}) {
-  const words = wordsOf(filter);
+export function pickVips(vips, {filter, sort, rates, place = {}, idOf = String}) {
+  const terms = wordsOf(filter);
   const isNamed = (vip) => place.vip !== undefined && vipLabel(vip) === place.vip;
-  const matches = (vip) => (!place.node || isOn(vip, place.node)) && (!place.app || (vip.apps ?? []).includes(place.app)) &&
-    hasAll(words, [vip.vip, vip.address, vip.protocol, ...(vip.apps ?? []), ...(vip.nodes ?? []), ...(vip.backend ?? []).map((b) => b.endpoint)]);
+  const matches = (vip) => (!place.node || isOn(vip, place.node)) && (!place.app || (vip.apps ?? []).some((name) => name === place.app || idOf(name) === place.app)) &&
+    hasAll(terms, [vip.vip, vip.address, vip.protocol, ...(vip.apps ?? []), ...(vip.nodes ?? []), ...backendsOf(vip).map((b) => b.endpoint)]);
   const rows = vips.filter((vip) => isNamed(vip) || matches(vip))
     .map((vip) => ({vip, state: vipState(vip), rate: rates.of(vipKey(vip)), named: isNamed(vip)}));
   return rows.sort((a, b) => Number(b.named) - Number(a.named) || (sort === 'rate' ? (b.rate || 0) - (a.rate || 0) : 0) ||
@@ -175,9 +170,9 @@ export const nodeHost = (node) => hostOf(/:\d+$/.test(node.agent ?? '') ? node.a
 /** Filters and sorts nodes: the one selected in `place` first, then unhealthy first, then by role, then by address. */
 export function pickNodes(nodes, {filter = '', place = {}} = {}) {
   const number = (text) => text.replace(/\d+/g, (digits) => digits.padStart(5, '0'));
-  const words = wordsOf(filter);
+  const terms = wordsOf(filter);
   return nodes.map((node) => ({node, state: nodeState(node), named: place.node !== undefined && nodeHost(node) === place.node}))
-    .filter(({node, state, named}) => named || hasAll(words, [node.id, node.agent, node.version, state.text, node.status, ...(node.endpoints ?? [])]))
+    .filter(({node, state, named}) => named || hasAll(terms, [node.id, node.agent, node.version, state.text, node.status, ...(node.endpoints ?? [])]))
     .sort((a, b) => Number(b.named) - Number(a.named) || kOrder[a.state.state] - kOrder[b.state.state] || roleRank(b.node) - roleRank(a.node) ||
       byText(number(a.state.address), number(b.state.address)));
 }
@@ -186,11 +181,11 @@ const roleRank = (node) => (node.self ? 4 : 0) + (node.publisher ? 2 : 0) + (nod
 /** Returns the nodes that should be alive, which excludes those that left gracefully. */
 export const expectedNodes = (nodes) => nodes.filter((node) => node.status !== 'left');
 
-/** Returns the value and unit of the "Last Mesos update" figure. */
+/** Returns the value and unit of the "Mesos update" figure. */
 export function stateAge({status, nodes}) {
   const age = status.observation?.last_event_seconds;
   if (Number.isFinite(age)) return {value: duration(age), unit: 'ago'};
   const publisher = (nodes ?? []).find((node) => node.publisher && !node.self);
-  if (publisher) return {value: 'Relayed', unit: `by ${nodeState(publisher).address}`};
+  if (publisher) return {value: duration(status.cluster?.age_seconds), unit: `ago, through ${nodeState(publisher).address}`};
   return {value: '–', unit: 'none yet'};
 }

@@ -2,10 +2,10 @@
 
 import {byId} from './dom.js';
 import {VipFeed} from './feed.js';
-import {health, pause} from './model.js';
+import {health, mergeAddresses, pause} from './model.js';
 import {Nodes} from './nodes.js';
-import {readPlace} from './place.js';
-import {mentionedVips, problemLinks, runbookLink} from './problems.js';
+import {isNarrowed, readPlace} from './place.js';
+import {problemLinks, runbookLink} from './problems.js';
 import {Rates, totals, vipKey} from './rates.js';
 import {TaskList} from './task_list.js';
 import {showChanges, showFigures, showHealth, showLookup, showTop} from './view.js';
@@ -19,10 +19,14 @@ const kTasksPause = 10_000; // ms; the list is long and rarely changes
 const kEdgePause = 5000;    // ms; each request queries HAProxy
 const kNetworksPause = 5000; // ms; rarely changes
 const kCallsPause = 4000;   // ms; each request queries all nodes
+const kAppsPause = 20_000;  // ms; the list is long and rarely changes
+const kQueryPause = 10_000; // ms; the diagnosis of an app and the policy query all nodes
 
 const rates = new Rates();
 const feed = new VipFeed();
-const vipsView = new Vips(rates, (label) => get(`/v1/tasks?vip=${encodeURIComponent(label)}`).catch(() => null));
+let appIds = new Map();  // by the names in /v1/vips, /v1/calls and /v1/policy
+const idOf = (name) => appIds.get(name) ?? name;
+const vipsView = new Vips(rates, (label) => get(`/v1/diagnosis/vips?vip=${encodeURIComponent(label)}`).catch(() => null), idOf);
 const nodesView = new Nodes();
 const taskList = new TaskList();
 let lastAnswer = null;  // ms
@@ -45,13 +49,6 @@ async function get(path) {
   return reply.json();
 }
 
-/** Flags the VIPs of the problem vips_empty. Their last resort backends look healthy in /v1/vips. */
-function markUnservedVips({status, vips}) {
-  const problems = Array.isArray(status.problems) ? status.problems.filter(({kind}) => kind === 'vips_empty') : [];
-  const unserved = new Set(problems.flatMap((problem) => mentionedVips(problem, vips)));
-  for (const vip of vips) vip.unserved = unserved.has(vip);
-}
-
 async function fetchState() {
   const vipsRequest = get(feed.path(vipsView.open())).catch((error) => error);  // 503 while the cluster is not known yet
   const [status, vips, nodes, changes] = await Promise.all([get('/v1/status'), vipsRequest, get('/v1/nodes'), get('/v1/changes')]);
@@ -59,8 +56,7 @@ async function fetchState() {
   if (vips instanceof Error && known) throw vips;
   lastAnswer = Date.now();
   const alone = !Array.isArray(nodes?.nodes) || (nodes.nodes.length === 0 && status.gossip?.enabled === false);
-  latest = {status, vips: known && vips ? feed.take(vips) : [], more: feed.more, nodes: alone ? null : nodes.nodes, changes: changes?.changes ?? null};
-  markUnservedVips(latest);
+  latest = {status, vips: known && vips ? mergeAddresses(feed.take(vips)) : [], more: feed.more, nodes: alone ? null : nodes.nodes, changes: changes?.changes ?? null};
   rates.take(lastAnswer / 1000, totals(latest.vips));
 }
 
@@ -71,6 +67,54 @@ async function refreshTasks() {
   tasksFetchedAt = Date.now();
   const tasks = await get(path).catch(() => null);
   if (tasks && path === taskList.path()) taskList.show(tasks);
+}
+
+let apps = [], appsFetchedAt = 0;  // ms
+async function refreshApps() {
+  if (latest.status.cluster?.complete === false) return;
+  if (Date.now() - appsFetchedAt >= kAppsPause) {
+    appsFetchedAt = Date.now();
+    apps = await get('/v1/apps').catch(() => null) ?? apps;
+    appIds = new Map();
+    for (const {id, name} of apps) appIds.set(name, appIds.has(name) && appIds.get(name) !== id ? name : id);
+  }
+  if (apps.length > 0 || !byId('apps-section').hidden) (await import('./apps.js')).showApps(apps, latest.status.impaired ?? []);
+}
+
+/** Returns the app's diagnosis, for which the daemon tests the app's ports, or a message. */
+async function fetchApp(app) {
+  const reply = await fetch(`./v1/diagnosis/app?app=${encodeURIComponent(app)}&probe=true`, {signal: AbortSignal.timeout(kTimeout)});
+  return reply.ok ? reply.json() : reply.text();
+}
+
+let appFetchedAt = 0;  // ms
+async function refreshApp() {
+  const {app} = place;
+  if (byId('app-section').hidden || Date.now() - appFetchedAt < kQueryPause) return;
+  appFetchedAt = Date.now();
+  const [view, found] = await Promise.all([import('./apps.js'), fetchApp(app)]).catch(() => []);
+  if (view && app === place.app) view.showApp(found);
+}
+
+function selectApp() {
+  byId('app-section').hidden = !place.app || isNarrowed(place);
+  byId('app-name').textContent = place.app ?? '';
+  byId('app-empty').textContent = 'Loading the diagnosis…';
+  byId('app-parts').hidden = true;
+  byId('app-parts').replaceChildren();
+  if (!byId('app-section').hidden) byId('app').focus();
+  appFetchedAt = 0;
+  refreshApp();
+}
+
+let policyFetchedAt = 0;  // ms
+async function refreshPolicy() {
+  const isOn = latest.status.policy === true;
+  byId('policy-section').hidden = byId('policy-place').hidden = !isOn;
+  if (!isOn || Date.now() - policyFetchedAt < kQueryPause) return;
+  policyFetchedAt = Date.now();
+  const [view, policy] = await Promise.all([import('./policy.js'), get('/v1/policy')]).catch(() => []);
+  if (policy) view.showPolicy(policy, idOf);
 }
 
 let edgeFetchedAt = 0;  // ms
@@ -98,7 +142,7 @@ async function refreshCalls() {
   if (byId('calls-inside').hidden || !latest || latest.status.cluster?.complete === false || Date.now() - callsFetchedAt < kCallsPause) return;
   callsFetchedAt = Date.now();
   const [view, calls] = await Promise.all([import('./calls.js'), get('/v1/calls')]).catch(() => []);
-  if (calls) view.showCalls(calls, latest.vips, place.calls);
+  if (calls) view.showCalls(calls, latest.vips, place.calls, idOf);
 }
 
 /** While the service map is hidden, the page does not make the nodes count their connections. */
@@ -117,6 +161,7 @@ function applyFragment() {
   vipsView.go(place);
   if (latest) nodesView.show(latest.nodes, place);
   taskList.go(place);
+  selectApp();
   if (place.calls || !byId('calls-inside').hidden) openCalls(true);
   if (place.calls) byId('calls').scrollIntoView({block: 'nearest'});
   tasksFetchedAt = 0;
@@ -141,9 +186,10 @@ function show(answering) {
   vipsView.show(latest.vips, latest.status.cluster?.complete !== false, latest.more);
   nodesView.show(latest.nodes, place);
   refreshTasks();
+  refreshApp();
   refreshEdge();
   refreshNetworks();
-  refreshCalls();
+  refreshApps().catch(() => {}).then(() => Promise.all([refreshCalls(), refreshPolicy()]));  // these two show app IDs
   showChanges(latest.changes);
 }
 

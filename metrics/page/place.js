@@ -26,7 +26,8 @@ export function linkTo(place) {
   return `#${parts.join('&')}`;
 }
 
-export const isNarrowed = ({node, app, task}) => Boolean(node || app || task);
+/** Returns true if the place selects a list of tasks. An app alone has its own view. */
+export const isNarrowed = ({node, task}) => Boolean(node || task);
 
 /** Returns the host of an endpoint: [fd00::1]:80 -> fd00::1 */
 export const hostOf = (endpoint) => String(endpoint).replace(/:\d+$/, '').replace(/^\[|\]$/g, '');

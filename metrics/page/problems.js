@@ -7,11 +7,14 @@ const kOverviewSection = 'what-muster-status-says-first';  // The table of all p
 
 /** The anchor in docs/runbook.md for each problem kind. */
 export const kRunbookSections = new Map(Object.entries({
+  address: 'missing-address',
   no_state: 'the-state-is-old',
   kernel: 'the-kernel-does-not-hold-what-it-should',
+  self_test: 'the-self-test-fails',
   left_behind: 'the-kernel-does-not-hold-what-it-should',
   rules_changed: 'rules-come-back-or-vanish',
   dns: 'a-name-is-not-found',
+  cluster_conflict: 'cluster-conflict',
   cut_off: 'nodes-do-not-see-each-other',
   gossip: 'nodes-do-not-see-each-other',
   state_old: 'the-state-is-old',
@@ -23,15 +26,20 @@ export const kRunbookSections = new Map(Object.entries({
   agents_unseen: 'many-backends-are-gone',
   agents_untold: 'connections-go-to-a-task-that-is-gone',
   vips_declared: kOverviewSection,
+  vips_single: kOverviewSection,
   vips_empty: 'a-vip-refuses-connections',
   edge: 'nobody-gets-in-from-outside',
+  route_shadowed: 'route-conflict',
   networks: 'a-container-is-not-reached',
+  bgp: 'bgp-failures',
+  docker: 'docker-containers',
   policy: 'network-policy',
   ports: 'a-node-runs-out-of-ports-or-connections',
   limits: 'a-node-runs-out-of-ports-or-connections',
   descriptors: 'the-daemon-does-not-run',
   upstreams: 'names-outside-the-cluster-fail',
-  resolver: 'a-name-is-not-found',
+  resolver: 'the-system-resolver-bypasses-muster',
+  config: 'invalid-configuration',
   not_saved: 'the-state-is-not-saved',
   certificates: 'a-certificate-ends',
   namespaces: kOverviewSection,
@@ -41,10 +49,12 @@ const kVipsSection = {text: 'VIPs', href: '#vips'};
 const kNodesSection = {text: 'Nodes', href: '#nodes'};
 /** The page section for a problem that mentions no VIP or node. Kinds that are not listed affect the local node. */
 const kPageSections = new Map(Object.entries({
-  vips_declared: kVipsSection, vips_empty: kVipsSection, tasks_held: kVipsSection,
+  vips_declared: kVipsSection, vips_single: kVipsSection, vips_empty: kVipsSection, tasks_held: kVipsSection,
   cut_off: kNodesSection, gossip: kNodesSection, hosts_held: kNodesSection, nodes_down: kNodesSection,
-  agents_unseen: kNodesSection, agents_untold: kNodesSection,
+  cluster_conflict: kNodesSection, agents_unseen: kNodesSection, agents_untold: kNodesSection,
   edge: {text: 'Ingress', href: '#edge'},
+  route_shadowed: {text: 'Ingress', href: '#edge'},
+  policy: {text: 'Network policy', href: '#policy'},
   networks: {text: 'Overlay networks', href: '#networks'},
 }));
 
@@ -57,9 +67,9 @@ const nodeLink = (host) => ({text: `Node ${host}`, href: linkTo({node: host})});
 const identifiersIn = (text) => new Set(String(text).split(/[\s,;()"'`]+/).map((word) => word.replace(/[.:]$/, '')));
 
 /** Returns the VIPs whose label, name or address occurs in the problem's text. */
-export function mentionedVips(problem, vips) {
+function mentionedVips(problem, vips) {
   const words = identifiersIn(problem.text);
-  return vips.filter((vip) => [vipLabel(vip), shortName(vip), vip.vip, vip.address].some((name) => words.has(name)));
+  return vips.filter((vip) => [vipLabel(vip), shortName(vip), vip.vip, ...String(vip.address).split(' ')].some((name) => words.has(name)));
 }
 
 function mentionedNodes(problem, nodes) {

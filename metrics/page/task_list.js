@@ -6,13 +6,13 @@ import {isNarrowed, linkTo} from './place.js';
 import {healthText, sortTasks, taskState} from './tasks.js';
 
 function taskRow() {
-  const cells = ['Task', 'App', 'Node', 'State', 'Last health check', 'VIPs'].map(() => make('td'));
+  const cells = ['Task', 'App', 'Node', 'State', 'Health', 'VIPs'].map(() => make('td'));
   const links = cells.slice(0, 3).map((cell) => cell.appendChild(make('a')));
   return {
     element: make('tr', {}, ...cells),
     update(task) {
       const node = (task.agent_addresses ?? [])[0];
-      const places = [[task.id, {task: task.id}], [task.name, {app: task.name}], [node ?? task.agent_id, {node: node ?? task.agent_id}]];
+      const places = [[task.id, {task: task.id}], [task.app, {app: task.app}], [node ?? task.agent_id, {node: node ?? task.agent_id}]];
       places.forEach(([text, place], i) => {
         (place.node ? setText : setWrappableText)(links[i], String(text));
         setAttr(links[i], 'href', linkTo(place));

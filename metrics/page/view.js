@@ -2,7 +2,7 @@
 
 import {byId, List, make, setText, setAttr} from './dom.js';
 import {backendsOf} from './feed.js';
-import {count, duration, expectedNodes, rate, stateAge} from './model.js';
+import {count, duration, expectedNodes, rate, stateAge, selfTestFigure} from './model.js';
 
 /** Updates the links in place, so that a focused link keeps the focus across polls. */
 function showLinks(parent, links) {
@@ -54,12 +54,14 @@ export function showFigures({status, vips, more, nodes, perSecond}) {
     {name: 'VIPs', value: count(vips.length + more), unit: status.lb?.driver === 'off' ? 'load balancing is off' : `${count(backends)} ${backends === 1 ? 'backend' : 'backends'}`},
     {name: 'Tasks', value: count(status.cluster?.tasks), unit: `on ${count(status.cluster?.agents)} ${status.cluster?.agents === 1 ? 'agent' : 'agents'}`},
     {name: 'DNS', value: count(status.dns?.names), unit: 'names'},
-    {name: 'Last Mesos update', ...stateAge({status, nodes})},
+    {name: 'Mesos update', ...stateAge({status, nodes})},
   ];
   const wanted = expectedNodes(nodes ?? []);
   if (wanted.length > 0) {
     rows.splice(3, 0, {name: 'Nodes', value: count(wanted.filter((n) => n.status === 'alive').length), unit: `of ${count(wanted.length)} alive`});
   }
+  const selfTest = selfTestFigure(status);
+  if (selfTest) rows.push(selfTest);
   figures.show(rows, (row) => row.name);
 }
 

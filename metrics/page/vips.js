@@ -2,13 +2,12 @@
 
 import {byId, kPage, List, make, more, setText, setAttr, setWrappableText} from './dom.js';
 import {backendsOf} from './feed.js';
-import {backendState, callNames, count, pickVips, rate, shortName, vipLabel} from './model.js';
+import {backendText, callNames, count, pickVips, rate, shortName, vipLabel} from './model.js';
 import {linkTo} from './place.js';
 import {sparkline, vipKey} from './rates.js';
-import {backendRows, healthText, taskState} from './tasks.js';
 
 const kMaxBlocks = 12;      // backend markers per VIP
-const kTasksPause = 10_000; // ms between refreshes of an expanded VIP's tasks
+const kReportPause = 10_000; // ms between refreshes of an expanded VIP's diagnosis
 const kSvg = 'http://www.w3.org/2000/svg';
 
 /** Explanations for an empty list. A missing VIP has a message that includes its label. */
@@ -25,87 +24,91 @@ function backendRow() {
   cells[3].append(link);
   return {
     element: make('tr', {}, ...cells),
-    update({backend, task, perSecond}) {
-      const state = backend ? backendState(backend, task) : {kind: 'no_backend', out: true, text: `not a backend (${taskState(task)})`};
-      setText(cells[0], backend ? String(backend.endpoint) : '–');
-      setAttr(cells[1], 'class', state.out ? 'state-drain' : '');
-      setAttr(cells[1], 'data-kind', state.kind);
-      setText(cells[1], state.text);
-      setText(cells[2], healthText(task, backend ?? {}));
-      setWrappableText(link, task ? String(task.id) : '–');
-      if (task) setAttr(link, 'href', linkTo({task: task.id}));
+    update({backend, connections, perSecond}) {
+      const {task} = backend;
+      setText(cells[0], String(backend.endpoint || '–'));
+      setAttr(cells[1], 'class', backend.reason === 'ok' ? '' : 'state-drain');
+      setAttr(cells[1], 'data-kind', String(backend.reason));
+      setText(cells[1], backendText(backend));
+      setText(cells[2], String(backend.why));
+      setWrappableText(link, String(task || '–'));
+      if (task) setAttr(link, 'href', linkTo({task}));
       else link.removeAttribute('href');
       setText(cells[4], rate(perSecond));
-      setText(cells[5], count(backend?.connections));
+      setText(cells[5], count(connections));
     },
   };
 }
 
-/** Creates the details of an expanded VIP. `loadTasks(label)` resolves to the VIP's tasks, or null. */
-function vipDetails(rates, loadTasks) {
-  const reason = make('span'), command = make('code'), link = make('a', {}, 'Link to this VIP');
-  const callers = make('a', {}, 'Show in service map');
-  const note = make('p', {class: 'empty'}, reason, command, ' on this node. ', link, ' ', callers);
+/** Creates the details of an expanded VIP. `loadReports(label)` resolves to the daemon's report on each address, or null. */
+function vipDetails(rates, loadReports) {
+  const verdict = make('p', {class: 'ending'}), command = make('code'), link = make('a', {}, 'Link to this VIP');
+  const callers = make('a', {}, 'Show in service map'), apps = make('span');
+  const note = make('p', {class: 'empty'}, 'For details, run ', command, ' on this node. ', link, ' ', callers, ' ', apps);
+  const appLinks = new List(apps, (app) => ({element: make('a', {href: linkTo({app})}, `App ${app}`), update() {}}));
   const body = make('tbody');
   const table = make('table', {class: 'lines'}, make('thead', {}, make('tr', {},
-    ...['Backend', 'State', 'Last health check', 'Task'].map((text) => make('th', {scope: 'col'}, text)),
+    ...['Backend', 'State', 'Reason', 'Task'].map((text) => make('th', {scope: 'col'}, text)),
     ...['Connections/s', 'Total'].map((text) => make('th', {scope: 'col', class: 'num'}, text)))), body);
   const list = new List(body, backendRow);
-  let tasks = [], loadedFor = null, loadedAt = 0, current = null;
+  let reports = [], loadedFor = null, loadedAt = 0, current = null;
 
   const draw = () => {
-    const {vip, state} = current;
-    const rows = backendRows(backendsOf(vip), tasks, vipLabel(vip));
-    list.show(rows.map((row) => ({...row, perSecond: row.backend ? rates.of(`${vipKey(vip)} ${row.backend.endpoint}`) : NaN})),
-      ({backend, task}) => backend?.endpoint ?? `task ${task.id}`);
+    const {vip} = current, counts = new Map(backendsOf(vip).map(({endpoint, connections}) => [endpoint, connections]));
+    const rows = reports.flatMap(({backends}) => backends)
+      .map((backend) => ({backend, connections: counts.get(backend.endpoint), perSecond: rates.of(`${vipKey(vip)} ${backend.endpoint}`)}));
+    list.show([...new Map(rows.map((row) => [row.backend.endpoint || row.backend.task, row])).values()], ({backend}) => backend.endpoint || backend.task);
     table.hidden = rows.length === 0;
-    setText(reason, `${state.state === 'bad' ? 'Connections to this VIP are likely to fail. ' : ''}For details, run `);
-    setText(command, `muster vip ${shortName(vip)}`);
+    const status = reports.map((report) => report.status).find(({state}) => state !== 'ok');
+    setText(verdict, status ? `${status.state}: ${status.cause}. Next step: ${status.next_step}.` : '');
+    setText(command, `muster trace ${shortName(vip)}`);
     setAttr(link, 'href', linkTo({vip: vipLabel(vip)}));
     callers.hidden = !vip.apps?.length;
     setAttr(callers, 'href', linkTo({calls: callNames(vip)[0]}));
+    appLinks.show([...new Set(reports.flatMap((report) => report.apps))], (app) => app);
   };
   return {
-    element: make('div', {class: 'inside', tabindex: '0', role: 'group', 'aria-label': 'Backends'}, table, note),
+    element: make('div', {class: 'inside', tabindex: '0', role: 'group', 'aria-label': 'Backends'}, verdict, table, note),
     update(row) {
       current = row;
       draw();
-      // Reload the tasks when the backends change, and periodically, because health texts contain ages.
+      // Reload when the backends change, and periodically, because the reasons contain ages.
       const now = Date.now();
-      if (loadedFor === row.vip.backend && now - loadedAt < kTasksPause) return;
+      if (loadedFor === row.vip.backend && now - loadedAt < kReportPause) return;
       [loadedFor, loadedAt] = [row.vip.backend, now];
-      loadTasks(vipLabel(row.vip)).then((found) => {
+      loadReports(vipLabel(row.vip)).then((found) => {
         if (loadedAt !== now || !found) return;
-        tasks = found;
+        reports = found;
         draw();
       });
     },
   };
 }
 
-function vipRow(rates, loadTasks) {
+function vipRow(rates, loadReports) {
   const dot = make('span', {class: 'dot', role: 'img'});
   const name = make('b'), tail = make('span', {class: 'tail'}), address = make('span', {class: 'mono address'});
+  const reason = make('span', {class: 'reason'});
   const blocks = make('span', {class: 'blocks', 'aria-hidden': 'true'}), stateText = make('span');
   const svg = document.createElementNS(kSvg, 'svg'), line = document.createElementNS(kSvg, 'path');
   for (const [key, value] of [['class', 'spark'], ['viewBox', '0 0 100 24'], ['preserveAspectRatio', 'none'], ['aria-hidden', 'true']]) svg.setAttribute(key, value);
   svg.append(line);
   const number = make('span');
-  const summary = make('summary', {}, dot, make('span', {class: 'vip'}, name, tail), address,
+  const summary = make('summary', {}, dot, make('span', {class: 'vip'}, name, tail, ' ', reason), address,
     make('span', {class: 'backs'}, blocks, stateText), svg, make('span', {class: 'rate'}, number, make('small', {}, ' /s')),
     make('span', {class: 'turn', 'aria-hidden': 'true'}));
   const details = make('details', {}, summary);
   let current = null, shown = null;
   const fill = () => {
-    if (!shown) details.append((shown = vipDetails(rates, loadTasks)).element);
+    if (!shown) details.append((shown = vipDetails(rates, loadReports)).element);
     shown.update(current);
   };
   details.addEventListener('toggle', () => { if (details.open) fill(); });
   return {
     element: make('li', {}, details),
     summary,
-    /** Returns the VIP's ID if it is expanded. */
-    openId: () => (details.open ? current.vip.id : undefined),
+    /** Returns the IDs of the VIP's addresses if it is expanded. */
+    openIds: () => (details.open ? current.vip.ids ?? [current.vip.id] : []),
     open() { details.open = true; },
     update(row) {
       current = row;
@@ -114,9 +117,11 @@ function vipRow(rates, loadTasks) {
       setAttr(dot, 'aria-label', {good: 'healthy', warn: 'degraded', bad: 'unavailable'}[state.state]);
       setText(name, shortName(vip));
       setText(tail, ` ${vip.protocol}`);
+      setText(reason, state.reason ?? '');
+      setAttr(reason, 'data-state', state.state);
       setText(address, vip.address === vip.vip ? '' : String(vip.address));
       setAttr(details, 'data-name', String(vip.vip));
-      drawBlocks(blocks, vip.backend ?? []);
+      drawBlocks(blocks, vip);
       setText(stateText, state.text);
       setAttr(line, 'd', sparkline(rates.points(vipKey(vip))));
       setText(number, rate(row.rate));
@@ -125,12 +130,16 @@ function vipRow(rates, loadTasks) {
   };
 }
 
-function drawBlocks(parent, backends) {
-  const drained = (backend) => Number(backendState(backend).out);  // sorted first, so that the limit does not hide them
-  const shown = [...backends].sort((a, b) => drained(b) - drained(a)).slice(0, kMaxBlocks);
+const kBlockStates = new Map([['in', 'serve'], ['standby', 'standby']]);
+
+/** Draws one marker for each backend, and for each task that is not a backend. */
+function drawBlocks(parent, {backend = [], total = 0}) {
+  const states = backend.map((one) => kBlockStates.get(backendText(one)) ?? 'drain');
+  states.push(...Array(Math.max(0, Math.min(total - backend.length, kMaxBlocks))).fill('drain'));
+  const shown = states.sort().slice(0, kMaxBlocks);  // "drain" sorts first, so that the limit does not hide it
   while (parent.children.length > shown.length) parent.lastChild.remove();
   while (parent.children.length < shown.length) parent.append(make('i'));
-  shown.forEach((backend, i) => setAttr(parent.children[i], 'data-state', drained(backend) ? 'drain' : backend.weight > 0 ? 'serve' : 'standby'));
+  shown.forEach((state, i) => setAttr(parent.children[i], 'data-state', state));
 }
 
 export class Vips {
@@ -140,9 +149,10 @@ export class Vips {
   #known = null;  // null until the first response
   #more = 0;      // VIPs that have not been fetched yet
   #wanted = null;  // the VIP selected in the URL, until it has been shown
-  constructor(rates, loadTasks) {
+  constructor(rates, loadReports, idOf) {
+    this.idOf = idOf;
     this.rates = rates;
-    this.list = new List(byId('vips-list'), () => vipRow(rates, loadTasks), byId('vips'));
+    this.list = new List(byId('vips-list'), () => vipRow(rates, loadReports), byId('vips'));
     for (const input of [byId('vips-filter'), ...document.querySelectorAll('input[name=sort]')]) {
       input.addEventListener('input', () => { this.#limit = kPage; this.#draw(); });
     }
@@ -150,7 +160,7 @@ export class Vips {
   }
 
   /** Returns the IDs of the expanded VIPs. */
-  open() { return this.#rows().map((row) => row.openId()); }
+  open() { return this.#rows().flatMap((row) => row.openIds()); }
 
   /** `known` is true if the daemon has a complete state. `more` is the number of VIPs that have not been fetched yet. */
   show(vips, known, more = 0) {
@@ -171,7 +181,7 @@ export class Vips {
 
   #draw() {
     const sort = document.querySelector('input[name=sort]:checked').value;
-    const rows = pickVips(this.#vips, {filter: byId('vips-filter').value, sort, rates: this.rates, place: this.#place});
+    const rows = pickVips(this.#vips, {filter: byId('vips-filter').value, sort, rates: this.rates, place: this.#place, idOf: this.idOf});
     const focused = this.list.focused();
     // Keep the focused row even if it has moved beyond the limit.
     const shown = rows.filter((row, i) => i < this.#limit || vipKey(row.vip) === focused);

@@ -9,15 +9,17 @@
 #include "base/container_network.hpp"
 #include "base/endpoint.hpp"
 #include "base/prefix.hpp"
+#include "network/core/bgp.hpp"
 
 /// The configuration with which BIRD 2 announces a node's subnets. BIRD learns them from the
 /// blackhole routes that the daemon maintains, so the file does not change with the allocations.
+/// It announces a VIP range while the daemon holds that range's lease (vip_lease_address()).
 namespace muster::network {
 
 struct BirdOptions {
   std::uint32_t local_as = 0;
   std::uint32_t peer_as = 0;  // equal to `local_as` for a route reflector
-  std::vector<IpAddress> peers = {};
+  std::vector<BgpPeer> peers = {};
   std::optional<IpAddress> node_v4 = {};
   std::optional<IpAddress> node_v6 = {};
   std::vector<ContainerNetwork> networks = {};
@@ -30,8 +32,14 @@ std::vector<Prefix> public_ranges(const BirdOptions& options);
 
 std::string bird_config(const BirdOptions& options);
 
-/// Describes each BGP session of bird_config() that is not established, given the output of
-/// `birdc show protocols`.
-std::vector<std::string> failed_bgp_sessions(std::string_view protocols);
+/// The state of a BIRD that runs the result of bird_config(), of this or an earlier release.
+struct BirdProtocols {
+  bool has_sessions = false;
+  std::vector<std::string> failed_sessions = {};  // describes those that are not established
+  bool ignores_vip_lease = false;                 // announces VIPs unconditionally, as 0.3.0 did
+};
+
+/// Reads the output of `birdc show protocols`.
+BirdProtocols parse_bird_protocols(std::string_view text);
 
 }  // namespace muster::network

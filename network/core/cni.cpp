@@ -95,6 +95,12 @@ void decode_all_ports(const json::object& object, Config& config, std::string& p
         JsonFields{*runtime, "runtimeConfig.", problem}.optional_list("portMappings", kMaxPorts);
     decode_ports(list, "runtimeConfig.portMappings", kRuntimeKeys, config.ports, problem);
   }
+  // The container's file could not be read with more.
+  if (problem.empty() && config.ports.size() > kMaxPorts) {
+    problem = "the container has " + std::to_string(config.ports.size()) +
+              " host ports, and the limit is " + std::to_string(kMaxPorts) +
+              "; a mapping for both TCP and UDP counts as two";
+  }
 }
 
 void decode_request(const json::object& object, const std::string& where, AddressRequest& request,
@@ -291,10 +297,6 @@ void add_dns(const DnsSettings& settings, json::object& out) {
 
 }  // namespace
 
-bool Config::supports_chaining() const {
-  return version >= kFirstVersionWithIps;
-}
-
 Result<Config, Error> decode_config(std::string_view text) {
   const auto object = parse_object(text);
   if (!object) return Error{Code::decoding, "invalid network configuration: " + object.error()};
@@ -320,6 +322,7 @@ Result<Config, Error> decode_config(std::string_view text) {
   if (const json::array* labels = network_labels(*object)) {
     config.policy_error = decode_policy(*labels, config.policy);
   }
+  config.from_mesos = object_at(*object, {"args", "org.apache.mesos"}) != nullptr;
   config.addresses = previous_addresses(*object);
   if (const auto* previous = object_at(*object, {"prevResult"})) {
     config.previous_result = json::serialize(*previous);
@@ -346,20 +349,19 @@ bool is_interface_name(std::string_view text) noexcept {
 }
 
 std::string encode(const Attachment& attachment, std::string_view version,
-                   std::string_view previous_result) {
+                   std::string_view previous_result, bool for_mesos) {
   json::object out;
   if (!previous_result.empty()) {
     if (auto previous = parse_object(previous_result)) out = *std::move(previous);
   }
   out["cniVersion"] = version;
-  if (version < kFirstVersionWithIps) {
+  if (version < kFirstVersionWithIps || for_mesos) {
     out["ip4"] = legacy_ip_config(attachment.address, attachment.gateway);
     if (attachment.address6 && attachment.gateway6) {
       out["ip6"] = legacy_ip_config(*attachment.address6, *attachment.gateway6);
     }
-  } else {
-    list_addresses(attachment, version, out);
   }
+  if (version >= kFirstVersionWithIps) list_addresses(attachment, version, out);
   add_dns(attachment.dns, out);
   return json::serialize(out) + '\n';
 }

@@ -59,9 +59,7 @@ struct Config {
   std::optional<Policy> policy = {};  // from the network's labels
   /// Why these labels are invalid. It fails the launch only if policy is on.
   std::string policy_error = {};
-
-  /// Returns true if the version has plugin lists, in which other plugins may follow this one.
-  bool supports_chaining() const;
+  bool from_mesos = false;
 };
 
 Result<Config, Error> decode_config(std::string_view json);
@@ -83,9 +81,10 @@ struct Attachment {
   DnsSettings dns;
 };
 
-/// Returns the result of ADD, appended to Config::previous_result.
+/// Returns the result of ADD, appended to Config::previous_result. Mesos reads only the `ip4` and
+/// `ip6` of version 0.2.0, so `for_mesos` adds them in every version.
 std::string encode(const Attachment& attachment, std::string_view version,
-                   std::string_view previous_result = {});
+                   std::string_view previous_result = {}, bool for_mesos = false);
 std::string encode(const Error& error, std::string_view version);
 std::string encode_versions(std::string_view version);
 

@@ -7,6 +7,8 @@
 #include "network/core/addresses.hpp"
 #include "network/core/container_dns.hpp"
 #include "network/core/json_fields.hpp"
+#include "network/core/policy.hpp"
+#include "network/core/previous_ranges.hpp"
 
 namespace muster::network {
 namespace {
@@ -49,8 +51,10 @@ std::string validation_error(const NodeNetwork& network) {
 
 std::string overlap_of(const NodeNetwork& left, const NodeNetwork& right) {
   if (left.name == right.name) return "duplicate network name " + left.name;
-  const bool same = overlap(left.cluster, right.cluster) ||
-                    (left.cluster6 && right.cluster6 && overlap(*left.cluster6, *right.cluster6));
+  const bool may_share_v6 = configured_name(left.name) == configured_name(right.name);
+  const bool same =
+      overlap(left.cluster, right.cluster) || (!may_share_v6 && left.cluster6 && right.cluster6 &&
+                                               overlap(*left.cluster6, *right.cluster6));
   if (!same) return {};
   return "the subnets of " + left.name + " and " + right.name + " overlap";
 }
@@ -92,6 +96,17 @@ std::vector<std::string> decode_bridges(JsonFields& fields) {
     names.emplace_back(name);
   }
   return names;
+}
+
+std::vector<std::string> decode_egress_blocks(JsonFields& fields) {
+  std::vector<std::string> blocks;
+  for (const json::value& value : fields.optional_list("policy_egress_deny", kMaxRanges)) {
+    const std::string_view text = value.is_string() ? std::string_view{value.get_string()} : "";
+    if (parse_egress_entry(text).empty())
+      fields.fail("policy_egress_deny", "blocks like 10.0.0.0/29:80");
+    blocks.emplace_back(text);
+  }
+  return blocks;
 }
 
 void encode_ranges(std::string_view key, const std::vector<Prefix>& ranges, json::object& out) {
@@ -204,6 +219,11 @@ std::string encode(const NodeFile& file) {
   if (!file.refusal.empty()) out["refusal"] = file.refusal;
   if (file.policy_mode != PolicyMode::off) out["policy_mode"] = to_string(file.policy_mode);
   encode_ranges("policy_always", file.policy_always, out);
+  if (file.policy_default_deny) out["policy_default_deny"] = true;
+  if (const auto& blocks = file.policy_egress_deny; !blocks.empty()) {
+    out["policy_egress_deny"] = json::array(blocks.begin(), blocks.end());
+  }
+  encode_ranges("policy_own_addresses", file.policy_own_addresses, out);
   return json::serialize(out) + '\n';
 }
 
@@ -228,6 +248,9 @@ Result<NodeFile, std::string> decode_node_file(std::string_view text) {
     file.policy_mode = parse_policy_mode(mode).value_or(PolicyMode::enforce);
   }
   file.policy_always = decode_ranges(fields, "policy_always");
+  file.policy_default_deny = fields.optional_flag("policy_default_deny");
+  file.policy_egress_deny = decode_egress_blocks(fields);
+  file.policy_own_addresses = decode_ranges(fields, "policy_own_addresses");
   if (problem.empty()) problem = validation_error(file);
   if (!problem.empty()) return problem;
   return file;

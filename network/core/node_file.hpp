@@ -73,6 +73,10 @@ struct NodeFile {
   PolicyMode policy_mode = PolicyMode::off;
   /// Sources that network policy allows for every container.
   std::vector<Prefix> policy_always = {};
+  bool policy_default_deny = false;
+  std::vector<std::string> policy_egress_deny = {};  // valid input of parse_egress_entry()
+  /// This node's addresses outside the overlay, if there are egress blocks.
+  std::vector<Prefix> policy_own_addresses = {};
 
   const NodeNetwork* find(std::string_view name) const noexcept;
   friend bool operator==(const NodeFile&, const NodeFile&) = default;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -48,7 +49,7 @@ struct AllowEntry {
 std::string to_string(const AllowEntry& entry);
 
 struct Policy {
-  std::string group;
+  std::string group;                   // empty for a container that only default deny closes
   std::vector<AllowEntry> allow = {};  // without duplicates
   bool audit = false;
   friend bool operator==(const Policy&, const Policy&) = default;
@@ -62,6 +63,45 @@ std::string allow_label(const Policy& policy);
 /// Returns nothing if the container has no group. Labels that this version cannot parse allow no
 /// other group.
 std::optional<Policy> policy_of(const ContainerFile& container);
+/// The same, but default deny also gives a policy to a container without a group.
+std::optional<Policy> policy_of(const NodeFile& node, const ContainerFile& container);
+
+/// An entry of `policy.egress_deny`: destinations that overlay containers may not connect to.
+struct EgressBlock {
+  AllowEntry destination;  // a range or kAllowNodes
+  std::vector<std::string> exempt_groups = {};
+  friend bool operator==(const EgressBlock&, const EgressBlock&) = default;
+};
+/// Keeps the node file within its size limit.
+inline constexpr std::size_t kMaxEgressBlockBytes = 500;
+/// Parses `10.0.0.0/29:8080` or `@nodes:22 except ops, backup`. Returns two blocks for a port with
+/// `/udp,tcp`, and none if the text is invalid.
+std::vector<EgressBlock> parse_egress_entry(std::string_view text);
+std::string to_string(const EgressBlock& block);
+std::vector<EgressBlock> egress_blocks(const NodeFile& node);
+
+/// The values of a task's own labels. Mesos passes only network labels to muster-cni, so the daemon
+/// applies these.
+struct TaskLabels {
+  std::string group;
+  std::string allow;
+  std::optional<IpAddress> address6 = {};  // the task's, in the same network
+  friend bool operator==(const TaskLabels&, const TaskLabels&) = default;
+};
+/// Has the address of every container of this node that Mesos has reported. Both values are empty
+/// for a task without these labels.
+using TaskLabelsByAddress = std::map<IpAddress, TaskLabels>;
+
+/// Copies the labels of each entry of `labeled` to the same container in `containers`, unless that
+/// container has network labels.
+void merge_task_labels(const std::vector<ContainerFile>& labeled,
+                       std::vector<ContainerFile>& containers);
+/// Returns the containers that their task's labels protect, with these labels, sorted by address. A
+/// container without a reported task keeps its entry of `previous`, so it stays closed until it
+/// exits.
+std::vector<ContainerFile> task_labeled_containers(std::vector<ContainerFile> containers,
+                                                   const TaskLabelsByAddress& tasks,
+                                                   const std::vector<ContainerFile>& previous);
 
 /// The source of a connection, as the server's node knows it.
 struct Caller {
@@ -70,6 +110,8 @@ struct Caller {
   bool is_own_node = false;
   bool is_node = false;
   bool is_edge = false;
+  /// All addresses of the node, if `is_node`. A range with any of them matches.
+  std::vector<IpAddress> node_addresses = {};
 };
 
 /// Returns the label or setting that allows the connection, such as `MUSTER_ALLOW entry web:80`, or
@@ -77,6 +119,24 @@ struct Caller {
 std::optional<std::string> allowed_by(const Policy& policy, std::span<const Prefix> always,
                                       const Caller& caller, Protocol protocol, Port port);
 
+/// Returns true if the entry also allows callers whose identity is lost.
+bool allows_everyone(const AllowEntry& entry, Family family);
+
+/// Returns the first block that denies a connection of a container in `group`, or null. `server`
+/// describes the destination's address.
+const EgressBlock* find_egress_block(std::span<const EgressBlock> blocks, std::string_view group,
+                                     const Caller& server, Protocol protocol, Port port);
+
+/// Returns the source address of the outside clients that a node has checked and relays to another
+/// node's container. It is the first address of the node's subnet, which nothing else uses.
+inline IpAddress relay_address(const Prefix& subnet) {
+  return subnet.address;
+}
+
+/// Returns this node's subnets of one family, in all networks.
+std::vector<Prefix> own_subnets(const NodeFile& node, Family family);
+/// Returns true if the address is in one of own_subnets().
+bool is_in_own_subnet(const NodeFile& node, const IpAddress& address);
 /// Returns true if the address is in the cluster-wide range of one of the node's networks.
 bool is_overlay_address(const NodeFile& node, const IpAddress& address);
 /// Returns the network whose range contains the address, or null.

@@ -24,8 +24,10 @@ std::vector<ContainerNetwork> previous_ranges(const NodeFile& last,
     const auto overlaps_v4 = [&network](const ContainerNetwork& other) {
       return ranges_overlap(network.cluster, other.subnet);
     };
-    const auto overlaps_v6 = [&network](const ContainerNetwork& other) {
-      return ranges_overlap(network.cluster6, other.subnet6);
+    const auto takes_v6 = [&network](const ContainerNetwork& other) {
+      const bool shares_v6 =
+          other.name == configured_name(network.name) && other.subnet6 == network.cluster6;
+      return !shares_v6 && ranges_overlap(network.cluster6, other.subnet6);
     };
     if (std::ranges::any_of(configured, overlaps_v4)) continue;
     if (previous.size() == kMaxPreviousRanges) break;
@@ -34,7 +36,7 @@ std::vector<ContainerNetwork> previous_ranges(const NodeFile& last,
     previous.push_back(
         {.name = std::move(name),
          .subnet = network.cluster,
-         .subnet6 = std::ranges::any_of(configured, overlaps_v6) ? std::nullopt : network.cluster6,
+         .subnet6 = std::ranges::any_of(configured, takes_v6) ? std::nullopt : network.cluster6,
          .docker = network.docker});
   }
   return previous;

@@ -18,6 +18,8 @@ inline constexpr std::size_t kMaxPreviousRanges = 8;
 
 /// Returns the ranges of `last`, the most recent node.json, that are no longer configured. Omits a
 /// range that overlaps a configured one, because an address must belong to only one network.
+/// A previous range shares an unchanged `subnet6` with its network, in which the IPv4 subnets map
+/// to separate IPv6 subnets.
 std::vector<ContainerNetwork> previous_ranges(const NodeFile& last,
                                               std::span<const ContainerNetwork> configured);
 

@@ -15,10 +15,26 @@ const ContainerNetwork* find_network(const TunnelInput& input, const OwnedSubnet
   return in_range ? &*found : nullptr;
 }
 
-/// Returns the subnet, and its IPv6 counterpart if the network is dual-stack.
-std::vector<Prefix> both_families(const ContainerNetwork& network, const Prefix& subnet) {
-  std::vector<Prefix> out{subnet};
-  if (network.subnet6) out.push_back(subnet6_of(*network.subnet6, subnet));
+/// Maps each IPv6 subnet to the first subnet that it derives from. A previous range can share its
+/// network's `subnet6`, and then 9.0.1.0/24 and 10.0.1.0/24 have the same IPv6 subnet.
+using Ipv6Owners = std::map<Prefix, const OwnedSubnet*>;
+Ipv6Owners find_ipv6_owners(const TunnelInput& input) {
+  Ipv6Owners owners;
+  for (const OwnedSubnet& owned : input.subnets) {
+    const ContainerNetwork* const network = find_network(input, owned);
+    if (network == nullptr || !network->subnet6) continue;
+    owners.try_emplace(subnet6_of(*network->subnet6, owned.subnet), &owned);
+  }
+  return owners;
+}
+
+/// Returns the subnet, and its IPv6 counterpart if it has one.
+std::vector<Prefix> both_families(const ContainerNetwork& network, const OwnedSubnet& owned,
+                                  const Ipv6Owners& owners) {
+  std::vector<Prefix> out{owned.subnet};
+  if (!network.subnet6) return out;
+  const Prefix subnet6 = subnet6_of(*network.subnet6, owned.subnet);
+  if (owners.at(subnet6) == &owned) out.push_back(subnet6);
   return out;
 }
 
@@ -48,10 +64,19 @@ std::map<IpAddress, Mac> imported_macs(const TunnelInput& input) {
   return macs;
 }
 
-/// The next hop only selects a neighbor entry, so any address of the subnet works. The kernel
-/// rejects a local one, and the subnet's gateway stays local while containers run from a time when
-/// this node owned the subnet.
-IpAddress next_hop_for(const TunnelInput& input, const Prefix& subnet) {
+/// The next hop only selects the neighbor entry with the node's MAC address.
+///
+/// For IPv4, any address of the subnet works, except a local one. The subnet's gateway stays local
+/// while containers run from a time when this node owned the subnet.
+///
+/// For IPv6, the address must be link-local. Linux 6.12 and earlier reject any other next hop that
+/// has a route through another interface, such as a direct route.
+IpAddress next_hop_for(const TunnelInput& input, const Prefix& subnet, const Mac& mac) {
+  if (subnet.address.is_v6()) {
+    IpAddress::V6 link_local{0xFE, 0x80};
+    std::copy_backward(mac.begin(), mac.end(), link_local.end());
+    return IpAddress{link_local};
+  }
   const IpAddress gateway = node_address(subnet);
   return std::ranges::binary_search(input.local_addresses, gateway) ? subnet.address : gateway;
 }
@@ -117,11 +142,12 @@ TunnelPlan plan_tunnel(const TunnelInput& input) {
   plan.fdb_entries.reserve(input.subnets.size());
   plan.routes.reserve(input.subnets.size() + input.networks.size());
   plan.members.reserve(input.subnets.size());
+  const Ipv6Owners ipv6_owners = find_ipv6_owners(input);
   std::map<std::pair<std::string, Family>, IpAddress> sources;
   for (const OwnedSubnet& owned : input.subnets) {
     const ContainerNetwork* const network = find_network(input, owned);
     if (network == nullptr || owned.node != input.self) continue;
-    for (const Prefix& subnet : both_families(*network, owned.subnet)) {
+    for (const Prefix& subnet : both_families(*network, owned, ipv6_owners)) {
       const IpAddress own = node_address(subnet);
       plan.addresses.push_back(own);
       plan.routes.push_back({.to = subnet, .gateway = {}, .source = {}, .mtu = 0});
@@ -136,8 +162,8 @@ TunnelPlan plan_tunnel(const TunnelInput& input) {
     const std::uint32_t mtu = path_mtu(input, owned.node, plan.mtu);
     plan.members.push_back(owned.node);
     plan.fdb_entries.push_back({mac, owned.node});
-    for (const Prefix& subnet : both_families(*network, owned.subnet)) {
-      const IpAddress next_hop = next_hop_for(input, subnet);
+    for (const Prefix& subnet : both_families(*network, owned, ipv6_owners)) {
+      const IpAddress next_hop = next_hop_for(input, subnet, mac);
       const auto source = sources.find({owned.network, next_hop.family()});
       plan.neighbors.push_back({next_hop, mac});
       plan.routes.push_back(

@@ -1,21 +1,15 @@
 #include "network/io/container_links.hpp"
 
 #include <algorithm>
-#include <cerrno>
 #include <cstdint>
 #include <map>
 #include <net/if.h>
 #include <set>
 #include <utility>
 
-#include <linux/if_link.h>
-#include <linux/neighbour.h>
-#include <linux/rtnetlink.h>
-
 #include "network/core/addresses.hpp"
 #include "network/core/previous_ranges.hpp"
 #include "network/io/links.hpp"
-#include "network/io/tunnel_messages.hpp"
 
 namespace muster::network {
 namespace {
@@ -24,77 +18,49 @@ struct ContainerLink {
   IpAddress container;
   bool is_up = false;
   bool has_carrier = false;
+  bool is_altered = false;  // it has a bridge, another MAC address or no ARP
   std::map<Family, IpAddress> gateways = {};
   std::set<IpAddress> routes = {};  // host routes through the link
   bool has_link_local = false;
-  bool has_neighbor6 = false;
 };
 using LinksByIndex = std::map<std::uint32_t, ContainerLink>;
 
-/// An interrupted dump is an error here: acting on a partial list would "repair" intact links.
-template <class Header, class Visitor>
-Result<void> dump_all(netlink::Socket& socket, std::uint16_t type, const Header& header,
-                      Visitor visit) {
-  netlink::Writer out;
-  out.begin(type, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), header);
-  out.end();
-  return socket.request(out.bytes(), [&visit](const netlink::Message& message) {
-    if (const auto fixed = message.fixed<Header>()) {
-      visit(*fixed, message.attributes(sizeof(Header)));
-    }
-  });
-}
-
 Result<void> read_container_links(netlink::Socket& socket, LinksByIndex& found) {
-  return dump_all(
-      socket, RTM_GETLINK, ifinfomsg{}, [&](const ifinfomsg& info, netlink::Bytes link) {
-        const auto address = parse_container_interface(netlink::find(link, IFLA_IFNAME).text());
-        // The carrier first comes up after muster-cni has configured the node's end.
-        const bool was_attached = netlink::find(link, IFLA_CARRIER_UP_COUNT).u32().value_or(0) > 0;
-        if (!address || !was_attached ||
-            netlink::find(link, IFLA_IFALIAS).text() == links::kDeletingAlias) {
-          return;
-        }
-        found.emplace(static_cast<std::uint32_t>(info.ifi_index),
-                      ContainerLink{.container = *address,
-                                    .is_up = (info.ifi_flags & IFF_UP) != 0,
-                                    .has_carrier = netlink::find(link, IFLA_CARRIER).u8() == 1});
-      });
+  const auto veths = rtnl::links(socket, "veth");
+  if (!veths) return veths.error();
+  for (const rtnl::Link& link : *veths) {
+    const auto address = parse_container_interface(link.name);
+    // The carrier first comes up after muster-cni has configured the node's end.
+    if (!address || !link.had_carrier || link.alias == links::kDeletingAlias) continue;
+    const bool is_altered = link.master != 0 || (link.flags & IFF_NOARP) != 0 ||
+                            !std::ranges::equal(link.mac, links::kNodeMac);
+    found.emplace(link.index, ContainerLink{*address, (link.flags & IFF_UP) != 0, link.has_carrier,
+                                            is_altered});
+  }
+  return {};
 }
 
-Result<void> read_link_entries(netlink::Socket& socket, bool dual_stack, LinksByIndex& found) {
-  const auto attribute_address = [](netlink::Bytes attributes, std::uint16_t type) {
-    return tunnel::address_from_bytes(netlink::find(attributes, type).value);
-  };
-  const auto note_address = [&](const ifaddrmsg& header, netlink::Bytes attributes) {
-    const auto link = found.find(header.ifa_index);
-    const auto address = attribute_address(attributes, IFA_ADDRESS);
-    if (link == found.end() || !address) return;
-    if (!address->is_link_local()) {
-      link->second.gateways.try_emplace(address->family(), *address);
-    } else if (address->is_v6()) {
+Result<void> read_link_entries(netlink::Socket& socket, LinksByIndex& found) {
+  const auto addresses = rtnl::addresses(socket, std::nullopt);
+  if (!addresses) return addresses.error();
+  for (const rtnl::Address& one : *addresses) {
+    const auto link = found.find(one.link);
+    if (link == found.end()) continue;
+    if (!one.address.is_link_local()) {
+      link->second.gateways.try_emplace(one.address.family(), one.address);
+    } else if (one.address.is_v6()) {
       link->second.has_link_local = true;
     }
-  };
-  const auto note_route = [&](const rtmsg& header, netlink::Bytes attributes) {
-    const auto link = found.find(netlink::find(attributes, RTA_OIF).u32().value_or(0));
-    const auto to = attribute_address(attributes, RTA_DST);
-    if (link != found.end() && to && header.rtm_table == RT_TABLE_MAIN) {
-      link->second.routes.insert(*to);
+  }
+  const auto has_link = [&found](const rtnl::Route& route) { return found.contains(route.link); };
+  for (const Family family : {Family::v4, Family::v6}) {
+    const auto routes = rtnl::routes(socket, family, {.table = RT_TABLE_MAIN, .keep = has_link});
+    if (!routes) return routes.error();
+    for (const rtnl::Route& route : *routes) {
+      found.at(route.link).routes.insert(route.destination.address);
     }
-  };
-  const auto note_neighbor = [&](const ndmsg& header, netlink::Bytes) {
-    const auto link = found.find(static_cast<std::uint32_t>(header.ndm_ifindex));
-    if (link != found.end() && (header.ndm_state & NUD_PERMANENT) != 0) {
-      link->second.has_neighbor6 = true;
-    }
-  };
-  auto done = dump_all(socket, RTM_GETADDR, ifaddrmsg{}, note_address);
-  if (done) done = dump_all(socket, RTM_GETROUTE, rtmsg{}, note_route);
-  ndmsg neighbors{};
-  neighbors.ndm_family = tunnel::address_family(Family::v6);
-  if (done && dual_stack) done = dump_all(socket, RTM_GETNEIGH, neighbors, note_neighbor);
-  return done;
+  }
+  return {};
 }
 
 /// Returns the gateway that muster-cni assigns with `address`, or nothing if the address is not in
@@ -116,11 +82,10 @@ class LinkRepair {
  public:
   LinkRepair(netlink::Socket& socket, std::uint32_t index, const ContainerLink& link)
       : socket_{socket}, index_{index}, link_{link} {
-    if (link.is_up) return;
-    ifinfomsg info{};
-    info.ifi_index = static_cast<int>(index_);
-    info.ifi_flags = info.ifi_change = IFF_UP;
-    out_.begin(RTM_NEWLINK, NLM_F_REQUEST, socket_.next_sequence(), info);
+    if (link.is_up && !link.is_altered) return;
+    rtnl::begin_link_change(out_, socket_, index_, IFF_UP, IFF_NOARP);
+    out_.attribute(IFLA_ADDRESS, links::kNodeMac);
+    out_.u32(IFLA_MASTER, 0);
     out_.end();
     ++count_;
   }
@@ -132,13 +97,12 @@ class LinkRepair {
     const auto gateway = has_gateway ? std::optional{present->second} : gateway_for(node, address);
     if (!gateway) return;
     if (!has_gateway) {
-      tunnel::write_address(out_, socket_, index_, *gateway, true);
+      rtnl::write_address(out_, socket_, RTM_NEWADDR, index_, *gateway);
       ++count_;
     }
-    // The container's MAC address may be any, so a lost neighbor entry is left to ARP and neighbor
-    // discovery. The kernel needs a link-local address for the latter.
-    if (address.is_v6() && !link_.has_neighbor6 && !link_.has_link_local) {
-      tunnel::write_address(out_, socket_, index_, *IpAddress::parse("fe80::1"), true);
+    // Neighbor discovery needs a link-local address.
+    if (address.is_v6() && !link_.has_link_local) {
+      rtnl::write_address(out_, socket_, RTM_NEWADDR, index_, *IpAddress::parse("fe80::1"));
       ++count_;
     }
     if (!link_.routes.contains(address)) add_route(address, *gateway);
@@ -155,20 +119,11 @@ class LinkRepair {
 
  private:
   void add_route(const IpAddress& address, const IpAddress& source) {
-    rtmsg header{};
-    header.rtm_family = tunnel::address_family(address.family());
-    header.rtm_dst_len = Prefix::whole(address).length;
-    header.rtm_table = RT_TABLE_MAIN;
-    header.rtm_protocol = RTPROT_STATIC;
-    header.rtm_scope = RT_SCOPE_LINK;
-    header.rtm_type = RTN_UNICAST;
-    out_.begin(RTM_NEWROUTE, NLM_F_REQUEST | NLM_F_CREATE | NLM_F_REPLACE, socket_.next_sequence(),
-               header);
-    out_.attribute(RTA_DST, address.octets());
+    rtnl::Route route{
+        .destination = Prefix::whole(address), .link = index_, .scope = RT_SCOPE_LINK};
     // The kernel accepts a new IPv6 address as a source only after a delay.
-    if (address.is_v4()) out_.attribute(RTA_PREFSRC, source.octets());
-    out_.u32(RTA_OIF, index_);
-    out_.end();
+    if (address.is_v4()) route.source = source;
+    rtnl::write_route(out_, socket_, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_REPLACE, route);
     ++count_;
   }
 
@@ -203,16 +158,18 @@ Result<void> add_docker_bridges(netlink::Socket& socket, const NodeFile& node,
     if (index != 0) bridges.emplace(index, name);
   }
   if (bridges.empty()) return {};
-  return links::each_route(socket, Family::v4, [&](const rtmsg& route, netlink::Bytes attributes) {
-    const auto bridge = bridges.find(netlink::find(attributes, RTA_OIF).u32().value_or(0));
-    const auto to = tunnel::address_from_bytes(netlink::find(attributes, RTA_DST).value);
-    const bool in_use =
-        route.rtm_type == RTN_UNICAST && (route.rtm_flags & (RTNH_F_LINKDOWN | RTNH_F_DEAD)) == 0;
-    if (bridge == bridges.end() || !to || !in_use) return;
-    containers.push_back({.address = *to,
-                          .interface = bridge->second,
-                          .id = "all Docker containers on " + bridge->second});
-  });
+  const auto is_in_use = [&bridges](const rtnl::Route& route) {
+    return bridges.contains(route.link) && route.destination.length > 0 && route.is_up();
+  };
+  const auto routes = rtnl::routes(socket, Family::v4, {.type = RTN_UNICAST, .keep = is_in_use});
+  if (!routes) return routes.error();
+  for (const rtnl::Route& route : *routes) {
+    const std::string& name = bridges.at(route.link);
+    containers.push_back({.address = route.destination.address,
+                          .interface = name,
+                          .id = "all Docker containers on " + name});
+  }
+  return {};
 }
 
 }  // namespace
@@ -220,14 +177,10 @@ Result<void> add_docker_bridges(netlink::Socket& socket, const NodeFile& node,
 Result<ContainerLinks> repair_container_links(netlink::Socket& socket, const NodeFile& node,
                                               const std::vector<ContainerFile>& files) {
   std::map<IpAddress, const ContainerFile*> files_by_address;
-  bool dual_stack = false;
-  for (const ContainerFile& file : files) {
-    files_by_address.emplace(file.address, &file);
-    dual_stack = dual_stack || file.address6.has_value();
-  }
+  for (const ContainerFile& file : files) files_by_address.emplace(file.address, &file);
   LinksByIndex found;
   auto done = read_container_links(socket, found);
-  if (done && !found.empty()) done = read_link_entries(socket, dual_stack, found);
+  if (done && !found.empty()) done = read_link_entries(socket, found);
   if (!done) return done.error();
   ContainerLinks result;
   for (const auto& [index, link] : found) {

@@ -2,14 +2,16 @@
 
 #include <algorithm>
 #include <net/if_arp.h>
+#include <netinet/in.h>  // conflicts with the kernel headers if it follows them
 #include <vector>
 
 #include <linux/netfilter.h>
 
 #include "base/io/nft/fields.hpp"
+#include "base/io/nft/owned_table.hpp"
+#include "base/io/nft/table_names.hpp"
 #include "base/io/nft/tables.hpp"
 #include "network/io/rule_writer.hpp"
-#include "network/io/rules.hpp"
 #include "network/io/rules_schema.hpp"
 
 namespace muster::network {
@@ -28,9 +30,9 @@ std::string direct_comment(const NodeFile& node) {
 class DirectTable : private OverlayRuleWriter {
  public:
   DirectTable(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node, Family family)
-      : OverlayRuleWriter{out, socket, kDirectTable, family}, node_{node} {}
+      : OverlayRuleWriter{out, socket, nft::kDirectTable, family}, node_{node} {}
 
-  nft::SchemaCounts write() {
+  void write() {
     table(direct_comment(node_));
     set(kSenders, {.key_type = kTypeEthernetAddress, .key_size = kMacBytes});
     chain("unknown_sender");
@@ -51,7 +53,6 @@ class DirectTable : private OverlayRuleWriter {
       must_not_be_in(kSenders);
       jump(NFT_GOTO, "unknown_sender");
     });
-    return counts_;
   }
 
  private:
@@ -74,92 +75,47 @@ class DirectTable : private OverlayRuleWriter {
   const NodeFile& node_;
 };
 
-/// Adds or removes the addresses of `macs` that are not in `except`.
-void write_senders(netlink::Writer& out, netlink::Socket& socket, Family family, bool removal,
-                   const std::set<Mac>& macs, const std::set<Mac>& except) {
-  std::vector<nft::Element> elements;
-  for (const Mac& mac : macs) {
-    if (!except.contains(mac)) elements.push_back({nft::Fields{}.raw(mac), std::nullopt});
-  }
-  if (elements.empty()) return;
-  nft::write_elements(out, socket, {kDirectTable, family, kSenders}, removal, elements);
+/// Adds the addresses that the kernel's table accepts, if it exists.
+void read_senders(netlink::Socket& socket, Family family, std::set<Mac>& macs) {
+  (void)nft::dump_set(socket, family, nft::kDirectTable, kSenders, [&](const auto& message) {
+    nft::each_element(message, [&](netlink::Bytes element) {
+      const netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
+      Mac mac{};
+      if (key.size() != mac.size()) return;
+      std::ranges::copy(key, mac.begin());
+      macs.insert(mac);
+    });
+  });
 }
 
 }  // namespace
 
-Result<DirectGuard> DirectGuard::open() {
-  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  if (!socket) return socket.error();
-  return DirectGuard{std::move(*socket)};
-}
-
-Result<DirectGuard::TableState> DirectGuard::read(const NodeFile& node, Family family) {
-  TableState state;
-  const auto table = nft::read_table(socket_, family, kDirectTable);
-  if (!table) return table.error();
-  if (!table->there) return state;
-  const auto listed =
-      nft::dump_set(socket_, family, kDirectTable, kSenders, [&](const netlink::Message& message) {
-        nft::each_element(message, [&](netlink::Bytes element) {
-          const netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
-          Mac mac{};
-          std::copy_n(key.begin(), std::min(key.size(), mac.size()), mac.begin());
-          state.macs.insert(mac);
-        });
-      });
-  const auto rules = nft::count_rules(socket_, family, kDirectTable);
-  if (!rules) return rules.error();
-  netlink::Writer unused;
-  const nft::SchemaCounts expected = DirectTable{unused, socket_, node, family}.write();
-  state.is_current = listed && table->flags == 0 && table->comment == direct_comment(node) &&
-                     table->objects == expected.objects && *rules == expected.rules;
-  return state;
-}
-
-/// Returns 1 if it changed the table, and otherwise 0.
-Result<std::size_t> DirectGuard::reconcile_table(const NodeFile& node, Family family,
-                                                 const DirectSenders& senders) {
-  auto state = read(node, family);
-  if (!state) return state.error();
-  std::set<Mac>& present = state->macs;
-  if (senders.is_complete) {
-    accepted_.clear();
-  } else {
-    accepted_.insert(present.begin(), present.end());
-  }
-  accepted_.insert(senders.macs.begin(), senders.macs.end());
-  if (state->is_current && present == accepted_) return std::size_t{0};
-  netlink::Writer out;
-  nft::begin_batch(out, socket_.next_sequence());
-  if (!state->is_current) {
-    nft::write_removal(out, socket_, kDirectTable, family);
-    DirectTable{out, socket_, node, family}.write();
-    present.clear();
-  }
-  write_senders(out, socket_, family, true, present, accepted_);
-  write_senders(out, socket_, family, false, accepted_, present);
-  if (const auto done = nft::commit(socket_, out); !done) return done.error();
-  return std::size_t{1};
-}
-
-Result<std::size_t> DirectGuard::reconcile(const NodeFile& node,
+Result<std::size_t> DirectGuard::reconcile(netlink::Socket& socket, const NodeFile& node,
                                            const std::optional<DirectSenders>& senders,
                                            bool verify) {
   if (!verify && applied_ == senders) return std::size_t{0};
-  std::size_t changed = 0;
-  if (senders) {
-    for (const Family family : families_in_use(node)) {
-      const auto done = reconcile_table(node, family, *senders);
-      if (!done) return done.error();
-      changed += *done;
-    }
-  } else {
-    const auto removed = remove_tables(socket_, kDirectTable);
-    if (!removed) return removed;
-    changed = *removed;
+  const std::vector<Family> families = senders ? families_in_use(node) : std::vector<Family>{};
+  if (!senders || senders->is_complete) {
     accepted_.clear();
+  } else {
+    for (const Family family : families) read_senders(socket, family, accepted_);
   }
-  applied_ = senders;
+  if (senders) accepted_.insert(senders->macs.begin(), senders->macs.end());
+  std::vector<nft::Element> elements;
+  elements.reserve(accepted_.size());
+  for (const Mac& mac : accepted_) elements.push_back({nft::Fields{}.raw(mac), std::nullopt});
+  auto changed = nft::reconcile_tables(socket, [&](Family family) {
+    if (std::ranges::count(families, family) == 0) return nft::TableSpec{nft::kDirectTable, family};
+    return nft::TableSpec{
+        nft::kDirectTable, family,
+        [&, family](netlink::Writer& out) {
+          DirectTable{out, socket, node, family}.write();
+        },
+        [&, family](netlink::Writer& out) {
+          nft::write_elements(out, socket, {nft::kDirectTable, family, kSenders}, false, elements);
+        }};
+  });
+  if (changed) applied_ = senders;
   return changed;
 }
 

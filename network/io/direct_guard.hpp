@@ -1,11 +1,8 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <set>
-#include <string>
-#include <utility>
 
 #include "base/io/netlink.hpp"
 #include "base/result.hpp"
@@ -13,8 +10,6 @@
 #include "network/core/tunnel_plan.hpp"
 
 namespace muster::network {
-
-inline constexpr const char* kDirectTable = "muster_direct";
 
 /// The MAC addresses from which direct container traffic is accepted.
 struct DirectSenders {
@@ -32,24 +27,12 @@ struct DirectSenders {
 /// Not thread-safe. Errors are the kernel's error codes.
 class DirectGuard {
  public:
-  static Result<DirectGuard> open();
-
-  /// Applies the filter to `node.direct_interface`, or removes it if `senders` is empty. With
-  /// `verify`, rereads the kernel's tables first. Returns the number of tables changed.
-  Result<std::size_t> reconcile(const NodeFile& node, const std::optional<DirectSenders>& senders,
-                                bool verify);
+  /// Applies the filter to `node.direct_interface`, or removes it if `senders` is empty. Without
+  /// `verify`, does nothing if `senders` is unchanged. Returns the number of tables changed.
+  Result<std::size_t> reconcile(netlink::Socket& socket, const NodeFile& node,
+                                const std::optional<DirectSenders>& senders, bool verify);
 
  private:
-  struct TableState {
-    bool is_current = false;  // the table exists and has the right rules
-    std::set<Mac> macs;
-  };
-  explicit DirectGuard(netlink::Socket socket) : socket_{std::move(socket)} {}
-  Result<TableState> read(const NodeFile& node, Family family);
-  Result<std::size_t> reconcile_table(const NodeFile& node, Family family,
-                                      const DirectSenders& senders);
-
-  netlink::Socket socket_;
   std::optional<DirectSenders> applied_;
   std::set<Mac> accepted_;  // restores the tables after a firewall flush
 };

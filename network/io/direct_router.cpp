@@ -10,9 +10,9 @@
 
 #include <linux/rtnetlink.h>
 
+#include "base/io/rtnetlink.hpp"
 #include "network/core/addresses.hpp"
 #include "network/io/tunnel.hpp"
-#include "network/io/tunnel_messages.hpp"
 
 namespace muster::network {
 namespace {
@@ -68,20 +68,8 @@ UnderlayRoute DirectRouter::look_up(const IpAddress& address) {
     if (!opened) return {};
     socket_.emplace(std::move(*opened));
   }
-  rtmsg header{};
-  header.rtm_family = tunnel::address_family(address.family());
-  header.rtm_dst_len = Prefix::whole(address).length;
-  netlink::Writer out;
-  out.begin(RTM_GETROUTE, NLM_F_REQUEST | NLM_F_ACK, socket_->next_sequence(), header);
-  out.attribute(RTA_DST, address.octets());
-  out.end();
-  UnderlayRoute route;
-  (void)socket_->request(out.bytes(), [&route](const netlink::Message& message) {
-    const netlink::Bytes attributes = message.attributes(sizeof(rtmsg));
-    route = {netlink::find(attributes, RTA_OIF).u32().value_or(0),
-             tunnel::read_gateway(attributes)};
-  });
-  return route;
+  const auto route = rtnl::route_to(*socket_, address);
+  return route ? UnderlayRoute{route->link, route->gateway} : UnderlayRoute{};
 }
 
 /// Derives the peer's direct routes from the routing table. Returns true if they changed.

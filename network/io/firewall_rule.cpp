@@ -11,6 +11,7 @@
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nf_tables_compat.h>
+#include <linux/rtnetlink.h>
 
 #include "base/io/nft/table_writer.hpp"
 
@@ -74,9 +75,12 @@ PartialBytes header_bytes(const Packet& packet, std::uint32_t base) {
   } else if (base == NFT_PAYLOAD_TRANSPORT_HEADER) {
     constexpr std::size_t kTcpFlags = 13;
     constexpr std::uint8_t kSynFlag = 0x02;
-    place_bytes(header, 0, network_order(kSourcePort));
-    if (packet.port) place_bytes(header, 2, network_order(*packet.port));
-    if (packet.protocol == Protocol::tcp) header[kTcpFlags] = kSynFlag;
+    constexpr std::uint8_t kSynAckFlags = 0x12;
+    place_bytes(header, packet.is_response ? 2 : 0, network_order(kSourcePort));
+    if (packet.port) place_bytes(header, packet.is_response ? 0 : 2, network_order(*packet.port));
+    if (packet.protocol == Protocol::tcp) {
+      header[kTcpFlags] = packet.is_response ? kSynAckFlags : kSynFlag;
+    }
   }
   return header;
 }
@@ -108,6 +112,10 @@ PartialBytes meta_value(const Packet& packet, std::uint32_t key) {
 
 PartialBytes conntrack_value(const Packet& packet, std::uint32_t key, bool reply) {
   constexpr std::uint32_t kNewState = 1U << (IP_CT_NEW + 1);
+  if (packet.is_response) {
+    return key == NFT_CT_STATE ? host_order(NF_CT_STATE_BIT(IP_CT_ESTABLISHED))
+                               : PartialBytes(NFT_REG_SIZE);
+  }
   switch (key) {
     case NFT_CT_STATE:
       return host_order(packet.tracked ? kNewState : NF_CT_STATE_UNTRACKED_BIT);
@@ -204,6 +212,11 @@ class RuleEvaluator {
                    slice_bytes(header_bytes(packet_, number(NFTA_PAYLOAD_BASE)),
                                number(NFTA_PAYLOAD_OFFSET), number(NFTA_PAYLOAD_LEN)));
     }
+    if (name == "fib" && packet_.has_local_destination &&
+        number(NFTA_FIB_RESULT) == NFT_FIB_RESULT_ADDRTYPE &&
+        number(NFTA_FIB_FLAGS) == NFTA_FIB_F_DADDR) {
+      return store(NFTA_FIB_DREG, host_order(RTN_LOCAL));
+    }
     if (name == "cmp") return compare();
     if (name == "range") return range();
     if (name == "bitwise") return bitwise();
@@ -212,6 +225,8 @@ class RuleEvaluator {
     if (name == "immediate") return immediate();
     if (name == "target") return target();
     if (name == "reject") return decide(Verdict::Kind::drop);
+    if (name == "notrack" && packet_.needs_conntrack) return decide(Verdict::Kind::drop);
+    if (name == "nat" || name == "redir") return translation();
     if (name == "queue") return decide(Verdict::Kind::accept);
     return unknown();
   }
@@ -276,9 +291,19 @@ class RuleEvaluator {
     return Match::yes;
   }
 
+  Match translation() {
+    return decide(packet_.needs_translation ? Verdict::Kind::drop : Verdict::Kind::accept);
+  }
+
   Match target() {
     const std::string_view name = netlink::find(data_, NFTA_TARGET_NAME).text();
     if (name == "REJECT") return decide(Verdict::Kind::drop);
+    if (name == "DNAT" || name == "REDIRECT") return translation();
+    // XT_CT_NOTRACK is bit 0 of the flags, with which the target's data begins.
+    const bool untracks =
+        name == "NOTRACK" ||
+        (name == "CT" && (netlink::find(data_, NFTA_TARGET_INFO).u16().value_or(0) & 1U) != 0);
+    if (untracks && packet_.needs_conntrack) return decide(Verdict::Kind::drop);
     return name == "NFQUEUE" ? decide(Verdict::Kind::accept) : Match::yes;
   }
 

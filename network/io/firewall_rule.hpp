@@ -25,6 +25,13 @@ struct Packet {
   std::optional<std::uint16_t> port = {};  // of the destination; empty stands for any port
   std::optional<IpAddress> before_dnat = {};
   bool tracked = true;  // by conntrack
+  /// The packet needs muster's DNAT, so a rule that untracks or translates it counts as a drop.
+  bool needs_conntrack = false;
+  bool needs_translation = false;
+  /// The packet is the first response instead, and `port` is its source port.
+  bool is_response = false;
+  /// `destination` is known to be an address of this host. Otherwise its type is unknown.
+  bool has_local_destination = false;
 };
 
 enum class Match : std::uint8_t { no, maybe, yes };

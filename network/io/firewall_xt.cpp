@@ -7,6 +7,7 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_tables_compat.h>
+#include <linux/netfilter/xt_addrtype.h>
 #include <linux/netfilter/xt_conntrack.h>
 #include <linux/netfilter/xt_multiport.h>
 #include <linux/netfilter/xt_tcpudp.h>
@@ -43,6 +44,7 @@ bool is_in_masked(const IpAddress& address, const nf_inet_addr& range, const nf_
 Match match_conntrack(const xt_conntrack_mtinfo3& info, const Packet& packet) {
   constexpr unsigned kNew = 1U << (IP_CT_NEW + 1);
   unsigned state = packet.tracked ? kNew : XT_CONNTRACK_STATE_UNTRACKED;
+  if (packet.is_response) state = XT_CONNTRACK_STATE_BIT(IP_CT_ESTABLISHED);
   if (packet.before_dnat) state |= XT_CONNTRACK_STATE_DNAT;
   const IpAddress original = packet.before_dnat.value_or(packet.destination);
   const std::pair<unsigned, bool> tests[] = {
@@ -54,6 +56,7 @@ Match match_conntrack(const xt_conntrack_mtinfo3& info, const Packet& packet) {
       {XT_CONNTRACK_REPLDST, is_in_masked(packet.source, info.repldst_addr, info.repldst_mask)}};
   unsigned untested = info.match_flags & ~unsigned{XT_CONNTRACK_STATE_ALIAS};
   for (const auto& [flag, holds] : tests) {
+    if (packet.is_response && flag != XT_CONNTRACK_STATE) continue;
     if ((untested & flag) != 0 && holds == ((info.invert_flags & flag) != 0)) return Match::no;
     untested &= ~flag;
   }
@@ -64,13 +67,16 @@ Match match_conntrack(const xt_conntrack_mtinfo3& info, const Packet& packet) {
 template <class Info>
 Match match_ports(const Info& info, const Packet& packet) {
   if (info.invflags != 0) return Match::maybe;
-  if (kSourcePort < info.spts[0] || kSourcePort > info.spts[1]) return Match::no;
+  const auto& client = packet.is_response ? info.dpts : info.spts;
+  const auto& server = packet.is_response ? info.spts : info.dpts;
+  if (kSourcePort < client[0] || kSourcePort > client[1]) return Match::no;
   if (!packet.port) return Match::maybe;
-  return match_if(*packet.port >= info.dpts[0] && *packet.port <= info.dpts[1]);
+  return match_if(*packet.port >= server[0] && *packet.port <= server[1]);
 }
 
 Match match_multiport(const xt_multiport_v1& info, const Packet& packet) {
-  if (!packet.port || info.flags != XT_MULTIPORT_DESTINATION) return Match::maybe;
+  const int server_side = packet.is_response ? XT_MULTIPORT_SOURCE : XT_MULTIPORT_DESTINATION;
+  if (!packet.port || info.flags != server_side) return Match::maybe;
   const std::size_t count = std::min<std::size_t>(info.count, XT_MULTI_PORTS);
   bool listed = false;
   for (std::size_t i = 0; i < count; ++i) {
@@ -92,6 +98,11 @@ Match evaluate_xt_match(netlink::Bytes data, const Packet& packet) {
       return match_conntrack(*info, packet);
   } else if (name == "multiport" && revision == 1U) {
     if (const auto info = xt_info<xt_multiport_v1>(data)) return match_multiport(*info, packet);
+  } else if (name == "addrtype" && revision == 1U && packet.has_local_destination) {
+    const auto info = xt_info<xt_addrtype_info_v1>(data);
+    if (info && info->source == 0 && info->flags == 0) {
+      return match_if((info->dest & XT_ADDRTYPE_LOCAL) != 0);
+    }
   } else if (name == "udp") {
     if (const auto info = xt_info<xt_udp>(data)) return match_ports(*info, packet);
   } else if (name == "tcp") {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <arpa/inet.h>
 #include <cerrno>
-#include <cstring>
 #include <dirent.h>
 #include <memory>
 #include <netinet/in.h>
@@ -11,18 +10,12 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
-#include <linux/inet_diag.h>
-#include <linux/sock_diag.h>
-
-#include "base/io/netlink.hpp"
+#include "base/io/socket_diag.hpp"
 #include "base/io/unique_fd.hpp"
 #include "network/io/state_directory.hpp"
 
 namespace muster::network {
 namespace {
-
-constexpr std::uint32_t kListening = 1U << 10;   // TCP_LISTEN
-constexpr std::uint32_t kUnconnected = 1U << 7;  // TCP_CLOSE, the state of unconnected UDP sockets
 
 /// The fast path: returns true if the port can be bound on all addresses.
 bool is_free(const HostPort& port) {
@@ -36,17 +29,6 @@ bool is_free(const HostPort& port) {
   any.sin6_family = AF_INET6;
   any.sin6_port = htons(port.port.number());
   return ::bind(socket.get(), reinterpret_cast<const sockaddr*>(&any), sizeof any) == 0;
-}
-
-/// Returns true if the socket listens on `at`. An empty `at` means every address.
-bool covers(const inet_diag_msg& socket, const std::optional<IpAddress>& at) {
-  const auto* bytes = reinterpret_cast<const std::uint8_t*>(socket.id.idiag_src);
-  IpAddress::V6 whole{};
-  std::memcpy(whole.data(), bytes, whole.size());
-  const bool any = IpAddress{whole}.is_unspecified();
-  if (any || !at) return true;
-  const auto wanted = at->octets();
-  return std::memcmp(bytes, wanted.data(), wanted.size()) == 0;
 }
 
 /// Returns the paths of a directory's entries that begin with a digit.
@@ -82,26 +64,16 @@ std::vector<std::uint64_t> runtime_sockets(std::string_view container_id) {
 
 bool has_listener(const HostPort& port, const std::vector<std::uint64_t>& ignored) {
   if (is_free(port)) return false;
-  auto diagnosis = netlink::Socket::open(NETLINK_SOCK_DIAG);
-  if (!diagnosis) return false;
   bool found = false;
-  for (const std::uint8_t family : {std::uint8_t{AF_INET}, std::uint8_t{AF_INET6}}) {
-    const bool tcp = port.protocol == Protocol::tcp;
-    inet_diag_req_v2 request{};
-    request.sdiag_family = family;
-    request.sdiag_protocol = tcp ? IPPROTO_TCP : IPPROTO_UDP;
-    request.idiag_states = tcp ? kListening : kUnconnected;
-    netlink::Writer out;
-    out.begin(SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST | NLM_F_DUMP, diagnosis->next_sequence(), request);
-    out.end();
-    const auto done = diagnosis->request(out.bytes(), [&](const netlink::Message& message) {
-      const auto one = message.fixed<inet_diag_msg>();
-      const bool same = one && ntohs(one->id.idiag_sport) == port.port.number();
-      if (!same || std::ranges::find(ignored, one->idiag_inode) != ignored.end()) return;
-      if (covers(*one, port.address)) found = true;
-    });
-    if (!done) return found;
-  }
+  const auto check = [&](const diag::InetSocket& one) {
+    const IpAddress& at = one.local.address;
+    const bool covers = at.is_unspecified() || !port.address || at == *port.address;
+    found = found || (one.local.port == port.port && covers &&
+                      std::ranges::count(ignored, one.header.idiag_inode) == 0);
+  };
+  const bool tcp = port.protocol == Protocol::tcp;
+  (void)diag::each_socket(tcp ? IPPROTO_TCP : IPPROTO_UDP, tcp ? diag::kListening : diag::kClosed,
+                          0, check);
   return found;
 }
 

@@ -76,6 +76,7 @@ class Overlay::Impl : public std::enable_shared_from_this<Impl> {
   bool changed_ = false;        // the desired state changed since the worker started
   bool check_due_ = true;       // the next run must reread the kernel state
   bool kernel_changed_ = true;  // since the last full check
+  bool tables_changed_ = true;  // by another program, since the last full check
   TimePoint next_full_check_{};
   bool check_scheduled_ = false;
   bool running_ = false;
@@ -109,7 +110,7 @@ Reread Overlay::Impl::take_due_check() {
   if (is_current) return Reread::containers;
   kernel_changed_ = false;
   next_full_check_ = now + kFullCheckInterval;
-  return Reread::everything;
+  return std::exchange(tables_changed_, false) ? Reread::host_ports : Reread::everything;
 }
 
 /// Uses a new thread each time, because an idle thread would retain more memory than the state of a
@@ -182,7 +183,9 @@ void Overlay::Impl::finish(const ReconcileResult& outcome,
 }
 
 void Overlay::Impl::watch() {
-  auto opened = TunnelWatch::open(reconciler_->port());
+  const auto ports = reconciler_->ports();  // the worker is idle
+  if (!ports) return;
+  auto opened = TunnelWatch::open(*ports);
   if (!opened) {
     log_once_.warn(
         "network: cannot monitor the kernel, so changes by other processes are detected only every "
@@ -207,9 +210,10 @@ void Overlay::Impl::wait(asio::posix::stream_descriptor& descriptor) {
         const auto self = weak.lock();
         if (error || self == nullptr || self->stopped_) return;
         const TunnelWatch::Change change =
-            self->watch_->drain(self->device_, self->desired_->uplink);
+            self->watch_->drain(self->device_, self->desired_->uplink, self->desired_->networks);
         if (change != TunnelWatch::Change::none) self->kernel_changed_ = true;
-        if (change == TunnelWatch::Change::overlay) self->schedule_check(kRepairDelay);
+        if (change == TunnelWatch::Change::tables) self->tables_changed_ = true;
+        if (change >= TunnelWatch::Change::tunnel) self->schedule_check(kRepairDelay);
         if (change == TunnelWatch::Change::host) self->schedule_check(kInspectionDelay);
         self->wait(descriptor);
       });

@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
+#include "base/io/rtnetlink.hpp"
 #include "base/text.hpp"
 #include "network/core/addresses.hpp"
-#include "network/io/links.hpp"
 #include "network/io/removal.hpp"
 #include "network/io/state_directory.hpp"
 
@@ -36,9 +36,9 @@ std::map<std::string, unsigned> remove_stale_containers(const StateDirectory& di
 /// Returns true if a previous run has set up the tunnel for all of these networks.
 bool tunnel_serves(netlink::Socket& socket, const std::vector<ContainerNetwork>& networks) {
   const std::uint32_t device = ::if_nametoindex(kTunnelDevice);
-  const auto addresses = links::addresses(socket, Family::v4);
+  const auto addresses = rtnl::addresses(socket, Family::v4);
   return addresses && std::ranges::all_of(networks, [&](const ContainerNetwork& network) {
-           return std::ranges::any_of(*addresses, [&](const links::Address& one) {
+           return std::ranges::any_of(*addresses, [&](const rtnl::Address& one) {
              return one.link == device && network.subnet.contains(one.address);
            });
          });
@@ -71,21 +71,29 @@ std::string OverlayReconciler::open_sockets() {
   };
   std::string error;
   if (!tunnel_) error = open(tunnel_, Tunnel::open());
-  if (!guard_ && error.empty()) error = open(guard_, TunnelGuard::open());
-  if (!direct_guard_ && error.empty()) error = open(direct_guard_, DirectGuard::open());
+  if (!guard_socket_ && error.empty())
+    error = open(guard_socket_, netlink::Socket::open(NETLINK_NETFILTER));
   if (!rules_ && error.empty()) error = open(rules_, Rules::open());
-  if (tunnel_) port_ = tunnel_->port();
   return error;
 }
 
-void OverlayReconciler::reconcile_rules(const OverlaySpec& spec, ReconcileResult& outcome) {
+std::optional<TunnelWatch::OwnPorts> OverlayReconciler::ports() const {
+  if (!tunnel_ || !guard_socket_ || !rules_) return std::nullopt;
+  return TunnelWatch::OwnPorts{tunnel_->port(), {guard_socket_->port(), rules_->port()}};
+}
+
+void OverlayReconciler::reconcile_rules(const OverlaySpec& spec, bool compare_ports,
+                                        ReconcileResult& outcome) {
   const auto directory = spec.directory.empty()
                              ? Result<StateDirectory>{netlink::errno_code(ENOENT)}
                              : StateDirectory::open(spec.directory);
   if (directory) outcome.container_counts = remove_stale_containers(*directory, *rules_);
-  const auto changes = rules_->reconcile(spec.node, [&directory] {
+  const auto containers = [&directory] {
     return directory ? directory->containers() : std::vector<ContainerFile>{};
-  });
+  };
+  compare_ports = directory && (compare_ports || ports_changed_);
+  const auto changes = rules_->reconcile(spec.node, containers, compare_ports);
+  ports_changed_ = compare_ports && (!changes || *changes > 0);
   if (changes) {
     outcome.changed += *changes;
     applied_rules_ = spec.node;
@@ -96,7 +104,7 @@ void OverlayReconciler::reconcile_rules(const OverlaySpec& spec, ReconcileResult
 }
 
 ReconcileResult OverlayReconciler::reconcile(const OverlaySpec& spec, Reread reread) {
-  const bool verify = reread == Reread::everything;
+  const bool verify = reread >= Reread::everything;
   const auto start = std::chrono::steady_clock::now();
   ReconcileResult outcome;
   if (verify || !tunnel_exists_) conflict_ = route_conflict(spec);
@@ -112,12 +120,13 @@ ReconcileResult OverlayReconciler::reconcile(const OverlaySpec& spec, Reread rer
     return outcome;
   }
   // Update the source filter first, so that responses from new nodes are accepted.
-  const auto guard_changes = guard_->reconcile(spec.plan, verify);
+  const auto guard_changes = guard_.reconcile(*guard_socket_, spec.plan, verify);
   if (!guard_changes) {
     outcome.error = "cannot apply the tunnel's source filter: " + guard_changes.error().message();
     return outcome;
   }
-  const auto sender_changes = direct_guard_->reconcile(spec.node, spec.direct_senders, verify);
+  const auto sender_changes =
+      direct_guard_.reconcile(*guard_socket_, spec.node, spec.direct_senders, verify);
   if (!sender_changes) {
     outcome.error =
         "cannot apply the source filter for direct routes: " + sender_changes.error().message();
@@ -132,7 +141,8 @@ ReconcileResult OverlayReconciler::reconcile(const OverlaySpec& spec, Reread rer
   tunnel_exists_ = true;
   outcome.changed = *guard_changes + *sender_changes + *changes;
   outcome.device = tunnel_->index();
-  if (reread != Reread::nothing || applied_rules_ != spec.node) reconcile_rules(spec, outcome);
+  if (reread != Reread::nothing || applied_rules_ != spec.node)
+    reconcile_rules(spec, reread == Reread::host_ports, outcome);
   outcome.ready = applied_rules_.has_value();
   outcome.duration = std::chrono::duration_cast<std::chrono::microseconds>(
       std::chrono::steady_clock::now() - start);

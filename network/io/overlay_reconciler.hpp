@@ -1,6 +1,5 @@
 #pragma once
 
-#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -12,6 +11,7 @@
 #include "network/io/rules.hpp"
 #include "network/io/tunnel.hpp"
 #include "network/io/tunnel_guard.hpp"
+#include "network/io/tunnel_watch.hpp"
 
 namespace muster::network {
 
@@ -31,6 +31,7 @@ enum class Reread : std::uint8_t {
   nothing,
   containers,  // their files and rules
   everything,  // also the routes and the tunnel's entries, whose number grows with the cluster
+  host_ports,  // also the host ports in the rules, which concurrent plugins change
 };
 
 /// The part of Overlay that makes blocking calls to the kernel and the disk.
@@ -38,8 +39,8 @@ class OverlayReconciler {
  public:
   /// Applies `spec`.
   ReconcileResult reconcile(const OverlaySpec& spec, Reread reread);
-  /// Returns the netlink port of the socket that changes the tunnel, or 0. Thread-safe.
-  std::uint32_t port() const noexcept { return port_; }
+  /// Returns the netlink ports of the sockets that change the kernel. Empty before they are open.
+  std::optional<TunnelWatch::OwnPorts> ports() const;
 
  private:
   /// Describes the routes that conflict with the networks. Returns an empty string if there are
@@ -47,16 +48,17 @@ class OverlayReconciler {
   std::string route_conflict(const OverlaySpec& spec);
   std::string open_sockets();
   /// Reconciles the rules for masquerading and host ports.
-  void reconcile_rules(const OverlaySpec& spec, ReconcileResult& outcome);
+  void reconcile_rules(const OverlaySpec& spec, bool compare_ports, ReconcileResult& outcome);
 
   std::optional<Tunnel> tunnel_;
-  std::optional<TunnelGuard> guard_;
-  std::optional<DirectGuard> direct_guard_;
+  std::optional<netlink::Socket> guard_socket_;
+  TunnelGuard guard_;
+  DirectGuard direct_guard_;
   std::optional<Rules> rules_;
   std::optional<NodeFile> applied_rules_;  // the input of the last successful rule update
   std::optional<netlink::Socket> reader_;
-  std::string conflict_;  // the last result of route_conflict()
-  std::atomic<std::uint32_t> port_ = 0;
+  std::string conflict_;        // the last result of route_conflict()
+  bool ports_changed_ = false;  // the last comparison of host ports may have raced with a plugin
   bool tunnel_exists_ = false;  // the tunnel exists, so a route conflict no longer blocks updates
 };
 

@@ -7,11 +7,11 @@
 #include <linux/fib_rules.h>
 #include <linux/rtnetlink.h>
 
+#include "base/io/rtnetlink.hpp"
 #include "base/io/state_file.hpp"
 #include "base/text.hpp"
 #include "network/io/removal.hpp"
 #include "network/io/tunnel.hpp"
-#include "network/io/tunnel_messages.hpp"
 
 namespace muster::network {
 namespace {
@@ -37,7 +37,7 @@ bool has_strict_rp_filter(const std::string& interface) {
 /// Returns true if the family has routing rules besides the kernel's default rules.
 bool has_custom_rules(netlink::Socket& socket, Family family) {
   fib_rule_hdr header{};
-  header.family = tunnel::address_family(family);
+  header.family = rtnl::address_family(family);
   netlink::Writer out;
   out.begin(RTM_GETRULE, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), header);
   out.end();
@@ -51,19 +51,9 @@ bool has_custom_rules(netlink::Socket& socket, Family family) {
 
 /// Returns true if the kernel routes packets for `to` anywhere but through `interface`.
 bool is_diverted(netlink::Socket& socket, const IpAddress& to, const std::string& interface) {
-  rtmsg header{};
-  header.rtm_family = tunnel::address_family(to.family());
-  header.rtm_dst_len = Prefix::whole(to).length;
-  netlink::Writer out;
-  out.begin(RTM_GETROUTE, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), header);
-  out.attribute(RTA_DST, to.octets());
-  out.end();
-  std::optional<std::uint32_t> chosen;
-  const auto done = socket.request(out.bytes(), [&chosen](const netlink::Message& message) {
-    chosen = netlink::find(message.attributes(sizeof(rtmsg)), RTA_OIF).u32();
-  });
+  const auto route = rtnl::route_to(socket, to);
   const std::uint32_t expected = ::if_nametoindex(interface.c_str());
-  return expected != 0 && (!done || chosen != expected);
+  return expected != 0 && (!route || route->link != expected);
 }
 
 std::optional<PathProblem> find_diversion(netlink::Socket& socket, const Prefix& range,

@@ -7,16 +7,18 @@
 
 namespace muster::network {
 
-/// Describes a source address as the rules of this node see it.
-Caller identify_caller(const PolicyEnforcer::Settings& settings, const IpAddress& address,
-                       std::string group);
+struct SweepResult {
+  std::size_t ended = 0;
+  /// The open connections that only audit mode or the exception for the own node allows.
+  std::set<Denial> tolerated;
+};
 
-/// Deletes the conntrack entries of TCP connections to local containers that policy would now deny,
-/// so that their next segment in either direction is reset. UDP needs no such step. Returns the
-/// number of entries deleted.
-Result<std::size_t> delete_denied_flows(netlink::Socket& socket,
-                                        const PolicyEnforcer::Settings& settings,
-                                        const std::vector<ContainerFile>& containers,
-                                        const Memberships& remote);
+/// Deletes the conntrack entries of the TCP connections that policy would now deny, so that their
+/// next segment in either direction is reset. UDP needs no such step.
+Result<SweepResult> sweep_connections(netlink::Socket& socket,
+                                      const PolicyEnforcer::Settings& settings,
+                                      const std::vector<ContainerFile>& containers,
+                                      const Memberships& remote,
+                                      const RemoteContainers& protected_remote);
 
 }  // namespace muster::network

@@ -22,9 +22,10 @@ class PolicyEnforcer {
   struct Settings {
     NodeFile node;          // with the mode `off`, the tables are removed
     std::string directory;  // shared with muster-cni
-    std::set<IpAddress> nodes;
+    NodeAddresses nodes;
     std::set<IpAddress> edges;
-    std::set<IpAddress> own;  // this node's addresses
+    std::set<IpAddress> relays;  // of the nodes whose check of outside clients is trusted
+    std::set<IpAddress> own;     // this node's addresses
     bool nodes_complete = false;
     bool containers_complete = false;  // see PolicyPeers
     friend bool operator==(const Settings&, const Settings&) = default;
@@ -37,7 +38,8 @@ class PolicyEnforcer {
     std::shared_ptr<const std::vector<ContainerFile>> containers;  // never null
     // These are the increases since the previous report.
     PolicyCounts counts;
-    std::map<Denial, std::uint64_t> denials;
+    std::map<Denial, std::uint64_t> denials;  // 0 for a connection that was found open
+    bool lost_denials = false;                // the kernel had no room for some
   };
 
   PolicyEnforcer(boost::asio::any_io_executor control, std::function<void(Report)> on_report);
@@ -48,8 +50,9 @@ class PolicyEnforcer {
 
   void configure(Settings settings);
   /// Replaces all containers of other nodes, together with the settings.
-  void configure(Settings settings, Memberships containers);
-  void update(MembershipChanges changes);
+  void configure(Settings settings, Memberships containers, RemoteContainers protected_containers);
+  void update(MembershipChanges changes, RemoteChanges protected_containers);
+  void set_task_labels(TaskLabelsByAddress labels);
 
  private:
   class Worker;

@@ -1,5 +1,6 @@
 #include "network/io/policy_reader.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <functional>
 #include <netinet/in.h>
@@ -12,23 +13,13 @@
 namespace muster::network {
 namespace {
 
-/// Calls `each` with the attributes of the table's chains, rules, sets or objects. Attribute 1 is
-/// the table's name in all of these messages.
+/// Calls `each` with the attributes of the table's rules, sets or objects.
 Result<void> dump_policy_objects(netlink::Socket& socket, Family family, std::uint16_t request,
                                  std::string_view chain,
                                  const std::function<void(netlink::Bytes)>& each) {
-  netlink::Writer out;
-  nft::begin(out, request, NLM_F_DUMP, socket.next_sequence(), nft::nf_family(family));
-  out.text(NFTA_TABLE_NAME, kPolicyTable);
-  if (!chain.empty()) out.text(NFTA_RULE_CHAIN, chain);
-  out.end();
-  const auto done = socket.request(out.bytes(), [&each](const netlink::Message& message) {
-    const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
-    if (netlink::find(attributes, NFTA_TABLE_NAME).text() == kPolicyTable) each(attributes);
-  });
-  // EINTR means that some table changed during the dump, which is normal on a busy node.
-  if (!done && done.error().value() != EINTR && done.error().value() != ENOENT) return done;
-  return {};
+  return nft::read_objects(
+      socket, nft::nf_family(family), request, kPolicyTable, chain,
+      [&each](const netlink::Message& message) { each(message.attributes(sizeof(nfgenmsg))); });
 }
 
 Result<void> dump_policy_set(netlink::Socket& socket, Family family, std::string_view set,
@@ -40,6 +31,19 @@ Result<void> dump_policy_set(netlink::Socket& socket, Family family, std::string
 
 Result<void> read_policy_set(netlink::Socket& socket, Family family, const std::string& name,
                              PolicyContents& contents) {
+  if (name.starts_with(policy_schema::kRemotePrefix)) {
+    return dump_policy_set(socket, family, name, [&](netlink::Bytes element) {
+      const netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
+      const netlink::Bytes value = nft::data_of(element, NFTA_SET_ELEM_DATA);
+      const std::size_t address_bytes = family == Family::v4 ? 4 : 16;
+      // Another process may have replaced the set with one of a different type.
+      const bool is_port_map = name.ends_with("_ports");
+      const bool is_port = is_port_map || name.starts_with(policy_schema::kBlockedPortsPrefix);
+      if (key.size() != address_bytes + (is_port ? 4 : 0)) return;
+      if (value.size() != (is_port_map ? key.size() : 0)) return;
+      contents.remote[{name, {key.begin(), key.end()}}].assign(value.begin(), value.end());
+    });
+  }
   const bool is_map = name == policy_schema::kContainers;
   std::set<IpAddress>* const members = is_map ? nullptr : &contents.sets[name];
   return dump_policy_set(socket, family, name, [&](netlink::Bytes element) {
@@ -60,9 +64,30 @@ std::uint64_t packets_of(netlink::Bytes counter) {
   return netlink::find(counter, NFTA_COUNTER_PACKETS).u64_be().value_or(0);
 }
 
+void read_callers(netlink::Socket& socket, Family family, CallerKind kind, KernelDenials& denials) {
+  constexpr std::size_t kProtocolAndPortBytes = 8;  // each is padded to a register
+  const char* const set = policy_schema::kCallerSets[static_cast<std::size_t>(kind)];
+  std::size_t size = 0;
+  (void)dump_policy_set(socket, family, set, [&](netlink::Bytes element) {
+    ++size;
+    netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
+    const auto source = nft::read_address(key, family);
+    const auto destination = nft::read_address(key, family);
+    if (!source || !destination || key.size() != kProtocolAndPortBytes) return;
+    const auto port = Port::from(static_cast<std::uint64_t>(key[4]) << 8 | key[5]);
+    if (!port) return;
+    const Protocol protocol = key[0] == IPPROTO_UDP ? Protocol::udp : Protocol::tcp;
+    const auto counter =
+        netlink::find(netlink::find(element, NFTA_SET_ELEM_EXPR).value, NFTA_EXPR_DATA);
+    denials.packets[{*source, {*destination, *port}, protocol, kind}] = packets_of(counter.value);
+  });
+  if (size >= kMaxKernelDenials) denials.full_sets.emplace_back(family, kind);
+}
+
 }  // namespace
 
-Result<PolicyContents> read_policy_contents(netlink::Socket& socket, Family family) {
+Result<PolicyContents> read_policy_contents(netlink::Socket& socket, Family family,
+                                            bool with_sets) {
   PolicyContents contents;
   std::vector<std::string> sets;
   auto done = dump_policy_objects(socket, family, NFT_MSG_GETSET, {}, [&](netlink::Bytes set) {
@@ -70,18 +95,14 @@ Result<PolicyContents> read_policy_contents(netlink::Socket& socket, Family fami
   });
   if (!done) return done.error();
   for (const std::string& name : sets) {
-    if (name == policy_schema::kDenials || name == policy_schema::kRevoked) continue;
+    if (name == policy_schema::kRevoked || name == policy_schema::kBridged ||
+        std::ranges::count(policy_schema::kCallerSets, name) > 0) {
+      continue;
+    }
+    if (!with_sets && name != policy_schema::kContainers) continue;
     done = read_policy_set(socket, family, name, contents);
     if (!done) return done.error();
   }
-  done = dump_policy_objects(socket, family, NFT_MSG_GETCHAIN, {}, [&](netlink::Bytes chain) {
-    contents.chains.emplace(netlink::find(chain, NFTA_CHAIN_NAME).text(), 0);
-  });
-  if (!done) return done.error();
-  done = dump_policy_objects(socket, family, NFT_MSG_GETRULE, {}, [&](netlink::Bytes rule) {
-    ++contents.chains[std::string{netlink::find(rule, NFTA_RULE_CHAIN).text()}];
-  });
-  if (!done) return done.error();
   return contents;
 }
 
@@ -119,27 +140,19 @@ PolicyCounts read_policy_counts(netlink::Socket& socket) {
       if (name == policy_schema::kDeniedCounter) counts.denied += packets;
       if (name == policy_schema::kAuditedCounter) counts.audited += packets;
       if (name == policy_schema::kUnknownCounter) counts.unknown_source += packets;
+      if (name == policy_schema::kLocalCounter) counts.local += packets;
+      if (name == policy_schema::kPickedUpCounter) counts.picked_up += packets;
     });
   }
   return counts;
 }
 
-std::map<Denial, std::uint64_t> read_denials(netlink::Socket& socket) {
-  constexpr std::size_t kProtocolAndPortBytes = 8;  // each is padded to a register
-  std::map<Denial, std::uint64_t> denials;
+KernelDenials read_denials(netlink::Socket& socket) {
+  KernelDenials denials;
   for (const Family family : {Family::v4, Family::v6}) {
-    (void)dump_policy_set(socket, family, policy_schema::kDenials, [&](netlink::Bytes element) {
-      netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
-      const auto source = nft::read_address(key, family);
-      const auto destination = nft::read_address(key, family);
-      if (!source || !destination || key.size() != kProtocolAndPortBytes) return;
-      const auto port = Port::from(static_cast<std::uint64_t>(key[4]) << 8 | key[5]);
-      if (!port) return;
-      const Protocol protocol = key[0] == IPPROTO_UDP ? Protocol::udp : Protocol::tcp;
-      const auto counter =
-          netlink::find(netlink::find(element, NFTA_SET_ELEM_EXPR).value, NFTA_EXPR_DATA);
-      denials[{*source, {*destination, *port}, protocol}] = packets_of(counter.value);
-    });
+    for (std::size_t kind = 0; kind < policy_schema::kCallerSets.size(); ++kind) {
+      read_callers(socket, family, static_cast<CallerKind>(kind), denials);
+    }
   }
   return denials;
 }

@@ -3,43 +3,70 @@
 #include <algorithm>
 #include <array>
 #include <iterator>
+#include <netinet/in.h>
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
-#include <linux/rtnetlink.h>
 
+#include "base/io/nft/fields.hpp"
 #include "base/io/nft/tables.hpp"
 #include "base/policy_labels.hpp"
 #include "base/sha1.hpp"
+#include "network/core/docker_containers.hpp"
+#include "network/io/policy_egress.hpp"
 #include "network/io/policy_table.hpp"
 
 namespace muster::network::policy_schema {
 namespace {
 
 /// Increment this with every change to the rules, so that existing tables are replaced.
-constexpr int kPolicySchema = 2;
+constexpr int kPolicySchema = 4;
 
 /// After DNAT (-100), and after IPVS (-98) in the output hook.
 constexpr std::int32_t kPolicyPriority = -10;
+constexpr std::int32_t kHostPortPriority = -105;  // after VIPs (-110)
+constexpr std::int32_t kRelayPriority = 94;       // before the overlay's source NAT (95 and 100)
+constexpr std::uint32_t kMaxBridgedSources = 65536;
 constexpr std::uint32_t kTypeProtocol = 12;  // nft's inet_proto
 constexpr std::uint64_t kDenialMilliseconds = 600'000;
 constexpr std::uint64_t kRevokedMilliseconds = 86'400'000;
 constexpr std::uint32_t kMaxRevoked = 100'000;
 constexpr std::size_t kElementsPerMessage = 500;  // a message must stay below 64 KiB
-constexpr std::uint32_t kSourcePortOffset = 0;
-constexpr std::uint32_t kDestinationPortOffset = 2;
-constexpr std::uint32_t kEstablishedBit = NF_CT_STATE_BIT(IP_CT_ESTABLISHED);
 
 constexpr const char* kCheckChain = "check";
 constexpr const char* kAuditChain = "audit";
+constexpr const char* kRecordChain = "record";
+constexpr const char* kOwnNodeChain = "from_own_node";
+constexpr const char* kBridgeChain = "from_bridge";
+constexpr const char* kMarkChain = "mark_outside_clients";
+constexpr const char* kDestinationChain = "by_destination";
+constexpr std::string_view kRemoteAllowPrefix = "remote_allow_";
+constexpr std::string_view kHexDigits = "0123456789abcdef";
+
+std::string to_hex(netlink::Bytes bytes) {
+  std::string out;
+  for (const std::uint8_t byte : bytes) out += {kHexDigits[byte >> 4], kHexDigits[byte & 15]};
+  return out;
+}
 
 std::string digest(std::string_view text) {
   constexpr std::size_t kBytes = 10;
-  constexpr std::string_view kHex = "0123456789abcdef";
   const auto hash = sha1(text);
-  std::string out;
-  for (std::size_t i = 0; i < kBytes; ++i) out += {kHex[hash[i] >> 4], kHex[hash[i] & 15]};
-  return out;
+  return to_hex(netlink::Bytes{hash}.first(kBytes));
+}
+
+/// The inverse of remote_allow_set(). Returns no entry for an invalid name.
+std::vector<AllowEntry> entries_of_allow_set(std::string_view name) {
+  std::string text;
+  for (std::size_t i = kRemoteAllowPrefix.size(); i + 1 < name.size(); i += 2) {
+    text += static_cast<char>(kHexDigits.find(name[i]) << 4 | kHexDigits.find(name[i + 1]));
+  }
+  const auto policy = parse_policy("unused", text);
+  return policy ? policy->allow : std::vector<AllowEntry>{};
+}
+
+std::string caller_chain(CallerKind kind) {
+  return std::string{"record_"} + kCallerSets[static_cast<std::size_t>(kind)];
 }
 
 std::vector<Prefix> overlay_ranges(const NodeFile& node, Family family) {
@@ -51,8 +78,11 @@ std::vector<Prefix> overlay_ranges(const NodeFile& node, Family family) {
   return ranges;
 }
 
-bool applies_to(const AllowEntry& entry, Family family) {
-  return !entry.range || entry.range->address.family() == family;
+std::vector<AllowEntry> entries_with_own_group(const Policy& policy) {
+  std::vector<AllowEntry> entries;
+  if (!policy.group.empty()) entries.push_back({.name = policy.group});
+  entries.insert(entries.end(), policy.allow.begin(), policy.allow.end());
+  return entries;
 }
 
 }  // namespace
@@ -61,9 +91,14 @@ std::string comment(const NodeFile& node) {
   std::string settings;
   for (const Family family : {Family::v4, Family::v6}) {
     for (const Prefix& range : overlay_ranges(node, family)) settings += range.to_string() + ' ';
+    for (const Prefix& half : docker_subnets(node, family)) settings += half.to_string() + ' ';
+    for (const Prefix& subnet : own_subnets(node, family)) settings += subnet.to_string() + ' ';
   }
   for (const Prefix& range : node.policy_always) settings += '<' + range.to_string() + ' ';
+  for (const std::string& block : node.policy_egress_deny) settings += '>' + block + ' ';
+  for (const Prefix& own : node.policy_own_addresses) settings += '=' + own.to_string() + ' ';
   for (const std::string& bridge : node.uplink_bridges) settings += bridge + ' ';
+  if (node.policy_default_deny) settings += "default deny";
   return "muster policy, schema " + std::to_string(kPolicySchema) + ", " +
          std::string{to_string(node.policy_mode)} + ", " + digest(settings);
 }
@@ -73,11 +108,64 @@ std::string group_set(std::string_view group) {
 }
 
 std::vector<std::string> group_sets(const Policy& policy) {
-  std::vector<std::string> sets{group_set(policy.group)};
-  for (const AllowEntry& entry : policy.allow) {
+  std::vector<std::string> sets;
+  for (const AllowEntry& entry : entries_with_own_group(policy)) {
     if (entry.is_group()) sets.push_back(group_set(entry.name));
   }
   return sets;
+}
+
+std::string range_set(const Prefix& range) {
+  return "nodes_in_" + digest(range.to_string());
+}
+
+std::vector<Prefix> ranges_of(const Policy& policy) {
+  std::vector<Prefix> ranges;
+  for (const AllowEntry& entry : policy.allow) {
+    if (entry.range) ranges.push_back(*entry.range);
+  }
+  return ranges;
+}
+
+std::vector<Prefix> ranges_of(const NodeFile& node) {
+  std::vector<Prefix> ranges = node.policy_always;
+  for (const EgressBlock& block : egress_blocks(node)) {
+    if (block.destination.range) ranges.push_back(*block.destination.range);
+  }
+  return ranges;
+}
+
+std::string remote_port_map(Protocol protocol) {
+  return std::string{kRemotePrefix}.append(to_string(protocol)).append("_ports");
+}
+
+std::string blocked_port_set(const EgressBlock& block, Protocol protocol) {
+  return std::string{kBlockedPortsPrefix}.append(to_string(protocol)) + '_' +
+         digest(to_string(block.destination));
+}
+
+std::set<std::string> blocked_port_sets(const NodeFile& node) {
+  std::set<std::string> names;
+  for (const EgressBlock& block : egress_blocks(node)) {
+    for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
+      names.insert(blocked_port_set(block, protocol));
+    }
+  }
+  return names;
+}
+
+std::string remote_allow_set(const AllowEntry& entry) {
+  const std::string text = to_string(entry);
+  return std::string{kRemoteAllowPrefix} +
+         to_hex({reinterpret_cast<const std::uint8_t*>(text.data()), text.size()});
+}
+
+std::set<std::string> remote_allow_sets(const RemoteElements& elements) {
+  std::set<std::string> names;
+  for (const auto& [element, value] : elements) {
+    if (element.first.starts_with(kRemoteAllowPrefix)) names.insert(element.first);
+  }
+  return names;
 }
 
 std::string chain_name(const Policy& policy) {
@@ -85,37 +173,64 @@ std::string chain_name(const Policy& policy) {
 }
 
 std::uint32_t rule_count(const Policy& policy, Family family) {
-  const auto entries = std::ranges::count_if(
-      policy.allow, [family](const AllowEntry& entry) { return applies_to(entry, family); });
-  return static_cast<std::uint32_t>(entries) + 2;  // the own group, and the final verdict
+  std::uint32_t count = 2;  // for unidentified callers, and the final verdict
+  for (const AllowEntry& entry : entries_with_own_group(policy)) {
+    count += has_range_in(entry, family) ? 2U : 1U;
+  }
+  return count;
 }
 
-Writer::Writer(netlink::Writer& out, netlink::Socket& socket, Family family)
-    : OverlayRuleWriter{out, socket, kPolicyTable, family}, ip_family_{family} {}
-
-std::uint32_t Writer::add_table(const NodeFile& node) {
-  const std::uint32_t rules_before = counts_.rules;
+void Writer::add_table(const NodeFile& node, const std::set<std::string>& allow_sets) {
   table(comment(node));
+  add_fixed_sets(node);
+  for (const char* name :
+       {kDeniedCounter, kAuditedCounter, kUnknownCounter, kLocalCounter, kPickedUpCounter}) {
+    add_counter(name);
+  }
+  const std::vector<Prefix> ranges = overlay_ranges(node, ip_family_);
+  add_caller_chains();
+  add_rejection(kAuditChain, false, ranges);
+  add_rejection(kDenyChain, node.policy_mode == PolicyMode::enforce, ranges);
+  add_own_node_chains(node, ranges);
+  add_destination_chain(ranges, allow_sets);
+  add_marking_chain(node, ranges);
+  add_check_chain(node);
+  add_hooks(node);
+  add_nat_hooks(node, ranges);
+  write_egress_rules(out_, socket_, node, ip_family_);
+}
+
+void Writer::add_fixed_sets(const NodeFile& node) {
   set(kContainers,
       {.key_type = address_type(), .key_size = address_size(), .data_type = nft::kTypeVerdict});
-  for (const char* name : {kKnown, kNodes, kEdges}) add_set(name);
+  for (const char* name : {kKnown, kNodes, kEdges, kRelays, kRemoteProtected, kRemoteAudited}) {
+    add_set(name);
+  }
+  for (const Prefix& range : ranges_of(node)) add_set(range_set(range));
+  for (const EgressBlock& block : egress_blocks(node)) {
+    for (const std::string& group : block.exempt_groups) add_set(group_set(group));
+  }
+  for (const std::string& name : blocked_port_sets(node)) set(name, service_shape());
+  nft::SetShape port_map = service_shape();
+  port_map.data_type = port_map.key_type;
+  port_map.data_size = port_map.key_size;
+  for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
+    set(remote_port_map(protocol), port_map);
+  }
   const std::uint32_t addresses = nft::concat(address_type(), address_type());
-  dynamic_set(kDenials,
-              {.key_type = nft::concat(nft::concat(addresses, kTypeProtocol), nft::kTypeService),
-               .key_size = 2 * address_size() + 8},
-              kDenialMilliseconds, kMaxKernelDenials);
+  for (const char* name : kCallerSets) {
+    dynamic_set(name,
+                {.key_type = nft::concat(nft::concat(addresses, kTypeProtocol), nft::kTypeService),
+                 .key_size = 2 * address_size() + 8},
+                kDenialMilliseconds, kMaxKernelDenials);
+  }
   dynamic_set(
       kRevoked,
       {.key_type = nft::concat(nft::concat(addresses, nft::kTypeService), nft::kTypeService),
        .key_size = 2 * address_size() + 8},
       kRevokedMilliseconds, kMaxRevoked);
-  for (const char* name : {kDeniedCounter, kAuditedCounter, kUnknownCounter}) add_counter(name);
-  const std::vector<Prefix> ranges = overlay_ranges(node, ip_family_);
-  add_rejection(kAuditChain, false, ranges);
-  add_rejection(kDenyChain, node.policy_mode == PolicyMode::enforce, ranges);
-  add_check_chain(node, ranges);
-  add_hooks();
-  return counts_.rules - rules_before;
+  dynamic_set(kBridged, {.key_type = address_type(), .key_size = address_size()},
+              kDenialMilliseconds, kMaxBridgedSources);
 }
 
 /// Writes a chain for the packets that a container's labels do not allow.
@@ -127,7 +242,7 @@ void Writer::add_rejection(std::string_view name, bool enforce, const std::vecto
     match_conntrack(NFT_CT_STATE, NF_CT_STATE_INVALID_BIT);
     end(verdict);
   });
-  record_denials(name);
+  rule(name, [this] { jump(NFT_JUMP, kRecordChain); });
   // The group of a new container may not have arrived yet. Its retransmission will pass.
   for (const Prefix& range : ranges) {
     rule(name, [&] {
@@ -150,27 +265,43 @@ void Writer::add_rejection(std::string_view name, bool enforce, const std::vecto
   rule(name, [this] { reject(NFT_REJECT_ICMP_UNREACH, v4_ ? 3 : 4); });  // port unreachable
 }
 
+/// Writes a chain for each CallerKind that records the packet, and one that selects among them.
 /// These rules have no verdict, so a full set changes nothing.
-void Writer::record_denials(std::string_view chain) {
+void Writer::add_caller_chains() {
   const std::uint32_t after_addresses = nft::kReg + address_size() / 2;
-  for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
-    rule(chain, [&] {
-      match_protocol(protocol);
-      load_source(nft::kReg);
-      load_destination(after_address());
-      meta_load(NFT_META_L4PROTO, after_addresses);
-      payload(NFT_PAYLOAD_TRANSPORT_HEADER, kDestinationPortOffset, 2, after_addresses + 1);
-      expression("dynset", [this] {
-        out_.text(NFTA_DYNSET_SET_NAME, kDenials);
-        out_.u32_be(NFTA_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
-        out_.u32_be(NFTA_DYNSET_SREG_KEY, nft::kReg);
-        out_.nest(NFTA_DYNSET_EXPR, [this] {
-          out_.text(NFTA_EXPR_NAME, "counter");
-          out_.nest(NFTA_EXPR_DATA, [] {});
+  for (std::size_t kind = 0; kind < kCallerSets.size(); ++kind) {
+    const std::string name = caller_chain(static_cast<CallerKind>(kind));
+    chain(name);
+    for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
+      rule(name, [&] {
+        match_protocol(protocol);
+        load_source(nft::kReg);
+        load_destination(after_address());
+        meta_load(NFT_META_L4PROTO, after_addresses);
+        payload(NFT_PAYLOAD_TRANSPORT_HEADER, kDestinationPortOffset, 2, after_addresses + 1);
+        expression("dynset", [&] {
+          out_.text(NFTA_DYNSET_SET_NAME, kCallerSets[kind]);
+          out_.u32_be(NFTA_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
+          out_.u32_be(NFTA_DYNSET_SREG_KEY, nft::kReg);
+          out_.nest(NFTA_DYNSET_EXPR, [this] {
+            out_.text(NFTA_EXPR_NAME, "counter");
+            out_.nest(NFTA_EXPR_DATA, [] {});
+          });
         });
       });
-    });
+    }
   }
+  chain(kRecordChain);
+  rule(kRecordChain, [this] {
+    match_unidentified();
+    jump(NFT_GOTO, caller_chain(CallerKind::unidentified));
+  });
+  rule(kRecordChain, [this] {
+    match_ttl(NFT_CMP_GTE, kMinProbeTtl);
+    match_source_in(kNodes);
+    jump(NFT_GOTO, caller_chain(CallerKind::probe));
+  });
+  rule(kRecordChain, [this] { jump(NFT_GOTO, caller_chain(CallerKind::client)); });
 }
 
 /// Without this rule, conntrack would take the server's next segment for a new outgoing connection,
@@ -189,158 +320,269 @@ void Writer::reset_revoked(std::string_view chain) {
   });
 }
 
-void Writer::match_without_syn() {
-  constexpr std::uint32_t kFlagsOffset = 13;
-  constexpr std::uint8_t kSyn = 0x02;
-  constexpr std::uint8_t kNoFlags = 0;
-  match_protocol(Protocol::tcp);
-  payload(NFT_PAYLOAD_TRANSPORT_HEADER, kFlagsOffset, 1, nft::kReg);
-  mask({&kSyn, 1});
-  compare(NFT_CMP_EQ, {&kNoFlags, 1});
+/// The node's processes may connect to its containers. So may containers on a local bridge, unless
+/// they have an overlay address. Both are recorded, because they need a rule once either side
+/// moves.
+void Writer::add_own_node_chains(const NodeFile& node, const std::vector<Prefix>& ranges) {
+  chain(kOwnNodeChain);
+  for (const Prefix& subnet : own_subnets(node, ip_family_)) {
+    rule(kOwnNodeChain, [&] {
+      match_destination(subnet);
+      match_new();
+      match_ttl(NFT_CMP_LT, kMinProbeTtl);
+      match_destination_in(kKnown);
+      count(kLocalCounter);
+      jump(NFT_JUMP, caller_chain(CallerKind::own_node));
+    });
+  }
+  rule(kOwnNodeChain, [this] { end(NF_ACCEPT); });
+
+  chain(kBridgeChain);
+  return_for_sources(kBridgeChain, ranges);
+  // Later hooks do not know the input interface of a packet that IPVS forwards.
+  rule(kBridgeChain, [this] {
+    load_source(nft::kReg);
+    dynset(kBridged, NFT_DYNSET_OP_UPDATE);
+  });
+  rule(kBridgeChain, [this] { jump(NFT_GOTO, kOwnNodeChain); });
 }
 
-/// Writes the exceptions that apply to all containers, and the jump to a container's chain.
-void Writer::add_check_chain(const NodeFile& node, const std::vector<Prefix>& ranges) {
-  const auto accept_if = [this](std::string_view chain, const auto& match) {
-    rule(chain, [&] {
-      match();
-      end(NF_ACCEPT);
-    });
-  };
-  // Containers on a local bridge count as their node, unless they have an overlay address.
-  constexpr const char* kBridgeChain = "from_bridge";
-  chain(kBridgeChain);
-  for (const Prefix& range : ranges) {
-    rule(kBridgeChain, [&] {
-      match_source(range);
-      end(NFT_RETURN);
-    });
-  }
-  rule(kBridgeChain, [this] { end(NF_ACCEPT); });
-
-  chain(kCheckChain);
-  accept_if(kCheckChain, [this] { match_conntrack(NFT_CT_STATE, NF_CT_STATE_BIT(IP_CT_RELATED)); });
-  accept_if(kCheckChain, [this] {
-    constexpr std::uint8_t kReply = 1;  // IP_CT_DIR_REPLY
-    conntrack(NFT_CT_DIRECTION);
-    compare(NFT_CMP_EQ, {&kReply, 1});
-  });
-  for (const Prefix& range : node.policy_always) {
-    if (range.address.family() != ip_family_) continue;
-    accept_if(kCheckChain, [&] { match_entry({.name = {}, .range = range}); });
-  }
-  rule(kCheckChain, [&] {
-    match_name(NFT_META_IIFKIND, "bridge");
-    for (const std::string& uplink : node.uplink_bridges) {
-      match_name(NFT_META_IIFNAME, uplink, NFT_CMP_NEQ);
-    }
-    jump(NFT_JUMP, kBridgeChain);
-  });
-  accept_if(kCheckChain, [this] {
-    match_protocol(Protocol::tcp);
-    match_port(kSourcePortOffset, kFirstProbePort, kLastProbePort);
-    payload(NFT_PAYLOAD_NETWORK_HEADER, v4_ ? 8 : 7, 1, nft::kReg);  // TTL or hop limit
-    compare(NFT_CMP_GTE, {&kMinProbeTtl, 1});
-    match_source_in(kNodes);
-  });
-  rule(kCheckChain, [this] {
+/// Applies the policy of a local container, or that of a remote container to an outside client.
+void Writer::add_destination_chain(const std::vector<Prefix>& ranges,
+                                   const std::set<std::string>& allow_sets) {
+  chain(kDestinationChain);
+  rule(kDestinationChain, [this] {
     load_destination(nft::kReg);
     lookup(kContainers, NFT_REG_VERDICT);
   });
+  return_for_sources(kDestinationChain, ranges);
+  accept_if(kDestinationChain, [this] {
+    load_destination(nft::kReg);
+    must_not_be_in(kRemoteProtected);
+  });
+  rule(kDestinationChain, [this] {
+    match_unidentified();
+    jump(NFT_GOTO, kDenyChain);
+  });
+  for (const std::string& name : allow_sets) {
+    add_set(name);
+    for (const AllowEntry& entry : entries_of_allow_set(name)) {
+      if (!entry.is_group()) allow(kDestinationChain, entry, name);
+    }
+  }
+  rule(kDestinationChain, [this] {
+    match_destination_in(kRemoteAudited);
+    jump(NFT_GOTO, kAuditChain);
+  });
+  rule(kDestinationChain, [this] { jump(NFT_GOTO, kDenyChain); });
 }
 
-void Writer::add_hooks() {
+/// An outside client that this node cannot check reaches a remote container with the node's
+/// address.
+void Writer::add_marking_chain(const NodeFile& node, const std::vector<Prefix>& ranges) {
+  chain(kMarkChain);
+  return_for_sources(kMarkChain, ranges);
+  for (const Prefix& subnet : own_subnets(node, ip_family_)) {
+    rule(kMarkChain, [&] {
+      match_destination(subnet);
+      end(NFT_RETURN);
+    });
+  }
+  for (const Prefix& range : ranges) {
+    rule(kMarkChain, [&] {
+      match_destination(range);
+      load_destination(nft::kReg);
+      must_not_be_in(kRemoteProtected);
+      mark_unidentified();
+    });
+  }
+}
+
+/// Writes the rules that apply to forwarded packets for all containers.
+void Writer::add_check_chain(const NodeFile& node) {
+  constexpr std::uint16_t kLastPort = 65535;
+  chain(kCheckChain);
+  if (!v4_ && !docker_subnets(node, ip_family_).empty()) {
+    accept_if(kCheckChain, [this] {  // neighbor discovery on Docker's bridge (RFC 4861)
+      constexpr std::uint8_t kIcmp6 = IPPROTO_ICMPV6;
+      constexpr std::uint8_t kSolicitation = 135;
+      constexpr std::uint8_t kAdvertisement = 136;
+      meta_load(NFT_META_L4PROTO, nft::kReg);
+      compare(NFT_CMP_EQ, {&kIcmp6, 1});
+      payload(NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1, nft::kReg);
+      compare(NFT_CMP_GTE, {&kSolicitation, 1});
+      compare(NFT_CMP_LTE, {&kAdvertisement, 1});
+    });
+  }
+  accept_if(kCheckChain, [this] { match_conntrack(NFT_CT_STATE, NF_CT_STATE_BIT(IP_CT_RELATED)); });
+  accept_if(kCheckChain, [this] { match_reply(); });
+  rule(kCheckChain, [&] {
+    match_local_bridge(node);
+    jump(NFT_JUMP, kBridgeChain);
+  });
+  rule(kCheckChain, [this] {  // it will be masqueraded
+    match_destination_in(kNodes);
+    load_source(nft::kReg);
+    must_not_be_in(kNodes);
+    mark_unidentified();
+  });
+  rule(kCheckChain, [this] {
+    match_unidentified();
+    jump(NFT_GOTO, kDestinationChain);
+  });
+  accept_if(kCheckChain, [this] { match_source_in(kRelays); });
+  accept_if(kCheckChain, [this] {
+    match_protocol(Protocol::tcp);
+    match_port(kSourcePortOffset, kFirstProbePort, kLastProbePort);
+    match_ttl(NFT_CMP_GTE, kMinProbeTtl);
+    match_source_in(kNodes);
+  });
+  // A server's segment after conntrack has lost the connection. It cannot open a new one.
+  accept_if(kCheckChain, [this] {
+    match_new();
+    match_without_syn();
+    match_port(kSourcePortOffset, 1, kFirstEphemeralPort - 1);
+    match_port(kDestinationPortOffset, kFirstEphemeralPort, kLastPort);
+    match_source_in(kKnown);
+  });
+  rule(kCheckChain, [this] { jump(NFT_JUMP, kMarkChain); });
+  for (const Prefix& range : node.policy_always) allow(kCheckChain, {.name = {}, .range = range});
+  for (const Prefix& subnet : docker_subnets(node, ip_family_)) {
+    if (!node.policy_default_deny) break;
+    rule(kCheckChain, [&] {  // a Docker container that Mesos has not reported
+      match_destination(subnet);
+      load_destination(nft::kReg);
+      must_not_be_in(kKnown);
+      jump(NFT_GOTO, kDenyChain);
+    });
+  }
+  rule(kCheckChain, [this] { jump(NFT_GOTO, kDestinationChain); });
+}
+
+void Writer::add_hooks(const NodeFile& node) {
+  constexpr const char* kInputChain = "input";
   constexpr const char* kOutputChain = "output";  // IPVS sends forwarded packets through this hook
+  constexpr const char* kSourceChain = "by_source";
+  chain(kSourceChain);
+  rule(kSourceChain, [this] {
+    match_source_type(NFT_CMP_EQ);
+    jump(NFT_GOTO, kOwnNodeChain);
+  });
+  rule(kSourceChain, [this] {
+    match_source_in(kBridged);
+    jump(NFT_GOTO, kOwnNodeChain);
+  });
+  rule(kSourceChain, [this] { jump(NFT_GOTO, kCheckChain); });
+
+  hook(kInputChain, NF_INET_LOCAL_IN, "filter", kPolicyPriority);
   hook(kForwardChain, NF_INET_FORWARD, "filter", kPolicyPriority);
   hook(kOutputChain, NF_INET_LOCAL_OUT, "filter", kPolicyPriority);
   // A SYN or a UDP request is always checked, because its conntrack entry may date from a previous
   // container with the same address.
-  for (const char* name : {kForwardChain, kOutputChain}) {
-    rule(name, [&] {
-      match_conntrack(NFT_CT_STATE, kEstablishedBit);
-      match_without_syn();
-      end(NF_ACCEPT);
-    });
+  for (const char* name : {kInputChain, kForwardChain, kOutputChain}) {
+    accept_established(name);
   }
+  rule(kInputChain, [&] {
+    match_local_bridge(node);
+    jump(NFT_JUMP, kBridgeChain);
+  });
   reset_revoked(kForwardChain);
+  rule(kForwardChain, [this] {  // makes the daemon check the direction of the connection
+    match_new();
+    match_without_syn();
+    count(kPickedUpCounter);
+  });
   rule(kForwardChain, [this] { jump(NFT_GOTO, kCheckChain); });
-  if (!v4_) {
-    rule(kOutputChain, [this] {  // neighbor discovery
-      match_source(*Prefix::parse("fe80::/10"));
-      end(NF_ACCEPT);
-    });
+  if (!v4_) {  // neighbor discovery
+    accept_if(kOutputChain, [this] { match_source(*Prefix::parse("fe80::/10")); });
   }
   rule(kOutputChain, [this] {
     match_name_prefix(NFT_META_OIFNAME, kInterfacePrefix);
-    expression("fib", [this] {
-      out_.u32_be(NFTA_FIB_DREG, nft::kReg);
-      out_.u32_be(NFTA_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE);
-      out_.u32_be(NFTA_FIB_FLAGS, NFTA_FIB_F_SADDR);
-    });
-    compare(NFT_CMP_NEQ, nft::octets_of(std::uint32_t{RTN_LOCAL}));
-    jump(NFT_GOTO, kCheckChain);
+    jump(NFT_GOTO, kSourceChain);
   });
+  // These two spare most of the node's own packets a route lookup.
+  accept_if(kOutputChain, [this] { match_name(NFT_META_OIFNAME, "lo"); });
+  accept_if(kOutputChain, [this] { match_source_in(kNodes); });
+  rule(kOutputChain, [this] { jump(NFT_GOTO, kSourceChain); });
+}
+
+void Writer::add_nat_hooks(const NodeFile& node, const std::vector<Prefix>& ranges) {
+  // A container keeps its address if it reaches a remote host port through the overlay.
+  constexpr const char* kHostPortChain = "host_ports";
+  hook(kHostPortChain, NF_INET_PRE_ROUTING, "nat", kHostPortPriority);
+  for (const Prefix& subnet : own_subnets(node, ip_family_)) {
+    for (const Protocol protocol : {Protocol::tcp, Protocol::udp}) {
+      rule(kHostPortChain, [&] {
+        match_source(subnet);
+        load_service(protocol);
+        lookup(remote_port_map(protocol), nft::kReg);
+        dnat(nft::kReg);
+      });
+    }
+  }
+  // An outside client that has passed the check gets an address that other nodes trust.
+  constexpr const char* kRelayChain = "relay";
+  hook(kRelayChain, NF_INET_POST_ROUTING, "nat", kRelayPriority);
+  return_for_sources(kRelayChain, ranges);
+  accept_if(kRelayChain, [this] { match_source_in(kBridged); });
+  for (const Prefix& subnet : own_subnets(node, ip_family_)) {
+    const NodeNetwork& network = *network_of(node, subnet.address);
+    rule(kRelayChain, [&] {
+      match_destination(v4_ ? network.cluster : *network.cluster6);
+      match_destination_in(kRemoteProtected);
+      match_source_type(NFT_CMP_NEQ);
+      expression("immediate", [&] {
+        out_.u32_be(NFTA_IMMEDIATE_DREG, nft::kReg);
+        data(NFTA_IMMEDIATE_DATA, relay_address(subnet).octets());
+      });
+      snat(nft::kReg);
+    });
+  }
 }
 
 void Writer::add_chain(const Policy& policy) {
+  for (const std::string& name : group_sets(policy)) add_set(name);
+  for (const Prefix& range : ranges_of(policy)) add_set(range_set(range));
   const std::string name = chain_name(policy);
+  const char* const verdict_chain = policy.audit ? kAuditChain : kDenyChain;
   chain(name);
   nft::write_flush(out_, socket_, kPolicyTable, ip_family_, name);
-  std::vector<AllowEntry> entries{{.name = policy.group}};
-  entries.insert(entries.end(), policy.allow.begin(), policy.allow.end());
+  const std::vector<AllowEntry> entries = entries_with_own_group(policy);
   for (const AllowEntry& entry : entries) {
-    if (!applies_to(entry, ip_family_)) continue;
-    rule(name, [&] {
-      match_entry(entry);
-      end(NF_ACCEPT);
+    if (allows_everyone(entry, ip_family_)) allow(name, entry);
+  }
+  rule(name, [&] {
+    match_unidentified();
+    jump(NFT_GOTO, verdict_chain);
+  });
+  for (const AllowEntry& entry : entries) {
+    if (!allows_everyone(entry, ip_family_)) allow(name, entry);
+  }
+  rule(name, [&] { jump(NFT_GOTO, verdict_chain); });
+}
+
+/// Writes the rules that accept the entry's callers. `destinations` names a set of remote
+/// containers; their callers are outside clients, for which a range needs no range_set().
+void Writer::allow(std::string_view chain, const AllowEntry& entry, std::string_view destinations) {
+  const auto add_rule = [&](const auto& match_caller) {
+    accept_if(chain, [&] {
+      match_caller();
+      if (!destinations.empty()) match_destination_in(destinations);
+      match_entry_port(entry);
+    });
+  };
+  if (has_range_in(entry, ip_family_)) {
+    add_rule([&] {
+      if (entry.range->length > 0) match_source(*entry.range);
     });
   }
-  rule(name, [&] { jump(NFT_GOTO, policy.audit ? kAuditChain : kDenyChain); });
-}
-
-void Writer::match_entry(const AllowEntry& entry) {
-  if (entry.range && entry.range->length > 0) match_source(*entry.range);
-  if (entry.name == kAllowNodes) match_source_in(kNodes);
-  if (entry.name == kAllowEdge) match_source_in(kEdges);
-  if (entry.is_group()) match_source_in(group_set(entry.name));
-  if (!entry.ports) return;
-  match_protocol(entry.ports->protocol);
-  match_port(kDestinationPortOffset, entry.ports->first.number(), entry.ports->last.number());
-}
-
-void Writer::match_source_in(std::string_view set) {
-  load_source(nft::kReg);
-  must_be_in(set);
-}
-
-void Writer::match_port(std::uint32_t offset, std::uint16_t first, std::uint16_t last) {
-  const auto bytes = [](std::uint16_t port) {
-    return std::array{static_cast<std::uint8_t>(port >> 8), static_cast<std::uint8_t>(port)};
-  };
-  payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset, 2, nft::kReg);
-  if (first == last) return compare(NFT_CMP_EQ, bytes(first));
-  compare(NFT_CMP_GTE, bytes(first));
-  compare(NFT_CMP_LTE, bytes(last));
-}
-
-void Writer::add_counter(std::string_view name) {
-  open(NFT_MSG_NEWOBJ, 0);
-  out_.text(NFTA_OBJ_TABLE, name_);
-  out_.text(NFTA_OBJ_NAME, name);
-  out_.u32_be(NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER);
-  out_.nest(NFTA_OBJ_DATA, [] {});
-  out_.end();
-}
-
-void Writer::count(std::string_view counter) {
-  expression("objref", [&] {
-    out_.u32_be(NFTA_OBJREF_IMM_TYPE, NFT_OBJECT_COUNTER);
-    out_.text(NFTA_OBJREF_IMM_NAME, counter);
+  if (entry.range && !destinations.empty()) return;
+  add_rule([&] {
+    if (entry.range) match_source_in(range_set(*entry.range));
+    if (entry.name == kAllowNodes) match_source_in(kNodes);
+    if (entry.name == kAllowEdge) match_source_in(kEdges);
+    if (entry.is_group()) match_source_in(group_set(entry.name));
   });
-}
-
-void Writer::add_set(std::string_view name) {
-  set(name, {.key_type = address_type(), .key_size = address_size()});
 }
 
 void Writer::add_elements(std::string_view set, const std::vector<IpAddress>& addresses) {
@@ -349,6 +591,26 @@ void Writer::add_elements(std::string_view set, const std::vector<IpAddress>& ad
 
 void Writer::delete_elements(std::string_view set, const std::vector<IpAddress>& addresses) {
   change_elements(NFT_MSG_DELSETELEM, set, addresses, {});
+}
+
+void Writer::change_remote_elements(const RemoteElements& elements, bool removal) {
+  std::map<std::string, std::vector<nft::Element>> by_set;
+  for (const auto& [element, value] : elements) {
+    const bool has_value = !value.empty() && !removal;
+    by_set[element.first].push_back(
+        {nft::Fields{}.raw(element.second),
+         has_value ? std::optional{nft::Fields{}.raw(value)} : std::nullopt});
+  }
+  for (const auto& [name, list] : by_set) {
+    nft::write_elements(out_, socket_, {kPolicyTable, ip_family_, name}, removal, list);
+  }
+}
+
+void Writer::flush_set(std::string_view name) {
+  nft::begin(out_, NFT_MSG_DELSETELEM, 0, socket_.next_sequence(), family_);
+  out_.text(NFTA_SET_ELEM_LIST_TABLE, name_);
+  out_.text(NFTA_SET_ELEM_LIST_SET, name);
+  out_.end();
 }
 
 void Writer::protect(const IpAddress& address, std::string_view chain) {
@@ -401,21 +663,6 @@ void Writer::change_elements(std::uint16_t message, std::string_view set,
     });
     out_.end();
   }
-}
-
-void Writer::delete_set(std::string_view name) {
-  nft::begin(out_, NFT_MSG_DELSET, 0, socket_.next_sequence(), family_);
-  out_.text(NFTA_SET_TABLE, name_);
-  out_.text(NFTA_SET_NAME, name);
-  out_.end();
-}
-
-void Writer::delete_chain(std::string_view name) {
-  nft::write_flush(out_, socket_, kPolicyTable, ip_family_, name);
-  nft::begin(out_, NFT_MSG_DELCHAIN, 0, socket_.next_sequence(), family_);
-  out_.text(NFTA_CHAIN_TABLE, name_);
-  out_.text(NFTA_CHAIN_NAME, name);
-  out_.end();
 }
 
 }  // namespace muster::network::policy_schema

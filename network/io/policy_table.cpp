@@ -2,13 +2,11 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <iterator>
 
 #include "base/io/nft/tables.hpp"
+#include "base/io/rtnetlink.hpp"
 #include "network/core/addresses.hpp"
-#include "network/io/links.hpp"
 #include "network/io/policy_schema.hpp"
-#include "network/io/rules.hpp"
 #include "network/io/rules_schema.hpp"
 
 namespace muster::network {
@@ -54,92 +52,98 @@ void find_remote_members(const NodeFile& node, const PolicyPeers& peers,
   }
 }
 
+void add_remote_elements(const NodeFile& node, const PolicyPeers& peers,
+                         const PolicyContents& present, Family family, PolicyContents& wanted) {
+  if (!peers.containers_complete) wanted.remote = present.remote;
+  const std::set<std::string> port_sets = schema::blocked_port_sets(node);
+  std::erase_if(wanted.remote, [&port_sets](const auto& entry) {  // of blocks that were removed
+    const std::string& name = entry.first.first;
+    return name.starts_with(schema::kBlockedPortsPrefix) && !port_sets.contains(name);
+  });
+  const std::vector<EgressBlock> blocks = egress_blocks(node);
+  for (const auto& [address, container] : peers.protected_containers) {
+    if (address.family() != family) continue;
+    wanted.remote.merge(remote_elements(address, container, peers.nodes, blocks));
+  }
+  // Each distinct entry needs a set and a rule. The clients of further entries are denied.
+  std::set<std::string> excess = schema::remote_allow_sets(wanted.remote);
+  if (excess.size() <= kMaxGroups) return;
+  excess.erase(excess.begin(), std::next(excess.begin(), kMaxGroups));
+  std::erase_if(wanted.remote,
+                [&](const auto& entry) { return excess.contains(entry.first.first); });
+}
+
+/// Fills the sets of node addresses, which includes one for each of `ranges`.
 void add_nodes(const PolicyPeers& peers, const PolicyContents& present, Family family,
-               PolicyContents& wanted) {
-  for (const auto& [name, addresses] :
-       {std::pair{schema::kNodes, &peers.nodes}, std::pair{schema::kEdges, &peers.edges}}) {
-    std::set<IpAddress>& set = wanted.sets[name];
+               const std::set<Prefix>& ranges, PolicyContents& wanted) {
+  const auto add = [&](const std::string& name, const auto& addresses) {
+    const auto [set, is_new] = wanted.sets.try_emplace(name);
     const auto old = present.sets.find(name);
-    if (!peers.nodes_complete && old != present.sets.end()) set = old->second;
-    for (const IpAddress& address : *addresses) {
-      if (address.family() == family) set.insert(address);
+    if (is_new && !peers.nodes_complete && old != present.sets.end()) set->second = old->second;
+    for (const IpAddress& address : addresses) {
+      if (address.family() == family) set->second.insert(address);
     }
+  };
+  std::vector<IpAddress> nodes;
+  nodes.reserve(peers.nodes.size());
+  for (const auto& entry : peers.nodes) nodes.push_back(entry.first);
+  add(schema::kNodes, nodes);
+  add(schema::kEdges, peers.edges);
+  add(schema::kRelays, peers.relays);
+  for (const Prefix& range : ranges) {
+    std::vector<IpAddress> addresses;
+    for (auto node = peers.nodes.lower_bound(range.address);
+         node != peers.nodes.end() && range.contains(node->first); ++node) {
+      addresses.insert(addresses.end(), node->second.begin(), node->second.end());
+    }
+    add(schema::range_set(range), addresses);
   }
 }
 
+std::set<Prefix> ranges_in_use(const NodeFile& node, const PolicyChains& chains) {
+  const std::vector<Prefix> settings = schema::ranges_of(node);
+  std::set<Prefix> ranges{settings.begin(), settings.end()};
+  for (const auto& [name, policy] : chains) {
+    for (const Prefix& range : schema::ranges_of(policy)) ranges.insert(range);
+  }
+  return ranges;
+}
+
 /// Adds the local containers, and removes their addresses from `remote`.
-PolicyChains add_local_containers(const std::vector<ContainerFile>& files, Family family,
-                                  PolicyContents& wanted, Memberships& remote) {
+PolicyChains add_local_containers(const NodeFile& node, const std::vector<ContainerFile>& files,
+                                  Family family, PolicyContents& wanted, Memberships& remote) {
   PolicyChains chains;
   for (const ContainerFile& file : files) {
     const auto address = family == Family::v4 ? std::optional{file.address} : file.address6;
     if (!address) continue;
     remote.erase(*address);
-    const auto policy = policy_of(file);
+    const auto policy = policy_of(node, file);
     add_member(*address, policy ? policy->group : std::string{}, wanted);
     if (!policy) continue;
     const std::string chain = schema::chain_name(*policy);
     wanted.containers.emplace(*address, chain);
-    wanted.chains.emplace(chain, schema::rule_count(*policy, family));
-    for (const std::string& set : schema::group_sets(*policy)) wanted.sets.try_emplace(set);
     chains.emplace(chain, *policy);
   }
   return chains;
 }
 
-std::vector<IpAddress> missing_from(const std::set<IpAddress>& others,
-                                    const std::set<IpAddress>& addresses) {
-  std::vector<IpAddress> missing;
-  std::ranges::set_difference(addresses, others, std::back_inserter(missing));
-  return missing;
-}
-
-/// Creates objects before the ones that refer to them, and deletes them in the opposite order.
-void write_difference(schema::Writer& writer, const PolicyContents& present,
-                      const PolicyContents& wanted, const PolicyChains& chains) {
-  const std::set<IpAddress> none;
-  for (const auto& [name, members] : wanted.sets) {
-    const auto old = present.sets.find(name);
-    if (old == present.sets.end()) writer.add_set(name);
-    const std::set<IpAddress>& before = old == present.sets.end() ? none : old->second;
-    writer.delete_elements(name, missing_from(members, before));
-    writer.add_elements(name, missing_from(before, members));
-  }
-  for (const auto& [name, policy] : chains) {
-    const auto old = present.chains.find(name);
-    if (old == present.chains.end() || old->second != wanted.chains.at(name)) {
-      writer.add_chain(policy);
-    }
-  }
-  const auto has = [](const PolicyContents& contents, const auto& entry) {
-    const auto found = contents.containers.find(entry.first);
-    return found != contents.containers.end() && found->second == entry.second;
+nft::TableSpec table_spec(netlink::Socket& socket, const NodeFile& node, Family family,
+                          const PolicyContents& wanted, const PolicyChains& chains) {
+  const auto structure = [&, family](netlink::Writer& out) {
+    schema::Writer writer{out, socket, family};
+    writer.add_table(node, schema::remote_allow_sets(wanted.remote));
+    for (const auto& [name, members] : wanted.sets) writer.add_set(name);
+    for (const auto& [name, policy] : chains) writer.add_chain(policy);
   };
-  for (const auto& entry : present.containers) {
-    if (!has(wanted, entry)) writer.delete_elements(schema::kContainers, {entry.first});
-  }
-  for (const auto& entry : wanted.containers) {
-    if (!has(present, entry)) writer.protect(entry.first, entry.second);
-  }
-  for (const auto& [name, rules] : present.chains) {
-    if (name.starts_with(schema::kPolicyPrefix) && !chains.contains(name))
-      writer.delete_chain(name);
-  }
-  for (const auto& [name, members] : present.sets) {
-    if (name.starts_with(schema::kGroupPrefix) && !wanted.sets.contains(name)) {
-      writer.delete_set(name);
+  const auto elements = [&, family](netlink::Writer& out) {
+    schema::Writer writer{out, socket, family};
+    for (const auto& [name, members] : wanted.sets) {
+      writer.add_elements(name, {members.begin(), members.end()});
     }
-  }
-}
-
-bool has_base_rules(netlink::Socket& socket, const NodeFile& node, Family family,
-                    const PolicyContents& present) {
-  std::uint32_t rules = 0;
-  for (const auto& [name, count] : present.chains) {
-    if (!name.starts_with(schema::kPolicyPrefix)) rules += count;
-  }
-  netlink::Writer unused;
-  return rules == schema::Writer{unused, socket, family}.add_table(node);
+    for (const auto& [address, chain] : wanted.containers) writer.protect(address, chain);
+    writer.change_remote_elements(wanted.remote, false);
+  };
+  return {kPolicyTable, family, structure, elements};
 }
 
 }  // namespace
@@ -162,7 +166,7 @@ bool PolicyTable::has_current_table(const NodeFile& node, Family family) {
 Result<void> PolicyTable::add(const NodeFile& node, const ContainerFile& container,
                               const StateDirectory& directory) {
   const UniqueFd lock = directory.lock_policy();
-  const auto policy = policy_of(container);
+  const auto policy = policy_of(node, container);
   netlink::Writer out;
   nft::begin_batch(out, socket_.next_sequence());
   bool is_simple = true;  // the tables are in place, and have no trace of a previous container
@@ -176,21 +180,18 @@ Result<void> PolicyTable::add(const NodeFile& node, const ContainerFile& contain
     if (!policy) continue;
     const std::string chain = schema::chain_name(*policy);
     if (count_policy_rules(socket_, family, chain) != schema::rule_count(*policy, family)) {
-      for (const std::string& set : schema::group_sets(*policy)) writer.add_set(set);
       writer.add_chain(*policy);
     }
-    writer.add_elements(schema::group_set(policy->group), {address});
+    if (!policy->group.empty()) writer.add_elements(schema::group_set(policy->group), {address});
     writer.protect(address, chain);
   }
   if (is_simple && nft::commit(socket_, out)) return {};
-  out.clear();
-  const auto outcome = plan(node, {}, directory, false, out);
-  if (!outcome) return outcome.error();
-  return *outcome == Outcome::unchanged ? Result<void>{} : nft::commit(socket_, out);
+  const auto change = apply(node, {}, directory, nft::TableChange::table);
+  return change ? Result<void>{} : change.error();
 }
 
 bool PolicyTable::protects(const NodeFile& node, const ContainerFile& container) {
-  return container.group.empty() ||
+  return !policy_of(node, container) ||
          std::ranges::all_of(container_addresses(container), [&](const IpAddress& address) {
            return has_current_table(node, address.family()) &&
                   find_policy_element(socket_, schema::kContainers, address).has_value();
@@ -201,68 +202,71 @@ bool PolicyTable::protects(const NodeFile& node, const ContainerFile& container)
 void PolicyTable::keep_closed_without_file(const PolicyContents& present, PolicyContents& wanted) {
   for (const auto& [address, chain] : present.containers) {
     if (wanted.sets[schema::kKnown].contains(address)) continue;
-    const auto link = links::find(routes_, container_interface(embedded_v4(address)));
+    const auto link = rtnl::find_link(routes_, container_interface(embedded_v4(address)));
     if (!link || *link) wanted.containers.emplace(address, schema::kDenyChain);
   }
 }
 
-/// Writes a batch with the necessary changes. The caller commits it.
-Result<PolicyTable::Outcome> PolicyTable::plan(const NodeFile& node, const PolicyPeers& peers,
-                                               const StateDirectory& directory, bool rebuild,
-                                               netlink::Writer& out) {
-  const std::vector<ContainerFile> files = directory.containers();
-  nft::begin_batch(out, socket_.next_sequence());
-  const std::size_t empty_size = out.size();
-  bool rebuilt = false;
+Result<nft::TableChange> PolicyTable::apply(const NodeFile& node, const PolicyPeers& peers,
+                                            const StateDirectory& directory,
+                                            nft::TableChange limit) {
+  const std::vector<ContainerFile> files = directory.containers_with_task_labels();
+  auto largest = nft::TableChange::none;
   Memberships all_remote;
   for (const Family family : {Family::v4, Family::v6}) {
-    auto present = read_policy_contents(socket_, family);
+    const bool knows_peers = peers.containers_complete && peers.nodes_complete;
+    const auto present = read_policy_contents(socket_, family, !knows_peers);
     if (!present) return present.error();
-    if (!uses_family(node, family)) {
-      if (!present->chains.empty()) nft::write_removal(out, socket_, kPolicyTable, family);
-      continue;
-    }
     PolicyContents wanted;
     Memberships remote;
     wanted.sets.try_emplace(schema::kKnown);
     find_remote_members(node, peers, *present, family, remote);
-    const PolicyChains chains = add_local_containers(files, family, wanted, remote);
+    const PolicyChains chains = add_local_containers(node, files, family, wanted, remote);
     keep_closed_without_file(*present, wanted);
     for (const auto& [address, group] : remote) add_member(address, group, wanted);
-    add_nodes(peers, *present, family, wanted);
-    all_remote.merge(remote);
-    schema::Writer writer{out, socket_, family};
-    if (rebuild || !has_current_table(node, family) ||
-        !has_base_rules(socket_, node, family, *present)) {
-      rebuilt = true;
-      nft::write_removal(out, socket_, kPolicyTable, family);
-      writer.add_table(node);
-      *present = {};
+    add_nodes(peers, *present, family, ranges_in_use(node, chains), wanted);
+    add_remote_elements(node, peers, *present, family, wanted);
+    nft::TableSpec spec{kPolicyTable, family};
+    if (uses_family(node, family)) {
+      spec = table_spec(socket_, node, family, wanted, chains);
+      all_remote.merge(remote);
     }
-    write_difference(writer, *present, wanted, chains);
+    auto change = nft::reconcile_table(socket_, spec, limit);
+    if (!change) return change;
+    largest = std::max(largest, *change);
   }
   remote_ = std::move(all_remote);
-  if (rebuilt) return Outcome::rebuilt;
-  return out.size() == empty_size ? Outcome::unchanged : Outcome::updated;
+  return largest;
 }
 
-Result<PolicyTable::Outcome> PolicyTable::reconcile(const NodeFile& node, const PolicyPeers& peers,
-                                                    const StateDirectory& directory, bool rebuild) {
-  netlink::Writer out;
+Result<nft::TableChange> PolicyTable::reconcile(const NodeFile& node, const PolicyPeers& peers,
+                                                const StateDirectory& directory) {
   // The lock delays container launches, so it is not taken for a mere check.
-  if (!rebuild) {
-    const auto outcome = plan(node, peers, directory, false, out);
-    if (outcome && *outcome == Outcome::unchanged) return outcome;
-    out.clear();
-  }
+  auto needed = apply(node, peers, directory, nft::TableChange::none);
+  if (needed && *needed == nft::TableChange::none) return needed;
   const UniqueFd lock = directory.lock_policy();
-  const auto outcome = plan(node, peers, directory, rebuild, out);
-  if (!outcome || *outcome == Outcome::unchanged) return outcome;
-  if (const auto done = nft::commit(socket_, out); !done) return done.error();
-  return outcome;
+  return apply(node, peers, directory, nft::TableChange::table);
 }
 
-Result<void> PolicyTable::update(const NodeFile& node, const MembershipChanges& changes) {
+void PolicyTable::update_remote_elements(netlink::Writer& out, const NodeFile& node, Family family,
+                                         const PolicyPeers& peers, const RemoteChanges& previous) {
+  const std::vector<EgressBlock> blocks = egress_blocks(node);
+  RemoteElements removed;
+  RemoteElements added;
+  for (const auto& [address, before] : previous) {
+    if (address.family() != family) continue;
+    if (before) removed.merge(remote_elements(address, *before, peers.nodes, blocks));
+    const auto after = peers.protected_containers.find(address);
+    if (after == peers.protected_containers.end()) continue;
+    added.merge(remote_elements(address, after->second, peers.nodes, blocks));
+  }
+  schema::Writer writer{out, socket_, family};
+  writer.change_remote_elements(removed, true);
+  writer.change_remote_elements(added, false);
+}
+
+Result<void> PolicyTable::update(const NodeFile& node, const PolicyPeers& peers,
+                                 const MembershipChanges& changes, const RemoteChanges& previous) {
   netlink::Writer out;
   nft::begin_batch(out, socket_.next_sequence());
   const std::size_t empty_size = out.size();
@@ -283,12 +287,22 @@ Result<void> PolicyTable::update(const NodeFile& node, const MembershipChanges& 
     writer.add_set(schema::group_set(*group));
     writer.add_elements(schema::group_set(*group), {address});
   }
+  for (const Family family : families_in_use(node))
+    update_remote_elements(out, node, family, peers, previous);
   return out.size() == empty_size ? Result<void>{} : nft::commit(socket_, out);
+}
+
+Result<void> PolicyTable::forget_callers(Family family, CallerKind kind) {
+  netlink::Writer out;
+  nft::begin_batch(out, socket_.next_sequence());
+  schema::Writer{out, socket_, family}.flush_set(
+      schema::kCallerSets[static_cast<std::size_t>(kind)]);
+  return nft::commit(socket_, out);
 }
 
 Result<std::size_t> PolicyTable::remove() {
   remote_.clear();
-  return remove_tables(socket_, kPolicyTable);
+  return nft::remove_tables(socket_, kPolicyTable);
 }
 
 }  // namespace muster::network

@@ -10,6 +10,8 @@
 #include <vector>
 
 #include "base/io/netlink.hpp"
+#include "base/io/nft/owned_table.hpp"
+#include "base/io/nft/table_names.hpp"
 #include "base/result.hpp"
 #include "network/core/policy.hpp"
 #include "network/io/policy_reader.hpp"
@@ -17,8 +19,10 @@
 
 namespace muster::network {
 
-inline constexpr const char* kPolicyTable = "muster_policy";
-/// Per family. Further denials are counted, but not attributed.
+using nft::kPolicyTable;
+
+/// Per family and CallerKind. Until the daemon has emptied a full set, further denials are counted,
+/// but not attributed.
 inline constexpr std::uint32_t kMaxKernelDenials = 4096;
 
 /// The group of each container address. The group is empty for a container that has none.
@@ -30,9 +34,11 @@ using MembershipChanges = std::map<IpAddress, std::optional<std::string>>;
 /// kept, because they may be newer.
 struct PolicyPeers {
   Memberships containers;  // without the addresses of this node's muster-cni
+  RemoteContainers protected_containers;
   bool containers_complete = false;
-  std::set<IpAddress> nodes;
+  NodeAddresses nodes;
   std::set<IpAddress> edges;
+  std::set<IpAddress> relays;
   bool nodes_complete = false;
 };
 
@@ -53,13 +59,16 @@ class PolicyTable {
   /// Returns true if the container has no group, or its chain is in effect.
   bool protects(const NodeFile& node, const ContainerFile& container);
 
-  enum class Outcome : std::uint8_t { unchanged, updated, rebuilt };
-  /// Makes the tables match the container files and `peers`. With `rebuild`, replaces them even if
-  /// they look intact.
-  Result<Outcome> reconcile(const NodeFile& node, const PolicyPeers& peers,
-                            const StateDirectory& directory, bool rebuild = false);
-  /// Applies changes of PolicyPeers::containers since the last reconcile(), without reading.
-  Result<void> update(const NodeFile& node, const MembershipChanges& changes);
+  /// Makes the tables match the container files and `peers`. Returns the largest change.
+  Result<nft::TableChange> reconcile(const NodeFile& node, const PolicyPeers& peers,
+                                     const StateDirectory& directory);
+  /// Applies changes of the peers' containers since the last reconcile(), without reading.
+  /// `previous` has the former values of the changed PolicyPeers::protected_containers. After a
+  /// failure, which includes a change that needs a new rule, call reconcile().
+  Result<void> update(const NodeFile& node, const PolicyPeers& peers,
+                      const MembershipChanges& changes, const RemoteChanges& previous);
+  /// Empties the set in which packets record callers of this kind.
+  Result<void> forget_callers(Family family, CallerKind kind);
   /// Returns the remote containers that the kernel has.
   const Memberships& remote_containers() const noexcept { return remote_; }
   /// Returns the number of tables deleted.
@@ -72,8 +81,10 @@ class PolicyTable {
       : socket_{std::move(socket)}, routes_{std::move(routes)} {}
 
   bool has_current_table(const NodeFile& node, Family family);
-  Result<Outcome> plan(const NodeFile& node, const PolicyPeers& peers,
-                       const StateDirectory& directory, bool rebuild, netlink::Writer& out);
+  Result<nft::TableChange> apply(const NodeFile& node, const PolicyPeers& peers,
+                                 const StateDirectory& directory, nft::TableChange limit);
+  void update_remote_elements(netlink::Writer& out, const NodeFile& node, Family family,
+                              const PolicyPeers& peers, const RemoteChanges& previous);
   void keep_closed_without_file(const PolicyContents& present, PolicyContents& wanted);
 
   netlink::Socket socket_;

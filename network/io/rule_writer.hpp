@@ -62,7 +62,6 @@ class OverlayRuleWriter : protected nft::TableWriter {
     match_fib(NFT_FIB_RESULT_OIF, NFTA_FIB_F_SADDR | NFTA_FIB_F_IIF, 0);
   }
 
- private:
   void match_loaded_address(const Prefix& range) {
     std::vector<std::uint8_t> bits(address_size());
     for (std::size_t bit = 0; bit < range.length; ++bit) {

@@ -15,27 +15,18 @@
 
 #include "base/io/conntrack.hpp"
 #include "base/io/nft/fields.hpp"
+#include "base/io/nft/owned_table.hpp"
+#include "base/io/nft/table_names.hpp"
 #include "base/io/nft/tables.hpp"
+#include "base/io/rtnetlink.hpp"
 #include "network/core/addresses.hpp"
-#include "network/io/links.hpp"
 #include "network/io/rules_schema.hpp"
 
 namespace muster::network {
 namespace {
 
-/// A batch is rejected if another process, such as a concurrent plugin, changes any table first.
-constexpr int kMaxAttempts = 50;
 /// Limits the memory for conntrack entries that are about to be deleted to about 30 MB.
 constexpr std::size_t kMaxUnmasqueradedFlows = 100'000;
-
-/// Begins a batch that the kernel applies only if the ruleset is still at `generation`.
-void begin_batch_at(netlink::Writer& out, netlink::Socket& socket, std::uint32_t generation) {
-  const nfgenmsg header{
-      .nfgen_family = AF_UNSPEC, .version = NFNETLINK_V0, .res_id = htons(NFNL_SUBSYS_NFTABLES)};
-  out.begin(NFNL_MSG_BATCH_BEGIN, NLM_F_REQUEST, socket.next_sequence(), header);
-  if (generation != 0) out.u32_be(NFNL_BATCH_GENID, generation);
-  out.end();
-}
 
 bool equal_bytes(netlink::Bytes left, netlink::Bytes right) {
   return std::equal(left.begin(), left.end(), right.begin(), right.end());
@@ -52,7 +43,7 @@ struct ElementState {
 Result<ElementState> find_element(netlink::Socket& socket, const ContainerElement& entry) {
   ElementState found;
   const auto done = nft::dump_set(
-      socket, entry.family, kContainerTable, entry.set, [&](const netlink::Message& message) {
+      socket, entry.family, nft::kContainerTable, entry.set, [&](const netlink::Message& message) {
         nft::each_element(message, [&](netlink::Bytes element) {
           const netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
           if (!equal_bytes(key, entry.element.key.bytes())) return;
@@ -121,7 +112,7 @@ Result<std::vector<MappedPort>> find_overlaps(netlink::Socket& socket,
       }
     };
     const auto done = nft::dump_set(
-        socket, map.family, kContainerTable, port_map_name(map.protocol, map.by_address),
+        socket, map.family, nft::kContainerTable, port_map_name(map.protocol, map.by_address),
         [&](const netlink::Message& message) { nft::each_element(message, collect); });
     if (!done) return done.error();
   }
@@ -201,23 +192,26 @@ void forget_udp_flows(netlink::Socket& socket, Family family,
       });
 }
 
-}  // namespace
-
-Result<std::size_t> remove_tables(netlink::Socket& socket, std::string_view name) {
-  if (!nft::is_there(socket)) return std::size_t{0};
-  std::size_t count = 0;
-  for (const Family family : {Family::v4, Family::v6}) {
-    const auto table = nft::read_table(socket, family, name);
-    if (!table) return table.error();
-    if (!table->there) continue;
-    netlink::Writer out;
-    nft::begin_batch(out, socket.next_sequence());
-    nft::write_removal(out, socket, name, family);
-    if (const auto done = nft::commit(socket, out); !done) return done.error();
-    ++count;
-  }
-  return count;
+/// Deletes the UDP flows that have the address as their client or server. If this fails, they
+/// expire when the peer stops sending.
+void forget_udp_flows_of(netlink::Socket& socket, const IpAddress& address) {
+  constexpr std::size_t kMaxFlows = 100'000;  // bounds the memory
+  const Family family = address.family();
+  std::vector<std::vector<std::uint8_t>> flows;
+  (void)conntrack::each_flow(socket, family, IPPROTO_UDP, [&](netlink::Bytes flow) {
+    const auto is_source = [&](std::uint16_t tuple) {
+      const auto source = conntrack::flow_end(netlink::find(flow, tuple).value, family, IPPROTO_UDP,
+                                              conntrack::FlowEnd::source);
+      return source && source->address == address;
+    };
+    if (flows.size() < kMaxFlows && (is_source(CTA_TUPLE_ORIG) || is_source(CTA_TUPLE_REPLY))) {
+      flows.emplace_back(flow.begin(), flow.end());
+    }
+  });
+  for (const auto& flow : flows) (void)conntrack::delete_flow(socket, family, flow);
 }
+
+}  // namespace
 
 Result<Rules> Rules::open() {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
@@ -227,75 +221,41 @@ Result<Rules> Rules::open() {
   return Rules{std::move(*socket), std::move(*routes)};
 }
 
-Result<std::size_t> Rules::count_outdated(const NodeFile& node) {
-  std::size_t count = 0;
-  for (const Family family : families_in_use(node)) {
-    const auto table = nft::read_table(socket_, family, kContainerTable);
-    if (!table) return table.error();
-    const auto rules = nft::count_rules(socket_, family, kContainerTable);
-    if (!rules) return rules.error();
-    const nft::SchemaCounts expected = count_table(socket_, node, family);
-    const bool intact = table->there && table->flags == 0 &&
-                        table->comment == table_comment(node) &&
-                        table->objects == expected.objects && *rules == expected.rules;
-    if (!intact || !is_original_table(socket_, family)) ++count;
-  }
-  return count;
-}
-
-Result<void> Rules::replace(const NodeFile& node, const Containers& containers) {
-  const std::uint32_t generation = nft::generation(socket_);
-  // Another plugin may have rebuilt the tables since the first check.
-  if (const auto count = count_outdated(node); count && *count == 0) return {};
-  netlink::Writer out;
-  begin_batch_at(out, socket_, generation);
-  for (const Family family : {Family::v4, Family::v6}) {
-    nft::write_removal(out, socket_, kContainerTable, family);
-  }
-  const std::vector<Family> families = families_in_use(node);
-  for (const Family family : families) write_table(out, socket_, node, family);
-  std::map<std::pair<std::pair<Family, std::string>, std::vector<std::uint8_t>>, ContainerElement>
-      entries;
-  std::vector<ContainerFile> with_ports = containers();
-  // Interfaces are checked after the files are read, because a new container that reuses an address
-  // replaces the file.
-  std::erase_if(with_ports, [this](const ContainerFile& container) {
+/// Interfaces are checked after the files are read, because a new container that reuses an address
+/// replaces the file.
+std::vector<ContainerFile> Rules::running_with_ports(const Containers& containers) {
+  std::vector<ContainerFile> files = containers();
+  std::erase_if(files, [this](const ContainerFile& container) {
     if (container.ports.empty()) return true;
-    const auto link = links::find(routes_, container_interface(container.address));
+    const auto link = rtnl::find_link(routes_, container_interface(container.address));
     return link && !*link;
   });
-  for (const ContainerFile& container : with_ports) {
-    for (const ContainerElement& entry : container_elements(container)) {
-      if (std::find(families.begin(), families.end(), entry.family) == families.end()) continue;
-      const auto key = entry.element.key.bytes();
-      entries.try_emplace({{entry.family, entry.set}, {key.begin(), key.end()}}, entry);
-    }
-  }
-  std::vector<ContainerElement> all;
-  all.reserve(entries.size());
-  for (const auto& [key, entry] : entries) all.push_back(entry);
-  write_entries(out, socket_, false, all);
-  auto done = nft::commit(socket_, out);
-  if (!done) return done;
-  redirect_udp_flows(with_ports);
+  return files;
+}
+
+Result<std::size_t> Rules::reconcile(const NodeFile& node, const Containers& containers,
+                                     bool compare_ports) {
+  const std::vector<Family> families = families_in_use(node);
+  auto changed = nft::reconcile_tables(socket_, [&](Family family) {
+    nft::TableSpec spec{.name = nft::kContainerTable,
+                        .family = family,
+                        .compare_elements = compare_ports,
+                        .has_other_writers = true};
+    if (std::ranges::count(families, family) == 0) return spec;
+    spec.structure = [&, family](netlink::Writer& out) { write_table(out, socket_, node, family); };
+    spec.elements = [&, family](netlink::Writer& out) {
+      for (const ContainerFile& container : running_with_ports(containers)) {
+        std::vector<ContainerElement> entries = container_elements(container);
+        std::erase_if(entries, [family](const auto& entry) { return entry.family != family; });
+        write_entries(out, socket_, false, entries);
+      }
+    };
+    return spec;
+  });
+  if (!changed || *changed == 0) return changed;
+  redirect_udp_flows(running_with_ports(containers));
   for (const Family family : families) forget_unmasqueraded_flows(socket_, node, family);
-  return done;
-}
-
-Result<std::size_t> Rules::reconcile(const NodeFile& node, const Containers& containers) {
-  const auto count = count_outdated(node);
-  if (!count || *count == 0) return count;
-  Result<void> done;
-  for (int i = 0; i < kMaxAttempts; ++i) {
-    done = replace(node, containers);
-    if (done || done.error().value() != ERESTART) break;
-  }
-  if (!done) return done.error();
-  return count;
-}
-
-Result<std::size_t> Rules::remove_all() {
-  return remove_tables(socket_, kContainerTable);
+  return changed;
 }
 
 // ---- host ports --------------------------------------------------------------------------------
@@ -309,7 +269,7 @@ void write_entries(netlink::Writer& out, netlink::Socket& socket, bool removal,
     sets[{entry.family, entry.set}].push_back(entry.element);
   }
   for (const auto& [where, elements] : sets) {
-    nft::write_elements(out, socket, {kContainerTable, where.first, where.second}, removal,
+    nft::write_elements(out, socket, {nft::kContainerTable, where.first, where.second}, removal,
                         elements);
   }
 }
@@ -374,17 +334,10 @@ Result<void> Rules::close_ports(const ContainerFile& container) {
   }
   const auto done = commit_entries(socket_, present, {});
   if (!done) return done;
-  // A client that keeps sending would otherwise reach the next container with this address, and
+  // A peer that keeps sending would otherwise reach the next container with this address, and
   // never the next user of the port.
-  for (const Family family : {Family::v4, Family::v6}) {
-    const auto mappings = udp_mappings({container}, family);
-    if (mappings.empty()) continue;
-    forget_udp_flows(
-        socket_, family, mappings,
-        [](const UdpMapping& mapping, const Endpoint&, const std::optional<Endpoint>& server) {
-          return server == mapping.target;
-        });
-  }
+  forget_udp_flows_of(socket_, container.address);
+  if (container.address6) forget_udp_flows_of(socket_, *container.address6);
   return done;
 }
 
@@ -405,11 +358,11 @@ void Rules::redirect_udp_flows(const std::vector<ContainerFile>& containers) {
   for (const Family family : {Family::v4, Family::v6}) {
     const auto mappings = udp_mappings(containers, family);
     if (mappings.empty()) continue;
-    const auto local = links::addresses(routes_, family);
+    const auto local = rtnl::addresses(routes_, family);
     if (!local) continue;
     const auto is_local = [&local](const IpAddress& address) {
       return address.is_loopback() ||
-             std::ranges::find(*local, address, &links::Address::address) != local->end();
+             std::ranges::find(*local, address, &rtnl::Address::address) != local->end();
     };
     forget_udp_flows(socket_, family, mappings,
                      [&](const UdpMapping& mapping, const Endpoint& destination,

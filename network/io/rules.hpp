@@ -32,16 +32,11 @@
 ///   address as its source, so that responses return through the tunnel.
 /// - The TCP MSS is clamped to the route's MTU.
 ///
-/// The rules depend only on the node file; containers add only map elements. The tables are
-/// replaced as a whole, so other software must not add anything to them.
+/// The rules depend only on the node file; containers add only map elements. Anything that
+/// other software adds to the tables is removed.
 namespace muster::network {
 
 struct ContainerElement;
-
-inline constexpr const char* kContainerTable = "muster_net";
-
-/// Deletes the table `name` in both families. Returns the number of tables deleted.
-Result<std::size_t> remove_tables(netlink::Socket& socket, std::string_view name);
 
 /// Errors are the kernel's error codes; detail() may contain its message.
 class Rules {
@@ -54,13 +49,12 @@ class Rules {
   /// Opens sockets in the calling thread's network namespace.
   static Result<Rules> open();
 
-  /// Rebuilds the tables if they are missing, incomplete or outdated, and returns how many were. A
-  /// rebuild calls `containers` and restores the host ports of each container whose interface
-  /// exists. Both the plugin and the daemon call this function, because either may run first after
-  /// a reboot or a firewall flush.
-  Result<std::size_t> reconcile(const NodeFile& node, const Containers& containers);
-  /// Deletes the tables. Returns the number of tables deleted.
-  Result<std::size_t> remove_all();
+  /// Creates or repairs the tables, and returns the number of tables changed. A new table gets the
+  /// host ports of each of the `containers` whose interface exists. `compare_ports` also corrects
+  /// the host ports of an existing table. Both the plugin and the daemon call this function,
+  /// because either may run first after a reboot or a firewall flush.
+  Result<std::size_t> reconcile(const NodeFile& node, const Containers& containers,
+                                bool compare_ports = false);
 
   /// Opens the container's host ports, replacing the mappings of containers that no longer exist.
   /// After the error address_in_use, last_conflict() returns the port and its container. After any
@@ -75,14 +69,14 @@ class Rules {
   const std::pair<std::string, std::string>& last_conflict() const noexcept {
     return last_conflict_;
   }
+  /// Returns the netlink port of the socket that changes the tables.
+  std::uint32_t port() const noexcept { return socket_.port(); }
   const std::string& detail() const noexcept { return socket_.detail(); }
 
  private:
   Rules(netlink::Socket socket, netlink::Socket routes)
       : socket_{std::move(socket)}, routes_{std::move(routes)} {}
-  /// Returns the number of tables that are missing, incomplete or outdated.
-  Result<std::size_t> count_outdated(const NodeFile& node);
-  Result<void> replace(const NodeFile& node, const Containers& containers);
+  std::vector<ContainerFile> running_with_ports(const Containers& containers);
   Result<void> write_ports(const std::vector<ContainerElement>& wanted, const OwnerOf& owner_of);
   /// Fails if another container has a wanted port on some of the same addresses, and removes such
   /// mappings of containers that no longer exist.

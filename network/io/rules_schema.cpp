@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <netinet/in.h>  // conflicts with the kernel headers if it follows them
 #include <optional>
 #include <set>
 #include <string_view>
@@ -14,10 +15,11 @@
 
 #include "base/container_network.hpp"
 #include "base/io/nft/notes.hpp"
+#include "base/io/nft/table_names.hpp"
 #include "base/sha1.hpp"
 #include "network/core/addresses.hpp"
+#include "network/core/policy.hpp"
 #include "network/io/rule_writer.hpp"
-#include "network/io/rules.hpp"
 
 namespace muster::network {
 namespace {
@@ -38,11 +40,10 @@ constexpr std::array<std::string_view, 2> kPorts{"tcp_ports", "udp_ports"};
 constexpr std::array<std::string_view, 2> kAddressPorts{"tcp_address_ports", "udp_address_ports"};
 constexpr std::string_view kHairpinSet = "itself";
 
-/// Returns the user data of the hairpin set. Its type is unknown to `nft`, which omits it from a
-/// saved ruleset.
+/// Returns the user data of the hairpin set, which makes a copy from a saved ruleset recognizable.
+/// Such a copy has the host ports of the containers that ran when it was saved, and is replaced.
 std::vector<std::uint8_t> origin_marker() {
-  constexpr std::uint8_t kPrivateType = 0xF0;
-  return nft::Notes{}.number(kPrivateType, 1).bytes();
+  return nft::Notes{}.number(nft::kPrivateNote, 1).bytes();
 }
 
 /// A network's ranges in one address family.
@@ -86,27 +87,14 @@ std::vector<LocalNetwork> local_networks(const NodeFile& node, Family family) {
   return out;
 }
 
-/// Returns all subnets of this node in one address family.
-std::vector<Prefix> local_subnets(const NodeFile& node, Family family) {
-  std::vector<Prefix> out;
-  for (const NodeNetwork& network : node.networks) {
-    for (const Prefix& subnet : network.subnets) {
-      if (family == Family::v4) out.push_back(subnet);
-      if (family == Family::v6 && network.cluster6)
-        out.push_back(subnet6_of(*network.cluster6, subnet));
-    }
-  }
-  return out;
-}
-
 class NetworkTable : private OverlayRuleWriter {
  public:
   NetworkTable(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node, Family family)
-      : OverlayRuleWriter{out, socket, kContainerTable, family},
+      : OverlayRuleWriter{out, socket, nft::kContainerTable, family},
         node_{node},
         networks_{ranges_of(node, family)} {}
 
-  nft::SchemaCounts write() {
+  void write() {
     table(table_comment(node_));
     sets();
     sources();
@@ -116,7 +104,6 @@ class NetworkTable : private OverlayRuleWriter {
     clamp();
     forward();
     unmark();
-    return counts_;
   }
 
  private:
@@ -193,7 +180,7 @@ class NetworkTable : private OverlayRuleWriter {
   /// the node from relaying them. DirectGuard checks their sender.
   void direct_sources() {
     chain("direct");
-    for (const Prefix& subnet : local_subnets(node_, v4_ ? Family::v4 : Family::v6)) {
+    for (const Prefix& subnet : own_subnets(node_, v4_ ? Family::v4 : Family::v6)) {
       rule("direct", [&] {
         match_range(subnet);
         end(NF_ACCEPT);
@@ -473,7 +460,7 @@ std::string table_comment(const NodeFile& node) {
   for (const std::string& bridge : node.uplink_bridges) ranges += bridge + ' ';
   if (!node.direct_interface.empty()) {
     ranges += "direct " + node.direct_interface;
-    for (const Prefix& subnet : local_subnets(node, Family::v4)) ranges += ' ' + subnet.to_string();
+    for (const Prefix& subnet : own_subnets(node, Family::v4)) ranges += ' ' + subnet.to_string();
   }
   constexpr std::size_t kDigestBytes = 8;
   std::string comment = "muster networks, schema " + std::to_string(kSchema) + ", ";
@@ -482,28 +469,9 @@ std::string table_comment(const NodeFile& node) {
   return comment;
 }
 
-nft::SchemaCounts write_table(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node,
-                              Family family) {
-  return NetworkTable{out, socket, node, family}.write();
-}
-
-nft::SchemaCounts count_table(netlink::Socket& socket, const NodeFile& node, Family family) {
-  netlink::Writer unused;
-  return write_table(unused, socket, node, family);
-}
-
-bool is_original_table(netlink::Socket& socket, Family family) {
-  netlink::Writer out;
-  nft::begin(out, NFT_MSG_GETSET, NLM_F_ACK, socket.next_sequence(), nft::nf_family(family));
-  out.text(NFTA_SET_TABLE, kContainerTable);
-  out.text(NFTA_SET_NAME, kHairpinSet);
-  out.end();
-  bool marked = false;
-  const auto done = socket.request(out.bytes(), [&marked](const netlink::Message& message) {
-    const auto data = netlink::find(message.attributes(sizeof(nfgenmsg)), NFTA_SET_USERDATA);
-    marked = std::ranges::equal(data.value, origin_marker());
-  });
-  return done && marked;
+void write_table(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node,
+                 Family family) {
+  NetworkTable{out, socket, node, family}.write();
 }
 
 std::string port_map_name(Protocol protocol, bool by_address) {

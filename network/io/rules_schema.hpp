@@ -22,13 +22,8 @@ std::vector<Family> families_in_use(const NodeFile& node);
 std::string table_comment(const NodeFile& node);
 
 /// Appends the messages that create the table of one family, without elements.
-nft::SchemaCounts write_table(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node,
-                              Family family);
-/// Returns the numbers of objects and rules that write_table() creates.
-nft::SchemaCounts count_table(netlink::Socket& socket, const NodeFile& node, Family family);
-/// Returns false if the table is unreadable or was loaded from a saved ruleset. Such a copy has
-/// the right rules, but the host ports of the containers that ran when it was saved.
-bool is_original_table(netlink::Socket& socket, Family family);
+void write_table(netlink::Writer& out, netlink::Socket& socket, const NodeFile& node,
+                 Family family);
 
 /// A set or map element that belongs to a container.
 struct ContainerElement {

@@ -12,12 +12,19 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/text.hpp"
 #include "network/core/addresses.hpp"
+#include "network/core/docker_containers.hpp"
+#include "network/core/policy.hpp"
 
 namespace muster::network {
 namespace {
 
 constexpr int kReadFlags = O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
+/// Has one container file on each line.
+constexpr const char* kTaskLabelsFile = "task-labels";
+/// Enough for thousands of containers with the longest labels.
+constexpr std::size_t kMaxTaskLabelsBytes = std::size_t{32} << 20;
 /// An empty file with this suffix records when an address was released.
 constexpr const char* kReleasedSuffix = ".released";
 /// Gives all nodes time to learn that the address has left its group.
@@ -51,6 +58,22 @@ Result<std::string> read_at(int directory, const std::string& name, std::size_t 
   if (got < 0) return errno_code();
   text.resize(static_cast<std::size_t>(got));
   return text;
+}
+
+Result<void> replace_at(int directory, const std::string& name, const std::string& text) {
+  const std::string temporary = name + ".new";
+  (void)::unlinkat(directory, temporary.c_str(), 0);
+  const UniqueFd out{::openat(directory, temporary.c_str(),
+                              O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0644)};
+  if (!out.valid()) return errno_code();
+  (void)::fchmod(out.get(), 0644);  // the daemon is not root, whatever the runtime's umask is
+  if (::write(out.get(), text.data(), text.size()) != static_cast<ssize_t>(text.size()) ||
+      ::renameat(directory, temporary.c_str(), directory, name.c_str()) != 0) {
+    const ErrorCode error = errno_code();
+    (void)::unlinkat(directory, temporary.c_str(), 0);
+    return error;
+  }
+  return {};
 }
 
 }  // namespace
@@ -121,23 +144,36 @@ std::vector<ContainerFile> StateDirectory::containers() const {
   return all;
 }
 
-Result<void> StateDirectory::write(const ContainerFile& file) const {
-  const std::string name = container_interface(file.address);
-  const std::string temporary = name + ".new";
-  const std::string text = encode(file);
-  const Lock lock{containers_.get()};
-  (void)::unlinkat(containers_.get(), temporary.c_str(), 0);
-  const UniqueFd out{::openat(containers_.get(), temporary.c_str(),
-                              O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0644)};
-  if (!out.valid()) return errno_code();
-  (void)::fchmod(out.get(), 0644);  // the daemon is not root, whatever the runtime's umask is
-  if (::write(out.get(), text.data(), text.size()) != static_cast<ssize_t>(text.size()) ||
-      ::renameat(containers_.get(), temporary.c_str(), containers_.get(), name.c_str()) != 0) {
-    const ErrorCode error = errno_code();
-    (void)::unlinkat(containers_.get(), temporary.c_str(), 0);
-    return error;
+std::vector<ContainerFile> StateDirectory::containers_with_task_labels() const {
+  std::vector<ContainerFile> all = containers();
+  const std::vector<ContainerFile> labeled = task_labeled_containers();
+  merge_task_labels(labeled, all);
+  for (const ContainerFile& file : labeled) {
+    if (file.container == kDockerContainer) all.push_back(file);
   }
-  return {};
+  return all;
+}
+
+std::vector<ContainerFile> StateDirectory::task_labeled_containers() const {
+  std::vector<ContainerFile> all;
+  const auto text = read_at(fd_.get(), kTaskLabelsFile, kMaxTaskLabelsBytes);
+  if (!text) return all;
+  for (const std::string_view line : split(*text, "\n")) {
+    if (auto file = decode_container_file(line)) all.push_back(*std::move(file));
+  }
+  return all;
+}
+
+Result<void> StateDirectory::save_task_labeled_containers(
+    const std::vector<ContainerFile>& containers) const {
+  std::string text;
+  for (const ContainerFile& file : containers) text += encode(file);
+  return replace_at(fd_.get(), kTaskLabelsFile, text);
+}
+
+Result<void> StateDirectory::write(const ContainerFile& file) const {
+  const Lock lock{containers_.get()};
+  return replace_at(containers_.get(), container_interface(file.address), encode(file));
 }
 
 void StateDirectory::remove(const ContainerFile& file, const std::function<bool()>& confirm) const {

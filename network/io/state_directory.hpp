@@ -32,6 +32,12 @@ class StateDirectory {
 
   /// Skips unreadable files, which a later version may have written.
   std::vector<ContainerFile> containers() const;
+  /// Returns containers() with the labels that are in effect, which include those of tasks.
+  std::vector<ContainerFile> containers_with_task_labels() const;
+  /// The containers that their task's labels protect. The daemon saves them, so that muster-cni and
+  /// the daemon's next run keep them closed.
+  std::vector<ContainerFile> task_labeled_containers() const;
+  Result<void> save_task_labeled_containers(const std::vector<ContainerFile>& containers) const;
   /// Returns the names of the container files, unordered.
   std::vector<std::string> container_file_names() const;
   Result<ContainerFile, std::string> container(const std::string& name) const;

@@ -1,22 +1,13 @@
 #include "network/io/tunnel.hpp"
 
 #include <algorithm>
-#include <arpa/inet.h>
 #include <cerrno>
-#include <cstring>
-#include <ifaddrs.h>
 #include <iterator>
 #include <map>
 #include <net/if.h>
 #include <set>
-#include <sys/ioctl.h>
-#include <unistd.h>
 
-#include <linux/rtnetlink.h>
-
-#include "base/io/unique_fd.hpp"
 #include "network/core/addresses.hpp"
-#include "network/io/links.hpp"
 #include "network/io/tunnel_messages.hpp"
 
 namespace muster::network {
@@ -54,18 +45,21 @@ class Batch {
 
   void change_addresses(const std::vector<IpAddress>& addresses, bool add) {
     for (const IpAddress& address : addresses) {
-      tunnel::write_address(out_, socket_, index_, address, add);
+      rtnl::write_address(out_, socket_, add ? RTM_NEWADDR : RTM_DELADDR, index_, address);
       addresses_.emplace(socket_.sequence(), address);
       count_message();
     }
   }
-  /// Removes the entries that add_missing() does not replace.
-  void remove_stale(const TunnelPlan& current, const TunnelPlan& wanted) {
+  /// Removes the routes that add_missing() does not replace.
+  void remove_stale_routes(const TunnelPlan& current, const TunnelPlan& wanted) {
     for (const TunnelRoute& route : difference(current.routes, wanted.routes)) {
       if (has_replacement(wanted.routes, route)) continue;
       tunnel::write_route(out_, socket_, index_, route, Change::remove);
       count_message();
     }
+  }
+  /// Removes the neighbor and FDB entries that add_missing() does not replace.
+  void remove_stale_next_hops(const TunnelPlan& current, const TunnelPlan& wanted) {
     for (const FdbEntry& one : difference(current.fdb_entries, wanted.fdb_entries)) {
       if (find_same(wanted.fdb_entries, one, &FdbEntry::mac) != nullptr) continue;
       tunnel::write_fdb_entry(out_, socket_, index_, one, false);
@@ -73,13 +67,13 @@ class Batch {
     }
     for (const Neighbor& one : difference(current.neighbors, wanted.neighbors)) {
       if (find_same(wanted.neighbors, one, &Neighbor::address) != nullptr) continue;
-      tunnel::write_neighbor(out_, socket_, index_, one, false);
+      rtnl::write_neighbor(out_, socket_, RTM_DELNEIGH, index_, one.address, one.mac);
       count_message();
     }
   }
   void add_missing(const TunnelPlan& current, const TunnelPlan& wanted) {
     for (const Neighbor& one : difference(wanted.neighbors, current.neighbors)) {
-      tunnel::write_neighbor(out_, socket_, index_, one, true);
+      rtnl::write_neighbor(out_, socket_, RTM_NEWNEIGH, index_, one.address, one.mac);
       count_message();
     }
     for (const FdbEntry& one : difference(wanted.fdb_entries, current.fdb_entries)) {
@@ -136,11 +130,22 @@ class Batch {
 };
 
 /// A route that only rejects the whole range does the same as the overlay's unreachable route.
-bool competes_with(const rtmsg& route, const Prefix& to, const Prefix& range) {
+bool competes_with(const rtnl::Route& route, const Prefix& range) {
+  const Prefix& to = route.destination;
   if (to.length < range.length || !range.contains(to.address)) return false;
-  const bool rejects = route.rtm_type == RTN_UNREACHABLE || route.rtm_type == RTN_BLACKHOLE ||
-                       route.rtm_type == RTN_PROHIBIT;
+  const bool rejects =
+      route.type == RTN_UNREACHABLE || route.type == RTN_BLACKHOLE || route.type == RTN_PROHIBIT;
   return to.length > range.length || !rejects;
+}
+
+std::optional<rtnl::Link> link_with_address(const IpAddress& address) {
+  auto socket = netlink::Socket::open(NETLINK_ROUTE);
+  const auto all = socket ? rtnl::addresses(*socket, address.family()) : socket.error();
+  if (!all) return std::nullopt;
+  const auto own = std::ranges::find(*all, address, &rtnl::Address::address);
+  if (own == all->end()) return std::nullopt;
+  auto link = rtnl::find_link(*socket, own->link);
+  return link ? *std::move(link) : std::nullopt;
 }
 
 bool is_same_device(const TunnelPlan& one, const TunnelPlan& other) {
@@ -189,8 +194,10 @@ Result<std::size_t> Tunnel::reconcile_device(const TunnelPlan& plan) {
 Result<std::size_t> Tunnel::change_entries(const TunnelPlan& plan) {
   Batch batch{socket_, index_};
   batch.change_addresses(difference(plan.addresses, applied_->addresses), true);
-  batch.remove_stale(*applied_, plan);
+  batch.remove_stale_routes(*applied_, plan);
   batch.add_missing(*applied_, plan);
+  // A route needs its old next hop until it is replaced.
+  batch.remove_stale_next_hops(*applied_, plan);
   // Remove addresses last, because the kernel deletes the routes that use them as source.
   batch.change_addresses(difference(applied_->addresses, plan.addresses), false);
   const auto done = batch.run(detail_);
@@ -236,11 +243,8 @@ Result<std::size_t> Tunnel::remove() {
       !read) {
     return read.error();
   }
-  left.addresses.clear();
-  left.neighbors.clear();
-  left.fdb_entries.clear();
   Batch batch{socket_, *device ? (*device)->index : 0};
-  batch.remove_stale(left, any);
+  batch.remove_stale_routes(left, any);
   if (const auto done = batch.run(detail_); !done) return done.error();
   if (!*device) return batch.size();
   if (const auto done = tunnel::remove_device(socket_, (*device)->index); !done) {
@@ -252,66 +256,44 @@ Result<std::size_t> Tunnel::remove() {
 Result<std::vector<std::string>> foreign_routes(netlink::Socket& socket,
                                                 const std::vector<ContainerNetwork>& networks,
                                                 const std::vector<Prefix>& local_subnets) {
+  const auto conflicts = [&](const rtnl::Route& route) {
+    const Prefix& to = route.destination;
+    const bool always_used = route.table == RT_TABLE_MAIN || route.table == RT_TABLE_LOCAL;
+    if (route.protocol == kRouteProtocol || !always_used) return false;
+    if (to.address.is_multicast() || to.address.is_link_local()) return false;
+    const bool is_local = std::ranges::any_of(local_subnets, [&to](const Prefix& subnet) {
+      return to.length >= subnet.length && subnet.contains(to.address);
+    });
+    return !is_local && std::ranges::any_of(networks, [&route](const ContainerNetwork& network) {
+      return competes_with(route, network.subnet) ||
+             (network.subnet6 && competes_with(route, *network.subnet6));
+    });
+  };
   std::set<std::string> found;
-
   for (const Family family : {Family::v4, Family::v6}) {
-    const auto visit = [&](const rtmsg& route, netlink::Bytes attributes) {
-      const bool always_used =
-          route.rtm_table == RT_TABLE_MAIN || route.rtm_table == RT_TABLE_LOCAL;
-      if (route.rtm_protocol == kRouteProtocol || !always_used) return;
-      const auto to = tunnel::address_from_bytes(netlink::find(attributes, RTA_DST).value);
-      if (!to || to->is_multicast() || to->is_link_local()) return;
-      const Prefix range{*to, route.rtm_dst_len};
-      const bool is_local = std::ranges::any_of(local_subnets, [&](const Prefix& subnet) {
-        return range.length >= subnet.length && subnet.contains(*to);
-      });
-      const bool overlaps = std::ranges::any_of(networks, [&](const ContainerNetwork& network) {
-        return competes_with(route, range, network.subnet) ||
-               (network.subnet6 && competes_with(route, range, *network.subnet6));
-      });
+    const auto routes = rtnl::routes(socket, family, {.keep = conflicts});
+    if (!routes) return routes.error();
+    for (const rtnl::Route& route : *routes) {
       char name[IF_NAMESIZE] = "";
-      const auto index = netlink::find(attributes, RTA_OIF).u32().value_or(0);
-      if (is_local || !overlaps || (index != 0 && ::if_indextoname(index, name) == nullptr)) return;
+      if (route.link != 0 && ::if_indextoname(route.link, name) == nullptr) continue;
       const std::string_view device{name};
       // A container's route is no conflict, even if another node owns its subnet now.
-      if (device == kTunnelDevice || parse_container_interface(device)) return;
-      found.insert(range.to_string() +
+      if (device == kTunnelDevice || parse_container_interface(device)) continue;
+      found.insert(route.destination.to_string() +
                    (device.empty() ? "" : " on interface " + std::string{device}));
-    };
-    const auto done = links::each_route(socket, family, visit);
-    if (!done && done.error().value() != EAFNOSUPPORT) return done.error();
+    }
   }
   return std::vector<std::string>{found.begin(), found.end()};
 }
 
 std::string interface_with_address(const IpAddress& address) {
-  ifaddrs* all = nullptr;
-  if (::getifaddrs(&all) != 0) return {};
-  std::string name;
-  for (const ifaddrs* one = all; one != nullptr && name.empty(); one = one->ifa_next) {
-    if (one->ifa_addr == nullptr ||
-        one->ifa_addr->sa_family != tunnel::address_family(address.family()))
-      continue;
-    const auto* const bytes = reinterpret_cast<const std::uint8_t*>(one->ifa_addr);
-    const std::size_t at =
-        address.is_v4() ? offsetof(sockaddr_in, sin_addr) : offsetof(sockaddr_in6, sin6_addr);
-    if (std::ranges::equal(address.octets(), std::span{bytes + at, address.octets().size()})) {
-      name = one->ifa_name;
-    }
-  }
-  ::freeifaddrs(all);
-  return name.substr(0, name.find(':'));  // without an address label, as in eth0:1
+  const auto link = link_with_address(address);
+  return link ? link->name : std::string{};
 }
 
 std::uint32_t mtu_of_address(const IpAddress& address) {
-  const std::string name = interface_with_address(address);
-  if (name.empty() || name.size() >= IF_NAMESIZE) return 0;
-  const UniqueFd socket{::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
-  if (!socket.valid()) return 0;
-  ifreq request{};
-  std::memcpy(request.ifr_name, name.c_str(), name.size() + 1);
-  const bool succeeded = ::ioctl(socket.get(), SIOCGIFMTU, &request) == 0;
-  return succeeded ? static_cast<std::uint32_t>(request.ifr_mtu) : 0;
+  const auto link = link_with_address(address);
+  return link ? link->mtu : 0;
 }
 
 }  // namespace muster::network

@@ -5,6 +5,7 @@
 #include <linux/if_link.h>
 #include <linux/rtnetlink.h>
 
+#include "base/io/kernel_features.hpp"
 #include "network/io/tunnel.hpp"
 #include "network/io/tunnel_messages.hpp"
 
@@ -23,7 +24,7 @@ bool matches_plan(netlink::Bytes info, const TunnelPlan& plan) {
          netlink::find(data, IFLA_VXLAN_PORT).u16_be() == plan.port &&
          netlink::find(data, IFLA_VXLAN_LEARNING).u8() == 0 &&
          netlink::find(data, IFLA_VXLAN_GBP).type == IFLA_VXLAN_GBP &&
-         address_from_bytes(netlink::find(data, local_attribute(plan.self)).value) == plan.self;
+         rtnl::parse_address(netlink::find(data, local_attribute(plan.self)).value) == plan.self;
 }
 
 void begin_named(netlink::Writer& out, netlink::Socket& socket, std::uint16_t flags,
@@ -37,40 +38,15 @@ void begin_named(netlink::Writer& out, netlink::Socket& socket, std::uint16_t fl
 
 }  // namespace
 
-std::optional<IpAddress> address_from_bytes(netlink::Bytes bytes) {
-  const auto copy = [&bytes](auto address) {
-    std::copy(bytes.begin(), bytes.end(), address.begin());
-    return IpAddress{address};
-  };
-  if (bytes.size() == IpAddress::V4{}.size()) return copy(IpAddress::V4{});
-  if (bytes.size() == IpAddress::V6{}.size()) return copy(IpAddress::V6{});
-  return std::nullopt;
-}
-
-std::uint8_t address_family(Family family) noexcept {
-  return family == Family::v4 ? AF_INET : AF_INET6;
-}
-
 Result<std::optional<Device>> find_device(netlink::Socket& socket, const TunnelPlan& plan) {
-  netlink::Writer out;
-  out.begin(RTM_GETLINK, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), ifinfomsg{});
-  out.text(IFLA_IFNAME, kTunnelDevice);
-  out.end();
-  std::optional<Device> device;
-  const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
-    const auto info = message.fixed<ifinfomsg>();
-    if (!info) return;
-    const netlink::Bytes link = message.attributes(sizeof(ifinfomsg));
-    const netlink::Bytes mac = netlink::find(link, IFLA_ADDRESS).value;
-    device = {
-        .index = static_cast<std::uint32_t>(info->ifi_index),
-        .is_compatible = matches_plan(netlink::find(link, IFLA_LINKINFO).value, plan),
-        .is_configured = (info->ifi_flags & IFF_UP) != 0 &&
-                         netlink::find(link, IFLA_MTU).u32() == plan.mtu &&
-                         std::equal(mac.begin(), mac.end(), plan.mac.begin(), plan.mac.end())};
-  });
-  if (!done && done.error().value() != ENODEV) return done.error();
-  return device;
+  const auto found = rtnl::find_link(socket, kTunnelDevice);
+  if (!found) return found.error();
+  if (!*found) return std::optional<Device>{};
+  const rtnl::Link& link = **found;
+  return std::optional{Device{.index = link.index,
+                              .is_compatible = matches_plan(link.info, plan),
+                              .is_configured = (link.flags & IFF_UP) != 0 && link.mtu == plan.mtu &&
+                                               std::ranges::equal(link.mac, plan.mac)}};
 }
 
 Result<void> make_device(netlink::Socket& socket, const TunnelPlan& plan) {
@@ -95,7 +71,10 @@ Result<void> make_device(netlink::Socket& socket, const TunnelPlan& plan) {
     });
   });
   out.end();
-  if (const auto done = socket.transact(out.bytes()); !done) return done;
+  if (const auto done = socket.transact(out.bytes()); !done) {
+    const bool is_unknown_type = done.error().value() == EOPNOTSUPP;
+    return is_unknown_type ? missing_features_error({KernelFeature::vxlan}) : done.error();
+  }
   // The device needs no IPv6 link-local address. This fails harmlessly without IPv6.
   netlink::Writer no_link_local;
   begin_named(no_link_local, socket, 0);

@@ -1,22 +1,20 @@
 #include "network/io/tunnel_guard.hpp"
 
-#include <algorithm>
-#include <iterator>
+#include <netinet/in.h>  // conflicts with the kernel headers if it follows them
 #include <string>
 #include <vector>
 
 #include <linux/netfilter.h>
 
 #include "base/io/nft/fields.hpp"
+#include "base/io/nft/owned_table.hpp"
+#include "base/io/nft/table_names.hpp"
 #include "base/io/nft/table_writer.hpp"
-#include "base/io/nft/tables.hpp"
 #include "network/io/rule_writer.hpp"
-#include "network/io/rules.hpp"
 
 namespace muster::network {
 namespace {
 
-constexpr const char* kGuardTable = "muster_tunnel";
 constexpr const char* kMembers = "members";
 constexpr std::int32_t kGuardPriority = -300;    // before conntrack (-200)
 constexpr std::int32_t kMemberNatPriority = 99;  // before the masquerading of muster_net (100)
@@ -28,9 +26,9 @@ std::string guard_comment(const TunnelPlan& plan) {
 class GuardTable : private OverlayRuleWriter {
  public:
   GuardTable(netlink::Writer& out, netlink::Socket& socket, const TunnelPlan& plan)
-      : OverlayRuleWriter{out, socket, kGuardTable, plan.self.family()}, plan_{plan} {}
+      : OverlayRuleWriter{out, socket, nft::kTunnelTable, plan.self.family()}, plan_{plan} {}
 
-  nft::SchemaCounts write() {
+  void write() {
     table(guard_comment(plan_));
     set(kMembers, {.key_type = address_type(), .key_size = address_size()});
     prerouting();
@@ -42,7 +40,6 @@ class GuardTable : private OverlayRuleWriter {
       match_tunnel();
       expression("notrack", [] {});
     });
-    return counts_;
   }
 
  private:
@@ -140,93 +137,28 @@ std::vector<nft::Element> elements_of(const std::vector<IpAddress>& members) {
   return out;
 }
 
-std::vector<IpAddress> set_minus(const std::vector<IpAddress>& one,
-                                 const std::vector<IpAddress>& other) {
-  std::vector<IpAddress> out;
-  std::ranges::set_difference(one, other, std::back_inserter(out));
-  return out;
-}
-
-void write_members(netlink::Writer& out, netlink::Socket& socket, Family family, bool removal,
-                   const std::vector<IpAddress>& members) {
-  if (members.empty()) return;
-  nft::write_elements(out, socket, {kGuardTable, family, kMembers}, removal, elements_of(members));
-}
-
 }  // namespace
 
-Result<TunnelGuard> TunnelGuard::open() {
-  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  if (!socket) return socket.error();
-  return TunnelGuard{std::move(*socket)};
-}
-
-Result<void> TunnelGuard::read(const TunnelPlan& plan) {
-  applied_.reset();
-  const Family family = plan.self.family();
-  const auto table = nft::read_table(socket_, family, kGuardTable);
-  if (!table) return table.error();
-  const auto rules = nft::count_rules(socket_, family, kGuardTable);
-  if (!rules) return rules.error();
-  netlink::Writer unused;
-  const nft::SchemaCounts expected = GuardTable{unused, socket_, plan}.write();
-  if (!table->there || table->flags != 0 || table->comment != guard_comment(plan) ||
-      table->objects != expected.objects || *rules != expected.rules) {
-    return {};
+Result<std::size_t> TunnelGuard::reconcile(netlink::Socket& socket, const TunnelPlan& plan,
+                                           bool verify) {
+  const std::string comment = guard_comment(plan);
+  if (!verify && applied_comment_ == comment && applied_members_ == plan.members) {
+    return std::size_t{0};
   }
-  std::vector<IpAddress> members;
-  const auto listed =
-      nft::dump_set(socket_, family, kGuardTable, kMembers, [&](const netlink::Message& message) {
-        nft::each_element(message, [&](netlink::Bytes element) {
-          netlink::Bytes key = nft::data_of(element, NFTA_SET_ELEM_KEY);
-          if (const auto member = nft::read_address(key, family)) members.push_back(*member);
-        });
-      });
-  if (!listed) return listed.error();
-  std::ranges::sort(members);
-  applied_ = Applied{guard_comment(plan), std::move(members)};
-  return {};
-}
-
-Result<void> TunnelGuard::replace(const TunnelPlan& plan) {
-  netlink::Writer out;
-  nft::begin_batch(out, socket_.next_sequence());
-  for (const Family family : {Family::v4, Family::v6}) {
-    nft::write_removal(out, socket_, kGuardTable, family);
-  }
-  GuardTable{out, socket_, plan}.write();
-  write_members(out, socket_, plan.self.family(), false, plan.members);
-  return nft::commit(socket_, out);
-}
-
-Result<std::size_t> TunnelGuard::reconcile(const TunnelPlan& plan, bool verify) {
-  const bool same = applied_ && applied_->comment == guard_comment(plan);
-  if (verify || !same) {
-    if (const auto done = read(plan); !done) return done.error();
-    if (!applied_) {
-      if (const auto done = replace(plan); !done) return done.error();
-      applied_ = Applied{guard_comment(plan), plan.members};
-      return std::size_t{1};
-    }
-  }
-  const auto added = set_minus(plan.members, applied_->members);
-  const auto removed = set_minus(applied_->members, plan.members);
-  if (added.empty() && removed.empty()) return std::size_t{0};
-  netlink::Writer out;
-  nft::begin_batch(out, socket_.next_sequence());
-  write_members(out, socket_, plan.self.family(), true, removed);
-  write_members(out, socket_, plan.self.family(), false, added);
-  if (const auto done = nft::commit(socket_, out); !done) {
-    applied_.reset();
-    return done.error();
-  }
-  applied_ = Applied{guard_comment(plan), plan.members};
-  return added.size() + removed.size();
-}
-
-Result<std::size_t> TunnelGuard::remove() {
-  applied_.reset();
-  return remove_tables(socket_, kGuardTable);
+  auto changed = nft::reconcile_tables(socket, [&](Family family) {
+    if (family != plan.self.family()) return nft::TableSpec{nft::kTunnelTable, family};
+    return nft::TableSpec{nft::kTunnelTable, family,
+                          [&](netlink::Writer& out) {
+                            GuardTable{out, socket, plan}.write();
+                          },
+                          [&, family](netlink::Writer& out) {
+                            nft::write_elements(out, socket, {nft::kTunnelTable, family, kMembers},
+                                                false, elements_of(plan.members));
+                          }};
+  });
+  applied_comment_ = changed ? comment : "";
+  applied_members_ = plan.members;
+  return changed;
 }
 
 }  // namespace muster::network

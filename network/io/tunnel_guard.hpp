@@ -1,9 +1,7 @@
 #pragma once
 
 #include <cstddef>
-#include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "base/io/netlink.hpp"
@@ -19,27 +17,13 @@ namespace muster::network {
 /// Not thread-safe. Errors are the kernel's error codes.
 class TunnelGuard {
  public:
-  static Result<TunnelGuard> open();
-
-  /// Applies `plan`, and returns the number of changes. With `verify`, rereads the kernel's table
-  /// first.
-  Result<std::size_t> reconcile(const TunnelPlan& plan, bool verify);
-  /// Deletes the table. Returns the number of tables deleted.
-  Result<std::size_t> remove();
+  /// Applies `plan`, and returns the number of tables changed. Without `verify`, does nothing if
+  /// the plan's address, port and members are unchanged.
+  Result<std::size_t> reconcile(netlink::Socket& socket, const TunnelPlan& plan, bool verify);
 
  private:
-  struct Applied {
-    std::string comment;  // identifies the rules
-    std::vector<IpAddress> members;
-  };
-  explicit TunnelGuard(netlink::Socket socket) : socket_{std::move(socket)} {}
-  /// Reads the kernel's table into `applied_`, which stays empty if the table is missing or
-  /// outdated.
-  Result<void> read(const TunnelPlan& plan);
-  Result<void> replace(const TunnelPlan& plan);
-
-  netlink::Socket socket_;
-  std::optional<Applied> applied_;  // empty if unknown
+  std::string applied_comment_;  // identifies the rules; empty if unknown
+  std::vector<IpAddress> applied_members_;
 };
 
 }  // namespace muster::network

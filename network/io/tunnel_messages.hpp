@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "base/io/netlink.hpp"
+#include "base/io/rtnetlink.hpp"
 #include "base/result.hpp"
 #include "network/core/tunnel_plan.hpp"
 
@@ -28,23 +28,15 @@ Result<void> remove_device(netlink::Socket& socket, std::uint32_t index);
 Result<void> read_entries(netlink::Socket& socket, std::uint32_t index, TunnelPlan& out);
 
 /// Each function appends one message.
-void write_address(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
-                   const IpAddress& address, bool add);
-void write_neighbor(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
-                    const Neighbor& neighbor, bool add);
 void write_fdb_entry(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
                      const FdbEntry& entry, bool add);
 enum class Change : std::uint8_t { add, replace, remove };
 void write_route(netlink::Writer& out, netlink::Socket& socket, std::uint32_t index,
                  const TunnelRoute& route, Change change);
 
-std::optional<IpAddress> address_from_bytes(netlink::Bytes bytes);
-/// Returns the next hop in a route's attributes, which may be of the other address family.
-std::optional<IpAddress> read_gateway(netlink::Bytes attributes);
 /// Returns false for a route that drops or rejects its packets.
 inline bool forwards(const TunnelRoute& route) {
   return route.gateway || route.device != 0;
 }
-std::uint8_t address_family(Family family) noexcept;
 
 }  // namespace muster::network::tunnel

@@ -1,52 +1,21 @@
 #include "network/io/tunnel_watch.hpp"
 
 #include <algorithm>
-#include <string_view>
 
 #include <linux/if_addr.h>
 #include <linux/neighbour.h>
 #include <linux/netconf.h>
-#include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink.h>
 #include <linux/rtnetlink.h>
 
+#include "base/io/nft/table_names.hpp"
+#include "base/io/rtnetlink.hpp"
 #include "network/core/addresses.hpp"
-#include "network/io/policy_table.hpp"
 #include "network/io/tunnel.hpp"
 
 namespace muster::network {
 namespace {
 
 constexpr int kMaxDatagramsPerRead = 4096;  // datagrams; any others wake the reader again
-
-TunnelWatch::Change classify_table_change(const netlink::Message& message) {
-  const int type = message.header.nlmsg_type;
-  if (type >> 8 != NFNL_SUBSYS_NFTABLES) return TunnelWatch::Change::none;
-  // The table name is attribute 1 in all of the messages below.
-  const std::string_view table =
-      netlink::find(message.attributes(sizeof(nfgenmsg)), NFTA_TABLE_NAME).text();
-  if (table == kPolicyTable) return TunnelWatch::Change::none;  // see PolicyWatch
-  const bool is_overlay = table.starts_with("muster_");
-  const bool is_foreign = !is_overlay && table != "muster";
-  const auto fallback = table == "muster" ? TunnelWatch::Change::none : TunnelWatch::Change::other;
-  switch (type & 0xFF) {
-    case NFT_MSG_NEWGEN:  // ends every transaction, and names no table
-      return TunnelWatch::Change::none;
-    case NFT_MSG_DELTABLE:
-    case NFT_MSG_DELCHAIN:
-    case NFT_MSG_DELRULE:
-    case NFT_MSG_NEWRULE:
-      if (is_foreign) return TunnelWatch::Change::host;
-      [[fallthrough]];
-    case NFT_MSG_DELSET:
-    case NFT_MSG_DELSETELEM:
-      return is_overlay ? TunnelWatch::Change::overlay : fallback;
-    case NFT_MSG_NEWCHAIN:  // also a new policy
-      return is_foreign ? TunnelWatch::Change::host : fallback;
-    default:
-      return fallback;
-  }
-}
 
 bool changes_host(const netlink::Message& message, std::uint32_t uplink) {
   switch (message.header.nlmsg_type) {
@@ -82,12 +51,30 @@ bool changes_host(const netlink::Message& message, std::uint32_t uplink) {
   }
 }
 
+bool adds_foreign_route(const netlink::Message& message,
+                        const std::vector<ContainerNetwork>& networks) {
+  if (message.header.nlmsg_type != RTM_NEWROUTE) return false;
+  const auto route = rtnl::parse_route(message);
+  if (!route || route->protocol == kRouteProtocol) return false;
+  return std::ranges::any_of(networks, [&route](const ContainerNetwork& network) {
+    const IpAddress& to = route->destination.address;
+    return network.subnet.contains(to) || (network.subnet6 && network.subnet6->contains(to));
+  });
+}
+
+/// Such an address affects no route of the overlay. The daemon renews one every few seconds.
+bool adds_host_scope_address(const netlink::Message& message) {
+  if (message.header.nlmsg_type != RTM_NEWADDR) return false;
+  const auto address = message.fixed<ifaddrmsg>();
+  return address && address->ifa_scope == RT_SCOPE_HOST;
+}
+
 template <class Classify>
 TunnelWatch::Change drain_socket(netlink::Socket& socket, Classify classify) {
   auto found = TunnelWatch::Change::none;
   for (int i = 0; i < kMaxDatagramsPerRead; ++i) {
     const auto got = socket.receive_ready();
-    if (!got) return TunnelWatch::Change::overlay;
+    if (!got) return TunnelWatch::Change::tunnel;
     if (got->empty()) break;
     netlink::Messages all{*got};
     while (const auto message = all.next()) found = std::max(found, classify(*message));
@@ -97,18 +84,18 @@ TunnelWatch::Change drain_socket(netlink::Socket& socket, Classify classify) {
 
 }  // namespace
 
-Result<TunnelWatch> TunnelWatch::open(std::uint32_t own_port) {
+Result<TunnelWatch> TunnelWatch::open(const OwnPorts& own) {
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   if (!routes) return routes.error();
-  auto tables = netlink::Socket::open(NETLINK_NETFILTER);
+  auto tables = nft::TableWatch::open({nft::kContainerTable, nft::kTunnelTable, nft::kDirectTable},
+                                      own.tables);
   if (!tables) return tables.error();
   for (const unsigned group : {RTNLGRP_LINK, RTNLGRP_NEIGH, RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_ROUTE,
                                RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV4_RULE,
                                RTNLGRP_IPV6_RULE, RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_NETCONF}) {
     if (const auto done = routes->join(group); !done) return done.error();
   }
-  if (const auto done = tables->join(NFNLGRP_NFTABLES); !done) return done.error();
-  return TunnelWatch{std::move(*routes), std::move(*tables), own_port};
+  return TunnelWatch{std::move(*routes), std::move(*tables), own.routes};
 }
 
 bool TunnelWatch::changes_tunnel(const netlink::Message& message, std::uint32_t device) const {
@@ -139,15 +126,22 @@ bool TunnelWatch::changes_tunnel(const netlink::Message& message, std::uint32_t 
   }
 }
 
-TunnelWatch::Change TunnelWatch::drain(std::uint32_t device, std::uint32_t uplink) {
+TunnelWatch::Change TunnelWatch::drain(std::uint32_t device, std::uint32_t uplink,
+                                       const std::vector<ContainerNetwork>& networks) {
   const Change routes = drain_socket(routes_, [&](const netlink::Message& message) {
-    if (changes_tunnel(message, device)) return Change::overlay;
+    if (changes_tunnel(message, device)) return Change::tunnel;
     if (changes_host(message, uplink)) return Change::host;
+    if (adds_host_scope_address(message)) return Change::none;
+    if (message.header.nlmsg_pid != own_port_ && adds_foreign_route(message, networks))
+      return Change::host;
     const int type = message.header.nlmsg_type;
     const bool is_neighbor = type == RTM_NEWNEIGH || type == RTM_DELNEIGH || type == RTM_GETNEIGH;
     return is_neighbor || message.header.nlmsg_pid == own_port_ ? Change::none : Change::other;
   });
-  return std::max(routes, drain_socket(tables_, classify_table_change));
+  const nft::TableWatch::Changes tables = tables_.drain();
+  // A plugin that replaces one table has probably found the others missing too.
+  if (tables.foreign || tables.plugin_replaced || tables.lost) return Change::tables;
+  return std::max(routes, tables.firewall ? Change::host : Change::none);
 }
 
 }  // namespace muster::network

@@ -2,25 +2,25 @@
 
 #include <algorithm>
 
+#include "base/io/rtnetlink.hpp"
 #include "network/core/node_file.hpp"
-#include "network/io/links.hpp"
 
 namespace muster::network {
 
 Result<std::vector<std::string>> find_uplink_bridges(const IpAddress& node) {
   auto socket = netlink::Socket::open(NETLINK_ROUTE);
   if (!socket) return socket.error();
-  const auto bridges = links::bridges(*socket);
+  const auto bridges = rtnl::links(*socket, "bridge");
   if (!bridges) return bridges.error();
   std::vector<std::string> names;
   if (bridges->empty()) return names;
-  const auto addresses = links::addresses(*socket, node.family());
+  const auto addresses = rtnl::addresses(*socket, node.family());
   if (!addresses) return addresses.error();
-  const auto own = std::ranges::find(*addresses, node, &links::Address::address);
-  for (const links::Link& bridge : *bridges) {
-    const auto ports = links::bridge_ports(*socket, bridge.index);
+  const auto own = std::ranges::find(*addresses, node, &rtnl::Address::address);
+  for (const rtnl::Link& bridge : *bridges) {
+    const auto ports = rtnl::links(*socket, {}, bridge.index);
     if (!ports) return ports.error();
-    const bool has_external_port = std::ranges::any_of(*ports, [](const links::Link& port) {
+    const bool has_external_port = std::ranges::any_of(*ports, [](const rtnl::Link& port) {
       return port.kind != "veth" && port.kind != "tun" && port.kind != "dummy";
     });
     const bool has_node_address = own != addresses->end() && own->link == bridge.index;

@@ -1,11 +1,9 @@
 """What the tests with real clients share: a cluster of muster-dev, commands on its nodes, checks."""
 
 import contextlib
-import json
 import pathlib
 import re
 import subprocess
-import tempfile
 import time
 
 from testkit import LIMIT, checks, find_program, poll, require_programs
@@ -18,35 +16,22 @@ ZONE = "marathon.l4lb.thisdcos.directory"
 LINGER = "trap 'sleep 4; kill -TERM $p' TERM; while kill -0 $p 2>/dev/null; do wait $p; done"
 
 
-class Cluster:
-    """Nodes 1 to `nodes` under `apps`; `failures` are the names of checks that did not hold."""
+class Cluster(DevCluster):
+    """`apps` is a list, or a function of the cluster's directory. `failures` lists the checks that failed."""
 
     def __init__(self, dev, muster, apps, nodes=2):
-        self.dev, self.nodes = dev, nodes
+        super().__init__([], nodes=nodes, build=pathlib.Path(dev).parent, daemon=muster)
         self.check, self.failures = checks.check, checks.failures
-        self._stack = contextlib.ExitStack()
-        self.folder = pathlib.Path(self._stack.enter_context(tempfile.TemporaryDirectory(prefix="muster-clients.")))
-        self.folder.chmod(0o755)  # PostgreSQL runs as a user of its own
-        self._apps, self._muster = apps, muster
+        self._create_apps = apps if callable(apps) else lambda _: apps
 
-    def __enter__(self):
-        with self._stack:
-            apps = self._apps(self.folder) if callable(self._apps) else self._apps
-            self._cluster = self._stack.enter_context(DevCluster(apps, nodes=self.nodes, build=pathlib.Path(self.dev).parent, daemon=self._muster))
-            self.name = self._cluster.name
-            self._stack = self._stack.pop_all()
-        return self
-
-    def __exit__(self, *error):
-        self._stack.__exit__(*error)
-
-    def __call__(self, command, *arguments):
-        """A command of muster-dev, such as ("scale", "/web", 3)."""
-        return self._cluster.dev(command, *arguments).stdout
+    def _write_files(self):
+        self.directory.chmod(0o755)  # PostgreSQL does not run as root
+        self._apps = self._create_apps(self.directory)
+        return super()._write_files()
 
     def _exec(self, where, command):
         node, container = where
-        return [self.dev, "exec", "--name", self.name, str(node), *(["--container"] if container else []), "--", *map(str, command)]
+        return [self.dev_path, "exec", "--name", self.name, str(node), *(["--container"] if container else []), "--", *map(str, command)]
 
     def on(self, where, *command, timeout=LIMIT):
         """Runs `command` at `where` (HOST or CONTAINER); what it did, with stdout and stderr."""
@@ -67,7 +52,7 @@ class Cluster:
     @contextlib.contextmanager
     def until_done(self, where, command):
         """The shell's `command` again and again while the block runs; .runs, and .failed with what each said."""
-        stop = self.folder / "stop"
+        stop = self.directory / "stop"
         stop.unlink(missing_ok=True)
         script = (f'while [ ! -e {stop} ]; do if out=$({command} 2>&1); then echo good; else '
                   'echo "bad $? $(printf %s "$out" | tr "\\n" " ")"; fi; sleep 0.02; done')
@@ -82,36 +67,28 @@ class Cluster:
     def until(self, what, condition):
         return poll(condition) or self.check(what, False, f"not within {LIMIT} s")
 
-    def get(self, path, node=1):
-        text = self.on((node, False), "curl", "-s", "-m", "10", f"http://localhost:61421{path}").stdout
-        return json.loads(text) if text else None
-
-    def backends(self, vip, node=1):
-        """How many backends of a VIP ("web") take connections on a node."""
-        return sum(b["weight"] > 0 for v in self.get("/v1/vips", node) or [] if v["vip"].startswith(vip + ".") for b in v["backend"])
-
     def scale(self, app, count):
         """Until every node balances over `count` instances."""
-        self("scale", app, count)
-        for node in range(1, self.nodes + 1):
-            self.until(f"{app} has {count} backends on node {node}", lambda: self.backends(app.lstrip("/"), node) == count)
+        self.dev("scale", app, count)
+        for node in self.nodes:
+            self.until(f"{app} has {count} backends on node {node}", lambda: self.backends(node, app.lstrip("/")) == count)
 
     def kill(self, app):
         """kill -9 of an instance that serves; until another one is there and every node knows."""
-        count = self.backends(app.lstrip("/"))
-        before = {t["task"] for t in self.tasks(app)}
-        self("kill", "--app", app, "--instance", 1, "--signal", "KILL")
-        self.until(f"another instance of {app} runs", lambda: {t["task"] for t in self.tasks(app)} != before)
+        count = self.backends(1, app.lstrip("/"))
+        before = self.running(app)
+        self.dev("kill", "--app", app, "--instance", 1, "--signal", "KILL")
+        self.until(f"another instance of {app} runs", lambda: self.running(app) != before)
         self.scale(app, count)
 
-    def tasks(self, app):
-        return [t for t in json.loads(self("ps", "--json"))["tasks"] if t["app"] == app and t["pid"]]
+    def running(self, app):
+        return {t["task"] for t in self.tasks(app) if t["pid"]}
 
     def restart_daemon(self, node=1):
         """kill -9 of a node's muster, and another one; until it is ready."""
-        self("kill-agent", node)
+        self.dev("kill-agent", node)
         self.until("the daemon is gone", lambda: self.on((node, False), "curl", "-s", "-m", "2", "http://localhost:61421/healthz").returncode != 0)
-        self("start-agent", node)
+        self.dev("start-agent", node)
         self.until("the daemon is back", lambda: self.on((node, False), "curl", "-sf", "-m", "2", "http://localhost:61421/readyz").returncode == 0)
 
 

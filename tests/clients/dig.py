@@ -16,7 +16,7 @@ def status(text):
 def run(dev, muster, _source):
     needs("curl", "dig")
     with Cluster(dev, muster, [web()], nodes=3) as cluster:
-        cluster.until("three backends", lambda: cluster.backends("web") == 3)
+        cluster.until("three backends", lambda: cluster.backends(1, "web") == 3)
         for where, place in PLACES:
             questions(cluster, where, f"dig from a {place}")
             transports(cluster, where, f"dig from a {place}")
@@ -73,8 +73,8 @@ def changes(cluster):
         with cluster.until_done(where, asking) as load:
             cluster.restart_daemon(where[0])
         cluster.check(f"dig from a {place}: {load.runs} questions while its daemon is killed and starts, none without an answer", load.runs > 5 and not load.failed, load.failed)
-    cluster("scale", "/web", 0)
-    cluster.until("no instance", lambda: cluster.backends("web") == 0)
+    cluster.dev("scale", "/web", 0)
+    cluster.until("no instance", lambda: cluster.backends(1, "web") == 0)
     for where, place in PLACES:
         gone = cluster.until("the name is gone", lambda: status(dig(cluster, where, "web.marathon.mesos")) == "NXDOMAIN")
         cluster.check(f"dig from a {place}: an app without instances has no name", gone)

@@ -19,7 +19,7 @@ def curl(dev, muster, source):
     for definition in containers:
         definition["id"] = "/" + definition["id"]
     with Cluster(dev, muster, [web(), *containers], nodes=3) as cluster:
-        cluster.until("three backends", lambda: cluster.backends("web") == 3)
+        cluster.until("three backends", lambda: cluster.backends(1, "web") == 3)
         for where, place in PLACES:
             forms(cluster, where, f"curl from a {place}")
             for name, count in [("bridged", 2), ("own-address", 2)]:
@@ -85,7 +85,7 @@ def nginx(dev, muster, source):
         return [web(), app("proxy", command, 2, port=8080, health="MESOS_HTTP")]
 
     with Cluster(dev, muster, apps) as cluster:
-        cluster.until("three instances behind two proxies", lambda: cluster.backends("web") == 3 and cluster.backends("proxy") == 2)
+        cluster.until("three instances behind two proxies", lambda: cluster.backends(1, "web") == 3 and cluster.backends(1, "proxy") == 2)
         proxy = f"http://proxy.{ZONE}:8080"
         for where, place in PLACES:
             for path, what in [("/", "by a name that was asked for once"), ("/kept/", "over connections it keeps"), ("/asked/", "by a name that it asks muster for itself")]:

@@ -14,7 +14,7 @@ def run(dev, muster, _source):
     needs("curl", "iperf3")
     with Cluster(dev, muster, APPS) as cluster:
         # One VIP for tcp, one for udp.
-        cluster.until("the servers", lambda: cluster.backends("iperf") == 2 and cluster.backends("spread") == 2)
+        cluster.until("the servers", lambda: cluster.backends(1, "iperf") == 2 and cluster.backends(1, "spread") == 2)
         for where, place in PLACES:
             for what, options in [("tcp", []), ("tcp, to the client", ["-R"]), ("tcp, both ways at once", ["--bidir"]), ("tcp, 8 streams", ["-P", "8"])]:
                 measure(cluster, where, "iperf", f"iperf3 from a {place}, {what}", *options)

@@ -53,7 +53,7 @@ def run(dev, muster, _source):
         return [app("db", f"cp -a {folder}/template {own} && ({server} & p=$!; {LINGER.replace('TERM $p', 'INT $p')})", 2, port=5432)]
 
     with Cluster(dev, muster, apps) as cluster:
-        cluster.until("two databases", lambda: cluster.backends("db") == 2)
+        cluster.until("two databases", lambda: cluster.backends(1, "db") == 2)
         base = ["-h", NAME, "-U", "postgres"]
         for where, place in PLACES:
             seen = set()
@@ -85,4 +85,4 @@ def session(cluster, bin_, base):
         cluster.kill("/db")
     refused = [line for line in load.failed if "refused" in line or "timeout" in line or "translate" in line]
     cluster.check(f"psql: {load.runs} calls while an instance is killed, {len(load.failed)} cut off", load.runs > 5 and not refused and len(load.failed) <= 1, load.failed)
-    shutil.rmtree(cluster.folder / "template", ignore_errors=True)
+    shutil.rmtree(cluster.directory / "template", ignore_errors=True)

@@ -29,7 +29,7 @@ def run(dev, muster, source):
         return [app("prometheus", command, 2, port=9090)]
 
     with Cluster(dev, muster, apps) as cluster:
-        cluster.until("two instances", lambda: cluster.backends("prometheus") == 2)
+        cluster.until("two instances", lambda: cluster.backends(1, "prometheus") == 2)
         for where, place in PLACES:
             asks(cluster, where, place)
         rules(cluster)
@@ -73,9 +73,9 @@ def rules(cluster):
 def counters(cluster):
     """The instance of node 1 sees its daemon go and come back, and counters that begin anew."""
     lookups = 'increase(muster_dns_queries_total[1m])'
-    cluster("kill-agent", 1)
+    cluster.dev("kill-agent", 1)
     cluster.until("a daemon that is gone is seen as down", lambda: any(v == 0 for _, v in query(cluster, (2, False), 'up{job="muster"}')))
-    cluster("start-agent", 1)
+    cluster.dev("start-agent", 1)
     steady(cluster, "Prometheus: a daemon that was killed is down, and up again", lambda: [v for _, v in query(cluster, HOST, 'up{job="muster"}')] == [1])
     negative = [v for _, v in query(cluster, HOST, lookups) if v < 0]
     cluster.check("Prometheus: counters that begin anew are understood", not negative, negative)

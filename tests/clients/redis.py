@@ -9,7 +9,7 @@ def run(dev, muster, _source):
     needs("curl", "redis-server", "redis-cli", "redis-benchmark")
     server = "redis-server --port $PORT0 --protected-mode no --save '' --appendonly no"
     with Cluster(dev, muster, [app("redis", f"{server} & p=$!; {LINGER}", 2, port=6379)]) as cluster:
-        cluster.until("two instances", lambda: cluster.backends("redis") == 2)
+        cluster.until("two instances", lambda: cluster.backends(1, "redis") == 2)
         for where, place in PLACES:
             seen = {cluster.on(where, "sh", "-c", f"redis-cli -h {NAME} info server | grep -E '^tcp_port|^run_id' | tr -d '\\r\\n'").stdout for _ in range(20)}
             cluster.check(f"redis-cli from a {place}: both instances answer", len(seen) == 2 and "" not in seen, seen)

@@ -311,4 +311,8 @@ def test_alerts_clear_after_the_faults_and_no_other_alert_fires(cluster, fault_p
     expected = {fault.alert for fault in selected_faults.values()} | LINGERING_ALERTS
     if "MusterHostDeathsHeld" in expected:  # Prometheus cannot reach the dead hosts either
         expected.add("MusterManyDown")
+    if "MusterIsolated" in expected and not REAL_TIME:  # the daemon reports its isolation as late as the shortened rule fires
+        expected.add("MusterNodesDisagree")
+    if "MusterUpstreamsFail" in expected:  # the probes of these upstreams time out, too
+        expected.add("MusterUpstreamUnusable")
     assert [alert for alert in cluster.alert_history(fault_period["began"]) if alert[0] not in expected] == []

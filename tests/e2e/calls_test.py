@@ -67,14 +67,14 @@ def test_call_has_its_target_and_connection_counts(cluster):
 @pytest.mark.parametrize("name", ["web", "/web", "WEB.marathon", f"{HOST}:80", f"http://{HOST}/"])
 def test_calls_command_accepts_each_form_of_a_name(cluster, name):
     output = cluster.muster(1, "calls", name).stdout
-    assert "\nshop " in output
+    assert "\n/shop " in output
     assert mentions(output, "web.marathon:80/tcp")
 
 
 def test_calls_command_lists_the_apps_that_a_caller_uses(cluster):
     output = cluster.muster(1, "calls", "/team/cart").stdout
-    assert "\nweb " in output and "\nshop " not in output
-    assert mentions(output, "cart.team")
+    assert "\n/web " in output and "\n/shop " not in output
+    assert mentions(output, "/team/cart")
 
 
 def test_unknown_name_fails_with_a_suggestion(cluster):

@@ -12,7 +12,7 @@ import urllib.parse
 import pytest
 
 from testkit import LIMIT, MUSTER, has_step, require_programs, run
-from testkit.certificates import self_signed
+from testkit.certificates import P256, self_signed
 from testkit.web import Handler, Server
 
 SUCCESS, FAILURE, USAGE, PROBLEM = 0, 1, 2, 3
@@ -153,7 +153,7 @@ class TestArguments:
         expect(SUCCESS, "status", "--address", f"localhost:{stub.server_port}")
         assert stub.requests == ["/v1/status"]
 
-    @pytest.mark.parametrize("address", ["localhost", "localhost:", "localhost:http", "localhost:70000", ":80", "127.0.0:80", "::1"])
+    @pytest.mark.parametrize("address", ["localhost:", "localhost:http", "localhost:70000", ":80", "127.0.0:80"])
     def test_invalid_address_is_a_usage_error(self, address):
         error = expect(USAGE, "status", "--address", address).stderr
         assert "--address" in error and f'"{address}"' in error
@@ -166,6 +166,17 @@ class TestArguments:
             assert "no_such_key" in expect(USAGE, "check-config", *option, invalid).stderr
         assert "--config" in expect(USAGE, "check-config", valid, "--config", valid).stderr
 
+    def test_log_messages_of_a_command_go_to_stderr(self, stub, directory):
+        keys = [expect(SUCCESS, "keys", "new").stdout for _ in range(2)]
+        for name, text in {"gossip.key": "ab" * 32, "signing.key": keys[0]}.items():
+            (directory / name).write_text(text)
+            (directory / name).chmod(0o600)
+        other = run(MUSTER, "keys", "public", input=keys[1], check=True).stdout.strip()
+        settings = (f'[gossip]\nlisten = "127.0.0.1:61420"\nkey_file = "{directory}/gossip.key"\n'
+                    f'signing_key_file = "{directory}/signing.key"\npublishers = ["{other}"]\n')
+        done = expect(SUCCESS, "check-config", stub.write_config(directory / "muster.toml", settings))
+        assert "publisher" in done.stderr and "publisher" not in done.stdout, done
+
 
 class TestOutput:
     @pytest.mark.parametrize("command", ["calls", "changes", "connectivity", "networks", "records", "vips"])
@@ -173,11 +184,22 @@ class TestOutput:
         response = stub.responses.setdefault(f"/v1/{command}", {"route": command})
         assert json.loads(stub.query(SUCCESS, command, "--json").stdout) == response
 
-    def test_vip_shows_the_policy(self, stub):
-        assert "policy" not in stub.query(SUCCESS, "vip", "web").stdout
-        stub.responses["/v1/vips"] = [{**VIP, "policy": "round_robin", "affinity_seconds": 600}]
-        assert re.search(r"policy.*round_robin.*affinity=600s", stub.query(SUCCESS, "vip", "web").stdout)
-        assert "round_robin" in json.loads(stub.query(SUCCESS, "vip", "web", "--json").stdout)[0]["policy"]
+    def test_vip_shows_the_daemons_report(self, stub):
+        assert "older" in stub.query(FAILURE, "vip", "web").stderr
+        report = {"address": VIP["address"], "policy": "round_robin, affinity=600s", "status": {"state": "failed", "reason": "added_later"}}
+        stub.responses["/v1/diagnosis/vips"] = [report]
+        assert re.search(r"(?s)policy.*round_robin.*affinity=600s.*added_later", stub.query(PROBLEM, "vip", "web").stdout)
+        assert "round_robin" in json.loads(stub.query(PROBLEM, "vip", "web", "--json").stdout)[0]["policy"]
+
+    def test_vips_are_sorted_by_name(self, stub):
+        stub.responses["/v1/vips"] = [VIP, {**VIP, "vip": "api.marathon.l4lb.thisdcos.directory:80", "address": "11.250.0.1:80"}]
+        assert re.findall(r"(?m)^(\w+)\.marathon", stub.query(SUCCESS, "vips").stdout) == ["api", "web"]
+
+    def test_version_prints_json(self):
+        assert json.loads(expect(SUCCESS, "version", "--json").stdout)["version"] in expect(SUCCESS, "version").stdout
+
+    def test_wait_explains_an_invalid_time(self):
+        assert "5m" in expect(USAGE, "wait", "web", "--since", "yesterday").stderr
 
     def test_edge_commands_on_another_node_name_the_edge_nodes(self, stub):
         for arguments in (["edge"], ["edge", "compare", stub.address], ["trace", f"http://{stub.address}/"]):
@@ -202,6 +224,19 @@ class TestOutput:
                                           "apps": [{"app": "/web", "mode": "http", "hosts": ["www.example.org"]}]}
             trace = json.loads(stub.query(PROBLEM, "trace", f"https://www.example.org:{port}/", "--json").stdout)
         assert has_step(trace, "tls", True) and has_step(trace, "answer", False), trace
+
+    def test_trace_explains_a_redirect_to_the_placeholder_certificate(self, stub, directory):
+        require_programs("openssl")
+        pem = directory / "placeholder.pem"
+        run("openssl", "req", "-x509", "-newkey", *P256, "-nodes", "-subj", "/O=none", "-keyout", pem, "-out", pem, check=True)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(pem)
+        with context.wrap_socket(socket.create_server(("127.0.0.1", 0)), server_side=True) as server:
+            port = server.getsockname()[1]
+            threading.Thread(target=lambda: server.accept()[0].close(), daemon=True).start()
+            stub.responses["/v1/edge"] = {"haproxy": {"answers": True, "https_port": port, "addresses": ["127.0.0.1"]},
+                                          "apps": [{"app": "/web", "mode": "http", "hosts": ["www.example.org"], "redirect_to_https": True}]}
+            assert "REDIRECT_TO_HTTPS" in stub.query(PROBLEM, "trace", f"https://www.example.org:{port}/").stdout
 
     def test_write_error_is_a_failure(self, stub):
         for arguments in (["keys", "new"], ["version"], ["vips", "--json", "--address", stub.address]):

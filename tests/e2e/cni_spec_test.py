@@ -235,9 +235,10 @@ def test_search_domains_and_options_come_from_the_node_unless_configured(node, r
 
 # Compatibility
 
-def test_previous_release_shares_files_and_tables_with_this_one(node):
+@pytest.mark.parametrize("commit", ["54002c6", "51fd326d"])
+def test_previous_release_shares_files_and_tables_with_this_one(node, commit):
     """Each version rebuilds the other's tables with all host ports, and deletes the other's containers."""
-    released = require_release("54002c6") / "muster-cni"
+    released = require_release(commit) / "muster-cni"
     node.set_networks({**DUAL_STACK, "name_server": GATEWAY, "second_name_server": "9.0.6.1", "allow_from": ["10.0.0.0/8"]})
     containers = []
     for program in (PLUGIN, released, PLUGIN):

@@ -81,13 +81,14 @@ def udp_round_trip(client, server, port):
 
 # Traffic
 
-def test_result_has_the_format_that_mesos_reads(node):
+@pytest.mark.parametrize("version", [{}, {"cniVersion": "0.3.1"}, {"cniVersion": "1.0.0"}], ids=str)
+def test_result_has_the_format_that_mesos_reads(node, version):
     node.set_networks({**DUAL_STACK, "name_server": GATEWAY})
-    result = node.plugin.succeed("ADD", node.container())
+    result = node.plugin.with_config(**version).succeed("ADD", node.container())
     assert result["ip4"]["ip"] == "9.0.5.2/32"
     assert result["ip6"]["ip"] == "fd01:b::5:0:900:502/128"
     assert result["dns"]["nameservers"][0] == GATEWAY
-    assert "ips" not in result  # with this key, Mesos would read no address at all
+    assert ("ips" in result) == bool(version)  # Mesos ignores this key
 
 
 def test_containers_see_each_others_addresses(node):

@@ -58,7 +58,7 @@ class Node(EdgeNode):
     """An edge node that has a certificate for edge.test. Apps that use TLS have one for app.test."""
 
     def __init__(self):
-        super().__init__(CONFIG)
+        super().__init__(CONFIG, edge_config="unfiltered_passthrough = true")
         self.tasks, self.crashes = {}, []
         self.edge_pair, self.app_pair = self_signed("edge.test"), self_signed("app.test")
 
@@ -154,7 +154,8 @@ class TestRoutes:
         node.launch("anywhere", PATH="/anywhere")
         node.launch("acme", VHOST="acme.test", PATH=ACME_PATH,
                     HTTP_FRONTEND_ACL_WITH_PATH="acl path_{backend} path_beg {path}\nuse_backend {backend} if path_{backend}")
-        node.launch("deep", VHOST="deep.test", HTTP_FRONTEND_ACL="acl host_{cleanedUpHostname} hdr_end(host) -i {hostname}")
+        node.launch("deep", VHOST="deep.test", HTTP_FRONTEND_ACL="acl host_{cleanedUpHostname} hdr_end(host) -i {hostname}\n"
+                                                                   "use_backend {backend} if host_{cleanedUpHostname}")
         node.launch("invalid", VHOST="invalid.test", BALANCE="fastest", app_labels={"HAPROXY_DEPLOYMENT_GROUP": "first\nsecond"})
         wait_for_route("site", "site.test")
         wait_for_route("deep", "a.b.c.deep.test")
@@ -221,6 +222,10 @@ class TestMarathonLbRecipes:
 
     def test_server_template_can_point_to_a_vip(self):
         wait_for_route("db", "idle.test")
+
+    def test_trace_detects_an_app_that_expects_tls(self, node):
+        node.launch("undeclared", tls=True, VHOST="undeclared.test")
+        wait_until(lambda: "HAPROXY_0_BACKEND_PROTOCOL" in node.muster("trace", "http://undeclared.test/"), interval=1)
 
     def test_websocket_request_reaches_an_h2c_app_over_http_1(self):
         wait_for_route("socket", "socket.test",

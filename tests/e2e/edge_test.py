@@ -278,7 +278,7 @@ def test_scaling_and_daemon_restarts_need_no_reload_and_fail_no_request():
                     cluster.dev("scale", "/web", count)
                     wait_until(lambda: cluster.task_states("/web") == ["RUNNING"] * count, f"{count} instances run")
             cluster.wait_for_instances(5)
-        assert cluster.metric(1, "muster_edge_commands_total") > 0
+        wait_until(lambda: cluster.metric(1, "muster_edge_commands_total"), "the commands are counted")
         assert cluster.reloads() == 0 and cluster.haproxy_state()["pid"] == worker
 
 

@@ -119,6 +119,21 @@ def test_renewed_certificate_is_served(cluster):
     wait_until(lambda: not certificates(cluster)["refused"], "the daemon has read the new list")
 
 
+def test_deleted_certificates_are_reported_and_fail_the_health_check(cluster, original_pair):
+    def health():
+        return curl(cluster, f"http://{EDGE}:9090/_haproxy_health_check", "-o", "/dev/null", "-w", "%{http_code}")
+
+    wait_until(lambda: health() == "200")
+    cluster.run(1, "find", INSTALLED, "-mindepth", 1, "-delete", check=True)
+    try:
+        wait_until(lambda: health() == "503" and cluster.has_problem(1, "edge", INSTALLED), detail=lambda: cluster.problems(1), interval=1)
+        assert "redirect loops" in cluster.muster(1, "trace", f"http://{HOST}/").stdout
+    finally:
+        install(cluster, {FILE: original_pair.pem})
+    wait_for_https(cluster, original_pair)
+    wait_until(lambda: health() == "200")
+
+
 def test_trace_detects_a_certificate_for_another_host(cluster):
     install(cluster, {"other.example.pem": self_signed("other.example").pem})
     wait_until(lambda: has_step(cluster.muster_json(1, "trace", f"https://{HOST}/")[1], "tls", False, HOST, "other.example.pem"),

@@ -3,13 +3,14 @@
 import contextlib
 import os
 import pathlib
+import time
 
 import pytest
 
-from testkit import MUSTER, require_programs, run, skip, wait_until
+from testkit import LIMIT, MUSTER, require_programs, run, skip, wait_until
 from testkit.overlay import Overlay
-from testkit.routing import (CLIENT, PRIVATE_PREFIX, PRIVATE_RANGE, VIP_RANGE, connect_through, direct_config, make_router, node_bird, router_bird,
-                             vip_address, wait_for_direct_paths, wait_for_path)
+from testkit.routing import (CLIENT, MASTER_CONFIG, PRIVATE_PREFIX, PRIVATE_RANGE, VIP_RANGE, connect_through, direct_config, make_router,
+                             node_bird, path, router_bird, router_master, vip_address, wait_for_direct_paths, wait_for_path)
 
 DRIVER = os.environ.get("MUSTER_LB_DRIVER", "nft")
 PORT = 8080
@@ -43,11 +44,12 @@ def daemon_program(directory):
 def overlay():
     with Overlay(2, start=False) as overlay, contextlib.ExitStack() as stack:
         one, two = overlay.nodes
-        overlay.client = make_router(overlay)
+        overlay.client, overlay.vips, overlay.began = make_router(overlay), {}, time.monotonic()
         overlay.program, keys = stack.enter_context(daemon_program(overlay.directory))
         stack.callback(one.stop)
         overlay.lb = f'driver = "{DRIVER}"\nvip_range_v4 = "{VIP_RANGE}"\n{keys}'
-        overlay.config = direct_config("routed", PRIVATE_RANGE) + VIPS
+        overlay.config = direct_config("routed", PRIVATE_RANGE) + VIPS + MASTER_CONFIG
+        stack.enter_context(router_master(overlay))
         one.configure(overlay.config, overlay.lb + f'outside = ["{CLIENT}", "10.0.0.0/8"]')
         two.configure(direct_config("routed", PRIVATE_RANGE), f'enabled = false\nvip_range_v4 = "{VIP_RANGE}"')
         one.start(overlay.program)
@@ -65,8 +67,9 @@ def overlay():
 
 def source_seen(overlay, name, client=None):
     """Connects to a VIP, and returns the source address that its backend saw."""
-    address = wait_until(lambda: vip_address(overlay.nodes[0], name), f"{name} resolves")
-    return connect_through(client or overlay.client, address, 80, overlay.listeners)
+    if name not in overlay.vips:
+        overlay.vips[name] = wait_until(lambda: vip_address(overlay.nodes[0], name), f"{name} resolves")
+    return connect_through(client or overlay.client, overlay.vips[name], 80, overlay.listeners)
 
 
 @pytest.mark.parametrize("name, source", [("remote-host", "10.71.0.1"), ("local-host", CLIENT), ("remote-container", "10.128.1.1"),
@@ -78,6 +81,8 @@ def test_outside_client_reaches_every_kind_of_backend(overlay, name, source):
 
 def test_outside_client_reaches_a_container_over_a_direct_route(overlay):
     with node_bird(overlay.nodes[1]):
+        # The pause between node 1's probes has doubled since its start.
+        wait_until(lambda: path(*overlay.nodes)["reason"] == "verified", timeout=LIMIT + time.monotonic() - overlay.began, interval=1)
         wait_for_direct_paths(*overlay.nodes)
         assert source_seen(overlay, "remote-container") == "10.128.1.1"
         assert source_seen(overlay, "remote-container", overlay.nodes[0]) == "10.128.1.1"
@@ -103,8 +108,11 @@ def test_rules_are_removed_with_the_setting(overlay):
     node.restart(muster=overlay.program)
     try:
         wait_until(lambda: "muster_outside" not in node.ruleset(), "the table is removed")
+        wait_until(lambda: VIP_RANGE not in overlay.switch.ip("route"), "the VIP range is withdrawn")
+        overlay.switch.ip(f"route add {VIP_RANGE} via {node.address} metric 1000")
         assert source_seen(overlay, "remote-host") is None  # the backend responds past the node
     finally:
+        overlay.switch.run("ip", "route", "del", VIP_RANGE, "metric", 1000)
         node.config_path.write_text(original)
         node.restart(muster=overlay.program)
         wait_until(lambda: source_seen(overlay, "remote-host"), "the VIP works again")

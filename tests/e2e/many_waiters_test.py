@@ -6,6 +6,8 @@ import http.client
 import json
 import time
 
+import pytest
+
 from testkit import LIMIT, check_duration, mesos
 from testkit.daemon import Daemon
 
@@ -41,14 +43,15 @@ def receive(connection):
         return response.getheader("Muster-Index"), response.read().decode(), time.monotonic()
 
 
+@pytest.mark.timed
 def test_200_queries_for_different_apps_return_together(namespaces, directory):
     with mesos.StubMaster(master_state(TASKS_PER_APP)) as master, Daemon(directory) as daemon:
         daemon.start(CONFIG)
         daemon.wait_until(lambda: daemon.get(f"/v1/tasks?app={APPS[-1]}"), "the daemon has the tasks")
-        connections = []
-        for app in APPS:
-            index = receive(send(f"/v1/tasks?app={app}"))[0]
-            connections.append(send(f"/v1/tasks?app={app}&index={index}&wait={LIMIT}s"))
+        started = time.monotonic()
+        indexes = [receive(send(f"/v1/tasks?app={app}"))[0] for app in APPS]
+        plain_seconds = time.monotonic() - started
+        connections = [send(f"/v1/tasks?app={app}&index={index}&wait={LIMIT}s") for app, index in zip(APPS, indexes)]
         daemon.wait_until(lambda: daemon.metric("muster_http_waiting") == len(APPS), "all queries block")
         with concurrent.futures.ThreadPoolExecutor(len(APPS)) as pool:
             pending = [pool.submit(receive, connection) for connection in connections]
@@ -58,4 +61,5 @@ def test_200_queries_for_different_apps_return_together(namespaces, directory):
         for app, (_, body, _) in zip(APPS, responses):
             assert [task["name"] for task in json.loads(body)] == [app] * (TASKS_PER_APP + 1)
         arrivals = [arrival for _, _, arrival in responses]
-        check_duration("the last response follows the first", max(arrivals) - min(arrivals), 0.5)
+        # Building the lists takes as long as for plain queries. Taking turns at each 100 ms poll would take 20 s.
+        check_duration("the last response follows the first", max(arrivals) - min(arrivals), 3 * plain_seconds)

@@ -180,6 +180,7 @@ def test_new_task_is_pending_until_a_slow_marathon_reports_its_health(daemon, sc
         daemon.wait_until(lambda: health() is None, "the task is removed")
 
 
+@pytest.mark.timed
 def test_wait_command_fails_in_time_if_the_daemon_does_not_respond(daemon):
     daemon.process.send_signal(signal.SIGSTOP)
     try:

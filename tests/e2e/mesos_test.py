@@ -63,3 +63,15 @@ def test_no_backend_is_lost_to_a_faulty_response(cluster, fault):
         cluster.wait_keeping_backends(3, lambda: pending_faults(cluster) == [] and status_includes(cluster, state="subscribed"),
                                       "the publisher subscribes again", nodes=[1])
         assert client.poll() is None, "the load generator exited early"
+
+
+def test_standby_takes_over_when_only_the_publisher_loses_the_master(cluster):
+    wait_until(lambda: status_includes(cluster, state="subscribed", last_error=""), "the publisher is subscribed")
+    publisher = cluster.publisher()
+    cluster.sh(publisher, "nft 'table ip fault { chain input { type filter hook input priority 0; tcp sport 5050 drop; }; }'")
+    try:
+        # The stream itself would time out only after 60 to 75 s.
+        wait_until(lambda: cluster.publisher() not in (None, publisher), "another node publishes", timeout=50, interval=0.5)
+        assert [cluster.backends(node) for node in (1, 2, 3)] == [3, 3, 3]
+    finally:
+        cluster.sh(publisher, "nft delete table ip fault")

@@ -226,6 +226,7 @@ def test_rules_that_the_container_flushes_are_restored(node):
     wait_until(node.backend_behind_vip, "the container reaches the VIP again")
 
 
+@pytest.mark.timed
 def test_namespace_is_released_when_its_registration_is_deleted(node):
     node.register_container()
     node.wait_for_served(1)

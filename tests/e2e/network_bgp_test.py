@@ -7,10 +7,11 @@ import pytest
 
 from testkit import MUSTER, find_program, line_mentions, mentions, require_ipv6, require_programs, wait_until
 from testkit.overlay import Overlay, network_config
-from testkit.routing import (CLIENT, NODE_AS, PRIVATE_PREFIX, PRIVATE_RANGE, ROUTER, VIP_RANGE, Stream, direct_config, make_router, node_bird,
-                             router_bird, wait_for_direct_paths, wait_for_path)
+from testkit.routing import (BGP_CONFIG, CLIENT, NODE_AS, PRIVATE_PREFIX, PRIVATE_RANGE, ROUTER, VIP_RANGE, Stream, direct_config, make_router,
+                             node_bird, router_bird, wait_for_direct_paths, wait_for_path)
+from testkit.skips import require_release
 
-ROUTED = direct_config("routed", PRIVATE_RANGE) + f'allow_from = ["{CLIENT}"]\n'
+ROUTED = direct_config("routed", PRIVATE_RANGE) + f'allow_from = ["{CLIENT}"]\n' + BGP_CONFIG
 PEER = ["--as", NODE_AS, "--peer", ROUTER]
 
 require_programs("bird", "birdc")
@@ -50,7 +51,8 @@ def test_routed_paths_follow_the_bgp_sessions():
                 stream.wait_for_progress()
                 assert announced(overlay) == ["10.128.1.0/24", "10.128.2.0/24"]
                 assert overlay.client.reaches(b.address) and not overlay.switch.reaches(b.address)
-                assert not mentions(check_output(one), "BGP") and "bird" not in one.ip("route")
+                wait_until(lambda: not mentions(check_output(one), "BGP"), "the session is no longer reported", interval=1)
+                assert "bird" not in one.ip("route")
             wait_for_path(one, two, "no_response")
             assert announced(overlay) == ["10.128.1.0/24"]
             stream.wait_for_progress()
@@ -104,6 +106,16 @@ def test_dead_peer_is_reported_without_direct_routing(announcing_overlay):
         wait_until(lambda: line_mentions(check_output(node), "BGP", "muster_peer_10_71_0_254"), "the session is reported", interval=1)
 
 
+def test_configuration_of_release_0_3_0_works_and_is_reported(announcing_overlay):
+    node, released = announcing_overlay.nodes[0], require_release("51fd326d") / "muster"
+    node.configure(network_config(PRIVATE_RANGE), f'vip_range_v4 = "{VIP_RANGE}"\noutside = ["{CLIENT}"]')
+    node.restart()
+    with router_bird(announcing_overlay), node_bird(node, "--vips", muster=released):
+        wait_until(lambda: announced(announcing_overlay) == ["10.128.1.0/24", VIP_RANGE], "the subnet and the VIP range are announced")
+        output = check_output(node)
+        assert mentions(output, "--vips") and mentions(output, "bgp.peers")
+
+
 def test_blackhole_routes_of_the_operator_are_not_announced(announcing_overlay):
     node = announcing_overlay.nodes[0]
     node.ip(f"route add blackhole {PRIVATE_RANGE} metric 5000", "route add blackhole 10.128.7.7/32")
@@ -132,9 +144,12 @@ REFUSALS = {
     "public_vip_range": ("", OUTSIDE, [*PEER, "--vips"], "11.0.0.0/8"),
     "vips_without_clients": ("", f'vip_range_v4 = "{VIP_RANGE}"', [*PEER, "--vips"], "lb.outside"),
     "nothing_to_announce": ("", "", PEER, "--vips"),
-    "no_peer": (ROUTED, "", ["--as", 1], "--peer"),
+    "no_peer": (network_config(PRIVATE_RANGE), "", ["--as", 1], "--peer"),
     "no_as": (ROUTED, "", ["--peer", ROUTER], "--as"),
     "as_too_large": (ROUTED, "", ["--as", 2**32, "--peer", ROUTER], "--as"),
+    "link_local_peer_without_interface": (ROUTED, "", ["--as", 1, "--peer", "fe80::1"], "%eth0"),
+    "configured_peer_is_a_name": (ROUTED.replace(ROUTER, "router"), "", ["--as", 1], "bgp.peers"),
+    "configured_peer_is_the_node": (ROUTED.replace(ROUTER, "10.71.0.1"), "", ["--as", 1], "bgp.peers"),
     "peer_is_a_name": (ROUTED, "", ["--as", 1, "--peer", "router; }"], "--peer"),
 }
 
@@ -145,6 +160,19 @@ def test_invalid_request_prints_no_configuration(idle_node, case):
     idle_node.configure(config, lb)
     done = idle_node.run(MUSTER, "network", "bird", "--config", idle_node.config_path, *options)
     assert (done.returncode, done.stdout) == (2, "") and identifier in done.stderr, done
+
+
+def test_router_id_is_the_detected_address(idle_node):
+    idle_node.configure(ROUTED)
+    idle_node.config_path.write_text(idle_node.config_path.read_text().replace("node.address", "#"))
+    done = idle_node.run(MUSTER, "network", "bird", "--config", idle_node.config_path, *PEER, check=True)
+    assert f"router id {idle_node.address};" in done.stdout and done.stderr == ""
+
+
+def test_unmonitored_peer_causes_a_warning(idle_node):
+    idle_node.configure(ROUTED)
+    done = idle_node.run(MUSTER, "network", "bird", "--config", idle_node.config_path, *PEER, "--peer", "10.71.0.253", check=True)
+    assert line_mentions(done.stderr, "10.71.0.253", "bgp.peers") and ROUTER not in done.stderr
 
 
 def test_bird_accepts_public_ranges_and_peers_of_both_families(idle_node):

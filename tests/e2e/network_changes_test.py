@@ -2,7 +2,7 @@
 
 import json
 
-from testkit import mentions, wait_until
+from testkit import mentions, require_ipv6, wait_until
 from testkit.overlay import Overlay, network_config
 
 OLD_RANGE, NEW_RANGE = network_config("10.244.0.0/16"), network_config("10.245.0.0/16")
@@ -35,6 +35,38 @@ def test_containers_in_the_previous_range_work_until_they_exit():
         wait_until(lambda: a.reaches(old_b.address), "the other node's old container is still reachable")
         old_b.remove()
         wait_until(lambda: any("10.244." not in node.ip("route") for node in overlay.nodes), "the previous range is released", interval=0.4)
+
+
+def test_range_can_be_enlarged_one_node_at_a_time():
+    larger = network_config("10.244.0.0/14")
+    with Overlay(2, OLD_RANGE) as overlay:
+        one, two = overlay.nodes
+        a, b = (overlay.add_container(node, "10.244.") for node in overlay.nodes)
+        wait_until(lambda: a.reaches(b.address), "the containers reach each other")
+        subnets = one.subnets()
+        for node in overlay.nodes:
+            node.reload(larger)
+            wait_until(lambda: "10.244.0.0/14" in node.ip("route"), "the node uses the larger range")
+            assert a.reaches(b.address) and b.reaches(a.address)
+        for node in overlay.nodes:
+            node.wait_for_no_problems()
+            assert node.subnets() == subnets and not containers_to_restart(node)
+        assert a.has_dns() and overlay.add_container(two, "10.244.").reaches(a.address)
+
+
+def test_containers_in_the_previous_range_keep_ipv6():
+    require_ipv6()
+    subnet6 = 'subnet6 = "fd01:b::/64"\n'
+    with Overlay(2, OLD_RANGE + subnet6, start=False) as overlay:
+        for node in overlay.nodes:
+            node.sysctl("net.ipv6.conf.all.forwarding", 1)
+        overlay.start()
+        old_a, old_b = (overlay.add_container(node, "10.244.") for node in overlay.nodes)
+        overlay.nodes[0].restart(NEW_RANGE + subnet6)
+        overlay.nodes[1].reload(NEW_RANGE + subnet6)
+        a, b = (overlay.add_container(node, "10.245.") for node in overlay.nodes)
+        wait_until(lambda: all(client.reaches(server.address6) for client in (a, old_a) for server in (a, b, old_a, old_b)),
+                   "old and new containers reach each other over IPv6")
 
 
 def test_network_can_be_removed_and_added_with_another_range():

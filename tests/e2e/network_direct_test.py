@@ -64,10 +64,11 @@ def test_traffic_of_both_families_bypasses_the_tunnel(overlay):
 def test_path_is_shown_by_networks_and_metrics(overlay):
     one, two = overlay.nodes
     assert line_mentions(one.muster("networks").stdout, two.address, "direct")
-    assert metric(one, 'muster_network_paths{path="direct",reason="verified"}') == 1
+    wait_until(lambda: metric(one, 'muster_network_paths{path="direct",reason="verified"}') == 1, "the path is counted")
     assert "path" not in one.members()[one.address]
 
 
+@pytest.mark.timed
 def test_stream_survives_a_switch_that_starts_and_stops_checking_sources():
     with direct_pair() as overlay, Stream(*overlay.containers) as stream:
         one, two = overlay.nodes
@@ -79,7 +80,7 @@ def test_stream_survives_a_switch_that_starts_and_stops_checking_sources():
             stream.wait_for_progress()
             assert reported["type"] == "tunnel" and mentions(reported["detail"], "9.0.2.0/24")
             assert reported["detail"] in one.muster("networks").stdout and reported["detail"] in one.log()
-            assert metric(one, "muster_network_fallbacks_total") == 1
+            wait_until(lambda: metric(one, "muster_network_fallbacks_total") == 1, "the fallback is counted")
         wait_for_direct_paths(one, two)
         stream.wait_for_progress()
 

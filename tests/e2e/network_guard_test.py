@@ -17,6 +17,7 @@ from testkit.routing import direct_config, wait_for_direct_paths
 
 OUTSIDE, OTHER_OUTSIDE = "10.71.0.99", "10.71.0.98"
 PORT = 7002
+ETH_P_IP = 0x0800
 PERMITTED = b"permitted"
 
 
@@ -82,11 +83,17 @@ def receive(host, attempt):
     return {payload: source for payload, (source, _) in arrivals}
 
 
-def count_packets(host, match):
+def count_packets(host, match, priority=0):
     """Starts counting the packets that match on arrival, and returns a function that reads the count."""
     host.sh("nft 'table ip count; delete table ip count; "
-            f"table ip count {{ chain arrive {{ type filter hook prerouting priority 0; {match} counter; }}; }}'")
+            f"table ip count {{ chain arrive {{ type filter hook prerouting priority {priority}; {match} counter; }}; }}'")
     return lambda: int(host.sh("nft list table ip count").split("packets ")[1].split()[0])
+
+
+def assert_counts(count, send_matching_packet):
+    """Shows that a counter can match, so that its earlier value of zero is meaningful."""
+    send_matching_packet()
+    wait_until(count, "the counter matches a control packet")
 
 
 def test_tunnel_port_accepts_only_nodes_on_any_address(overlay, containers, docker_container):
@@ -146,7 +153,7 @@ def test_container_receives_responses_from_outside(containers):
 
 def test_egress_is_masqueraded_and_a_late_fin_does_not_leak(overlay, containers):
     a = containers[0]
-    leaked = count_packets(overlay.switch, "ip saddr 9.0.0.0/8")
+    leaked = count_packets(overlay.switch, f"ip saddr 9.0.0.0/8 ip daddr {OUTSIDE}")  # probes of direct paths also cross the switch
     fin = struct.pack("!HHIIBBHHH", 40000, 80, 1, 1, 0x50, 0x11, 1024, 0, 0)
     pseudo_header = socket.inet_aton(a.address) + socket.inet_aton(OUTSIDE) + struct.pack("!HH", socket.IPPROTO_TCP, len(fin))
     fin = fin[:16] + checksum(pseudo_header + fin) + fin[18:]
@@ -154,6 +161,9 @@ def test_egress_is_masqueraded_and_a_late_fin_does_not_leak(overlay, containers)
         sources = receive(overlay.switch, lambda: (raw.sendto(fin, (OUTSIDE, 0)), send(a, OUTSIDE, PERMITTED)))
     assert sources[PERMITTED] == a.node.address
     assert leaked() == 0
+    with a.node.open_socket(socket.SOCK_DGRAM, socket.AF_PACKET) as link:  # bypasses the node's rules
+        packet, broadcast = udp_packet(a.address, OUTSIDE, PORT, b"leaked"), ("eth0", ETH_P_IP, 0, 0, b"\xff" * 6)
+        assert_counts(leaked, lambda: link.sendto(packet, broadcast))
 
 
 def test_receiver_clears_the_mark_that_an_earlier_version_sends(overlay, containers):
@@ -161,6 +171,9 @@ def test_receiver_clears_the_mark_that_an_earlier_version_sends(overlay, contain
     marked = count_packets(one, "meta mark != 0")
     receive(a, lambda: send(two, one.address, encapsulate(a, PERMITTED, mark=1), TUNNEL_PORT))
     assert marked() == 0
+    # The tunnel did deliver the mark, and a rule cleared it.
+    uncleared = count_packets(one, "meta mark != 0", priority=-1000)
+    assert_counts(uncleared, lambda: send(two, one.address, encapsulate(a, PERMITTED, mark=1), TUNNEL_PORT))
 
 
 def test_sender_does_not_put_the_mark_into_the_tunnel(overlay, containers):
@@ -168,6 +181,7 @@ def test_sender_does_not_put_the_mark_into_the_tunnel(overlay, containers):
     marked = count_packets(two, f"udp dport {TUNNEL_PORT} @th,80,16 != 0")
     receive(b, lambda: send(one, b.address, PERMITTED, mark=1))
     assert marked() == 0
+    assert_counts(marked, lambda: send(one, two.address, encapsulate(b, PERMITTED, mark=1), TUNNEL_PORT))
 
 
 def test_bridge_with_an_uplink_is_not_trusted(overlay, containers):

@@ -96,15 +96,19 @@ def test_disabled_ipv6_is_reported_and_ipv4_keeps_working(overlay):
     node.wait_for_no_problems()
 
 
-def test_containers_survive_a_rolling_upgrade_and_rollback():
-    release = require_release("54002c6")
-    with Overlay(2, start=False) as overlay:
+@pytest.mark.parametrize("commit", ["54002c6", "51fd326d"])
+def test_containers_survive_a_rolling_upgrade_and_rollback(commit):
+    release = require_release(commit)
+    require_ipv6()
+    with Overlay(2, network_config() + 'subnet6 = "fd01:b::/64"\n', start=False) as overlay:
         one, two = overlay.nodes
+        for node in overlay.nodes:
+            node.sysctl("net.ipv6.conf.all.forwarding", 1)
         overlay.start(release / "muster")
         a, b = (overlay.add_container(node, host_port=8080, plugin=release / "muster-cni") for node in overlay.nodes)
 
         def everything_works():
-            return (b.connects(a.address, 80) and a.has_dns() and b.has_dns()
+            return (b.connects(a.address, 80) and b.reaches(a.address6) and a.has_dns() and b.has_dns()
                     and one.connects(two.address, 8080) and two.connects(one.address, 8080))
 
         with a.listen(80), b.listen(80), b.listen(81) as listener, a.open_socket(timeout=LIMIT) as client:

@@ -152,6 +152,7 @@ def test_tunnel_accepts_packets_only_from_nodes(overlay, containers):
     assert first_delivered(stranger, member) == member.name
 
 
+@pytest.mark.timed
 def test_stream_continues_while_all_daemons_are_killed_and_restarted(overlay, containers):
     a, b, _ = containers
     stop = threading.Event()
@@ -185,6 +186,7 @@ def path_with_small_mtu(overlay):
     wait_until(lambda: "mtu" not in route_to_second_node(one), "the route has the full MTU again")
 
 
+@pytest.mark.timed
 def test_smaller_path_mtu_is_discovered_reported_and_applied(overlay, containers, path_with_small_mtu):
     (one, two, _), (a, b, _) = overlay.nodes, containers
     assert a.delivers(b.address, 1200) and not a.delivers(b.address, FULL_SIZE)
@@ -228,6 +230,7 @@ DAMAGE = {
 
 
 @pytest.mark.parametrize("damage", DAMAGE)
+@pytest.mark.timed
 def test_kernel_state_is_repaired(overlay, containers, damage):
     node, (a, b, c) = overlay.nodes[0], containers
 

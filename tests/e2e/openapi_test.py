@@ -3,6 +3,7 @@
 import contextlib
 import copy
 import dataclasses
+import functools
 import json
 import re
 import urllib.parse
@@ -55,7 +56,8 @@ listen = "127.0.0.1:53"
 upstreams = []
 """
 # Keys that exist only for moments or need a larger setup. Every other documented key must appear in a response.
-RARE_KEYS = {f"VipSummary.backend.{flag}" for flag in ("ejected", "starting", "standby", "pending")}
+RARE_KEYS = {f"VipSummary.backend.{flag}" for flag in ("ejected", "starting", "standby", "pending", "last_resort")}
+RARE_KEYS.add("Backend.host_endpoint")  # see firewalls/docker_test.py
 RARE_KEYS |= {f"Networks.restart.{key}" for key in ("address", "container", "reachable")}  # see network_changes_test.py
 
 
@@ -66,8 +68,8 @@ def resolve(node, document):
     if not isinstance(node, dict):
         return node
     if "$ref" in node:
-        _, _, section, name = node["$ref"].split("/")
-        return resolve({**document["components"][section][name], **{key: node[key] for key in node if key != "$ref"}}, document)
+        target = functools.reduce(dict.get, node["$ref"].split("/")[1:], document)
+        return resolve({**target, **{key: node[key] for key in node if key != "$ref"}}, document)
     return {key: resolve(value, document) for key, value in node.items()}
 
 
@@ -239,7 +241,8 @@ def api(module_directory):
     labels = {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": HOST}
     web = {**WEB_APP, "labels": labels, "portDefinitions": [{"port": 10001, "labels": {"VIP_0": "/web:80"}}]}
     # This app has a Marathon health check, an unknown label, and the same virtual host as /web.
-    shadowed = {"id": "/www", "cmd": "exec muster-dev serve --http $PORT0", "labels": {**labels, "HAPROXY_0_UNKNOWN": "true"},
+    redirect = {"HAPROXY_0_PATH": "/old", "HAPROXY_0_BACKEND_WEIGHT": "-1", "HAPROXY_0_REDIRECT_TO_HTTPS": "true"}
+    shadowed = {"id": "/www", "cmd": "exec muster-dev serve --http $PORT0", "labels": {**labels, **redirect, "HAPROXY_0_UNKNOWN": "true"},
                 "portDefinitions": [{"port": 10002}],
                 "healthChecks": [{"protocol": "HTTP", "path": "/health", "gracePeriodSeconds": 60, "intervalSeconds": 1, "timeoutSeconds": 20}]}
     overlay = {"id": "/overlay", "cmd": "exec muster-dev serve --http 80",
@@ -283,7 +286,9 @@ def successful_requests(api):
                    f"/v1/tasks?app=web&vip=web.marathon:80/tcp&node={task['agent_id']}&id={task['id']}", "/v1/records?contains=web&limit=1",
                    "/v1/arrived?app=web&instances=3&since=1&framework=marathon", "/v1/arrived?app=unknown", "/v1/connections?app=web&vip=web.marathon:80",
                    f"/v1/connections?task={task['id']}", "/v1/calls", "/v1/calls?app=web", "/v1/connectivity", "/v1/hosts/unknown.mesos",
-                   "/v1/policy", "/v1/policy?app=overlay", f"{VERDICTS}&from=web&protocol=udp"):
+                   "/v1/apps", "/v1/diagnosis/app?app=web&probe=true", "/v1/diagnosis/app?app=overlay", "/v1/diagnosis/vips?vip=web&probe=true",
+                   f"/v1/diagnosis/app?host={HOST}", "/v1/connectivity?unprotected=true",
+                   "/v1/policy", "/v1/policy?app=overlay", f"{VERDICTS}&from=web&protocol=udp&vip=11.0.0.1:80"):
         api.expect(200, target)
     for node in api.cluster.nodes:
         api.expect(200, "/v1/status", node=node)
@@ -308,15 +313,17 @@ def conditional_requests(api):
         response = api.fetch(path, "-H", f"If-None-Match: {api.expect(200, path).headers['ETag']}")
         return response.status == 304 and not api.specification.errors(path, response)
 
-    for path in ("/", "/runbook", "/page/page.css", "/v1/nodes", "/v1/tasks", "/v1/changes"):
+    for path in ("/", "/runbook", "/page/page.css", "/v1/nodes", "/v1/tasks", "/v1/apps", "/v1/changes"):
         wait_until(lambda: is_not_modified(path), f"{path} returns a documented 304")
 
 
 def invalid_requests(api):
     api.start_all()
-    for target in ("/v1/vips?since=x", "/v1/records?limit=x", "/v1/arrived", "/v1/connections", VERDICTS, f"/v1/policy?app={'x' * 501}"):
+    for target in ("/v1/vips?since=x", "/v1/records?limit=x", "/v1/arrived", "/v1/connections", "/v1/diagnosis/app", "/v1/diagnosis/vips", VERDICTS,
+                   f"/v1/policy?app={'x' * 501}"):
         api.expect(400, target, *JSON)
-    for target in ("/v1/connections?task=unknown", "/v1/calls?app=unknown", "/page/unknown", "/v1/policy?app=unknown", f"{VERDICTS}&from=unknown"):
+    for target in ("/v1/connections?task=unknown", "/v1/calls?app=unknown", "/v1/diagnosis/app?app=unknown",
+                   "/page/unknown", "/v1/policy?app=unknown", f"{VERDICTS}&from=unknown"):
         api.expect(404, target, *JSON)
     api.expect(404, "/haproxy", server=HEALTH_PORT)
     api.expect(501, f"{LOOKUPS[0]}/ports")
@@ -327,13 +334,24 @@ def invalid_requests(api):
     api.expect(431, "/v1/status", "-H", "X-Padding: " + "x" * 9000)
 
 
+def drained_task(api):
+    api.start_all()
+    task = api.cluster.tasks("/web")[0]["task"]
+    api.cluster.muster(1, "drain", task)
+    try:
+        wait_until(lambda: any(vip.get("reason") == "drained" for vip in api.cluster.get(1, "/v1/vips?since=0")["vips"]))
+        api.expect(200, "/v1/vips?since=0")
+    finally:
+        api.cluster.muster(1, "undrain", task)
+
+
 def unreachable_daemon(api):
     api.stop_haproxy()
     api.configure_node_3(None)
     wait_until(lambda: api.cluster.get(1, "/v1/calls").get("unheard"), "the service map lists the unreachable daemon")
     wait_until(lambda: api.cluster.get(1, "/v1/connectivity").get("failed"), "the connectivity test fails")
     for target in ("/v1/calls", "/v1/connections?app=web", "/v1/connectivity", "/v1/arrived?app=web", "/v1/nodes", "/v1/status",
-                   "/v1/policy", f"{VERDICTS}&from=web"):
+                   "/v1/policy", f"{VERDICTS}&from=web", "/v1/diagnosis/app?app=web"):
         api.expect(200, target)
 
 
@@ -351,13 +369,14 @@ def missing_state(api):
     for target in ("/healthz", "/v1/status"):
         api.expect(200, target, node=3)
     for target in ("/readyz", "/v1/vips", "/v1/tasks", "/v1/records", "/v1/edge", "/v1/arrived?app=web", "/v1/connections?app=web",
-                   "/v1/calls", "/v1/policy", f"{VERDICTS}&from=web", "/v1/enumerate", "/v1/axfr", *LOOKUPS):
+                   "/v1/calls", "/v1/policy", f"{VERDICTS}&from=web", "/v1/enumerate", "/v1/axfr", "/v1/apps", "/v1/diagnosis/app?app=web",
+                   "/v1/diagnosis/vips?vip=web", *LOOKUPS):
         api.expect(503, target, *JSON, node=3)
 
 
 # These are functions instead of cases, so that the coverage case can run those that were not selected.
 SCENARIOS = [ingress_without_haproxy, successful_requests, blocking_queries, conditional_requests, invalid_requests,
-             unreachable_daemon, disabled_features, missing_state]
+             drained_task, unreachable_daemon, disabled_features, missing_state]
 
 
 def test_specification_lists_exactly_the_routes_in_the_source():

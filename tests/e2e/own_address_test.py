@@ -30,7 +30,7 @@ def containers(cluster):
     """The addresses of two running containers, by node."""
     if not cluster.tasks("/own"):
         cluster.dev("scale", "/own", 2)
-        cluster.wait_for_backends(4, "own")  # each container has an IPv4 and an IPv6 address
+    cluster.wait_for_backends(4, "own")  # each container has an IPv4 and an IPv6 address
     return container_addresses(cluster)
 
 
@@ -133,6 +133,16 @@ def test_disabled_forwarding_and_an_overlapping_route_are_reported(cluster):
     finally:
         cluster.sh(3, "sysctl -qw net.ipv4.ip_forward=1; ip route del 9.0.200.0/24 dev eth0")
     wait_until(lambda: cluster.get(3, "/v1/networks").get("problems") == [], "the problem clears")
+
+
+def test_competing_route_is_reported_before_the_periodic_check(cluster):
+    for subnet in ("9.0.201.0/24", "9.0.202.0/24"):  # the second route appears just after a check
+        cluster.sh(3, f"ip route add {subnet} dev eth0")
+        try:
+            wait_until(lambda: cluster.has_problem(3, "networks", subnet), "`muster status` reports the route", timeout=20)
+        finally:
+            cluster.sh(3, f"ip route del {subnet} dev eth0")
+        wait_until(lambda: cluster.get(3, "/v1/networks").get("problems") == [], "the problem clears")
 
 
 def test_containers_start_and_stop_while_no_daemon_runs(cluster, containers):

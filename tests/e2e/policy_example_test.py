@@ -9,7 +9,7 @@ import socket
 
 import pytest
 
-from testkit import LIMIT, SOURCE, line_mentions, require_ipv6, require_programs, wait_until
+from testkit import LIMIT, SOURCE, line_mentions, mentions, require_ipv6, require_programs, wait_until
 from testkit.cluster import NODE_CONFIG, Cluster
 from testkit.haproxy import EDGE_CONFIG, haproxy
 from testkit.netns import Namespace, address_family
@@ -67,6 +67,17 @@ def test_only_the_tenants_web_app_reaches_its_database(cluster, tenant, other):
         assert connect_tcp(foreign, address, 5432, LIMIT) == REFUSED, address
 
 
+def test_connectivity_check_does_not_choose_a_protected_vip(cluster):
+    wait_until(lambda: cluster.muster(1, "connectivity").returncode == 0, detail=lambda: cluster.muster(1, "connectivity").stdout, interval=2)
+
+
+def test_self_test_passes(cluster):
+    def results():
+        return {entry["path"]: entry["result"] for entry in cluster.get(1, "/v1/status")["self_test"]}
+
+    wait_until(lambda: [results().get(path) for path in ("host_vip", "container_vip", "backends")] == ["passed"] * 3, detail=results, interval=2)
+
+
 def test_udp_through_a_vip(cluster):
     def responds(app_id, address, timeout):
         with container(cluster, app_id).open_socket(socket.SOCK_DGRAM, address_family(address), timeout=timeout) as client:
@@ -94,11 +105,13 @@ def test_commands_of_the_page_show_the_verdicts_and_the_denial(cluster):
     assert connect_tcp(container(cluster, "/green/web"), vip_addresses(cluster, "blue-db")[0], 5432, LIMIT) == REFUSED
     wait_until(lambda: any(row["from"] == "web.green" for row in cluster.get(1, "/v1/policy")["denied"]), "the denial is listed")
     allowed, denied, listing = (cluster.muster(1, *shlex.split(line, comments=True)[1:]) for line in code_block("sh").splitlines())
-    assert (allowed.returncode, denied.returncode, listing.returncode) == (0, 3, 0), allowed.stdout + denied.stdout + listing.stdout
+    assert (allowed.returncode, denied.returncode, listing.returncode) == (0, 3, 3), allowed.stdout + denied.stdout + listing.stdout
+    assert all("@edge" in text for text in cluster.get(1, "/v1/policy")["problems"]), "the only problem is the database that the fixture exposes"
     assert line_mentions(allowed.stdout, "MUSTER_ALLOW", "blue-web:5432")
     assert line_mentions(denied.stdout, "MUSTER_ALLOW", "green-web")
-    assert line_mentions(listing.stdout, "web.green", "db.blue", "5432/tcp")
-    assert "green-web:5432" in cluster.muster(1, "policy", "suggest", "/blue/db").stdout
+    assert line_mentions(listing.stdout, "/green/web", "/blue/db", "5432/tcp")
+    suggested = cluster.muster(1, "policy", "suggest", "/blue/db")
+    assert "green-web" not in suggested.stdout and line_mentions(suggested.stderr, "denied", "green-web")
     wait_until(lambda: any(call["kind"] == "denied" and call["from"] == "web.green" for call in cluster.get(2, "/v1/calls?app=/blue/db")["calls"]),
                "the service map shows the denial")
     assert sum(cluster.metric(node, 'muster_policy_packets_total{verdict="denied"}') for node in cluster.nodes) > 0
@@ -114,8 +127,8 @@ def test_ingress_reaches_only_apps_that_allow_the_edge(cluster):
 
     with haproxy(cluster, edge):
         wait_until(lambda: status("web.example.org") == "200", "the ingress reaches the web app on the other node")
-        wait_until(lambda: status("db.example.org") and any(row["source"] == "@edge" and row["to"] == "db.blue" for row in cluster.get(1, "/v1/policy")["denied"]),
-                   "the database on the other node denies the ingress")
+        assert [status("db.example.org") for _ in range(4)] == ["503"] * 4, "also the instance on the edge node is closed"
+        assert any(mentions(text, "/blue/db", "@edge") for text in cluster.get(1, "/v1/policy")["problems"])
     cluster.run(edge, "sed", "-i", r"/^\[edge\]/,/^sockets/d", NODE_CONFIG, check=True)
     cluster.restart_daemons(edge)
     address = cluster.get(web_node, "/v1/tasks?app=/blue/web")[0]["addresses"][0]

@@ -52,9 +52,11 @@ def model_allows(overlay, caller, source, server, protocol, port):
     if not server.group or server.audit or caller.host is server.host.node or caller.group == server.group or in_range(source, ALWAYS):
         return True
     names = {"*", caller.group}
+    sources = [source]
     if caller.host in overlay.nodes:
         names.add("@nodes")
-    return any((entry.source in names or entry.source in RANGES and in_range(source, entry.source))
+        sources = [*caller.addresses, caller.host.address]
+    return any((entry.source in names or entry.source in RANGES and any(in_range(address, entry.source) for address in sources))
                and (not entry.protocol or entry.protocol == protocol and entry.ports[0] <= port <= entry.ports[1])
                for entry in server.entries)
 
@@ -104,6 +106,14 @@ def mismatches(overlay, callers, servers, rng):
                     yield expected, None if seen == expected else f"{source} ({caller.group}) to {address}:{port}/{protocol} {server.host.labels}: {seen}"
 
 
+def wait_for_range_sets(node, overlay):
+    """The daemon fills the node sets of new address ranges no later than it applies the next task label."""
+    marker = overlay.attach(node, "marker")
+    overlay.announce(marker, labels={"labels": [{"key": "MUSTER_GROUP", "value": "marker"}]})
+    wait_until(lambda: f"{marker.address} : goto" in node.ruleset(), "the marker is protected")
+    overlay.end(marker)
+
+
 @pytest.fixture
 def overlay():
     require_ipv6()
@@ -122,6 +132,7 @@ def test_kernel_agrees_with_the_model(overlay):
         overlay.wait_until_known(*(party.host for party in containers))
         for node in overlay.nodes:
             wait_until(lambda: all(f"9.0.{peer.number}.1" in node.sh("nft list set ip muster_policy nodes") for peer in overlay.nodes), "all nodes are known")
+            wait_for_range_sets(node, overlay)
         results = list(mismatches(overlay, containers + hosts, containers, rng))
         assert [text for _, text in results if text] == [], f"MUSTER_SEED={SEED}"
         verdicts |= {expected for expected, _ in results}

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import select
 import socket
 import time
@@ -10,8 +11,10 @@ import pytest
 
 from testkit import MUSTER, check_duration, mentions, metric_value, require_ipv6, require_programs, wait_until
 from testkit.daemon import API
+from testkit.mesos import port
 from testkit.netns import address_family
-from testkit.policy import ALLOWED, DROPPED, REFUSED, PolicyOverlay, connect_tcp, policy_config, policy_labels
+from testkit.policy import ALLOWED, DROPPED, MASTER, REFUSED, PolicyOverlay, connect_tcp, policy_config, policy_labels, task_document
+from testkit.routing import vip_address
 from testkit.skips import require_release
 from testkit.web import fetch
 
@@ -41,13 +44,18 @@ def tenants(overlay):
 
 
 @contextlib.contextmanager
-def mode_of(overlay, node, mode):
-    def apply(wanted):
-        overlay.reconfigure(node, policy_config(wanted))
-        wait_until(lambda: json.loads(node.node_file_path.read_text()).get("policy_mode", "off") == wanted, "node.json has the mode")
-        wait_until(lambda: f", {wanted}, " in node.ruleset() if wanted != "off" else "muster_policy" not in node.ruleset(), "the kernel has the mode")
+def mode_of(overlay, node, mode, extra=""):
+    """Changes the node's [policy] section temporarily. `extra` has further keys."""
+    def table_comments():
+        return re.findall('comment "muster policy.*"', node.ruleset())
 
-    apply(mode)
+    def apply(wanted, keys=""):
+        before = table_comments()
+        overlay.reconfigure(node, policy_config(wanted, keys))
+        wait_until(lambda: json.loads(node.node_file_path.read_text()).get("policy_mode", "off") == wanted, "node.json has the mode")
+        wait_until(lambda: len(now := table_comments()) == (0 if wanted == "off" else 2) and not set(now) & set(before), "the kernel has the settings")
+
+    apply(mode, extra)
     try:
         yield
     finally:
@@ -64,11 +72,11 @@ def daemon_killed(overlay, node):
 
 
 @contextlib.contextmanager
-def connection(client, server, address, port=8000):
-    """Yields the client's and the server's socket. `address` and `port` must lead to port 8000 of the server."""
+def connection(client, server, address, number=8000):
+    """Yields the client's and the server's socket. `address` and `number` must lead to port 8000 of the server."""
     family = address_family(address)
     with server.listen(8000, family) as listener, client.open_socket(family=family, timeout=30) as caller:
-        caller.connect((address, port))
+        caller.connect((address, number))
         with listener.accept()[0] as accepted:
             listener.close()
             accepted.settimeout(30)
@@ -94,6 +102,24 @@ def metric(node, series):
 def wait_for_problem(node, *identifiers):
     return wait_until(lambda: [text for text in node.get("/v1/policy").get("problems", []) if mentions(text, *identifiers)],
                       f"a problem mentions {identifiers}", detail=lambda: node.get("/v1/policy"), interval=0.25)
+
+
+def wait_for_vip(caller, address):
+    """Until the node has the rules of a VIP, its address may be unreachable."""
+    def connects():
+        with contextlib.suppress(OSError):
+            return connect_tcp(caller, address, 80, timeout=1) == ALLOWED
+
+    wait_until(connects, f"the VIP {address} works")
+
+
+def static_vip(name, *backends):
+    return f'[[vip]]\nname = "{name}:80"\nbackends = {json.dumps(backends)}\n'
+
+
+def trace_verdict(node, app, address, number):
+    done = node.run(MUSTER, "trace", "--from", app, f"{address}:{number}")
+    return {0: ALLOWED, 3: REFUSED}.get(done.returncode, done.stdout + done.stderr)
 
 
 def denials(node, **fields):
@@ -227,15 +253,58 @@ def test_udp_flow_does_not_outlast_the_container_that_allowed_it(overlay, tenant
         successor.call("DEL")
 
 
-def test_host_port_counts_remote_callers_as_their_node(overlay, tenants):
+def test_released_address_receives_no_udp_flow_of_its_previous_container(overlay):
+    node = overlay.nodes[0]
+    previous = overlay.attach(node, "previous")
+    with overlay.switch.open_socket(socket.SOCK_DGRAM, timeout=30) as server:
+        server.bind((MASTER, 0))
+        previous.serve_udp(5006).sendto(b"?", (f"::ffff:{MASTER}", server.getsockname()[1]))
+        masqueraded = server.recvfrom(1)[1]
+        overlay.end(previous)
+        server.connect(masqueraded)
+        server.send(b"x")
+        with pytest.raises(ConnectionRefusedError):  # by the node itself
+            server.recv(1)
+
+
+def test_container_never_passes_as_its_node(overlay, tenants):
+    """Until Mesos reports the target, the caller's node does not know the host port, and masquerades."""
     first, second, _ = overlay.nodes
-    closed = overlay.launch(first, "closed", "closed", "web", ports=[(31000, 80, "tcp")])
-    overlay.launch(first, "shared", "shared", "@nodes:80", ports=[(31001, 80, "tcp")])
-    local_web = overlay.launch(first, "web", "web")
-    for caller, expected in [(first, [ALLOWED, ALLOWED]), (second, [REFUSED, ALLOWED]), (tenants[1], [REFUSED, ALLOWED]),
-                             (local_web, [ALLOWED, REFUSED]), (overlay.switch, [REFUSED, REFUSED])]:
-        assert [connect_tcp(caller, first.address, number) for number in (31000, 31001)] == expected
-    assert connect_tcp(closed, first.address, 31000) == ALLOWED
+    web = tenants[1]
+    server = overlay.attach(first, "shared", "shared", f"@nodes:80, {second.address}, web", ports=[(31000, 80, "tcp")])
+    overlay.attach(first, "public", "public", "*", ports=[(31001, 80, "tcp")])
+    assert [connect_tcp(caller, first.address, number) for caller in (second, web) for number in (31000, 31001)] == [ALLOWED, ALLOWED, REFUSED, ALLOWED]
+    wait_for_problem(first, server.address, second.address)
+    overlay.announce(server)
+    wait_until(lambda: connect_tcp(web, first.address, 31000) == ALLOWED, "the caller keeps its group")
+    assert connect_tcp(tenants[2], first.address, 31000) == REFUSED
+    with daemon_killed(overlay, second):
+        second.sh("nft flush chain ip muster_policy forward")
+        overlay.attach(second, "repairs")
+        assert connect_tcp(web, first.address, 31000) == ALLOWED, "the plugin keeps the host ports of other nodes"
+
+
+def test_allowed_connection_survives_the_loss_of_its_conntrack_entry(overlay, tenants):
+    require_programs("conntrack")
+    web = tenants[1]
+    for server in (overlay.launch(overlay.nodes[0], "open"), overlay.launch(web.node, "feed", "feed", "web")):
+        overlay.wait_until_known(server)
+        with connection(web, server, server.address) as (client, accepted):
+            web.node.sh("conntrack -F")
+            assert delivers(accepted, client) and delivers(client, accepted)
+
+
+def test_forbidden_connection_ends_if_conntrack_first_sees_its_server(overlay, tenants):
+    require_programs("conntrack")
+    db, _, other = tenants
+    with daemon_killed(overlay, db.node), contextlib.ExitStack() as stack:
+        db.node.sh("nft delete table ip muster_policy")
+        client, server = stack.enter_context(connection(other, db, db.address))
+        db.node.sh("conntrack -F")
+        assert delivers(server, client)
+        overlay.restart(db.node)
+        with pytest.raises(ConnectionError):
+            wait_until(lambda: not client.send(b"x"), "the connection is reset")
 
 
 def test_source_port_of_probes_does_not_admit_other_callers(overlay, tenants):
@@ -249,6 +318,7 @@ def test_source_port_of_probes_does_not_admit_other_callers(overlay, tenants):
 
 @pytest.mark.parametrize("damage", ["nft flush ruleset", "nft flush table ip muster_policy", "nft flush map ip muster_policy containers",
                                     "nft insert rule ip muster_policy forward accept"])
+@pytest.mark.timed
 def test_damaged_rules_are_restored_and_reported(overlay, tenants, damage):
     db, web, other = tenants
     repairs = metric(db.node, "muster_policy_repairs_total")
@@ -385,12 +455,147 @@ def test_audit_counts_and_suggests_without_denying(overlay, tenants):
     assert web.node.run(MUSTER, "policy", "suggest", "legacy").returncode == 1
 
 
+def test_suggestion_has_local_callers_and_open_connections_but_no_probes(overlay, tenants):
+    _, web, other = tenants
+    node, prober = overlay.nodes[0], overlay.nodes[2]
+
+    def suggestion():
+        done = node.run(MUSTER, "policy", "suggest", "pool")
+        return done.stdout and json.loads("{" + done.stdout + "}")["MUSTER_ALLOW"], done.stderr
+
+    with contextlib.ExitStack() as stack:
+        with mode_of(overlay, node, "off"):
+            server = overlay.launch(node, "pool", "pool", "audit")
+            stack.enter_context(connection(web, server, server.address))
+        wait_until(lambda: suggestion()[0] == "web:8000", "the open connection is included", detail=suggestion)
+    for host in (node, prober):
+        host.run(MUSTER, "trace", f"{server.address}:80")
+    wait_until(lambda: denials(node, to="pool", kind="probe"), "the probe is listed")
+    assert suggestion()[0] == "web:8000"
+    assert connect_tcp(node, server.address, 80) == ALLOWED
+    with other.open_socket(socket.SOCK_DGRAM) as scanner:
+        for number in range(1, 4201):
+            scanner.sendto(b"x", (server.address, number))
+    wait_until(lambda: "incomplete" in suggestion()[1], "the scan is reported", detail=suggestion)
+    # The kernel records no new caller until the daemon has emptied its set.
+    wait_until(lambda: connect_tcp(web, server.address, 80) and {"@nodes:80", "web:80", "web:8000"} <= set(suggestion()[0].split(", ")),
+               "the scan displaces no caller", detail=suggestion, interval=0.5)
+
+
+def test_default_deny_closes_containers_without_a_group(overlay, tenants):
+    db, web, _ = tenants
+    node = db.node
+    legacy, neighbor = overlay.launch(node, "ungrouped"), overlay.launch(node, "neighbor")
+    wait_until(lambda: "ungrouped" in node.get("/v1/policy")["unprotected"], "the app is listed as unprotected")
+    with mode_of(overlay, node, "audit", "default_deny = true"):
+        assert connect_tcp(web, legacy.address, 80) == ALLOWED
+        wait_until(lambda: denials(node, to="ungrouped", source="web", enforced=False), "audit mode lists the caller")
+        wait_for_problem(web.node, node.address, "policy.mode")
+    with mode_of(overlay, node, "enforce", "default_deny = true"):
+        wait_for_problem(web.node, node.address, "policy.default_deny")
+        assert node.run(MUSTER, "trace", "--from", "web", f"{legacy.address}:80").returncode == 3
+        assert connect_tcp(legacy, legacy.address, 80) == trace_verdict(node, "ungrouped", legacy.address, 80) == ALLOWED
+        with daemon_killed(overlay, node):
+            new = overlay.attach(node, "new")
+            for address in legacy.addresses() + new.addresses():
+                assert [connect_tcp(caller, address, 80) for caller in (web, neighbor, node)] == [REFUSED, REFUSED, ALLOWED]
+        assert connect_tcp(web, db.address, 80) == ALLOWED
+
+
+def test_egress_blocks_hold_on_every_path(overlay, tenants):
+    _, web, other = tenants
+    first, node, _ = overlay.nodes
+    overlay.master.start_task(task_document("marathon.0", 1, [first.address], {}, container={"type": "MESOS"},
+                                            discovery={"visibility": "FRAMEWORK", "ports": {"ports": [port(8080, "10.9.9.8:80")]}}))
+    blocked = [(first.address, 8080), ("9.0.1.1", 8080), ("fd01:b:0:0:1::1", 8080), ("10.9.9.8", 80), (node.address, 8080), (other.gateway, 8080), (MASTER, 5050),
+               ("10.72.0.2", 8080)]
+    with contextlib.ExitStack() as stack:
+        node.ip("address add 10.72.0.2/32 dev lo")
+        stack.callback(node.ip, "address del 10.72.0.2/32 dev lo")
+        stack.callback(overlay.master.end_task, "marathon.0")
+        for host in (first, node):
+            with host.entered():
+                stack.enter_context(socket.create_server(("", 8080), family=socket.AF_INET6, dualstack_ipv6=True))
+        stack.enter_context(node.listen(5051))
+        wait_for_vip(other, "10.9.9.8")
+        early = stack.enter_context(other.open_socket(timeout=30))
+        early.connect((first.address, 8080))
+        stack.enter_context(mode_of(overlay, node, "enforce", f'egress_deny = ["10.71.0.0/30:8080 except web", "{MASTER} except ops, web", "@nodes:1-1000/udp"]'))
+        for caller, expected in [(other, REFUSED), (web, ALLOWED), (node, ALLOWED)]:
+            assert {target: connect_tcp(caller, *target) for target in blocked} == dict.fromkeys(blocked, expected)
+        assert connect_tcp(other, node.address, 5051) == ALLOWED
+        assert other.query("leader.mesos", timeout=30)
+        for address in (first.address, "10.72.0.2"):
+            assert [trace_verdict(node, app, address, 8080) for app in ("other", "web")] == [REFUSED, ALLOWED], address
+        wait_until(lambda: denials(node, source="other", kind="egress", port=8080), "the denial is listed")
+        with pytest.raises(ConnectionError):
+            wait_until(lambda: not early.send(b"x"), "the open connection is reset")
+        overlay.add_host().run("nft", "-f", "-", input=node.sh("nft list table ip muster_policy; nft list table ip6 muster_policy"), check=True)
+
+
+def test_egress_blocks_match_either_side_of_a_translation(overlay, tenants):
+    """The blocks name the container behind `public`'s VIPs and host port, but the VIP and the host port of `grouped`."""
+    _, web, other = tenants
+    first, node, _ = overlay.nodes
+    public = overlay.launch(first, "public", ports=[(31002, 80, "tcp")], vip="10.9.9.7:80")
+    grouped = overlay.launch(first, "grouped", "grouped", "*", ports=[(31001, 80, "tcp")], vip="10.9.9.6:80")
+    vip = static_vip("public", f"{first.address}:31002")
+    blocks = [f"{destination} except web" for destination in (f"{public.address}:80/udp,tcp", "10.9.9.6", "@nodes:31001")]
+    with contextlib.ExitStack() as stack:
+        overlay.reconfigure(node, policy_config(extra=vip))
+        stack.callback(overlay.reconfigure, node, policy_config())
+        vips = ["10.9.9.6", "10.9.9.7", wait_until(lambda: vip_address(node, "public"), "the static VIP resolves")]
+        for address in vips:
+            wait_for_vip(other, address)
+        blocked = [(address, 80) for address in vips] + [(first.address, 31001), (first.address, 31002)]
+        early = {target: stack.enter_context(other.open_socket(timeout=30)) for target in blocked}
+        for target, client in early.items():
+            client.connect(target)
+        stack.enter_context(mode_of(overlay, node, "enforce", f"egress_deny = {json.dumps(blocks)}\n{vip}"))
+        for app, caller, expected in [("other", other, REFUSED), ("web", web, ALLOWED)]:
+            assert {target: connect_tcp(caller, *target) for target in blocked} == dict.fromkeys(blocked, expected)
+            assert {target: trace_verdict(node, app, *target) for target in blocked} == dict.fromkeys(blocked, expected)
+        assert connect_tcp(other, grouped.address, 80) == trace_verdict(node, "other", grouped.address, 80) == ALLOWED
+        for target, client in early.items():
+            with pytest.raises(ConnectionError):
+                wait_until(lambda: not client.send(b"x"), f"the open connection to {target} is reset")
+        with daemon_killed(overlay, node):
+            node.sh("nft flush chain ip muster_policy forward")
+            overlay.attach(node, "repairs")
+            assert connect_tcp(other, first.address, 31002) == REFUSED, "the plugin keeps the blocked host ports"
+        overlay.end(public)
+        overlay.launch(first, "successor", ports=[(31002, 80, "tcp")])
+        wait_until(lambda: connect_tcp(other, first.address, 31002) == ALLOWED, "the host port leads to another container")
+
+
+def test_static_vip_keeps_protected_backends(overlay, tenants):
+    db, web, other = tenants
+    node = web.node
+    published = overlay.launch(db.node, "published", "published", "web", ports=[(31003, 80, "tcp")])
+    overlay.wait_until_known(published)
+    wait_until(lambda: any(row["group"] == "published" for row in node.get("/v1/policy")["apps"]), "its daemon has seen the container")
+    with contextlib.ExitStack() as stack:
+        overlay.reconfigure(node, policy_config(extra=static_vip("db", f"{db.address}:80", f"{published.address}:80") +
+                                                static_vip("port", f"{db.node.address}:31003")))
+        stack.callback(overlay.reconfigure, node, policy_config())
+        by_address, by_port = (wait_until(lambda: vip_address(node, name), "the static VIP resolves") for name in ("db", "port"))
+        wait_for_vip(web, by_address)
+        ejections, failures = (metric(node, f"muster_lb_{name}_total") for name in ("ejections", "unanswered_connections"))
+        assert connect_tcp(web, by_port, 80) == REFUSED, "the caller is unidentified"
+        assert [trace_verdict(one, "web", by_port, 80) for one in (node, db.node)] == [REFUSED, REFUSED]
+        assert connect_tcp(other, by_address, 80) == REFUSED
+        wait_until(lambda: metric(node, "muster_lb_unanswered_connections_total") >= failures + 2, "the load balancer sees the failures")
+        assert trace_verdict(node, "web", by_address, 80) == ALLOWED
+        assert metric(node, "muster_lb_ejections_total") == ejections
+
+
 def test_modes_apply_to_running_containers(overlay, tenants):
     db, web, other = tenants
     with mode_of(overlay, db.node, "audit"):
         assert connect_tcp(other, db.address, 80) == ALLOWED
     with mode_of(overlay, db.node, "off"):
         wait_for_problem(web.node, db.node.address, "policy.mode")
+        wait_for_problem(web.node, "db", "policy.mode")
         late = overlay.launch(db.node, "late", "late")
         assert "ip4" in overlay.prepare(db.node, "invalid", policy_labels("Invalid")).call("ADD")
         assert "muster_policy" not in db.node.ruleset()
@@ -401,14 +606,46 @@ def test_modes_apply_to_running_containers(overlay, tenants):
     assert [connect_tcp(caller, db.address, 80) for caller in (web, other)] == [ALLOWED, REFUSED]
 
 
-def test_unknown_group_and_misplaced_label_are_reported(overlay):
+def task_labels(group="", allow=""):
+    return {"labels": [{"key": key, "value": text} for key, text in policy_labels(group, allow).items()]}
+
+
+def test_task_labels_protect_a_container_once_mesos_reports_it(overlay, tenants):
+    db, web, other = tenants
+    node = overlay.nodes[2]
+    server, caller = overlay.attach(node, "compose"), overlay.attach(node, "caller")
+    with connection(other, server, server.address) as (early, _):
+        overlay.announce(server, labels=task_labels("compose", "web:80"))
+        overlay.announce(caller, labels=task_labels("web"))
+        with pytest.raises(ConnectionError):
+            wait_until(lambda: not early.send(b"x"), "the connection from before the report is reset")
+
+    def verdicts():
+        return [connect_tcp(client, address, 80) for client in (web, caller, other) for address in server.addresses()]
+
+    wait_until(lambda: verdicts() == [ALLOWED] * 4 + [REFUSED] * 2, "the labels apply", detail=verdicts)
+    assert connect_tcp(caller, db.address, 80) == ALLOWED
+    with daemon_killed(overlay, node):
+        node.sh("nft delete table ip muster_policy")
+        neighbor = overlay.attach(node, "neighbor")
+        assert [connect_tcp(client, server.address, 80) for client in (caller, neighbor)] == [ALLOWED, REFUSED], "the plugin restores task labels"
+    overlay.master.end_task(server.task_id)
+    overlay.wait_until_known(other, overlay.launch(db.node, "marker"))
+    assert connect_tcp(other, server.address, 80) == REFUSED, "the container stays closed until it exits"
+
+
+def test_labels_without_their_intended_effect_are_reported(overlay, tenants):
     node = overlay.nodes[2]
     overlay.launch(node, "typo", "typo", "wbe")
-    overlay.announce(overlay.attach(node, "misplaced"), labels={"labels": [{"key": "MUSTER_GROUP", "value": "shop"}]})
-    wait_for_problem(overlay.nodes[0], "typo", "wbe")
-    wait_for_problem(overlay.nodes[0], "misplaced")
+    invalid, groupless = overlay.attach(node, "invalid"), overlay.attach(node, "groupless")
+    overlay.announce(invalid, labels=task_labels("shop", "web, other:0"))
+    overlay.announce(groupless, labels=task_labels(allow="web"))
+    overlay.announce(overlay.attach(node, "twice", "one"), labels=task_labels("two"))
+    for identifiers in (["/typo", "wbe"], ["invalid", "other:0"], ["groupless", "MUSTER_GROUP"], ["twice", "dcos"]):
+        wait_for_problem(overlay.nodes[0], *identifiers)
+    assert {connect_tcp(tenants[1], server.address, 80) for server in (invalid, groupless)} == {REFUSED}
     assert node.run(MUSTER, "policy").returncode == 3
-    wait_until(lambda: "misplaced" in node.muster("status").stdout, "`muster status` reports the open app", interval=1)
+    wait_until(lambda: "groupless" in node.muster("status").stdout, "`muster status` reports the app", interval=1)
 
 
 def test_backend_is_ejected_only_if_it_really_fails(overlay, tenants):
@@ -420,12 +657,13 @@ def test_backend_is_ejected_only_if_it_really_fails(overlay, tenants):
 
     wait_until(lambda: len(ejected()) == 3 and connect_tcp(web, "10.9.9.9", 80) == ALLOWED, "the VIP has its backends")
     unknown = overlay.attach(web.node, "unknown")
+    ejections, failures = (metric(web.node, f"muster_lb_{name}_total") for name in ("ejections", "unanswered_connections"))
     with contextlib.ExitStack() as stack:
         for caller in (other, unknown, web.node) * 10:
             stack.enter_context(caller.open_socket(timeout=0)).connect_ex(("10.9.9.9", 80))
         assert connect_tcp(other, "10.9.9.9", 80) == REFUSED
-        wait_until(lambda: metric(web.node, "muster_lb_unanswered_connections_total") >= 30, "the load balancer sees the failures")
-    assert metric(web.node, "muster_lb_ejections_total") == 0
+        wait_until(lambda: metric(web.node, "muster_lb_unanswered_connections_total") >= failures + 30, "the load balancer sees the failures")
+    assert metric(web.node, "muster_lb_ejections_total") == ejections
     backends[0].sockets[0].close()
     wait_until(lambda: connect_tcp(web, "10.9.9.9", 80) and ejected()[backends[0].address], "the closed backend is ejected")
     backends[0].serve(80)

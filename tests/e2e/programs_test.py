@@ -68,6 +68,16 @@ def expect(cluster, arguments, status, *patterns):
     return output
 
 
+def expect_timeout(cluster, arguments, status, *patterns):
+    """Like expect(), for a `muster wait` that must time out. On a busy machine, its short timeout can precede the first response."""
+    def reports_the_cause():
+        done = cluster.muster(1, *arguments)
+        assert done.returncode != SUCCESS, done
+        return done.returncode == status and all(re.search(pattern, done.stdout + done.stderr) for pattern in patterns)
+
+    wait_until(reports_the_cause, "the command reports why it timed out", detail=lambda: cluster.muster(1, *arguments))
+
+
 def start(cluster, node, *command, **variables):
     return cluster.background(node, "env", *(f"{name}={value}" for name, value in variables.items()), *command,
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
@@ -102,6 +112,7 @@ class TestBlockingQueries:
         for name in ("muster-index", "muster-start", "muster-age"):
             assert headers[name].isdigit()
 
+    @pytest.mark.timed
     def test_query_times_out_with_the_same_index(self, cluster):
         cluster.scale_web(3)
         index = fetch(cluster, "/v1/tasks?app=web")[1]["muster-index"]
@@ -141,19 +152,23 @@ class TestWait:
         expect(cluster, ["wait", "web", "--time", "60s"], SUCCESS, r"\bweb\b.*\b2\b.*\b3\b")
 
     def test_fails_for_an_unknown_app(self, cluster):
-        expect(cluster, ["wait", "nope", "--time", "1s"], FAILURE, "nope")
+        expect_timeout(cluster, ["wait", "nope", "--time", "1s"], FAILURE, "nope")
 
     def test_reports_missing_instances(self, cluster):
-        expect(cluster, ["wait", "web", "--instances", "5", "--time", "1s"], PROBLEM, r"\bweb\b", r"\b2\b", r"\b5\b")
+        expect_timeout(cluster, ["wait", "web", "--instances", "5", "--time", "1s"], PROBLEM, r"\bweb\b", r"\b2\b", r"\b5\b")
 
     def test_tasks_that_started_before_since_do_not_count(self, cluster):
-        status, result = cluster.muster_json(1, "wait", "web", "--since", int(time.time()) + 3, "--time", "1s")
+        def status_and_result():
+            status, result = cluster.muster_json(1, "wait", "web", "--since", int(time.time()) + 3, "--time", "1s")
+            return "tasks" in result and (status, result)  # absent if the timeout preceded the first response
+
+        status, result = wait_until(status_and_result, "the daemon responds in time")
         assert status == PROBLEM and not result["arrived"] and result["tasks"] == 2 and result["why"], result
 
     def test_names_a_node_whose_daemon_is_down(self, cluster):
         with cluster.daemon_killed(3):
             wait_until(lambda: any(node["status"] == "daemon_down" for node in cluster.get(1, "/v1/nodes").get("nodes", [])))
-            expect(cluster, ["wait", "web", "--time", "2s"], PROBLEM, r"10\.66\.0\.3\b")
+            expect_timeout(cluster, ["wait", "web", "--time", "2s"], PROBLEM, r"10\.66\.0\.3\b")
         expect(cluster, ["wait", "web", "--time", "60s"], SUCCESS, r"\bweb\b.*\b2\b.*\b3\b")
 
 
@@ -182,7 +197,7 @@ class TestDrained:
 @pytest.mark.parametrize("name", ["/shop/pair", "pair.shop"])
 def test_vip_command_explains_that_an_app_has_no_vip_label(cluster, name):
     unknown_name_error = expect(cluster, ["vip", "zzz"], FAILURE, "zzz")
-    assert expect(cluster, ["vip", name], FAILURE, r"pair\.shop", "label") != unknown_name_error.replace("zzz", name)
+    assert expect(cluster, ["vip", name], FAILURE, "/shop/pair", "label") != unknown_name_error.replace("zzz", name)
 
 
 class TestConnectivity:

@@ -1,5 +1,7 @@
 """VIP labels cannot claim addresses that the cluster uses."""
 
+import socket
+
 import pytest
 
 from testkit import line_mentions, mentions
@@ -52,4 +54,5 @@ def test_deployment_with_a_rejected_address_does_not_arrive(node):
     assert not arrival()["arrived"]
 
     node.reload('dns.upstreams = ["10.9.0.2"]\n')
-    node.wait_until(lambda: arrival().get("arrived"))
+    with socket.create_server(("", 31000)):  # a task that refuses connections has not arrived either
+        node.wait_until(lambda: arrival().get("arrived"))

@@ -10,6 +10,7 @@ import pytest
 
 from testkit import SOURCE, require_programs, wait_until
 from testkit.cluster import NODE_CONFIG, WEB_URL, Cluster
+from testkit.samples import check_samples
 
 # Anchor of the section, node, problem kind, and identifiers in the problem's text.
 PROBLEMS = [
@@ -104,6 +105,10 @@ def test_first_command_metric_and_log_report_the_problem(cluster, problem_kinds,
     wait_until(lambda: cluster.has_problem(node, kind, *identifiers, command=command), f"`muster {' '.join(command)}` reports it", interval=1)
     wait_until(lambda: cluster.metric(node, f'muster_problem{{kind="{kind}"}}') == 1, "the metric reports it")
     wait_until(lambda: kind in logged_words(cluster, node), "the log reports it")
+
+
+def test_commands_print_the_samples_of_the_runbook(cluster, faults):
+    check_samples(cluster, "node-faults")
 
 
 def test_first_commands_show_the_backend_on_an_unreachable_host(cluster, faults):

@@ -161,6 +161,7 @@ def test_instance_with_a_persistent_volume_is_not_replaced(cluster):
     assert (second["id"], second["node"]) == (first["id"][:-1] + "2", first["node"])
 
 
+@pytest.mark.timed
 def test_replacing_a_muster_single_instance_resets_its_connections(cluster):
     old = start_first_instance(cluster, "db")
     other = old["node"] % len(cluster.nodes) + 1

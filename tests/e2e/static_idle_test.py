@@ -1,4 +1,4 @@
-"""The CPU cost of static VIPs in an idle daemon."""
+"""The CPU cost of static VIPs in an idle daemon, between two reconciliations. `bench/run lb` measures a reconciliation."""
 
 import pathlib
 import time
@@ -6,7 +6,7 @@ import time
 from testkit.single_node import single_node
 
 VIPS, BACKENDS = 1000, 20
-WINDOW_SECONDS = 15  # three polls of the master
+WINDOW_SECONDS = 15  # three polls of the master, and half of the reconciliation interval
 MAX_CPU_SHARE = 0.01
 
 
@@ -22,11 +22,20 @@ def measure_cpu_share(pid):
     return share
 
 
+def has_just_reconciled(node):
+    """Ignores the reconciliation at startup, which precedes the VIPs."""
+    status = node.get("/v1/status")
+    age = status["lb"]["last_reconcile_seconds"]
+    return age <= 5 and status["uptime_seconds"] - age > 25
+
+
 def test_20000_static_backends_use_under_one_percent_of_a_core(directory):
     entries = [f'[[vip]]\nname = "db{vip}:80"\nbackends = {[f"10.{100 + vip // 250}.{vip % 250}.{host + 1}:80" for host in range(BACKENDS)]}\n'
                for vip in range(VIPS)]
     with single_node(directory) as node:
         node.start_master()
         node.start('gossip.listen = "127.0.0.1:61420"\n' + "".join(entries))
-        node.wait_until(lambda: sum(len(vip["backend"]) for vip in node.get("/v1/vips")) == VIPS * BACKENDS, interval=2)
-        node.wait_until(lambda: measure_cpu_share(node.process.pid) < MAX_CPU_SHARE)
+        node.wait_until(lambda: node.get("/v1/status")["lb"]["backends"] == VIPS * BACKENDS, "the kernel has all backends", interval=1)
+        node.wait_until(lambda: node.get("/v1/status")["ready"], "the startup has ended", interval=1)
+        node.wait_until(lambda: has_just_reconciled(node), "a reconciliation has ended", interval=1)
+        assert measure_cpu_share(node.process.pid) < MAX_CPU_SHARE

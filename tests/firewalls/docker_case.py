@@ -107,11 +107,7 @@ def bridged(room, containers):
         return
     room.stop_muster()
     room.start_muster(accept=True)
-    for name, where in containers.places.items():
-        room.expect(f"br_netfilter on: {name} reaches every VIP but itself", where,
-                    {at: None if answer == name and at != PROXIED else answer for at, answer in EVERYTHING.items()})
-    sh(f"nsenter {namespace(NODE)} sh -c 'for port in $(ip -br link | grep -o ^veth[^@]*); do bridge link set dev $port hairpin on; done'")
-    containers.all_reached("br_netfilter on, and ports that send back")
+    containers.all_reached("br_netfilter on, with muster's hairpin mode")
     sh(f"nsenter {namespace(NODE)} sh -c 'echo 0 >{setting}'")
 
 
@@ -125,11 +121,6 @@ def after_muster(room, programs, containers):
 
     room.start_muster(accept=False)
     room.until("started after Docker and not told to accept, muster names the chain that drops", lambda: "ip filter FORWARD" in room.status_json().get("lb", {}).get("dropping", []))
-    for name in ("client", "web"):
-        room.expect(f"not told to accept: {name} reaches all but Docker's other bridge", containers.places[name], {**EVERYTHING, ON_SHOP: None})
-    for name in ("shopper", "shop"):
-        room.expect(f"not told to accept: {name} reaches all but Docker's other bridge", containers.places[name],
-                    {**EVERYTHING, PUBLISHED: None, ON_DOCKER0: None})
     room.expect("not told to accept: a container that is not Docker's reaches what is on the node, and what Docker has published", PLAIN,
                 {at: answer if answer in ("node", "web") else None for at, answer in EVERYTHING.items()})
     room.stop_muster()

@@ -10,9 +10,6 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-from testkit import mesos  # noqa: E402
-
 AGENTS = ["10.2.0.1", "10.2.0.254"]
 
 
@@ -36,7 +33,7 @@ def serve(name, port):
             peer.sendall(name.encode())
 
 
-def task_of(name, task):
+def task_of(mesos, name, task):
     """`agent`: whose; `port`: the agent's, or the container's at `address`; `published`: the port of the agent that leads to it."""
     port = task.get("published", task["port"])
     ports = [mesos.port(port, vip.split("/")[1], name="p", protocol=vip.split("/")[0]) for vip in task["vips"]]
@@ -49,8 +46,12 @@ def task_of(name, task):
 
 def master(path):
     """A Mesos master that is polled; the file says which tasks there are."""
+    # Imported here, because Docker containers run this file without the rest of tests/.
+    sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+    from testkit import mesos
+
     def state():
-        tasks = [task_of(name, task) for name, task in json.loads(pathlib.Path(path).read_text()).items()]
+        tasks = [task_of(mesos, name, task) for name, task in json.loads(pathlib.Path(path).read_text()).items()]
         return mesos.state([mesos.agent(address, number) for number, address in enumerate(AGENTS)], tasks, hostname=AGENTS[0])
 
     with mesos.StubMaster(state):

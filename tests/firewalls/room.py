@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 
 from testkit import checks, poll
 
@@ -100,6 +101,7 @@ class Room:
         draft.rename(self.folder / "tasks")
 
     def start_muster(self, accept, more=""):
+        self.accepts = accept
         (self.folder / "state").mkdir(exist_ok=True)
         (self.folder / "muster.toml").write_text(
             '[mesos]\nmasters = ["http://127.0.0.1:5050"]\nmode = "poll"\npoll_interval = "1s"\n[dns]\nenabled = false\n'
@@ -117,6 +119,8 @@ class Room:
 
     def stop_muster(self):
         """As an upgrade does: withdraws nothing."""
+        if self.accepts:
+            self.check_self_test()
         self.daemon.send_signal(signal.SIGTERM)
         self.daemon.wait(LIMIT)
 
@@ -151,6 +155,15 @@ class Room:
             return self.check(what, True)
         self.check(what, False, detail() if detail else self.status() + self.log())
         raise Stop
+
+    def check_self_test(self):
+        """Checks that a new round of the self-test finds no failure. Call it while the firewall passes real traffic."""
+        started = time.monotonic()
+
+        def has_passed():
+            elapsed, results = time.monotonic() - started, self.status_json().get("self_test", [])
+            return results and all(one["result"] == "passed" and one["age_seconds"] + 1 < elapsed for one in results)
+        self.check("the self-test raises no false alarm", poll(has_passed, LIMIT, interval=0.5), self.status())
 
     def log(self):
         file = self.folder / "log"

@@ -5,6 +5,7 @@
 
 #include "base/assert.hpp"
 #include "cluster/core/cluster.hpp"
+#include "cluster/core/provenance.hpp"
 
 using namespace muster;
 using namespace muster::cluster;
@@ -30,10 +31,16 @@ std::unique_ptr<const Cluster> restored(const std::vector<std::byte>& state) {
 
 }  // namespace
 
-// The first octet chooses: a whole saved state (its checksum made right), or one write.
+// The first octet chooses: a whole saved state (its checksum made right), a node's provenance, or
+// one write.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size == 0) return 0;
   const auto bytes = std::as_bytes(std::span{data, size}).subspan(1);
+  if (data[0] == 'P') {
+    const auto provenance = parse_provenance({reinterpret_cast<const char*>(data) + 1, size - 1});
+    MUSTER_ASSERT(!provenance || parse_provenance(to_string(*provenance)) == provenance);
+    return 0;
+  }
   if (data[0] == 'S') {
     ByteWriter state;
     state.raw(bytes);

@@ -32,6 +32,7 @@ tests:
       - {series: 'muster_problem{job="nodes",instance="n1",kind="certificates"}', values: '0x90'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="namespaces"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="networks"}', values: '0x20 1 0x20 1 0x48'}
+      - {series: 'muster_problem{job="nodes",instance="n1",kind="bgp"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="edge"}', values: '0x20 1 0x20 1 0x48'}
       - {series: 'muster_edge_up{job="nodes",instance="n1"}', values: '1x20 0 1x20 0 1x48'}
       - {series: 'muster_network_addresses{job="nodes",instance="n1",network="dcos"}', values: '253x20 506x69'}
@@ -156,20 +157,25 @@ tests:
       - {series: 'up{job="nodes",instance="n3"}', values: '1x90'}
       - {series: 'muster_build_info{job="nodes",instance="n3"}', values: '1x90'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="kernel"}', values: '0x10 1x80'}
+      - {series: 'muster_problem{job="nodes",instance="n1",kind="self_test"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="dns"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="no_state"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="agent_silent"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="not_saved"}', values: '0x10 1x80'}
+      - {series: 'muster_problem{job="nodes",instance="n1",kind="config"}', values: '0x10 1x80'}
+      - {series: 'muster_problem{job="nodes",instance="n1",kind="cluster_conflict"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="cut_off"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="gossip"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="certificates"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="descriptors"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="networks"}', values: '0x10 1x80'}
+      - {series: 'muster_problem{job="nodes",instance="n1",kind="bgp"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="edge"}', values: '0x10 1x80'}
       - {series: 'muster_edge_up{job="nodes",instance="n1"}', values: '1x10 0x80'}
       - {series: 'muster_network_addresses{job="nodes",instance="n1",network="dcos"}', values: '253x90'}
       - {series: 'muster_network_addresses_used{job="nodes",instance="n1",network="dcos"}', values: '240x90'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="resolver"}', values: '0x10 1x80'}
+      - {series: 'muster_problem{job="nodes",instance="n1",kind="left_behind"}', values: '0x10 1x80'}
       - {series: 'muster_problem{job="nodes",instance="n1",kind="rules_changed"}', values: '0x10 1x80'}
       - {series: 'process_start_time_seconds{job="nodes",instance="n1"}', values: '0+60x90'}
       - {series: 'muster_lb_quarantined_vips{job="nodes",instance="n1"}', values: '2x90'}
@@ -207,10 +213,10 @@ tests:
     promql_expr_test:
       - expr: 'count(ALERTS{alertstate="firing"})'
         eval_time: 85m
-        exp_samples: [{labels: '{}', value: 28}]
+        exp_samples: [{labels: '{}', value: 33}]
       - expr: 'count(count by (alertname) (ALERTS{alertstate="firing"}))'
         eval_time: 85m
-        exp_samples: [{labels: '{}', value: 28}]
+        exp_samples: [{labels: '{}', value: 33}]
     # promtool compares annotations in full. These two alerts are the only ones whose wording is tested.
     alert_rule_test:
       - {eval_time: 29m, alertname: MusterNodeLimit, exp_alerts: []}
@@ -293,3 +299,16 @@ tests:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 60m
         exp_samples: [{labels: 'ALERTS{alertname="MusterNotScraped", alertstate="firing", severity="critical"}', value: 1}]
+
+  - name: a forwarding loop fires one alert with its cause
+    interval: 1m
+    input_series:
+      - {series: 'muster_problem{job="nodes",instance="n1",kind="upstreams"}', values: '1x10'}
+      - {series: 'muster_problem{job="nodes",instance="n2",kind="upstreams"}', values: '1x10'}
+      - {series: 'muster_dns_upstream_problems{job="nodes",instance="n1",cause="loop"}', values: '1x10'}
+      - {series: 'muster_dns_upstream_problems{job="nodes",instance="n2",cause="loop"}', values: '1x10'}
+      - {series: 'muster_dns_upstream_problems{job="nodes",instance="n2",cause="refused"}', values: '0x10'}
+    promql_expr_test:
+      - expr: count by (alertname, cause) (ALERTS{alertstate="firing", alertname!="MusterNotScraped"})
+        eval_time: 7m
+        exp_samples: [{labels: '{alertname="MusterUpstreamUnusable",cause="loop"}', value: 1}]

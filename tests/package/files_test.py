@@ -34,7 +34,7 @@ def keys_of_manual():
 def keys_of_sample(text):
     keys, section = set(), ""
     for line in text.splitlines():
-        if found := re.match(r"#?\[{1,2}([a-z.]+)\]", line):
+        if found := re.match(r"#?\[{1,2}([a-z_.]+)\]", line):
             section = found[1]
             keys.add(section)
         elif found := re.match(r"#?([a-z_0-9]+) = ", line):
@@ -161,13 +161,14 @@ def ipset_unit():
 
 def edge_units():
     """HAProxy's is open to the world, and the other one reads private keys."""
-    services = {"muster-edge.service": "CAP_NET_BIND_SERVICE", "muster-edge-certs.service": "CAP_DAC_READ_SEARCH"}
+    services = {"muster-edge.service": "CAP_NET_BIND_SERVICE", "muster-edge-certs.service": "CAP_DAC_READ_SEARCH",
+                "muster-edge-certs-watch.service": "CAP_DAC_READ_SEARCH"}
     for name, capability in services.items():
         done = run("systemd-analyze", "security", "--offline=true", "--threshold=20", str(PACKAGE / name))
         check(f"{name}: exposure is at most 2.0", done.returncode == 0, done.stdout[-300:])
         text = (PACKAGE / name).read_text()
         check(f"{name}: has a user of its own and one capability", f"\nCapabilityBoundingSet={capability}\n" in text and "\nUser=muster-edge\nGroup=muster-edge\n" in text)
-    names = [*services, "muster-edge.path", "muster-edge-certs.path", "muster-edge-certs.timer"]
+    names = [*services, "muster-edge.path", "muster-edge-start.service", "muster-edge-certs.path", "muster-edge-certs.timer"]
     done = run("systemd-analyze", "verify", *(str(PACKAGE / name) for name in names))
     said = [line for line in (done.stdout + done.stderr).splitlines() if "muster" in line and "not executable" not in line and "'man " not in line]
     check("muster-edge: systemd-analyze verify has nothing to say", not said, said)

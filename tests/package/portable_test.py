@@ -61,7 +61,7 @@ def check_startup(container, description):
 
 def leftovers(container):
     """Returns the nftables tables, routes, units, runtime files and resolver entries that muster left behind."""
-    return container.output("sh", "-c", "nft list tables | grep muster; ip route show table all proto 109; find /etc/systemd/system /run -name 'muster*' | grep -v /run/muster$; cat /etc/resolv.conf | grep 127.0.0.1")
+    return container.output("sh", "-c", "nft list tables | grep muster; ip route show table all proto 109; find /etc/systemd/system /run -name 'muster*' | grep -v /run/muster$; ls /etc/sysctl.d | grep muster; cat /etc/resolv.conf | grep 127.0.0.1")
 
 
 def check_deb(container):
@@ -109,6 +109,7 @@ def check_archive(container):
     check("tar.gz: an upgrade restarts the daemon and keeps the prefix and the configuration", container.output("systemctl", "show", "-P", "MainPID", "muster") != before and "# mine" in container.output("cat", "/etc/muster/muster.toml"))
     check_old_systemd(container)
     container.run("muster", "resolv", "install")
+    container.run("touch", "/etc/sysctl.d/60-muster-network.conf")
     container.run("/opt/other/install", "--remove")
     rest = container.output("find", "/opt/other", "-type", "f").split()
     check("tar.gz: uninstalling keeps only unrelated files and the configuration", not leftovers(container) and rest == ["/opt/other/bin/other"] and "# mine" in container.output("cat", "/etc/muster/muster.toml"), f"{leftovers(container)}{rest}")
@@ -212,9 +213,9 @@ def upgrade():
 def main():
     if os.geteuid() != 0:
         raise Skip("needs root")
-    for tool in ("debootstrap", "systemd-nspawn", "nsenter"):
+    for tool in ("mmdebstrap", "systemd-nspawn", "nsenter"):
         if not shutil.which(tool):
-            raise Skip(f"{tool} is not installed (deploy/install-deps package)")
+            raise Skip(f"{tool} is not installed (deploy/install-deps hosts)")
     {"rpm": rpm, "exchange": exchange, "upgrade": upgrade}.get(CASE, lambda: debian(CASE))()
 
 

@@ -29,12 +29,15 @@ def run(*command, **options):
 
 def model():
     text = " ".join((SOURCE / "docs/threat-model.md").read_text().split())
-    named = [name for name in re.findall(r"(?<!\*)\*([^*]+)\*(?!\*)", text) if name != "italics"]
+    claims = re.findall(r"^([^#].*) \| (.*)$", (SOURCE / "tests/package/threat_model_tests.txt").read_text(), re.M)
+    unknown = [threat for threat, _ in claims if f"**{threat}" not in text and f"# {threat}" not in text]
+    check("threat_model_tests.txt: each threat is in docs/threat-model.md", not unknown, unknown)
+    named = [name for _, name in claims]
     tests = " ".join(path.read_text(errors="replace") for path in (SOURCE / "tests").rglob("*") if path.suffix in (".cpp", ".cmake", ".py"))
     tests = re.sub(r'"\s*\n?\s*"', "", tests)
     tests += "".join(f" security: {case}" for case in CASES)
     missing = [name for name in named if name not in tests]
-    check(f"threat-model.md: the {len(named)} tests it names are there", len(named) > 15 and not missing, missing)
+    check(f"threat_model_tests.txt: the {len(named)} tests it names are there", len(named) > 15 and not missing, missing)
 
 
 SECRETS = {"password": "s3cr3tPassword", "token": "s3cr3tToken", "zk": "zkuser:s3cr3tZookeeper", "url": "s3cr3tInUrl"}

@@ -189,7 +189,7 @@ class Jobs(unittest.TestCase):
 
 class Help(unittest.TestCase):
     def test_help_goes_to_stdout(self):
-        for script in ("deploy/install-deps", "tools/build", "tools/run-ctest", "tests/lint", "tests/run"):
+        for script in ("deploy/install-deps", "tools/build", "tools/run-ctest", "tests/lint", "tests/repeat", "tests/run"):
             with self.subTest(script):
                 result = run(ROOT / script, "--help")
                 self.assertEqual((result.returncode, result.stderr), (0, ""))
@@ -224,12 +224,12 @@ def test_skips():
     skip("sample reason")
 """
 
-    def pytest(self, source, *arguments):
+    def pytest(self, source, *arguments, **environment):
         with tempfile.TemporaryDirectory() as directory:
             path = pathlib.Path(directory, "sample_test.py")
             path.write_text(source)
             return run(sys.executable, "-B", "-m", "pytest", "-c", ROOT / "tests/pytest.ini", "-p", "conftest", path, *arguments,
-                       PYTHONPATH=str(ROOT / "tests"), PYTEST_DISABLE_PLUGIN_AUTOLOAD="1")
+                       PYTHONPATH=str(ROOT / "tests"), PYTEST_DISABLE_PLUGIN_AUTOLOAD="1", **environment)
 
     def test_skip_is_reported_and_never_hides_a_failure(self):
         for cases, status in (("skips", 77), ("passes or skips", 0), ("fails or skips", 1)):
@@ -244,6 +244,27 @@ def test_skips():
         self.assertEqual(result.returncode, 77, result.stdout)
         self.assertIn("SKIPPED: sample reason", result.stdout.splitlines())
 
+    TIMED_SAMPLES = """
+import pytest
+from testkit import check_duration
+
+@pytest.mark.timed
+def test_marked():
+    check_duration("sample", 2, 1)
+
+def test_unmarked():
+    check_duration("sample", 0, 1)
+"""
+
+    def test_time_limit_is_enforced_only_in_the_timing_stage(self):
+        self.assertEqual(self.pytest(self.TIMED_SAMPLES, "-m", "timed").returncode, 0)
+        self.assertEqual(self.pytest(self.TIMED_SAMPLES, "-m", "timed", MUSTER_TIMING="1").returncode, 1)
+
+    def test_time_limit_in_an_unmarked_case_fails(self):
+        result = self.pytest(self.TIMED_SAMPLES, "-m", "not timed")
+        self.assertEqual(result.returncode, 1, result.stdout)
+        self.assertIn("@pytest.mark.timed", result.stdout)
+
 
 class Lint(unittest.TestCase):
     def test_file_with_a_non_ascii_name_is_checked(self):
@@ -257,6 +278,13 @@ class Lint(unittest.TestCase):
             (root / "tests/café.py").touch()
             run("git", "init", root)
             self.assertIn("tests/café.py", run(root / "tests/lint", PATH=f"{root}/stubs:{os.environ['PATH']}").stdout)
+
+
+def write_tests_that_fail_once(directory, label, count=1, output="", then=0):
+    """Registers tests that print `output` and fail, and whose second attempt exits with `then`."""
+    pathlib.Path(directory, "CTestTestfile.cmake").write_text("".join(
+        f'add_test("sample (#{n})" sh -c "[ ! -e {n} ] || exit {then}; touch {n}; echo {output}; exit 1")\n'
+        f'set_tests_properties("sample (#{n})" PROPERTIES LABELS {label} SKIP_RETURN_CODE 77)\n' for n in range(count)))
 
 
 class RunCtest(unittest.TestCase):
@@ -286,12 +314,9 @@ class RunCtest(unittest.TestCase):
     def test_strict_mode_finds_a_skip_inside_a_passing_program(self):
         self.assertEqual(self.skipping("sample", 0, MUSTER_STRICT="1")[0], 1)
 
-    def failing_once(self, label, count=1, output="", then=0):
-        """Runs tests that print `output` and fail, and whose second attempt exits with `then`."""
+    def failing_once(self, label, **options):
         with tempfile.TemporaryDirectory() as directory:
-            pathlib.Path(directory, "CTestTestfile.cmake").write_text("".join(
-                f'add_test("sample (#{n})" sh -c "[ ! -e {n} ] || exit {then}; touch {n}; echo {output}; exit 1")\n'
-                f'set_tests_properties("sample (#{n})" PROPERTIES LABELS {label} SKIP_RETURN_CODE 77)\n' for n in range(count)))
+            write_tests_that_fail_once(directory, label, **options)
             result = run(ROOT / "tools/run-ctest", "tests", directory, MUSTER_LOG_DIR=directory)
         return result.returncode, result.stdout.splitlines()[-1]
 
@@ -306,6 +331,55 @@ class RunCtest(unittest.TestCase):
         self.assertEqual(self.failing_once("unit"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
         self.assertEqual(self.failing_once("e2e", output="ERROR: AddressSanitizer"), (1, "tests: 0 passed, 1 failed, 0 skipped"))
         self.assertEqual(self.failing_once("e2e", count=3), (1, "tests: 0 passed, 3 failed, 0 skipped"))
+
+    def test_flaky_results_are_kept_across_runs(self):
+        with tempfile.TemporaryDirectory() as directory:
+            write_tests_that_fail_once(directory, "e2e", output="sample cause")
+            for fails_first in (True, True, False):
+                if fails_first:
+                    pathlib.Path(directory, "0").unlink(missing_ok=True)
+                result = run(ROOT / "tools/run-ctest", "tests", directory, MUSTER_LOG_DIR=directory)
+            self.assertEqual(["sample cause" in path.read_text() for path in pathlib.Path(directory, "flaky").iterdir()], [True, True])
+        self.assertEqual(result.returncode, 0)
+        self.assertIn("2 sample (#0)", result.stdout)
+        self.assertNotIn("FLAKY", result.stdout)
+
+
+class Repeat(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def repeat(self, *arguments):
+        """Returns the exit status, the last line of the output, and the contents of the logs that were kept."""
+        result = run("env", "-C", self.directory, ROOT / "tests/repeat", *arguments, MUSTER_LOG_DIR=str(self.directory))
+        return result.returncode, result.stdout.splitlines()[-1:], [path.read_text() for path in self.directory.glob("repeat/*")]
+
+    def test_only_the_output_of_a_failed_run_is_kept(self):
+        script = "echo >>runs; wc -l <runs; [ $(wc -l <runs) != 2 ]"
+        self.assertEqual(self.repeat("--runs", "3", "--load", "0", "sh", "-c", script), (1, ["2 of 3 runs passed with 0 busy loops"], ["2\n"]))
+
+    def test_one_busy_loop_per_core_runs_only_as_long_as_the_command(self):
+        script = 'grep -l "^PPid:.$PPID$" /proc/[0-9]*/status | grep -v /$$/ >siblings'
+        self.assertEqual(self.repeat("--runs", "1", "sh", "-c", script)[0], 0)
+        loops = (self.directory / "siblings").read_text().split()
+        self.assertEqual([os.path.exists(path) for path in loops], [False] * len(os.sched_getaffinity(0)))
+
+    def test_jobs_run_concurrently(self):
+        script = "echo >>runs; until [ $(wc -l <runs) = 2 ]; do sleep 0.05; done"
+        self.assertEqual(self.repeat("--runs", "2", "--jobs", "2", "--load", "0", "timeout", "40", "sh", "-c", script)[0], 0)
+
+    def test_flaky_test_fails_its_run(self):
+        write_tests_that_fail_once(self.directory, "e2e")
+        status, _, (log,) = self.repeat("--runs", "1", "--load", "0", ROOT / "tools/run-ctest", "tests", self.directory)
+        self.assertEqual((status, log.splitlines()[-1]), (1, "tests: 0 passed, 1 failed, 0 skipped"))
+
+    def test_skipped_test_does_not_pass(self):
+        self.assertEqual(self.repeat("--runs", "1", "--load", "0", "sh", "-c", "exit 77")[0], 1)
+
+    def test_usage_errors(self):
+        for arguments in ([], ["--runs", "0", "true"], ["--jobs", "0", "true"], ["/nonexistent"]):
+            with self.subTest(arguments):
+                self.assertEqual(self.repeat(*arguments), (2, [], []))
 
 
 class VipCompletion(unittest.TestCase):

@@ -14,8 +14,8 @@ test('an edge node shows its hosts, apps, instances, requests and errors, proble
     const rows = page.locator('#edge-rows tr');
     await rows.nth(1).waitFor();
     assert.deepEqual(await rows.evaluateAll((all) => all.map((row) => [...row.cells].map((cell, i) => (i === 2 ? cell.textContent.match(/\d+/g) : cell.textContent)))), [
-      ['www.example.org', '/web', ['1', '1'], '7', '0'],
-      ['www.example.org/api, :10002', '/api', ['1'], '12,345', '4']]);
+      ['www.example.org', '/web', ['1', '2'], '7', '0'],
+      ['www.example.org/api, :10002', '/api', ['1', '1'], '12,345', '4']]);
     const ending = await page.locator('#edge-certificates li').allTextContents();
     assert.equal(ending.length, 1);
     assert.match(ending[0], /in5\.pem.*www\.example\.org.*\d{4}-\d\d-\d\d/);
@@ -33,6 +33,12 @@ test('a route that is ignored because of an invalid label is listed with the rea
   const problems = [{app: '/shop', label: 'HAPROXY_0_VHOST', what: 'is <b>invalid</b>'}];
   return onPage(minimalApi(undefined, {...isEdge, '/v1/edge': {...edge(), problems}}), {}, async (page) =>
     assert.match(await page.textContent('#edge-problems li'), /\/shop.*HAPROXY_0_VHOST is <b>invalid<\/b>/));
+});
+
+test('a route conflict names both apps', () => {
+  const shadowed = [{app: '/web', port: 0, what: 'www.example.org', goes_to: '/blog'}];
+  return onPage(minimalApi(undefined, {...isEdge, '/v1/edge': {...edge(), shadowed}}), {}, async (page) =>
+    assert.match(await page.textContent('#edge-problems li'), /\/web.*www\.example\.org.*\/blog/));
 });
 
 test('a node without ingress makes no ingress requests', () => onPage(minimalApi(), {}, async (page) => {

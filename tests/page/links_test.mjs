@@ -33,7 +33,7 @@ test('the page requests only changes, and connection counts only for expanded VI
     assert.equal(feed.requests[1].since, '8');
     assert.equal(feed.requests.at(-1).open, '1');
     feed.next.gone = [2];
-    feed.next.vips = [{...feed.served[0], backend: [{endpoint: '10.0.0.1:1', weight: 0}]}];
+    feed.next.vips = [{...feed.served[0], backend: [{endpoint: '10.0.0.1:1', weight: 0, state: 'draining'}], state: 'failed', reason: 'unhealthy', usable: 0, total: 1}];
     await page.locator('details[data-name^="api"]').waitFor({state: 'detached'});
     await page.locator('summary .dot[data-state=bad]').waitFor();
   });
@@ -63,7 +63,7 @@ test('the first VIPs of a long list appear immediately, and none is reported mis
 
 test('a link opens its VIP in a list of a thousand', () => {
   const vips = Array.from({length: 1000}, (_, i) => vip(`app${String(i).padStart(3, '0')}.marathon`, [1], {id: i}));
-  const responses = minimalApi(vips, {'/v1/tasks': (query) => (query.get('vip') === 'app990.marathon:80/tcp' ? [task('app990.marathon')] : [])});
+  const responses = minimalApi(vips);
   return onPage(responses, {}, async (page, _, server) => {
     await page.goto(`${server.url}#vip=app990.marathon:80/tcp`);
     await page.reload();
@@ -78,7 +78,7 @@ test('a link opens its VIP in a list of a thousand', () => {
 test('a node links to its tasks and VIPs, and names are rendered as text', () => {
   const feed = incrementalVips([vip('web.marathon', [1, 1]), vip('api.marathon', [], {id: 2})]);
   feed.served[1].nodes = [];
-  const tasks = [task('web.marathon'), task(evil, {health: 'pending', ports: [{endpoints: [], vips: [evil]}]})];
+  const tasks = [task('web.marathon'), task(evil, {health: 'pending', reason: 'health_pending', ports: [{endpoints: [], vips: [evil]}]})];
   const requests = [];
   const responses = minimalApi(feed.respond, {
     '/v1/nodes': {nodes: [node(1, {self: true}), node(9)]},
@@ -91,7 +91,7 @@ test('a node links to its tasks and VIPs, and names are rendered as text', () =>
     assert.match(await page.textContent('#tasks-what'), /10\.66\.0\.9/);
     assert.equal(await page.textContent('#vips-count'), '1 of 2');
     assert.deepEqual(requests, ['node=10.66.0.9']);
-    assert.equal(await rows.first().locator('td').nth(4).textContent(), 'pending');
+    assert.equal(await rows.first().locator('td').nth(4).textContent(), 'health pending');
     await rows.first().locator('a').first().click();
     await page.locator('#tasks-what', {hasText: `${evil}.1`}).waitFor();
     await rows.nth(1).waitFor({state: 'detached'});

@@ -5,11 +5,11 @@ import {readFileSync, writeFileSync} from 'node:fs';
 import {test} from 'node:test';
 
 import {VipFeed} from '../../metrics/page/feed.js';
-import {backendState, health, nodeHost, nodeState, pause, pickNodes, pickVips, vipState} from '../../metrics/page/model.js';
+import {backendText, health, nodeHost, nodeState, pause, pickNodes, pickVips, vipState} from '../../metrics/page/model.js';
 import {linkTo, readPlace} from '../../metrics/page/place.js';
 import {kRunbookSections} from '../../metrics/page/problems.js';
 import {Rates, totals, vipKey} from '../../metrics/page/rates.js';
-import {backendRows, healthText, sortTasks} from '../../metrics/page/tasks.js';
+import {healthText, sortTasks} from '../../metrics/page/tasks.js';
 import {incrementalVips, node, status, task, vip} from './samples.mjs';
 
 test('the poll interval is 2 s after a failure, and at most 30 s for a slow daemon', () => {
@@ -103,21 +103,10 @@ test('nodes are filtered by address, state and version, and identified by their 
   assert.deepEqual(pick(''), ['10.66.0.12', '10.66.0.1', '10.9.0.3']);
 });
 
-test('healthText describes the last health check', () => {
-  const rows = [[undefined, {}, '–'], [task('web', {health: 'pending'}), {}, 'pending'],
-    [task('web', {health: 'unhealthy'}), {}, 'unhealthy'], [task('web', {health_reason: ''}), {}, 'healthy'],
-    [task('web', {health_reason: ''}), {health_reason: 7}, 'healthy'], [task('web', {health_reason: 'it failed'}), {}, 'it failed'], [task('web'), {health_reason: "Marathon's check failed 12 s ago"}, "Marathon's check failed 12 s ago"]];
-  for (const [of, backend, text] of rows) assert.equal(healthText(of, backend), text);
-  assert.deepEqual(sortTasks([task('b'), task('a'), task('c', {health: 'unhealthy'})]).map(({name}) => name), ['c', 'a', 'b']);
-});
-
-test('each backend is matched to its task, and tasks without a backend are listed', () => {
-  const label = 'web:80/tcp';
-  const of = (id, endpoint, more) => task('web', {id, ports: [{endpoints: endpoint ? [endpoint] : [], vips: [label]}], ...more});
-  const tasks = [of('staging', null, {addresses: []}), of('here', '10.0.0.1:31000', {addresses: ['172.17.0.2']}), of('there', '10.0.0.2:31000')];
-  const backends = ['172.17.0.2:80', '10.0.0.2:31000', '10.0.0.9:1'].map((endpoint) => ({endpoint}));
-  assert.deepEqual(backendRows(backends, tasks, label).map((row) => [row.backend?.endpoint, row.task?.id]),
-    [['172.17.0.2:80', 'here'], ['10.0.0.2:31000', 'there'], ['10.0.0.9:1', undefined], [undefined, 'staging']]);
+test("tasks show the daemon's reason, and those that are out of service come first", () => {
+  const rows = [[{}, 'healthy'], [{reason: 'health_pending'}, 'health pending'], [{reason: 'unhealthy', health_reason: 'it failed'}, 'it failed']];
+  for (const [more, text] of rows) assert.equal(healthText(task('web', more)), text);
+  assert.deepEqual(sortTasks([task('b'), task('a'), task('c', {reason: 'unhealthy'})]).map(({name}) => name), ['c', 'a', 'b']);
 });
 
 test('without a problem list, the status depends only on readiness', () => {
@@ -142,15 +131,11 @@ test('every problem kind of the daemon has a section in the runbook', () => {
 test('the wording of states matches the golden file', () => {
   const lines = [];
   const describe = (name, inputs, textOf) => inputs.forEach((input) => lines.push(`${name} ${JSON.stringify(input)}: ${textOf(input)}`));
-  const taskVariants = [{}, {health: 'unhealthy'}, {health: 'pending'}, {health: 'unchecked'}, {host_down: true}, {agent_unseen: true}];
   describe('page', [{}, {ready: false}, {problems: [{level: 'warn'}]}, {problems: [{level: 'bad'}]}, null],
     (more) => health({status: {...status(), ...more}, answering: more !== null, seen: 0}).title);
-  describe('backend', [{}, {weight: 3}, {starting: true}, {ejected: true}, {pending: true}, {weight: 0, pending: true}, {weight: 0, standby: true}],
-    (more) => backendState({weight: 1, ...more}).text);
-  describe('backend with weight 0 and task', taskVariants, (more) => backendState({weight: 0}, task('web', more)).text);
-  describe('backend with weight 1 and task', [{health: 'unhealthy'}], (more) => backendState({weight: 1}, task('web', more)).text);
-  describe('health check', taskVariants, (more) => healthText(task('web', more)));
-  describe('VIP', [{backend: []}, {backend: [{weight: 0}]}, {unserved: true}, {quarantined: true}], (more) => vipState({...vip('web'), ...more}).text);
+  describe('backend', [{}, {state: 'ejected'}, {last_resort: true}], backendText);
+  describe('health', [{}, {health: 'unchecked'}, {reason: 'host_down'}], (more) => healthText(task('web', more)));
+  describe('VIP', [[1, 1], [1, 0], [0]], (weights) => Object.values(vipState(vip('web', weights))).join(', '));
   describe('node', [{status: 'host_down'}, {status: 'daemon_down'}, {status: 'left'}, {self: true, observer: true}], (more) => nodeState(node(1, more)).text);
   const golden = repositoryFile('tests/golden/status_page.txt'), actual = `${lines.join('\n')}\n`;
   if (process.env.MUSTER_UPDATE_GOLDEN === '1') writeFileSync(golden, actual);

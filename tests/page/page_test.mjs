@@ -133,9 +133,9 @@ test('a VIP expands by keyboard and shows a draining backend', () => onPage(mini
   await page.keyboard.press('Enter');
   const rows = page.locator('.inside tbody tr');
   await rows.first().waitFor();
-  assert.deepEqual(await backendKinds(rows), ['active', 'draining', 'active']);
+  assert.deepEqual(await backendKinds(rows), ['ok', 'unhealthy', 'ok']);
   assert.equal(await page.textContent('.backs span:last-child'), '2 of 3');
-  await page.getByText('muster vip web.marathon:80').waitFor();
+  await page.getByText('muster trace web.marathon:80').waitFor();
 }));
 
 test('nodes with a role come first, and other nodes have no note', () => {
@@ -148,38 +148,6 @@ test('nodes with a role come first, and other nodes have no note', () => {
 });
 
 test('an empty VIP list explains how to add a label', () => onPage(minimalApi([]), {}, (page) => page.locator('#vips-empty[data-reason=no_vips]', {hasText: 'VIP_0'}).waitFor()));
-
-test('backends show why they get no new connections, and slow start', () => {
-  const odd = vip('web.marathon', [0, 0, 0, 1, 1, 3]);
-  Object.assign(odd.backend[0], {ejected: true, pending: true});
-  odd.backend[1].pending = true;
-  odd.backend[3].pending = true;
-  odd.backend[4].starting = true;
-  const refused = vip('api.marathon', [0, 0], {id: 2});
-  refused.backend[0].pending = true;
-  return onPage(minimalApi([odd, refused]), {}, async (page) => {
-    await page.locator('details[data-name^="web"] summary').click();
-    const rows = page.locator('.inside tbody tr');
-    await rows.first().waitFor();
-    assert.deepEqual(await backendKinds(rows),
-      ['ejected', 'not_programmed', 'draining', 'updating', 'slow_start', 'active']);
-    assert.match(await rows.last().locator('td:nth-child(2)').textContent(), /3/);
-    assert.equal(await page.textContent('details[data-name^="api"] .backs span:last-child'), await rows.locator('[data-kind=not_programmed]').textContent());
-  });
-});
-
-test('standby backends of a VIP that prefers near ones do not degrade it', () => {
-  const near = vip('web.marathon', [1, 0, 0]);
-  near.backend[1].standby = near.backend[2].standby = true;
-  return onPage(minimalApi([near]), {}, async (page) => {
-    await page.locator('summary').click();
-    const rows = page.locator('.inside tbody tr');
-    await rows.first().waitFor();
-    assert.deepEqual(await backendKinds(rows), ['active', 'standby', 'standby']);
-    assert.equal(await page.textContent('.backs span:last-child'), '1 of 3');
-    assert.equal(await page.getAttribute('.dot', 'data-state'), 'good');
-  });
-});
 
 test('an open VIP stays open, and keeps the focus, while its backends change', () => {
   const responses = minimalApi();
@@ -260,6 +228,8 @@ test('with a real daemon: the page has its security headers and shows the cluste
     await healthIs(page, 'healthy');
     assert.equal(await page.locator('#vips-list details').count(), vips.length);
     assert.ok(await page.locator('#changes-list li').count() > 0);
+    await page.click('#apps-list a[href="#app=/web"]');
+    await page.locator('#app-parts', {hasText: 'web.marathon.l4lb.thisdcos.directory'}).waitFor();
     await page.fill('#lookup-name', 'marathon.mesos');
     await page.locator('#lookup-rows tr').first().waitFor();
   });

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import {test} from 'node:test';
 
 import {onPage} from './browser.mjs';
-import {node, minimalApi, status, task, vip} from './samples.mjs';
+import {node, minimalApi, report, status, task, vip} from './samples.mjs';
 
 const problem = (kind, text) => ({kind, level: 'warn', text, since_seconds: 60});
 const linksPerProblem = (page) => page.locator('#health-details li').evaluateAll((items) =>
@@ -43,29 +43,38 @@ test('a focused problem link keeps the focus across polls', () => {
   });
 });
 
-test('backends show the health of their tasks, and an unhealthy one is not just draining', () => {
-  const onHost = (host, more) => task('web.marathon', {id: `web.${host}`, health_reason: '', ports: [{endpoints: [`10.66.0.${host}:31001`], vips: ['web.marathon:80/tcp']}], ...more});
-  const tasks = [onHost(1), onHost(2, {health: 'unhealthy'}), onHost(3, {state: 'TASK_KILLING'}), onHost(4, {health: 'unhealthy'})];
-  return onPage(minimalApi([vip('web.marathon', [1, 0, 0, 1])], {'/v1/tasks': tasks}), {}, async (page) => {
+test('a VIP with only a last resort is shown as failed, with the reason and the next step', () => {
+  const dead = {...vip('web.marathon', [1]), state: 'failed', reason: 'host_down', usable: 0, total: 1};
+  dead.backend[0].last_resort = true;
+  const shown = report(dead);
+  Object.assign(shown.backends[0], {last_resort: true, reason: 'host_down', why: 'host down'});
+  return onPage(minimalApi([dead], {'/v1/diagnosis/vips': [shown]}), {}, async (page) => {
+    assert.equal(await page.getAttribute('summary .dot', 'data-state'), 'bad');
+    assert.equal(await page.textContent('summary .reason'), 'host down');
+    assert.equal(await page.locator('.blocks i[data-state=serve]').count(), 0);
     await page.click('summary');
-    await page.locator('.inside a[href="#task=web.4"]').waitFor();
-    assert.deepEqual(await page.locator('.inside td:nth-child(3)').allTextContents(), tasks.map(({health}) => health));
-    assert.deepEqual(await page.locator('.inside td:nth-child(2)').evaluateAll((cells) => cells.map((cell) => cell.dataset.kind)),
-      ['active', 'unhealthy', 'draining', 'last_resort']);
+    await page.locator('.inside td[data-kind=host_down]', {hasText: 'last resort'}).waitFor();
+    assert.match(await page.textContent('.inside .ending'), /the cause of host_down.*Do this/);
   });
 });
 
-test('a VIP whose only backends are ejected is not shown as healthy', () => {
-  const refusing = vip('web.marathon', [1, 1]);
-  for (const backend of refusing.backend) backend.ejected = true;
-  return onPage(minimalApi([refusing]), {}, async (page) => assert.equal(await page.getAttribute('summary .dot', 'data-state'), 'bad'));
+test('a VIP that has lost a host shows "2 of 3", although the backend is gone', () => {
+  const degraded = {...vip('web.marathon', [1, 1]), state: 'degraded', reason: 'host_down', usable: 2, total: 3};
+  return onPage(minimalApi([degraded]), {}, async (page) => {
+    assert.equal(await page.textContent('.backs span:last-child'), '2 of 3');
+    assert.equal(await page.getAttribute('summary .dot', 'data-state'), 'warn');
+    assert.equal(await page.locator('.blocks i').count(), 3);
+  });
 });
 
-test('a VIP that the daemon reports as unserved is not shown as healthy', () => {
-  const responses = minimalApi([vip('api.marathon', [1], {id: 2}), vip('web.marathon')], {'/v1/status': {...status(), problems: [problem('vips_empty', 'web.marathon:80/tcp')]}});
+test('a dual-stack VIP has one row and one link, with the state of its worse address', () => {
+  const vips = [vip('web.marathon'), {...vip('web.marathon', [1, 0]), address: '[fd01:c::1]:80'}];
+  const responses = minimalApi(vips, {'/v1/status': {...status(), problems: [problem('vips_empty', 'web.marathon:80')]}});
   return onPage(responses, {}, async (page) => {
-    assert.equal(await page.getAttribute('details[data-name^="web"] .dot', 'data-state'), 'bad');
-    assert.equal(await page.getAttribute('details[data-name^="api"] .dot', 'data-state'), 'good');
+    assert.equal(await page.textContent('summary .address'), '11.1.81.62:80 [fd01:c::1]:80');
+    assert.equal(await page.locator('summary').count(), 1);
+    assert.equal(await page.textContent('.backs span:last-child'), '1 of 2');
+    assert.equal(await page.locator('#health-details a[href^="#vip="]').count(), 1);
   });
 });
 

@@ -8,11 +8,29 @@ export const status = () => ({
   dns: {listen: ['127.0.0.1:53', '10.66.0.1:53'], ready: true, names: 1893, records: 2210, serial: 1795315869, last_error: ''},
 });
 
+/** The daemon's verdict on backends with these weights, in which 0 stands for an unhealthy task. */
+function verdictOf(weights) {
+  const usable = weights.filter(Boolean).length, total = weights.length;
+  return usable > 0 && usable === total ? {} : {state: usable > 0 ? 'degraded' : 'failed', reason: total > 0 ? 'unhealthy' : 'no_tasks', usable, total};
+}
+
 /** A VIP with one backend for each of `weights`. */
 export const vip = (name, weights = [1, 1, 1], {protocol = 'tcp', port = 80, connections = 0, id = 1} = {}) => ({
   vip: `${name}.l4lb.thisdcos.directory:${port}`, protocol, address: `11.${id % 200}.81.62:${port}`, connections: connections * weights.length, quarantined: false,
-  backend: weights.map((weight, i) => ({ip: `10.66.0.${i + 1}`, port: 31_000 + id, endpoint: `10.66.0.${i + 1}:${31_000 + id}`, weight, connections})),
+  backend: weights.map((weight, i) => ({ip: `10.66.0.${i + 1}`, port: 31_000 + id, endpoint: `10.66.0.${i + 1}:${31_000 + id}`, weight, connections,
+    state: weight > 0 ? 'in' : 'draining'})),
+  ...verdictOf(weights),
 });
+
+export const diagnosis = (state = 'ok', reason = 'ok') => ({state, reason, cause: state === 'ok' ? '' : `the cause of ${reason}`, next_step: state === 'ok' ? '' : 'Do this'});
+
+/** The response of `/v1/diagnosis/vips` for a result of vip(). */
+export function report(one) {
+  const name = one.vip.split('.l4lb')[0];
+  return {label: `${name}:80/tcp`, address: one.address, apps: [`/${name.split('.')[0]}`], status: diagnosis(one.state, one.reason),
+    usable: one.usable ?? one.backend.length, total: one.backend.length,
+    backends: one.backend.map(({endpoint, state}, i) => ({endpoint, state, task: `${name}.${i + 1}`, reason: state === 'in' ? 'ok' : 'unhealthy', why: 'running'}))};
+}
 
 export const node = (i, more = {}) => ({
   id: `00000000-0000-4000-8000-${String(i).padStart(12, '0')}`, status: 'alive', endpoints: [`10.66.0.${i}:61420`], agent: `S${i}`,
@@ -20,11 +38,15 @@ export const node = (i, more = {}) => ({
 });
 
 /** The minimal set of responses that the page needs. */
-export const minimalApi = (vips = [vip('web.marathon')], more = {}) => ({'/v1/status': status(), '/v1/vips': vips, ...more});
+export const minimalApi = (vips = [vip('web.marathon')], more = {}) => {
+  const responses = {'/v1/status': status(), '/v1/vips': vips};
+  const reports = (query) => (vips.served ?? responses['/v1/vips']).filter((one) => one.vip.startsWith(`${query.get('vip').split(':')[0]}.`)).map(report);
+  return Object.assign(responses, {'/v1/diagnosis/vips': reports}, more);
+};
 
 /** A task behind the first backend of vip(name, …, {id}). */
 export const task = (name, more = {}) => ({
-  id: `${name}.1`, name, framework: 'marathon', framework_id: 'F1', agent_id: 'S1', agent_addresses: ['10.66.0.1'], addresses: ['10.66.0.1'],
+  id: `${name}.1`, name, app: `/${name}`, reason: 'ok', framework: 'marathon', framework_id: 'F1', agent_id: 'S1', agent_addresses: ['10.66.0.1'], addresses: ['10.66.0.1'],
   state: 'TASK_RUNNING', health: 'healthy', host_down: false, agent_unseen: false,
   ports: [{endpoints: ['10.66.0.1:31001'], vips: [`${name}:80/tcp`]}], ...more,
 });
@@ -33,13 +55,14 @@ export const task = (name, more = {}) => ({
 export function incrementalVips(vips) {
   const requests = [], next = {vips: [], gone: [], connections: []};
   const served = vips.map((one, i) => ({...one, id: i + 1, apps: [one.vip.split('.')[0]], nodes: ['10.66.0.9'],
-    backend: one.backend.map(({endpoint, weight}) => ({endpoint, weight}))}));
+    backend: one.backend.map(({endpoint, weight, state}) => ({endpoint, weight, state}))}));
   const respond = (query) => {
     requests.push(Object.fromEntries(query));
     const open = (query.get('open') ?? '').split(',').filter(Boolean).map((id) => ({id: Number(id), backend: vips[id - 1].backend}));
     const all = query.get('since') === '0';
     return {since: 7 + requests.length, all, open, ...(all ? {vips: served, gone: [], connections: []} : next)};
   };
+  respond.served = served;
   return {respond, requests, next, served};
 }
 
@@ -48,8 +71,10 @@ export const edge = () => ({
   haproxy: {answers: true, last_error: ''},
   apps: [
     {app: '/api', port: 0, service_port: 10002, hosts: ['www.example.org'], paths: ['/api'], sessions: 12_345, responses: {'2xx': 12_000, '5xx': 3}, connect_errors: 1,
+      routes: ['www.example.org/api', ':10002'], usable: 1, status: diagnosis(),
       instances: [{endpoint: '10.66.0.1:31000', state: 'in', task: 'api.1'}]},
     {app: '/web', port: 0, service_port: null, hosts: ['www.example.org'], paths: [], sessions: 7, responses: {}, connect_errors: 0,
+      routes: ['www.example.org'], usable: 1, status: diagnosis('degraded', 'unhealthy'),
       instances: [{endpoint: '10.66.0.2:31000', state: 'in', task: 'web.1'}, {endpoint: '10.66.0.3:31000', state: 'unfit', task: 'web.2'}]}],
   certificates: {served: [5, 60].map((days) => ({file: `in${days}.pem`, hosts: ['www.example.org'], ends: new Date(Date.now() + days * 86_400_000).toISOString().slice(0, 10)})), refused: []},
   shadowed: [], problems: [],
@@ -78,6 +103,8 @@ export function cluster() {
   return {
     '/v1/status': () => ({...status(), edge: true, networks: true}),
     '/v1/edge': edge,
+    '/v1/apps': names.map((name, i) => ({id: `/${name.split('.')[0]}`, name: name.split('.')[0], tasks: sizes[i].length})),
+    '/v1/diagnosis/vips': (query) => names.filter((name) => query.get('vip').startsWith(name)).map((name) => report(vip(name, sizes[names.indexOf(name)]))),
     '/v1/networks': networks,
     '/v1/vips': () => {
       const now = Date.now();

@@ -25,7 +25,7 @@ def check_plugin(plugin_binary, state):
     """The plugin deletes a recorded container, and attaches a new one as the recorded node file specifies."""
     directory = state / "network"
     network, = json.loads((directory / "node.json").read_text())["networks"]
-    record_file, = (directory / "containers").iterdir()
+    record_file = max((directory / "containers").iterdir())  # the newest, which has the highest address
     record = json.loads(record_file.read_text())
     plugin = cni.Plugin(plugin_binary, {"name": network["name"], "type": "muster-cni", "folder": str(directory)})
 
@@ -43,6 +43,27 @@ def check_plugin(plugin_binary, state):
         assert plugin.call("DEL", new)[0] == 0
     finally:
         old.remove()
+        new.remove()
+
+
+def check_policy(plugin_binary, state):
+    """The plugin rebuilds the policy rules of the recorded containers from their files."""
+    directory = state / "network"
+    records = [json.loads(file.read_text()) for file in (directory / "containers").iterdir()]
+    protected = [record for record in records if "group" in record]
+    assert protected, "the recording has policy on, but no container with a group"
+    plugin = cni.Plugin(plugin_binary, {"name": protected[0]["network"], "type": "muster-cni", "folder": str(directory)})
+    subprocess.run(["nft", "flush", "ruleset"], check=True)
+    new = cni.Container(state, "new")
+    try:
+        plugin.succeed("ADD", new)
+        rules = subprocess.check_output(["nft", "list", "table", "ip", "muster_policy"], text=True)
+        for record in protected:
+            members = subprocess.check_output(["nft", "list", "set", "ip", "muster_policy", f"group_{record['group']}"], text=True)
+            assert record["address"] in members, members
+            assert f"dport {record['allow'].rpartition(':')[2]} accept" in rules, rules
+        plugin.succeed("DEL", new)
+    finally:
         new.remove()
 
 
@@ -76,7 +97,10 @@ def check_recordings(muster, plugin_binary):
     recordings = sorted(path.parent for path in HERE.glob("*/state/networks"))
     assert recordings, "no release has recorded overlay state"
     for recorded in recordings:
-        for check, binary in ((check_plugin, plugin_binary), (check_daemon, muster)):
+        checks = [(check_plugin, plugin_binary), (check_daemon, muster)]
+        if "policy_mode" in json.loads((recorded / "network/node.json").read_text()):
+            checks.append((check_policy, plugin_binary))
+        for check, binary in checks:
             with tempfile.TemporaryDirectory() as directory:
                 check(binary, shutil.copytree(recorded, pathlib.Path(directory, "state")))
             print(f"ok      {recorded.parent.name}: {check.__name__}")

@@ -8,7 +8,7 @@ directory of a daemon that has run with an overlay network and a container. A re
 The test compares commands and options, configuration keys and their defaults, exit statuses, HTTP routes with their JSON
 keys and types, metrics and their labels, the files of the package, and the DNS records served from the saved state alone.
 Additions are allowed. If a default has to change, remove it from promise.json and describe the upgrade step in
-docs/operations.md.
+docs/upgrade-notes.md.
 """
 import contextlib
 import json
@@ -30,7 +30,7 @@ LIMIT = 60  # seconds until a cluster exposes all recorded values, even on a bus
 DNS_NAME_KEYS = re.compile(r"\.Records\.(As|AAAAs|SRVs|PTRs)\.[^.]+")
 PATHS = ("v1/status", "v1/vips", "v1/tasks", "v1/nodes", "v1/records", "v1/changes", "v1/version", "v1/config", "v1/enumerate",
          "v1/axfr", "v1/hosts/web.marathon.mesos", "v1/services/_web._tcp.marathon.mesos", "healthz", "readyz",
-         "v1/networks", "v1/edge", "v1/calls", "v1/connectivity", "v1/connections?app=web", "v1/arrived?app=web")
+         "v1/networks", "v1/edge", "v1/calls", "v1/connectivity", "v1/connections?app=web", "v1/arrived?app=web", "v1/policy")
 # Commands that run in a private namespace without a daemon.
 COMMANDS_WITHOUT_DAEMON = ("--version", "--help", "", "nosuch", "--nosuch", "status", "vips", "tasks", "members", "changes", "records", "keys", "vip", "vip web:80",
           "trace web:80", "resolve", "agent --config /nonexistent", "check-config /nonexistent", "check-config {good}",
@@ -38,7 +38,7 @@ COMMANDS_WITHOUT_DAEMON = ("--version", "--help", "", "nosuch", "--nosuch", "sta
 # Commands that run against a ready daemon.
 COMMANDS_WITH_DAEMON = ("status", "vips", "tasks", "members", "changes", "records", "keys", "vip web:80", "vip nosuch:80", "trace web:80",
           "resolve web.marathon.mesos", "resolve nosuch.marathon.mesos", "status --json", "vips --json", "networks", "edge", "calls",
-          "connectivity", "wait web")
+          "connectivity", "wait web", "policy")
 APPS = ({"id": "/web", "cmd": "exec muster-dev serve --http $PORT0", "instances": 2,
          "portDefinitions": [{"name": "web", "labels": {"VIP_0": "/web:80"}}],
          "healthChecks": [{"protocol": "MESOS_HTTP", "path": "/health", "delaySeconds": 0, "gracePeriodSeconds": 60, "intervalSeconds": 1, "timeoutSeconds": 20}]},
@@ -161,17 +161,20 @@ def statuses_without_daemon(build):
         return statuses(run, build / "muster", COMMANDS_WITHOUT_DAEMON, good=good, bad=bad)
 
 
-def observe_cluster(build, wanted):
-    """Returns the HTTP statuses, JSON shapes, metrics and exit statuses of a cluster's first node."""
+def observe_cluster(build, recordings):
+    """Returns the HTTP statuses, JSON shapes, metrics and exit statuses of a cluster's first node.
+
+    Waits until the node has shown the interfaces of all `recordings`. Without any, observes it for 15 s.
+    """
     found = {}
 
-    def has_wanted_interfaces():
+    def has_recorded_interfaces():
         nonlocal found
         found = sample_node(build, cluster.name, found)
-        return wanted and not missing_interfaces(wanted, found)
+        return recordings and not any(missing_interfaces(recorded, found) for recorded in recordings)
 
     with Cluster(APPS, nodes=2, build=build) as cluster:
-        poll(has_wanted_interfaces, LIMIT if wanted else 15, interval=0.5)  # a new recording observes the cluster for 15 s
+        poll(has_recorded_interfaces, LIMIT if recordings else 15, interval=0.5)
         return {**found, "statuses": statuses(lambda *command: cluster.run(1, *command), build / "muster", COMMANDS_WITH_DAEMON)}
 
 
@@ -208,25 +211,27 @@ def differing(what, recorded, current):
     return [f"{what} {key}: {current.get(key, 'gone')}, and {value} before" for key, value in recorded.items() if current.get(key) != value]
 
 
-def compare(build, released):
-    recorded = json.loads((released / "promise.json").read_text())
-    pages = help_pages(build)
-    gone = [f"{page}: {word} is gone" for page, known in recorded["help"].items() for word in known if word not in pages.get(page, ())]
-    known = defaults(build)
+def observe_build(build, recordings=()):
+    """Returns the build's interfaces in the format of promise.json, except for those that depend on saved state."""
+    return {"help": help_pages(build), "defaults": defaults(build), "lonely": statuses_without_daemon(build), "package": package_files(build),
+            **observe_cluster(build, recordings)}
+
+
+def compare(build, state, recorded, current):
+    gone = [f"{page}: {word} is gone" for page, known in recorded["help"].items() for word in known if word not in current["help"].get(page, ())]
+    known = current["defaults"]
     gone += [f"muster.toml: {key} is gone" for key in recorded["defaults"] if key not in known]
     gone += differing("muster.toml: the default of", {key: value for key, value in recorded["defaults"].items() if value and key in known}, known)
-    gone += differing("exit status without a daemon: muster", recorded["lonely"], statuses_without_daemon(build))
-    gone += [f"the package: {file} is gone" for file in sorted(set(recorded["package"]) - set(package_files(build)))]
-    gone += [f"saved state: {record} is gone" for record in sorted(set(recorded["state"]) - set(served_records(build, released / "state", recorded["state"])))]
-    current = observe_cluster(build, recorded)
+    gone += differing("exit status without a daemon: muster", recorded["lonely"], current["lonely"])
+    gone += [f"the package: {file} is gone" for file in sorted(set(recorded["package"]) - set(current["package"]))]
+    gone += [f"saved state: {record} is gone" for record in sorted(set(recorded["state"]) - set(served_records(build, state, recorded["state"])))]
     return gone + missing_interfaces(recorded, current) + differing("exit status with a daemon: muster", recorded["statuses"], current["statuses"])
 
 
 def record(build, released, state):
     released.mkdir()
     shutil.copytree(state, released / "state")
-    recording = {"help": help_pages(build), "defaults": defaults(build), "lonely": statuses_without_daemon(build), "package": package_files(build),
-                 "state": served_records(build, released / "state"), **observe_cluster(build, None)}
+    recording = {**observe_build(build), "state": served_records(build, released / "state")}
     (released / "promise.json").write_text(json.dumps(recording, indent=1, sort_keys=True) + "\n")
 
 
@@ -237,8 +242,10 @@ def main():
         record(build, HERE / sys.argv[3], pathlib.Path(sys.argv[4]))
         return 0
     broken = 0
-    for released in sorted(path.parent for path in HERE.glob("*/promise.json")):
-        gone = compare(build, released)
+    recordings = {path.parent: json.loads(path.read_text()) for path in sorted(HERE.glob("*/promise.json"))}
+    current = observe_build(build, list(recordings.values()))
+    for released, recorded in recordings.items():
+        gone = compare(build, released / "state", recorded, current)
         broken += len(gone)
         print(f"{released.name}: {len(gone)} incompatible changes", *gone, sep="\n  ")
     return 1 if broken else 0

@@ -86,7 +86,7 @@ TEST_CASE("with affinity a client stays, and moves when its backend takes no mor
     }));
     CHECK(answers(net.client, "11.0.0.1:80", 12) == std::set{next});
   }
-  if (!on_ipvs()) CHECK(node.metric("muster_lb_affinity_clients_moved_total") >= 3);
+  if (!on_ipvs()) CHECK(node.wait_for_metric_at_least("muster_lb_affinity_clients_moved_total", 3));
 }
 
 TEST_CASE("with affinity a container stays with one of its own node's tasks, too") {
@@ -109,7 +109,7 @@ TEST_CASE("with affinity a container stays with one of its own node's tasks, too
     CHECK(answers(*from, "11.0.0.1:80", 12).size() == 1);
     CHECK(from->run([] {
       std::set<std::string> names;
-      for (int i = 0; i < 12; ++i) names.insert(ask_udp(at("11.0.0.1:80")));
+      for (int i = 0; i < 12; ++i) names.insert(backend_name(ask_udp(at("11.0.0.1:80"))));
       return names.size();
     }) == 1);
   }
@@ -124,7 +124,6 @@ TEST_CASE("65,536 clients with affinity are remembered, and more are balanced as
   Node node{net.node};
   node.allocate(allocation("web.marathon", "11.0.0.1"));
   for (int i = 1; i <= 4; ++i) node.add(with_policy(i, {.affinity_seconds = 600}));
-  REQUIRE(eventually([&] { return !answers(net.client, "11.0.0.1:80", 1).contains(""); }));
   const testing::TestFolder folder;
   const std::string file = (folder.path() / "clients").string();
   {
@@ -160,7 +159,7 @@ std::string ask_udp_from(const Endpoint& client) {
   vip.sin_port = htons(80);
   REQUIRE(::inet_pton(AF_INET, "11.0.0.1", &vip.sin_addr) == 1);
   REQUIRE(::connect(socket.fd(), reinterpret_cast<const sockaddr*>(&vip), sizeof vip) == 0);
-  return ask(socket);
+  return backend_name(ask(socket));
 }
 
 TEST_CASE("affinity holds for udp, and a client that was away for longer is balanced anew") {

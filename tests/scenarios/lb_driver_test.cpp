@@ -216,7 +216,7 @@ TEST_CASE("whoever talks through ipvs when nft takes over goes on, and ipvs goes
     node.emplace(net.node, options, "auto");
     node->apply(Node::delta_of({added(dns), added(ssh())}));
     const double before = node->metric("muster_lb_reconciles_total");
-    CHECK(eventually([&] { return node->metric("muster_lb_reconciles_total") > before + 3; }));
+    CHECK(node->wait_for_metric_at_least("muster_lb_reconciles_total", before + 4));
     CHECK(held.alive());
     // A VIP that goes now, and its backends' addresses with it, must not lead to who has them next.
     CHECK(services(net.node).find("-r 10.2.0.3:22 -m -w 0") != std::string::npos);
@@ -360,7 +360,7 @@ TEST_CASE("ipvsadm -C is found by the next comparison with the kernel") {
     net.node.shell(harm);
     CHECK(eventually([&] { return services(net.node) == right; }));
   }
-  CHECK(node.metric("muster_lb_reconcile_repairs_total") >= 4);
+  CHECK(node.wait_for_metric_at_least("muster_lb_reconcile_repairs_total", 4));
 }
 
 TEST_CASE("auto takes nft, whatever else the kernel has") {

@@ -1,8 +1,10 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <cstdlib>
 #include <exception>
+#include <functional>
 #include <future>
 #include <memory>
 #include <string>
@@ -106,6 +108,22 @@ struct Topology {
   Netns backends;
 };
 
+/// Polls until `done` is true. The default limit is shorter than the default reconcile_interval, so
+/// that a periodic reconciliation cannot satisfy a test of an immediate reaction.
+template <class Done>
+bool eventually(Done done, std::chrono::seconds limit = std::chrono::seconds{20}) {
+  const auto deadline = std::chrono::steady_clock::now() + limit;
+  while (!done()) {
+    if (std::chrono::steady_clock::now() > deadline) return false;
+    std::this_thread::sleep_for(std::chrono::milliseconds{5});
+  }
+  return true;
+}
+
+/// The limit for work that is bound by the CPU, such as programming a large table. It only guards
+/// against a hang.
+inline constexpr std::chrono::seconds kHangLimit{240};
+
 /// A Balancer with its control thread, inside a namespace.
 class Node {
  public:
@@ -149,7 +167,7 @@ class Node {
 
   /// Runs `function` with the Balancer on its thread.
   template <class Function>
-  auto call(Function function) {
+  auto call(Function function) const {
     std::packaged_task<std::invoke_result_t<Function, Balancer&>()> task{
         [&] { return function(*balancer_); }};
     auto result = task.get_future();
@@ -157,8 +175,14 @@ class Node {
     return result.get();
   }
 
+  /// Returns when the node's kernel has the change. Balancer::apply() works for only a few
+  /// milliseconds of wall-clock time, so on a busy machine it defers even small changes.
   void apply(ClusterDelta delta) {
     call([&delta](Balancer& balancer) { balancer.apply(delta); });
+    const auto is_settled = [](Balancer& balancer) { return balancer.is_settled(); };
+    if (!eventually([&] { return call(is_settled); }, kHangLimit)) {
+      FAIL("the change did not reach the kernel: " << status().last_error);
+    }
   }
   void add(Task task) { apply(delta_of({added(std::move(task))})); }
   void remove(Task task) { apply(delta_of({removed(std::move(task))})); }
@@ -171,14 +195,30 @@ class Node {
   Balancer::Status status() {
     return call([](Balancer& balancer) { return balancer.status(); });
   }
+
+  /// Returns the sum of a metric's series, and fails for an unknown name. It reads on the control
+  /// thread, so it never sees half of an update. To check for a change, use wait_for_metric().
   double metric(const std::string& name) const {
-    for (const auto& family : registry_.Collect()) {
-      if (family.name != name || family.metric.empty()) continue;
-      const auto& metric = family.metric[0];
-      return family.type == prometheus::MetricType::Gauge ? metric.gauge.value
-                                                          : metric.counter.value;
+    for (const auto& family : call([this](Balancer&) { return registry_.Collect(); })) {
+      if (family.name != name) continue;
+      double sum = 0;
+      for (const auto& series : family.metric) sum += series.gauge.value + series.counter.value;
+      return sum;
     }
+    // The error counter has no series before the first error.
+    if (name != "muster_lb_errors_total") FAIL("there is no metric " << name);
     return 0;
+  }
+  /// Waits until `compare(metric, expected)` is true. After a timeout, prints the last value.
+  template <class Compare = std::equal_to<>>
+  [[nodiscard]] bool wait_for_metric(const std::string& name, double expected,
+                                     Compare compare = {}) const {
+    if (eventually([&] { return compare(metric(name), expected); })) return true;
+    MESSAGE(name << " is " << metric(name));
+    return false;
+  }
+  [[nodiscard]] bool wait_for_metric_at_least(const std::string& name, double minimum) const {
+    return wait_for_metric(name, minimum, std::greater_equal<>{});
   }
 
   static ClusterDelta delta_of(std::vector<Change<Task>> tasks) {
@@ -189,7 +229,7 @@ class Node {
   }
 
  private:
-  boost::asio::io_context context_;
+  mutable boost::asio::io_context context_;
   boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_{
       context_.get_executor()};
   prometheus::Registry registry_;
@@ -230,17 +270,6 @@ class Load {
   std::atomic<long> bad_ = 0;
   std::thread thread_;
 };
-
-/// Polls until `done`, at most 20 s.
-template <class Done>
-bool eventually(Done done) {
-  const auto limit = std::chrono::steady_clock::now() + std::chrono::seconds{20};
-  while (!done()) {
-    if (std::chrono::steady_clock::now() > limit) return false;
-    std::this_thread::sleep_for(std::chrono::milliseconds{5});
-  }
-  return true;
-}
 
 /// Returns why IPVS is unusable on this machine, or an empty string if it is usable. Does not use
 /// the driver, so that a broken driver fails its tests instead of skipping them.

@@ -72,6 +72,10 @@ std::string ask_from(const Netns& from, const char* to,
 bool reaches(const Netns& from, const char* to) {
   return ask_from(from, to, kDropped).find("error") == std::string::npos;
 }
+/// Unlike reaches(), allows for a backend thread that is slow to respond.
+bool connects(const Netns& from, const char* to) {
+  return !ask_from(from, to).starts_with("error");
+}
 bool eventually_reaches(const Netns& from, const char* to) {
   return eventually([&] { return reaches(from, to); });
 }
@@ -102,19 +106,19 @@ TEST_CASE("containers reach VIPs through a firewall that drops what is forwarded
       Node node{net.node};
       apply(node);
       CHECK(eventually([&] { return names(node.status().dropping, firewall.chain); }));
-      CHECK(node.metric("muster_lb_forward_chains_dropping") >= 1);
+      CHECK(node.wait_for_metric_at_least("muster_lb_forward_chains_dropping", 1));
       CHECK_FALSE(reaches(net.client, "11.0.0.1:80"));
       CHECK_FALSE(reaches(net.client, "[fd01:c::1]:80"));
-      CHECK(reaches(net.node, "11.0.0.1:80"));
+      CHECK(connects(net.node, "11.0.0.1:80"));
     }
     {
       Node node{net.node, accepting()};
       apply(node);
       CHECK(eventually_reaches(net.client, "11.0.0.1:80"));
       // The rules take effect before the balancer updates its status.
-      CHECK(eventually([&] { return node.metric("muster_lb_forward_chains_accepting") >= 1; }));
+      CHECK(node.wait_for_metric_at_least("muster_lb_forward_chains_accepting", 1));
       CHECK(node.status().dropping.empty());
-      CHECK(node.metric("muster_lb_forward_chains_dropping") == 0);
+      CHECK(node.wait_for_metric("muster_lb_forward_chains_dropping", 0));
       CHECK(eventually_reaches(net.client, "[fd01:c::1]:80"));
       net.client.run([] { CHECK(ask_udp(at("11.0.0.2:53")) == "10.2.0.1:53"); });
       // Nothing else is let through: the backend itself, and whoever comes the other way.
@@ -125,7 +129,7 @@ TEST_CASE("containers reach VIPs through a firewall that drops what is forwarded
       CHECK(node.metric("muster_lb_foreign_changes_total") == 0);
     }
     // Stopping withdraws nothing; cleaning up leaves what was there before to the letter.
-    CHECK(reaches(net.client, "11.0.0.1:80"));
+    CHECK(connects(net.client, "11.0.0.1:80"));
     CHECK(ruleset(net.node) != before);
     net.node.run([] { REQUIRE(clean_up().has_value()); });
     CHECK(ruleset(net.node) == before);
@@ -152,7 +156,7 @@ TEST_CASE("containers of muster's networks pass a firewall that drops what is fo
       CHECK(eventually_reaches(net.client, "10.2.0.1:8080"));
       CHECK(eventually_reaches(net.client, "[fd00:2::1]:8080"));
       CHECK(eventually_reaches(net.backends, "10.1.0.2:8080"));
-      CHECK(node.status().dropping.empty());
+      CHECK(eventually([&] { return node.status().dropping.empty(); }));
     }
     net.node.run([] { REQUIRE(clean_up().has_value()); });
     CHECK(ruleset(net.node) == before);
@@ -304,7 +308,7 @@ TEST_CASE("what Docker puts ahead of its users' chain does not keep VIP traffic 
   // It starts while its containers run.
   net.node.shell("iptables-nft -D FORWARD -j ISOLATION; iptables-nft -I FORWARD -j ISOLATION");
   CHECK(eventually([&] { return after_policy().starts_with("-A FORWARD -m conntrack"); }));
-  CHECK(reaches(net.client, "11.0.0.1:80"));
+  CHECK(connects(net.client, "11.0.0.1:80"));
   // It makes a network: ours are passed in its users' chain, and stay where they are.
   net.node.shell(
       "printf '*filter\\n-D FORWARD -j ISOLATION\\n-I FORWARD -j ISOLATION\\n"

@@ -231,8 +231,8 @@ TEST_CASE("a foreign flush, a deleted table, chain, element or route is mended a
                  << std::chrono::duration_cast<std::chrono::milliseconds>(took).count() << " ms");
     net.client.run([] { CHECK(ask_tcp(at("11.0.0.1:80")) == "10.2.0.1:8080"); });
   }
-  CHECK(node.metric("muster_lb_foreign_changes_total") >= 11);
-  CHECK(node.status().healthy);
+  CHECK(node.wait_for_metric_at_least("muster_lb_foreign_changes_total", 11));
+  CHECK(eventually([&] { return node.status().healthy; }));
 }
 
 TEST_CASE("what others have in nftables is none of our business") {

@@ -109,7 +109,7 @@ TEST_CASE("a route that the kernel refuses keeps nothing else from being kept up
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
   CHECK(notes_bridges(net.node));
   CHECK_FALSE(net.node.shell(our_routes("-6")).empty());
-  CHECK(node.metric("muster_lb_errors_total") > 0);
+  CHECK(node.wait_for_metric_at_least("muster_lb_errors_total", 1));
 }
 
 TEST_CASE("a container of this node reaches itself though the node got its address later") {

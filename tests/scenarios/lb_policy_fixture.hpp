@@ -29,13 +29,26 @@ inline std::vector<std::unique_ptr<NameServer>> serve_all(const Topology& net) {
   return servers;
 }
 
-/// Everybody who answered one of `count` connections.
-inline std::set<std::string> answers(const Netns& from, const char* to, int count) {
+/// Returns the distinct results of `count` connections: backend names, and "error: …" for failures.
+inline std::set<std::string> outcomes(const Netns& from, const char* to, int count) {
   return from.run([&] {
     std::set<std::string> names;
     for (int i = 0; i < count; ++i) names.insert(ask_tcp(at(to)));
     return names;
   });
+}
+
+/// Returns the result of ask_tcp() or ask_udp(), and fails the test if it is an error.
+inline std::string backend_name(std::string outcome) {
+  if (outcome.starts_with("error")) FAIL_CHECK("a request through the VIP failed: " << outcome);
+  return outcome;
+}
+
+/// Returns the backends that responded to `count` connections. Every connection must succeed.
+inline std::set<std::string> answers(const Netns& from, const char* to, int count) {
+  std::set<std::string> names;
+  for (const std::string& outcome : outcomes(from, to, count)) names.insert(backend_name(outcome));
+  return names;
 }
 
 }  // namespace muster::lb

@@ -70,8 +70,8 @@ TEST_CASE("a backend that does not answer is taken out, and comes back") {
   for (const int repeats : crowd.unlucky) CHECK(repeats <= 3);
   // Nobody meets it while it rests.
   CHECK(answers(net.client, "11.0.0.1:80", 20) == std::set<std::string>{"10.2.0.1:8080"});
-  CHECK(node.metric("muster_lb_ejections_total") == 1);
-  CHECK(node.metric("muster_lb_ejected_backends") == 1);
+  CHECK(node.wait_for_metric("muster_lb_ejections_total", 1));
+  CHECK(node.wait_for_metric("muster_lb_ejected_backends", 1));
   net.backends.shell(stop_dropping());
   CHECK(eventually([&] { return !rests(); }));
   CHECK(eventually([&] { return answers(net.client, "11.0.0.1:80", 20).size() == 2; }));
@@ -100,10 +100,11 @@ TEST_CASE("a VIP keeps its only backend, and one whose policy says so, though th
     });
   };
   dial("10.1.0.1:8080", 3);
-  dial("11.0.0.1:80", 1);
+  const int repeats = net.client.run(
+      [] { return connect_tcp(at("11.0.0.1:80"), std::chrono::milliseconds{1500}).repeats; });
   const auto unanswered = [&] { return node.metric("muster_lb_unanswered_connections_total"); };
   CHECK(eventually([&] { return unanswered() >= 1; }));
-  CHECK(unanswered() < 3);  // one, and perhaps its repeated SYN
+  CHECK(unanswered() <= 1 + repeats);  // only the SYNs of the connection to the VIP
   dial("11.0.0.1:80", 2);
   Crowd crowd{net.client, at("11.0.0.2:80"), 4};
   CHECK(eventually([&] { return unanswered() >= 5; }));
@@ -143,9 +144,9 @@ TEST_CASE(
         Node::delta_of({added(with_policy(1, policy)), added(with_policy(2, policy))});
     all.vips.push_back(added(allocation("web.marathon", "11.0.0.1")));
     node.apply(all);
-    CHECK(node.metric("muster_lb_starting_backends") == 0);
+    CHECK(node.wait_for_metric("muster_lb_starting_backends", 0));
     node.add(with_policy(3, policy));
-    CHECK(node.metric("muster_lb_starting_backends") == 1);
+    CHECK(node.wait_for_metric("muster_lb_starting_backends", 1));
     CHECK(hits(net.client, "11.0.0.1:80", 34) ==
           Hits{{"10.2.0.1:8080", 16}, {"10.2.0.2:8080", 16}, {"10.2.0.3:8080", 2}});
     const auto vips = node.call([](Balancer& balancer) { return balancer.vips(); });
@@ -165,13 +166,13 @@ TEST_CASE(
   for (int i = 1; i <= 2; ++i) node.remove(with_policy(i, policy));
   policy.slow_start_seconds = 3;
   for (int i = 1; i <= 2; ++i) node.add(with_policy(i, policy));
-  CHECK(eventually([&] { return node.metric("muster_lb_starting_backends") == 0; }));
+  CHECK(node.wait_for_metric("muster_lb_starting_backends", 0));
   const double changes = node.metric("muster_lb_applied_changes_total");
   node.add(with_policy(3, policy));
-  CHECK(node.metric("muster_lb_starting_backends") == 1);
-  CHECK(eventually([&] { return node.metric("muster_lb_starting_backends") == 0; }));
+  CHECK(node.wait_for_metric("muster_lb_starting_backends", 1));
+  CHECK(node.wait_for_metric("muster_lb_starting_backends", 0));
   CHECK(eventually([&] { return hits(net.client, "11.0.0.1:80", 30) == alike; }));
-  CHECK(node.metric("muster_lb_applied_changes_total") == changes + 4);
+  CHECK(node.wait_for_metric("muster_lb_applied_changes_total", changes + 4));
 }
 
 TEST_CASE("by the driver's own choice, too, a lighter backend gets a smaller share") {
@@ -185,7 +186,7 @@ TEST_CASE("by the driver's own choice, too, a lighter backend gets a smaller sha
   all.vips.push_back(added(allocation("web.marathon", "11.0.0.1")));
   node.apply(all);
   node.add(with_policy(3, policy));
-  REQUIRE(node.metric("muster_lb_starting_backends") == 1);
+  REQUIRE(node.wait_for_metric("muster_lb_starting_backends", 1));
   for (const Netns* from : {&net.client, &net.node}) {
     auto found = hits(*from, "11.0.0.1:80", 340);
     CAPTURE(found["10.2.0.1:8080"]);
@@ -210,7 +211,7 @@ TEST_CASE("clients with affinity stay where they are while another backend start
   node.add(with_policy(1, policy));
   CHECK(answers(net.client, "11.0.0.1:80", 3) == std::set<std::string>{"10.2.0.1:8080"});
   for (int i = 2; i <= 4; ++i) node.add(with_policy(i, policy));
-  CHECK(node.metric("muster_lb_starting_backends") >= 3);
+  CHECK(node.wait_for_metric_at_least("muster_lb_starting_backends", 3));
   CHECK(eventually([&] {
     CHECK(answers(net.client, "11.0.0.1:80", 3) == std::set<std::string>{"10.2.0.1:8080"});
     return node.metric("muster_lb_starting_backends") == 0;
@@ -270,8 +271,8 @@ TEST_CASE("strict rp_filter, wiped addresses and a flushed firewall take nobody'
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
   const auto works = [&] {
     for (const Netns* from : {&net.client, &net.node}) {
-      if (answers(*from, "11.0.0.1:80", 2) != std::set<std::string>{"10.2.0.1:8080"}) return false;
-      if (answers(*from, "11.0.0.2:80", 2) != std::set<std::string>{"inside"}) return false;
+      if (outcomes(*from, "11.0.0.1:80", 2) != std::set<std::string>{"10.2.0.1:8080"}) return false;
+      if (outcomes(*from, "11.0.0.2:80", 2) != std::set<std::string>{"inside"}) return false;
     }
     return true;
   };

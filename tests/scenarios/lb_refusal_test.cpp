@@ -104,7 +104,7 @@ TEST_CASE("an unreachable backend host delays clients but fails no connection") 
   const Netns& from = on_bpf() ? net.client : net.node;
   ClientStream clients{from, at("11.0.0.1:80")};
   ClientStream clients6{from, at("[fd01:c::1]:80")};
-  CHECK(eventually([&] { return node.metric("muster_lb_ejected_backends") == 2; }));
+  CHECK(node.wait_for_metric("muster_lb_ejected_backends", 2));
   clients.stop();
   clients6.stop();
   CHECK(clients.failed == 0);
@@ -132,7 +132,7 @@ TEST_CASE("if no backend of one family listens, its clients are refused immediat
   // A backend that starts listening is restored.
   const auto six = net.serve("[fd00:2::1]:8080");
   CHECK(eventually([&] {
-    return answers(net.client, "[fd01:c::1]:80", 1) == std::set<std::string>{"[fd00:2::1]:8080"};
+    return outcomes(net.client, "[fd01:c::1]:80", 1) == std::set<std::string>{"[fd00:2::1]:8080"};
   }));
 }
 

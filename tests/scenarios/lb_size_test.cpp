@@ -107,7 +107,7 @@ TEST_CASE("connecting through a VIP among ten thousand, and past them") {
   for (int i = 0; i < kVips; ++i) delta.tasks.push_back(added(many(i, 0)));
   delta.tasks.push_back(added(task("x", {literal("11.200.0.1", 80)}, {"10.2.0.1:8080"})));
   node.apply(delta);
-  REQUIRE(eventually([&] { return node.status().applied_vips == kVips + 1; }));
+  REQUIRE(node.status().applied_vips == kVips + 1);
   for (const Netns* from : {&net.client, &net.node}) {
     std::vector<double> through;
     std::vector<double> past;
@@ -134,11 +134,7 @@ struct Crowd {
     for (int i = 1; i < vips; ++i) delta.tasks.push_back(added(many(i, 0)));
     delta.tasks.push_back(added(task("x", {literal("11.200.0.1", 80)}, {"10.2.0.1:8080"})));
     node.apply(delta);
-    const auto limit = std::chrono::steady_clock::now() + std::chrono::minutes{10};
-    while (node.status().applied_vips != static_cast<std::size_t>(vips)) {
-      REQUIRE(std::chrono::steady_clock::now() < limit);
-      std::this_thread::sleep_for(std::chrono::milliseconds{100});
-    }
+    REQUIRE(node.status().applied_vips == static_cast<std::size_t>(vips));
   }
   double connect(int times) const {
     std::vector<double> took;

@@ -277,7 +277,7 @@ TEST_CASE("the route of a node that has its address on lo is as it was asked for
   BalancerOptions options;
   options.reconcile_interval = Duration{50};
   Node node{net.node, options};
-  CHECK(eventually([&] { return node.metric("muster_lb_reconciles_total") >= 3; }));
+  CHECK(node.wait_for_metric_at_least("muster_lb_reconciles_total", 3));
   CHECK(node.metric("muster_lb_reconcile_repairs_total") == 0);
   const std::string routes = net.node.shell(our_routes());
   CHECK(routes.find("src 10.7.0.1") != std::string::npos);
@@ -420,7 +420,6 @@ TEST_CASE("connections through a VIP keep the system's own timeouts once they st
   MUSTER_NEEDS_NETNS();
   Topology net;
   net.node.shell("sysctl -qw net.netfilter.nf_conntrack_tcp_timeout_established=54321");
-  const auto server = Socket::tcp_listener(at("127.0.0.1:1"));  // never used: keeps port 1 honest
   const auto listener = net.backends.run([] { return Socket::tcp_listener(at("10.2.0.1:8080")); });
   Node node{net.node};
   node.add(task("1", {literal("11.0.0.1", 80)}, {"10.2.0.1:8080"}));
@@ -450,7 +449,7 @@ TEST_CASE("a udp client that keeps its socket is moved off a backend that left")
   CHECK(eventually([&] { return ask(client) == "10.2.0.2:53"; }));
   // IPVS forgets the flow together with the backend.
   if (!on_ipvs()) {
-    CHECK(eventually([&] { return node.metric("muster_lb_udp_flows_flushed_total") >= 1; }));
+    CHECK(node.wait_for_metric_at_least("muster_lb_udp_flows_flushed_total", 1));
   }
 }
 

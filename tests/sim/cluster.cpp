@@ -116,6 +116,8 @@ void Cluster::boot(Index i, std::vector<Endpoint> seeds, std::span<const MemberR
   options.seeds = std::move(seeds);
   options.timing = timing;
   options.notary = node.notary;
+  options.access = node.access;
+  gossip::set_tags(options.profile, node.tags);
   node.sealer = std::make_unique<CountingSealer>(node.key, Rng{rng_.next()});
   node.core = std::make_unique<Gossip>(std::move(options), *node.sealer, Rng{rng_.next()}, now_);
   node.core->preload(known, now_);
@@ -372,7 +374,8 @@ void Cluster::perform(Index i, Effects& fx) {
   }
   if (fx.epoch) node.epoch = *fx.epoch;
   if (fx.superseded) ++node.superseded;
-  for (std::string& lost : fx.lost_shards) node.lost.push_back(std::move(lost));
+  node.lost.insert(node.lost.end(), fx.lost_shards.begin(), fx.lost_shards.end());
+  if (on_effects) on_effects(i, fx);
   for (const StreamAction& action : fx.streams) act(i, action);
   for (Asker::Outcome& outcome : fx.outcomes) node.outcomes.push_back(std::move(outcome));
   for (const Answerer::Question& question : fx.questions) {
@@ -488,6 +491,15 @@ void Cluster::set_metadata(Index i, std::vector<std::pair<std::string, std::stri
   Gossip& core = *nodes_[i]->core;
   Profile profile = *core.members().find(core.self().uid)->profile;
   profile.metadata = std::move(metadata);
+  Effects fx;
+  core.set_profile(std::move(profile), now_, fx);
+  perform(i, fx);
+}
+
+void Cluster::set_tags(Index i, const std::map<std::string, std::string>& tags) {
+  Gossip& core = *nodes_[i]->core;
+  Profile profile = *core.members().find(core.self().uid)->profile;
+  gossip::set_tags(profile, tags);
   Effects fx;
   core.set_profile(std::move(profile), now_, fx);
   perform(i, fx);

@@ -59,6 +59,8 @@ class Cluster {
     std::string cluster = "sim";
     std::uint32_t epoch = 0;         // what its disk remembers
     const Notary* notary = nullptr;  // from the next start on; outlives the cluster
+    AccessRule access;               // from the next start on, as are the tags
+    std::map<std::string, std::string> tags;
     std::unique_ptr<CountingSealer> sealer;
     std::unique_ptr<Gossip> core;
     bool host_up = true;
@@ -117,6 +119,7 @@ class Cluster {
   void own(Index, const std::string& shard);
   void disown(Index i, const std::string& shard) { nodes_[i]->core->disown(shard); }
   void stop_publishing(Index i) { nodes_[i]->core->stop_publishing(); }
+  void set_tags(Index, const std::map<std::string, std::string>&);
   void set_seeds(Index, std::vector<Endpoint> seeds);
   void set_metadata(Index, std::vector<std::pair<std::string, std::string>>);
   void begin_publishing(Index, std::vector<std::string> prefixes = {""});
@@ -150,6 +153,7 @@ class Cluster {
   std::optional<std::uint32_t> ask(Index, const std::vector<Index>& whom, Asker::Question);
   OnMember on_member;
   OnRecord on_record;
+  std::function<void(Index, Effects&)> on_effects;  // last; may consume the events
 
  private:
   enum class What : std::uint8_t { wake, datagram, host_probe, opened, data, writable, closed };

@@ -63,6 +63,12 @@ std::vector<Observation> StreamedMaster::hear(std::size_t node, bool anew, TimeP
   return out;
 }
 
+std::vector<AgentId> StreamedMaster::agent_ids() const {
+  std::vector<AgentId> ids;
+  for (const std::string& agent : agents_) ids.emplace_back(agent);
+  return ids;
+}
+
 void StreamedMaster::read(Reader& reader, const std::string& json, std::vector<Observation>& out) {
   Problems problems;
   const bool was_recovering = reader.mirror.recovering();
@@ -101,9 +107,10 @@ void StreamedMaster::add(const std::string& id, const std::string& vip, unsigned
   task.id = id;
   task.name = vip;
   task.agent_id = agents_[agent];
-  task.ports = {31'000};
+  const std::uint16_t number = next_port_++;
+  task.ports = {number};
   task.discovery_name = vip;
-  task.discovery_ports = {{31'000, "http", "tcp", {{"VIP_0", "/" + vip + ":80"}}}};
+  task.discovery_ports = {{number, "http", "tcp", {{"VIP_0", "/" + vip + ":80"}}}};
   task.labels = {{"HAPROXY_0_VHOST", vip + ".example.org"}};
   master_.add_task(std::move(task));
   master_.update_task(id, {.state = dev::MesosState::running, .time = wall()});

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <deque>
 #include <functional>
 #include <limits>
 #include <map>
@@ -31,6 +32,10 @@ class Feed {
   virtual ~Feed() = default;
   /// What it has said since this node last heard it; `anew`: from a snapshot on.
   virtual std::vector<Observation> hear(std::size_t node, bool anew, TimePoint now) = 0;
+  /// Returns the response to GET_AGENTS.
+  virtual std::vector<AgentId> agent_ids() const = 0;
+  /// A frozen master keeps its connections open, but sends nothing.
+  virtual bool is_frozen() const { return false; }
 };
 
 /// The tasks there are. Every node that can reach it is told all of them at once, whenever one
@@ -46,6 +51,11 @@ struct World final : Feed {
   std::vector<Observation> hear(std::size_t node, bool anew, TimePoint) override {
     if (std::exchange(heard[node], changes) == changes && !anew) return {};
     return {snapshot()};
+  }
+  std::vector<AgentId> agent_ids() const override {
+    std::vector<AgentId> ids;
+    for (const unsigned agent : agents) ids.emplace_back("a" + std::to_string(agent));
+    return ids;
   }
   void add(const std::string& id, const std::string& vip, unsigned agent) {
     Task task = testing::make_task(id, "a" + std::to_string(agent));
@@ -93,35 +103,31 @@ struct World final : Feed {
   }
 };
 
-inline Member member_of(const gossip::MemberTable::Entry& entry) {
+inline Member member_of(const gossip::MemberRecord& record) {
   Member member;
-  member.id = entry.uid.id();
-  member.status = entry.status;
-  member.endpoints = entry.profile->endpoints;
-  for (const auto& [key, value] : entry.profile->metadata) member.metadata.emplace(key, value);
+  member.id = record.head.uid.id();
+  member.status = record.head.status;
+  member.endpoints = record.profile->endpoints;
+  member.metadata = gossip::tags_of(*record.profile);
   return member;
 }
+inline Member member_of(const gossip::MemberTable::Entry& entry) {
+  return member_of(gossip::MemberRecord{entry.head(), entry.profile});
+}
 
+/// The control thread of one daemon.
 struct Seat {
-  Seat(const NodeId& id, bool speaks, TimePoint now)
-      : cluster{options(speaks)}, participant{cluster, id, "auto", false, {}, now} {
-    cluster.set_self(id);
-  }
-  static cluster::ClusterOptions options(bool speaks) {
-    cluster::ClusterOptions options;
-    options.replicated = true;
-    options.speaks = speaks;
-    return options;
-  }
+  explicit Seat(const cluster::ClusterOptions& options) : cluster{options} {}
   cluster::Cluster cluster;
-  Participant participant;
-  std::optional<Observation> told;  // what its agent said last
+  std::optional<Participant> participant;         // set after the state is restored
+  std::deque<std::function<void()>> callbacks;    // of gossip::Node, in their order
+  std::optional<cluster::MesosFingerprint> next;  // set: the daemon restarts in this cluster
+  std::optional<Observation> told;                // what its agent said last
   TimePoint next_poll{};
-  std::size_t lost = 0;  // of the node's lost shards
+  TimePoint next_election{};
   bool observing = false;
   bool anew = true;
-  std::uint64_t superseded = 0;
-  std::vector<cluster::RecordWrite> inbox;
+  bool querying = false;
 };
 
 class Whole {
@@ -129,167 +135,55 @@ class Whole {
   /// What the agent beside a node answers; nothing: it does not.
   using AgentOf = std::function<std::optional<Observation>(std::size_t)>;
 
-  Whole(std::size_t nodes, std::uint64_t seed, AgentOf agents = nullptr)
-      : net{nodes, seed, network(seed)}, agent_of{std::move(agents)} {
-    net.on_record = [this](std::size_t at, const gossip::RecordWrite& write) {
-      auto parsed = cluster::parse_write(write.shard, write.key, write.value);
-      REQUIRE(parsed.has_value());
-      if (seats.contains(at)) seats.at(at)->inbox.push_back(std::move(*parsed));
-    };
-    for (std::size_t i = 0; i < nodes; ++i) boot(i);
-    net.start_cold(200ms);
-  }
-  void boot(std::size_t i) {
-    const bool speaks = agent_of != nullptr && !silent.contains(i);
-    seats.insert_or_assign(i, std::make_unique<Seat>(net.node(i).uid.id(), speaks, net.now()));
-    seats.at(i)->lost = net.node(i).lost.size();
-  }
+  /// The settings of one node, which apply from its next start.
+  struct Host {
+    std::vector<std::string> masters{"master:5050"};
+    std::vector<std::size_t> join{0, 1, 2, 3};
+    std::chrono::seconds clock_error{0};
+    /// Gossips like a release before 0.4.0: it neither advertises nor checks provenance.
+    bool is_older_release = false;
+  };
+
+  Whole(std::size_t nodes, std::uint64_t seed, AgentOf agents = nullptr,
+        std::map<std::size_t, Host> settings = {});
   void kill(std::size_t i) {
     net.kill(i);
     seats.erase(i);
   }
   /// With `disk`, what Cluster::save() gave.
-  void restart(std::size_t i, const std::vector<std::byte>& disk = {}) {
-    boot(i);
-    if (!disk.empty()) REQUIRE(seats.at(i)->cluster.restore(disk, net.now(), wall()).has_value());
-    net.restart(i);
-  }
-  void run_for(Duration time) {
-    for (Duration gone{0}; gone < time; gone += 20ms) {
-      net.run_for(20ms);
-      for (auto& [i, seat] : seats) {
-        const bool paused = net.node(i).paused_until > net.now();
-        if (net.node(i).running() && !paused) turn(i, *seat);
-        REQUIRE(seat->cluster.view().check() == "");
-      }
-      if (after_turn) after_turn();
-    }
-  }
-  std::vector<std::size_t> publishers() const {
-    std::vector<std::size_t> found;
-    for (const auto& [i, seat] : seats) {
-      if (seat->cluster.leading()) found.push_back(i);
-    }
-    return found;
-  }
+  void restart(std::size_t i, const std::vector<std::byte>& disk = {}) { start(i, disk, {}); }
+  void run_for(Duration time);
+  std::vector<std::size_t> publishers() const;
   /// Everybody serves what the master says, at the same addresses.
-  bool equal(const World& master) const {
-    const auto& first = seats.begin()->second->cluster.view();
-    return std::all_of(seats.begin(), seats.end(), [&](const auto& entry) {
-      const auto& view = entry.second->cluster.view();
-      return view.tasks().size() == master.tasks.size() &&
-             view.vip_records() == first.vip_records() &&
-             std::all_of(master.tasks.begin(), master.tasks.end(), [&](const auto& task) {
-               const auto seen = view.task(task.first);
-               return seen && seen->ports == task.second.ports;
-             });
-    });
-  }
+  bool equal(const World& master) const;
 
   gossip::sim::Cluster net;
   std::map<std::size_t, std::unique_ptr<Seat>> seats;
   std::function<Feed*(std::size_t)> reach_of;  // null: none within reach
   AgentOf agent_of;                            // null: nobody asks agents
-  std::set<std::size_t> silent;                // nodes that leave it to the master, once booted
-  std::function<void()> after_turn;            // every 20 ms
+  std::map<std::size_t, Host> hosts;
+  std::set<std::size_t> silent;               // nodes that leave it to the master, once booted
+  std::function<void()> after_turn;           // every 20 ms
+  std::function<void(std::size_t)> on_start;  // after the saved state is restored
+  std::function<void(std::size_t, const ClusterDelta&)> on_delta;  // each later change of a view
   /// How much of an observation is worked off in a turn; what else arrives comes in between.
   std::size_t records_a_turn = std::numeric_limits<std::size_t>::max();
 
  private:
-  static gossip::sim::NetworkOptions network(std::uint64_t seed) {
-    gossip::sim::NetworkOptions network;
-    network.loss_percent = static_cast<std::uint32_t>(seed % 3) * 5;
-    return network;
-  }
-  cluster::Cluster::WallTime wall() const {
-    return cluster::Cluster::WallTime{
-        std::chrono::duration_cast<std::chrono::seconds>(net.now().time_since_epoch())};
-  }
-  static std::vector<gossip::RecordWrite> octets(const std::vector<cluster::RecordWrite>& from) {
-    std::vector<gossip::RecordWrite> writes;
-    for (const auto& write : from) {
-      writes.push_back(
-          {cluster::to_octets(write.shard), cluster::to_octets(write.key), write.value});
-    }
-    return writes;
-  }
-  void turn(std::size_t i, Seat& seat) {
-    const TimePoint now = net.now();
-    const auto& table = net.node(i).core->members();
-    std::vector<Member> members;
-    for (const auto& entry : table.entries()) members.push_back(member_of(entry));
-    seat.cluster.set_members(members, now);
-    seat.cluster.replicate(std::exchange(seat.inbox, {}), now);
-    Feed* const at = reach_of(i);
-    const bool reach = seat.observing && at != nullptr;
-    if (net.node(i).superseded > seat.superseded) {
-      seat.superseded = net.node(i).superseded;
-      perform(i, seat, seat.participant.superseded(members, reach, now));
-    }
-    perform(i, seat, seat.participant.decide(members, reach, now));
-    if (reach) {
-      for (Observation& said : at->hear(i, std::exchange(seat.anew, false), now)) {
-        auto observation = std::make_shared<Observation>(std::move(said));
-        Steps steps;
-        const bool admitted = seat.participant.admit(*observation, now, steps);
-        perform(i, seat, std::move(steps));
-        if (admitted) seat.cluster.begin(std::move(observation), now, wall());
-      }
-    }
-    work(seat, now);
-    hear_agent(i, seat);
-    seat.cluster.on_timer(now, wall());
-    if (seat.cluster.take_wants_snapshot(now)) seat.anew = true;
-    const cluster::OwnShards own = seat.cluster.take_own();
-    for (const auto& shard : own.take) net.own(i, cluster::to_octets(shard));
-    if (!own.writes.empty()) net.publish(i, octets(own.writes));
-    for (const auto& shard : own.leave) net.disown(i, cluster::to_octets(shard));
-    if (auto writes = octets(seat.cluster.take_writes()); !writes.empty()) {
-      net.publish(i, std::move(writes));
-    }
-    if (auto claims = octets(seat.cluster.take_claims()); !claims.empty()) {
-      net.offer(i, cluster::to_octets(cluster::ShardId{cluster::ShardKind::claims, {}}),
-                std::move(claims));
-    }
-  }
-  void hear_agent(std::size_t i, Seat& seat) {
-    const auto& lost = net.node(i).lost;
-    for (; seat.lost < lost.size(); ++seat.lost) {
-      seat.cluster.own_lost(*cluster::parse_shard(lost[seat.lost]), net.now());
-    }
-    if (!agent_of || silent.contains(i) || net.now() < seat.next_poll) return;
-    seat.next_poll = net.now() + 240ms;
-    auto said = agent_of(i);
-    if (!said || said == seat.told) return;
-    seat.told = std::move(said);
-    seat.cluster.observe_agent(*seat.told, net.now(), wall());
-    work(seat, net.now());
-  }
-  void work(Seat& seat, TimePoint now) {
-    constexpr std::size_t kSlice = 50;
-    for (std::size_t left = records_a_turn; seat.cluster.busy() && left > 0;) {
-      const std::size_t slice = std::min(left, kSlice);
-      seat.cluster.advance(slice, now, wall());
-      left -= slice;
-    }
-  }
-  void perform(std::size_t i, Seat& seat, Steps steps) {
-    if (steps.stop_publishing) net.stop_publishing(i);
-    if (steps.begin_publishing) net.begin_publishing(i, cluster::published_prefixes());
-    if (steps.read_replica) {
-      for (const auto& [id, shard] : net.node(i).core->shards().shards()) {
-        for (const auto& [key, value] : shard.records) net.on_record(i, {id, key, value});
-      }
-    }
-    if (steps.observe) {
-      seat.anew = seat.anew || *steps.observe != seat.observing;  // another connection
-      seat.observing = *steps.observe;
-    }
-    if (steps.observe_anew) seat.anew = true;
-    if (steps.metadata) {
-      net.set_metadata(i, {steps.metadata->begin(), steps.metadata->end()});
-    }
-  }
+  void start(std::size_t i, const std::vector<std::byte>& disk,
+             std::optional<cluster::MesosFingerprint> handed_over);
+  cluster::Cluster::WallTime wall(std::size_t i);
+  void queue_callbacks(std::size_t i, gossip::Effects& fx);
+  void queue_records(std::size_t i, Seat& seat, std::vector<gossip::RecordWrite> records);
+  std::vector<Member> members(std::size_t i) const;
+  bool reaches_master(std::size_t i, const Seat& seat) const;
+  void turn(std::size_t i, Seat& seat);
+  void elect(std::size_t i, Seat& seat);
+  void hear_master(std::size_t i, Seat& seat);
+  void hear_agent(std::size_t i, Seat& seat);
+  void work(std::size_t i, Seat& seat);
+  void deliver(std::size_t i, Seat& seat, const ClusterDelta& delta);
+  void perform(std::size_t i, Seat& seat, const Steps& steps);
 };
 
 inline void fill(World& master, int tasks) {

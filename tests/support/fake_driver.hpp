@@ -133,6 +133,7 @@ class FakeDriver final : public lb::Driver {
   lb::RouteSources find_sources() override { return kernel_.sources; }
 
   Result<std::size_t> flush_udp(const lb::StaleJudge& judge) override {
+    if (judge.keep().empty()) return std::size_t{0};  // the sweep at startup finds no flows
     kernel_.while_flushing(judge);
     const std::scoped_lock lock{kernel_.mutex};
     if (kernel_.flushes_to_refuse > 0) {

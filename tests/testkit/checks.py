@@ -5,6 +5,7 @@ import sys
 from typing import NoReturn
 
 failures: list[str] = []
+time_limits: list[str] = []  # the subjects of check_duration(), for conftest.py
 
 
 def check(what: str, holds: object, detail: object = "") -> bool:
@@ -24,6 +25,7 @@ def finish() -> NoReturn:
 def check_duration(what: str, seconds: float, limit: float) -> None:
     """Prints a measured duration. If MUSTER_TIMING=1, also asserts that it is below the limit."""
     __tracebackhide__ = True
+    time_limits.append(what)
     description = f"{what} (took {seconds:.2f} s, limit {limit:.2f} s)"
     print(description, flush=True)
     assert seconds < limit or os.environ.get("MUSTER_TIMING") != "1", description

@@ -68,11 +68,11 @@ class Instance(Handler):
 class EdgeNode:
     """A context manager that enters private namespaces and prepares the directories. It starts no process by itself.
 
-    `config` has the settings other than those of [edge], [state] and [control], as dotted keys.
+    `config` has the settings other than those of [edge], [state] and [control], as dotted keys. `edge_config` adds to [edge].
     """
 
-    def __init__(self, config: str = STREAM_CONFIG) -> None:
-        self._config = config
+    def __init__(self, config: str = STREAM_CONFIG, edge_config: str = "") -> None:
+        self._config, self._edge_config = config, edge_config
         self.haproxy: Any = None
         self.master: Any = None
 
@@ -110,6 +110,7 @@ directory = "{self.files}"
 sockets = "{self.directory}"
 additions = "{self.additions}"
 certificates = "{self.directory}/certs"
+{self._edge_config}
 """)
 
     def _haproxy_log(self) -> str:

@@ -62,7 +62,7 @@ def state(agents: Iterable[Json] = (), tasks: Iterable[Json] = (), master: str =
 
 
 class StubMaster(Server):
-    """Responds to every GET request with `state`, a document or a function that returns one. Refuses subscriptions."""
+    """A leader that responds to GET requests with `state`, a document or a function that returns one. Refuses subscriptions."""
 
     def __init__(self, state: Json | bytes | Callable[[], Json | bytes], address: tuple[str, int] = ("127.0.0.1", 5050)) -> None:
         self.state = state
@@ -70,6 +70,9 @@ class StubMaster(Server):
 
         class StateHandler(Handler):
             def do_GET(self) -> None:
+                if self.path == "/redirect":
+                    self.respond(307, headers={"Location": f"//{self.headers['Host']}"})
+                    return
                 self.respond(200, master.state() if callable(master.state) else master.state)
 
             def do_POST(self) -> None:

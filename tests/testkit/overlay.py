@@ -29,6 +29,9 @@ DISCARD_PORT = 9  # closed everywhere, so the kernel responds to a probe
 IP_MTU_DISCOVER, IP_PMTUDISC_PROBE = 10, 3  # linux/in.h
 IP_AND_UDP_HEADER_BYTES = 28
 
+# muster-cni gives the node's end of each link this address. The daemon would replace any other, and so outdate the container's ARP entry.
+NODE_MAC = "02:6d:75:73:74:72"
+
 
 def network_config(subnet: str = "9.0.0.0/8", name: str = "dcos") -> str:
     """Returns a configuration section. Append further keys to it."""
@@ -211,7 +214,7 @@ class Container(Host):
         """Creates the interfaces and routes that muster-cni would, but no file and no packet rules."""
         self.address, self.gateway, self.link = address, address.rsplit(".", 1)[0] + ".1", host_link(address)
         mtu = json.loads(self.node.sh("ip -json link show muster0"))[0]["mtu"]
-        self.node.ip(f"link add {self.link} mtu {mtu} type veth peer name eth0 mtu {mtu} netns {self.name}",
+        self.node.ip(f"link add {self.link} address {NODE_MAC} mtu {mtu} type veth peer name eth0 mtu {mtu} netns {self.name}",
                      f"address add {self.gateway}/32 dev {self.link}", f"link set {self.link} up",
                      f"route add {address}/32 dev {self.link} src {self.gateway}")
         self.ip("link set lo up", f"address add {address}/32 dev eth0", "link set eth0 up", f"route add {self.gateway} dev eth0",

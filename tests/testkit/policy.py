@@ -2,7 +2,9 @@
 
 import contextlib
 import itertools
+import os
 import queue
+import select
 import socket
 import struct
 import threading
@@ -15,7 +17,7 @@ from .mesos_stream import StreamingMaster, subscribed, value
 from .netns import Namespace, address_family
 from .overlay import UPSTREAM, Container, Node, Overlay, network_config
 from .programs import MUSTER
-from .waiting import wait_until
+from .waiting import LIMIT, wait_until
 
 MASTER = UPSTREAM
 ALLOWED, REFUSED, DROPPED = "allowed", "refused", "dropped"
@@ -45,6 +47,25 @@ def connect_tcp(client: Namespace, address: str, number: int, timeout: float = 1
     return ALLOWED
 
 
+def exchange_udp(client: Namespace, receiver: socket.socket, address: str, number: int) -> str:
+    """Returns ALLOWED if `receiver` gets a datagram and its response arrives, else REFUSED or DROPPED."""
+    token = os.urandom(8)
+    with client.open_socket(socket.SOCK_DGRAM, address_family(address)) as caller:
+        caller.connect((address, number))
+        # The kernel limits the rate of ICMP errors, so the datagram is repeated until there is a result.
+        for _ in range(LIMIT):
+            try:
+                caller.send(token)
+                while ready := select.select([receiver, caller], [], [], 0.1)[0]:
+                    if caller in ready:
+                        caller.recv(8)
+                        return ALLOWED
+                    receiver.sendto(*receiver.recvfrom(8))
+            except ConnectionRefusedError:
+                return REFUSED
+    return DROPPED
+
+
 class TaskMaster(StreamingMaster):
     """Keeps its state up to date for later subscribers."""
 
@@ -72,12 +93,13 @@ class TaskMaster(StreamingMaster):
         self.publish({"type": "TASK_UPDATED", "task_updated": {"framework_id": value(FRAMEWORK_ID), "status": status, "state": status["state"]}})
 
 
-def task_document(task_id: str, node: int, addresses: list[str], network_labels: dict[str, str], **fields: Any) -> Json:
+def task_document(task_id: str, node: int, addresses: list[str], network_labels: dict[str, str], ports: Ports = (), **fields: Any) -> Json:
     """Returns a running task in the network dcos. Its app is the part of `task_id` before the dot."""
     ids = {"task_id": value(task_id), "agent_id": value(agent_id(node - 1))}
     attached = {"name": "dcos", "ip_addresses": [{"ip_address": address} for address in addresses]}
+    mappings = [{"host_port": outside, "container_port": inside, "protocol": protocol} for outside, inside, protocol in ports]
     return {"name": task_id.partition(".")[0], **ids, "framework_id": value(FRAMEWORK_ID), "state": "TASK_RUNNING", "resources": [],
-            "container": {"type": "MESOS", "network_infos": [{"name": "dcos", "labels": {"labels": labels(network_labels)}}]},
+            "container": {"type": "MESOS", "network_infos": [{"name": "dcos", "labels": {"labels": labels(network_labels)}, "port_mappings": mappings}]},
             "statuses": [{**ids, "state": "TASK_RUNNING", "timestamp": 1.0, "container_status": {"network_infos": [attached]}}], **fields}
 
 
@@ -90,6 +112,7 @@ class Task(Container):
         self.plugin = Plugin(PLUGIN, {"name": "dcos", "type": "muster-cni", "folder": str(node.node_file_path.parent)}, network_labels)
         self.sockets: list[socket.socket] = []
         self.add_seconds = 0.0
+        self.ports: Ports = ()
 
     def call(self, command: str, ports: Ports = ()) -> Json:
         with self.node.entered():
@@ -106,6 +129,12 @@ class Task(Container):
         """Listens on TCP ports in both families. The kernel completes the first few thousand handshakes without accept()."""
         with self.entered():
             self.sockets += [socket.create_server(("", number), family=socket.AF_INET6, dualstack_ipv6=True, backlog=4096) for number in ports]
+
+    def serve_udp(self, number: int) -> socket.socket:
+        """Returns a socket that receives in both families."""
+        self.sockets.append(self.open_socket(socket.SOCK_DGRAM, socket.AF_INET6))
+        self.sockets[-1].bind(("", number))
+        return self.sockets[-1]
 
     def remove(self) -> None:
         for one in self.sockets:
@@ -157,6 +186,7 @@ class PolicyOverlay(Overlay):
         """Attaches a container that listens on port 80, without reporting it to the master."""
         task = self.prepare(node, app, policy_labels(group, allow))
         task.serve(80)
+        task.ports = ports
         output = task.call("ADD", ports)
         assert task.address, f"ADD failed: {output}"
         self._running.append(task)
@@ -166,7 +196,7 @@ class PolicyOverlay(Overlay):
         """Reports the container as a running task. `vip` is a label for port 80."""
         if vip:
             fields["discovery"] = {"visibility": "FRAMEWORK", "ports": {"ports": [port(80, vip)]}}
-        self.master.start_task(task_document(task.task_id, task.node.number, task.addresses(), task.labels, **fields))
+        self.master.start_task(task_document(task.task_id, task.node.number, task.addresses(), task.labels, task.ports, **fields))
 
     def launch(self, node: Node, app: str, group: str = "", allow: str = "", ports: Ports = (), vip: str = "") -> Task:
         task = self.attach(node, app, group, allow, ports)

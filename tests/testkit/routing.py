@@ -2,21 +2,26 @@
 
 import contextlib
 import pathlib
+import re
 import socket
+import subprocess
 import threading
 import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from . import mesos
 from .logs import watch_log
 from .overlay import Container, Host, Node, Overlay, network_config
-from .programs import MUSTER, find_program
+from .programs import MUSTER, SOURCE, find_program
 from .waiting import LIMIT, wait_until
 
 ROUTER = "10.71.0.254"
 CLIENT = "192.0.2.2"  # a machine outside the cluster
 NODE_AS, ROUTER_AS = 64513, 64512
 PRIVATE_RANGE, PRIVATE_PREFIX, VIP_RANGE = "10.128.0.0/16", "10.128.", "10.200.0.0/16"
+MASTER_CONFIG = f'[mesos]\nmasters = ["http://{ROUTER}:5050"]\n'  # see router_master()
+BGP_CONFIG = f'[bgp]\npeers = ["{ROUTER}"]\n'
 
 
 def direct_config(mode: str = "segment", subnet: str = "9.0.0.0/8") -> str:
@@ -58,7 +63,8 @@ def wait_for_direct_paths(*nodes: Node) -> None:
 @contextlib.contextmanager
 def switch_dropping(overlay: Overlay, match: str = "ip saddr != 10.71.0.0/24") -> Iterator[None]:
     """Makes the switch drop the packets that match. By default it checks source addresses, as cloud networks do."""
-    overlay.switch.sh(f"nft 'table bridge check {{ chain forward {{ type filter hook forward priority 0; {match} drop; }}; }}'")
+    # With br_netfilter, packets would skip a chain of priority 0.
+    overlay.switch.sh(f"nft 'table bridge check {{ chain forward {{ type filter hook forward priority -200; {match} drop; }}; }}'")
     try:
         yield
     finally:
@@ -128,19 +134,47 @@ def make_router(overlay: Overlay) -> Host:
     return client
 
 
+def router_master(overlay: Overlay) -> contextlib.AbstractContextManager[object]:
+    """Runs a Mesos master without tasks on the router. A node announces VIPs only once it has a cluster state."""
+    agents = [mesos.agent(node.address, node.number) for node in overlay.nodes]
+    with overlay.switch.entered():
+        return contextlib.closing(mesos.StubMaster(mesos.state(agents, master=f"{ROUTER}:5050"), (ROUTER, 5050)))
+
+
+def documented_file(title: str) -> str:
+    """Returns the block of docs/routing.md whose first line is a comment with this title, with the addresses of the testkit."""
+    page = (SOURCE / "docs/routing.md").read_text().replace("10.0.0.", "10.71.0.")
+    block = re.search(rf"^```\w+\n([#!] {re.escape(title)}\n.*?)^```", page, re.MULTILINE | re.DOTALL)
+    assert block, f"docs/routing.md has no block {title}"
+    return block[1]
+
+
+Bird = contextlib.AbstractContextManager[subprocess.Popen[Any]]
+
+
 @contextlib.contextmanager
-def bird(host: Host, directory: pathlib.Path, config: str) -> Iterator[None]:
+def bird(host: Host, directory: pathlib.Path, config: str, *options: str) -> Iterator[subprocess.Popen[Any]]:
     """Runs BIRD with its files in `directory`. The control socket is `bird.ctl`."""
     log_path, config_path = directory / "bird.log", directory / "bird.conf"
-    config_path.write_text(config.replace("log syslog all;", "log stderr all;"))
+    config_path.write_text("log stderr all;\n" + config.replace("log syslog all;", ""))
     with log_path.open("ab") as log, watch_log(f"log of BIRD in {directory.name}", log_path):
-        with host.background(find_program("bird"), "-f", "-c", config_path, "-s", directory / "bird.ctl", stdout=log, stderr=log):
-            yield
+        with host.background(find_program("bird"), "-f", "-c", config_path, "-s", directory / "bird.ctl", *options,
+                             stdout=log, stderr=log) as process:
+            yield process
 
 
-def router_bird(overlay: Overlay, own_as: int = ROUTER_AS, neighbors: Sequence[str] = ()) -> contextlib.AbstractContextManager[None]:
+def birdc(host: Host, directory: pathlib.Path, command: str) -> str:
+    return host.run(find_program("birdc"), "-s", directory / "bird.ctl", command).stdout
+
+
+def next_hops(router: Host, prefix: str) -> list[str]:
+    """Returns the addresses to which the router sends a range."""
+    return sorted(re.findall(r"via (?:inet6 )?(\S+)", router.sh(f"ip -{6 if ':' in prefix else 4} route show {prefix}")))
+
+
+def router_bird(overlay: Overlay, own_as: int = ROUTER_AS, neighbors: Sequence[str] = ()) -> Bird:
     """Runs BIRD on the router. It installs the routes that the `neighbors`, by default the nodes, announce."""
-    config = f"log stderr all; router id {ROUTER}; protocol device {{}}\n"
+    config = f"router id {ROUTER}; protocol device {{}}\n"
     for channel in ("ipv4", "ipv6"):
         config += f"protocol kernel {{ merge paths on; {channel} {{ export all; }}; }}\n"
     for neighbor in neighbors or [node.address for node in overlay.nodes]:
@@ -149,7 +183,7 @@ def router_bird(overlay: Overlay, own_as: int = ROUTER_AS, neighbors: Sequence[s
     return bird(overlay.switch, overlay.directory, config)
 
 
-def node_bird(node: Node, *options: object, peer_as: int = ROUTER_AS, muster: object = MUSTER) -> contextlib.AbstractContextManager[None]:
+def node_bird(node: Node, *options: object, peer_as: int = ROUTER_AS, muster: object = MUSTER) -> Bird:
     """Runs BIRD on a node, with the configuration that `muster network bird` prints."""
     done = node.run(muster, "network", "bird", "--config", node.config_path, "--as", NODE_AS, "--peer", ROUTER, "--peer-as", peer_as, *options,
                     check=True)

@@ -5,9 +5,6 @@
 namespace muster::nft {
 namespace {
 
-/// A message's list of elements is one attribute, whose length has 16 bits.
-constexpr std::size_t kMessageSize = 60'000;
-
 void write_element(netlink::Writer& out, const Element& element) {
   out.nest(NFTA_LIST_ELEM, [&] {
     out.nest(NFTA_SET_ELEM_KEY, [&] { out.attribute(NFTA_DATA_VALUE, element.key.bytes()); });
@@ -29,7 +26,7 @@ void write_elements(netlink::Writer& out, netlink::Socket& socket, const Where& 
     out.text(NFTA_SET_ELEM_LIST_TABLE, where.table);
     out.text(NFTA_SET_ELEM_LIST_SET, where.set);
     out.nest(NFTA_SET_ELEM_LIST_ELEMENTS, [&] {
-      while (i < elements.size() && out.message_size() < kMessageSize) {
+      while (i < elements.size() && out.message_size() < kMaxElementListBytes) {
         write_element(out, elements[i++]);
       }
     });

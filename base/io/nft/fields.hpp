@@ -20,6 +20,9 @@
 /// expressions leave in their registers.
 namespace muster::nft {
 
+/// A message's list of elements is one attribute, whose length has 16 bits.
+inline constexpr std::size_t kMaxElementListBytes = 60'000;
+
 /// A set of ours.
 struct Where {
   std::string_view table;

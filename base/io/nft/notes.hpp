@@ -5,6 +5,9 @@
 
 namespace muster::nft {
 
+/// The type of muster's own notes. The `nft` command ignores it, and omits it from a saved ruleset.
+inline constexpr std::uint8_t kPrivateNote = 0xF0;
+
 /// Builds the user data of a table or set, in the nested type-length-value format of the `nft`
 /// command. The kernel stores it as opaque bytes. Without it, `nft` cannot parse its own listing of
 /// a map whose key contains a slot number.

@@ -14,10 +14,12 @@
 namespace muster::nft {
 namespace {
 
-void batch_mark(netlink::Writer& out, std::uint16_t type, std::uint32_t sequence) {
+void batch_mark(netlink::Writer& out, std::uint16_t type, std::uint32_t sequence,
+                std::uint32_t generation) {
   const nfgenmsg header{
       .nfgen_family = AF_UNSPEC, .version = NFNETLINK_V0, .res_id = htons(NFNL_SUBSYS_NFTABLES)};
   out.begin(type, NLM_F_REQUEST, sequence, header);
+  if (generation != 0) out.u32_be(NFNL_BATCH_GENID, generation);
   out.end();
 }
 
@@ -38,11 +40,11 @@ void begin(netlink::Writer& out, std::uint16_t message, std::uint16_t flags, std
             static_cast<std::uint16_t>(NLM_F_REQUEST | flags), sequence, header);
 }
 
-void begin_batch(netlink::Writer& out, std::uint32_t sequence) {
-  batch_mark(out, NFNL_MSG_BATCH_BEGIN, sequence);
+void begin_batch(netlink::Writer& out, std::uint32_t sequence, std::uint32_t generation) {
+  batch_mark(out, NFNL_MSG_BATCH_BEGIN, sequence, generation);
 }
 void end_batch(netlink::Writer& out, std::uint32_t sequence) {
-  batch_mark(out, NFNL_MSG_BATCH_END, sequence);
+  batch_mark(out, NFNL_MSG_BATCH_END, sequence, 0);
 }
 
 void TableWriter::open(std::uint16_t message, std::uint16_t flags) {
@@ -59,8 +61,14 @@ void TableWriter::table(std::string_view comment) {
   out_.end();
 }
 
+void TableWriter::end_rule(std::size_t start) {
+  std::uint32_t digest = 0x811C9DC5;  // FNV-1a
+  for (const std::uint8_t byte : out_.bytes().subspan(start)) digest = (digest ^ byte) * 0x01000193;
+  out_.attribute(NFTA_RULE_USERDATA, Notes{}.number(kPrivateNote, digest).bytes());
+  out_.end();
+}
+
 void TableWriter::open_set(std::string_view name, const SetShape& shape, std::uint32_t flags) {
-  ++counts_.objects;
   open(NFT_MSG_NEWSET, 0);
   out_.text(NFTA_SET_TABLE, name_);
   out_.text(NFTA_SET_NAME, name);
@@ -96,7 +104,6 @@ void TableWriter::dynamic_set(std::string_view name, const SetShape& shape,
 
 void TableWriter::timeout_policy(std::string_view name, Protocol protocol,
                                  const std::vector<FlowTimeout>& timeouts) {
-  ++counts_.objects;
   open(NFT_MSG_NEWOBJ, 0);
   out_.text(NFTA_OBJ_TABLE, name_);
   out_.text(NFTA_OBJ_NAME, name);
@@ -112,7 +119,6 @@ void TableWriter::timeout_policy(std::string_view name, Protocol protocol,
 }
 
 void TableWriter::chain(std::string_view name) {
-  ++counts_.objects;
   open(NFT_MSG_NEWCHAIN, 0);
   out_.text(NFTA_CHAIN_TABLE, name_);
   out_.text(NFTA_CHAIN_NAME, name);
@@ -121,7 +127,6 @@ void TableWriter::chain(std::string_view name) {
 
 void TableWriter::hook(std::string_view name, std::uint32_t number, std::string_view type,
                        std::int32_t priority) {
-  ++counts_.objects;
   open(NFT_MSG_NEWCHAIN, 0);
   out_.text(NFTA_CHAIN_TABLE, name_);
   out_.text(NFTA_CHAIN_NAME, name);

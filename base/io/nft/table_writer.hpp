@@ -37,12 +37,6 @@ inline netlink::Bytes octets_of(const std::uint32_t& number) {
 std::uint8_t number_of(Protocol protocol) noexcept;
 std::uint8_t nf_family(Family family) noexcept;
 
-/// What a table holds, to find out whether somebody has changed it.
-struct SchemaCounts {
-  std::uint32_t objects = 0;  // chains, sets and stateful objects: NFTA_TABLE_USE
-  std::uint32_t rules = 0;
-};
-
 /// For how long conntrack remembers a flow that is silent in one of its states.
 struct FlowTimeout {
   std::uint16_t state = 0;  // CTA_TIMEOUT_TCP_… or CTA_TIMEOUT_UDP_…
@@ -61,10 +55,11 @@ struct SetShape {
 /// Message headers of nf_tables and its batches.
 void begin(netlink::Writer& out, std::uint16_t message, std::uint16_t flags, std::uint32_t sequence,
            std::uint8_t family);
-void begin_batch(netlink::Writer& out, std::uint32_t sequence);
+/// With a `generation`, the kernel rejects the batch with ERESTART if the ruleset has another.
+void begin_batch(netlink::Writer& out, std::uint32_t sequence, std::uint32_t generation = 0);
 void end_batch(netlink::Writer& out, std::uint32_t sequence);
 
-/// Writes one table into the batch that the caller has opened, and counts what it writes.
+/// Writes one table into the batch that the caller has opened.
 class TableWriter {
  public:
   TableWriter(netlink::Writer& out, netlink::Socket& socket, std::string_view name, Family family)
@@ -73,8 +68,6 @@ class TableWriter {
         name_{name},
         family_{nf_family(family)},
         v4_{family == Family::v4} {}
-
-  const SchemaCounts& counts() const noexcept { return counts_; }
 
  protected:
   void open(std::uint16_t message, std::uint16_t flags);
@@ -92,12 +85,12 @@ class TableWriter {
 
   template <class Fill>
   void rule(std::string_view chain, Fill fill) {
-    ++counts_.rules;
     open(NFT_MSG_NEWRULE, NLM_F_APPEND);
     out_.text(NFTA_RULE_TABLE, name_);
     out_.text(NFTA_RULE_CHAIN, chain);
+    const std::size_t start = out_.size();
     out_.nest(NFTA_RULE_EXPRESSIONS, fill);
-    out_.end();
+    end_rule(start);
   }
   template <class Fill>
   void expression(std::string_view name, Fill fill) {
@@ -177,9 +170,10 @@ class TableWriter {
   std::string name_;
   std::uint8_t family_;
   bool v4_;
-  SchemaCounts counts_;
 
  private:
+  /// Adds the digest of the expressions that begin at `start`; see owned_table.hpp.
+  void end_rule(std::size_t start);
   void open_set(std::string_view name, const SetShape& shape, std::uint32_t flags);
 
   std::uint32_t set_id_ = 0;

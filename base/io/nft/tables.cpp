@@ -6,6 +6,7 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 
+#include "base/io/kernel_features.hpp"
 #include "base/io/nft/table_writer.hpp"
 
 namespace muster::nft {
@@ -49,29 +50,41 @@ Result<TableInfo> read_table(netlink::Socket& socket, Family family, std::string
   TableInfo table;
   const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
     const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
-    const netlink::Bytes note = netlink::find(attributes, NFTA_TABLE_USERDATA).value;
-    // The format is type 0, a length byte, and NUL-terminated text.
-    if (note.size() > 2 && note[0] == 0) {
-      table.comment = netlink::Attribute{0, note.subspan(2)}.text();
-    }
+    table.comment = table_comment(attributes);
     table.there = true;
     table.objects = netlink::find(attributes, NFTA_TABLE_USE).u32_be().value_or(0);
     table.flags = netlink::find(attributes, NFTA_TABLE_FLAGS).u32_be().value_or(0);
   });
-  if (!done && done.error().value() != ENOENT) return done.error();
-  return table;
+  if (done || done.error().value() == ENOENT) return table;
+  if (done.error().value() == EINVAL && !is_there(socket)) {
+    return missing_features_error({KernelFeature::nf_tables});
+  }
+  return done.error();
 }
 
-Result<std::size_t> count_chains(netlink::Socket& socket, Family family, std::string_view table,
-                                 std::string_view chain) {
+std::string table_comment(netlink::Bytes attributes) {
+  const netlink::Bytes note = netlink::find(attributes, NFTA_TABLE_USERDATA).value;
+  // The format is type 0, a length byte, and NUL-terminated text.
+  if (note.size() <= 2 || note[0] != 0) return {};
+  return std::string{netlink::Attribute{0, note.subspan(2)}.text()};
+}
+
+Result<void> read_objects(netlink::Socket& socket, std::uint8_t family, std::uint16_t request,
+                          std::string_view table, std::string_view chain,
+                          const std::function<void(const netlink::Message&)>& each) {
+  const bool is_single = request == NFT_MSG_GETCHAIN && !chain.empty();
   netlink::Writer out;
-  begin(out, NFT_MSG_GETCHAIN, NLM_F_ACK, socket.next_sequence(), nf_family(family));
-  out.text(NFTA_CHAIN_TABLE, table);
-  out.text(NFTA_CHAIN_NAME, chain);
+  begin(out, request, is_single ? NLM_F_ACK : NLM_F_DUMP, socket.next_sequence(), family);
+  // The table's name is attribute 1 in all of these messages.
+  if (!table.empty()) out.text(NFTA_TABLE_NAME, table);
+  if (!chain.empty())
+    out.text(is_single ? std::uint16_t{NFTA_CHAIN_NAME} : std::uint16_t{NFTA_RULE_CHAIN}, chain);
   out.end();
-  const auto done = socket.request(out.bytes(), [](const netlink::Message&) {});
-  if (!done && done.error().value() != ENOENT) return done.error();
-  return done ? std::size_t{1} : std::size_t{0};
+  const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
+    const auto name = netlink::find(message.attributes(sizeof(nfgenmsg)), NFTA_TABLE_NAME).text();
+    if (table.empty() || name == table) each(message);
+  });
+  return !done && done.error().value() == ENOENT ? Result<void>{} : ignore_interruption(done);
 }
 
 std::optional<std::uint32_t> read_flow_timeout(netlink::Socket& socket, Family family,
@@ -90,20 +103,6 @@ std::optional<std::uint32_t> read_flow_timeout(netlink::Socket& socket, Family f
     seconds = netlink::find(timeouts.value, state).u32_be();
   });
   return done ? seconds : std::nullopt;
-}
-
-Result<std::uint32_t> count_rules(netlink::Socket& socket, Family family, std::string_view table) {
-  netlink::Writer out;
-  begin(out, NFT_MSG_GETRULE, NLM_F_DUMP, socket.next_sequence(), nf_family(family));
-  out.text(NFTA_RULE_TABLE, table);
-  out.end();
-  std::uint32_t count = 0;
-  const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
-    const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
-    if (netlink::find(attributes, NFTA_RULE_TABLE).text() == table) ++count;
-  });
-  if (const auto counted = ignore_interruption(done); !counted) return counted.error();
-  return count;
 }
 
 Result<void> dump_set(netlink::Socket& socket, Family family, std::string_view table,
@@ -140,7 +139,9 @@ Result<void> commit(netlink::Socket& socket, netlink::Writer& out) {
   // Request the ACK on the last message: the batch end is acknowledged only since Linux 6.10.
   out.flag_last(NLM_F_ACK);
   end_batch(out, socket.next_sequence());
-  return socket.transact(out.bytes());
+  const auto done = socket.transact(out.bytes());
+  if (!done) return explain_rejected_batch(socket, out.bytes(), done.error());
+  return {};
 }
 
 }  // namespace muster::nft

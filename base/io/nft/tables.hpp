@@ -12,7 +12,7 @@
 #include "base/result.hpp"
 
 /// Queries about an nftables table, and helpers to build and commit a batch. Errors are the
-/// kernel's errno values; Socket::detail() may have its message.
+/// kernel's errno values, or name missing kernel features; Socket::detail() may have its message.
 namespace muster::nft {
 
 /// Returns true if the kernel supports nf_tables.
@@ -26,10 +26,15 @@ struct TableInfo {
 };
 Result<TableInfo> read_table(netlink::Socket& socket, Family family, std::string_view table);
 
-/// Returns 1 if the table has the chain, and 0 otherwise.
-Result<std::size_t> count_chains(netlink::Socket& socket, Family family, std::string_view table,
-                                 std::string_view chain);
-Result<std::uint32_t> count_rules(netlink::Socket& socket, Family family, std::string_view table);
+/// Returns the comment in the attributes of a table message.
+std::string table_comment(netlink::Bytes attributes);
+
+/// Calls `each` for the chains, rules, sets or objects that `request` (NFT_MSG_GET*) selects. An
+/// empty `table` selects all tables, and `chain` selects one chain or its rules. A missing table or
+/// chain has no objects. The result may be inconsistent if the ruleset changes meanwhile.
+Result<void> read_objects(netlink::Socket& socket, std::uint8_t family, std::uint16_t request,
+                          std::string_view table, std::string_view chain,
+                          const std::function<void(const netlink::Message&)>& each);
 
 /// Returns the conntrack timeout, in seconds, that a timeout policy of the table sets for `state`.
 /// Returns nothing if the policy does not exist.

@@ -1,12 +1,15 @@
 // muster-edge-certs validates certificates, installs the valid ones for HAProxy and reloads it. It
 // is a separate program so that the daemon never reads private keys. With --thumbprint, it prints
-// an ACME account's thumbprint for edge.acme_thumbprint.
+// an ACME account's thumbprint for edge.acme_thumbprint. With --watch, it only reports changes.
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <cstdio>
 #include <cstring>
+#include <fcntl.h>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <sys/socket.h>
@@ -31,6 +34,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr auto kSettle = std::chrono::milliseconds{300};  // while files are still being copied
+constexpr auto kWatchInterval = std::chrono::seconds{1};
 constexpr int kMaxPasses = 100;
 constexpr int kReloadTimeoutSeconds = 30;
 
@@ -77,7 +81,7 @@ int install_certificates(const std::string& directory, const std::string& state,
   bool changed = false;
   std::string seen;
   Selection selection;
-  // systemd does not run the program again for changes during this run, so repeat until stable.
+  // Repeat until the files are stable, so that a series of changes causes only one reload.
   for (int pass = 0; pass < kMaxPasses; ++pass) {
     const std::string signature = signature_of(directory);
     if (pass > 0 && signature == seen) break;
@@ -101,6 +105,22 @@ int install_certificates(const std::string& directory, const std::string& state,
     std::fprintf(stderr, "requested an HAProxy reload\n");
   }
   return 0;
+}
+
+/// Creates `marker` at the start and after each change in `directory`. Returns only on an error.
+/// It polls, because inotify would need a watch on every directory that a symbolic link crosses.
+int watch_certificates(const char* directory, const char* marker) {
+  for (std::optional<std::string> seen;; std::this_thread::sleep_for(kWatchInterval)) {
+    std::string signature = signature_of(directory);
+    if (signature == seen) continue;
+    seen = std::move(signature);
+    const UniqueFd file{::open(marker, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600)};
+    if (file.get() < 0) {
+      const std::error_code error{errno, std::generic_category()};
+      std::fprintf(stderr, "cannot create %s: %s\n", marker, error.message().c_str());
+      return 1;
+    }
+  }
 }
 
 /// Returns the file itself, or all files below a directory. In an ACME client's directory, only
@@ -151,9 +171,13 @@ int main(int count, char** words) {
   if (count == 3 && std::string_view{words[1]} == "--thumbprint") {
     return muster::edge::certs::show_thumbprints(words[2]);
   }
-  if (count != 3 && count != 4) {
+  if (count == 4 && std::string_view{words[1]} == "--watch") {
+    return muster::edge::certs::watch_certificates(words[2], words[3]);
+  }
+  if ((count != 3 && count != 4) || std::string_view{words[1]} == "--watch") {
     std::fprintf(stderr,
                  "usage: muster-edge-certs CERT-DIRECTORY STATE-DIRECTORY [MASTER-SOCKET]\n"
+                 "       muster-edge-certs --watch CERT-DIRECTORY MARKER-FILE\n"
                  "       muster-edge-certs --thumbprint FILE|DIRECTORY\n");
     return 2;
   }

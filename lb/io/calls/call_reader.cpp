@@ -8,8 +8,8 @@
 
 #include <linux/inet_diag.h>
 
+#include "base/io/socket_diag.hpp"
 #include "lb/io/calls/flow_reader.hpp"
-#include "lb/io/kernel/inet_sockets.hpp"
 
 namespace muster::lb {
 namespace {
@@ -23,7 +23,7 @@ constexpr std::uint32_t kAnyState = ~0U;
 constexpr int kScans = 5;
 constexpr std::chrono::milliseconds kScanInterval{15};
 
-std::uint64_t cgroup_of(const InetSocket& socket) {
+std::uint64_t cgroup_of(const diag::InetSocket& socket) {
   return netlink::find(socket.attributes, INET_DIAG_CGROUP_ID).u64().value_or(0);
 }
 
@@ -43,19 +43,19 @@ void CallReader::scan_sockets(const AddressBook& book, Sockets& sockets) {
   };
   std::vector<VipSocket> all;
   std::set<std::uint64_t> inodes;
-  const auto collect = [&](const InetSocket& socket, const Vip& vip) {
-    if (socket.inode == 0 || all.size() >= Flows::kMaxLocalFlows) return;
-    all.push_back({{socket.local_port, vip}, socket.inode, cgroup_of(socket)});
-    inodes.insert(socket.inode);
+  const auto collect = [&](const diag::InetSocket& socket, const Vip& vip) {
+    if (socket.header.idiag_inode == 0 || all.size() >= Flows::kMaxLocalFlows) return;
+    all.push_back({{socket.local.port, vip}, socket.header.idiag_inode, cgroup_of(socket)});
+    inodes.insert(socket.header.idiag_inode);
   };
-  each_inet_socket(IPPROTO_TCP, kConnected, 0, [&](const InetSocket& socket) {
+  (void)diag::each_socket(IPPROTO_TCP, kConnected, 0, [&](const diag::InetSocket& socket) {
     if (!socket.remote) return;
     const Vip vip{Protocol::tcp, *socket.remote};
     if (book.find_vip(vip) != nullptr) collect(socket, vip);
   });
   if (!sockets.udp.empty()) {
-    each_inet_socket(IPPROTO_UDP, kAnyState, 0, [&](const InetSocket& socket) {
-      const auto flows = sockets.udp.find(socket.local_port);
+    (void)diag::each_socket(IPPROTO_UDP, kAnyState, 0, [&](const diag::InetSocket& socket) {
+      const auto flows = sockets.udp.find(socket.local.port);
       if (flows == sockets.udp.end()) return;
       for (const Vip& vip : flows->second) collect(socket, vip);
     });
@@ -85,9 +85,9 @@ std::vector<Call> CallReader::read(const AddressBook& book) {
   }
   host_.start_round();
   if (has_local_flows) {
-    each_inet_socket(IPPROTO_TCP, kListening, 0, [&](const InetSocket& socket) {
+    (void)diag::each_socket(IPPROTO_TCP, kListening, 0, [&](const diag::InetSocket& socket) {
       if (const auto cgroup = cgroup_of(socket))
-        sockets.listeners[cgroup].insert(socket.local_port);
+        sockets.listeners[cgroup].insert(socket.local.port);
     });
   }
   for (int i = 0; i < (has_closed_flows ? kScans : has_local_flows ? 1 : 0); ++i) {

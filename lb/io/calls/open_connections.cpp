@@ -12,8 +12,8 @@
 
 #include "base/io/local_addresses.hpp"
 #include "base/io/netlink.hpp"
+#include "base/io/socket_diag.hpp"
 #include "lb/io/kernel/conntrack.hpp"
-#include "lb/io/kernel/inet_sockets.hpp"
 
 namespace muster::lb {
 namespace {
@@ -40,6 +40,22 @@ bool is_open_flow(netlink::Bytes attributes) {
   const netlink::Bytes tcp = netlink::find(info, CTA_PROTOINFO_TCP).value;
   const auto state = netlink::find(tcp, CTA_PROTOINFO_TCP_STATE).u8().value_or(0);
   return state >= TCP_CONNTRACK_SYN_SENT && state <= TCP_CONNTRACK_LAST_ACK;
+}
+
+void count_for_published_ports(const PublishedPorts& ports, OpenConnections& open) {
+  const auto own = local_addresses();
+  for (const auto& [port, container] : ports) {
+    const auto found = open.find(container);
+    if (port.protocol != Protocol::tcp || found == open.end()) continue;
+    const std::size_t outgoing = found->second.outgoing;
+    for (const IpAddress& address : own) {
+      const Endpoint local{address, port.endpoint.port};
+      if (address == port.endpoint.address || (port.endpoint.address.is_unspecified() &&
+                                               address.is_v4() == container.address.is_v4())) {
+        open[local].outgoing += outgoing;
+      }
+    }
+  }
 }
 
 }  // namespace
@@ -70,8 +86,9 @@ OpenConnections read_open_connections() {
                       [&](netlink::Bytes attributes) { count_flow(attributes, family); });
     }
   }
-  each_tcp_socket(kSendingStates, 0, [&](const TcpSocket& socket) {
-    if (!tracked.contains({socket.remote, socket.local_port})) ++open[socket.remote].outgoing;
+  (void)diag::each_socket(IPPROTO_TCP, kSendingStates, 0, [&](const diag::InetSocket& socket) {
+    if (!socket.remote || tracked.contains({*socket.remote, socket.local.port.number()})) return;
+    ++open[*socket.remote].outgoing;
   });
   return open;
 }
@@ -89,7 +106,9 @@ void ConnectionReader::begin() {
   // Later requests wait for the next read, because this one may miss their connections.
   asio::post(pool_, [self = shared_from_this(), waiting = std::exchange(waiting_, {})]() mutable {
     const TimePoint started = Clock::now();
-    auto open = std::make_shared<const OpenConnections>(read_open_connections());
+    OpenConnections counts = read_open_connections();
+    if (self->read_ports_) count_for_published_ports(self->read_ports_(), counts);
+    auto open = std::make_shared<const OpenConnections>(std::move(counts));
     const auto elapsed = std::chrono::ceil<Duration>(Clock::now() - started);
     asio::post(self->control_,
                [self, waiting = std::move(waiting), open = std::move(open), elapsed] {

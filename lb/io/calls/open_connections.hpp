@@ -19,6 +19,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/time.hpp"
+#include "lb/core/published_ports.hpp"
 
 namespace muster::lb {
 
@@ -36,8 +37,11 @@ OpenConnections read_open_connections();
 class ConnectionReader : public std::enable_shared_from_this<ConnectionReader> {
  public:
   using Done = std::function<void(const OpenConnections&)>;
-  ConnectionReader(boost::asio::any_io_executor control, boost::asio::thread_pool& pool)
-      : control_{control}, pool_{pool}, timer_{control} {}
+  /// `read_ports` runs on `pool`. Local clients' connections to the containers behind its ports
+  /// also count for those ports, which are the endpoints that tasks declare.
+  ConnectionReader(boost::asio::any_io_executor control, boost::asio::thread_pool& pool,
+                   std::function<PublishedPorts()> read_ports = {})
+      : control_{control}, pool_{pool}, read_ports_{std::move(read_ports)}, timer_{control} {}
 
   /// Calls `done` on the control thread, with the result of a read that starts after this call.
   void read(Done done);
@@ -47,6 +51,7 @@ class ConnectionReader : public std::enable_shared_from_this<ConnectionReader> {
 
   boost::asio::any_io_executor control_;
   boost::asio::thread_pool& pool_;
+  const std::function<PublishedPorts()> read_ports_;
   boost::asio::steady_timer timer_;
   bool reading_ = false;  // also during the pause before a read
   TimePoint due_{};

@@ -19,6 +19,7 @@
 #include <linux/netfilter/xt_conntrack.h>
 #include <linux/netfilter/xt_tcpudp.h>
 
+#include "base/io/nft/table_names.hpp"
 #include "lb/io/nft/link.hpp"
 #include "lb/io/nft/notes.hpp"
 #include "lb/io/nft/rules.hpp"
@@ -30,8 +31,6 @@ using forward::Accepted;
 using forward::Chain;
 using forward::Kind;
 using forward::Table;
-
-constexpr int kTries = 3;  // of a read that somebody's change has torn
 
 std::uint8_t number_of(Kind kind) {
   return kind == Kind::ip ? NFPROTO_IPV4 : kind == Kind::ip6 ? NFPROTO_IPV6 : NFPROTO_INET;
@@ -52,33 +51,20 @@ bool is_iptables(const Table& table, std::string_view chain) {
          std::find(kTables.begin(), kTables.end(), table.name) != kTables.end();
 }
 
-Result<void> dump(netlink::Socket& socket, const netlink::Writer& request,
-                  const std::function<void()>& clear,
-                  const std::function<void(const netlink::Message&)>& each) {
-  Result<void> done;
-  for (int i = 0; i < kTries; ++i) {
-    clear();
-    done = socket.request(request.bytes(), each);
-    if (done || done.error().value() != EINTR) return done;
-  }
-  return {};  // a rule too many or too few is seen by the next read
-}
-
 Result<std::vector<Table>> read_chains(netlink::Socket& socket, std::string_view tag) {
   netlink::Writer out;
   nft::begin(out, NFT_MSG_GETCHAIN, NLM_F_DUMP, socket.next_sequence(), NFPROTO_UNSPEC);
   out.end();
   std::map<std::pair<Kind, std::string>, Table> all;
-  const auto done = dump(
-      socket, out, [&all] { all.clear(); },
+  const auto done = socket.dump(
+      out.bytes(), [&all] { all.clear(); },
       [&all, tag](const netlink::Message& message) {
         const auto header = message.fixed<nfgenmsg>();
         const auto kind = header ? kind_of(header->nfgen_family) : std::nullopt;
         if (!kind) return;
         const netlink::Bytes attributes = message.attributes(sizeof(nfgenmsg));
         const std::string table{netlink::find(attributes, NFTA_CHAIN_TABLE).text()};
-        // The overlay replaces its own tables if another rule appears in them.
-        if (table == "muster_net" || table == "muster_tunnel" || table == "muster_policy") return;
+        if (*kind != Kind::inet && muster::nft::is_muster_table(table)) return;
         Table& entry = all.try_emplace({*kind, table}, Table{*kind, table, {}}).first->second;
         Chain& chain = entry.chains[std::string{netlink::find(attributes, NFTA_CHAIN_NAME).text()}];
         const netlink::Bytes hook = netlink::find(attributes, NFTA_CHAIN_HOOK).value;
@@ -227,8 +213,8 @@ Result<void> read_rules(netlink::Socket& socket, std::string_view tag, std::size
   out.end();
   const auto chains = table.chains;
   const std::size_t before = read;
-  return dump(
-      socket, out,
+  return socket.dump(
+      out.bytes(),
       [&] {
         table.chains = chains;
         read = before;

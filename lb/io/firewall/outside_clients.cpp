@@ -7,9 +7,9 @@
 #include <linux/netfilter.h>
 #include <linux/rtnetlink.h>
 
+#include "base/io/nft/owned_table.hpp"
 #include "base/io/nft/table_writer.hpp"
 #include "base/io/nft/tables.hpp"
-#include "base/sha1.hpp"
 
 namespace muster::lb {
 namespace {
@@ -29,23 +29,23 @@ class OutsideTable : private nftables::TableWriter {
   OutsideTable(netlink::Writer& out, netlink::Socket& socket, std::string_view name, Family family)
       : TableWriter{out, socket, name, family} {}
 
-  /// The name of `chain` identifies the settings, because older kernels keep no table comment.
-  nftables::SchemaCounts write(const std::string& clients, const forward::OutsideClients& outside) {
+  void write(const forward::OutsideClients& outside) {
+    constexpr const char* kClients = "clients";
     table("muster, outside clients of VIPs");
-    chain(clients);
-    rule(clients, [this] {
+    chain(kClients);
+    rule(kClients, [this] {
       match_local_source();
       end(NF_ACCEPT);
     });
     for (const Prefix& range : outside.containers) {
-      rule(clients, [&] {
+      rule(kClients, [&] {
         load_source(nftables::kReg);
         match_loaded(range);
         end(NF_ACCEPT);
       });
     }
     for (const Prefix& range : outside.clients) {
-      rule(clients, [&] {
+      rule(kClients, [&] {
         load_source(nftables::kReg);
         match_loaded(range);
         masquerade();
@@ -56,10 +56,9 @@ class OutsideTable : private nftables::TableWriter {
       rule("postrouting", [&] {
         original(v4_ ? NFT_CT_DST_IP : NFT_CT_DST_IP6, nftables::kReg);
         match_loaded(range);
-        jump(NFT_GOTO, clients);
+        jump(NFT_GOTO, kClients);
       });
     }
-    return counts_;
   }
 
  private:
@@ -84,40 +83,6 @@ class OutsideTable : private nftables::TableWriter {
   }
 };
 
-std::string clients_chain(const forward::OutsideClients& outside) {
-  std::string settings = "schema 1";
-  for (const auto* ranges : {&outside.clients, &outside.vips, &outside.containers}) {
-    settings += ';';
-    for (const Prefix& range : *ranges) settings += range.to_string() + ' ';
-  }
-  const auto digest = sha1(settings);
-  std::uint64_t number = 0;
-  for (std::size_t i = 0; i < sizeof number; ++i) number = number << 8U | digest[i];
-  return "clients_" + std::to_string(number);
-}
-
-/// Returns 1 if it changed the table, and otherwise 0.
-Result<std::size_t> reconcile_outside_table(netlink::Socket& socket, const std::string& name,
-                                            Family family, const forward::OutsideClients& outside) {
-  const auto table = nftables::read_table(socket, family, name);
-  if (!table) return table.error();
-  if (outside.clients.empty() && !table->there) return std::size_t{0};
-  const std::string chain = clients_chain(outside);
-  if (!outside.clients.empty() && table->there && table->flags == 0) {
-    netlink::Writer unused;
-    const auto expected = OutsideTable{unused, socket, name, family}.write(chain, outside);
-    const auto rules = nftables::count_rules(socket, family, name);
-    const auto chains = nftables::count_chains(socket, family, name, chain);
-    if (rules && *rules == expected.rules && chains && *chains == 1) return std::size_t{0};
-  }
-  netlink::Writer out;
-  nftables::begin_batch(out, socket.next_sequence());
-  nftables::write_removal(out, socket, name, family);
-  if (!outside.clients.empty()) OutsideTable{out, socket, name, family}.write(chain, outside);
-  if (const auto done = nftables::commit(socket, out); !done) return done.error();
-  return std::size_t{1};
-}
-
 }  // namespace
 
 Result<std::size_t> reconcile_outside_clients(std::string_view table,
@@ -125,16 +90,17 @@ Result<std::size_t> reconcile_outside_clients(std::string_view table,
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (outside.clients.empty() && (!socket || !nftables::is_there(*socket))) return std::size_t{0};
   if (!socket) return socket.error();
-  std::size_t changed = 0;
-  for (const Family family : {Family::v4, Family::v6}) {
-    const auto done = reconcile_outside_table(
-        *socket, std::string{table} + "_outside", family,
-        {ranges_in_family(outside.clients, family), ranges_in_family(outside.vips, family),
-         ranges_in_family(outside.containers, family)});
-    if (!done) return done.error();
-    changed += *done;
-  }
-  return changed;
+  return nftables::reconcile_tables(*socket, [&](Family family) {
+    const forward::OutsideClients own{ranges_in_family(outside.clients, family),
+                                      ranges_in_family(outside.vips, family),
+                                      ranges_in_family(outside.containers, family)};
+    nftables::TableSpec spec{std::string{table} + "_outside", family};
+    if (own.clients.empty()) return spec;
+    spec.structure = [&socket, name = spec.name, family, own](netlink::Writer& out) {
+      OutsideTable{out, *socket, name, family}.write(own);
+    };
+    return spec;
+  });
 }
 
 }  // namespace muster::lb

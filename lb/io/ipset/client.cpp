@@ -61,7 +61,10 @@ Result<std::string> Client::exchange(const std::string& message, int seconds) {
     return netlink::errno_code(errno);
   }
   std::string reply(kMaxReply, '\0');
-  const auto size = ::recv(fd_.get(), reply.data(), reply.size(), 0);
+  ssize_t size = 0;
+  do {  // SA_RESTART does not apply to a socket with a timeout
+    size = ::recv(fd_.get(), reply.data(), reply.size(), 0);
+  } while (size < 0 && errno == EINTR);
   if (size < 0) return netlink::errno_code(errno == EAGAIN ? ETIMEDOUT : errno);
   if (size == 0) return netlink::errno_code(ECONNRESET);
   reply.resize(static_cast<std::size_t>(size));

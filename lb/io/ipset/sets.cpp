@@ -7,7 +7,7 @@
 #include <linux/netfilter/ipset/ip_set.h>
 #include <linux/netfilter/nfnetlink.h>
 
-#include "lb/io/kernel/routes_message.hpp"
+#include "base/io/rtnetlink.hpp"
 
 namespace muster::lb::ipset {
 namespace {
@@ -24,8 +24,8 @@ void begin_list(netlink::Writer& out, netlink::Socket& socket) {
 
 std::optional<IpAddress> address_in(netlink::Bytes element, std::uint16_t type) {
   const netlink::Bytes parts = netlink::find(element, type).value;
-  const auto v4 = routes::address_of(netlink::find(parts, IPSET_ATTR_IPADDR_IPV4).value);
-  return v4 ? v4 : routes::address_of(netlink::find(parts, IPSET_ATTR_IPADDR_IPV6).value);
+  const auto v4 = rtnl::parse_address(netlink::find(parts, IPSET_ATTR_IPADDR_IPV4).value);
+  return v4 ? v4 : rtnl::parse_address(netlink::find(parts, IPSET_ATTR_IPADDR_IPV6).value);
 }
 
 Element element_of(netlink::Bytes data) {

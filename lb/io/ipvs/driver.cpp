@@ -218,7 +218,7 @@ Result<Capabilities> IpvsDriver::open(const DriverConfig& config) {
   if (!around) return around.error();
   auto opened = Monitor::open(
       layout_.table,
-      {.nft = guard_->port(), .worker_nft = guard_->port(), .routes = routes_->port()},
+      {.nft = guard_->port(), .worker_nft = guard_->reader_port(), .routes = routes_->port()},
       routes::kIpvs);
   if (!opened) return opened.error();
   monitor_.emplace(std::move(*opened));
@@ -246,7 +246,7 @@ Result<Capabilities> IpvsDriver::open(const DriverConfig& config) {
 Result<KernelState> IpvsDriver::read() {
   auto known = ipvs::read_kernel(layout_, guard_.get());
   if (!known) return known.error();
-  KernelState state;
+  KernelState state{.repaired_tables = known->repaired_tables};
   if (known->tables > 0 || !known->services.empty() || !known->routes.empty()) {
     const bool whole = known->tables == static_cast<int>(kFamilies.size()) && known->intact;
     state.schema = whole ? KernelState::Schema::current : KernelState::Schema::other;

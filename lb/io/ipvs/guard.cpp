@@ -44,7 +44,7 @@ class GuardWriter : private nft::VipTableWriter {
   GuardWriter(netlink::Writer& out, netlink::Socket& socket, const GuardOptions& options)
       : VipTableWriter{out, socket, options.table, options.family}, options_{options} {}
 
-  nft::SchemaCounts write() {
+  void write() {
     table("muster, around IPVS");
     chain(guard_mark(options_));
     if (options_.hears_unanswered) timeouts();
@@ -59,7 +59,6 @@ class GuardWriter : private nft::VipTableWriter {
     });
     bridge_chain();
     masquerade_chain();
-    return counts_;
   }
 
  private:
@@ -213,9 +212,8 @@ std::string guard_mark(const GuardOptions& options) {
   return mark;
 }
 
-nft::SchemaCounts write_guard(netlink::Writer& out, netlink::Socket& socket,
-                              const GuardOptions& options) {
-  return GuardWriter{out, socket, options}.write();
+void write_guard(netlink::Writer& out, netlink::Socket& socket, const GuardOptions& options) {
+  GuardWriter{out, socket, options}.write();
 }
 
 }  // namespace muster::lb::ipvs

@@ -35,7 +35,6 @@ std::string guard_mark(const GuardOptions& options);
 
 /// Appends the messages that create the table, without Vips. The caller has opened the batch, and
 /// removes what was there before.
-nft::SchemaCounts write_guard(netlink::Writer& out, netlink::Socket& socket,
-                              const GuardOptions& options);
+void write_guard(netlink::Writer& out, netlink::Socket& socket, const GuardOptions& options);
 
 }  // namespace muster::lb::ipvs

@@ -2,11 +2,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <map>
+#include <mutex>
 #include <utility>
 
 #include <linux/netfilter/nf_tables.h>
 
+#include "base/io/kernel_features.hpp"
 #include "lb/core/kinds.hpp"
 #include "lb/io/ipvs/guards.hpp"
 #include "lb/io/ipvs/guards_parts.hpp"
@@ -49,35 +50,36 @@ Result<void> read_sets(netlink::Socket& socket, const Layout& layout, Family fam
   return {};
 }
 
-Result<void> read_table(netlink::Socket& socket, const Layout& layout, Family family,
-                        const std::map<Family, nft::SchemaCounts>& expected, Known& known) {
-  const auto table = nft::read_table(socket, family, layout.table);
-  if (!table) return table.error();
-  if (!table->there) return {};
-  ++known.tables;
-  const auto read = read_sets(socket, layout, family, known);
-  if (!read && read.error().value() != ENOENT) return read.error();
-  if (!read) known.intact = false;  // a set is missing
-  const auto counts = expected.find(family);
-  if (counts == expected.end()) return {};
-  const auto mark =
-      nft::count_chains(socket, family, layout.table, guard_mark(layout.guard(family)));
-  if (!mark) return mark.error();
-  const auto rules = nft::count_rules(socket, family, layout.table);
-  if (!rules) return rules.error();
-  known.intact = known.intact && *mark == 1 && table->flags == 0 &&
-                 table->objects == counts->second.objects && *rules == counts->second.rules;
+Result<void> read_tables(netlink::Socket& socket, const Layout& layout, Known& known) {
+  for (const Family family : kFamilies) {
+    const auto table = nft::read_table(socket, family, layout.table);
+    if (!table) return table.error();
+    if (!table->there) continue;
+    ++known.tables;
+    const auto read = read_sets(socket, layout, family, known);
+    if (!read && read.error().value() != ENOENT) return read.error();
+    if (!read) known.intact = false;  // a set is missing
+  }
   return {};
 }
 
-/// Reads the tables, and checks them against the object and rule counts in `expected`, if any.
-Result<void> read_tables(const Layout& layout, const std::map<Family, nft::SchemaCounts>& expected,
-                         Known& known) {
-  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
-  if (!socket) return socket.error();
-  for (const Family family : kFamilies) {
-    const auto done = read_table(*socket, layout, family, expected, known);
-    if (!done) return done.error();
+/// Repairs the rules up to `limit`. A table of another schema or range is only reported.
+Result<void> repair_rules(netlink::Socket& socket, const GuardOptions& options,
+                          nft::TableChange limit, Known& known) {
+  bool has_mark = false;
+  auto read =
+      nft::read_objects(socket, nft::nf_family(options.family), NFT_MSG_GETCHAIN, options.table,
+                        guard_mark(options), [&has_mark](const auto&) { has_mark = true; });
+  if (!read) return read;
+  const auto structure = [&](netlink::Writer& out) { write_guard(out, socket, options); };
+  const auto change =
+      has_mark ? nft::reconcile_table(socket, {options.table, options.family, structure}, limit)
+               : nft::TableChange::table;
+  if (!change) return change.error();
+  if (*change == nft::TableChange::table) {
+    known.intact = false;
+  } else if (*change != nft::TableChange::none) {
+    ++known.repaired_tables;
   }
   return {};
 }
@@ -87,10 +89,11 @@ class NftGuard final : public Guard {
   std::string_view name() const noexcept override { return "nft"; }
   Result<Opened> open(const Layout& layout, bool check_only) override;
   std::uint32_t port() const noexcept override { return nft_ ? nft_->port() : 0; }
+  std::uint32_t reader_port() const noexcept override { return reader_ ? reader_->port() : 0; }
   void watch(Monitor& monitor) override { monitor_ = &monitor; }
   bool vips_set_admits() const noexcept override { return false; }
   Result<void> write(bool reset, const Edits& edits, const GuardSets& current) override;
-  Result<void> read(Known& known) override { return read_tables(layout_, expected_, known); }
+  Result<void> read(Known& known) override;
   Result<std::size_t> publish_bridges(netlink::Socket& routes) override;
   std::string detail() const override { return detail_; }
 
@@ -98,8 +101,10 @@ class NftGuard final : public Guard {
   Result<void> probe_support();
 
   Layout layout_;
-  std::map<Family, nft::SchemaCounts> expected_;
   std::optional<netlink::Socket> nft_;
+  std::mutex reader_mutex_;  // both of the driver's threads call read()
+  std::optional<netlink::Socket> reader_;
+  bool check_only_ = false;
   Monitor* monitor_ = nullptr;
   std::string detail_;
 };
@@ -112,23 +117,28 @@ Result<void> NftGuard::probe_support() {
     options.table += "_probe";
     netlink::Writer out;
     nft::begin_batch(out, nft_->next_sequence());
-    expected_[family] = write_guard(out, *nft_, options);
+    write_guard(out, *nft_, options);
     nft::begin(out, NFT_MSG_DELTABLE, 0, nft_->next_sequence(), nft::nf_family(family));
     out.text(NFTA_TABLE_NAME, options.table);
     out.end();
     const auto done = nft::commit(*nft_, out);
     if (done) continue;
-    detail_ = nft_->detail().empty() ? done.error().message() : nft_->detail();
+    const bool has_detail = !nft_->detail().empty() || is_missing_features_error(done.error());
+    detail_ = has_detail ? nft_->detail() : done.error().message();
     return done.error();
   }
   return {};
 }
 
-Result<Guard::Opened> NftGuard::open(const Layout& layout, bool /*check_only*/) {
+Result<Guard::Opened> NftGuard::open(const Layout& layout, bool check_only) {
   layout_ = layout;
+  check_only_ = check_only;
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) return socket.error();
   nft_.emplace(std::move(*socket));
+  auto reader = netlink::Socket::open(NETLINK_NETFILTER);
+  if (!reader) return reader.error();
+  reader_.emplace(std::move(*reader));
   auto supported = probe_support();
   std::string missing;
   // Fall back only after a permanent error, because the reduced tables would replace working ones.
@@ -145,7 +155,19 @@ Result<Guard::Opened> NftGuard::open(const Layout& layout, bool /*check_only*/) 
   const int error = supported.error().value();
   if (error == EPERM) return Errc::not_permitted;
   if (error == ETIMEDOUT || error == EPROTONOSUPPORT) return Errc::no_nftables;
-  return nft::is_there(*nft_) ? Errc::missing_feature : Errc::no_nftables;
+  if (!nft::is_there(*nft_)) return Errc::no_nftables;
+  if (is_missing_features_error(supported.error())) return supported.error();
+  return Errc::missing_feature;
+}
+
+Result<void> NftGuard::read(Known& known) {
+  const std::scoped_lock lock{reader_mutex_};
+  reader_->drain();  // after an error, part of a response may remain
+  const auto limit = check_only_ ? nft::TableChange::none : nft::TableChange::rules;
+  for (const Family family : kFamilies) {
+    if (auto done = repair_rules(*reader_, layout_.guard(family), limit, known); !done) return done;
+  }
+  return read_tables(*reader_, layout_, known);
 }
 
 Result<void> NftGuard::write(bool reset, const Edits& edits, const GuardSets& /*there*/) {
@@ -187,7 +209,7 @@ Result<void> read_nft_guard(const Layout& layout, Known& known) {
   auto socket = netlink::Socket::open(NETLINK_NETFILTER);
   if (!socket) return socket.error();
   if (!nft::is_there(*socket)) return {};
-  return read_tables(layout, {}, known);
+  return read_tables(*socket, layout, known);
 }
 
 Result<std::size_t> count_nft_guard(const Layout& layout) {

@@ -35,6 +35,8 @@ class Guard {
   virtual Result<Opened> open(const Layout& layout, bool check_only) = 0;
   /// Returns the netlink port that identifies notifications of this guard's own changes.
   virtual std::uint32_t port() const noexcept { return 0; }
+  /// The same for the repairs that read() makes.
+  virtual std::uint32_t reader_port() const noexcept { return 0; }
   /// Reports changes by other programs to `monitor`, which must outlive the guard.
   virtual void watch(Monitor& monitor) = 0;
   /// Stops repairing the rules.

@@ -43,7 +43,8 @@ struct Known final : KernelState::Own {
   std::map<Vip, std::map<Endpoint, std::uint64_t>> connections;  // ever, to each backend
   std::uint64_t open = 0;  // tcp connections, over all our services
   int tables = 0;          // of the guard's, one for each family
-  bool intact = true;      // they are as the guard and our changes leave them
+  std::size_t repaired_tables = 0;
+  bool intact = true;  // they are as the guard and our changes leave them
 };
 
 struct Layout {

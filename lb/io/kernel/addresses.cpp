@@ -7,12 +7,9 @@
 #include <utility>
 #include <vector>
 
-#include <linux/if_addr.h>
-#include <linux/rtnetlink.h>
-
+#include "base/io/rtnetlink.hpp"
 #include "lb/io/kernel/route_table.hpp"
 #include "lb/io/kernel/routes.hpp"
-#include "lb/io/kernel/routes_message.hpp"
 
 namespace muster::lb::routes {
 namespace {
@@ -34,25 +31,6 @@ bool is_dcos_dns(const IpAddress& address) {
                      [&address](const Prefix& network) { return network.contains(address); });
 }
 
-/// Calls `visit` with the header and address of every interface address in the socket's namespace.
-template <class Visit>
-Result<void> each_address(netlink::Socket& socket, unsigned char family, Visit visit) {
-  ifaddrmsg header{};
-  header.ifa_family = family;
-  netlink::Writer out;
-  out.begin(RTM_GETADDR, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), header);
-  out.end();
-  return socket.request(out.bytes(), [&](const netlink::Message& message) {
-    const auto found = message.fixed<ifaddrmsg>();
-    if (message.header.nlmsg_type != RTM_NEWADDR || !found) return;
-    const netlink::Bytes attributes = message.attributes(sizeof(ifaddrmsg));
-    const netlink::Attribute local = netlink::find(attributes, IFA_LOCAL);
-    const auto address =
-        address_of(local.type != 0 ? local.value : netlink::find(attributes, IFA_ADDRESS).value);
-    if (address) visit(*found, *address);
-  });
-}
-
 /// The interface addresses of a namespace, grouped by their suitability as source addresses.
 struct Addresses {
   std::vector<IpAddress> with_subnet;
@@ -64,43 +42,31 @@ struct Addresses {
   bool link_local = false;
 };
 
-/// Returns 0 if the socket's namespace has no such interface.
-std::uint32_t interface_index(netlink::Socket& socket, std::string_view name) {
-  netlink::Writer out;
-  out.begin(RTM_GETLINK, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), ifinfomsg{});
-  out.text(IFLA_IFNAME, name);
-  out.end();
-  std::uint32_t index = 0;
-  (void)socket.request(out.bytes(), [&](const netlink::Message& message) {
-    const auto link = message.fixed<ifinfomsg>();
-    if (message.header.nlmsg_type != RTM_NEWLINK || !link) return;
-    index = static_cast<std::uint32_t>(link->ifi_index);
-  });
-  return index;
-}
-
 Addresses find_addresses(netlink::Socket& socket) {
   Addresses found;
   // VIPs are not the node's addresses: a label that claims a node's address is rejected.
-  const std::uint32_t dcos_vips = interface_index(socket, kDcosVipInterface);
-  const auto collect = [&](const ifaddrmsg& info, const IpAddress& address) {
-    if (info.ifa_index == dcos_vips) return;
+  const auto dcos = rtnl::find_link(socket, kDcosVipInterface);
+  const std::uint32_t dcos_vips = dcos && *dcos ? (*dcos)->index : 0;
+  const auto all = rtnl::addresses(socket, std::nullopt);
+  if (!all) return found;
+  for (const rtnl::Address& info : *all) {
+    const IpAddress& address = info.address;
+    if (info.link == dcos_vips) continue;
     found.link_local = found.link_local || address.is_link_local();
-    if (!address.is_unicast() || address.is_loopback()) return;
-    if (info.ifa_scope != RT_SCOPE_UNIVERSE || is_dcos_dns(address)) {
+    if (!address.is_unicast() || address.is_loopback()) continue;
+    if (info.scope != RT_SCOPE_UNIVERSE || is_dcos_dns(address)) {
       found.inner.push_back(address);
-      return;
+      continue;
     }
     // The kernel rejects a source address during duplicate address detection, which never finishes
     // on a link without carrier, such as an idle bridge. Its completion triggers an address
     // notification.
-    const bool tentative =
-        (info.ifa_flags & (IFA_F_TENTATIVE | IFA_F_OPTIMISTIC)) == IFA_F_TENTATIVE;
-    if (tentative || (info.ifa_flags & (IFA_F_DEPRECATED | IFA_F_DADFAILED)) != 0) return;
-    const bool is_host_prefix = info.ifa_prefixlen == address.octets().size() * 8;
+    const bool tentative = (info.flags & (IFA_F_TENTATIVE | IFA_F_OPTIMISTIC)) == IFA_F_TENTATIVE;
+    if (tentative || (info.flags & (IFA_F_DEPRECATED | IFA_F_DADFAILED)) != 0) continue;
+    const bool is_host_prefix = info.prefix_length == address.octets().size() * 8;
     (is_host_prefix ? found.without_subnet : found.with_subnet).push_back(address);
-  };
-  return each_address(socket, AF_UNSPEC, collect) ? found : Addresses{};
+  }
+  return found;
 }
 
 Prefix subnet_of(const IpAddress& address, std::uint8_t length) {
@@ -113,63 +79,31 @@ Prefix subnet_of(const IpAddress& address, std::uint8_t length) {
   return {address.is_v4() ? clear(address.v4()) : clear(address.v6()), length};
 }
 
-struct EgressPath {
-  std::optional<IpAddress> source;
-  std::uint32_t interface = 0;
-  std::uint32_t mtu = 0;  // 0 means the interface's MTU
-};
-
-/// Returns the path of the default route. It has no source address if there is no usable route.
-EgressPath default_path(netlink::Socket& socket, Family family) {
-  const IpAddress remote =
-      family == Family::v4 ? IpAddress{kRemoteProbeV4} : IpAddress{kRemoteProbeV6};
-  rtmsg header{};
-  header.rtm_family = af_of(family);
-  header.rtm_dst_len = family == Family::v4 ? 32 : 128;
-  netlink::Writer out;
-  out.begin(RTM_GETROUTE, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), header);
-  out.attribute(RTA_DST, remote.octets());
-  out.end();
-  EgressPath path;
-  const auto done = socket.request(out.bytes(), [&](const netlink::Message& message) {
-    const auto route = message.fixed<rtmsg>();
-    if (!route || route->rtm_type != RTN_UNICAST) return;
-    const netlink::Bytes attributes = message.attributes(sizeof(rtmsg));
-    const netlink::Bytes metrics = netlink::find(attributes, RTA_METRICS).value;
-    path.source = address_of(netlink::find(attributes, RTA_PREFSRC).value);
-    path.interface = netlink::find(attributes, RTA_OIF).u32().value_or(0);
-    path.mtu = netlink::find(metrics, RTAX_MTU).u32().value_or(0);
-  });
-  const bool usable = done && path.source && path.source->is_unicast() &&
-                      !path.source->is_loopback() && !is_dcos_dns(*path.source);
-  return usable ? path : EgressPath{};
+/// Returns the path of the default route, if it has a usable source address.
+std::optional<rtnl::Route> default_path(netlink::Socket& socket, Family family) {
+  const auto path = rtnl::route_to(
+      socket, family == Family::v4 ? IpAddress{kRemoteProbeV4} : IpAddress{kRemoteProbeV6});
+  const bool usable = path && path->type == RTN_UNICAST && path->source &&
+                      path->source->is_unicast() && !path->source->is_loopback() &&
+                      !is_dcos_dns(*path->source);
+  return usable ? std::optional{*path} : std::nullopt;
 }
 
 std::uint32_t mtu_of(netlink::Socket& socket, std::uint32_t interface) {
-  ifinfomsg header{};
-  header.ifi_index = static_cast<int>(interface);
-  netlink::Writer out;
-  out.begin(RTM_GETLINK, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), header);
-  out.end();
-  std::uint32_t mtu = 0;
-  (void)socket.request(out.bytes(), [&](const netlink::Message& message) {
-    if (message.header.nlmsg_type != RTM_NEWLINK) return;
-    mtu = netlink::find(message.attributes(sizeof(ifinfomsg)), IFLA_MTU).u32().value_or(0);
-  });
-  return mtu;
+  const auto link = rtnl::find_link(socket, interface);
+  return link && *link ? (*link)->mtu : 0;
 }
 
 }  // namespace
 
 Uplink find_uplink(netlink::Socket& socket, const IpAddress& source) {
-  const EgressPath path = default_path(socket, source.family());
   Uplink uplink;
-  if (path.source == source) uplink = {.interface = path.interface, .mtu = path.mtu};
-  if (uplink.interface == 0) {
-    (void)each_address(socket, af_of(source.family()),
-                       [&](const ifaddrmsg& info, const IpAddress& address) {
-                         if (address == source) uplink.interface = info.ifa_index;
-                       });
+  if (const auto path = default_path(socket, source.family()); path && path->source == source) {
+    uplink = {.interface = path->link, .mtu = path->mtu};
+  } else if (const auto all = rtnl::addresses(socket, source.family())) {
+    for (const rtnl::Address& one : *all) {
+      if (one.address == source) uplink.interface = one.link;
+    }
   }
   if (uplink.interface == 0) return uplink;
   const std::uint32_t link_mtu = mtu_of(socket, uplink.interface);
@@ -195,7 +129,7 @@ std::uint32_t segment_size(const Uplink& uplink, Family family) {
 RouteSources find_sources(netlink::Socket& socket, const RouteSources& before) {
   Addresses found = find_addresses(socket);
   const auto choose = [&](Family family, const std::optional<IpAddress>& last) {
-    if (const EgressPath path = default_path(socket, family); path.source) return path.source;
+    if (const auto path = default_path(socket, family)) return path->source;
     for (const auto* addresses : {&found.with_subnet, &found.without_subnet}) {
       if (last && std::ranges::find(*addresses, *last) != addresses->end()) return last;
       const auto first = std::ranges::find(*addresses, family, &IpAddress::family);
@@ -223,45 +157,34 @@ std::string neighbour_in(netlink::Socket& socket, const Prefix& range) {
       return;
     found = address.to_string() + length + " on interface " + name.data();
   };
-  const unsigned char family = af_of(range.address.family());
-  (void)each_address(socket, family, [&](const ifaddrmsg& info, const IpAddress& address) {
-    record_conflict(address, "", info.ifa_index);
-  });
-  rtmsg any_route{};
-  any_route.rtm_family = family;
-  netlink::Writer out;
-  out.begin(RTM_GETROUTE, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), any_route);
-  out.end();
-  (void)socket.request(out.bytes(), [&](const netlink::Message& message) {
-    const auto header = message.fixed<rtmsg>();
-    if (message.header.nlmsg_type != RTM_NEWROUTE || !header) return;
-    const netlink::Bytes attributes = message.attributes(sizeof(rtmsg));
-    const std::uint32_t interface = netlink::find(attributes, RTA_OIF).u32().value_or(0);
-    // A route via a gateway may exist to reach the VIPs, and muster's own routes use `lo`.
-    const bool connected = header->rtm_type == RTN_UNICAST && interface > kLoopback &&
-                           netlink::find(attributes, RTA_GATEWAY).type == 0;
-    const auto network = address_of(netlink::find(attributes, RTA_DST).value);
-    if (!connected || !network || header->rtm_dst_len < range.length) return;
-    record_conflict(*network, "/" + std::to_string(header->rtm_dst_len), interface);
-  });
+  if (const auto all = rtnl::addresses(socket, range.address.family())) {
+    for (const rtnl::Address& one : *all) record_conflict(one.address, "", one.link);
+  }
+  // A route via a gateway may exist to reach the VIPs, and muster's own routes use `lo`.
+  const auto is_connected = [&range](const rtnl::Route& route) {
+    return route.link > kLoopback && !route.gateway && route.destination.length >= range.length;
+  };
+  if (const auto all = rtnl::routes(socket, range.address.family(),
+                                    {.type = RTN_UNICAST, .keep = is_connected})) {
+    for (const rtnl::Route& route : *all) {
+      record_conflict(route.destination.address, "/" + std::to_string(route.destination.length),
+                      route.link);
+    }
+  }
   return found;
 }
 
 Result<std::vector<std::pair<Prefix, std::string>>> bridge_networks(netlink::Socket& socket,
                                                                     Family family) {
-  const auto all = bridges(socket);
-  if (!all) return all.error();
+  const auto links = rtnl::links(socket, "bridge");
+  const auto addresses = rtnl::addresses(socket, family);
+  if (!links || !addresses) return links ? addresses.error() : links.error();
   std::vector<std::pair<Prefix, std::string>> found;
-  const auto collect = [&](const ifaddrmsg& info, const IpAddress& address) {
-    std::array<char, IF_NAMESIZE> name{};
-    if (!std::ranges::binary_search(*all, info.ifa_index) || address.is_link_local() ||
-        ::if_indextoname(info.ifa_index, name.data()) == nullptr) {
-      return;
-    }
-    found.emplace_back(subnet_of(address, info.ifa_prefixlen), name.data());
-  };
-  const auto done = each_address(socket, af_of(family), collect);
-  if (!done) return done.error();
+  for (const rtnl::Address& one : *addresses) {
+    const auto bridge = std::ranges::find(*links, one.link, &rtnl::Link::index);
+    if (bridge == links->end() || one.address.is_link_local()) continue;
+    found.emplace_back(subnet_of(one.address, one.prefix_length), bridge->name);
+  }
   return found;
 }
 

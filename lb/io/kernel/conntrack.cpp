@@ -34,14 +34,17 @@ Result<std::size_t> flush_stale_udp(const StaleJudge& judge) {
 Result<std::size_t> flush_stale_udp(netlink::Socket& socket, const StaleJudge& judge) {
   const auto is_stale = [&judge](const Endpoint& dialled, const std::optional<Endpoint>& backend) {
     const Vip vip{Protocol::udp, dialled};
-    return judge.keep().contains(vip) && (!backend || judge.is_stale(vip, *backend));
+    return backend ? judge.is_stale(vip, *backend) : judge.keep().contains(vip);
   };
   std::size_t count = 0;
   for (const Family family : {Family::v4, Family::v6}) {
     const bool concerned = std::any_of(
         judge.keep().begin(), judge.keep().end(),
         [family](const auto& entry) { return entry.first.endpoint.address.family() == family; });
-    if (!concerned) continue;
+    const bool swept = std::ranges::any_of(judge.swept_ranges(), [family](const Prefix& range) {
+      return range.address.family() == family;
+    });
+    if (!concerned && !swept) continue;
     const auto gone = conntrack::forget_udp(socket, family, is_stale);
     if (!gone) return gone;
     count += *gone;

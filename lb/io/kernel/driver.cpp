@@ -1,5 +1,7 @@
 #include "lb/io/kernel/driver.hpp"
 
+#include <algorithm>
+
 namespace muster::lb {
 namespace {
 
@@ -69,17 +71,25 @@ const boost::system::error_category& error_category() noexcept {
   return category;
 }
 
+bool StaleJudge::excludes(const Vip& vip, const Endpoint& backend) const {
+  if (const auto found = keep_.find(vip); found != keep_.end()) {
+    return !found->second.contains(backend);
+  }
+  return vip.protocol == Protocol::udp &&
+         std::ranges::any_of(swept_ranges_, [&vip](const Prefix& range) {
+           return range.contains(vip.endpoint.address);
+         });
+}
+
 bool StaleJudge::is_stale(const Vip& vip, const Endpoint& backend) const {
-  const auto found = keep_.find(vip);
-  if (found == keep_.end() || found->second.contains(backend)) return false;
+  if (!excludes(vip, backend)) return false;
   const std::scoped_lock lock{mutex_};
   return !joined_.contains({vip, backend});
 }
 
 void StaleJudge::spare(const std::vector<Command>& commands) {
   const auto joins = [this](const Vip& vip, const Endpoint& backend) {
-    const auto found = keep_.find(vip);
-    if (found == keep_.end() || found->second.contains(backend)) return;
+    if (!excludes(vip, backend)) return;
     const std::scoped_lock lock{mutex_};
     joined_.insert({vip, backend});
   };

@@ -114,6 +114,8 @@ struct KernelState {
   std::map<Vip, std::map<Endpoint, std::uint64_t>> backend_connections = {};
   /// The ruleset's, while this was read; 0: there was more than one, or there is none.
   std::uint32_t generation = 0;
+  /// The number of tables whose rules read() has repaired in place.
+  std::size_t repaired_tables = 0;
   /// What the driver itself wants to know of its own read once it is adopted.
   struct Own {
     virtual ~Own() = default;
@@ -147,16 +149,22 @@ using UdpKeep = std::map<Vip, std::set<Endpoint>>;
 /// read may be younger than the list, so who joins meanwhile is spared.
 class StaleJudge {
  public:
-  explicit StaleJudge(UdpKeep keep) : keep_{std::move(keep)} {}
+  /// A VIP in `swept_ranges` that is missing from `keep` has no backends.
+  explicit StaleJudge(UdpKeep keep, std::vector<Prefix> swept_ranges = {})
+      : keep_{std::move(keep)}, swept_ranges_{std::move(swept_ranges)} {}
 
   const UdpKeep& keep() const noexcept { return keep_; }
+  const std::vector<Prefix>& swept_ranges() const noexcept { return swept_ranges_; }
   /// True: `vip` is concerned, and nothing may go on to `backend`. Any thread.
   bool is_stale(const Vip& vip, const Endpoint& backend) const;
   /// To be called before the kernel hears of the backends that `commands` bring. Any thread.
   void spare(const std::vector<Command>& commands);
 
  private:
+  bool excludes(const Vip& vip, const Endpoint& backend) const;
+
   const UdpKeep keep_;
+  const std::vector<Prefix> swept_ranges_;
   mutable std::mutex mutex_;
   std::set<std::pair<Vip, Endpoint>> joined_;  // guarded by mutex_
 };
@@ -200,7 +208,7 @@ class Driver {
   virtual Result<Capabilities> open(const DriverConfig& config) = 0;
 
   /// May be torn if the table changes meanwhile; the caller knows of its own changes, and the
-  /// monitor tells of others'.
+  /// monitor tells of others'. Repairs damaged rules first, unless the driver is `check_only`.
   virtual Result<KernelState> read() = 0;
 
   /// The slots that have counted anything, in any order: a part of what read() brings, for a

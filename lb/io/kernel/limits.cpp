@@ -2,10 +2,11 @@
 
 #include <algorithm>
 #include <fstream>
+#include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sstream>
 
-#include "lb/io/kernel/inet_sockets.hpp"
+#include "base/io/socket_diag.hpp"
 #include "lb/io/kernel/sysctl.hpp"
 #include "metrics/instruments.hpp"
 
@@ -31,8 +32,9 @@ std::optional<Limit> port_limit() {
   const auto last = read_sysctl("/proc/sys/net/ipv4/ip_local_port_range", 1);
   if (!first || !last || *first > 65535 || *last > 65535) return std::nullopt;
   PortUse use{static_cast<std::uint16_t>(*first), static_cast<std::uint16_t>(*last)};
-  each_tcp_socket(~(1U << TCP_LISTEN), 0,
-                  [&use](const TcpSocket& one) { use.add(one.local_port, one.remote); });
+  (void)diag::each_socket(IPPROTO_TCP, ~(1U << TCP_LISTEN), 0, [&use](const diag::InetSocket& one) {
+    if (one.remote) use.add(one.local.port.number(), *one.remote);
+  });
   Limit limit{.name = "ports", .most = use.ports()};
   if (const auto busiest = use.busiest()) {
     limit.used = busiest->second;

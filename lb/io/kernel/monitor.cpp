@@ -11,10 +11,9 @@
 
 #include <linux/filter.h>
 #include <linux/if_addr.h>
-#include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink.h>
 #include <linux/rtnetlink.h>
 
+#include "base/io/rtnetlink.hpp"
 #include "lb/io/kernel/route_table.hpp"
 #include "lb/io/kernel/routes.hpp"
 
@@ -35,15 +34,6 @@ Result<void> attach(int fd, std::array<sock_filter, N> program) {
   return {};
 }
 
-Result<void> ignore_own(int fd, std::uint32_t own, std::uint32_t worker) {
-  // BPF loads in network order; nlmsg_pid is in the host's.
-  return attach<5>(fd, {{{BPF_LD | BPF_W | BPF_ABS, 0, 0, kPidOffset},
-                         {BPF_JMP | BPF_JEQ | BPF_K, 1, 0, htonl(own)},
-                         {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, htonl(worker)},
-                         {BPF_RET | BPF_K, 0, 0, 0},
-                         {BPF_RET | BPF_K, 0, 0, kAll}}});
-}
-
 /// Passes others' changes of routes, interfaces, and addresses that others reach: when an interface
 /// or an address goes, the kernel forgets the routes by it in silence.
 Result<void> ignore_own_routes(int fd, std::uint32_t own) {
@@ -58,11 +48,6 @@ Result<void> ignore_own_routes(int fd, std::uint32_t own) {
                          {BPF_RET | BPF_K, 0, 0, kAll}}});
 }
 
-bool is_of_chains(int message) {
-  return message == NFT_MSG_NEWCHAIN || message == NFT_MSG_DELCHAIN || message == NFT_MSG_NEWRULE ||
-         message == NFT_MSG_DELRULE;
-}
-
 }  // namespace
 
 bool WatchedRoutes::overlaps(const Prefix& destination) const {
@@ -75,23 +60,22 @@ bool WatchedRoutes::overlaps(const Prefix& destination) const {
 
 Result<Monitor> Monitor::open(std::string table, const Own& own, std::uint8_t route_mark,
                               netlink::Source* source) {
-  auto nft = netlink::open_from(source, NETLINK_NETFILTER);
+  auto nft = muster::nft::TableWatch::open({std::move(table)}, {own.nft, own.worker_nft}, source);
   if (!nft) return nft.error();
   auto routes = netlink::open_from(source, NETLINK_ROUTE);
   if (!routes) return routes.error();
   for (const auto& done :
-       {ignore_own(nft->fd(), own.nft, own.worker_nft), ignore_own_routes(routes->fd(), own.routes),
-        nft->join(NFNLGRP_NFTABLES), routes->join(RTNLGRP_IPV4_ROUTE),
+       {ignore_own_routes(routes->fd(), own.routes), routes->join(RTNLGRP_IPV4_ROUTE),
         routes->join(RTNLGRP_IPV6_ROUTE), routes->join(RTNLGRP_LINK),
         routes->join(RTNLGRP_IPV4_IFADDR), routes->join(RTNLGRP_IPV6_IFADDR)}) {
     if (!done) return done.error();
   }
-  Monitor monitor{std::move(*nft), std::move(*routes), std::move(table)};
+  Monitor monitor{std::move(*nft), std::move(*routes)};
   monitor.route_mark_ = route_mark;
   monitor.epoll_ = UniqueFd{::epoll_create1(EPOLL_CLOEXEC)};
   monitor.suspicion_ = UniqueFd{::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
   if (!monitor.epoll_.valid() || !monitor.suspicion_.valid()) return netlink::errno_code(errno);
-  for (const int fd : {monitor.nft_.fd(), monitor.routes_.fd(), monitor.suspicion_.get()}) {
+  for (const int fd : {monitor.tables_.fd(), monitor.routes_.fd(), monitor.suspicion_.get()}) {
     epoll_event interest{};
     interest.events = EPOLLIN;
     interest.data.fd = fd;
@@ -100,26 +84,6 @@ Result<Monitor> Monitor::open(std::string table, const Own& own, std::uint8_t ro
     }
   }
   return monitor;
-}
-
-bool Monitor::drain_nft() {
-  bool ours = false;
-  for (std::size_t i = 0; i < kMaxDatagrams; ++i) {
-    const auto got = nft_.receive_ready();
-    if (!got) return others_ = true;  // ENOBUFS: who knows
-    if (got->empty()) break;
-    netlink::Messages all{*got};
-    while (const auto message = all.next()) {
-      const int type = message->header.nlmsg_type;
-      if (type >> 8 != NFNL_SUBSYS_NFTABLES || (type & 0xFF) == NFT_MSG_NEWGEN) continue;
-      // NFTA_TABLE_NAME, NFTA_CHAIN_TABLE, NFTA_RULE_TABLE, …: the table is always number 1.
-      const auto table =
-          netlink::find(message->attributes(sizeof(nfgenmsg)), NFTA_TABLE_NAME).text();
-      ours = ours || table == table_;
-      others_ = others_ || (is_of_chains(type & 0xFF) && table != table_);
-    }
-  }
-  return ours;
 }
 
 bool Monitor::drain_routes() {
@@ -141,7 +105,8 @@ bool Monitor::drain_routes() {
         const std::uint32_t index = link ? static_cast<std::uint32_t>(link->ifi_index) : 0;
         ours = ours || index == routes::kLoopback;
         addresses_ = addresses_ || uplinks_.contains(index);
-      } else if (const auto route = routes::parse_route_entry(*message)) {
+      } else if (const auto route = rtnl::parse_route(*message);
+                 route && (route->flags & RTM_F_CLONED) == 0) {
         if (route->protocol == route_mark_) {
           ours = true;
         } else if (route->protocol == routes::kOverlay || watched_.overlaps(route->destination)) {
@@ -154,20 +119,20 @@ bool Monitor::drain_routes() {
 }
 
 bool Monitor::drain() {
-  const bool tables = drain_nft();
+  const auto tables = tables_.drain();
   const bool routes = drain_routes();
   eventfd_t suspicions = 0;
   const bool suspected = ::eventfd_read(suspicion_.get(), &suspicions) == 0;
-  others_ = others_ || suspected;
-  return tables || routes || suspected;
+  others_ = others_ || tables.firewall || tables.lost || suspected;
+  return tables.foreign || tables.lost || routes || suspected;
 }
 
 void Monitor::pause() {
-  nft_.leave(NFNLGRP_NFTABLES);
+  tables_.pause();
 }
 
 void Monitor::resume() {
-  if (!nft_.join(NFNLGRP_NFTABLES)) suspect();
+  if (!tables_.resume()) suspect();
 }
 
 void Monitor::suspect() {

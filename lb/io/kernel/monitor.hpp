@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/io/netlink.hpp"
+#include "base/io/nft/table_watch.hpp"
 #include "base/io/unique_fd.hpp"
 #include "base/prefix.hpp"
 #include "base/result.hpp"
@@ -67,14 +68,12 @@ class Monitor {
 
  private:
   static constexpr std::size_t kMaxDatagrams = 256;
-  Monitor(netlink::Socket nft, netlink::Socket routes, std::string table)
-      : nft_{std::move(nft)}, routes_{std::move(routes)}, table_{std::move(table)} {}
-  bool drain_nft();
+  Monitor(muster::nft::TableWatch tables, netlink::Socket routes)
+      : tables_{std::move(tables)}, routes_{std::move(routes)} {}
   bool drain_routes();
 
-  netlink::Socket nft_;
+  muster::nft::TableWatch tables_;
   netlink::Socket routes_;
-  std::string table_;
   UniqueFd epoll_;
   UniqueFd suspicion_;  // an eventfd
   bool others_ = false;

@@ -16,17 +16,6 @@ namespace muster::lb::routes {
 /// The rtm_protocol of the overlay network's routes (network/io/tunnel.hpp).
 inline constexpr std::uint8_t kOverlay = 111;
 
-struct RouteEntry {
-  Prefix destination;
-  std::uint8_t type = 0;  // RTN_*
-  std::uint8_t protocol = 0;
-  std::uint32_t table = 0;
-  std::uint32_t interface = 0;  // 0: none, or several
-  std::uint32_t mtu = 0;        // 0: the interface's
-};
-/// Parses a dumped route or a route notification. Returns nothing for other messages.
-std::optional<RouteEntry> parse_route_entry(const netlink::Message& message);
-
 /// Returns the parts of `range` for which the main table has a blackhole, unreachable or prohibit
 /// route. connect() fails on such a route before any load balancer rule runs.
 Result<std::vector<Prefix>> rejected_prefixes(netlink::Socket& socket, const Prefix& range);

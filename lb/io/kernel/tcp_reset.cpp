@@ -8,13 +8,11 @@
 #include <utility>
 #include <vector>
 
-#include <linux/inet_diag.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
-#include <linux/sock_diag.h>
 
 #include "base/io/conntrack.hpp"
 #include "base/io/netlink.hpp"
-#include "lb/io/kernel/inet_sockets.hpp"
+#include "base/io/socket_diag.hpp"
 
 namespace muster::lb {
 namespace {
@@ -60,35 +58,19 @@ TranslatedFlows find_translated_flows(netlink::Socket& socket, const std::set<En
   return flows;
 }
 
-void destroy_tcp_sockets(netlink::Socket& socket, std::uint8_t family,
-                         const std::set<Endpoint>& servers, const TranslatedFlows& flows,
-                         TcpResets& resets) {
-  inet_diag_req_v2 request{};
-  request.sdiag_family = family;
-  request.sdiag_protocol = IPPROTO_TCP;
-  request.idiag_states = kResettableStates;
-  netlink::Writer out;
-  out.begin(SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST | NLM_F_DUMP, socket.next_sequence(), request);
-  out.end();
-  std::vector<inet_diag_sockid> found;
-  const auto dumped = socket.request(out.bytes(), [&](const netlink::Message& message) {
-    const auto one = message.fixed<inet_diag_msg>();
-    if (!one || found.size() >= kMaxResets) return;
-    const auto local = diag_endpoint(family, one->id.idiag_src, one->id.idiag_sport);
-    const auto remote = diag_endpoint(family, one->id.idiag_dst, one->id.idiag_dport);
-    if (!local || !remote) return;
-    if (servers.contains(*local) || servers.contains(*remote) ||
-        flows.ends.contains({*local, *remote})) {
-      found.push_back(one->id);
+void destroy_tcp_sockets(netlink::Socket& socket, const std::set<Endpoint>& servers,
+                         const TranslatedFlows& flows, TcpResets& resets) {
+  std::vector<inet_diag_msg> found;
+  const auto collect = [&](const diag::InetSocket& one) {
+    if (!one.remote || found.size() >= 2 * kMaxResets) return;
+    if (servers.contains(one.local) || servers.contains(*one.remote) ||
+        flows.ends.contains({one.local, *one.remote})) {
+      found.push_back(one.header);
     }
-  });
-  if (!dumped && dumped.error().value() != EINTR) note_reset_error(dumped, resets);
-  for (const inet_diag_sockid& id : found) {
-    request.id = id;  // The ID includes a cookie, so it never matches a newer socket.
-    out.clear();
-    out.begin(SOCK_DESTROY, NLM_F_REQUEST | NLM_F_ACK, socket.next_sequence(), request);
-    out.end();
-    const auto destroyed = socket.transact(out.bytes());
+  };
+  note_reset_error(diag::each_socket(IPPROTO_TCP, kResettableStates, 0, collect), resets);
+  for (const inet_diag_msg& header : found) {
+    const auto destroyed = diag::destroy(socket, IPPROTO_TCP, header);
     if (destroyed) ++resets.sockets;
     note_reset_error(destroyed, resets);
   }
@@ -105,9 +87,7 @@ TcpResets reset_tcp_connections(const std::set<Endpoint>& servers, bool delete_f
   const TranslatedFlows flows =
       netfilter ? find_translated_flows(*netfilter, servers, resets) : TranslatedFlows{};
   // Sockets go first, because their reset segments need the NAT entries to reach the peer.
-  for (const std::uint8_t family : {std::uint8_t{AF_INET}, std::uint8_t{AF_INET6}}) {
-    if (diag) destroy_tcp_sockets(*diag, family, servers, flows, resets);
-  }
+  if (diag) destroy_tcp_sockets(*diag, servers, flows, resets);
   if (!delete_flows) return resets;
   for (const auto& [family, attributes] : flows.entries) {
     const auto deleted = conntrack::delete_flow(*netfilter, family, attributes);

@@ -71,7 +71,7 @@ Namespaces::Namespaces(Shared& shared, DriverConfig config, prometheus::Registry
       folder_watch_{folders_},
       gate_{netns::make_gate(folders_, shared.options.namespace_helper)},
       epoll_{::epoll_create1(EPOLL_CLOEXEC)},
-      look_pause_{kFirstLook} {
+      look_pause_{kFirstLook, kLook} {
   folders_.resize(std::min(folders_.size(), netns::kMaxFolders));
   epoll_event interest{};
   interest.events = EPOLLIN;
@@ -94,7 +94,7 @@ std::string Namespaces::path_of(std::uint16_t folder, const std::string& name) c
 }
 
 void Namespaces::look_soon() {
-  look_pause_ = kFirstLook;
+  look_pause_.reset();
   look_due_ = std::max<TimePoint>(Clock::now(), last_look_ + kFirstLook);
 }
 
@@ -134,8 +134,7 @@ void Namespaces::looked(const Result<std::vector<netns::Answer>>& found,
                         const std::set<std::string>& lost) {
   looking_ = false;
   const TimePoint now = Clock::now();
-  look_due_ = std::min<TimePoint>(look_due_, now + look_pause_);
-  look_pause_ = std::min(look_pause_ * 2, kLook);
+  look_due_ = std::min<TimePoint>(look_due_, now + look_pause_.next());
   if (found) {
     gate_error_.clear();
     name_folders(*found);
@@ -290,11 +289,11 @@ void Namespaces::arrived(const netns::Identity& id, const netns::Request& reques
 }
 
 void Namespaces::fail(const netns::Identity& id, const std::string& name, const std::string& why) {
-  auto& failure = failures_.try_emplace(id, Failure{name, {}, {}, kFirstRetry}).first->second;
+  auto& failure =
+      failures_.try_emplace(id, Failure{name, {}, {}, {kFirstRetry, kMaxRetry}}).first->second;
   if (failure.why != why) metrics_.refused("failed");
   failure.why = why;
-  failure.again = Clock::now() + failure.pause;
-  failure.pause = std::min(failure.pause * 2, kMaxRetry);
+  failure.again = Clock::now() + failure.pause.next();
   shared_.log.warn("lb: cannot load balance in network namespace " + name + ": " + why);
 }
 

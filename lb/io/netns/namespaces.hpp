@@ -17,6 +17,7 @@
 #include <boost/asio/thread_pool.hpp>
 #include <prometheus/registry.h>
 
+#include "base/exponential_delay.hpp"
 #include "lb/core/netns_choice.hpp"
 #include "lb/io/kernel.hpp"
 #include "lb/io/netns/client.hpp"
@@ -78,7 +79,7 @@ class Namespaces : public std::enable_shared_from_this<Namespaces> {
     std::string name;
     std::string why;
     TimePoint again;
-    Duration pause;
+    ExponentialDelay pause;
   };
   struct Arrival {
     std::string error = {};  // empty: the rest is there
@@ -147,7 +148,7 @@ class Namespaces : public std::enable_shared_from_this<Namespaces> {
   bool doubting_ = false;
   TimePoint look_due_{};
   TimePoint last_look_{};
-  Duration look_pause_;
+  ExponentialDelay look_pause_;
 
   std::unique_ptr<asio::thread_pool> looker_;  // asks the gate
   std::unique_ptr<asio::thread_pool> worker_;  // reads, flushes, withdraws

@@ -43,7 +43,7 @@ class ClassWriter : private FlowWriter {
   ClassWriter(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options)
       : FlowWriter{out, socket, options} {}
 
-  SchemaCounts write(const SizeClass& size_class, bool first_with_affinity) {
+  void write(const SizeClass& size_class, bool first_with_affinity) {
     const auto& [family, protocol, selector] = size_class;
     if (remembers(family, selector)) {
       affinity_rules(selector, protocol);
@@ -53,7 +53,6 @@ class ClassWriter : private FlowWriter {
       class_rules(selector, protocol);
     }
     class_element(selector, classes_name(protocol), NFT_GOTO, class_chain(selector, protocol));
-    return counts_;
   }
 
  private:
@@ -234,29 +233,15 @@ std::optional<Selector> selector_of(std::uint32_t class_id) noexcept {
   return Selector{kPolicies[policy], size, affinity == 0 ? 0 : kAffinitySeconds[affinity - 1]};
 }
 
-SchemaCounts class_counts(const std::set<SizeClass>& classes, Family family) {
-  SchemaCounts counts;
-  std::set<Protocol> affine;
-  for (const SizeClass& one : classes) {
-    if (one.family != family) continue;
-    const bool affinity = remembers(family, one.selector);
-    counts.objects += affinity ? 2 : 1;
-    counts.rules += affinity ? 5 : 3;
-    if (affinity && affine.insert(one.protocol).second) counts.rules += 2;
-  }
-  return counts;
-}
-
 bool has_affinity(const std::set<SizeClass>& classes, Family family, Protocol protocol) {
   return std::any_of(classes.begin(), classes.end(), [&](const SizeClass& one) {
     return one.family == family && one.protocol == protocol && remembers(family, one.selector);
   });
 }
 
-SchemaCounts write_class(netlink::Writer& out, netlink::Socket& socket,
-                         const SchemaOptions& options, const SizeClass& size_class,
-                         bool first_with_affinity) {
-  return ClassWriter{out, socket, options}.write(size_class, first_with_affinity);
+void write_class(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options,
+                 const SizeClass& size_class, bool first_with_affinity) {
+  ClassWriter{out, socket, options}.write(size_class, first_with_affinity);
 }
 
 }  // namespace muster::lb::nft

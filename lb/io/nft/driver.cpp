@@ -12,6 +12,7 @@
 #include <linux/rtnetlink.h>
 
 #include "base/assert.hpp"
+#include "base/io/kernel_features.hpp"
 #include "base/io/netlink.hpp"
 #include "lb/core/kinds.hpp"
 #include "lb/io/kernel/conntrack.hpp"
@@ -21,6 +22,7 @@
 #include "lb/io/kernel/unanswered.hpp"
 #include "lb/io/nft/address_vips.hpp"
 #include "lb/io/nft/affinity.hpp"
+#include "lb/io/nft/counter_pacer.hpp"
 #include "lb/io/nft/elements.hpp"
 #include "lb/io/nft/final_counts.hpp"
 #include "lb/io/nft/link.hpp"
@@ -98,12 +100,12 @@ class NftDriver final : public Driver {
   Result<void> add_fallback_routes(const IpAddress& source, const routes::Uplink& uplink,
                                    std::vector<routes::Route>& wanted, WatchedRoutes& watched);
   Result<void> probe(bool syn_failover);
+  Result<void> apply_atomically(const Transaction& transaction);
   Result<void> apply_after(std::span<const Command> orphan_drops, const Transaction& transaction);
   Result<KernelState> read_tables(netlink::Socket& socket);
+  Result<KernelState> read_elements();
   Result<Dump> dump();
-  Result<KernelState::Schema> read_family(netlink::Socket& socket, Family family,
-                                          const nft::TableInfo& table,
-                                          nft::ElementReader& elements);
+  Result<nft::TableChange> repair_rules(netlink::Socket& socket, Family family);
   Result<void> read_sets(netlink::Socket& socket, Family family, nft::ElementReader& elements);
   const std::optional<Prefix>& range(Family family) const {
     return family == Family::v4 ? config_.range_v4 : config_.range_v6;
@@ -116,7 +118,6 @@ class NftDriver final : public Driver {
   DriverConfig config_;
   bool syn_failover_ = true;
   bool events_ = true;
-  std::map<Family, nft::SchemaCounts> expected_;  // without size classes
   std::set<SizeClass> classes_;
   std::optional<netlink::Socket> nft_;
   std::optional<netlink::Socket> routes_;
@@ -163,7 +164,7 @@ Result<void> NftDriver::probe(bool syn_failover) {
     options.syn_failover = syn_failover;
     netlink::Writer out;
     nft::begin_batch(out, nft_->next_sequence());
-    const nft::SchemaCounts counts = nft::write_schema(out, *nft_, options);
+    nft::write_schema(out, *nft_, options);
     nft::write_class(out, *nft_, options, {family, Protocol::tcp, {Policy::random, 2}}, false);
     nft::write_class(out, *nft_, options, {family, Protocol::udp, {Policy::round_robin, 2}}, false);
     nft::write_class(out, *nft_, options,
@@ -171,7 +172,6 @@ Result<void> NftDriver::probe(bool syn_failover) {
     nft::begin(out, NFT_MSG_DELTABLE, 0, nft_->next_sequence(), nft::nf_family(family));
     out.text(NFTA_TABLE_NAME, options.table);
     out.end();
-    expected_[family] = counts;
     const auto done = commit(out);
     if (!done) return done.error();
   }
@@ -200,14 +200,18 @@ Result<Capabilities> NftDriver::open(const DriverConfig& config) {
   // Without failover the tables are others, and those that serve would be replaced: not for what
   // is gone in a moment.
   if (!able && able.error().value() != EPERM && !netlink::is_passing(able.error())) {
-    const std::string why = able.error().message();
+    const std::string why = is_missing_features_error(able.error())
+                                ? able.error().message()
+                                : "the kernel does not support nf_tables timeout policies "
+                                  "(CONFIG_NF_CT_NETLINK_TIMEOUT): " +
+                                      able.error().message();
     able = probe(false);
     syn_failover_ = capabilities.syn_failover = false;
-    capabilities.syn_failover_missing =
-        "the kernel does not support nf_tables timeout policies (CONFIG_NF_CT_NETLINK_TIMEOUT): " +
-        why;
+    capabilities.syn_failover_missing = why;
   }
   if (!able) {
+    if (!nft::is_there(*nft_)) return Errc::no_nftables;
+    if (is_missing_features_error(able.error())) return able.error();
     const int error = able.error().value();
     if (detail_.empty()) detail_ = able.error().message();
     if (netlink::is_passing(able.error())) return able.error();
@@ -264,23 +268,58 @@ Result<void> NftDriver::read_sets(netlink::Socket& socket, Family family,
   return {};
 }
 
+/// Returns the needed change. A table that must be replaced is left to the programmer, because it
+/// may still serve VIPs that this process does not know yet.
+Result<nft::TableChange> NftDriver::repair_rules(netlink::Socket& socket, Family family) {
+  const auto structure = [&](netlink::Writer& out) {
+    nft::ElementReader elements;
+    for (const Protocol protocol : kProtocols) {
+      const std::string map = nft::classes_name(protocol);
+      (void)nft::dump_set(socket, family, config_.table, map,
+                          [&](const auto& message) { elements.read(message, family, map); });
+    }
+    nft::write_schema(out, socket, schema_of(family));
+    std::set<SizeClass> written;
+    for (const SizeClass& size_class : elements.classes()) {
+      const bool first = !nft::has_affinity(written, family, size_class.protocol);
+      nft::write_class(out, socket, schema_of(family), size_class, first);
+      written.insert(size_class);
+    }
+  };
+  return nft::reconcile_table(
+      socket,
+      {.name = config_.table, .family = family, .structure = structure, .has_other_writers = true},
+      config_.check_only ? nft::TableChange::none : nft::TableChange::rules);
+}
+
+bool has_all_classes(const KernelState& state) {
+  return std::ranges::all_of(state.vips, [&state](const auto& entry) {
+    const auto& [vip, applied] = entry;
+    return !applied.selector ||
+           state.classes.contains({vip.endpoint.address.family(), vip.protocol, *applied.selector});
+  });
+}
+
 Result<KernelState> NftDriver::read_tables(netlink::Socket& socket) {
+  const KernelState other{.schema = KernelState::Schema::other};
   nft::ElementReader elements;
   std::size_t there = 0;
-  bool whole = true;
   for (const Family family : kFamilies) {
     const auto table = nft::read_table(socket, family, config_.table);
     if (!table) return table.error();
     if (!table->there) continue;
     ++there;
-    const auto schema = read_family(socket, family, *table, elements);
-    if (!schema) return schema.error();
-    whole = whole && *schema == KernelState::Schema::current;
+    if (table->comment != nft::schema_comment(schema_of(family))) return other;
+    const auto read = read_sets(socket, family, elements);
+    if (!read && read.error().value() == ENOENT) return other;
+    if (!read) return read.error();
   }
   if (there == 0) return KernelState{};
-  if (there < kFamilies.size() || !whole) return KernelState{.schema = KernelState::Schema::other};
+  // plan() cannot remove elements that muster would never write.
   KernelState state{.schema = KernelState::Schema::current};
-  if (!elements.finish(state)) return KernelState{.schema = KernelState::Schema::other};
+  const bool intact = there == kFamilies.size() && elements.strange() == 0 &&
+                      elements.finish(state) && has_all_classes(state);
+  if (!intact) return other;
   return state;
 }
 
@@ -340,7 +379,7 @@ bool is_whole(const KernelState& state) {
 /// once more.
 ///
 /// Lookups omit nothing, so a table that is large enough for them is read only once.
-Result<KernelState> NftDriver::read() {
+Result<KernelState> NftDriver::read_elements() {
   auto last = dump();
   const bool first = !std::exchange(was_read_, true);
   if (first && last && !last->used_lookups && last->seen.generation != 0 && is_whole(last->state)) {
@@ -363,6 +402,30 @@ Result<KernelState> NftDriver::read() {
   return std::move(last->state);
 }
 
+Result<KernelState> NftDriver::read() {
+  const std::uint32_t before = nft::generation(*worker_nft_);
+  std::size_t repaired = 0;
+  bool needs_replacement = false;
+  for (const Family family : kFamilies) {
+    const auto change = repair_rules(*worker_nft_, family);
+    if (!change) {
+      worker_nft_->drain();
+      return change.error();
+    }
+    needs_replacement = needs_replacement || *change == nft::TableChange::table;
+    if (*change == nft::TableChange::elements || *change == nft::TableChange::rules) ++repaired;
+  }
+  auto state = read_elements();
+  if (!state) return state;
+  if (needs_replacement && state->schema == KernelState::Schema::current) {
+    return KernelState{.schema = KernelState::Schema::other};
+  }
+  state->repaired_tables = repaired;
+  // The generation vouches for the rules only if they were checked in the same one.
+  if (state->generation != before) state->generation = 0;
+  return state;
+}
+
 Result<std::vector<SlotCount>> NftDriver::read_counts() {
   const auto socket = reader();
   if (!socket) return socket.error();
@@ -378,26 +441,6 @@ Result<std::vector<SlotCount>> NftDriver::read_counts() {
     }
   }
   return counts;
-}
-
-/// `other` if the table is not as write_schema() and our commands can have left it.
-Result<KernelState::Schema> NftDriver::read_family(netlink::Socket& socket, Family family,
-                                                   const nft::TableInfo& table,
-                                                   nft::ElementReader& elements) {
-  if (table.comment != nft::schema_comment(schema_of(family))) return KernelState::Schema::other;
-  const auto read = read_sets(socket, family, elements);
-  if (!read && read.error().value() == ENOENT) return KernelState::Schema::other;
-  if (!read) return read.error();
-  const auto rules = nft::count_rules(socket, family, config_.table);
-  if (!rules) return rules.error();
-  nft::SchemaCounts expected = expected_.at(family);
-  const nft::SchemaCounts more = nft::class_counts(elements.classes(), family);
-  expected.objects += more.objects;
-  expected.rules += more.rules;
-  // What we cannot have written, plan() has no words to mend.
-  const bool intact = elements.strange() == 0 && table.flags == 0 &&
-                      table.objects == expected.objects && *rules == expected.rules;
-  return intact ? KernelState::Schema::current : KernelState::Schema::other;
 }
 
 /// Appends `commands` to the open batch and commits it.
@@ -419,9 +462,23 @@ void NftDriver::track_address_vips(const Transaction& transaction) {
   }
 }
 
+Result<void> NftDriver::apply(const Transaction& transaction) {
+  if (!nft::needs_counter_pacing()) return apply_atomically(transaction);
+  std::span<const Command> rest = transaction.commands;
+  for (bool first = true; first || !rest.empty(); first = false) {
+    const auto part = nft::take_paced_commands(rest);
+    const auto done = apply_atomically({first && transaction.reset, {part.begin(), part.end()}});
+    if (!done && first) return done;
+    // Earlier parts are in effect. This error makes the caller read the table before it retries.
+    if (!done) return netlink::errno_code(EAGAIN);
+    rest = rest.subspan(part.size());
+  }
+  return {};
+}
+
 /// The caller cannot know the orphaned slots that lookups missed. No packet selects them, so they
 /// matter only when a new slot has the same key, and are replaced then.
-Result<void> NftDriver::apply(const Transaction& transaction) {
+Result<void> NftDriver::apply_atomically(const Transaction& transaction) {
   MUSTER_ASSERT(nft_);
   if (!transaction.reset && transaction.commands.empty()) return {};
   const auto done = apply_after({}, transaction);

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "base/io/netlink.hpp"
+#include "base/io/nft/owned_table.hpp"
 #include "base/io/nft/tables.hpp"
 #include "base/result.hpp"
 #include "lb/io/kernel/monitor.hpp"
@@ -16,12 +17,13 @@
 namespace muster::lb::nft {
 
 using muster::nft::commit;
-using muster::nft::count_chains;
-using muster::nft::count_rules;
 using muster::nft::dump_set;
 using muster::nft::generation;
 using muster::nft::is_there;
+using muster::nft::read_objects;
 using muster::nft::read_table;
+using muster::nft::reconcile_table;
+using muster::nft::TableChange;
 using muster::nft::TableInfo;
 using muster::nft::write_flush;
 using muster::nft::write_removal;

@@ -24,7 +24,6 @@ using muster::nft::kTypeVerdict;
 using muster::nft::nf_family;
 using muster::nft::number_of;
 using muster::nft::octets_of;
-using muster::nft::SchemaCounts;
 using muster::nft::SetShape;
 using muster::nft::TableWriter;
 

@@ -54,7 +54,7 @@ class SchemaWriter : private FlowWriter {
   SchemaWriter(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options)
       : FlowWriter{out, socket, options} {}
 
-  SchemaCounts write() {
+  void write() {
     table(schema_comment(options_));
     if (options_.syn_failover) timeouts();
     sets();
@@ -68,7 +68,6 @@ class SchemaWriter : private FlowWriter {
     correct_udp_response_source(kFilterPriority, [this] { match_balanced_udp(); });
     guard_chains();
     if (options_.syn_failover) retry_chain();
-    return counts_;
   }
 
  private:
@@ -354,9 +353,8 @@ std::string schema_comment(const SchemaOptions& options) {
   return comment;
 }
 
-SchemaCounts write_schema(netlink::Writer& out, netlink::Socket& socket,
-                          const SchemaOptions& options) {
-  return SchemaWriter{out, socket, options}.write();
+void write_schema(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options) {
+  SchemaWriter{out, socket, options}.write();
 }
 
 }  // namespace muster::lb::nft

@@ -17,7 +17,8 @@
 /// values of its own, and because a change of shape has to take the elements along.
 namespace muster::lb::nft {
 
-/// Goes up with every change of what write_schema() writes.
+/// Increment it if existing tables must be replaced. Other rules in the same sets need no new
+/// version.
 inline constexpr unsigned kSchemaVersion = 7;
 
 enum class Set : std::uint8_t { vips, slots, refused };  // one for each protocol
@@ -47,21 +48,17 @@ struct SchemaOptions {
 /// The table's comment. Says which schema it has, so that another one is recognised.
 std::string schema_comment(const SchemaOptions& options);
 
-/// What these size classes add to a table.
-SchemaCounts class_counts(const std::set<SizeClass>& classes, Family family);
 /// Whether a class with affinity is among them.
 bool has_affinity(const std::set<SizeClass>& classes, Family family, Protocol protocol);
 
 /// Appends the messages that create the table, without elements of Vips and without size classes.
 /// The caller has opened the batch, and removes what was there before.
-SchemaCounts write_schema(netlink::Writer& out, netlink::Socket& socket,
-                          const SchemaOptions& options);
+void write_schema(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options);
 
 /// Appends the messages for the rules of one size class: one chain and its way in. Written when
 /// the first Vip needs it; all of them at once would take 40 ms and fill 3,000 lines of listing.
 /// The first with affinity of its family and protocol also brings what they share.
-SchemaCounts write_class(netlink::Writer& out, netlink::Socket& socket,
-                         const SchemaOptions& options, const SizeClass& size_class,
-                         bool first_with_affinity);
+void write_class(netlink::Writer& out, netlink::Socket& socket, const SchemaOptions& options,
+                 const SizeClass& size_class, bool first_with_affinity);
 
 }  // namespace muster::lb::nft

@@ -130,14 +130,14 @@ class AttachOperation {
     }
     auto inside = sandbox.enter();
     if (!inside) return failure(Code::unknown_container, call_.sandbox, inside.error());
-    const auto own = links::find(*inside, call_.interface);
+    const auto own = rtnl::find_link(*inside, call_.interface);
     if (!own) return failure(Code::io, call_.interface, own.error());
-    const auto is_peer = [&own](const links::Link& link) {
+    const auto is_peer = [&own](const rtnl::Link& link) {
       return link.index == (*own)->peer && link.peer == (*own)->index;
     };
     if (*own && !finish_removal(is_peer)) {
       // The interface may have been deleted in the meantime.
-      const auto still = links::find(*inside, call_.interface);
+      const auto still = rtnl::find_link(*inside, call_.interface);
       if (!still) return failure(Code::io, call_.interface, still.error());
       if (*still) {
         return Error{Code::refused,
@@ -145,7 +145,9 @@ class AttachOperation {
       }
     }
     auto reserved = reserve(sandbox);
-    if (!reserved && finish_removal([](const links::Link&) { return true; })) {
+    if (!reserved) {
+      // Retry even if no marked interface is left: detach() may have just deleted the last one.
+      (void)finish_removal([](const rtnl::Link&) { return true; });
       reserved = reserve(sandbox);
     }
     if (!reserved) return reserved.error();
@@ -159,9 +161,9 @@ class AttachOperation {
   /// any.
   template <class Predicate>
   bool finish_removal(Predicate matches) {
-    const auto all = links::veths(routes_);
+    const auto all = rtnl::links(routes_, "veth");
     bool any = false;
-    for (const links::Link& link : all ? *all : std::vector<links::Link>{}) {
+    for (const rtnl::Link& link : all ? *all : std::vector<rtnl::Link>{}) {
       if (link.alias != links::kDeletingAlias || !parse_container_interface(link.name) ||
           !matches(link))
         continue;
@@ -245,8 +247,8 @@ class AttachOperation {
   }
 
   Result<Attachment, Error> finish(netlink::Socket& inside) {
-    const auto link = links::find(routes_, container_interface(file_.address));
-    const auto own = links::find(inside, call_.interface);
+    const auto link = rtnl::find_link(routes_, container_interface(file_.address));
+    const auto own = rtnl::find_link(inside, call_.interface);
     if (!link || !own || !*link || !*own) {
       return Error{Code::unknown_container, "the container exited while it was being attached"};
     }
@@ -264,7 +266,7 @@ class AttachOperation {
     if (!done) return failure(Code::io, "cannot set up the container's interface", done.error());
     wait_until_usable(inside);
     // On recent kernels, a query makes the interface report its new operational state immediately.
-    (void)links::find(inside, call_.interface);
+    (void)rtnl::find_link(inside, call_.interface);
     return attachment();
   }
 
@@ -299,13 +301,10 @@ class AttachOperation {
   }
 
   std::vector<links::LinkAddresses> link_ends() const {
-    // A later plugin in a list, such as `tuning`, may change the MAC address.
-    const bool fixed_mac = !config_.request.mac && !config_.supports_chaining();
     std::vector<links::LinkAddresses> ends{
-        {file_.address, node_address(network_.subnets.front()), network_.cluster, fixed_mac}};
+        {file_.address, node_address(network_.subnets.front()), network_.cluster}};
     if (file_.address6) {
-      ends.push_back(
-          {*file_.address6, node_address(*network_.subnet6), *network_.cluster6, fixed_mac});
+      ends.push_back({*file_.address6, node_address(*network_.subnet6), *network_.cluster6});
     }
     return ends;
   }
@@ -317,11 +316,11 @@ class AttachOperation {
     constexpr std::chrono::microseconds kPause{200};
     constexpr int kPauses = 2500;
     const auto has_ipv6_routes = [&] {
-      return !file_.address6 || (links::has_local_route(routes_, node_address(*network_.subnet6)) &&
-                                 links::has_local_route(inside, *file_.address6));
+      return !file_.address6 || (rtnl::is_local(routes_, node_address(*network_.subnet6)) &&
+                                 rtnl::is_local(inside, *file_.address6));
     };
     for (int i = 0; i < kPauses; ++i) {
-      const auto link = links::find(routes_, container_interface(file_.address));
+      const auto link = rtnl::find_link(routes_, container_interface(file_.address));
       if (!link || !*link || ((*link)->is_up && has_ipv6_routes())) return;
       std::this_thread::sleep_for(kPause);
     }

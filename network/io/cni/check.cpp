@@ -15,40 +15,40 @@ Error damaged(const std::string& finding) {
 /// The addresses and routes of one end of the container's link, in one family.
 struct LinkState {
   std::vector<IpAddress> addresses;
-  std::vector<links::UnicastRoute> routes;  // of all links in the namespace
+  std::vector<rtnl::Route> routes;  // of all links in the namespace
   std::uint32_t index = 0;
 
   bool has_address(const IpAddress& address) const {
     return std::ranges::find(addresses, address) != addresses.end();
   }
   bool has_host_route(const IpAddress& address) const {
-    return std::ranges::any_of(routes, [&](const links::UnicastRoute& route) {
+    return std::ranges::any_of(routes, [&](const rtnl::Route& route) {
       return route.link == index && route.destination == Prefix::whole(address);
     });
   }
   /// Returns the gateway of this link's default route. A later plugin, such as `sbr`, may have
   /// moved the route to another table.
   std::optional<IpAddress> default_gateway() const {
-    const auto found = std::ranges::find_if(routes, [this](const links::UnicastRoute& route) {
+    const auto found = std::ranges::find_if(routes, [this](const rtnl::Route& route) {
       return route.link == index && route.destination.length == 0;
     });
     return found == routes.end() ? std::nullopt : found->gateway;
   }
   /// Ignores the tables of add_source_routing(), which apply only to sockets with a source address.
   bool has_shared_default_route() const {
-    return std::ranges::any_of(routes, [](const links::UnicastRoute& route) {
+    return std::ranges::any_of(routes, [](const rtnl::Route& route) {
       return route.destination.length == 0 && route.table != links::kFirstTable + route.link;
     });
   }
 };
 
 Result<LinkState> read_link_state(netlink::Socket& socket, std::uint32_t index, Family family) {
-  const auto addresses = links::addresses(socket, family);
+  const auto addresses = rtnl::addresses(socket, family);
   if (!addresses) return addresses.error();
-  auto routes = links::unicast_routes(socket, family);
+  auto routes = rtnl::routes(socket, family, {.type = RTN_UNICAST});
   if (!routes) return routes.error();
   LinkState state{.addresses = {}, .routes = *std::move(routes), .index = index};
-  for (const links::Address& address : *addresses) {
+  for (const rtnl::Address& address : *addresses) {
     if (address.link == index) state.addresses.push_back(address.address);
   }
   return state;
@@ -71,7 +71,7 @@ Result<void, Error> check_address(const IpAddress& address, const LinkState& nod
 }
 
 Result<void, Error> check_link(const AttachmentId& call, netlink::Socket& routes,
-                               const links::Link& link, const std::vector<IpAddress>& addresses) {
+                               const rtnl::Link& link, const std::vector<IpAddress>& addresses) {
   const auto sandbox = Sandbox::open(call.sandbox);
   if (!sandbox) {
     return Error{Code::unknown_container, "cannot use the container's network namespace " +
@@ -79,7 +79,7 @@ Result<void, Error> check_link(const AttachmentId& call, netlink::Socket& routes
   }
   auto inside = sandbox->enter();
   if (!inside) return failure(Code::unknown_container, call.sandbox, inside.error());
-  const auto peer = links::find(*inside, call.interface);
+  const auto peer = rtnl::find_link(*inside, call.interface);
   if (!peer) return failure(Code::io, call.interface, peer.error());
   if (!*peer || (*peer)->peer != link.index) {
     return damaged("the container has no interface " + call.interface + " attached to " +
@@ -109,7 +109,7 @@ Result<void, Error> check(const AttachmentId& call, const Config& config) {
   if (!rules) return failure(Code::io, "netlink", rules.error());
   auto policy = PolicyTable::open();
   if (!policy) return failure(Code::io, "netlink", policy.error());
-  const auto veths = links::veths(*routes);
+  const auto veths = rtnl::links(*routes, "veth");
   if (!veths) return failure(Code::io, "cannot read this node's interfaces", veths.error());
   const auto link = find_link(*veths, call);
   if (!link) {

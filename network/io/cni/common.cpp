@@ -64,32 +64,32 @@ Rules::OwnerOf owner_lookup(netlink::Socket& routes, const StateDirectory& direc
                             const AttachmentId& call) {
   return [&routes, &directory, &call](const IpAddress& address) {
     const std::string name = container_interface(embedded_v4(address));
-    if (const auto link = links::find(routes, name); link && !*link) return Rules::Owner::none;
+    if (const auto link = rtnl::find_link(routes, name); link && !*link) return Rules::Owner::none;
     const auto file = directory.container(name);
     return file && file->container == call.container ? Rules::Owner::same_container
                                                      : Rules::Owner::other_container;
   };
 }
 
-std::optional<links::Link> find_link(const std::vector<links::Link>& veths,
-                                     const AttachmentId& call) {
-  using Found = std::optional<links::Link>;
+std::optional<rtnl::Link> find_link(const std::vector<rtnl::Link>& veths,
+                                    const AttachmentId& call) {
+  using Found = std::optional<rtnl::Link>;
   const auto pick = [&veths](auto matches) {
-    const auto at = std::ranges::find_if(veths, [&](const links::Link& link) {
+    const auto at = std::ranges::find_if(veths, [&](const rtnl::Link& link) {
       return parse_container_interface(link.name) && matches(link);
     });
     return at == veths.end() ? Found{} : Found{*at};
   };
   const std::string alias = interface_alias(call);
-  Found found = pick([&](const links::Link& link) { return link.alias == alias; });
+  Found found = pick([&](const rtnl::Link& link) { return link.alias == alias; });
   if (found || call.sandbox.empty()) return found;
   const auto sandbox = Sandbox::open(call.sandbox);
   if (!sandbox) return found;
   auto inside = sandbox->enter();
   if (!inside) return found;
-  const auto own = links::find(*inside, call.interface);
+  const auto own = rtnl::find_link(*inside, call.interface);
   if (!own || !*own) return found;
-  return pick([&](const links::Link& link) {
+  return pick([&](const rtnl::Link& link) {
     return link.index == (*own)->peer && link.peer == (*own)->index;
   });
 }

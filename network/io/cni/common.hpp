@@ -42,8 +42,7 @@ class Sandbox {
 
 /// Returns the node's interface of an attachment, if any. Also looks inside the container, in case
 /// the plugin was killed before it set the alias.
-std::optional<links::Link> find_link(const std::vector<links::Link>& veths,
-                                     const AttachmentId& call);
+std::optional<rtnl::Link> find_link(const std::vector<rtnl::Link>& veths, const AttachmentId& call);
 
 /// Returns a function that classifies the container at an address relative to the one in `call`.
 /// The arguments must outlive that function.

@@ -18,7 +18,7 @@ bool belongs_to(const ContainerFile& file, const AttachmentId& call) {
 /// all files.
 Result<ContainerFile, std::string> find_container_file(const StateDirectory& directory,
                                                        const AttachmentId& call,
-                                                       const std::optional<links::Link>& link) {
+                                                       const std::optional<rtnl::Link>& link) {
   if (link) {
     auto file = directory.container(link->name);
     if (file && belongs_to(*file, call)) return file;
@@ -32,7 +32,7 @@ Result<ContainerFile, std::string> find_container_file(const StateDirectory& dir
 }
 
 /// Deletes the link in a child process, because the deletion blocks for about 25 ms.
-Result<void, Error> remove_link(netlink::Socket& routes, const links::Link& link) {
+Result<void, Error> remove_link(netlink::Socket& routes, const rtnl::Link& link) {
   const bool marked = links::set_alias(routes, link.index, links::kDeletingAlias).has_value();
   const pid_t child = marked ? ::fork() : -1;
   if (child > 0) return {};
@@ -48,12 +48,12 @@ Result<void, Error> remove_link(netlink::Socket& routes, const links::Link& link
 }
 
 /// Reopens the host ports that `closed` shared with the container's other networks.
-void hand_over_ports(const ContainerFile& closed, const std::vector<links::Link>& veths,
+void hand_over_ports(const ContainerFile& closed, const std::vector<rtnl::Link>& veths,
                      const StateDirectory& directory, Rules& rules,
                      const Rules::OwnerOf& owner_of) {
   if (closed.ports.empty()) return;
   const std::string alias_prefix = closed.container + ' ';
-  for (const links::Link& link : veths) {
+  for (const rtnl::Link& link : veths) {
     if (!link.alias.starts_with(alias_prefix)) continue;
     const auto other = directory.container(link.name);
     if (!other || other->address == closed.address) continue;
@@ -68,7 +68,7 @@ Result<void, Error> detach(const AttachmentId& call, const Config& config) {
   auto routes = netlink::Socket::open(NETLINK_ROUTE);
   if (!routes) return failure(Code::io, "netlink", routes.error());
   auto rules = Rules::open();  // before find_link(), which may enter the container
-  const auto veths = links::veths(*routes);
+  const auto veths = rtnl::links(*routes, "veth");
   if (!veths) return failure(Code::io, "cannot read this node's interfaces", veths.error());
   const auto link = find_link(*veths, call);
   if (const auto directory = StateDirectory::open(config.directory)) {

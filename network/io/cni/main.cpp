@@ -92,7 +92,7 @@ int run() {
   }
   const auto attached = attach(*call, *config);
   if (!attached) return report_error(attached.error(), version);
-  write_output(encode(*attached, version, config->previous_result));
+  write_output(encode(*attached, version, config->previous_result, config->from_mesos));
   return 0;
 }
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "network/io/links.hpp"
+#include "base/io/rtnetlink.hpp"
 #include "network/io/state_directory.hpp"
 
 namespace muster::network::cni {
@@ -13,8 +13,8 @@ std::vector<IpAddress> remote_servers(netlink::Socket& routes, std::vector<IpAdd
   std::erase_if(servers, [&routes](const IpAddress& server) {
     if (server.is_loopback() || server.is_unspecified()) return true;
     if (server.is_v6() && server.is_link_local()) return true;
-    const auto local = links::addresses(routes, server.family());
-    return local && std::ranges::find(*local, server, &links::Address::address) != local->end();
+    const auto local = rtnl::addresses(routes, server.family());
+    return local && std::ranges::find(*local, server, &rtnl::Address::address) != local->end();
   });
   return servers;
 }

@@ -14,20 +14,17 @@
 
 #include "cli/commands.hpp"
 #include "cli/setup/keys.hpp"
-#include "cli/show/backend_states.hpp"
 #include "cli/show/find_vip.hpp"
 #include "cli/show/status.hpp"
 #include "cli/table.hpp"
 #include "cli/trace/packet_queues.hpp"
 #include "gossip/io/seal.hpp"
-#include "tests/support/golden.hpp"
 #include "tests/support/test_folder.hpp"
 
 namespace muster::cli {
 namespace {
 
 namespace json = boost::json;
-using api::BackendState;
 using api::from_json;
 
 TEST_CASE("printable text cannot drive a terminal") {
@@ -217,30 +214,24 @@ TEST_CASE("a task without a VIP is found by the names that people give it") {
       vip("db.marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80"),
       vip("cart.marathon.l4lb.thisdcos.directory:80", "11.0.0.2:80"),
   });
-  const json::value tasks = json::parse(R"([
-      {"name": "web.shop", "ports": [{"vips": []}]}, {"name": "batch", "ports": []},
-      {"name": "db", "ports": [{"vips": ["db.marathon:80/tcp"]}]},
-      {"name": "cart.shop", "ports": [{"vips": ["10.1.2.3:80/tcp"]}]}])");
   struct Row {
     std::string name;
-    std::optional<MeantTask> task;
+    std::vector<std::string> apps;
   };
   const std::vector<Row> rows{
-      {"/shop/web", MeantTask{"web.shop", {}}},
-      {"/shop/web:80/tcp", MeantTask{"web.shop", {}}},
-      {"web.shop", MeantTask{"web.shop", {}}},
-      {"/shop/cart", MeantTask{"cart.shop", {"10.1.2.3:80/tcp"}}},
-      {"batch", MeantTask{"batch", {}}},
-      {"batch.marathon:80", MeantTask{"batch", {}}},
-      {"db.maraton:80", {}},
+      {"/shop/web", {"web.shop", "web"}},
+      {"/shop/web:80/tcp", {"web.shop", "web"}},
+      {"/shop/cart", {"cart.shop"}},
+      {"batch", {"batch"}},
+      {"batch.marathon:80", {"batch.marathon", "batch"}},
+      {"db.maraton:80", {"db.maraton"}},
       {"db:81", {}},
-      {"web", {}},
       {"/", {}},
       {"", {}},
   };
   for (const Row& row : rows) {
     CAPTURE(row.name);
-    CHECK(find_task(from_json<api::Tasks>(tasks), vips, row.name) == row.task);
+    CHECK(candidate_apps(vips, row.name) == row.apps);
   }
 }
 
@@ -251,94 +242,6 @@ TEST_CASE("spans of time are said as people say them") {
   CHECK(span(90'000) == "25 h");
   CHECK(span(1e6) == "11 d");
   CHECK(span(std::nullopt).empty());
-}
-
-TEST_CASE("each backend has its reason") {
-  const auto task = [](const std::string& id, const std::string& state, const std::string& health,
-                       json::array endpoints) {
-    return json::object{
-        {"id", id},
-        {"state", state},
-        {"health", health},
-        {"ports", json::array{json::object{{"endpoints", std::move(endpoints)},
-                                           {"vips", json::array{"web.marathon:80/tcp"}}}}}};
-  };
-  json::value web = vip("web.marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80");
-  web.get_object()["backend"] = json::array{
-      json::object{{"endpoint", "10.0.0.1:1"}, {"weight", 1}, {"connections", 7}},
-      json::object{{"endpoint", "10.0.0.2:1"}, {"weight", 0}},
-      json::object{{"endpoint", "10.0.0.5:1"}, {"weight", 1}},
-      json::object{{"endpoint", "10.0.0.6:1"}, {"weight", 0}, {"ejected", true}},
-      json::object{{"endpoint", "10.0.0.7:1"}, {"weight", 0}, {"standby", true}},
-  };
-  const json::value tasks = json::array{
-      task("a", "TASK_RUNNING", "healthy", {"10.0.0.1:1"}),
-      task("b", "TASK_RUNNING", "unhealthy", {"10.0.0.2:1"}),
-      task("c", "TASK_RUNNING", "healthy", {"10.0.0.3:1"}),
-      task("d", "TASK_STAGING", "unchecked", {}),
-      task("e", "TASK_STARTING", "unchecked", {"10.0.0.4:1"}),
-      task("f", "TASK_RUNNING", "healthy", {"10.0.0.6:1"}),
-      task("g", "TASK_RUNNING", "healthy", {"10.0.0.7:1"}),
-  };
-  std::vector<std::string> states;
-  std::string reasons;
-  for (const BackendState& row :
-       backend_states(from_json<api::Vip>(web), from_json<api::Tasks>(tasks))) {
-    states.push_back(row.endpoint + ' ' + row.state + ' ' + row.task);
-    reasons += row.state + ": " + row.why + '\n';
-  }
-  CHECK(states == std::vector<std::string>{" out d", "10.0.0.1:1 in a", "10.0.0.2:1 draining b",
-                                           "10.0.0.3:1 missing c", "10.0.0.4:1 out e",
-                                           "10.0.0.5:1 in ", "10.0.0.6:1 ejected f",
-                                           "10.0.0.7:1 standby g"});
-  muster::testing::check_golden("cli_backend_reasons", reasons);
-}
-
-TEST_CASE("a task that has the name of what runs outside of Mesos is told why it gets nothing") {
-  const auto task = [](const std::string& framework, const std::string& endpoint) {
-    return json::object{
-        {"id", framework},
-        {"framework_id", framework},
-        {"state", "TASK_RUNNING"},
-        {"health", "healthy"},
-        {"ports", json::array{json::object{{"endpoints", json::array{endpoint}},
-                                           {"vips", json::array{"db.external:80/tcp"}}}}}};
-  };
-  json::value db = vip("db.external.l4lb.thisdcos.directory:80", "11.0.0.1:80");
-  db.get_object()["backend"] =
-      json::array{json::object{{"endpoint", "10.0.0.9:5432"}, {"weight", 1}}};
-  const json::value tasks =
-      json::array{task("F0", "10.0.0.1:31000"), task("muster-external", "10.0.0.9:5432")};
-  const auto rows = backend_states(from_json<api::Vip>(db), from_json<api::Tasks>(tasks));
-  REQUIRE(rows.size() == 2);
-  CHECK(rows[0].state == "out");
-  CHECK(rows[0].why.find("[[vip]]") != std::string::npos);
-  CHECK(rows[1].state == "in");
-}
-
-TEST_CASE("a container of this node is known by its own address, too") {
-  const auto task = [](const std::string& id, const std::string& endpoint) {
-    return json::object{
-        {"id", id},
-        {"state", "TASK_RUNNING"},
-        {"health", "healthy"},
-        {"addresses", json::array{"172.17.0.2"}},  // as on every node
-        {"ports", json::array{json::object{{"endpoints", json::array{endpoint}},
-                                           {"vips", json::array{"web.marathon:80/tcp"}}}}}};
-  };
-  json::value web = vip("web.marathon.l4lb.thisdcos.directory:80", "11.0.0.1:80");
-  web.get_object()["backend"] = json::array{
-      json::object{{"endpoint", "10.0.0.1:31000"}, {"ip", "10.0.0.1"}, {"weight", 1}},
-      json::object{{"endpoint", "172.17.0.2:80"}, {"ip", "172.17.0.2"}, {"weight", 1}},
-  };
-  const json::value tasks =
-      json::array{task("there", "10.0.0.1:31000"), task("here", "10.0.0.2:31000")};
-  std::vector<std::string> said;
-  for (const BackendState& row :
-       backend_states(from_json<api::Vip>(web), from_json<api::Tasks>(tasks))) {
-    said.push_back(row.endpoint + ' ' + row.state + ' ' + row.task);
-  }
-  CHECK(said == std::vector<std::string>{"10.0.0.1:31000 in there", "172.17.0.2:80 in here"});
 }
 
 TEST_CASE("keys: a key file is edited line by line, and comments stay") {

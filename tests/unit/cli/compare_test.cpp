@@ -40,15 +40,15 @@ const api::Vips kVips = parse_vips(R"([
   {"vip": "[fd01::77]:5432", "protocol": "tcp", "address": "[fd01::77]:5432"},
   {"vip": "idle.marathon.l4lb.thisdcos.directory:80", "protocol": "tcp", "address": "11.0.0.2:80"}])");
 const auto kTasks = api::from_json<api::Tasks>(json::parse(R"([
-  {"id": "web.1", "state": "TASK_RUNNING", "health": "healthy", "ports": [
+  {"id": "web.1", "state": "TASK_RUNNING", "reason": "ok", "ports": [
     {"vips": ["web.marathon:80/tcp"], "endpoints": ["10.0.0.1:31000"]}]},
-  {"id": "web.2", "state": "TASK_RUNNING", "health": "unhealthy", "ports": [
+  {"id": "web.2", "state": "TASK_RUNNING", "reason": "unhealthy", "ports": [
     {"vips": ["web.marathon:80/tcp"], "endpoints": ["10.0.0.2:31000"]}]},
-  {"id": "db.1", "state": "TASK_RUNNING", "health": "unchecked", "ports": [
+  {"id": "db.1", "state": "TASK_RUNNING", "reason": "ok", "ports": [
     {"vips": ["fd01::77:5432/tcp"], "endpoints": ["10.0.0.3:5432", "[fd00::3]:5432"]}]},
-  {"id": "idle.1", "state": "TASK_STAGING", "health": "unchecked", "ports": [
+  {"id": "idle.1", "state": "TASK_STAGING", "reason": "starting", "ports": [
     {"vips": ["idle.marathon:80/tcp"], "endpoints": []}]},
-  {"id": "grab.1", "state": "TASK_RUNNING", "health": "unchecked", "ports": [
+  {"id": "grab.1", "state": "TASK_RUNNING", "reason": "ok", "ports": [
     {"vips": ["10.0.0.1:22/tcp"], "endpoints": ["10.0.0.2:31001"]}]}])"));
 
 // In the format of dcos-net.

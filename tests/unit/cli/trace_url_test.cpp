@@ -56,11 +56,5 @@ TEST_CASE("a served certificate is matched to its file") {
   CHECK(certificate_file(edge, {"www.example.org"}, "2026-04-01").empty());
 }
 
-TEST_CASE("an excluded app is not reported as good") {
-  const auto edge = api::from_json<api::Edge>(boost::json::parse(
-      R"({"apps": [{"left_out": "too long", "instances": [{"state": "in"}]}]})"));
-  CHECK(describe_app_state(edge.apps.at(0)) == "left out");
-}
-
 }  // namespace
 }  // namespace muster::cli

@@ -116,6 +116,58 @@ TEST_CASE("what the agent's node says goes before what the master says, in whate
   }
 }
 
+TEST_CASE("the deletion of a termination record does not revive a saved local report") {
+  Task ended = make_task("t1");
+  ended.state = TaskState::finished;
+  const auto termination = task_write(ShardKind::agent, ended);
+  const auto report = task_write(ShardKind::agent_tasks, make_task("t1"));
+  const std::vector<RecordWrite> saved{
+      {{ShardKind::agent, AgentId{"a1"}}, record_key(AgentId{"a1"}), *encode(make_agent("a1"))},
+      {{ShardKind::frameworks, {}}, record_key(FrameworkId{"f1"}), *encode(make_framework("f1"))},
+      report};
+  Table view;
+  view.apply(saved, Table::Source::disk);
+  view.apply(std::vector{termination});
+  view.apply(std::vector{without_value(termination)});
+  CHECK(view.task(key("t1")) == nullptr);
+  CHECK(view.check() == "");
+  view.apply(std::vector{report});
+  CHECK(view.task(key("t1")) != nullptr);
+}
+
+TEST_CASE("a reused endpoint ends a task that the publisher has not handed over yet") {
+  Alone node;
+  node.master(make_snapshot(3));
+  node.agent(says(3));
+  Observation replaced = says(2);
+  replaced.tasks_gone = {{key("t2"), GoneReason::terminal}};
+  replaced.tasks.push_back(make_task("successor"));
+  replaced.tasks.back().ports[0].endpoints = {endpoint_of("t2")};
+  node.agent(replaced);
+  node.pass(2s);
+  CHECK(node.cluster.view().task(key("t2")) == nullptr);
+  CHECK(node.cluster.view().tasks().size() == 3);
+}
+
+TEST_CASE("a task stays during a merge until its speaker's shard has had time to arrive") {
+  ClusterOptions options = speaking();
+  options.replicated = true;
+  Cluster follower{options};
+  const auto published = task_write(ShardKind::agent, make_task("t1"));
+  const std::vector<RecordWrite> replica{
+      {{ShardKind::agent, AgentId{"a1"}}, record_key(AgentId{"a1"}), *encode(make_agent("a1"))},
+      {{ShardKind::frameworks, {}}, record_key(FrameworkId{"f1"}), *encode(make_framework("f1"))},
+      {{ShardKind::masters, {}}, complete_key(), *encode(CompleteRecord{1, 0})}};
+  follower.replicate(replica, kStart);
+  follower.replicate(std::vector{published}, kStart);
+  follower.unconfirm();
+  follower.replicate(std::vector{without_value(published)}, kStart);
+  follower.replicate(replica, kStart);
+  CHECK(follower.view().task(key("t1")) != nullptr);
+  follower.on_timer(kStart + 10s, kWall);
+  CHECK(follower.view().task(key("t1")) == nullptr);
+}
+
 TEST_CASE("a node by itself serves what its agent says, ahead of the master") {
   Alone node;
   node.master(make_snapshot(3));
@@ -153,9 +205,32 @@ TEST_CASE("an end counts whoever tells it: the node beside the agent may be unab
     ended.tasks.erase(ended.tasks.begin() + 1);
     ended.tasks_gone = {{key("t1"), GoneReason::terminal}};
     node.agent(ended);
+    node.pass(Editor::kHandOver);
+    CHECK(written("t1"));  // until every node has the speaker's deletion
+    node.pass(Editor::kHandOver + 1s);
     CHECK_FALSE(written("t1"));
     CHECK(node.cluster.view().waiting() == 0);
     CHECK(node.cluster.view().tasks().size() == 2);
+  }
+  SUBCASE("a scheduled deletion spares the record of a later task with the same ID") {
+    Observation ended = says(1);
+    ended.tasks_gone = {{key("t1"), GoneReason::terminal}, {key("t2"), GoneReason::terminal}};
+    node.agent(ended);
+    node.agent(says(3));
+    node.master(make_snapshot(3));
+    CHECK(node.cluster.view().task(key("t1")) != nullptr);
+    node.master(gone("t1", GoneReason::terminal));
+    node.pass(3 * Editor::kHandOver);
+    CHECK(node.cluster.view().task(key("t1")) == nullptr);
+  }
+  SUBCASE("a restart before the deletion leaves no record behind") {
+    Observation ended = says(1);
+    ended.tasks_gone = {{key("t1"), GoneReason::terminal}, {key("t2"), GoneReason::terminal}};
+    node.agent(ended);
+    Alone again;
+    REQUIRE(again.cluster.restore(node.cluster.save(), again.now, again.wall()).has_value());
+    again.pass(3 * Editor::kHandOver);
+    CHECK(again.cluster.view().waiting() == 0);
   }
   SUBCASE("its id is used again") {
     node.master(make_snapshot(3));
@@ -223,6 +298,9 @@ TEST_CASE("the others are told an end as a record of the task, and versions befo
   follower.take_writes();
   const RecordWrite over = without_value(task_write(ShardKind::agent_tasks, make_task("t1")));
   follower.replicate({&over, 1}, kStart);
+  follower.on_timer(kStart + Editor::kHandOver, kWall);
+  CHECK(follower.take_writes().empty());
+  follower.on_timer(kStart + 2 * Editor::kHandOver, kWall);
   CHECK(follower.take_writes() ==
         std::vector{without_value(task_write(ShardKind::agent, make_task("t1")))});
   CHECK(follower.view().waiting() == 0);
@@ -358,9 +436,10 @@ TEST_CASE("a state on disk brings back what the agent was told to run") {
   REQUIRE(again.cluster.restore(bytes, again.now, again.wall()).has_value());
   CHECK(again.cluster.view().tasks().size() == 30);
   again.master(make_snapshot(0));
-  again.agent(says(5));  // suddenly much less: held
   CHECK(again.cluster.view().tasks().size() == 30);
-  CHECK(again.cluster.status(again.now).own_held == 25);
+  again.agent(says(5));  // the other tasks have since terminated
+  CHECK(again.cluster.view().tasks().size() == 5);
+  CHECK(again.cluster.status(again.now).own_held == 0);
   // Or nobody asks the agent any more: then the master's word is the last.
   Alone other;
   REQUIRE(other.cluster.restore(bytes, other.now, other.wall()).has_value());

@@ -79,7 +79,9 @@ class Told {
                           framework);
     task.health = rng_.chance(50) ? Health::healthy : Health::unhealthy;
     task.ports[0].vips[0].host = VipName{"v" + std::to_string(rng_.below(10))};
-    if (rng_.chance(20)) task.ports[0].endpoints.push_back({ip("fd01::1"), port(31000)});
+    const Port own_port = port(1 + ++launches_);  // no task takes the endpoint of another
+    task.ports[0].endpoints = {{ip("10.0.0.1"), own_port}};
+    if (rng_.chance(20)) task.ports[0].endpoints.push_back({ip("fd01::1"), own_port});
     if (rng_.chance(10)) task.ports.clear();
     out.tasks.push_back(task);
     tasks.insert_or_assign(key_of(task), task);
@@ -102,6 +104,7 @@ class Told {
   }
 
   Rng& rng_;
+  unsigned launches_ = 0;
 };
 
 void check_vips(const Cluster& cluster) {

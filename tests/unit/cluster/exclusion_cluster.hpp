@@ -12,6 +12,7 @@
 #include <doctest/doctest.h>
 
 #include "cluster/core/cluster.hpp"
+#include "cluster/core/start_times.hpp"
 #include "samples.hpp"
 
 /// Shared by the tests of replaced and drained tasks.
@@ -39,7 +40,15 @@ inline Task task_on(int agent, const std::string& id, std::int64_t started_ms = 
 class TestNode {
  public:
   explicit TestNode(bool replicated = false, int agents = 3)
-      : cluster{cluster::ClusterOptions{.hold_down = {}, .vips = {}, .replicated = replicated}},
+      : cluster{cluster::ClusterOptions{
+            .hold_down = {},
+            .vips = {},
+            .replicated = replicated,
+            .on_observation =
+                [this](const Observation& observation) {
+                  start_times.begin(observation, std::chrono::system_clock::to_time_t(wall()));
+                },
+            .on_task = [this](const Task& task) { return start_times.report(task); }}},
         agents_{agents} {
     for (int number = 1; number <= agents; ++number) set_host(number, MemberStatus::alive);
   }
@@ -116,6 +125,7 @@ class TestNode {
     }
   }
 
+  cluster::StartTimes start_times;
   cluster::Cluster cluster;
   TimePoint now{std::chrono::seconds{1000}};
   Duration clock_error{0};

@@ -54,6 +54,7 @@ Task full_task() {
   Task task = make_task("t1");
   task.framework_name.clear();
   task.agent_addresses.clear();
+  task.ports[0].endpoints = {{ip("10.0.0.1"), port(31000)}};
   task.discovery_name = "site";
   task.health = Health::healthy;
   task.addresses.push_back(ip("fd01::2"));

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -28,6 +29,14 @@ inline Framework make_framework(const std::string& id) {
   return {FrameworkId{id}, "marathon", "", {}};
 }
 
+/// Each task has its own endpoint, because a task that takes a held task's endpoint ends it.
+inline Endpoint endpoint_of(const std::string& task) {
+  std::uint32_t hash = 0;
+  for (const char c : task) hash = hash * 31 + static_cast<std::uint8_t>(c);
+  const auto byte = [hash](unsigned shift) { return static_cast<std::uint8_t>(hash >> shift); };
+  return {IpAddress{IpAddress::V4{9, byte(16), byte(8), byte(0)}}, port(31000)};
+}
+
 /// A running task with one named VIP, as an observer reports it: complete with what it takes
 /// from make_agent() and make_framework().
 inline Task make_task(const std::string& id, const std::string& agent = "a1",
@@ -46,7 +55,7 @@ inline Task make_task(const std::string& id, const std::string& agent = "a1",
                     .protocol = "tcp",
                     .number = port(80),
                     .container_port = {},
-                    .endpoints = {{ip("10.0.0.1"), port(31000)}},
+                    .endpoints = {endpoint_of(id)},
                     .vips = {{VipName{"web.marathon"}, port(80), Protocol::tcp}}};
   task.ports = {declared};
   return task;

@@ -199,6 +199,76 @@ TEST_CASE("single instances of different apps do not affect each other") {
   CHECK(node.state_of(of_another_pod) == "serving");
 }
 
+TEST_CASE("single instances are grouped by app, for any scheduler") {
+  struct Row {
+    const char* what;
+    std::vector<std::string> names;
+    std::vector<std::string> discovery_names;
+    bool same_vip;
+    bool same_app;
+  };
+  const std::vector<Row> rows{
+      {"equal task names", {"postgres", "postgres"}, {"orders", "billing"}, false, false},
+      {"equal discovery names", {"s3-0", "s3-1"}, {"s3", "s3"}, true, true},
+      {"a new VIP", {"s3-0", "s3-1"}, {"s3", "s3"}, false, true},
+      {"no discovery names", {"postgres", "postgres"}, {"", ""}, true, true},
+      {"no discovery names, two VIPs", {"postgres", "postgres"}, {"", ""}, false, false},
+      {"two apps at one VIP", {"a", "b"}, {"a", "b"}, true, false},
+  };
+  for (const Row& row : rows) {
+    CAPTURE(row.what);
+    std::vector<Task> tasks{task_on(1, "old", 1000), task_on(2, "new", 2000)};
+    for (std::size_t i = 0; i < tasks.size(); ++i) {
+      tasks[i].name = row.names[i];
+      tasks[i].discovery_name = row.discovery_names[i];
+    }
+    if (!row.same_vip) tasks[1].ports[0].vips[0].host = VipName{"other.marathon"};
+    TestNode node;
+    node.snapshot({tasks[0]});
+    Task staging = in_state(tasks[1], TaskState::staging);
+    staging.ports.clear();  // as for a container port, which is known only once the task runs
+    node.update(staging);
+    node.update(tasks[1]);
+    CHECK(node.state_of(tasks[0]) == (row.same_app ? "superseded" : "serving"));
+    CHECK(node.state_of(tasks[1]) == "serving");
+    CHECK(cluster::shared_single_vips(node.cluster.view()).size() ==
+          (row.same_vip && !row.same_app ? 1U : 0U));
+  }
+}
+
+TEST_CASE("when polling, a task that the previous snapshot lacked is newer despite its clock") {
+  TestNode node;
+  const Task old = task_on(1, "old", 9000);
+  const Task second = task_on(2, "z", 2000);
+  node.snapshot({old});
+  node.pass(5s);
+  node.snapshot({old, second});
+  CHECK(node.state_of(old) == "superseded");
+  // A task on an agent that returns was not launched recently.
+  const Task oldest = task_on(3, "oldest", 1000);
+  node.snapshot({old, second}, {3});
+  node.snapshot({old, second, oldest});
+  CHECK(node.state_of(oldest) == "superseded");
+  CHECK(node.state_of(second) == "serving");
+}
+
+TEST_CASE("all containers of one pod instance win, in whatever order concurrent launches run") {
+  const auto container = [](int agent, const std::string& name) {
+    const std::string uuid = "f2c1f1a" + std::to_string(agent) + "-5b1e-11e9-8647-d663bd873d93";
+    return task_on(agent, "shop.instance-" + uuid + '.' + name + ".1", std::int64_t{1000} * agent);
+  };
+  const std::vector<Task> run_order{container(1, "db"), container(2, "db"), container(2, "api"),
+                                    container(1, "api")};
+  TestNode node;
+  node.snapshot({});
+  for (const Task& task : run_order) node.update(in_state(task, TaskState::staging));
+  for (const Task& task : run_order) node.update(task);
+  for (const std::string name : {"db", "api"}) {
+    CHECK(node.state_of(container(1, name)) == "superseded");
+    CHECK(node.state_of(container(2, name)) == "serving");
+  }
+}
+
 TEST_CASE("an exclusion reaches followers, and survives a new publisher and a restart") {
   for (const std::int64_t single : {0, 1}) {
     CAPTURE(single);

@@ -40,7 +40,7 @@ struct Mesos {
     std::vector<Task> tasks;
     for (int i = 0; i < agents.at(number); ++i) {
       Task task = make_task(task_id(number, i), "a" + std::to_string(number));
-      task.ports[0].endpoints = {{ip(address_of(number)), port(31000)}};
+      task.ports[0].endpoints = {{ip(address_of(number)), port(31000 + static_cast<unsigned>(i))}};
       tasks.push_back(std::move(task));
     }
     return tasks;

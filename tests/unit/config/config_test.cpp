@@ -43,8 +43,9 @@ const std::vector<InvalidConfig> kInvalidConfigs{
      "[mesos]\nmasters=\"http://a:1\"\n[dsn]\n",
      "m.toml:3: dsn: ",
      {"\"dns\"",
-      "vip, node, mesos, marathon, dns, gossip, lb, edge, network, policy, metrics, state, "
-      "control, log"}},
+      "vip, node, mesos, marathon, dns, gossip, lb, docker, edge, network, policy, bgp, metrics, "
+      "state, "
+      "control, self_test, log"}},
     {"a key that does not exist",
      "[mesos]\nmaster=\"http://a:1\"\n",
      "m.toml:2: mesos.master: ",
@@ -155,6 +156,9 @@ const std::vector<InvalidConfig> kInvalidConfigs{
      "m.toml:2: mesos.observer: ",
      {"\"auto\"", "\"yes\"", "\"no\"", "true"}},
     {"a name to join that is none", "[gossip]\njoin = [\"a b\"]\n", "m.toml:2: gossip.join: "},
+    {"more host names to join than the daemon resolves",
+     "[gossip]\njoin = ['a','b','c','d','e','f','g','h','i','j','k','l','m','n','o','p','q']\n",
+     "m.toml:2: gossip.join: "},
     {"a port to join that is none", "[gossip]\njoin = [\"node1:99999\"]\n",
      "m.toml:2: gossip.join: "},
     {"an unreachable advertised address", "[gossip]\nadvertise = \"0.0.0.0\"\n",

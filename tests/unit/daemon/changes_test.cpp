@@ -90,7 +90,7 @@ TEST_CASE("recent changes: a task without a VIP is said to run and to end") {
   const auto stopped = said({change(batch, {})});
   for (const auto& lines : {started, stopped}) {
     REQUIRE(lines.size() == 1);
-    testing::check_mentions(lines.front(), {"other | ", "web.marathon"});
+    testing::check_mentions(lines.front(), {"other | ", "/web"});
   }
   CHECK(started != stopped);
 }

@@ -6,7 +6,9 @@
 
 #include <doctest/doctest.h>
 
+#include "daemon/address_module.hpp"
 #include "daemon/cluster_state.hpp"
+#include "daemon/config_module.hpp"
 #include "daemon/dns/dns_status.hpp"
 #include "daemon/edge/edge_health.hpp"
 #include "daemon/gossip/gossip_health.hpp"
@@ -14,8 +16,11 @@
 #include "daemon/lb/lb_status.hpp"
 #include "daemon/marathon/marathon_status.hpp"
 #include "daemon/mesos/mesos_status.hpp"
+#include "daemon/network/bgp_health.hpp"
+#include "daemon/network/docker_module.hpp"
 #include "daemon/network/network_health.hpp"
 #include "daemon/policy/policy_summary.hpp"
+#include "daemon/self_test/results.hpp"
 #include "tests/support/golden.hpp"
 #include "tests/unit/daemon/message_checks.hpp"
 
@@ -41,10 +46,16 @@ struct Inputs {
       GossipHealth{.alive = 3, .port = 61420, .publisher = "10.0.0.2"};
   MarathonStatus marathon = {};
   LbHealth lb = {.balancer = lb::Balancer::Status{}};
+  self_test::Results self_test = {};
   DnsHealth dns = {};
   EdgeHealth edge = {.responsive = true};
+  std::vector<std::string> route_conflicts = {};
   std::vector<std::string> network_problems = {};
+  std::vector<std::string> docker_problems = {};
   std::vector<std::string> policy_problems = {};
+  BgpHealth bgp = {};
+  AddressHealth address = {};
+  ConfigHealth config = {};
   double descriptors_used = 0;
   std::vector<Certificate> certificates = {};
   std::vector<std::string> rejected_certificates = {};
@@ -53,14 +64,20 @@ struct Inputs {
 std::vector<Finding> check_all(const Inputs& in) {
   HealthReport report{kStart, {}, in.certificates, in.rejected_certificates};
   check_state(in.state, report);
+  in.self_test.check_health(report);
   check_agents(in.agent ? &*in.agent : nullptr, in.stopped_reporters, report);
   check_marathon(in.marathon, report);
   if (in.gossip) check_gossip(*in.gossip, report);
   check_lb(in.lb, report);
   check_dns(in.dns, report);
   check_edge(in.edge, report);
+  check_route_conflicts(in.route_conflicts, report);
   check_networks(in.network_problems, report);
+  check_docker(in.docker_problems, report);
   check_policy(in.policy_problems, false, report);
+  check_bgp(in.bgp, report);
+  check_address(in.address, report);
+  check_config(in.config, report);
   check_state_source(in.cluster, &in.master, in.gossip ? &*in.gossip : nullptr, report);
   check_certificates(kUnixTime, report);
   check_descriptors(in.descriptors_used, report);
@@ -143,6 +160,29 @@ TEST_CASE("each problem kind is reported with its cause") {
        "cut_off",
        Level::bad,
        {"no address in gossip.join is reachable"}},
+      {[](Inputs& p) {  // the node has missed a key rotation
+         p.gossip->alive = 1;
+         p.gossip->rejection = "wrong key; check gossip.key_file on both nodes";
+         p.gossip->key_id = "1a2b3c4d";
+       },
+       "cut_off",
+       Level::bad,
+       {"gossip.key_file", "1a2b3c4d"}},
+      {[](Inputs& p) {
+         p.gossip->own_cluster = "Mesos cluster 11111111 (master 10.0.0.1:5050)";
+         p.gossip->foreign_nodes = {
+             "node 10.9.0.2 belongs to Mesos cluster 22222222 (master 10.9.0.1:5050)"};
+       },
+       "cluster_conflict",
+       Level::warn,
+       {"10.0.0.1:5050", "10.9.0.1:5050", "10.9.0.2", "gossip.cluster"}},
+      {[](Inputs& p) {
+         p.gossip->own_cluster = "Mesos cluster 11111111 (master 10.0.0.1:5050)";
+         p.gossip->distrusts_master = true;
+       },
+       "cluster_conflict",
+       Level::warn,
+       {"10.0.0.1:5050", "mesos.masters"}},
       {[](Inputs& p) { p.gossip->down.hosts = {"10.0.0.2"}; },
        "nodes_down",
        Level::warn,
@@ -260,6 +300,10 @@ TEST_CASE("each problem kind is reported with its cause") {
        {"10.0.0.2", "marathon.urls"}},
       {[](Inputs& p) { p.state.held_tasks = 1; }, "tasks_held", Level::warn, {"1 "}},
       {[](Inputs& p) { p.state.unreachable_agents = 2; }, "agents_unseen", Level::warn, {"2 "}},
+      {[](Inputs& p) { p.state.shared_single_vips = {"db.marathon:5432 (a.1, b.1)"}; },
+       "vips_single",
+       Level::warn,
+       {"db.marathon:5432"}},
       {[](Inputs& p) { p.stopped_reporters = {"10.0.0.2"}; },
        "agents_untold",
        Level::warn,
@@ -274,10 +318,56 @@ TEST_CASE("each problem kind is reported with its cause") {
        "networks",
        Level::warn,
        {"dcos"}},
+      {[](Inputs& p) { p.bgp.sessions.down = {*network::BgpPeer::parse("10.0.0.254")}; },
+       "bgp",
+       Level::bad,
+       {"10.0.0.254", "systemctl status bird"}},
+      {[](Inputs& p) {
+         p.bgp.sessions = {.up = {*network::BgpPeer::parse("10.0.0.254")},
+                           .down = {*network::BgpPeer::parse("fe80::1%eth1")},
+                           .has_listener = true};
+       },
+       "bgp",
+       Level::warn,
+       {"fe80::1%eth1"}},
+      {[](Inputs& p) { p.bgp.sessions_error = "cannot list TCP sockets"; },
+       "bgp",
+       Level::warn,
+       {"TCP sockets"}},
+      {[](Inputs& p) { p.bgp.vip_obstacles[Family::v6] = "IP forwarding is disabled"; },
+       "bgp",
+       Level::bad,
+       {"IPv6", "forwarding"}},
+      {[](Inputs& p) { p.docker_problems = {"Docker network dcos is missing"}; },
+       "docker",
+       Level::warn,
+       {"dcos"}},
       {[](Inputs& p) { p.policy_problems = {"app db is not protected"}; },
        "policy",
        Level::warn,
        {"db"}},
+      {[](Inputs& p) {
+         const auto failure = self_test::Check::failure("DNS queries to 127.0.0.1:53 fail");
+         for (int i = 0; i < 3; ++i) p.self_test.record({{self_test::Path::dns, failure}}, kStart);
+       },
+       "self_test",
+       Level::bad,
+       {"127.0.0.1:53"}},
+      {[](Inputs& p) { p.edge.emptied_directory = "/var/lib/muster-edge"; },
+       "edge",
+       Level::bad,
+       {"/var/lib/muster-edge"}},
+      {[](Inputs& p) { p.route_conflicts = {"a.org goes to /blog instead of /web"}; },
+       "route_shadowed",
+       Level::warn,
+       {"/blog", "/web"}},
+      {[](Inputs& p) {
+         p.gossip->down.daemons = {"10.0.0.3"};
+         p.gossip->failed_handshakes = {{"10.0.0.3", "wrong key"}};
+       },
+       "nodes_down",
+       Level::warn,
+       {"10.0.0.3", "key"}},
       {[](Inputs& p) { p.lb.foreign_changes = 3; }, "rules_changed", Level::warn, {"nft monitor"}},
       {[](Inputs& p) { p.descriptors_used = 0.9; }, "descriptors", Level::warn, {}},
       {[](Inputs& p) {
@@ -338,10 +428,40 @@ TEST_CASE("each problem kind is reported with its cause") {
        "upstreams",
        Level::bad,
        {"tls://a", "tls://b"}},
+      {[](Inputs& p) { p.dns.server.upstreams_missing = true; },
+       "upstreams",
+       Level::bad,
+       {"dns.upstreams"}},
       {[](Inputs& p) { p.dns.resolver_error = "/etc/resolv.conf was overwritten"; },
        "resolver",
-       Level::warn,
+       Level::bad,
        {"/etc/resolv.conf"}},
+      {[](Inputs& p) { p.address.missing = {*IpAddress::parse("10.0.0.7")}; },
+       "address",
+       Level::bad,
+       {"10.0.0.7"}},
+      {[](Inputs& p) {
+         p.address = {{*IpAddress::parse("10.0.0.7")}, true};
+       },
+       "address",
+       Level::bad,
+       {"10.0.0.7", "node.address"}},
+      {[](Inputs& p) { p.address.missing_listeners = {"10.0.0.7:61421 (metrics.listen)"}; },
+       "address",
+       Level::warn,
+       {"metrics.listen"}},
+      {[](Inputs& p) { p.config.start_error = "muster.toml:7: nonsense: unknown key"; },
+       "config",
+       Level::warn,
+       {"muster.toml:7"}},
+      {[](Inputs& p) { p.config.reload_error = "vip.backends: in the VIP range"; },
+       "config",
+       Level::warn,
+       {"vip.backends"}},
+      {[](Inputs& p) { p.config.sandbox_error = "/srv: state.directory: read-only"; },
+       "config",
+       Level::warn,
+       {"state.directory"}},
       {[](Inputs& p) { p.state.save_error = "No space left on device"; },
        "not_saved",
        Level::warn,

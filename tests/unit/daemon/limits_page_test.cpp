@@ -25,6 +25,7 @@
 #include "dns/core/forwarder.hpp"
 #include "dns/core/upstream_stream.hpp"
 #include "dns/io/tcp_connections.hpp"
+#include "edge/core/empty_apps.hpp"
 #include "edge/core/host_patterns.hpp"
 #include "edge/core/rules.hpp"
 #include "gossip/core/asker.hpp"
@@ -111,6 +112,8 @@ constexpr Line kLines[] = {
      "a response at the size limit is accepted, and a larger one is ignored"},
     {"Labels per Marathon app", marathon::kMaxLabels, marathon::kMaxLabel,
      "labels are limited in number and length, and package labels are skipped"},
+    {"Ingress apps without tasks", edge::kMaxEmptyApps, 0,
+     "edge ownership: the number of apps without tasks is limited"},
     {"Ingress routes (hosts × paths) per port", edge::kMaxPortRoutes, 0,
      "edge rules: a port that exceeds the host or path limit is not served"},
     {"Gossip members", gossip::kMaxMembers, 0,
@@ -160,6 +163,8 @@ constexpr Line kLines[] = {
      "members of groups above the limit stay unknown"},
     {"Listed policy denials per node", daemon::DenialLog::kMaxRows, 0,
      "a full denial log drops its oldest row"},
+    {"Listed ports per caller and app", daemon::DenialLog::kMaxRowsPerCaller, 0,
+     "a caller's rows in the denial log are limited"},
     {"Change history", daemon::RecentChanges::kMax, 0,
      "recent changes: masses are one line, that grows while they come, and memory is bounded"},
     {"Per-VIP metric series", lb::ConnectionMetrics::kMaxSeries, 0,

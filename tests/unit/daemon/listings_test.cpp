@@ -11,8 +11,8 @@
 #include <boost/asio/io_context.hpp>
 #include <doctest/doctest.h>
 
-#include "cli/show/backend_states.hpp"
 #include "cli/show/find_vip.hpp"
+#include "daemon/diagnosis/vip_status.hpp"
 #include "daemon/lb/dry_run.hpp"
 #include "tests/support/fake_driver.hpp"
 #include "tests/support/lb_samples.hpp"
@@ -31,13 +31,16 @@ class Node {
                     {literal("10.1.2.3", 5432), literal("fd01::77", 8080),
                      named("web.marathon", 80), literal("10.1.2.3", 53, Protocol::udp)},
                     {"192.168.0.1:31000", "[fd00::1]:31000"});
-    tasks_.push_back(describe_task(web));
+    tasks_.push_back(std::make_shared<const Task>(web));
     ClusterDelta delta;
     delta.complete = true;
     delta.vips = {added(allocation("web.marathon", "11.0.0.1", "fd01:c::1"))};
     delta.tasks = {added(std::move(web))};
     balancer_.apply(delta);
-    for (const auto& vip : balancer_.vips()) vips_.push_back(describe_vip(vip));
+    for (const auto& vip : balancer_.vips()) {
+      vips_.push_back(describe_vip(vip));
+      reports_.emplace(vips_.back().address, diagnose_vip(vip, tasks_, {}));
+    }
   }
 
   /// Returns the label and backend states of each VIP that matches `name`.
@@ -45,7 +48,7 @@ class Node {
     std::vector<std::string> lines;
     for (const api::Vip& vip : cli::find_vips(vips_, name)) {
       std::string line = cli::label_of(vip);
-      for (const auto& row : cli::backend_states(vip, tasks_)) {
+      for (const auto& row : reports_.at(vip.address).backends) {
         line += ", " + row.endpoint + ' ' + row.state + ' ' + row.task;
       }
       lines.push_back(line);
@@ -72,7 +75,8 @@ class Node {
   lb::Balancer balancer_{
       context_.get_executor(), std::make_unique<FakeDriver>(kernel_), {}, registry_};
   api::Vips vips_;
-  api::Tasks tasks_;
+  TaskList tasks_;
+  std::map<std::string, api::VipReport> reports_;  // by address
 };
 
 TEST_CASE("a VIP has the same name in the balancer, the API and the CLI") {
@@ -98,24 +102,6 @@ TEST_CASE("a VIP has the same name in the balancer, the API and the CLI") {
     CAPTURE(row.name);
     CHECK(node.describe_matches(row.name) == row.expected);
   }
-}
-
-TEST_CASE("a task distinguishes a dead host from an unreachable Mesos agent") {
-  Task web = task("web.1", {named("web.marathon", 80)}, {"192.168.0.1:31000"});
-  web.host_down = true;
-  api::Vip vip;
-  vip.vip = "web.marathon.l4lb.thisdcos.directory:80";
-  vip.protocol = "tcp";
-  vip.address = "11.0.0.1:80";
-  const auto state_and_reason = [&](bool unseen) {
-    const auto rows = cli::backend_states(vip, {describe_task(web, unseen)});
-    return rows.size() == 1 ? rows.front().state + ": " + rows.front().why : "not one row";
-  };
-  CHECK(state_and_reason(false).starts_with("out: "));
-  CHECK(state_and_reason(true).starts_with("out: "));
-  CHECK(state_and_reason(false).find("host") != std::string::npos);
-  CHECK(state_and_reason(false).find("agent") == std::string::npos);
-  CHECK(state_and_reason(true).find("agent") != std::string::npos);
 }
 
 TEST_CASE("tasks are filtered by node, app and ID") {
@@ -194,7 +180,7 @@ TEST_CASE("a node without load balancing lists the VIPs that it would serve") {
   REQUIRE(backends.size() == 2);
   CHECK(backends[0].weight == 1);
   CHECK(backends[1].weight == 0);
-  CHECK(cli::state_of(vip.backend[0]) == "in");
+  CHECK(vip.backend[0].state == "in");
 }
 
 TEST_CASE("a VIP reports its policy, with or without load balancing on the node") {

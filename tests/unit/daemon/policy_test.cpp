@@ -5,6 +5,7 @@
 #include "base/policy_labels.hpp"
 #include "daemon/policy/container_index.hpp"
 #include "daemon/policy/denial_log.hpp"
+#include "daemon/policy/local_policy.hpp"
 #include "network/core/addresses.hpp"
 #include "tests/support/lb_samples.hpp"
 
@@ -58,16 +59,72 @@ TEST_CASE("members of groups above the limit stay unknown") {
   CHECK(changes.size() == network::kMaxGroups);
 }
 
+TEST_CASE("a container with two groups calls VIPs as its first one, and is reported") {
+  const IpAddress front = testing::ip("9.0.1.2");
+  const IpAddress back = testing::ip("9.1.1.2");
+  const Endpoint server{testing::ip("9.1.1.3"), *Port::from(80)};
+  network::PolicyEnforcer::Settings settings;
+  settings.node.policy_mode = network::PolicyMode::enforce;
+  for (const auto& [name, prefix] : {std::pair{"dcos", "9.0."}, std::pair{"back", "9.1."}}) {
+    settings.node.networks.push_back({.name = name,
+                                      .cluster = *Prefix::parse(std::string{prefix} + "0.0/16"),
+                                      .cluster6 = {},
+                                      .subnets = {*Prefix::parse(std::string{prefix} + "1.0/24")},
+                                      .subnet6 = {},
+                                      .name_server = {}});
+  }
+  settings.own = {testing::ip("10.0.0.1")};
+  const auto file = [](const IpAddress& address, const char* group, const char* allow) {
+    network::ContainerFile container = *network::decode_container_file(
+        R"({"version":1,"network":"dcos","container":"c","interface":"eth0","since":0,"address":")" +
+        address.to_string() + "\"}");
+    container.group = group;
+    container.allow = allow;
+    return container;
+  };
+  LocalPolicy local{settings, ContainerIndex{settings.node, settings.own}};
+  local.containers = std::make_shared<const std::vector<network::ContainerFile>>(std::vector{
+      file(front, "front", ""), file(back, "b", ""), file(server.address, "db", "b:80")});
+
+  VerdictRequest request{
+      .addresses = {front, back}, .agent_addresses = {}, .destinations = {server}};
+  CHECK(local.verdicts(request).at(0).verdict == "allowed");
+  request.vip = Endpoint::parse("11.0.0.1:80");
+  CHECK(local.verdicts(request).at(0).verdict == "denied");
+
+  Task task = member("two", front, "front");
+  task.addresses.push_back(back);
+  task.agent_addresses = {*settings.own.begin()};
+  task.state = TaskState::running;
+  network::MembershipChanges changes;
+  local.index.apply(testing::added(task), {}, changes);
+  const std::vector<std::string> problems = local.unprotected_apps(TimePoint{} + Duration{60'000});
+  REQUIRE(problems.size() == 1);
+  CHECK(problems.front().find("(b, front)") != std::string::npos);
+}
+
 TEST_CASE("a full denial log drops its oldest row") {
   DenialLog log;
   TimePoint now{};
   for (std::uint64_t port = 1; port <= DenialLog::kMaxRows + 1; ++port) {
-    log.add({.from = "a", .source = "a", .to = "b", .port = port, .protocol = "tcp"}, 1,
-            now += Duration{1'000});
+    log.add(
+        {.from = std::to_string(port), .source = "a", .to = "b", .port = port, .protocol = "tcp"},
+        1, now += Duration{1'000});
   }
   REQUIRE(log.rows(now).size() == DenialLog::kMaxRows);
   CHECK(log.rows(now).back().port == 2);
+  CHECK(log.is_truncated(now));
   CHECK(log.rows(now + DenialLog::kRetention).size() == 1);
+}
+
+TEST_CASE("a caller's rows in the denial log are limited") {
+  DenialLog log;
+  for (std::uint64_t port = 1; port <= DenialLog::kMaxRowsPerCaller + 1; ++port) {
+    CHECK_FALSE(log.is_truncated({}));
+    log.add({.from = "a", .source = "a", .to = "b", .port = port, .protocol = "tcp"}, 1, {});
+  }
+  CHECK(log.is_truncated({}));
+  CHECK(log.rows({}).size() == DenialLog::kMaxRowsPerCaller);
 }
 
 }  // namespace

@@ -12,7 +12,6 @@
 #include "base/rng.hpp"
 #include "base/vip_query.hpp"
 #include "daemon/lb/listings.hpp"
-#include "daemon/marathon/restart_times.hpp"
 #include "tests/support/seeds.hpp"
 #include "tests/unit/daemon/message_checks.hpp"
 
@@ -32,7 +31,6 @@ std::shared_ptr<const Task> task(const std::string& id, TaskState state = TaskSt
 }
 
 const std::string kUuid = "01cffedd-61b2-11e6-9ba0-70b3d5800001";
-constexpr std::int64_t kUuidTime = 1'471'132'784;
 
 std::shared_ptr<const Task> running(const std::string& id, bool host_down = false) {
   Task task;
@@ -40,13 +38,6 @@ std::shared_ptr<const Task> running(const std::string& id, bool host_down = fals
   task.state = TaskState::running;
   task.host_down = host_down;
   return std::make_shared<const Task>(std::move(task));
-}
-
-ClusterDelta change(std::shared_ptr<const Task> before, std::shared_ptr<const Task> after) {
-  ClusterDelta delta;
-  delta.complete = true;
-  delta.tasks.push_back({std::move(before), std::move(after)});
-  return delta;
 }
 
 }  // namespace
@@ -114,7 +105,8 @@ TEST_CASE("a task's creation time comes from the UUID in a Marathon task ID") {
   CHECK(made_at("calico.01cffedd-61b2-11e6-9ba0-70b3d5800001") == 1471132784);
   CHECK(made_at("a-b.instance-2cb50f32-3df0-11ea-a2b1-0242ac110002._app.3") == 1579791233);
   for (const char* const other :
-       {"web.instance-7f9c2f0e-2b6f-4f0a-9d1b-3c1d2e4f5a6b._app.1", "web-1", "", "-", "a-b-c-d-e",
+       {"web.instance-7f9c2f0e-2b6f-4f0a-9d1b-3c1d2e4f5a6b._app.1", "web-1", "", "-",
+        "shop_old.9f1c2a7b-55d0-1fa1-07bc-6a1f0c2d9e44.0", "a-b-c-d-e",
         "01cffedd-61b2-11e6-9ba0-70b3d58000", "01cffedd-61b2-11e6-9ba0-70b3d580000x"}) {
     CAPTURE(other);
     CHECK_FALSE(made_at(other).has_value());
@@ -123,6 +115,10 @@ TEST_CASE("a task's creation time comes from the UUID in a Marathon task ID") {
 
 TEST_CASE("a deployment is complete when all tasks are ready, and otherwise has a reason") {
   const std::string old_id = "web.01cffedd-61b2-11e6-9ba0-70b3d5800001";
+  const cluster::StartTimes times;
+  const auto since = [&times](std::int64_t time) {
+    return RolloutGoal{.since = time, .start_times = &times};
+  };
   CHECK(unfinished_reason({task("web.1")}, "web", {}).empty());
   testing::check_mentions(unfinished_reason({}, "web", {}), {"web"});
   CHECK(unfinished_reason({}, "web", {.instances = 0}).empty());
@@ -135,8 +131,8 @@ TEST_CASE("a deployment is complete when all tasks are ready, and otherwise has 
                                              task("web.2", TaskState::killing)},
                                             "web", {}),
                           {"web.1", "2 of 2"});
-  CHECK(unfinished_reason({task(old_id)}, "web", {.since = 1471132786}).empty());  // clock skew
-  const std::string too_old = unfinished_reason({task(old_id)}, "web", {.since = 1471132787});
+  CHECK(unfinished_reason({task(old_id)}, "web", since(1471132786)).empty());  // clock skew
+  const std::string too_old = unfinished_reason({task(old_id)}, "web", since(1471132787));
   REQUIRE(too_old.starts_with(old_id));
 
   // Each cause has a distinct reason after the task ID.
@@ -145,7 +141,7 @@ TEST_CASE("a deployment is complete when all tasks are ready, and otherwise has 
        {task("web.1"), task("web.1", TaskState::staging), task("web.1", TaskState::killing),
         task("web.1", TaskState::running, Health::pending),
         task("web.1", TaskState::running, Health::unhealthy)}) {
-    const std::string reason = unfinished_reason({blocked}, "web", {.since = 1});
+    const std::string reason = unfinished_reason({blocked}, "web", since(1));
     REQUIRE(reason.starts_with("web.1"));
     CHECK(reasons.insert(reason.substr(blocked->id.str().size())).second);
   }
@@ -173,21 +169,9 @@ TEST_CASE("a task on an unreachable agent neither blocks nor completes a deploym
   CHECK(unfinished_reason(counted_tasks({running("db.1", true)}), "db", {}).starts_with("db.1 "));
 }
 
-TEST_CASE("a restarted instance is as old as its current task") {
-  const auto initial = running("db.instance-" + kUuid + "._app.2");
-  const auto restarted = running("db.instance-" + kUuid + "._app.3");
-  const std::int64_t now = kUuidTime + 1000;
-  RestartTimes times;
-  const auto restart_time = [&times](const TaskKey& key) { return times.find(key); };
-  times.note(change(nullptr, initial), now);
-  times.note(change(nullptr, restarted), now);
-  CHECK_FALSE(
-      unfinished_reason({initial}, "db", {.since = now, .restart_time = restart_time}).empty());
-  CHECK(unfinished_reason({restarted}, "db", {.since = now, .restart_time = restart_time}).empty());
-  // Its agent becomes unreachable and returns.
-  times.note(change(restarted, nullptr), now + 50);
-  times.note(change(nullptr, restarted), now + 100);
-  CHECK_FALSE(
-      unfinished_reason({restarted}, "db", {.since = now + 60, .restart_time = restart_time})
-          .empty());
+TEST_CASE("a replaced task does not prevent a deployment of no instances") {
+  Task replaced = *running("db.1", true);
+  CHECK(counted_tasks({std::make_shared<const Task>(replaced)}, 0).size() == 1);
+  replaced.exclusion = Exclusion::replaced;
+  CHECK(counted_tasks({std::make_shared<const Task>(replaced)}, 0).empty());
 }

@@ -26,6 +26,16 @@ Status vip(const std::string& name, std::string_view address, std::uint64_t conn
           .connections = connections};
 }
 
+cluster::StoredTask::Ptr stored(const Task& one) {
+  const auto agent = std::make_shared<const Agent>(
+      Agent{.id = one.agent_id, .hostname = {}, .addresses = one.agent_addresses, .port = {}});
+  return cluster::StoredTask::join(
+      cluster::StoredTask::from_record(one, *cluster::encode(one)),
+      {.id = one.id,
+       .placement = new cluster::StoredTask::Placement{agent, std::make_shared<const Framework>()},
+       .app_data = {}});
+}
+
 /// A client that polls the feed and keeps its own copy.
 class FeedClient {
  public:
@@ -119,16 +129,6 @@ TEST_CASE("a VIP lists its apps and nodes, and is resent when they change") {
   Task api = task("api.1", {named("a", 80)}, {"10.0.0.2:31000"});
   api.name = "<b>api</b>";
   api.agent_addresses = {ip("10.0.0.2")};
-  const auto stored = [](const Task& one) {
-    const auto agent = std::make_shared<const Agent>(
-        Agent{.id = one.agent_id, .hostname = {}, .addresses = one.agent_addresses, .port = {}});
-    return cluster::StoredTask::join(
-        cluster::StoredTask::from_record(one, *cluster::encode(one)),
-        {.id = one.id,
-         .placement =
-             new cluster::StoredTask::Placement{agent, std::make_shared<const Framework>()},
-         .app_data = {}});
-  };
   const VipFeed::Vips vips{vip("a", "11.0.0.1:80"), vip("b", "11.0.0.2:80")};
   VipFeed feed{kFirst};
   feed.update(vips, {stored(web)});
@@ -152,8 +152,13 @@ TEST_CASE("a partial list starts with the unhealthy VIPs") {
       {.endpoint = at("10.0.0.2:31000"), .weight = 0, .rests = false, .stands_by = true});
   Status empty = vip("e", "11.0.0.5:80");
   empty.backends.clear();
+  const Task serving = task("1", {named("a", 80), named("b", 80), named("c", 80), named("d", 80)},
+                            {"10.0.0.1:31000"});
+  Task unhealthy = task("2", {named("c", 80)}, {"10.0.0.2:31000"});
+  unhealthy.health = Health::unhealthy;
+  const Task standby = task("3", {named("d", 80)}, {"10.0.0.2:31000"});
   feed.update({vip("b", "11.0.0.1:80"), vip("a", "11.0.0.2:80"), draining_vip, standby_vip, empty},
-              {});
+              {stored(serving), stored(unhealthy), stored(standby)});
   const json::value response = json::parse(feed.first_page(3));
   std::string order;
   for (const json::value& one : response.at("vips").as_array())

@@ -4,6 +4,7 @@
 
 #include "dev/json_writer.hpp"
 #include "dev/mesos/master_api.hpp"
+#include "dev/mesos/master_json.hpp"
 #include "tests/unit/dev/life.hpp"
 #include "tests/unit/dev/shape.hpp"
 
@@ -39,6 +40,16 @@ TEST_CASE("numbers are printed as Mesos prints them") {
   CHECK(json_number(1795296853.3541613) == "1795296853.3541613");
   CHECK(json_number(1e300).find('e') == std::string::npos);
   CHECK(json_number(0) == "0.0");
+}
+
+TEST_CASE("a status has its networks' labels: flat in /state, and nested in the operator API") {
+  Life life;
+  life.run(R"({"id": "/web", "cmd": "x", "ipAddress": {"labels": {"MUSTER_GROUP": "web"}}})");
+  const std::string labels = "/statuses/1/container_status/network_infos/0/labels";
+  CHECK(json::parse(v0_state(life.master))
+            .at_pointer("/frameworks/0/tasks/0" + labels + "/0/value") == "web");
+  CHECK(json::parse(v1_get_state(life.master))
+            .at_pointer("/get_state/get_tasks/tasks/0" + labels + "/labels/0/value") == "web");
 }
 
 TEST_CASE("strings keep their UTF-8 and their slashes") {

@@ -14,7 +14,7 @@ TEST_CASE("resolv.conf gives the servers it names, and never ourselves") {
   const std::vector<Endpoint> own{{ip("198.51.100.1"), port(53)}};
   CHECK(parse_resolv_conf("", own).empty());
   CHECK(parse_resolv_conf("nameserver", own).empty());
-  CHECK(parse_resolv_conf("nameserver 1.2.3\nnameserver 10.0.0.1%eth0\n", own).empty());
+  CHECK(parse_resolv_conf("nameserver 1.2.3.\nnameserver 10.0.0.1%eth0\n", own).empty());
   CHECK(parse_resolv_conf("nameserver tls://9.9.9.9\nnameserver 9.9.9.9:54\n", own).empty());
   CHECK(parse_resolv_conf("nameserver fe80::1%eth0\nnameserver fe80::1%3\n", own) ==
         std::vector{*Upstream::parse("fe80::1%eth0"), *Upstream::parse("fe80::1%3")});

@@ -187,6 +187,23 @@ TEST_CASE("a task with discovery has names for its ports, and its un-mangled nam
           "b.a.marathon.slave.mesos. A 10.0.0.5"});
 }
 
+TEST_CASE("an SRV response has each additional record once") {
+  Task task = make_task("test", "x");
+  task.discovery_name = "x";
+  task.addresses = {ip("9.0.0.2"), ip("172.18.0.2")};
+  task.ports = {discovery_port("a", "tcp", 8080, {{ip("9.0.0.2"), port(8080)}}),
+                discovery_port("b", "tcp", 8081, {{ip("9.0.0.2"), port(8081)}})};
+  ClusterDelta delta = complete_delta();
+  delta.tasks = {came(task)};
+  Catalog catalog{{}};
+  const auto zones = catalog.apply(delta);
+  for (const char* owner :
+       {"_a._x._tcp.marathon.mesos", "_b._x._tcp.marathon.mesos", "_x._tcp.marathon.mesos"}) {
+    CAPTURE(owner);
+    CHECK(ask(*zones, owner, type::kSrv).data(3) == Lines{"9.0.0.2"});
+  }
+}
+
 TEST_CASE("an SRV record points at a name that has the address its port is open at") {
   Task task = make_task("test", "x");
   task.discovery_name = "x";

@@ -145,6 +145,10 @@ TEST_CASE("replies read like dig's") {
   CHECK(reply_text({}).find("status:") == std::string::npos);
   Bytes cut = bytes_of(std::string{"\0\1\x80\0\0\1\0\0\0\0\0\0\3ab", 15});
   CHECK(reply_text(cut).find("malformed") != std::string::npos);
+  const std::string header{"\0\1\x80\2\0\0\0\0\0\0\0\1", 12};
+  const std::string opt{"\0\0\x29\4\0\0\0\0\0\0\6\0\x0F\0\2\0\x16", 17};
+  CHECK(reply_text(bytes_of(header + opt)).find("22 (No Reachable Authority)") !=
+        std::string::npos);
 }
 
 TEST_CASE("data is text by its type, and hex where it is not what it claims") {

@@ -50,6 +50,14 @@ TEST_CASE("SRV records have the weight that is asked for") {
   CHECK(ask(*zones, "_leader._tcp.mesos", type::kSrv).data(1).at(0).starts_with("0 300 5050 "));
 }
 
+TEST_CASE("the ZooKeeper names resolve to the configured servers instead of the masters") {
+  const auto zones = zones_of({.naming = {.zookeepers = {ip("10.0.0.7"), ip("10.0.0.8")}}},
+                              make_task("web.1", "web"));
+  CHECK(ask(*zones, "zk-2.zk", type::kA).data(1) == Texts{"10.0.0.8"});
+  CHECK(ask(*zones, "zk-3.zk", type::kA).data(1) == Texts{"10.0.0.7"});
+  CHECK(ask(*zones, "master.mesos", type::kA).data(1) == Texts{"10.0.0.1"});
+}
+
 TEST_CASE("the first IP source with an address gives a task's addresses") {
   Task task = make_task("web.1", "web");
   task.addresses = {ip("172.18.0.2")};

@@ -378,12 +378,24 @@ TEST_CASE("a server that dies with a question is asked it once more") {
 TEST_CASE("a server that dies with a question leaves it to another of the list") {
   const TestAuthority authority;
   TlsServer dying{authority.make(), [](TlsPeer& peer, int) { peer.read_query(); }};
-  TlsServer other{authority.make(), serve};
+  // On a busy machine, the response to a hedged query could otherwise precede the failure.
+  std::promise<void> failed;
+  TlsServer other{authority.make(), [after = failed.get_future().share()](TlsPeer& peer, int n) {
+                    after.wait_for(std::chrono::minutes{2});
+                    serve(peer, n);
+                  }};
   RunningServer running{with_upstreams({dying.upstream(), other.upstream()}, authority.file)};
-  CHECK(addresses(running, "n1.example.com") == Lines{"192.0.2.1"});
-  CHECK(dying.greeted() == 1);
+  auto response =
+      std::async(std::launch::async, [&] { return addresses(running, "n1.example.com"); });
+  CHECK(eventually([&] { return errors(running, "closed") >= 1; }));
+  failed.set_value();
+  CHECK(response.get() == Lines{"192.0.2.1"});
+  // After a slow handshake and a hedged query, no untried server is left, so the first is retried.
+  const auto hedged = [&] {
+    return counter_value(running.server, "muster_dns_forward_hedged_total");
+  };
+  CHECK(eventually([&] { return dying.greeted() <= 1 + hedged(); }));
   CHECK(other.greeted() == 1);
-  CHECK(eventually([&] { return errors(running, "closed") == 1; }));
 }
 
 TEST_CASE("1,024 questions are under way to a TLS upstream, and more go to the next one") {

@@ -76,7 +76,7 @@ TEST_CASE("edge apps: only instances that can serve get requests") {
   CHECK(apps.ports().at(kPort).serving == std::set{at(5, 31000)});
 }
 
-TEST_CASE("edge apps: an app without usable instances loses its route to the next app") {
+TEST_CASE("edge apps: an app without usable instances keeps its route") {
   Cluster cluster;
   Task one = task_of("/shop/web", 1, kWeb);
   cluster.put(one);
@@ -88,8 +88,8 @@ TEST_CASE("edge apps: an app without usable instances loses its route to the nex
   one.health = Health::unhealthy;
   cluster.put(one);
   apps.apply(cluster.take());
-  CHECK(apps.routes().find("www.example.org", "/")->to.app == "/shop/zoo");
-  CHECK(apps.ports().contains(kPort));  // its backend stays
+  CHECK(apps.routes().find("www.example.org", "/")->to.app == "/shop/web");
+  CHECK(apps.ports().at(kPort).serving.empty());
   cluster.erase(one);
   apps.apply(cluster.take());
   CHECK_FALSE(apps.ports().contains(kPort));

@@ -116,7 +116,10 @@ TEST_CASE("edge in HAProxy: maps send requests where marathon-lb's own rules do"
       INFO(request);
       const std::string expected = haproxy.send_request("old", request);
       REQUIRE(expected.starts_with("HTTP/1.1 "));
-      REQUIRE(haproxy.send_request("new", request) == expected);
+      const std::string response = haproxy.send_request("new", request);
+      // A path with repeated slashes is rejected if it could match another route.
+      const bool ambiguous = request.find("//") != std::string::npos;
+      if (!ambiguous || !response.starts_with("HTTP/1.1 400")) REQUIRE(response == expected);
     }
   });
 }

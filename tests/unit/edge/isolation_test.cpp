@@ -57,7 +57,8 @@ TEST_CASE("edge listeners: a file in edge.d cannot take a port or backend name o
   const MainSettings settings = node_settings();
   for (const char* text :
        {"bind :9090", "\tbind *:9090 # stats\r\n", "bind ipv4@10.0.0.1:9000-9100", "bind :81,:80",
-        "bind \"0.0.0.0:443\" ssl", "backend http_700"}) {
+        "bind \"0.0.0.0:443\" ssl", "backend http_700", "bind localhost:9090",
+        "stats socket ipv4@127.0.0.1:9090 level admin"}) {
     CHECK_MESSAGE(!find_file_conflict(text, settings).empty(), text);
   }
   for (const char* text : {"bind :9092", "# bind :9090", "bind [::1]:9090", "bind udp@:53",

@@ -126,13 +126,26 @@ TEST_CASE("edge recipes: a request that cannot be honored safely disables the po
   }
 }
 
+TEST_CASE("edge recipes: a template that omits its route is reported") {
+  const std::string acl = "acl host_{cleanedUpHostname} hdr(host) -i {hostname}";
+  for (const Labels& omission : std::vector<Labels>{{{"FRONTEND_BACKEND_GLUE", "option httplog"}},
+                                                    {{"HTTP_FRONTEND_ACL", acl}}}) {
+    Labels labels = omission;
+    labels["VHOST"] = "a.org";
+    const AppRules rules = app_with("/app", labels);
+    REQUIRE(rules.problems.size() == 1);
+    CHECK(rules.problems[0].label.ends_with(omission.begin()->first));
+  }
+}
+
 TEST_CASE("edge recipes: templates and labels select the hosts") {
   struct Row {
     Labels labels;
     std::string hosts;
   };
   const std::string label = "HTTP_FRONTEND_ACL";
-  const std::string acl = "acl host_{cleanedUpHostname} ";
+  const std::string acl =
+      "use_backend {backend} if host_{cleanedUpHostname}\nacl host_{cleanedUpHostname} ";
   const std::vector<Row> rows{
       {{{"VHOST", "A.org:8080, b.org.:443, a.org"}}, "a.org b.org"},
       {{{"PATH", "/api"}}, "*"},

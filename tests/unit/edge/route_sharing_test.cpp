@@ -50,12 +50,13 @@ TEST_CASE("edge route sharing: a canary needs the access rules of its main app")
 
     stable.state = TaskState::staging;
     update(stable);
-    CHECK(apps.routes().find("shop.org", "/") == nullptr);
+    CHECK(apps.routes().find("shop.org", "/")->to.app == "/web");
+    CHECK_FALSE(apps.routes().find("shop.org", "/")->canary);
 
     labels.emplace("CANARY_PERCENT", "10");
     update(shop_task("/canary", 2, labels));
     CHECK(apps.problems().empty());
-    CHECK(apps.routes().find("shop.org", "/")->to.app == "/canary");
+    CHECK(apps.routes().find("shop.org", "/")->canary);
 
     update(shop_task("/canary", 2, {{"CANARY_PERCENT", "10"}}));
     CHECK(apps.problems().contains("/canary"));

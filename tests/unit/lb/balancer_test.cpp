@@ -259,6 +259,20 @@ TEST_CASE("a comparison that fails holds nothing up") {
   CHECK(fixture.until([&] { return fixture.metric("muster_lb_reconciles_total") > before; }));
 }
 
+TEST_CASE("reads that keep failing are not repeated in a busy loop") {
+  FakeKernel kernel;
+  BalancerOptions options;
+  options.reconcile_interval = Duration{20};
+  Fixture fixture{kernel, options};
+  kernel.fail_at = kernel.calls + 1;  // the failed write makes the balancer distrust its record
+  kernel.reads_to_refuse = 1'000'000;
+  const TimePoint started = Clock::now();
+  fixture.run();
+  fixture.balancer.apply(delta_of({added(web(1))}));
+  CHECK(fixture.until([&] { return fixture.metric("muster_lb_errors_total") >= 30; }));
+  CHECK(Clock::now() - started >= 15 * options.reconcile_interval);
+}
+
 TEST_CASE("a steady reconcile writes nothing") {
   FakeKernel kernel;
   BalancerOptions options;

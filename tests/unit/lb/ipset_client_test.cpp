@@ -1,6 +1,7 @@
 #include <atomic>
 #include <cerrno>
 #include <chrono>
+#include <csignal>
 #include <cstring>
 #include <functional>
 #include <future>
@@ -112,6 +113,22 @@ TEST_CASE("a missing helper, a timeout and a malformed response produce differen
   Client slow_client{slow.path()};
   CHECK(slow_client.request("rules", 1).error().value() == ETIMEDOUT);
   timed_out.set_value();
+}
+
+TEST_CASE("a signal does not fail a pending request") {
+  const auto previous = std::signal(SIGUSR1, [](int) {});
+  {
+    const FakeHelper helper{[requester = ::pthread_self()](const std::string&) {
+      for (int i = 0; i < 20; ++i) {  // at least one signal arrives while the client is in recv()
+        ::pthread_kill(requester, SIGUSR1);
+        std::this_thread::sleep_for(std::chrono::milliseconds{5});
+      }
+      return "ok";
+    }};
+    Client client{helper.path()};
+    CHECK(client.request("rules", 20).has_value());
+  }
+  (void)std::signal(SIGUSR1, previous);
 }
 
 TEST_CASE("cancel() interrupts a pending request") {

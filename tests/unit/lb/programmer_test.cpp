@@ -357,6 +357,29 @@ TEST_CASE("a changed udp VIP says whom its flows may go on to") {
   CHECK(programmer.take_stale()->udp.keep() == UdpKeep{{udp("10.1.0.1:53"), {}}});
 }
 
+TEST_CASE("the first flush covers the UDP flows of unknown VIPs in the VIP range") {
+  FakeKernel kernel;
+  FakeDriver driver{kernel};
+  SoleProgrammer programmer{driver, Policy::random};
+  const std::vector ranges{*Prefix::parse("11.0.0.0/8")};
+  const Endpoint backend = at("192.168.0.1:53");
+  CHECK(programmer.take_stale(ranges) == nullptr);  // the state is not complete yet
+  programmer.update(
+      delta_of({added(task("1", {literal("11.0.0.1", 53, Protocol::udp)}, {"192.168.0.1:53"}))}));
+  REQUIRE(settle(programmer, driver));
+  programmer.give_back(*programmer.take_stale(ranges));  // a failed flush is repeated
+  const auto stale = programmer.take_stale(ranges);
+  REQUIRE(stale != nullptr);
+  CHECK(stale->udp.is_stale(udp("11.0.0.2:53"), backend));
+  CHECK_FALSE(stale->udp.is_stale(udp("11.0.0.1:53"), backend));
+  CHECK_FALSE(stale->udp.is_stale(udp("10.0.0.2:53"), backend));
+  CHECK(programmer.take_stale(ranges) == nullptr);
+  programmer.update(
+      delta_of({added(task("2", {literal("11.0.0.2", 53, Protocol::udp)}, {"192.168.0.1:53"}))}));
+  REQUIRE(settle(programmer, driver));
+  CHECK_FALSE(stale->udp.is_stale(udp("11.0.0.2:53"), backend));  // added during the flush
+}
+
 TEST_CASE("udp flows stay with a backend that drains, and leave it when it ends") {
   FakeKernel kernel;
   FakeDriver driver{kernel};

@@ -88,6 +88,14 @@ class SingleTaskVip {
   std::shared_ptr<const Task> task_;
 };
 
+TEST_CASE("an outage that began before the daemon started is reported within a minute") {
+  SingleTaskVip vip;
+  vip.replace_task(task_with(Health::unhealthy), 0);
+  vip.vips_.inherit_outages();
+  CHECK(vip.unserved(49) == 0);
+  CHECK(vip.unserved(50) == 1);
+}
+
 TEST_CASE("a VIP without healthy tasks is reported, but not during a deployment") {
   const auto healthy = task_with(Health::healthy);
   const auto unhealthy = task_with(Health::unhealthy);

@@ -39,6 +39,25 @@ TEST_CASE("an address VIP takes the backends of its own family") {
   CHECK(table.desired(tcp("10.1.2.3:80"))->name == "10.1.2.3:80");
 }
 
+TEST_CASE("a backend at a published port of this node is served at its container") {
+  VipTable table;
+  const Vip vip = tcp("10.1.2.3:80");
+  table.set_node({at("192.168.0.1:1").address});
+  table.apply(tasks({added(task("1", {literal("10.1.2.3", 80)}, {"192.168.0.1:31000"})),
+                     added(task("2", {literal("10.1.2.3", 80)}, {"192.168.0.2:31000"}))}));
+  const std::vector<Backend> declared = backends_of(table, vip);
+  const Endpoint container = at("172.17.0.2:8080");
+
+  CHECK(table.set_published_ports({{tcp("0.0.0.0:31000"), container}}) == std::vector{vip});
+  CHECK(backends_of(table, vip) == std::vector<Backend>{{container, 1}, declared[1]});
+  CHECK(table.desired(vip)->hairpin == std::vector{container.address});
+  CHECK(table.host_endpoints(vip).at(container) == declared[0].endpoint);
+
+  CHECK(table.set_published_ports({{{Protocol::udp, at("0.0.0.0:31000")}, container},
+                                   {tcp("127.0.0.1:31000"), container}}) == std::vector{vip});
+  CHECK(backends_of(table, vip) == declared);
+}
+
 TEST_CASE("a named VIP appears with its allocation and serves each family on its own address") {
   VipTable table;
   const Task one = task("1", {named("web.marathon", 80)}, {"192.168.0.1:31000", "[fd00::1]:31000"});

@@ -106,6 +106,17 @@ TEST_CASE("a denied request is reported with its path") {
       [&] { return fixture.status().last_error.find("/v2/apps") != std::string::npos; }));
 }
 
+TEST_CASE("an app that a proxy forbids is read from the app list") {
+  ClientFixture fixture;
+  fixture.server().apps = {{"/mail", app_text("mail", CheckOutcome::passed)}};
+  respond(fixture.server(), "/v2/apps/mail", http_response("403 Forbidden", "{}"));
+  fixture.start();
+  REQUIRE(fixture.wait_for_health("mail=healthy"));
+  fixture.server().apps["/mail"] = app_text("mail", CheckOutcome::failed);
+  fixture.server().event("health_status_changed_event", "/mail");
+  CHECK(fixture.wait_for_health("mail=unhealthy"));
+}
+
 TEST_CASE("an app named /shop/tasks is read from the app list") {
   ClientFixture fixture;
   fixture.server().apps = {{"/shop/tasks", app_text("shop/tasks", CheckOutcome::passed)}};

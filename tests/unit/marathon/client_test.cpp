@@ -151,14 +151,14 @@ TEST_CASE("a new leader without results excludes no task") {
 
 TEST_CASE("heartbeats keep a stream open") {
   ClientFixture fixture;
-  fixture.options.silence_limit = Duration{200};
+  fixture.options.silence_limit = Duration{2000};  // longer than a pause of a busy machine
 
   fixture.server().apps = {{"/a", app_text("a", CheckOutcome::passed)}};
   fixture.start();
   REQUIRE(fixture.wait_for_health("a=healthy"));
   for (int i = 0; i < 30; ++i) {
     fixture.server().send_to_stream(i % 2 == 0 ? "\r" : "\n");
-    fixture.run_for(Duration{20});
+    fixture.run_for(Duration{150});
   }
   CHECK(fixture.server().request_count("/v2/events") == 1);
 }

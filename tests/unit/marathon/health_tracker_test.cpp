@@ -49,6 +49,13 @@ std::string shown(const MarathonUpdate& update) {
   return out;
 }
 
+/// Returns true if the update has nothing but task lists.
+bool has_no_results(MarathonUpdate update) {
+  update.task_lists.clear();
+  update.task_lists_reset = false;
+  return is_empty(update);
+}
+
 }  // namespace
 
 TEST_SUITE_BEGIN("marathon/core/health_tracker");
@@ -63,7 +70,7 @@ TEST_CASE("the first response reports check results and excludes no task without
                                 true)) == "all: good=healthy@5 bad=unhealthy@7refused /a /plain");
   CHECK(tracker.checked() == 2);
   CHECK(tracker.apps() == 2);
-  CHECK(is_empty(tracker.apply(
+  CHECK(has_no_results(tracker.apply(
       app("/a", {task("good", 1, {passed(5, 9)}), task("bad", 1, {failed(9)}), task("none", 1)}))));
 }
 
@@ -71,7 +78,7 @@ TEST_CASE("a task that starts while Marathon is monitored is pending until its f
   HealthTracker tracker{kMarathon, {}};
   tracker.apply_all({app("/a", {task("old", 10)})}, true);
   CHECK(shown(tracker.apply(app("/a", {task("old", 10), task("new", 20)}))) == " new=pending@20");
-  CHECK(is_empty(tracker.apply_all({app("/a", {task("old", 10), task("new", 20)})}, false)));
+  CHECK(has_no_results(tracker.apply_all({app("/a", {task("old", 10), task("new", 20)})}, false)));
   CHECK(shown(tracker.apply(app("/a", {task("old", 10), task("new", 20, {passed(25)})}))) ==
         " new=healthy@25");
   CHECK(shown(tracker.apply(app("/a", {task("old", 10)}))) == " -new");
@@ -83,7 +90,7 @@ TEST_CASE("a task that was there but not running yet at the first reading is pen
   AppTask staging = task("t", 10);
   staging.started = false;
   CHECK(shown(tracker.apply_all({app("/a", {staging})}, true)) == "all: t=pending@10 /a");
-  CHECK(is_empty(tracker.apply(app("/a", {task("t", 10)}))));
+  CHECK(has_no_results(tracker.apply(app("/a", {task("t", 10)}))));
 }
 
 TEST_CASE("a failure excludes a task, and only a new result restores it") {
@@ -91,8 +98,8 @@ TEST_CASE("a failure excludes a task, and only a new result restores it") {
   tracker.apply_all({app("/a", {task("t", 1, {passed(5)})})}, true);
   CHECK(shown(tracker.apply(app("/a", {task("t", 1, {failed(9, "500", 8)})}))) ==
         " t=unhealthy@9500");
-  CHECK(is_empty(tracker.apply(app("/a", {task("t", 1, {failed(19, "500", 8)})}))));
-  CHECK(is_empty(tracker.apply(app("/a", {task("t", 1)}))));  // as after a change of leader
+  CHECK(has_no_results(tracker.apply(app("/a", {task("t", 1, {failed(19, "500", 8)})}))));
+  CHECK(has_no_results(tracker.apply(app("/a", {task("t", 1)}))));  // as after a change of leader
   CHECK(shown(tracker.apply(app("/a", {task("t", 1, {passed(30, 31, 29)})}))) == " t=healthy@31");
 }
 
@@ -106,7 +113,7 @@ TEST_CASE("a new leader without results leaves healthy, failing and pending task
   REQUIRE(shown(tracker.apply(before.front())) == " new=pending@20");
   SUBCASE("after an interruption") {
     CHECK(shown(tracker.apply_all(lost, true)).empty());
-    CHECK(is_empty(tracker.apply_all(lost, false)));
+    CHECK(has_no_results(tracker.apply_all(lost, false)));
     // Only tasks that start after the interruption are pending.
     CHECK(shown(tracker.apply(app("/a", {task("good", 1), task("bad", 1), task("new", 20),
                                          task("unseen", 30), task("next", 40)}))) ==
@@ -130,7 +137,7 @@ TEST_CASE("a new leader without results leaves healthy, failing and pending task
     HealthTracker young{kMarathon, {}};
     young.apply_all({}, true);
     CHECK(shown(young.apply(app("/a", {task("new", 20)}))) == " new=pending@20 /a");
-    CHECK(is_empty(young.apply_all({app("/a", {task("new", 20)})}, false)));
+    CHECK(has_no_results(young.apply_all({app("/a", {task("new", 20)})}, false)));
     CHECK(shown(young.apply_all({app("/a", {task("new", 20)})}, true)) == " -new");
   }
 }
@@ -170,10 +177,10 @@ TEST_CASE("all of a task's checks must pass") {
   };
   tracker.apply_all({}, true);
   CHECK(shown(tracker.apply(two({}))) == " t=pending@10 /a");
-  CHECK(is_empty(tracker.apply(two({passed(11)}))));
+  CHECK(has_no_results(tracker.apply(two({passed(11)}))));
   CHECK(shown(tracker.apply(two({passed(11), passed(12)}))) == " t=healthy@12");
   CHECK(shown(tracker.apply(two({passed(11), failed(13)}))) == " t=unhealthy@13refused");
-  CHECK(is_empty(tracker.apply(two({passed(20)}))));  // the other check has no result
+  CHECK(has_no_results(tracker.apply(two({passed(20)}))));  // the other check has no result
   // An older version had one check, and is checked by that one.
   CHECK(shown(tracker.apply(two({passed(20)}, -1))) == " t=healthy@20");
 }
@@ -203,7 +210,7 @@ TEST_CASE("instances that are missing from one response keep receiving traffic")
 TEST_CASE("removing an app removes its results") {
   HealthTracker tracker{kMarathon, {}};
   tracker.apply_all({app("/a", {task("t", 1, {failed(7)}), task("none", 1)})}, true);
-  CHECK(is_empty(tracker.remove("/b")));
+  CHECK(has_no_results(tracker.remove("/b")));
   CHECK(shown(tracker.remove("/a")) == " -t -/a");
   CHECK(tracker.checked() == 0);
 }
@@ -220,8 +227,8 @@ TEST_CASE("pending tasks are admitted permanently while Marathon is unreachable"
   CHECK(shown(tracker.release_pending()) == " -new");
   CHECK(tracker.pending().empty());
   CHECK(tracker.checked() == 2);
-  CHECK(is_empty(tracker.release_pending()));
-  CHECK(is_empty(tracker.apply_all({with_new}, true)));
+  CHECK(has_no_results(tracker.release_pending()));
+  CHECK(has_no_results(tracker.apply_all({with_new}, true)));
 }
 
 TEST_CASE("a changed app definition is published") {
@@ -229,7 +236,7 @@ TEST_CASE("a changed app definition is published") {
   App one = app("/a", {});
   one.definition.labels = {{"HAPROXY_GROUP", "external"}};
   tracker.apply_all({one}, true);
-  CHECK(is_empty(tracker.apply(one)));
+  CHECK(has_no_results(tracker.apply(one)));
   one.definition.service_ports = {*Port::from(10'000)};
   const MarathonUpdate update = tracker.apply(one);
   CHECK(update.apps == std::vector{one.definition});
@@ -293,6 +300,30 @@ TEST_CASE("updates add up to the last response, and only failures exclude servin
       CHECK(published.size() == tracker.checked());
     }
   });
+}
+
+TEST_CASE("task lists are published when they change, but not while a leader is new") {
+  using Lists = std::vector<MarathonTaskList>;
+  const App one = app("/a", {task("t1", 1)});
+  const TimePoint start{};
+  HealthTracker tracker{kMarathon, {}};
+  CHECK(tracker.apply_all({one, app("/b", {})}, true, start).task_lists.empty());
+  CHECK(tracker.apply(one, start).task_lists == Lists{{"/a", {TaskId{"t1"}}}});
+  CHECK(tracker.apply(one, start).task_lists.empty());
+  CHECK(tracker.remove("/b").task_lists == Lists{{"/b", {}}});
+
+  // A new leader responds before it has loaded its apps.
+  const MarathonUpdate first = tracker.apply_all({}, true, start);
+  CHECK(first.task_lists_reset);
+  CHECK(first.task_lists.empty());
+  const TimePoint end = start + HealthTracker::kLeaderWarmup;
+  CHECK(tracker.apply_all({}, false, end - Duration{1}).task_lists.empty());
+  SUBCASE("the app returns") {
+    CHECK(tracker.apply_all({one}, false, end).task_lists == Lists{{"/a", {TaskId{"t1"}}}});
+  }
+  SUBCASE("the app was deleted") {
+    CHECK(tracker.apply_all({}, false, end).task_lists == Lists{{"/a", {}}});
+  }
 }
 
 TEST_SUITE_END();

@@ -10,14 +10,13 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/read_until.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
 
-#include "base/io/task_group.hpp"
 #include "base/io/token.hpp"
+#include "tests/support/loopback_server.hpp"
 
 namespace muster::marathon::testing {
 
@@ -28,17 +27,12 @@ inline std::string http_response(std::string_view status, std::string_view body,
 }
 
 /// A fake Marathon on loopback, whose responses a test can override byte for byte.
-class MarathonServer {
+class MarathonServer : public muster::testing::LoopbackServer {
  public:
   explicit MarathonServer(boost::asio::io_context& context)
-      : acceptor_{context, {boost::asio::ip::address_v4::loopback(), 0}},
-        group_{context.get_executor()} {
-    group_.spawn(accept());
-  }
+      : LoopbackServer{context}, wakeup_{context, boost::asio::steady_timer::time_point::max()} {}
 
-  std::string url() const {
-    return "http://127.0.0.1:" + std::to_string(acceptor_.local_endpoint().port());
-  }
+  std::string url() const { return "http://127.0.0.1:" + std::to_string(port()); }
 
   std::string info = R"({"frameworkId":"F","version":"1.8.222","elected":true})";
   std::map<std::string, std::string> apps;  // id → the app's JSON
@@ -71,23 +65,8 @@ class MarathonServer {
     wakeup_.cancel();
   }
 
-  void stop() {
-    acceptor_.close();
-    group_.stop();
-  }
-  boost::asio::awaitable<void> join() { return group_.join(); }
-
  private:
-  using Socket = boost::asio::ip::tcp::socket;
-
-  boost::asio::awaitable<void> accept() {
-    for (;;) {
-      Socket socket = co_await acceptor_.async_accept(boost::asio::use_awaitable);
-      group_.spawn(serve(std::move(socket)));
-    }
-  }
-
-  boost::asio::awaitable<void> serve(Socket socket) {
+  boost::asio::awaitable<void> serve(Socket socket) override {
     std::string text;
     const auto [error, head] = co_await boost::asio::async_read_until(
         socket, boost::asio::dynamic_buffer(text), "\r\n\r\n", kToken);
@@ -140,12 +119,9 @@ class MarathonServer {
     return http_response("404 Not Found", "{\"message\":\"App '" + id + "' does not exist\"}");
   }
 
-  boost::asio::ip::tcp::acceptor acceptor_;
-  boost::asio::steady_timer wakeup_{acceptor_.get_executor(),
-                                    boost::asio::steady_timer::time_point::max()};
+  boost::asio::steady_timer wakeup_;
   std::string unsent_;
   unsigned generation_ = 0;
-  TaskGroup group_;
 };
 
 }  // namespace muster::marathon::testing

@@ -79,7 +79,7 @@ TEST_CASE("an agent is asked for its state, and what changed in it is said once"
 
 TEST_CASE("an agent that recovers, breaks off, stalls or says nonsense teaches nothing") {
   Polled polled;
-  polled.options_of_agent.response_timeout = Duration{200};
+  polled.options_of_agent.response_timeout = Duration{2000};
   polled.options_of_agent.max_response_bytes = 4000;
   polled.master().script = {state_of("a"),
                             refuses("503 Service Unavailable"),

@@ -30,6 +30,7 @@ class Observed {
     options.backoff_min = Duration{1};
     options.backoff_max = Duration{20};
     options.poll_interval = Duration{5};
+    options.probe_interval = std::chrono::hours{10};  // a probe would consume a scripted reply
   }
   ~Observed() { stop(); }
 

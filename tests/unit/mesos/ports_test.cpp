@@ -350,9 +350,12 @@ TEST_CASE("a policy belongs to the VIP under whose key it stands") {
   CHECK(shown(task.ports[0].vips[0]) == "tcp/api.marathon:80");
   CHECK(task.ports[0].vips[0].policy == VipPolicy{.spread = VipPolicy::Spread::source_hash});
   CHECK(task.ports[0].vips[1].policy == VipPolicy{});
-  REQUIRE(problems.size() == 1);
-  CHECK(problems[0].kind == "vip_policy");
-  CHECK(problems[0].what.find("\"fast\"") != std::string::npos);
+  REQUIRE(problems.size() == 2);
+  for (const char* word : {"\"fast\"", "VIP_9"}) {
+    CHECK(std::ranges::any_of(problems, [word](const auto& problem) {
+      return problem.kind == "vip_policy" && problem.what.find(word) != std::string::npos;
+    }));
+  }
 }
 
 TEST_CASE("bounds keep a hostile task small, and say so") {

@@ -12,7 +12,6 @@
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/read.hpp>
 #include <boost/asio/read_until.hpp>
 #include <boost/asio/ssl/context.hpp>
@@ -21,8 +20,8 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
 
-#include "base/io/task_group.hpp"
 #include "base/io/token.hpp"
+#include "tests/support/loopback_server.hpp"
 
 namespace muster::mesos::testing {
 
@@ -39,18 +38,15 @@ inline std::string answer(std::string_view status, std::string_view headers, std
 
 /// An HTTP server on loopback that answers its connections from a script, one reply each; the last
 /// reply is repeated. Plain TCP underneath: it says byte for byte what it is told.
-class ScriptedMaster {
+class ScriptedMaster : public muster::testing::LoopbackServer {
  public:
   /// With `tls` it speaks https; the context must outlive it.
   explicit ScriptedMaster(boost::asio::io_context& context,
                           boost::asio::ssl::context* tls = nullptr)
-      : tls_{tls},
-        acceptor_{context, {boost::asio::ip::address_v4::loopback(), 0}},
-        group_{context.get_executor()} {
-    group_.spawn(accept());
-  }
+      : LoopbackServer{context},
+        tls_{tls},
+        more_{context, boost::asio::steady_timer::time_point::max()} {}
 
-  std::uint16_t port() const { return acceptor_.local_endpoint().port(); }
   std::string url() const {
     return (tls_ != nullptr ? "https://127.0.0.1:" : "http://127.0.0.1:") + std::to_string(port());
   }
@@ -67,23 +63,8 @@ class ScriptedMaster {
     more_.cancel();
   }
 
-  void stop() {
-    acceptor_.close();
-    group_.stop();
-  }
-  boost::asio::awaitable<void> join() { return group_.join(); }
-
  private:
-  using Socket = boost::asio::ip::tcp::socket;
-
-  boost::asio::awaitable<void> accept() {
-    for (;;) {
-      Socket socket = co_await acceptor_.async_accept(boost::asio::use_awaitable);
-      group_.spawn(serve(std::move(socket)));
-    }
-  }
-
-  boost::asio::awaitable<void> serve(Socket socket) {
+  boost::asio::awaitable<void> serve(Socket socket) override {
     if (tls_ == nullptr) {
       co_await converse(socket);
       co_return;
@@ -146,11 +127,8 @@ class ScriptedMaster {
   }
 
   boost::asio::ssl::context* tls_;
-  boost::asio::ip::tcp::acceptor acceptor_;
-  boost::asio::steady_timer more_{acceptor_.get_executor(),
-                                  boost::asio::steady_timer::time_point::max()};
+  boost::asio::steady_timer more_;
   std::string said_;
-  TaskGroup group_;
 };
 
 inline std::string chunk(std::string_view data) {

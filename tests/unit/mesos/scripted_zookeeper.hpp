@@ -11,27 +11,20 @@
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/read.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
 
-#include "base/io/task_group.hpp"
+#include "tests/support/loopback_server.hpp"
 
 namespace muster::mesos::testing {
 
 /// A ZooKeeper of one level of nodes under /mesos, on loopback. Written without the codec it
 /// tests: zookeeper_server_test.cpp holds both to the real server.
-class ScriptedZooKeeper {
+class ScriptedZooKeeper : public muster::testing::LoopbackServer {
  public:
-  explicit ScriptedZooKeeper(boost::asio::io_context& context)
-      : acceptor_{context, {boost::asio::ip::address_v4::loopback(), 0}},
-        group_{context.get_executor()} {
-    group_.spawn(accept());
-  }
-
-  std::uint16_t port() const { return acceptor_.local_endpoint().port(); }
+  using LoopbackServer::LoopbackServer;
 
   // How it behaves; may be changed at any time.
   std::string auth;                // who must say this to read; empty: anybody
@@ -66,14 +59,7 @@ class ScriptedZooKeeper {
     }
   }
 
-  void stop() {
-    acceptor_.close();
-    group_.stop();
-  }
-  boost::asio::awaitable<void> join() { return group_.join(); }
-
  private:
-  using Socket = boost::asio::ip::tcp::socket;
   struct Client {
     explicit Client(Socket&& from) : socket{std::move(from)} {}
     Socket socket;
@@ -103,15 +89,8 @@ class ScriptedZooKeeper {
     return static_cast<std::int32_t>(out);
   }
 
-  boost::asio::awaitable<void> accept() {
-    for (;;) {
-      Socket socket = co_await acceptor_.async_accept(boost::asio::use_awaitable);
-      clients_.emplace_back(std::move(socket));
-      group_.spawn(serve(std::prev(clients_.end())));
-    }
-  }
-
-  boost::asio::awaitable<void> serve(std::list<Client>::iterator client) {
+  boost::asio::awaitable<void> serve(Socket socket) override {
+    const auto client = clients_.emplace(clients_.end(), std::move(socket));
     struct Gone {
       std::list<Client>& all;
       std::list<Client>::iterator one;
@@ -181,10 +160,8 @@ class ScriptedZooKeeper {
     return reply(0, text(node->second) + std::string(68, '\0'));
   }
 
-  boost::asio::ip::tcp::acceptor acceptor_;
   std::map<std::string, std::string> nodes_;
   std::list<Client> clients_;
-  TaskGroup group_;
 };
 
 /// What a master on this port of loopback writes about itself.

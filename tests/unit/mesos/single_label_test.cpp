@@ -1,4 +1,4 @@
-// The label MUSTER_SINGLE, and the start time of the tasks that have it.
+// The label MUSTER_SINGLE, and the start time of tasks.
 
 #include <cstdint>
 #include <string>
@@ -35,7 +35,8 @@ TEST_CASE("MUSTER_SINGLE accepts the usual spellings and reports other values") 
       {"org.apache.aurora.metadata.MUSTER_SINGLE", "1", true, 0},
       {"MUSTER_SINGLE", "YES", true, 0},
       {"MUSTER_SINGLE", "false", false, 0},
-      {"MUSTER_SINGLES", "true", false, 0},
+      {"MUSTER_SINGLES", "true", false, 1},  // a hint for the misspelling
+      {"MUSTER_SINGLETON", "true", false, 0},
       {"MUSTER_SINGLE", "ture", false, 1},
       {"MUSTER_SINGLE", "", false, 1},
   };
@@ -49,7 +50,7 @@ TEST_CASE("MUSTER_SINGLE accepts the usual spellings and reports other values") 
   }
 }
 
-TEST_CASE("the start time of a single task does not move with its health updates") {
+TEST_CASE("the start time of a task does not move with its health updates") {
   const std::string running = R"({"state":"TASK_RUNNING","timestamp":2.5)";
   const std::string starting = R"({"state":"TASK_STARTING","timestamp":1.25},)";
   const std::string instance = std::string{"web.instance-"} + kTimeUuid + "._app.";
@@ -59,16 +60,21 @@ TEST_CASE("the start time of a single task does not move with its health updates
     std::int64_t started_ms;
   };
   const std::vector<Row> rows{
-      {instance + "1", true, 1250},
+      {instance + "1", true, kTimeUuidMs},
       {instance + "1", false, kTimeUuidMs},
       {std::string{"web."} + kTimeUuid, false, kTimeUuidMs},
       {instance + "2", false, 2500},  // The UUID dates from the first incarnation.
       {std::string{"web."} + kTimeUuid + ".4", false, 2500},
+      {instance + "2", true, 1250},
       {"web-1", false, 2500},
+      {"web-1", true, 1250},
+      {std::string{"other."} + kTimeUuid, false, 2500},  // A task cannot run before its creation.
+      {"shop_old.9f1c2a7b-55d0-1fa1-07bc-6a1f0c2d9e44.0", true,
+       1250},  // mesos-compose: random bits
   };
   for (const Row& row : rows) {
     CAPTURE(row.id);
-    std::string task = task_v0({.id = row.id, .labels = R"({"key":"MUSTER_SINGLE","value":"on"})"});
+    std::string task = task_v0({.id = row.id});
     if (row.has_starting_status) task.insert(task.find(running), starting);
     const auto snapshot = parse_state(state_v0(task));
     REQUIRE(snapshot.has_value());

@@ -283,17 +283,18 @@ TEST_CASE("a client that goes away after half a request leaves nothing behind") 
 
 TEST_CASE("silent and slow clients are cut off by their time limits") {
   HttpOptions options = local_options();
-  options.header_timeout = Duration{50};
-  options.idle_timeout = Duration{50};
+  // A busy machine can pause this thread between a client's connect and its request.
+  options.header_timeout = Duration{2000};
+  options.idle_timeout = Duration{2000};
   Server server{options};
   Client silent{server};
-  CHECK(silent.closed());
   Client slow{server};
   slow.send("GET /x HT");
-  CHECK(slow.closed());
   Client idle{server};
   idle.send("GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n");
   CHECK(status_of(idle.receive()) == "200");
+  CHECK(silent.closed());
+  CHECK(slow.closed());
   CHECK(idle.closed());
   // The socket is closed an instant before the reason is counted.
   const auto counted = [&](const char* reason, double times) {

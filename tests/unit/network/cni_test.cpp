@@ -20,6 +20,7 @@ TEST_CASE("cni: what Mesos writes is read, and what other runtimes do") {
   REQUIRE_MESSAGE(mesos.has_value(), mesos.error().message);
   CHECK(mesos->version == "0.1.0");
   CHECK(mesos->name == "dcos");
+  CHECK(mesos->from_mesos);
   CHECK(mesos->directory == kDefaultDirectory);
   CHECK(mesos->ports == std::vector{port(Protocol::tcp, 8080, 80), port(Protocol::udp, 53, 5353),
                                     port(Protocol::tcp, 9, 9), port(Protocol::udp, 9, 9)});
@@ -30,11 +31,25 @@ TEST_CASE("cni: what Mesos writes is read, and what other runtimes do") {
       R"("prevResult":{"ips":[{"address":"9.0.5.2/32"},{"address":"fd01::2/128"},{}]}})");
   REQUIRE_MESSAGE(podman.has_value(), podman.error().message);
   CHECK(podman->directory == "/srv/muster/network");
+  CHECK_FALSE(podman->from_mesos);
   REQUIRE(podman->ports.size() == 2);
   CHECK(podman->ports[0].address == IpAddress::parse("10.0.0.1"));
   CHECK_FALSE(podman->ports[1].address.has_value());
   CHECK(podman->addresses ==
         std::vector{*IpAddress::parse("9.0.5.2"), *IpAddress::parse("fd01::2")});
+}
+
+TEST_CASE("cni: a mapping for both protocols counts twice toward the limit of host ports") {
+  const auto decode_mappings = [](std::size_t count) {
+    std::string list;
+    for (std::size_t i = 1; i <= count; ++i) {
+      list += std::string{i == 1 ? "" : ","} +
+              R"({"protocol":"udp,tcp","containerPort":1,"hostPort":)" + std::to_string(i) + '}';
+    }
+    return decode_config(R"({"name":"a","runtimeConfig":{"portMappings":[)" + list + "]}}");
+  };
+  CHECK(decode_mappings(kMaxPorts / 2).has_value());
+  CHECK_FALSE(decode_mappings(kMaxPorts / 2 + 1).has_value());
 }
 
 TEST_CASE("cni: what is wrong is named, with the specification's number") {

@@ -2,8 +2,6 @@
 
 #include <doctest/doctest.h>
 
-#include "network/core/bird_config.hpp"
-
 using namespace muster;
 using namespace muster::network;
 
@@ -108,31 +106,4 @@ TEST_CASE("a direct route keeps the tunnel's MTU, and puts the tunnel's route on
   }
   remove_direct_routes(plan);
   CHECK(plan == two_nodes());
-}
-
-TEST_CASE("a range is public unless it is entirely within a private range") {
-  const BirdOptions options{
-      .networks = {{"a", range("10.128.0.0/12"), range("fd01:b::/64"), false},
-                   {"b", range("172.0.0.0/8"), range("2001:db8::/64"), false}},
-      .vip_ranges = {range("100.64.0.0/16"), range("11.0.0.0/8")}};
-  CHECK(public_ranges(options) ==
-        std::vector{range("172.0.0.0/8"), range("2001:db8::/64"), range("11.0.0.0/8")});
-}
-
-TEST_CASE("the router ID of an IPv6-only node is a valid unicast address") {
-  const auto has_id = [](const char* address, const std::string& id) {
-    return bird_config({.node_v6 = ip(address)}).find("router id " + id + ';') != std::string::npos;
-  };
-  CHECK(has_id("fd00::a00:102", "10.0.1.2"));
-  CHECK(has_id("fd00::1:0:0", "1.0.0.0"));
-  CHECK(has_id("fd00::7f00:1", "2.0.0.1"));
-  CHECK(has_id("fd00::f9b7:ba55", "124.183.186.85"));
-}
-
-TEST_CASE("only muster's BGP sessions that are not established are reported") {
-  CHECK(failed_bgp_sessions("BIRD 2.0.12 ready.\n"
-                            "other BGP --- start 08:00:00.000 Active\n"
-                            "muster_peer_a BGP --- up 08:00:00.000 Established\n"
-                            "muster_peer_b BGP --- start 08:00:00.000 Active  Socket: refused\n") ==
-        std::vector<std::string>{"muster_peer_b: Active Socket: refused"});
 }

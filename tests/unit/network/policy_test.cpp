@@ -1,10 +1,12 @@
 #include "network/core/policy.hpp"
 
+#include <random>
 #include <string>
 
 #include <doctest/doctest.h>
 
 #include "network/core/cni.hpp"
+#include "tests/support/seeds.hpp"
 
 namespace muster::network {
 namespace {
@@ -37,6 +39,50 @@ TEST_CASE("policy labels are normalized") {
   CHECK(policy->group == "shop");
   CHECK(allow_label(*policy) ==
         "web, @edge:80, s:1-9/udp, 10.0.0.1/32, [fd00::/8]:53, fd00::80/128, *, audit");
+}
+
+TEST_CASE("an entry accepts both protocols in the syntax of port mappings") {
+  CHECK(allow_label(*parse_policy("db", "web:80/udp,tcp")) == "web:80/udp, web:80");
+  CHECK(allow_label(*parse_policy("db", "web:80/tcp,udp,ops")) == "web:80, web:80/udp, ops");
+  CHECK(allow_label(*parse_policy("db", "web:80/udp, tcp")) == "web:80/udp, tcp");
+}
+
+TEST_CASE("invalid egress blocks are rejected") {
+  for (const char* text :
+       {"", "web", "*", "@edge", "10.1.2.3/16", "10.0.0.1:0", "10.0.0.1 except", "10.0.0.1 ops",
+        "10.0.0.1 but ops", "10.0.0.1 except Ops", "10.0.0.1, 10.0.0.2", "10.0.0.1 except @nodes",
+        "except ops", "10.0.0.1:80/udp,udp", "10.0.0.1:80/udp, tcp",
+        "10.0.0.1:80/udp 10.0.0.2:80/tcp", "::ffff:10.0.0.1/128", "[::ffff:0:0/96]:80"}) {
+    CAPTURE(text);
+    CHECK(parse_egress_entry(text).empty());
+  }
+}
+
+TEST_CASE("an egress entry with both protocols is a block for each") {
+  const std::vector<EgressBlock> blocks = parse_egress_entry("@nodes:80-90/udp,tcp except a, b");
+  REQUIRE(blocks.size() == 2);
+  CHECK(to_string(blocks[0]) == "@nodes:80-90/udp except a, b");
+  CHECK(to_string(blocks[1]) == "@nodes:80-90 except a, b");
+}
+
+TEST_CASE("random egress blocks keep their meaning in normal form") {
+  testing::for_each_seed(200, [](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    std::mt19937_64 random{seed};
+    const auto pick = [&random](const std::vector<std::string>& words) {
+      return words[random() % words.size()];
+    };
+    const std::string text = pick({"", " ", "\r\n"}) +
+                             pick({"10.0.0.0/29", "10.0.0.1", "@nodes", "[fd00::/8]"}) +
+                             pick({"", ":80", ":1-9/udp", ":53/tcp", ":53/udp,tcp"}) +
+                             pick({"", " except a", "\texcept a,b , c\r"});
+    CAPTURE(text);
+    const std::vector<EgressBlock> blocks = parse_egress_entry(text);
+    REQUIRE(blocks.size() == (text.find("udp,tcp") == std::string::npos ? 1 : 2));
+    for (const EgressBlock& block : blocks) {
+      CHECK(parse_egress_entry(to_string(block)) == std::vector{block});
+    }
+  });
 }
 
 TEST_CASE("the number of entries in MUSTER_ALLOW is limited") {

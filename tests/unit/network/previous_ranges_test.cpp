@@ -1,10 +1,14 @@
 #include "network/core/previous_ranges.hpp"
 
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include <doctest/doctest.h>
+
+#include "network/core/policy.hpp"
+#include "network/core/tunnel_plan.hpp"
 
 using namespace muster;
 using namespace muster::network;
@@ -42,7 +46,9 @@ TEST_CASE("a previous range is kept unless a configured range overlaps it") {
       {configured("dcos", "10.0.0.0/8"), {}},
       {configured("dcos", "10.244.128.0/17"), {}},
       {configured("renamed", "10.244.0.0/16"), {}},
-      {configured("dcos", "10.245.0.0/16", "fd01:b::/64"), {configured(name, "10.244.0.0/16")}},
+      {configured("dcos", "10.245.0.0/16", "fd01:b::/64"),
+       {configured(name, "10.244.0.0/16", "fd01:b::/64")}},
+      {configured("other", "10.245.0.0/16", "fd01:b::/64"), {configured(name, "10.244.0.0/16")}},
       {configured("other", "9.0.0.0/8"), {configured(name, "10.244.0.0/16", "fd01:b::/64")}}};
   for (const auto& row : rows) {
     CAPTURE(row.first.subnet.to_string());
@@ -53,6 +59,36 @@ TEST_CASE("a previous range is kept unless a configured range overlaps it") {
     CHECK(validation_error(file_of(networks)).empty());
     CHECK(previous_ranges(file_of(networks), std::vector{row.first}) == row.second);
   }
+}
+
+TEST_CASE("an IPv6 subnet that both ranges map to is routed only to its owner in the new range") {
+  const std::string old_name = "dcos.previous.9.0.0.0";
+  const auto owned = [](const std::string& network, const char* subnet, const char* node) {
+    return OwnedSubnet{network, *Prefix::parse(subnet), *IpAddress::parse(node), {}};
+  };
+  const TunnelInput input{.self = *IpAddress::parse("192.0.2.1"),
+                          .port = 64000,
+                          .link_mtu = 1500,
+                          .networks = {configured("dcos", "10.0.0.0/16", "fd01:b::/64"),
+                                       configured(old_name, "9.0.0.0/8", "fd01:b::/64")},
+                          .subnets = {owned("dcos", "10.0.2.0/24", "192.0.2.2"),
+                                      owned(old_name, "9.0.2.0/24", "192.0.2.3"),
+                                      owned(old_name, "9.0.4.0/24", "192.0.2.4")},
+                          .announced_mtus = {},
+                          .measured_mtus = {},
+                          .local_addresses = {}};
+  std::multimap<std::string, std::string> next_hops;
+  const TunnelPlan plan = plan_tunnel(input);
+  for (const TunnelRoute& route : plan.routes) {
+    if (!route.to.address.is_v6() || !route.gateway) continue;
+    next_hops.emplace(route.to.to_string(), route.gateway->to_string());
+  }
+  CHECK(next_hops == decltype(next_hops){{"fd01:b:0:0:2::/80", "fe80::276:c000:202"},
+                                         {"fd01:b:0:0:4::/80", "fe80::276:c000:204"}});
+
+  const NodeFile file = file_of(input.networks);
+  CHECK(network_of(file, *IpAddress::parse("fd01:b::4:0:900:402"))->name == old_name);
+  CHECK(network_of(file, *IpAddress::parse("fd01:b::2:0:a00:202"))->name == "dcos");
 }
 
 TEST_CASE("the number of previous ranges is limited") {

@@ -42,7 +42,7 @@ TEST_CASE("another node is one forwarding, and a way for each family of each of 
   CHECK(plan.mtu == 1450);
   CHECK(plan.members == std::vector{ip("10.0.0.2")});
   CHECK(plan.fdb_entries.size() == 1);
-  CHECK(plan.neighbors.size() == 4);
+  CHECK(plan.neighbors.size() == 3);  // the IPv6 subnets share one
   CHECK(plan.addresses == std::vector{ip("9.0.1.1"), ip("fd01:b:0:0:1::1")});
   CHECK(plan.routes.size() == 8);
   REQUIRE(route_to(plan, "9.0.2.0/24") != nullptr);
@@ -72,6 +72,13 @@ TEST_CASE("a next hop is never a local address") {
   TunnelInput given = input();
   given.local_addresses = {ip("9.0.2.1")};
   CHECK(route_to(plan_tunnel(given), "9.0.2.0/24")->gateway == ip("9.0.2.0"));
+}
+
+TEST_CASE("an IPv6 next hop is link-local, so that no other route can cover it") {
+  const TunnelPlan plan = plan_tunnel(input());
+  const IpAddress next_hop = route_to(plan, "fd01:b:0:0:2::/80")->gateway.value();
+  CHECK(next_hop.is_link_local());
+  CHECK(std::ranges::count(plan.neighbors, Neighbor{next_hop, tunnel_mac(ip("10.0.0.2"))}) == 1);
 }
 
 TEST_CASE("the MTU of a way is the smallest that is known of it") {

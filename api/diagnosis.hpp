@@ -1,0 +1,70 @@
+#pragma once
+
+// The daemon's verdict on an app, a VIP, a backend or an ingress route. Clients only display it.
+
+#include "api/json.hpp"
+
+namespace muster::api {
+
+struct Diagnosis {
+  std::string state = "ok";   // "ok", "inactive", "degraded" or "failed"
+  std::string reason = "ok";  // a reason code, or the kind of a node's problem
+  std::string cause = {};
+  std::string next_step = {};
+
+  bool is_ok() const { return state == "ok"; }
+  bool has_failed() const { return state == "failed"; }
+  friend bool operator==(const Diagnosis&, const Diagnosis&) = default;
+};
+BOOST_DESCRIBE_STRUCT(Diagnosis, (), (state, reason, cause, next_step))
+
+/// A backend of a VIP, or a task that declares the VIP but is not a backend.
+struct BackendState {
+  std::string endpoint;  // empty if the task has none yet
+  std::string state;     // "in", "ejected", "pending", "standby", "draining", "out" or "missing"
+  std::string why;
+  std::uint64_t connections = 0;
+  std::string task = {};
+  std::string agent = {};
+  std::string reason = "ok";
+  bool last_resort = false;  // receives connections only because the other backends fail too
+  std::string probe = {};    // the result of a test connection, if one was requested
+
+  bool takes_connections() const { return state == "in"; }
+};
+BOOST_DESCRIBE_STRUCT(BackendState, (),
+                      (endpoint, state, why, connections, task, agent, reason, last_resort, probe))
+
+/// One address of a VIP.
+struct VipReport {
+  std::string vip;
+  std::string protocol;
+  std::string address;
+  bool quarantined = false;
+  bool planned = false;
+  std::string policy;
+  std::vector<BackendState> backends = {};
+  std::string label = {};  // `web.marathon:80/tcp`
+  Strings apps = {};
+  bool has_group = false;  // network policy may deny connections to a backend
+  std::uint64_t usable = 0;
+  std::uint64_t total = 0;  // omits replaced tasks
+  Diagnosis status = {};
+};
+BOOST_DESCRIBE_STRUCT(VipReport, (),
+                      (vip, protocol, address, quarantined, planned, policy, backends, label, apps,
+                       has_group, usable, total, status))
+
+/// `/v1/diagnosis/vips` and `muster vip`
+using VipReports = std::vector<VipReport>;
+
+/// The tasks of an app, or the backends of a VIP, that are out of service for one reason.
+struct Impairment {
+  std::string app;  // empty for a VIP
+  std::string vip;
+  std::string reason;
+  std::uint64_t count = 0;  // 0 if the whole app is affected
+};
+BOOST_DESCRIBE_STRUCT(Impairment, (), (app, vip, reason, count))
+
+}  // namespace muster::api

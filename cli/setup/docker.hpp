@@ -1,0 +1,24 @@
+#pragma once
+
+#include <filesystem>
+#include <vector>
+
+#include "base/preflight_result.hpp"
+#include "config/config.hpp"
+
+/// `muster docker`. Each command prints its result and returns the exit status. With `dry_run`, it
+/// prints the changes without making them.
+namespace muster::cli {
+
+/// Points Docker's containers at the daemon's DNS server, enables the [docker] section, and creates
+/// the overlay networks. Restarts muster, but never Docker. Idempotent.
+int docker_install(const config::Config& config, bool dry_run);
+
+/// Reverts docker_install(), also if the configuration is invalid. Docker's networks stay.
+int docker_remove(const std::filesystem::path& config_file, bool dry_run);
+
+/// Checks that Docker's containers get cluster names and VIPs. Returns nothing on a host without
+/// Docker. Before docker_install(), the lack of cluster names is only advice.
+std::vector<PreflightResult> check_docker(const config::Config& config);
+
+}  // namespace muster::cli

@@ -1,0 +1,152 @@
+#include <algorithm>
+#include <net/if.h>
+#include <system_error>
+
+#include "base/io/rtnetlink.hpp"
+#include "base/text.hpp"
+#include "cli/ask.hpp"
+#include "cli/commands.hpp"
+#include "cli/setup/docker.hpp"
+#include "cli/setup/docker_engine.hpp"
+#include "cli/setup/docker_files.hpp"
+#include "cli/setup/network_docker.hpp"
+#include "cli/table.hpp"
+#include "dns/core/query.hpp"
+#include "dns/core/text.hpp"
+#include "host/docker_bridges.hpp"
+#include "host/docker_nat.hpp"
+#include "host/host_files.hpp"
+#include "host/resolver_text.hpp"
+
+namespace muster::cli {
+namespace {
+
+using DockerFindings = std::vector<PreflightResult>;
+using Severity = PreflightResult::Level;
+
+constexpr const char* kInstallCommand = "sudo muster docker install";
+
+std::string read_host_file(const std::filesystem::path& path) {
+  return host::HostFiles{"/"}.read(path.relative_path());
+}
+
+/// Returns the first server that a container can use, because Docker removes loopback addresses.
+std::optional<IpAddress> first_name_server(const std::filesystem::path& resolv_conf) {
+  for (const auto& text : host::resolv_conf_values(read_host_file(resolv_conf), "nameserver")) {
+    const auto address = IpAddress::parse(text);
+    if (address && !address->is_loopback()) return address;
+  }
+  return std::nullopt;
+}
+
+bool is_local_address(const IpAddress& address) {
+  auto socket = netlink::Socket::open(NETLINK_ROUTE);
+  return socket && rtnl::is_local(*socket, address);
+}
+
+bool resolves_cluster_names(const IpAddress& server) {
+  const auto name = dns::Name::parse("ready.spartan");  // always 127.0.0.1, and only muster has it
+  const auto reply = ask_dns({server, *Port::from(53)}, dns::make_query(*name, dns::type::kA, {}));
+  return reply && dns::reply_text(*reply).find("127.0.0.1\n") != std::string::npos;
+}
+
+/// A container keeps the name servers with which it started.
+void check_running_containers(const IpAddress& server, DockerFindings& found) {
+  const auto ids = run_docker({"ps", "--quiet", "--filter", "network=bridge"});
+  if (!ids || ids->empty()) return;
+  std::vector<std::string> command{"inspect", "--format", "{{.Name}} {{.ResolvConfPath}}"};
+  for (const std::string_view id : split(*ids)) command.emplace_back(id);
+  const auto lines = run_docker(command);
+  if (!lines) return;  // a container has just exited
+  std::vector<std::string> names;
+  for (const std::string_view line : split(*lines, "\n")) {
+    const std::size_t space = line.find(' ');
+    if (space == std::string_view::npos || first_name_server(line.substr(space + 1)) == server) {
+      continue;
+    }
+    names.push_back(printable(std::string{trim(line.substr(0, space), "/")}));
+  }
+  if (names.empty()) return;
+  found.push_back({Severity::advice,
+                   "running containers use another name server: " + some_of(names, 3),
+                   "restart these containers, without a --dns option"});
+}
+
+void check_container_dns(const config::Config& config, const DockerEngine& engine,
+                         const DockerSettings& settings, DockerFindings& found) {
+  const auto servers = engine.dns.empty() ? settings.dns.value_or(engine.dns) : engine.dns;
+  const auto server =
+      servers.empty() ? first_name_server("/etc/resolv.conf") : IpAddress::parse(servers.front());
+  const Severity level = config.docker.enabled ? Severity::missing : Severity::advice;
+  const std::string failure = "containers on the default bridge cannot resolve cluster names: ";
+  std::error_code no_record;
+  const auto installed = std::filesystem::last_write_time(engine.record_file(), no_record);
+  if (!server || !is_local_address(*server)) {
+    found.push_back(
+        {level, failure + "Docker does not give them muster's DNS server", kInstallCommand});
+  } else if (!resolves_cluster_names(*server)) {
+    found.push_back(
+        {level, failure + "muster does not respond on " + server->to_string(),
+         config.docker.dns_address == server ? "sudo systemctl restart muster" : kInstallCommand});
+  } else if (!no_record && installed > engine.started) {
+    found.push_back({level, failure + "Docker has not been restarted since the installation",
+                     "sudo systemctl restart docker"});
+  } else {
+    found.push_back({Severity::good, "containers resolve cluster names at " + server->to_string()});
+    check_running_containers(*server, found);
+  }
+}
+
+void check_container_vips(const config::Config& config, bool has_proxy, DockerFindings& found) {
+  if (!config.docker.enabled) {
+    found.push_back({Severity::advice,
+                     config.lb.forward_accept
+                         ? "a container may not reach itself through its VIP"
+                         : "VIP connections fail between Docker networks on this node, and may "
+                           "fail from a container to itself",
+                     kInstallCommand});
+  } else if (!config.lb.forward_accept) {
+    found.push_back({Severity::advice,
+                     "lb.forward_accept is false, so VIP connections between Docker networks need "
+                     "a firewall rule",
+                     "remove lb.forward_accept from the configuration, and restart muster"});
+  }
+  if (has_proxy || !host::has_legacy_nat()) return;
+  found.push_back({Severity::advice,
+                   "muster cannot read published ports from iptables-legacy, and Docker has no "
+                   "userland proxy: local clients hang on a backend whose port mapping Mesos does "
+                   "not report",
+                   "enable Docker's userland-proxy, or switch to iptables-nft"});
+}
+
+}  // namespace
+
+std::vector<PreflightResult> check_docker(const config::Config& config) {
+  const auto engine = DockerEngine::find();
+  if (!engine) {
+    if (!config.docker.enabled && ::if_nametoindex(host::kDefaultDockerBridge) == 0) return {};
+    return {{Severity::advice, "cannot check Docker: it is stopped, or this user is not root",
+             "start Docker, and run this command as root"}};
+  }
+  const auto settings = parse_docker_settings(read_host_file(engine->settings_file));
+  if (!settings) {
+    return {{Severity::advice, engine->settings_file.string() + ": " + settings.error(),
+             "fix the file, because Docker will not start with it"}};
+  }
+  DockerFindings found;
+  if (config.dns.enabled) check_container_dns(config, *engine, *settings, found);
+  if (config.lb.enabled) {
+    check_container_vips(config, engine->userland_proxy && settings->userland_proxy, found);
+  }
+  for (const auto& problem : host::find_docker_problems({.installed = config.docker.enabled,
+                             .dns_address = config.docker.dns_address,
+                             .has_vips = config.lb.enabled,
+                             .masqueraded = config.lb.outside})) {
+    found.push_back({Severity::missing, printable(problem.description), printable(problem.remedy)});
+  }
+  for (PreflightResult& finding : check_docker_networks(config))
+    found.push_back(std::move(finding));
+  return found;
+}
+
+}  // namespace muster::cli

@@ -1,0 +1,70 @@
+#include "cli/show/diagnosis.hpp"
+
+#include <algorithm>
+
+#include "base/text.hpp"
+#include "cli/table.hpp"
+
+namespace muster::cli {
+namespace {
+
+template <class Document>
+Result<Document, AskError> fetch_diagnosis(const Target& target, const std::string& path,
+                                           bool probe) {
+  const auto response = ask_daemon(target, path + (probe ? "&probe=true" : ""));
+  if (response) return api::from_json<Document>(*response);
+  AskError error = response.error();
+  if (error.status == kHttpNotFound && !error.said.starts_with("no app")) {
+    error.line = "the daemon at " + to_string(target.daemon) +
+                 " is older than this command; restart it after the upgrade, or run the command on "
+                 "its own node";
+  } else if (error.status == kHttpNotFound) {
+    error.line = error.said;
+  }
+  return error;
+}
+
+}  // namespace
+
+Result<api::App, AskError> fetch_app(const Target& target, const std::string& app, bool probe) {
+  return fetch_diagnosis<api::App>(target, "/v1/diagnosis/app?app=" + escaped(app), probe);
+}
+
+Result<api::VipReports, AskError> fetch_vip(const Target& target, const std::string& label,
+                                            bool probe) {
+  return fetch_diagnosis<api::VipReports>(target, "/v1/diagnosis/vips?vip=" + escaped(label),
+                                          probe);
+}
+
+std::string reason_words(std::string_view reason) {
+  std::string words{reason};
+  std::ranges::replace(words, '_', ' ');
+  return words;
+}
+
+std::string describe_cause(const api::Diagnosis& diagnosis) {
+  return diagnosis.cause + " [" + diagnosis.reason + ']';
+}
+
+std::string show_diagnosis(const api::Diagnosis& diagnosis, const std::string& indent) {
+  if (diagnosis.is_ok()) return {};
+  return indent + printable(diagnosis.state + ": " + describe_cause(diagnosis)) + '\n' + indent +
+         "next step: " + printable(diagnosis.next_step) + '\n';
+}
+
+std::string describe_usable(std::uint64_t usable, std::uint64_t total, const char* noun) {
+  return std::to_string(usable) + " of " + plural(total, noun) +
+         (usable == 1 || total == 1 ? " is" : " are") + " usable";
+}
+
+AppIds::AppIds(const Target& target) {
+  for (const api::AppSummary& app : fetch_or_empty<api::Apps>(target, "/v1/apps")) {
+    ids_.emplace(app.name, app.id);
+  }
+}
+
+std::string AppIds::operator()(const std::string& name) const {
+  return ids_.count(name) == 1 ? ids_.find(name)->second : name;
+}
+
+}  // namespace muster::cli

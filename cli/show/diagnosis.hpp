@@ -1,0 +1,51 @@
+#pragma once
+
+// Requests and words the daemon's diagnoses. The commands derive no verdicts of their own.
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "api/app.hpp"
+#include "cli/ask.hpp"
+
+namespace muster::cli {
+
+/// With `probe`, the daemon first tests the backends' ports.
+Result<api::App, AskError> fetch_app(const Target& target, const std::string& app,
+                                     bool probe = false);
+/// Returns one report for each address of the VIP with this label.
+Result<api::VipReports, AskError> fetch_vip(const Target& target, const std::string& label,
+                                            bool probe = false);
+
+/// Returns "host down" for the reason code `host_down`.
+std::string reason_words(std::string_view reason);
+/// Returns the cause, followed by the reason code in brackets.
+std::string describe_cause(const api::Diagnosis& diagnosis);
+/// Returns the lines that explain a diagnosis and its next step, or nothing if its state is "ok".
+std::string show_diagnosis(const api::Diagnosis& diagnosis, const std::string& indent = {});
+
+/// Returns the display text for the state of a backend.
+template <class Backend>
+std::string describe_backend_state(const Backend& backend) {
+  return backend.last_resort ? "last resort" : backend.state;
+}
+
+/// Returns "2 of 3 backends are usable".
+std::string describe_usable(std::uint64_t usable, std::uint64_t total, const char* noun);
+
+/// Translates the names in /v1/calls and /v1/policy (`db.blue`) to app IDs (`/blue/db`).
+class AppIds {
+ public:
+  explicit AppIds(const Target& target);
+  /// Returns the name itself if it is unknown or ambiguous.
+  std::string operator()(const std::string& name) const;
+
+ private:
+  std::multimap<std::string, std::string> ids_;
+};
+
+inline constexpr std::string_view kDryRunNotice =
+    "planned only: load balancing is disabled on this node (lb.enabled = false)\n";
+
+}  // namespace muster::cli

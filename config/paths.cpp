@@ -1,0 +1,66 @@
+#include "config/paths.hpp"
+
+#include <unistd.h>
+
+namespace muster::config {
+namespace {
+
+using host::PathAccess;
+
+struct ConfiguredPath {
+  std::string key;
+  std::filesystem::path path;
+  PathAccess access = PathAccess::read;  // connecting to a socket needs no writable file system
+};
+
+/// Returns the files and directories that the enabled features use.
+std::vector<ConfiguredPath> configured_paths(const Config& config) {
+  std::vector<ConfiguredPath> all{
+      {"--config", config.source.name},
+      {"state.directory", config.state.directory, PathAccess::write},
+      {"control.socket", config.control.socket.parent_path(), PathAccess::write}};
+  for (const File& file : config.files) all.push_back({file.key, file.path});
+  if (config.lb.enabled) {
+    all.push_back({"lb.ipset_helper", config.lb.ipset_helper});
+    all.push_back({"lb.namespace_helper", config.lb.namespace_helper});
+    for (const std::string& directory : config.lb.namespace_folders) {
+      all.push_back({"lb.namespace_folders", directory});
+    }
+  }
+  if (config.edge.enabled) {
+    all.push_back({"edge.directory", config.edge.settings.directory, PathAccess::write});
+    all.push_back({"edge.sockets", std::filesystem::path{config.edge.master_socket}.parent_path()});
+    all.push_back({"edge.certificates", config.edge.certificates});
+    all.push_back({"edge.additions", config.edge.additions});
+  }
+  std::erase_if(all, [](const ConfiguredPath& one) { return one.path.empty(); });
+  return all;
+}
+
+std::vector<std::string> errors_of(const std::vector<ConfiguredPath>& paths,
+                                   const host::Sandbox& sandbox) {
+  std::vector<std::string> errors;
+  for (const auto& [key, path, access] : paths) {
+    const std::string denial = sandbox.denial(path, access);
+    if (!denial.empty()) errors.push_back(path.string() + ": " + key + ": " + denial);
+  }
+  return errors;
+}
+
+}  // namespace
+
+std::vector<std::string> sandbox_errors(const Config& config, const host::Sandbox& sandbox) {
+  return errors_of(configured_paths(config), sandbox);
+}
+
+std::vector<std::string> own_sandbox_errors(const Config& config) {
+  const auto sandbox = host::Sandbox::of_this_process();
+  if (!sandbox) return {};
+  std::vector<ConfiguredPath> failing = configured_paths(config);
+  std::erase_if(failing, [](const ConfiguredPath& one) {
+    return ::access(one.path.c_str(), one.access == PathAccess::write ? W_OK : R_OK) == 0;
+  });
+  return errors_of(failing, *sandbox);
+}
+
+}  // namespace muster::config

@@ -1,0 +1,27 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/app.hpp"
+#include "base/app_name.hpp"
+#include "cluster/core/table.hpp"
+#include "daemon/diagnosis/vip_status.hpp"
+
+// Finds apps in the cluster view. These functions decode only the tasks that they return.
+namespace muster::daemon {
+
+/// Returns the tasks of the app, sorted by key.
+TaskList tasks_of_app(const cluster::Table& view, AppName name);
+
+/// Returns all apps that have tasks, sorted by ID.
+api::Apps list_apps(const std::vector<cluster::StoredTask::Ptr>& tasks);
+
+/// Returns the ID of an app whose labels list the virtual host, or an empty string.
+std::string app_with_host(const cluster::Table& view, std::string_view host);
+
+/// Returns the error for an unknown app, with a similar ID if there is one.
+std::string describe_unknown_app(const std::string& name, const api::Apps& apps);
+
+}  // namespace muster::daemon

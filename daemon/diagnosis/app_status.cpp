@@ -1,0 +1,235 @@
+#include "daemon/diagnosis/app_status.hpp"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/nearest.hpp"
+#include "base/problems.hpp"
+#include "base/text.hpp"
+#include "daemon/diagnosis/app_labels.hpp"
+#include "daemon/http/responses.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr std::size_t kMaxInstances = 100;
+constexpr std::size_t kMaxNamedNodes = 3;
+/// Older denials are listed, but no longer degrade the app.
+constexpr std::int64_t kRecentDenialSeconds = 300;
+
+api::Diagnosis with_subject(const std::string& subject, api::Diagnosis finding) {
+  finding.cause = subject + ": " + finding.cause;
+  return finding;
+}
+
+int rank_of(const api::Diagnosis& finding) {
+  return finding.has_failed() ? 0 : finding.state == "degraded" ? 1 : 2;
+}
+
+class AppDiagnosis {
+ public:
+  explicit AppDiagnosis(const AppFacts& facts) : facts_{facts}, app_{.app = facts.id} {}
+
+  /// The order of the calls is the order of findings that are equally serious.
+  api::App run() {
+    for (const api::Diagnosis& problem : facts_.node.problems) add(problem);
+    for (const AppFacts::Part& part : facts_.parts) {
+      for (const api::Diagnosis& label : part.facts.labels) add(label);
+    }
+    add_vips();
+    add_routes();
+    add_instances();
+    check_edge_group();
+    add_policy();
+    app_.labels = describe_labels(facts_.tasks);
+    if (facts_.naming) app_.names = describe_names(facts_.tasks, *facts_.naming, facts_.domain);
+    std::ranges::stable_sort(app_.findings, {}, rank_of);
+    if (!app_.findings.empty()) app_.status = app_.findings.front();
+    return std::move(app_);
+  }
+
+ private:
+  void add(const api::Diagnosis& finding) {
+    if (finding.is_ok() || std::ranges::count(app_.findings, finding) > 0) return;
+    app_.findings.push_back(finding);
+  }
+
+  /// One fault of an instance affects each of its VIPs and routes, but is reported once.
+  void add_once(const api::Diagnosis& finding) {
+    const auto repeats = [&finding](const api::Diagnosis& other) {
+      return other.reason == finding.reason && rank_of(other) <= rank_of(finding);
+    };
+    if (std::ranges::none_of(app_.findings, repeats)) add(finding);
+  }
+
+  void add_vips() {
+    for (const AppFacts::KnownVip& vip : facts_.vips) {
+      api::VipReport& report =
+          app_.vips.emplace_back(diagnose_vip(vip.status, vip.tasks, facts_.node));
+      add_once(with_subject("VIP " + report.label, report.status));
+      for (const api::BackendState& row : report.backends) {
+        if (row.reason != "ok") failing_backends_.try_emplace(row.task, row);
+      }
+    }
+    for (const auto& [label, reason] : facts_.rejected_vips) {
+      add(facts_.balances ? diagnosis(Severity::failed, Reason::vip_rejected,
+                                      "VIP " + label + " is ignored: " + reason)
+                          : diagnosis(Severity::inactive, Reason::lb_disabled,
+                                      "load balancing is off on this node"));
+    }
+  }
+
+  void add_routes() {
+    for (const AppFacts::Part& part : facts_.parts) {
+      for (const api::AppRoute& route : part.facts.routes) {
+        auto same = std::ranges::find_if(app_.routes, [&route](const api::AppRoute& other) {
+          return other.routes == route.routes && other.status == route.status;
+        });
+        if (same == app_.routes.end()) same = app_.routes.insert(same, route);
+        same->nodes.push_back(part.node);
+      }
+    }
+    for (api::AppRoute& route : app_.routes) {
+      if (route.status.is_ok()) apply_probes(route);
+      const api::Diagnosis finding = with_subject(
+          "route " + join(route.routes) + " on " + some_of(route.nodes, kMaxNamedNodes),
+          route.status);
+      if (parse_reason(finding.reason) >= Reason::route_shadowed) {
+        add(finding);
+      } else {
+        add_once(finding);
+      }
+    }
+  }
+
+  /// HAProxy does not know whether an instance without a health check accepts connections.
+  void apply_probes(api::AppRoute& route) const {
+    InstanceTally tally;
+    for (const std::string& text : route.endpoints) {
+      const auto endpoint = Endpoint::parse(text);
+      tally.add(endpoint ? facts_.node.probe_reason(*endpoint) : Reason::ok, text);
+    }
+    if (tally.usable() == tally.total()) return;
+    route.status = tally.verdict("instance");
+    for (const std::string& text : route.endpoints) facts_.node.add_inspection(text, route.status);
+    route.usable -= std::min(route.usable, tally.total() - tally.usable());
+  }
+
+  api::AppInstance describe_instance(const Task& task) const {
+    api::AppInstance instance{.task = task.id.str(),
+                              .node = join(to_strings(task.agent_addresses)),
+                              .endpoints = {},
+                              .reason = std::string{to_string(task_reason(task))},
+                              .why = facts_.node.condition_of(task)};
+    for (const TaskPort& port : task.ports) {
+      for (const Endpoint& endpoint : port.endpoints) {
+        instance.endpoints.push_back(to_string(endpoint));
+        const Reason probed = facts_.node.probe_reason(endpoint);
+        if (instance.reason != "ok" || probed == Reason::ok) continue;
+        instance.reason = to_string(probed);
+        instance.why += describe_connection_failure(probed);
+      }
+    }
+    if (const auto row = failing_backends_.find(instance.task); row != failing_backends_.end()) {
+      instance.reason = row->second.reason;
+      instance.why = row->second.why;
+    }
+    instance.usable = instance.reason == "ok";
+    return instance;
+  }
+
+  void add_instances() {
+    InstanceTally tally;
+    for (const auto& task : facts_.tasks) {
+      const api::AppInstance& instance = app_.instances.emplace_back(describe_instance(*task));
+      const Reason reason = parse_reason(instance.reason);
+      tally.add(reason, "on " + instance.node, reason == Reason::agent_unreachable);
+    }
+    app_.usable = tally.usable();
+    app_.total = tally.total();
+    std::ranges::stable_sort(app_.instances, {}, &api::AppInstance::usable);
+    if (app_.instances.size() > kMaxInstances) app_.instances.resize(kMaxInstances);
+    add_once(facts_.is_suspended && facts_.tasks.empty()
+                 ? diagnosis(Severity::inactive, Reason::suspended, "the app has no instances")
+                 : tally.verdict("instance"));
+  }
+
+  /// Without edge nodes, the labels are meant for another load balancer, such as marathon-lb.
+  void check_edge_group() {
+    std::set<std::string> served;
+    for (const AppFacts::Part& part : facts_.parts) {
+      served.insert(part.facts.edge_groups.begin(), part.facts.edge_groups.end());
+    }
+    if (!app_.routes.empty() || served.empty() || served.contains("*")) return;
+    const std::set<std::string> wanted = edge_groups_of(facts_.tasks);
+    if (wanted.empty() && !has_virtual_host(facts_.tasks)) return;
+    if (std::ranges::any_of(wanted, [&](const auto& group) { return served.contains(group); })) {
+      return;
+    }
+    const std::vector<std::string> known{served.begin(), served.end()};
+    // marathon-lb's two conventional groups resemble each other.
+    const bool is_mistake =
+        wanted.empty() || (!wanted.contains("internal") && !wanted.contains("external") &&
+                           nearest(*wanted.begin(), known));
+    const std::string cause = wanted.empty()
+                                  ? "it has no HAPROXY_GROUP"
+                                  : "its HAPROXY_GROUP is " + in_quotes(join(wanted, ","));
+    add(diagnosis(
+        is_mistake ? Severity::failed : Severity::inactive, Reason::no_edge_group,
+        "the ingress ignores the app: " + cause + ", and the edge nodes serve " + join(known)));
+  }
+
+  void add_policy() {
+    for (const AppFacts::Part& part : facts_.parts) {
+      for (const api::PolicyApp& row : part.facts.policy) {
+        const auto same = std::ranges::find_if(app_.policy, [&row](const api::PolicyApp& other) {
+          return other.group == row.group && other.allow == row.allow &&
+                 other.enforced == row.enforced;
+        });
+        if (same == app_.policy.end()) {
+          app_.policy.push_back(row);
+        } else {
+          same->containers += row.containers;
+        }
+      }
+      app_.denied.insert(app_.denied.end(), part.facts.denied.begin(), part.facts.denied.end());
+    }
+    std::ranges::stable_sort(app_.denied, {}, &api::PolicyDenial::last_seconds);
+    if (app_.denied.size() > kMaxInstances) app_.denied.resize(kMaxInstances);
+    std::set<std::string> flows;
+    for (const api::PolicyDenial& denial : app_.denied) {
+      if (!denial.enforced || denial.last_seconds > kRecentDenialSeconds) continue;
+      flows.insert("from " + denial.from + " to " + denial.to + " on port " +
+                   std::to_string(denial.port) + '/' + denial.protocol);
+    }
+    if (flows.empty()) return;
+    add(diagnosis(
+        Severity::degraded, Reason::policy_denied,
+        "network policy has denied connections " +
+            some_of(std::vector<std::string>{flows.begin(), flows.end()}, kMaxNamedNodes)));
+  }
+
+  const AppFacts& facts_;
+  api::App app_;
+  std::map<std::string, api::BackendState> failing_backends_;  // by task ID
+};
+
+}  // namespace
+
+api::App diagnose_app(const AppFacts& facts) {
+  return AppDiagnosis{facts}.run();
+}
+
+api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error) {
+  if (error.kind == "vip_label") {
+    return diagnosis(Severity::failed, Reason::label_invalid, error.text);
+  }
+  if (error.kind == "label_name") {
+    return diagnosis(Severity::failed, Reason::label_misspelled, error.text);
+  }
+  const Reason reason = error.kind == "vip_policy" ? Reason::label_invalid : Reason::label_warning;
+  return diagnosis(Severity::degraded, reason, error.text);
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "api/app.hpp"
+#include "daemon/diagnosis/vip_status.hpp"
+#include "dns/core/mesos_records.hpp"
+#include "mesos/core/label_errors.hpp"
+
+// The status of an app, as a pure function.
+namespace muster::daemon {
+
+struct AppFacts {
+  struct KnownVip {
+    lb::Balancer::VipStatus status;
+    TaskList tasks;  // of all apps that declare the VIP
+  };
+  struct Part {
+    std::string node;
+    api::AppPart facts;
+  };
+
+  std::string id;
+  TaskList tasks = {};
+  bool is_suspended = false;
+  bool balances = true;  // this node has a working load balancer
+  std::vector<KnownVip> vips = {};
+  std::map<std::string, std::string> rejected_vips = {};  // the reason, by vip_label()
+  std::optional<dns::Naming> naming = {};                 // empty if DNS is disabled
+  std::string domain = {};
+  NodeFacts node = {};
+  std::vector<Part> parts = {};
+};
+
+api::App diagnose_app(const AppFacts& facts);
+
+/// Returns the verdict on a label that the Mesos parser has ignored.
+api::Diagnosis diagnose_label(const mesos::LabelErrors::Error& error);
+
+}  // namespace muster::daemon

@@ -1,0 +1,483 @@
+#include "daemon/diagnosis/diagnosis_module.hpp"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <utility>
+#include <variant>
+
+#include <boost/asio/post.hpp>
+#include <boost/json/parse.hpp>
+#include <boost/json/serialize.hpp>
+
+#include "api/status.hpp"
+#include "base/external_vip.hpp"
+#include "base/io/local_addresses.hpp"
+#include "base/policy_labels.hpp"
+#include "base/task_identity.hpp"
+#include "daemon/cluster_state.hpp"
+#include "daemon/diagnosis/app_directory.hpp"
+#include "daemon/diagnosis/port_inspection.hpp"
+#include "daemon/edge/edge_module.hpp"
+#include "daemon/gossip/gossip_module.hpp"
+#include "daemon/health/health_module.hpp"
+#include "daemon/lb/dry_run.hpp"
+#include "daemon/lb/lb_module.hpp"
+#include "daemon/mesos/mesos_module.hpp"
+#include "daemon/policy/policy_module.hpp"
+#include "daemon/queries/query_module.hpp"
+#include "daemon/scheduler.hpp"
+#include "daemon/self_test/self_test_module.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr const char* kAppTopic = "app";
+constexpr const char* kPortTopic = "port";
+constexpr std::size_t kMaxAppIdBytes = 450;  // an ID and a name fit into one query
+constexpr std::size_t kMaxPartRows = 20;     // of each kind in one node's response
+constexpr std::size_t kMaxImpairments = 20;
+constexpr Duration kFullProbeTimeout = lb::BackendProber::kTimeout + Duration{500};
+/// A refusal takes one round trip, and `muster wait` ignores timeouts.
+constexpr Duration kRefusalTimeout{300};
+
+/// The kinds of problem that make this node's view of a VIP unreliable or its VIPs unusable.
+constexpr std::array<std::string_view, 6> kStateProblems{"kernel", "cluster_conflict", "cut_off",
+                                                         "gossip", "state_old",        "self_test"};
+
+/// `name` identifies the app in the rows of /v1/policy.
+void add_policy_of_app(const api::Policy& policy, const std::string& name, api::AppPart& part) {
+  for (const api::PolicyApp& app : policy.apps) {
+    if (app.app == name) part.policy.push_back(app);
+  }
+  for (const api::PolicyDenial& denial : policy.denied) {
+    if (denial.kind == "probe") continue;
+    if (denial.from == name || denial.to == name) part.denied.push_back(denial);
+  }
+}
+
+/// Replaces the app names in the denials with app IDs.
+void use_app_ids(std::vector<AppFacts::Part>& parts, const api::Apps& apps) {
+  std::map<std::string, std::string> ids;
+  for (const api::AppSummary& app : apps) {
+    const auto [entry, is_new] = ids.emplace(app.name, app.id);
+    if (!is_new) entry->second = app.name;  // the name is ambiguous
+  }
+  for (AppFacts::Part& part : parts) {
+    for (api::PolicyDenial& denial : part.facts.denied) {
+      for (std::string* name : {&denial.from, &denial.to}) {
+        if (const auto id = ids.find(*name); id != ids.end()) *name = id->second;
+      }
+    }
+  }
+}
+
+void add_probe_targets(const AppFacts::KnownVip& vip, EndpointProbes::Targets& targets) {
+  if (vip.status.vip.protocol != Protocol::tcp) return;
+  // A static backend has no labels, but may be a protected container.
+  const bool is_protected = std::ranges::any_of(vip.tasks, [](const auto& task) {
+    return has_group_label(*task->edge_labels) || task->framework_id.str() == kExternalFramework;
+  });
+  for (const auto& backend : vip.status.backends) {
+    if (backend.weight > 0 || backend.rests) targets[backend.endpoint] |= is_protected;
+  }
+}
+
+/// Another node's response cannot make this node connect to anything but the app's own tasks.
+void add_route_targets(const AppFacts& facts, EndpointProbes::Targets& targets) {
+  std::set<std::string> routed;
+  for (const AppFacts::Part& part : facts.parts) {
+    for (const api::AppRoute& route : part.facts.routes) {
+      routed.insert(route.endpoints.begin(), route.endpoints.end());
+    }
+  }
+  for (const auto& task : facts.tasks) {
+    for (const TaskPort& port : task->ports) {
+      for (const Endpoint& endpoint : port.endpoints) {
+        if (!routed.contains(to_string(endpoint))) continue;
+        targets[endpoint] |= has_group_label(*task->edge_labels);
+      }
+    }
+  }
+}
+
+/// Returns a port on the host network whose probe has failed.
+std::optional<Endpoint> find_failing_host_port(const TaskList& tasks, const NodeFacts& node) {
+  for (const auto& task : tasks) {
+    for (const TaskPort& port : task->ports) {
+      if (port.container_port || task_reason(*task) != Reason::ok) continue;
+      for (const Endpoint& endpoint : port.endpoints) {
+        if (node.probe_reason(endpoint) != Reason::ok &&
+            std::ranges::count(task->agent_addresses, endpoint.address) > 0) {
+          return endpoint;
+        }
+      }
+    }
+  }
+  return std::nullopt;
+}
+
+HttpResponse planned_vips_response(const ClusterDelta& cluster, const VipFilter& filter,
+                                   const NodeFacts& node) {
+  api::VipReports reports;
+  for (const lb::Balancer::VipStatus& vip : plan_local_vips(cluster)) {
+    if (!filter.matches(vip)) continue;
+    TaskList tasks;
+    const VipFilter declares{vip_label(vip)};
+    for (const Change<Task>& task : cluster.tasks) {
+      if (declares.matches(*task.after)) tasks.push_back(task.after);
+    }
+    reports.emplace_back(diagnose_vip(vip, tasks, node)).planned = true;
+  }
+  return json_response(reports);
+}
+
+}  // namespace
+
+DiagnosisModule::DiagnosisModule(const Dependencies& modules)
+    : modules_{modules}, probes_{modules.runtime.control()} {
+  modules_.queries.set_serving_checks(
+      {.failure = [this](const TaskList& tasks) { return serving_failure(tasks); },
+       .refusal = [this](TaskList tasks) { return refusal(std::move(tasks)); }});
+}
+
+void DiagnosisModule::record(const ClusterDelta& delta) {
+  impaired_.apply(delta, [this](const Task& task) {
+    const auto errors = modules_.mesos.label_errors(task.id);
+    return errors.empty() ? Reason::ok : parse_reason(diagnose_label(errors.front()).reason);
+  });
+}
+
+void DiagnosisModule::add_status(api::Status& status, TimePoint /*now*/) const {
+  status.policy = modules_.policy.is_on();
+  std::vector<api::Impairment> entries = impaired_.list(kMaxImpairments);
+  const std::size_t unlisted = impaired_.size() - entries.size();
+  if (const lb::Balancer* const balancer = modules_.lb.running_balancer()) {
+    for (const auto& [label, failures] : balancer->failing_vips()) {
+      const Reason reason =
+          failures.refusing > 0 ? Reason::connection_refused : Reason::connection_timeout;
+      entries.push_back({"", label, std::string{to_string(reason)}, failures.backends});
+    }
+  }
+  std::ranges::move(modules_.edge.rejected_apps(), std::back_inserter(entries));
+  std::ranges::stable_sort(entries, {},
+                           [](const auto& entry) { return parse_reason(entry.reason); });
+  const std::size_t listed = std::min(entries.size(), kMaxImpairments);
+  status.more_impaired = unlisted + entries.size() - listed;
+  entries.resize(listed);
+  status.impaired = std::move(entries);
+}
+
+// ---- Facts ----
+
+NodeFacts DiagnosisModule::node_facts() const {
+  NodeFacts facts{.check_results = modules_.scheduler.health_reasons()};
+  for (const HealthTracker::Problem& problem : modules_.health.tracker().problems()) {
+    if (std::ranges::count(kStateProblems, problem.kind) == 0) continue;
+    const bool has_failed = problem.kind == "kernel" ||
+                            (problem.kind == "self_test" && modules_.self_test.host_vips_fail());
+    if (problem.kind == "self_test" && !has_failed) continue;
+    facts.problems.push_back({.state = has_failed ? "failed" : "degraded",
+                              .reason = std::string{problem.kind},
+                              .cause = problem.text,
+                              .next_step = "Fix this node's problem " + std::string{problem.kind} +
+                                           " first; see `muster status` and the runbook"});
+  }
+  std::ranges::stable_partition(facts.problems, &api::Diagnosis::has_failed);
+  return facts;
+}
+
+/// `statuses` must come from the running balancer.
+std::vector<AppFacts::KnownVip> DiagnosisModule::with_tasks(
+    std::vector<lb::Balancer::VipStatus> statuses) const {
+  std::vector<AppFacts::KnownVip> vips;
+  const lb::Balancer* const balancer = modules_.lb.running_balancer();
+  for (lb::Balancer::VipStatus& status : statuses) {
+    TaskList tasks;
+    for (const TaskKey& key : balancer->tasks_of(status.vip)) {
+      if (auto task = modules_.state.view().task(key)) tasks.push_back(std::move(task));
+    }
+    vips.push_back({std::move(status), std::move(tasks)});
+  }
+  return vips;
+}
+
+void DiagnosisModule::add_vips(AppFacts& facts) const {
+  std::map<std::string, VipLabel> declared;
+  std::set<std::string> with_endpoint;
+  for (const auto& task : facts.tasks) {
+    for (const TaskPort& port : task->ports) {
+      for (const VipLabel& label : port.vips) {
+        const std::string& text = declared.emplace(vip_label(label), label).first->first;
+        if (!port.endpoints.empty()) with_endpoint.insert(text);
+      }
+    }
+  }
+  if (declared.empty()) return;
+  const lb::Balancer* const balancer = modules_.lb.running_balancer();
+  facts.balances = balancer != nullptr;
+  if (facts.balances) {
+    const auto labels = convert_all(declared, [](const auto& entry) { return entry.second; });
+    auto statuses = balancer->vips_of(labels);
+    // A name's former address may now belong to another name.
+    std::erase_if(statuses, [&](const auto& vip) { return !declared.contains(vip_label(vip)); });
+    facts.vips = with_tasks(std::move(statuses));
+  }
+  for (const AppFacts::KnownVip& vip : facts.vips) with_endpoint.erase(vip_label(vip.status));
+  for (const std::string& text : with_endpoint) {
+    const std::string reason{facts.balances ? balancer->rejection_of(declared.at(text)) : ""};
+    facts.rejected_vips.emplace(
+        text, reason.empty() ? "it has no address yet, or a limit is reached" : reason);
+  }
+}
+
+/// Returns nothing if neither Mesos nor the scheduler knows the app.
+std::optional<AppFacts> DiagnosisModule::local_facts(const std::string& name) const {
+  const cluster::Table& view = modules_.state.view();
+  AppFacts facts{.id = name.starts_with('/') ? name : '/' + name,
+                 .tasks = tasks_of_app(view, modules_.scheduler.parse_app(name))};
+  if (facts.tasks.empty()) {
+    bool is_known = false;
+    for (const auto& entry : view.frameworks()) {
+      facts.is_suspended |= modules_.scheduler.is_suspended(entry.first, facts.id);
+      is_known |= modules_.scheduler.find_app(entry.first, facts.id) != nullptr;
+    }
+    if (!is_known && !facts.is_suspended) return std::nullopt;
+  } else {
+    const std::string first = app_id_of(*facts.tasks.front());
+    const auto is_same_app = [&first](const auto& task) { return app_id_of(*task) == first; };
+    if (std::ranges::all_of(facts.tasks, is_same_app)) facts.id = first;  // unlike a pod
+  }
+  add_vips(facts);
+  const Config& config = modules_.runtime.config;
+  if (config.dns.enabled) facts.naming = config.dns.naming;
+  facts.domain = config.dns.domain;
+  facts.node = node_facts();
+  return facts;
+}
+
+/// Returns this node's response to a query for the app. `argument` is the app's ID, a newline and
+/// its name. Most nodes have nothing to add.
+std::string DiagnosisModule::local_part(const std::string& argument) const {
+  const std::size_t newline = argument.find('\n');
+  const std::string app = argument.substr(0, newline);
+  api::AppPart part;
+  const AppName name = modules_.scheduler.parse_app(app);
+  if (modules_.mesos.has_label_errors()) {
+    for (const auto& task : tasks_of_app(modules_.state.view(), name)) {
+      for (const auto& error : modules_.mesos.label_errors(task->id)) {
+        api::Diagnosis finding = diagnose_label(error);
+        if (part.labels.size() == kMaxPartRows || std::ranges::count(part.labels, finding) > 0) {
+          continue;
+        }
+        part.labels.push_back(std::move(finding));
+      }
+    }
+  }
+  modules_.edge.describe_app(app, part);
+  add_policy_of_app(modules_.policy.local_part(), argument.substr(newline + 1), part);
+  if (part.routes.size() > kMaxPartRows) part.routes.resize(kMaxPartRows);
+  if (part.denied.size() > kMaxPartRows) part.denied.resize(kMaxPartRows);
+  return json::serialize(api::to_json(part));
+}
+
+/// `argument` is an endpoint, a space and the client's address. Only the endpoint's host inspects
+/// it, and only for one query at a time.
+void DiagnosisModule::inspect_port(const std::string& argument,
+                                   const ClusterQueries::Respond& respond) {
+  const auto words = split(argument);
+  const auto port = words.size() == 2 ? Endpoint::parse(words[0]) : std::nullopt;
+  const auto client = port ? IpAddress::parse(words[1]) : std::nullopt;
+  if (!port || !client) return respond(std::nullopt);
+  if (*is_inspecting_ || std::ranges::count(local_addresses(), port->address) == 0) {
+    return respond(std::string{});
+  }
+  *is_inspecting_ = true;
+  asio::post(modules_.runtime.conntrack, [endpoint = *port, source = *client, respond,
+                                          is_inspecting = is_inspecting_,
+                                          control = modules_.runtime.control()] {
+    const auto facts = read_port_facts(endpoint, source);
+    const api::Diagnosis found = facts ? explain_port(endpoint, *facts) : api::Diagnosis{};
+    asio::post(control, [respond, is_inspecting, text = json::serialize(api::to_json(found))] {
+      *is_inspecting = false;
+      respond(text);
+    });
+  });
+}
+
+asio::awaitable<void> DiagnosisModule::probe_and_inspect(EndpointProbes::Targets targets,
+                                                         AppFacts* facts) {
+  NodeFacts& node = facts->node;
+  node.probes = co_await probes_.run(std::move(targets), kFullProbeTimeout);
+  auto failing = find_failing_host_port(facts->tasks, node);
+  for (const AppFacts::KnownVip& vip : facts->vips) {
+    if (!failing) failing = find_failing_host_port(vip.tasks, node);
+  }
+  const auto self = modules_.runtime.config.node.own();
+  if (!failing || !self) co_return;
+  node.inspected_endpoint = to_string(*failing);
+  ClusterQueries::Query query{.topic = kPortTopic,
+                              .argument = node.inspected_endpoint + ' ' + self->to_string()};
+  const ClusterQueries::Responses responses =
+      co_await modules_.gossip.queries().run(std::move(query));
+  for (const NodeResponse& response : *responses) {
+    if (response.result != QueryResult::ok || response.text.empty()) continue;
+    ErrorCode ignored;
+    node.inspection = api::from_json<api::Diagnosis>(json::parse(response.text, ignored));
+  }
+}
+
+// ---- Routes ----
+
+void DiagnosisModule::add_routes(Router& router) {
+  modules_.gossip.queries().add(
+      kAppTopic, [this](const std::string& argument, const ClusterQueries::Respond& respond) {
+        const bool is_valid = !AppName{argument.substr(0, argument.find('\n'))}.prefix().empty();
+        respond(is_valid ? std::optional{local_part(argument)} : std::nullopt);
+      });
+  modules_.gossip.queries().add(
+      kPortTopic, [this](const std::string& argument, const ClusterQueries::Respond& respond) {
+        inspect_port(argument, respond);
+      });
+  router.get("/v1/apps", {.needs_state = true}, [this](const Request&) {
+    return cacheable(
+        {[tasks = modules_.state.view().list()] { return list_response(list_apps(tasks)); },
+         Cost::listing});
+  });
+  router.get("/v1/diagnosis/app", {.needs_state = true},
+             [this](const Request& request) { return app_reply(request); });
+  router.get("/v1/diagnosis/vips", {.needs_state = true},
+             [this](const Request& request) { return vips_reply(request); });
+}
+
+Reply DiagnosisModule::app_reply(const Request& request) {
+  std::string name{trim(request.text("app"))};
+  if (name.empty() && !request.text("host").empty()) {
+    name = app_with_host(modules_.state.view(), request.text("host"));
+    if (name.empty()) return text_reply(404, "no app has this virtual host");
+  }
+  if (AppName{name}.prefix().empty() || name.size() > kMaxAppIdBytes) {
+    return text_reply(400, "app: expected an app, like ?app=/shop/api");
+  }
+  auto facts = local_facts(name);
+  if (!facts) {
+    return {[name, tasks = modules_.state.view().list()] {
+              return text_response(describe_unknown_app(name, list_apps(tasks)) + '\n', 404);
+            },
+            Cost::listing};
+  }
+  return metrics::work_after(
+      [this, known = std::move(*facts), probe = request.text("probe") == "true"] {
+        return complete_app(known, probe);
+      });
+}
+
+asio::awaitable<Reply> DiagnosisModule::complete_app(AppFacts facts, bool probe) {
+  const std::string name = facts.tasks.empty() ? "" : app_name_of(*facts.tasks.front());
+  ClusterQueries::Query query{
+      .topic = kAppTopic,
+      .argument = facts.id.substr(0, kMaxAppIdBytes) + '\n' + name.substr(0, kMaxAppIdBytes)};
+  const ClusterQueries::Responses responses =
+      co_await modules_.gossip.queries().run(std::move(query));
+  std::vector<api::UnreachableNode> unheard;
+  for (const NodeResponse& response : *responses) {
+    if (response.result == QueryResult::ok) {
+      ErrorCode ignored;
+      facts.parts.push_back(
+          {response.address, api::from_json<api::AppPart>(json::parse(response.text, ignored))});
+    } else if (response.status != MemberStatus::left) {
+      unheard.push_back({response.address, failure_reason(response)});
+    }
+  }
+  if (probe) {
+    EndpointProbes::Targets targets;
+    for (const AppFacts::KnownVip& vip : facts.vips) add_probe_targets(vip, targets);
+    add_route_targets(facts, targets);
+    co_await probe_and_inspect(std::move(targets), &facts);
+  }
+  const bool has_denials = std::ranges::any_of(
+      facts.parts, [](const AppFacts::Part& part) { return !part.facts.denied.empty(); });
+  auto tasks = has_denials ? modules_.state.view().list() : std::vector<cluster::StoredTask::Ptr>{};
+  auto build = [all = std::move(facts), unheard, others = std::move(tasks)]() mutable {
+    use_app_ids(all.parts, list_apps(others));
+    api::App app = diagnose_app(all);
+    app.unheard = unheard;
+    return json_response(app);
+  };
+  co_return Reply{std::move(build)};
+}
+
+Reply DiagnosisModule::vips_reply(const Request& request) {
+  const VipFilter filter{request.text("vip"), modules_.state.view()};
+  if (filter.empty()) return text_reply(400, "vip: expected a VIP, like ?vip=web.marathon:80");
+  if (modules_.lb.balancer() == nullptr) {
+    return {[cluster = deferred_snapshot(modules_.state.view()), filter, node = node_facts()] {
+              return planned_vips_response(cluster(), filter, node);
+            },
+            Cost::listing};
+  }
+  AppFacts facts{.id = {}, .node = node_facts()};
+  if (const lb::Balancer* const balancer = modules_.lb.running_balancer()) {
+    facts.vips =
+        with_tasks(balancer->vips([&filter](const auto& vip) { return filter.matches(vip); }));
+  }
+  return metrics::work_after([this, facts, probe = request.text("probe") == "true"] {
+    return complete_vips(facts, probe);
+  });
+}
+
+asio::awaitable<Reply> DiagnosisModule::complete_vips(AppFacts facts, bool probe) {
+  if (probe) {
+    EndpointProbes::Targets targets;
+    for (const AppFacts::KnownVip& vip : facts.vips) add_probe_targets(vip, targets);
+    co_await probe_and_inspect(std::move(targets), &facts);
+  }
+  const lb::Balancer* const balancer = modules_.lb.running_balancer();
+  auto build = [all = std::move(facts), recount = balancer ? balancer->recount() : nullptr] {
+    auto vips = convert_all(all.vips, [](const AppFacts::KnownVip& vip) { return vip.status; });
+    if (recount) recount(vips);
+    api::VipReports reports;
+    reports.reserve(vips.size());
+    for (std::size_t i = 0; i < vips.size(); ++i) {
+      reports.push_back(diagnose_vip(vips[i], all.vips[i].tasks, all.node));
+    }
+    return json_response(reports);
+  };
+  co_return Reply{std::move(build)};
+}
+
+// ---- `muster wait` ----
+
+/// Returns why this node cannot serve the VIPs of these tasks, or an empty string.
+std::string DiagnosisModule::serving_failure(const TaskList& tasks) const {
+  AppFacts facts{.id = {}, .tasks = tasks, .node = node_facts()};
+  if (!facts.node.problems.empty()) return "has a problem: " + facts.node.problems.front().cause;
+  add_vips(facts);
+  for (const auto& [label, reason] : facts.rejected_vips) {
+    if (facts.balances) return "ignores the VIP " + label + ": " + reason;
+  }
+  for (const AppFacts::KnownVip& vip : facts.vips) {
+    const api::VipReport report = diagnose_vip(vip.status, vip.tasks, facts.node);
+    // Replaced tasks are not meant to serve, as after scaling an app to zero.
+    if (!report.status.has_failed() || report.total == 0) continue;
+    return "cannot serve " + report.label + ": " + report.status.cause;
+  }
+  return {};
+}
+
+/// Probes the tasks' backends. Returns a reason if one of them refuses connections.
+asio::awaitable<std::string> DiagnosisModule::refusal(TaskList tasks) {
+  AppFacts facts{.id = {}, .tasks = std::move(tasks)};
+  add_vips(facts);
+  EndpointProbes::Targets targets;
+  for (const AppFacts::KnownVip& vip : facts.vips) add_probe_targets(vip, targets);
+  facts.node.probes = co_await probes_.run(std::move(targets), kRefusalTimeout);
+  for (const api::AppInstance& instance : diagnose_app(facts).instances) {
+    if (parse_reason(instance.reason) == Reason::connection_refused) {
+      co_return instance.task + " is " + instance.why;
+    }
+  }
+  co_return std::string{};
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,76 @@
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "daemon/diagnosis/app_status.hpp"
+#include "daemon/diagnosis/endpoint_probes.hpp"
+#include "daemon/diagnosis/impaired_tasks.hpp"
+#include "daemon/gossip/cluster_query.hpp"
+#include "daemon/http/router.hpp"
+#include "daemon/runtime.hpp"
+
+namespace muster::daemon {
+
+class ClusterState;
+class EdgeModule;
+class GossipModule;
+class HealthModule;
+class LbModule;
+class MesosModule;
+class PolicyModule;
+class QueryModule;
+class Scheduler;
+class SelfTestModule;
+
+/// Collects the facts about an app or a VIP from the other modules and nodes, and serves the
+/// resulting status. It works only on request, apart from counting the impaired tasks.
+class DiagnosisModule final : public Module {
+ public:
+  struct Dependencies {
+    Runtime& runtime;
+    const ClusterState& state;
+    GossipModule& gossip;
+    const MesosModule& mesos;
+    const Scheduler& scheduler;
+    LbModule& lb;
+    QueryModule& queries;
+    const EdgeModule& edge;
+    const PolicyModule& policy;
+    const SelfTestModule& self_test;
+    const HealthModule& health;
+  };
+
+  explicit DiagnosisModule(const Dependencies& modules);
+
+  void add_routes(Router& router) override;
+  void add_status(api::Status& status, TimePoint now) const override;
+
+  void record(const ClusterDelta& delta);
+
+ private:
+  NodeFacts node_facts() const;
+  std::vector<AppFacts::KnownVip> with_tasks(std::vector<lb::Balancer::VipStatus> statuses) const;
+  void add_vips(AppFacts& facts) const;
+  std::optional<AppFacts> local_facts(const std::string& name) const;
+  std::string local_part(const std::string& argument) const;
+
+  Reply app_reply(const Request& request);
+  Reply vips_reply(const Request& request);
+  asio::awaitable<Reply> complete_app(AppFacts facts, bool probe);
+  asio::awaitable<Reply> complete_vips(AppFacts facts, bool probe);
+
+  /// Probes the targets, and asks the host of the first failing one for the cause.
+  asio::awaitable<void> probe_and_inspect(EndpointProbes::Targets targets, AppFacts* facts);
+  void inspect_port(const std::string& argument, const ClusterQueries::Respond& respond);
+
+  std::string serving_failure(const TaskList& tasks) const;
+  asio::awaitable<std::string> refusal(TaskList tasks);
+
+  Dependencies modules_;
+  EndpointProbes probes_;
+  ImpairedTasks impaired_;
+  std::shared_ptr<bool> is_inspecting_ = std::make_shared<bool>(false);
+};
+
+}  // namespace muster::daemon

@@ -1,0 +1,99 @@
+#include "daemon/diagnosis/port_inspection.hpp"
+
+#include <algorithm>
+#include <netinet/in.h>  // must precede the kernel's headers
+
+#include <linux/netfilter.h>
+
+#include "base/io/rtnetlink.hpp"
+#include "base/io/socket_diag.hpp"
+#include "network/io/firewall_trace.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// Returns an empty string if the client is this host, or has no route.
+std::string arrival_interface(const IpAddress& client) {
+  auto socket = netlink::Socket::open(NETLINK_ROUTE);
+  if (!socket) return {};
+  const auto route = rtnl::route_to(*socket, client);
+  if (!route || route->type != RTN_UNICAST) return {};
+  const auto link = rtnl::find_link(*socket, route->link);
+  return link && *link ? (*link)->name : std::string{};
+}
+
+void add_firewall_facts(const Endpoint& port, const IpAddress& client, PortFacts& facts) {
+  using network::firewall::Stage;
+  const network::firewall::Packet packet{.source = client,
+                                         .destination = port.address,
+                                         .in = arrival_interface(client),
+                                         .port = port.port.number(),
+                                         .has_local_destination = true};
+  if (packet.in.empty() || client.family() != port.address.family()) return;
+  auto ruleset = network::firewall::Ruleset::read(network::firewall::Hooks::all_with_nat);
+  if (!ruleset) return;
+  const auto find_chain = [&](std::uint32_t hook, Stage stage) {
+    const auto found = ruleset->find_blocking_chain(packet, hook, stage);
+    return found ? found->family + ' ' + found->table + ' ' + found->chain : std::string{};
+  };
+  facts.translating_chain = find_chain(NF_INET_PRE_ROUTING, Stage::translation);
+  facts.dropping_chain = find_chain(NF_INET_PRE_ROUTING, Stage::any);
+  if (facts.dropping_chain.empty() && facts.translating_chain.empty()) {
+    facts.dropping_chain = find_chain(NF_INET_LOCAL_IN, Stage::any);
+  }
+}
+
+api::Diagnosis explanation(std::string cause, std::string next_step) {
+  return {.cause = std::move(cause), .next_step = std::move(next_step)};
+}
+
+}  // namespace
+
+std::optional<PortFacts> read_port_facts(const Endpoint& port, const IpAddress& client) {
+  PortFacts facts;
+  const auto tcp = diag::each_socket(IPPROTO_TCP, diag::kListening, 0, [&](const auto& socket) {
+    if (socket.local.port == port.port) facts.tcp_listeners.push_back(socket.local.address);
+  });
+  if (!tcp) return std::nullopt;
+  // Without the kernel module udp_diag, the explanation is only less specific.
+  (void)diag::each_socket(IPPROTO_UDP, diag::kClosed, 0, [&](const auto& socket) {
+    facts.has_udp_socket = facts.has_udp_socket || socket.local.port == port.port;
+  });
+  add_firewall_facts(port, client, facts);
+  return facts;
+}
+
+api::Diagnosis explain_port(const Endpoint& port, const PortFacts& facts) {
+  const std::string host = port.address.to_string();
+  const std::string number = std::to_string(port.port.number());
+  const bool listens = std::ranges::any_of(facts.tcp_listeners, [&port](const IpAddress& bound) {
+    return bound == port.address ||
+           (bound.is_unspecified() && (bound.is_v6() || port.address.is_v4()));
+  });
+  if (!facts.dropping_chain.empty()) {
+    return explanation(
+        "firewall chain " + facts.dropping_chain + " on " + host + " blocks port " + number,
+        "Allow the ports of Mesos tasks in that chain, for all nodes");
+  }
+  if (!facts.translating_chain.empty()) {
+    return explanation("NAT chain " + facts.translating_chain + " on " + host + " forwards port " +
+                           number + (listens ? " away from the process that listens on it" : ""),
+                       "Find the rule with `nft list ruleset` on that host. If its target is a "
+                       "container that has ended, delete the rule");
+  }
+  if (listens) return {};
+  if (!facts.tcp_listeners.empty()) {
+    return explanation("on " + host + ", the app listens only on " +
+                           to_string(Endpoint{facts.tcp_listeners.front(), port.port}),
+                       std::string{"Make the app listen on all addresses: "} +
+                           (port.address.is_v4() ? "0.0.0.0" : "::"));
+  }
+  if (facts.has_udp_socket) {
+    return explanation("on " + host + ", the app uses port " + number + " for UDP, not for TCP",
+                       R"(Declare the port with "protocol": "udp", and redeploy the app)");
+  }
+  return explanation("no process on " + host + " listens on port " + number,
+                     "Make the app listen on the port that Mesos assigns, such as $PORT0");
+}
+
+}  // namespace muster::daemon

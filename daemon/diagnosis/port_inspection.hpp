@@ -1,0 +1,28 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "api/diagnosis.hpp"
+#include "base/endpoint.hpp"
+
+// Finds out on a task's own host why connections to its TCP port fail.
+namespace muster::daemon {
+
+struct PortFacts {
+  std::vector<IpAddress> tcp_listeners = {};  // the bound addresses
+  bool has_udp_socket = false;
+  /// The chains of other programs that certainly drop or translate the client's packets.
+  std::string dropping_chain = {};
+  std::string translating_chain = {};
+};
+
+/// Reads the host's sockets and firewall, which can take a second. Returns nothing if the sockets
+/// cannot be listed.
+std::optional<PortFacts> read_port_facts(const Endpoint& port, const IpAddress& client);
+
+/// Returns only a cause and a next step. Both are empty if the facts do not explain a failure.
+api::Diagnosis explain_port(const Endpoint& port, const PortFacts& facts);
+
+}  // namespace muster::daemon

@@ -1,0 +1,157 @@
+#include "daemon/diagnosis/reasons.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "base/text.hpp"
+
+namespace muster::daemon {
+namespace {
+
+constexpr std::size_t kMaxNamedInstances = 3;
+
+struct ReasonText {
+  std::string_view code;
+  std::string_view condition;  // of an instance
+  std::string_view next_step;
+};
+
+/// In the order of Reason.
+constexpr std::array<ReasonText, static_cast<std::size_t>(kLastReason) + 1> kReasonTexts{{
+    {"ok", "", ""},
+    {"host_down", "the host is down",
+     "Start the host or restore its network connection; `muster members` lists all nodes"},
+    {"connection_refused", "the task runs, but its port refuses connections",
+     "Make the app listen on the task's port, on all addresses: $PORT0 on the host network, or "
+     "else the container port. If it does, look for a firewall rule that rejects the port"},
+    {"connection_timeout", "the task runs, but connections from this node time out",
+     "Allow the task's port in the firewalls between the nodes, and check that the app is not "
+     "overloaded"},
+    {"agent_unreachable", "the Mesos master cannot reach the task's agent",
+     "Start the Mesos agent on that host, or restore its connection to the master"},
+    {"unhealthy", "the health check fails", "Read the task's log, and test its health check"},
+    {"drained", "an operator has drained the task", "Run `muster undrain TASK`"},
+    {"vip_shadowed", "a static VIP ([[vip]]) has this name, so tasks cannot use it",
+     "Rename the app's VIP, or remove the [[vip]] entry"},
+    {"backend_rejected", "the load balancer does not accept the task's address",
+     "Read the reason in `journalctl -u muster`"},
+    {"health_pending", "the first health check has not passed yet",
+     "Wait. If this lasts, check the port and path of the health check"},
+    {"starting", "the task is not running yet",
+     "Wait. If this lasts, read the task's log in the Mesos UI"},
+    {"stopping", "the task is being killed", "Wait for the scheduler to replace the task"},
+    {"superseded", "a newer instance has superseded the task (MUSTER_SINGLE)",
+     "Check why the newest instance does not run"},
+    {"replaced", "the task is unreachable from Mesos, and was replaced",
+     "Check why its replacement does not run"},
+    {"kernel_pending", "the kernel has not been updated yet",
+     "Wait. If this lasts, see the lb line of `muster status`"},
+    {"no_tasks", "", "Check the app's deployment and its last task failure in the scheduler"},
+    {"suspended", "", "Scale the app up"},
+    {"label_invalid", "", "Correct the label and redeploy the app"},
+    {"label_misspelled", "", "Correct the label's name and redeploy the app"},
+    {"label_warning", "", "If this is not intended, change the label and redeploy the app"},
+    {"policy_denied", "",
+     "If the caller is legitimate, add its group to the target's MUSTER_ALLOW; `muster policy "
+     "suggest APP` prints the entries"},
+    {"vip_rejected", "", "Use a named VIP, or an address that the cluster does not use"},
+    {"kernel_rejected", "", "Read the reason in `journalctl -u muster`"},
+    {"lb_disabled", "", "See the lb line of `muster status`, or use another node"},
+    {"no_edge_group", "", "Set the app's HAPROXY_GROUP to one of the groups in edge.groups"},
+    {"route_shadowed", "",
+     "Give the apps different hosts, paths or ports, or raise this app's "
+     "HAPROXY_0_BACKEND_WEIGHT"},
+    {"route_rejected", "", "Correct the app's labels; `muster edge` on an edge node has details"},
+    {"reload_pending", "", "Wait. If this lasts, run `muster edge` on an edge node"},
+}};
+
+const ReasonText& text_of(Reason reason) noexcept {
+  return kReasonTexts[static_cast<std::size_t>(reason)];
+}
+
+}  // namespace
+
+std::string_view to_string(Reason reason) noexcept {
+  return text_of(reason).code;
+}
+
+Reason parse_reason(std::string_view code) noexcept {
+  const auto found = std::ranges::find(kReasonTexts, code, &ReasonText::code);
+  if (found == kReasonTexts.end()) return Reason::ok;
+  return static_cast<Reason>(found - kReasonTexts.begin());
+}
+
+api::Diagnosis diagnosis(Severity severity, Reason reason, std::string cause) {
+  constexpr std::array kStates{"inactive", "degraded", "failed"};
+  return {.state = kStates[static_cast<std::size_t>(severity)],
+          .reason = std::string{to_string(reason)},
+          .cause = std::move(cause),
+          .next_step = std::string{text_of(reason).next_step}};
+}
+
+Reason task_reason(const Task& task) noexcept {
+  if (task.exclusion == Exclusion::superseded) return Reason::superseded;
+  if (task.exclusion == Exclusion::replaced) return Reason::replaced;
+  if (task.exclusion == Exclusion::drained) return Reason::drained;
+  if (task.agent_unreachable) return Reason::agent_unreachable;
+  if (task.host_down) return Reason::host_down;
+  if (task.state == TaskState::killing) return Reason::stopping;
+  if (task.state != TaskState::running) return Reason::starting;
+  const Health health = health_of(task);
+  if (health == Health::pending) return Reason::health_pending;
+  return health == Health::unhealthy ? Reason::unhealthy : Reason::ok;
+}
+
+std::string describe_condition(const Task& task, const std::string& check_result) {
+  const Reason reason = task_reason(task);
+  if (reason == Reason::superseded) return "superseded by a newer instance (MUSTER_SINGLE)";
+  if (reason == Reason::replaced) return "unreachable from Mesos, and replaced by another task";
+  if (reason == Reason::drained) return "drained by an operator (undo: muster undrain)";
+  if (reason == Reason::agent_unreachable) return "Mesos reports its agent as unreachable";
+  if (reason == Reason::host_down) return "host down";
+  if (reason == Reason::stopping) return "being killed";
+  if (reason == Reason::starting) return std::string{to_string(task.state)};
+  if (!check_result.empty()) return "running, " + check_result;
+  const Health health = health_of(task);
+  if (health == Health::pending) return "running, first health check pending";
+  if (health == Health::unchecked) return "running, no health check";
+  return "running, " + std::string{to_string(health)};
+}
+
+const char* describe_connection_failure(Reason reason) noexcept {
+  if (reason == Reason::connection_refused) return ", but its port refuses connections";
+  return reason == Reason::connection_timeout ? ", but connections from this node time out" : "";
+}
+
+void InstanceTally::add(Reason reason, const std::string& name, bool may_serve) {
+  const bool is_obsolete = reason == Reason::replaced || reason == Reason::superseded;
+  if (!is_obsolete) ++total_;
+  may_serve_ = may_serve_ || may_serve;
+  if (reason == Reason::ok) {
+    ++usable_;
+  } else {
+    unusable_[reason].push_back(name);
+  }
+}
+
+api::Diagnosis InstanceTally::verdict(const std::string& noun) const {
+  if (usable_ > 0 && usable_ == total_) return {};
+  if (unusable_.empty()) {
+    return diagnosis(Severity::failed, Reason::no_tasks, "no task is running");
+  }
+  const auto causes = join(unusable_, "; ", [](const auto& entry) {
+    return std::string{text_of(entry.first).condition} + " (" +
+           some_of(entry.second, kMaxNamedInstances) + ')';
+  });
+  const bool serves = usable_ > 0 || may_serve_;
+  const std::string summary = usable_ > 0
+                                  ? std::to_string(usable_) + " of " + plural(total_, noun) +
+                                        (usable_ == 1 ? " is" : " are") + " usable"
+                              : may_serve_ ? "only a last resort is left"
+                                           : "no " + noun + " is usable";
+  return diagnosis(serves ? Severity::degraded : Severity::failed, unusable_.begin()->first,
+                   summary + ": " + causes);
+}
+
+}  // namespace muster::daemon

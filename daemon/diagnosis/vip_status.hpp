@@ -1,0 +1,41 @@
+#pragma once
+
+#include <map>
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "api/diagnosis.hpp"
+#include "daemon/diagnosis/reasons.hpp"
+#include "lb/core/probe_schedule.hpp"
+#include "lb/io/balancer.hpp"
+
+// The status of a VIP and of its backends, as pure functions.
+namespace muster::daemon {
+
+using TaskList = std::vector<std::shared_ptr<const Task>>;
+using ProbeResults = std::map<Endpoint, lb::ProbeResult>;
+
+/// The facts that apply to all VIPs and apps of one request.
+struct NodeFacts {
+  std::map<TaskKey, std::string> check_results = {};  // the scheduler's failed health checks
+  ProbeResults probes = {};
+  /// The node's problems that affect VIPs, with the problem's kind as the reason.
+  std::vector<api::Diagnosis> problems = {};
+  /// A failing endpoint, and the cause and next step that its own host has found.
+  std::string inspected_endpoint = {};
+  api::Diagnosis inspection = {};
+
+  std::string condition_of(const Task& task) const;
+  /// Returns Reason::ok also if the endpoint was not probed.
+  Reason probe_reason(const Endpoint& endpoint) const;
+  /// Adds the inspection's result to a status that is about failed connections to `endpoint`.
+  void add_inspection(const std::string& endpoint, api::Diagnosis& status) const;
+};
+
+/// `tasks` are the tasks that declare the VIP.
+api::VipReport diagnose_vip(const lb::Balancer::VipStatus& vip, const TaskList& tasks,
+                            const NodeFacts& node);
+
+}  // namespace muster::daemon

@@ -1,0 +1,46 @@
+#pragma once
+
+#include <map>
+#include <string>
+
+#include <boost/asio/awaitable.hpp>
+
+#include "daemon/network/bgp_health.hpp"
+#include "daemon/runtime.hpp"
+#include "metrics/instruments.hpp"
+
+namespace muster::daemon {
+
+class ClusterState;
+class LbModule;
+
+/// Holds the leases that make BIRD announce the VIP ranges, and monitors the sessions with
+/// `bgp.peers`.
+class BgpModule final : public Module {
+ public:
+  BgpModule(Runtime& runtime, const ClusterState& state, const LbModule& lb);
+
+  void start(TaskGroup& tasks) override;
+  void check_health(HealthReport& report) override { check_bgp(health_, report); }
+
+ private:
+  /// Returns why the load balancer is not ready for outside clients, or an empty string.
+  std::string balancer_obstacle();
+  asio::awaitable<void> update_leases();
+  asio::awaitable<void> update_lease(Family family);
+  asio::awaitable<void> update_sessions();
+  void export_sessions();
+
+  Runtime& runtime_;
+  const ClusterState& state_;
+  const LbModule& lb_;
+  BgpHealth health_;
+  bool has_programmed_state_ = false;  // the kernel has had a complete state during this run
+  bool is_first_update_ = true;
+
+  metrics::GaugeFamily& vips_offered_;
+  metrics::GaugeFamily& session_up_;
+  std::map<std::string, prometheus::Gauge*> session_gauges_;
+};
+
+}  // namespace muster::daemon

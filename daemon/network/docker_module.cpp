@@ -1,0 +1,140 @@
+#include "daemon/network/docker_module.hpp"
+
+#include <algorithm>
+#include <net/if.h>
+#include <poll.h>
+#include <utility>
+
+#include <linux/rtnetlink.h>
+
+#include "base/io/nft/tables.hpp"
+#include "base/io/periodic.hpp"
+#include "base/io/task_group.hpp"
+#include "base/io/worker.hpp"
+#include "base/text.hpp"
+#include "daemon/dns/dns_module.hpp"
+#include "daemon/health/health.hpp"
+#include "daemon/lb/lb_module.hpp"
+#include "daemon/network/network_module.hpp"
+#include "host/docker_bridges.hpp"
+#include "host/docker_ports.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// Shorter than the start of a container. Without changes, a round costs three system calls.
+constexpr Duration kDockerFollowInterval{200};
+/// Half the delay of the problem kind. An inspection reads all firewall rules.
+constexpr Duration kDockerInspectInterval{5'000};
+
+}  // namespace
+
+void DockerModule::follow_published_ports() {
+  if (!lb_.is_running()) return;
+  if (!netfilter_) {
+    auto opened = netlink::Socket::open(NETLINK_NETFILTER);
+    if (!opened) return;
+    netfilter_ = *std::move(opened);
+  }
+  const std::uint32_t generation = nft::generation(*netfilter_);
+  if (generation == generation_) return;
+  const auto ports = host::read_docker_ports(*netfilter_);
+  if (!ports) return netfilter_.reset();
+  generation_ = generation;
+  has_published_ports_ = !ports->empty();
+  lb_.running_balancer()->set_published_ports(
+      host::published_ports(*ports, runtime_.config.lb.forward_accept));
+}
+
+void DockerModule::follow_bridge_ports() {
+  const Config& config = runtime_.config;
+  std::vector<std::string> filtered;
+  for (const ContainerNetwork& network : config.networks.all) {
+    if (network.docker && config.policy.mode != "off") filtered.push_back(network.name);
+  }
+  // A filtered bridge needs hairpin mode, too. So does a container whose own VIP bypasses the
+  // proxy.
+  const bool bypasses_proxy = config.lb.forward_accept && has_published_ports_;
+  if (!config.docker.enabled && filtered.empty() && !bypasses_proxy) return bridge_error_.clear();
+  if (link_events_) {
+    pollfd events{.fd = link_events_->fd(), .events = POLLIN, .revents = 0};
+    if (::poll(&events, 1, 0) == 0 && bridge_error_.empty() && filtered == filtered_) return;
+    link_events_->drain();
+  } else if (auto opened = netlink::Socket::open(NETLINK_ROUTE);
+             opened && opened->join(RTNLGRP_LINK)) {
+    link_events_ = *std::move(opened);
+  }
+  filtered_ = std::move(filtered);
+  auto socket = netlink::Socket::open(NETLINK_ROUTE);
+  if (socket && config.docker.dns_address) allow_dns_clients(*socket);
+  auto done = socket ? host::enable_docker_hairpin(*socket) : socket.error();
+  for (const std::string& network : filtered_) {
+    if (done) done = host::filter_docker_bridge(*socket, network);
+  }
+  bridge_error_ = done ? std::string{} : done.error().message();
+}
+
+void DockerModule::allow_dns_clients(netlink::Socket& socket) {
+  const auto bridges = host::read_docker_bridges(socket);
+  if (!bridges) return;  // the start of the next container causes another attempt
+  std::vector<Prefix> subnets;
+  subnets.reserve(bridges->size());
+  for (const host::DockerBridge& bridge : *bridges) subnets.push_back(bridge.subnet);
+  dns_.allow_docker_clients(subnets);
+}
+
+void DockerModule::poll() {
+  if (following_ || tasks_ == nullptr) return;
+  follow_published_ports();
+  const bool has_docker_network =
+      std::ranges::any_of(runtime_.config.networks.all, &ContainerNetwork::docker);
+  following_ = runtime_.config.docker.enabled || has_docker_network || has_published_ports_ ||
+               ::if_nametoindex(host::kDefaultDockerBridge) != 0;
+  if (!following_) return;
+  const auto follow = [this] {
+    follow_published_ports();
+    follow_bridge_ports();
+  };
+  tasks_->spawn(every(kDockerFollowInterval, follow, FirstRun::immediately));
+  tasks_->spawn(every(
+      kDockerInspectInterval, [this] { return inspect(); }, FirstRun::immediately));
+}
+
+asio::awaitable<void> DockerModule::inspect() {
+  const Config& config = runtime_.config;
+  host::DockerExpectations expected{.installed = config.docker.enabled,
+                                    .dns_address = config.docker.dns_address,
+                                    .networks = network_.node_file().networks,
+                                    .has_policy = config.policy.mode != "off",
+                                    .has_vips = config.lb.enabled,
+                                    .masqueraded = config.lb.outside};
+  const auto range = Prefix::parse(config.lb.vip_range_v4);
+  // IPVS does not send these connections through the forward hook.
+  if (lb_.is_running() && range && lb_.balancer()->status().driver != "ipvs") {
+    expected.vip = range->address;
+    expected.backends = lb_.balancer()->container_backends();
+  }
+  auto find = [expected = std::move(expected)] { return host::find_docker_problems(expected); };
+  auto finding =
+      on_worker_abandonable<std::vector<network::PathProblem>>(runtime_.workers, std::move(find));
+  const std::vector<network::PathProblem> found = co_await std::move(finding);
+  problems_.clear();
+  for (const network::PathProblem& one : found) {
+    problems_.push_back(one.description + "; " + one.remedy);
+  }
+}
+
+void DockerModule::check_health(HealthReport& report) {
+  std::vector<std::string> problems = problems_;
+  if (!bridge_error_.empty()) {
+    problems.push_back("cannot enable hairpin mode or network policy on Docker's bridges: " +
+                       bridge_error_ + "; check that the daemon has CAP_NET_ADMIN");
+  }
+  check_docker(problems, report);
+}
+
+void check_docker(const std::vector<std::string>& problems, HealthReport& report) {
+  if (!problems.empty()) report.warn("docker", some_of(problems, kMaxListed));
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,19 @@
+#pragma once
+
+#include <string>
+
+#include "config/config.hpp"
+#include "lb/core/policy_scope.hpp"
+#include "network/core/node_file.hpp"
+
+/// Passes the [policy] section on to muster-cni, the load balancer and other nodes.
+namespace muster::daemon {
+
+void add_policy_settings(const Config& config, network::NodeFile& node);
+
+lb::PolicyScope policy_scope(const network::NodeFile& node);
+
+/// Returns a short digest of all settings except the mode. It ignores the order of list entries.
+std::string policy_settings_digest(const Config::Policy& policy);
+
+}  // namespace muster::daemon

@@ -1,0 +1,106 @@
+#include "daemon/policy/task_policy.hpp"
+
+#include <algorithm>
+
+#include "base/policy_labels.hpp"
+#include "base/task_identity.hpp"
+#include "network/core/previous_ranges.hpp"
+
+namespace muster::daemon {
+namespace {
+
+/// Returns the address to which the task's host ports lead, or null.
+const IpAddress* first_overlay_address(const network::NodeFile& node, const Task& task,
+                                       Family family) {
+  const auto found = std::ranges::find_if(task.addresses, [&](const IpAddress& address) {
+    return address.family() == family && network::is_overlay_address(node, address);
+  });
+  return found == task.addresses.end() ? nullptr : &*found;
+}
+
+std::vector<network::RemoteHostPort> host_ports_of(const Task& task) {
+  std::vector<network::RemoteHostPort> ports;
+  for (const TaskPort& port : task.ports) {
+    if (!port.container_port) continue;
+    const bool has_udp = port.protocol.find("udp") != std::string::npos;
+    const bool has_tcp = !has_udp || port.protocol.find("tcp") != std::string::npos;
+    for (const Endpoint& endpoint : port.endpoints) {
+      if (std::ranges::count(task.agent_addresses, endpoint.address) == 0) continue;
+      if (has_tcp) ports.push_back({Protocol::tcp, endpoint, *port.container_port});
+      if (has_udp) ports.push_back({Protocol::udp, endpoint, *port.container_port});
+    }
+  }
+  return ports;
+}
+
+}  // namespace
+
+network::TaskLabels task_labels_of(const Task& task) {
+  const auto allow = task.edge_labels->find(allow_key(""));
+  if (allow == task.edge_labels->end()) return {};
+  return {std::string{group_of(task, "")}, allow->second};
+}
+
+std::string_view label_scope(const Task& task, const network::NodeNetwork& network) {
+  const std::string_view name = network::configured_name(network.name);
+  return task.edge_labels->contains(group_key(name)) ? name : std::string_view{};
+}
+
+std::optional<network::Policy> policy_at(const network::NodeFile& node, const Task& task,
+                                         const IpAddress& address) {
+  const network::NodeNetwork* const network = network::network_of(node, address);
+  if (network == nullptr) return std::nullopt;
+  const std::string_view scope = label_scope(task, *network);
+  const std::string_view group = group_of(task, scope);
+  const auto allow = task.edge_labels->find(allow_key(scope));
+  const bool has_allow = allow != task.edge_labels->end();
+  if (group.empty() && (!has_allow || allow->second.empty())) {
+    return node.policy_default_deny ? std::optional{network::Policy{}} : std::nullopt;
+  }
+  if (!has_allow) return std::nullopt;
+  // A network label can be longer than the record's copy, whose complete entries still hold.
+  std::string_view entries = allow->second;
+  if (!scope.empty() && entries.ends_with("…")) {
+    entries = entries.substr(0, entries.find_last_of(", \t\r\n") + 1);  // npos + 1 is 0
+  }
+  if (auto policy = network::parse_policy(group, entries)) return *std::move(policy);
+  // Invalid task labels close the container. Invalid network labels fail its launch.
+  return scope.empty() ? std::optional{network::Policy{}} : std::nullopt;
+}
+
+std::optional<network::RemoteContainer> remote_container(const network::NodeFile& node,
+                                                         const Task& task,
+                                                         const IpAddress& address) {
+  const bool has_labels = has_group_label(*task.edge_labels);
+  const bool is_protected = has_labels || node.policy_default_deny;
+  const bool needs_host_ports = has_labels || !node.policy_egress_deny.empty();
+  if (!is_protected && !needs_host_ports) return std::nullopt;
+  network::RemoteContainer container{policy_at(node, task, address)};
+  if (auto& policy = container.outside_policy) {
+    policy->group.clear();
+    std::erase_if(policy->allow, [](const network::AllowEntry& entry) { return entry.is_group(); });
+  }
+  // After a reboot, another task may have the host ports of one that is marked `host_down`.
+  const IpAddress* const first = first_overlay_address(node, task, address.family());
+  if (needs_host_ports && !task.host_down && first != nullptr && *first == address) {
+    container.host_ports = host_ports_of(task);
+  }
+  if (!is_protected && container.host_ports.empty()) return std::nullopt;
+  container.bypasses_host_ports = has_labels;
+  return container;
+}
+
+bool denies_ingress(const network::NodeFile& node, const std::vector<IpAddress>& edge_addresses,
+                    const Task& task, const TaskPort& port) {
+  const IpAddress* const address = first_overlay_address(node, task, Family::v4);
+  const auto policy = address == nullptr ? std::nullopt : policy_at(node, task, *address);
+  if (!policy || policy->audit) return false;
+  const network::Caller edge{.address = edge_addresses.front(),
+                             .is_node = true,
+                             .is_edge = true,
+                             .node_addresses = edge_addresses};
+  return !allowed_by(*policy, node.policy_always, edge, Protocol::tcp,
+                     port.container_port.value_or(port.number));
+}
+
+}  // namespace muster::daemon

@@ -1,0 +1,59 @@
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+
+#include <boost/asio/awaitable.hpp>
+
+#include "daemon/runtime.hpp"
+#include "daemon/self_test/tester.hpp"
+#include "metrics/instruments.hpp"
+
+namespace muster::daemon {
+
+class DnsModule;
+class EdgeModule;
+class LbModule;
+
+/// Tests the node's traffic paths every few seconds, so that its status reflects what happens to
+/// packets, and not only what the other modules have configured.
+class SelfTestModule final : public Module {
+ public:
+  SelfTestModule(Runtime& runtime, LbModule& lb, const DnsModule& dns, const EdgeModule& edge);
+
+  void start(TaskGroup& tasks) override;
+  void add_status(api::Status& status, TimePoint now) const override;
+  void check_health(HealthReport& report) override { results_.check_health(report); }
+
+  bool host_vips_fail() const {
+    return results_.failures(self_test::Path::host_vip) >=
+           self_test::Results::kFailuresBeforeProblem;
+  }
+
+ private:
+  asio::awaitable<void> run();
+  self_test::Plan make_plan(TimePoint now);
+  void plan_vip_probes(lb::Balancer& balancer, self_test::Plan& plan);
+  void plan_firewall_checks(const lb::Balancer& balancer, TimePoint now, self_test::Plan& plan);
+  void record(const self_test::Plan& plan, const self_test::TimedRound& result);
+  void export_metrics();
+
+  Runtime& runtime_;
+  LbModule& lb_;
+  const DnsModule& dns_;
+  const EdgeModule& edge_;
+  self_test::Results results_;
+  std::map<Vip, std::shared_ptr<const self_test::ProbeBackend>> backends_;
+
+  std::optional<Vip> sampled_until_;    // the next evaluation starts after this VIP
+  std::uint64_t firewall_changes_ = 0;  // as of the latest evaluation
+  TimePoint earliest_evaluation_{};
+  TimePoint next_evaluation_{};
+
+  metrics::GaugeFamily& passed_;
+  metrics::GaugeFamily& timestamp_;
+  asio::thread_pool worker_{1};
+};
+
+}  // namespace muster::daemon

@@ -1,0 +1,61 @@
+# Upgrade and removal steps for all package formats. `pack` inserts this file into the scripts that need it.
+
+# The units that start other units come first, so that nothing starts again while the list is stopped.
+units="muster.service muster-edge.path muster-edge-certs.path muster-edge-certs.timer muster-netns.socket muster-ipset.socket
+  muster-docker.timer muster-docker.service
+  muster-edge-start.service muster-edge.service muster-edge-certs-watch.service muster-edge-certs.service
+  muster-netns.service muster-ipset.service"
+# Starts and stops units. The .deb uses deb-systemd-invoke instead, which obeys the host's policy-rc.d.
+invoke=systemctl
+
+has_systemd() { [ -d /run/systemd/system ]; }
+
+# Returns true if the daemon exited because of its configuration. The next version may accept that configuration.
+rejected_configuration() {
+  systemctl is-failed --quiet muster.service && [ "$(systemctl show -p ExecMainStatus muster.service)" = ExecMainStatus=2 ]
+}
+
+report_failed_restart() {
+  echo "muster: the daemon failed to restart after the upgrade; for the cause, run: journalctl -u muster -n 20" >&2
+}
+
+# Units that the operator stopped stay stopped. Connections continue, because the kernel balances without the daemon.
+# HAProxy keeps running, because a restart would close its connections.
+restart_if_running() {
+  has_systemd || return 0
+  systemctl daemon-reload || true
+  # The helpers are stateless, and the next request starts their new versions.
+  $invoke stop muster-netns.service muster-ipset.service >/dev/null 2>&1 || true
+  if systemctl is-active --quiet muster-edge.service; then
+    # deb-systemd-invoke would skip this unit if it has failed, because it is never enabled.
+    systemctl restart muster-edge-certs.path || true
+  fi
+  action=try-restart
+  ! rejected_configuration || action=restart
+  $invoke $action muster.service >/dev/null 2>&1 || report_failed_restart
+}
+
+# Restores the resolver and removes the kernel rules, which would otherwise become stale. DNS clients return to the
+# previous servers, and VIP connections fail immediately. Usage: stop_and_clean_up PROGRAM
+stop_and_clean_up() {
+  ! has_systemd || $invoke stop muster.service >/dev/null 2>&1 || true
+  "$1" resolv remove >/dev/null || true
+  "$1" docker remove | grep '^Restart Docker' >&2 || true
+  cleanup_output=$("$1" cleanup) || echo "muster: the remaining rules and routes stay in the kernel until the next reboot" >&2
+  case $cleanup_output in
+    *"kept the overlay networks"*)
+      echo "muster: containers still use an overlay network, so muster0 and its nftables tables stay until the next reboot" >&2 ;;
+  esac
+  for unit in $units; do
+    ! has_systemd || $invoke stop "$unit" >/dev/null 2>&1 || true
+  done
+}
+
+# `muster network install` writes this file.
+overlay_sysctls=/etc/sysctl.d/60-muster-network.conf
+
+remove_overlay_sysctls() {
+  [ -e $overlay_sysctls ] || return 0
+  rm -f $overlay_sysctls
+  echo "muster: removed $overlay_sysctls; IP forwarding stays enabled until the next reboot" >&2
+}

@@ -1,0 +1,55 @@
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/time.hpp"
+#include "dns/core/query.hpp"
+#include "dns/core/upstream.hpp"
+#include "dns/core/upstream_health.hpp"
+
+namespace muster::dns {
+
+/// The upstreams of all zones and their health. Selects the upstreams for a query.
+class UpstreamPool {
+ public:
+  /// The upstreams of one zone, as indexes into upstreams().
+  struct Group {
+    std::vector<std::size_t> members;
+    bool ordered = false;  // otherwise the members are equivalent, and the fastest is preferred
+  };
+
+  /// Creates the pool with the upstreams for names outside all zones.
+  UpstreamPool(const std::vector<Upstream>& defaults, bool ordered);
+
+  /// `zone` is a name in wire format.
+  void add_zone(const std::string& zone, const std::vector<Upstream>& upstreams, bool ordered);
+
+  /// Lists each upstream once, even if several zones use it.
+  const std::vector<Upstream>& upstreams() const noexcept { return upstreams_; }
+  bool uses_tls(std::size_t upstream) const noexcept { return upstreams_[upstream].tls; }
+  UpstreamHealth& health(std::size_t upstream) noexcept { return health_[upstream]; }
+  const UpstreamHealth& health(std::size_t upstream) const noexcept { return health_[upstream]; }
+
+  /// Returns the group of the longest matching zone, or the default group.
+  const Group& group_for(const Query& query) const noexcept;
+  /// Returns the wire name of a zone that is forwarded to the upstream, preferably the root.
+  std::string_view zone_of(std::size_t upstream) const noexcept;
+  /// Fills `order` with the group's members, the best first. Ties keep the configured order.
+  /// Looping upstreams are omitted, unless there is no other.
+  void rank(TimePoint now, const Group& group, std::vector<std::size_t>& order) const;
+
+ private:
+  Group make_group(const std::vector<Upstream>& wanted, bool ordered);
+
+  std::vector<Upstream> upstreams_;
+  std::vector<UpstreamHealth> health_;
+  Group default_group_;
+  std::map<std::string, Group, std::less<>> zone_groups_;
+};
+
+}  // namespace muster::dns

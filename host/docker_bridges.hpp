@@ -1,0 +1,55 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/io/netlink.hpp"
+#include "base/prefix.hpp"
+#include "base/result.hpp"
+#include "network/core/node_file.hpp"
+#include "network/io/path_checks.hpp"
+
+/// Docker's bridges as the kernel shows them, without the Docker socket. All sockets are rtnetlink
+/// sockets, and all errors are the kernel's.
+namespace muster::host {
+
+inline constexpr const char* kDefaultDockerBridge = "docker0";
+
+/// Returns the name of Docker's bridge for an overlay network.
+std::string docker_bridge_name(const std::string& network);
+
+struct DockerBridge {
+  std::string name;
+  IpAddress gateway;
+  Prefix subnet;  // IPv4
+  bool has_containers = false;
+};
+
+/// Returns the bridges that have one of Docker's or the overlay's names, or that have containers.
+Result<std::vector<DockerBridge>> read_docker_bridges(netlink::Socket& socket);
+
+/// Enables hairpin mode on the bridge ports of Docker's containers. With br_netfilter, a container
+/// cannot otherwise reach itself through a VIP.
+Result<void> enable_docker_hairpin(netlink::Socket& socket);
+
+/// Passes the traffic between the containers of an overlay network through netfilter, so that
+/// network policy applies to it. Does nothing if Docker has no bridge for the network.
+Result<void> filter_docker_bridge(netlink::Socket& socket, const std::string& network);
+
+struct DockerExpectations {
+  bool installed = false;                     // docker.enabled
+  std::optional<IpAddress> dns_address = {};  // the containers' name server
+  std::vector<network::NodeNetwork> networks = {};
+  /// An address in the VIP range, and the addresses of the VIP backends in local containers.
+  std::optional<IpAddress> vip = {};
+  std::vector<IpAddress> backends = {};
+  bool has_policy = false;
+  bool has_vips = false;                 // lb.enabled
+  std::vector<Prefix> masqueraded = {};  // lb.outside: muster masquerades their VIP connections
+};
+
+/// Returns the faults that affect Docker's containers. Returns nothing on a host without Docker.
+std::vector<network::PathProblem> find_docker_problems(const DockerExpectations& expected);
+
+}  // namespace muster::host

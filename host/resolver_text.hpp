@@ -1,0 +1,46 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+/// Parses and edits the text of resolver configuration files.
+///
+/// muster adds one block of two lines to a resolv.conf: a comment and its address. The other lines
+/// stay, so the host's servers remain as fallbacks.
+///
+/// The block must not shorten the timeout. A client that times out takes a fallback's NXDOMAIN for
+/// a cluster name or an internal name, and a stopped daemon refuses queries without any timeout.
+namespace muster::host {
+
+/// The start of each installed file or block, after the comment character.
+inline constexpr std::string_view kInstallMarker = " Written by `muster resolv install`";
+
+/// Returns the first line of an installed file, with its line break.
+std::string installed_file_header(char comment_character = '#');
+
+std::string resolver_block(std::string_view server);
+
+/// Returns the address in muster's block, or an empty string if the text has no block.
+std::string block_server(std::string_view text);
+
+/// Inserts the block before all other settings.
+std::string with_block(std::string_view text, std::string_view server);
+
+/// Removes `options rotate`, which sends queries to the servers in turn, and saves the original
+/// line in a comment.
+std::string without_rotation(std::string_view text);
+
+/// Undoes with_block() and without_rotation(), and keeps all other edits.
+std::string without_block(std::string_view text);
+
+std::string without_name_server(std::string_view text, std::string_view server);
+
+/// Returns the words after `keyword` in all lines of a resolv.conf that start with it.
+std::vector<std::string> resolv_conf_values(std::string_view text, std::string_view keyword);
+
+/// Returns the values that an INI file assigns to `key` in `section`, including empty ones.
+std::vector<std::string> ini_values(std::string_view text, std::string_view section,
+                                    std::string_view key);
+
+}  // namespace muster::host

@@ -1,0 +1,82 @@
+#include "mesos/core/label_hints.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "base/app.hpp"
+#include "base/endpoint.hpp"
+#include "base/problems.hpp"
+#include "base/text.hpp"
+
+namespace muster::mesos {
+namespace {
+
+constexpr std::size_t kMaxHintedKey = 64;
+
+/// Returns true if the words differ in at most one insertion, deletion, replacement or swap of
+/// neighbors. Ignores letter case.
+bool is_one_typo_apart(std::string_view a, std::string_view b) {
+  if (a.size() < b.size()) std::swap(a, b);
+  if (a.size() - b.size() > 1) return false;
+  std::size_t same = 0;
+  while (same < b.size() && ascii_lower(a[same]) == ascii_lower(b[same])) ++same;
+  a.remove_prefix(same);
+  b.remove_prefix(same);
+  if (b.empty()) return true;
+  if (a.size() > b.size()) return equals_ignoring_case(a.substr(1), b);
+  if (equals_ignoring_case(a.substr(1), b.substr(1))) return true;
+  return ascii_lower(a[0]) == ascii_lower(b[1]) && ascii_lower(a[1]) == ascii_lower(b[0]) &&
+         equals_ignoring_case(a.substr(2), b.substr(2));
+}
+
+/// Three letters resemble many words, so the value must also look like a VIP: `/web:80`.
+std::string similar_vip_label(std::string_view key, std::string_view value) {
+  const std::size_t stem = key.find_last_not_of("0123456789_- ") + 1;  // npos + 1 is 0
+  const std::size_t colon = value.rfind(':');
+  if (!is_one_typo_apart(key.substr(0, stem), "VIP") || colon == std::string_view::npos ||
+      !Port::parse(trim(value.substr(colon + 1)))) {
+    return {};
+  }
+  if (equals_ignoring_case(key.substr(0, stem), "IP") && !value.starts_with('/')) return {};
+  const std::string_view index = trim(key.substr(stem), "_- ");
+  return "VIP_" + std::string{index.empty() ? "0" : index};
+}
+
+std::string similar_ingress_label(std::string_view key) {
+  constexpr std::string_view kStem = "HAPROXY";
+  for (const std::size_t size : {kStem.size(), kStem.size() + 1, kStem.size() - 1}) {
+    if (key.size() <= size + 1 ||
+        std::string_view{"_-. "}.find(key[size]) == std::string_view::npos ||
+        !is_one_typo_apart(key.substr(0, size), kStem)) {
+      continue;
+    }
+    std::string label = std::string{kStem} + '_' + std::string{key.substr(size + 1)};
+    std::ranges::replace(label, '-', '_');
+    return label;
+  }
+  return {};
+}
+
+std::string similar_muster_label(std::string_view key) {
+  if (equals_ignoring_case(key.substr(0, 6), "MASTER")) return {};  // a common word
+  for (const std::string_view label : {"MUSTER_GROUP", "MUSTER_ALLOW", "MUSTER_SINGLE"}) {
+    if (is_one_typo_apart(key, label)) return std::string{label};
+  }
+  return {};
+}
+
+}  // namespace
+
+std::string misspelled_label_hint(std::string_view key, std::string_view value) {
+  const std::string_view name = trim(key);
+  if (name.empty() || name.size() > kMaxHintedKey || is_edge_label(key)) return {};
+  std::string label = similar_vip_label(name, value);
+  // The first letter keeps the cost low for the many labels of other programs.
+  if (label.empty() && ascii_lower(name.front()) == 'h') label = similar_ingress_label(name);
+  if (label.empty() && ascii_lower(name.front()) == 'm') label = similar_muster_label(name);
+  if (label.empty() || label == key) return {};
+  return "the label " + in_quotes(key) + " is ignored; did you mean " + in_quotes(label) + '?';
+}
+
+}  // namespace muster::mesos

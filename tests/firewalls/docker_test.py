@@ -1,0 +1,549 @@
+"""Two nodes with real Docker engines, before and after `muster docker install`. Node 1 has the userland proxy, and node 2 does not.
+
+Each node N runs webN on the default bridge, whose port mapping Mesos reports, and shopN on a user-defined network, whose mapping it
+does not report. A static VIP also leads to shopN's published port.
+"""
+
+import concurrent.futures
+import contextlib
+import functools
+import json
+import select
+import socket
+import threading
+
+import pytest
+
+from testkit import mesos, poll, wait_until
+from testkit.docker import PORT, SETTINGS, Engine, engine_path, request
+from testkit.overlay import UPSTREAM, Overlay, dns_query, network_config
+from testkit.programs import MUSTER
+from testkit.text import line_mentions, mentions
+
+ORIGINAL_SETTINGS = {1: None, 2: '{\r\n\t"userland-proxy": false,\r\n\t"log-opts": {"max-size": "1m"}\r\n}'}
+INSTALL = "sudo muster docker install"
+STATIC_VIPS = "".join(f'[[vip]]\nname = "static{number}:80"\nprotocol = "{protocol}"\nbackends = ["10.71.0.{number}:31001"]\n'
+                      for number in (1, 2) for protocol in ("tcp", "udp"))
+CONFIG = f'[mesos]\nmasters = ["http://{UPSTREAM}:5050"]\nmode = "poll"\npoll_interval = "1s"\n{STATIC_VIPS}{network_config()}docker = true\n'
+
+
+class Site:
+    def __init__(self, overlay, engines):
+        self.overlay, self.engines, self.containers, self.tasks = overlay, engines, {}, {}
+        self.outputs = {}  # of the commands that ran during the setup, by node number and step
+        self.static_vips = {}  # the addresses, by node number
+
+    def state(self):
+        agents = [mesos.agent(node.address, node.number) for node in self.overlay.nodes]
+        return mesos.state(agents, list(self.tasks.values()), master=f"{UPSTREAM}:5050")
+
+    @property
+    def vips(self):
+        """The container behind each VIP address."""
+        return {address: f"{app}{number}" for number, static in self.static_vips.items()
+                for address, app in ((f"11.9.1.{number}", "web"), (f"11.9.2.{number}", "shop"), (static, "shop"))}
+
+    def on_both(self, action):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(action, self.engines))
+
+    def report(self, container, vip, host_port=0, mapped=True, **fields):
+        """Reports a task with the VIP `vip`, and a VIP that is named after the container."""
+        node, protocols = container.engine.node, ("tcp", "udp")
+        ports = [mesos.port(host_port or PORT, f"{vip}:80", f"/{container.name}:80", name=one, protocol=one) for one in protocols]
+        mappings = [{"host_port": host_port, "container_port": PORT, "protocol": one} for one in protocols if host_port]
+        if mapped:
+            fields["container"] = {"type": "DOCKER", "docker": {"image": "busybox", "network": "BRIDGE" if host_port else "USER",
+                                                                "port_mappings": mappings}}
+        if not host_port:
+            fields["container"]["network_infos"] = [{"name": "dcos"}]
+            fields["resources"] = {}
+        self.tasks[container.name] = mesos.task(f"{container.name}.1", ports, container.address if mapped else node.address, node.number, **fields)
+
+    def launch_apps(self, engine):
+        number = engine.node.number
+        for kind, app, network, host_port in ((1, "web", "bridge", 31000), (2, "shop", "shop", 31001)):
+            name = f"{app}{number}"
+            self.containers[name] = engine.launch(name, network, host_port)
+            self.report(self.containers[name], f"11.9.{kind}.{number}", host_port, mapped=app == "web")
+
+    def clients(self):
+        return {**self.containers, **{f"node {node.number}": node for node in self.overlay.nodes}}
+
+    @contextlib.contextmanager
+    def overlay_container(self, engine, name):
+        container = engine.launch(name, "dcos")
+        try:
+            yield container
+        finally:
+            self.tasks.pop(name, None)
+            container.remove()
+
+
+def restart_muster(node):
+    node.restart()
+    wait_until(lambda: node.get("/v1/status").get("ready") and node.works(), f"node {node.number} is ready")
+
+
+def read_files(engine):
+    return {path.name: path.read_bytes() for path in (*engine.file("/etc/docker").glob("daemon.json*"), engine.node.config_path)}
+
+
+def set_up(site, engine):
+    node, outputs = engine.node, site.outputs.setdefault(engine.node.number, {})
+    if ORIGINAL_SETTINGS[node.number]:
+        engine.file(SETTINGS).write_bytes(ORIGINAL_SETTINGS[node.number].encode())
+    engine.start()
+    engine.wait_until_ready()
+    engine.import_image()
+    engine.docker("network", "create", "shop")
+    node.sysctl("net.bridge.bridge-nf-call-iptables", 1)  # newer engines leave it off
+    node.wait_for_subnet()
+    outputs["files"] = read_files(engine)
+    outputs["check before"] = engine.muster("check")
+    outputs["dry run"] = engine.muster("docker", "install", "--dry-run")
+    outputs["files after dry run"] = read_files(engine)
+    outputs["install"] = engine.muster("docker", "install")
+    assert outputs["install"].returncode == 0, outputs["install"]
+    restart_muster(node)
+    outputs["check before restart"] = engine.muster("check")
+    engine.restart()
+    site.launch_apps(engine)
+    site.static_vips[node.number] = wait_until(lambda: next(
+        (vip["address"].partition(":")[0] for vip in node.get("/v1/vips") if vip["vip"].startswith(f"static{node.number}.") and "." in vip["address"]), ""))
+
+
+@contextlib.contextmanager
+def docker_site(suite):
+    engine_path(suite)  # skips before anything starts
+    with Overlay(2, CONFIG, start=False) as overlay, contextlib.ExitStack() as stack:
+        site = Site(overlay, [stack.enter_context(Engine(node, suite)) for node in overlay.nodes])
+        overlay.switch.ip(f"address add {UPSTREAM}/24 dev br0")
+        with overlay.switch.entered():
+            stack.enter_context(mesos.StubMaster(site.state, (UPSTREAM, 5050)))
+        for node in overlay.nodes:
+            node.ip(f"route add default via {UPSTREAM}")
+            node.configure(CONFIG, 'driver = "nft"\nnamespace_folders = []')
+        overlay.start()
+        site.on_both(lambda engine: set_up(site, engine))
+        yield site
+
+
+@pytest.fixture(scope="module", params=["native", "trixie", "sid"])
+def site(request):
+    with docker_site(request.param) as site:
+        yield site
+
+
+def expect_responses(clients, expected, port=80):
+    """Waits until every client has reached every address over TCP and UDP."""
+    __tracebackhide__ = True
+    missing = {(name, protocol, address): "" for name in clients for protocol in ("tcp", "udp") for address in expected}
+
+    def attempt(key):
+        name, protocol, address = key
+        missing[key] = request(clients[name], protocol, address, port)
+        if missing[key] == expected[address]:
+            del missing[key]
+
+    def all_respond():
+        with concurrent.futures.ThreadPoolExecutor(16) as pool:
+            list(pool.map(attempt, list(missing)))
+        return not missing
+
+    wait_until(all_respond, "all connections work", detail=lambda: missing)
+
+
+def docker_section(done):
+    """Returns the section of `muster check` about Docker."""
+    lines = done.stdout.partition("\ndocker\n")[2].splitlines()
+    return "\n".join(lines[:next((index for index, line in enumerate(lines) if not line.startswith(" ")), 0)])
+
+
+def wait_for_clean_check(engine):
+    __tracebackhide__ = True
+    wait_until(lambda: {line.split()[0] for line in docker_section(engine.muster("check")).splitlines()} == {"good"},
+               "the check finds no Docker problem", detail=lambda: engine.muster("check").stdout, interval=1)
+
+
+def docker_problem(node):
+    return next((one["text"] for one in node.get("/v1/status").get("problems", []) if one["kind"] == "docker"), "")
+
+
+def wait_for_problem(node, *identifiers):
+    __tracebackhide__ = True
+    wait_until(lambda: mentions(docker_problem(node), *identifiers), f"the problem mentions {identifiers}", detail=lambda: docker_problem(node),
+               interval=0.5)
+
+
+def test_check_names_the_next_command_until_the_setup_is_complete(site):
+    for engine in site.engines:
+        outputs = site.outputs[engine.node.number]
+        assert mentions(docker_section(outputs["check before"]), "cluster names", INSTALL, "muster docker sync")
+        assert "systemctl restart docker" in docker_section(outputs["check before restart"])
+        assert outputs["check before restart"].returncode == 1
+        wait_for_clean_check(engine)
+
+
+def test_installation_shows_its_changes_and_keeps_other_settings(site):
+    for engine in site.engines:
+        outputs, original = site.outputs[engine.node.number], json.loads(ORIGINAL_SETTINGS[engine.node.number] or "{}")
+        assert mentions(outputs["dry run"].stdout, SETTINGS, "172.17.0.1", "lb.forward_accept", "dcos")
+        assert outputs["files after dry run"] == outputs["files"]
+        installed = read_files(engine)
+        assert json.loads(installed["daemon.json"]) == {**original, "dns": ["172.17.0.1", UPSTREAM]}
+        assert engine.muster("docker", "install").returncode == 0
+        assert read_files(engine) == installed
+
+
+def test_removal_restores_the_files(site):
+    def remove_and_install(engine):
+        assert engine.muster("docker", "remove").returncode == 0
+        restored = read_files(engine)
+        assert engine.muster("docker", "install").returncode == 0
+        engine.restart()
+        assert restored == site.outputs[engine.node.number]["files"]
+
+    site.on_both(remove_and_install)
+
+
+def test_long_removal_keeps_empty_files_encodings_and_later_edits(site):
+    engine = site.engines[0]
+    settings, config = engine.file(SETTINGS), engine.node.config_path
+    assert engine.muster("docker", "remove").returncode == 0
+    try:
+        for original in (b"", '{"debug": false}'.encode("utf-16")):
+            settings.write_bytes(original)
+            files = read_files(engine)
+            assert engine.muster("docker", "install").returncode == 0
+            assert json.loads(settings.read_text())["dns"][0] == "172.17.0.1"
+            config.write_text(config.read_text().replace("\ndns_address", "\n# our bridge\ndns_address"))
+            assert engine.muster("docker", "remove").returncode == 0
+            assert read_files(engine) == files
+        assert engine.muster("docker", "install").returncode == 0
+        settings.write_text('{"dns": ["172.17.0.1", "10.71.0.252"]}')
+        assert engine.muster("docker", "remove").returncode == 0
+        assert json.loads(settings.read_text()) == {"dns": ["10.71.0.252"]}
+    finally:
+        engine.muster("docker", "remove")
+        settings.unlink(missing_ok=True)
+        engine.muster("docker", "install")
+        engine.restart()
+
+
+@contextlib.contextmanager
+def container_in_new_network(engine, name, *options):
+    engine.docker("network", "create", *options, name)
+    try:
+        container = engine.launch(name, name)
+        try:
+            yield container
+        finally:
+            container.remove()
+    finally:
+        engine.docker("network", "rm", name)
+
+
+def test_containers_with_public_addresses_resolve_external_names(site):
+    def is_forwarded(container):
+        with container.open_socket(socket.SOCK_DGRAM, timeout=1) as client, contextlib.suppress(TimeoutError):
+            client.sendto(dns_query("public.example.org"), ("172.17.0.1", 53))
+            while client not in (ready := select.select([client, upstream], [], [], 1)[0]) and ready:
+                query, sender = upstream.recvfrom(512)
+                upstream.sendto(query[:2] + b"\x81\x80" + query[4:], sender)
+            return client.recv(512)[3] & 0xF == 0
+
+    with site.overlay.switch.open_socket(socket.SOCK_DGRAM, timeout=1) as upstream:
+        upstream.bind((UPSTREAM, 53))
+        with container_in_new_network(site.engines[0], "public", "--subnet", "203.0.113.0/24") as container:
+            wait_until(lambda: is_forwarded(container), "the upstream's response arrives")
+
+
+def test_containers_on_every_network_resolve_vip_names(site):
+    with site.overlay_container(site.engines[0], "caller") as caller:
+        for container in (caller, *site.containers.values()):
+            wait_until(lambda: container.fetch("web2.marathon.l4lb.thisdcos.directory") == "web2", f"{container.name} reaches the name",
+                       detail=lambda: container.fetch("web2.marathon.l4lb.thisdcos.directory"))
+
+
+def test_every_client_reaches_every_published_port(site):
+    """This includes each container's own VIP, and the other bridge of its node."""
+    expect_responses(site.clients(), site.vips)
+
+
+def test_docker_still_isolates_its_networks(site):
+    assert request(site.containers["shop1"], "tcp", site.containers["web1"].address, PORT).startswith("error")
+
+
+def test_static_vip_follows_a_port_to_another_container(site):
+    engine = site.engines[1]
+    site.containers["shop2"].remove()
+    successor = engine.launch("successor", "bridge", 31001)
+    try:
+        expect_responses({"node": engine.node, "itself": successor}, {site.static_vips[2]: "successor"})
+    finally:
+        successor.remove()
+        site.containers["shop2"] = engine.launch("shop2", "shop", 31001)
+
+
+def test_overlay_containers_reach_each_other_and_all_vips(site):
+    with site.overlay_container(site.engines[0], "one") as one, site.overlay_container(site.engines[1], "two") as two:
+        site.report(one, "11.9.4.1")
+        expect_responses({"one": one, "two": two}, {one.address: "one", two.address: "two"}, PORT)
+        expect_responses({"one": one, "two": two}, site.vips)
+        expect_responses({"one": one, "two": two, **site.clients()}, {"11.9.4.1": "one"})
+
+
+@contextlib.contextmanager
+def policy(site, settings):
+    def apply(section):
+        for node in site.overlay.nodes:
+            text = node.config_path.read_text()
+            node.config_path.write_text(section + text if section else text.removeprefix(settings))
+            node.reload()
+
+    apply(settings)
+    try:
+        yield
+    finally:
+        apply("")
+        for node in site.overlay.nodes:
+            wait_until(lambda: "muster_policy" not in node.ruleset(), "policy is off")
+
+
+def wait_until_denied(client, server):
+    __tracebackhide__ = True
+    for protocol in ("tcp", "udp"):
+        wait_until(lambda: "refused" in request(client, protocol, server.address, PORT), f"{client.name} is refused over {protocol}")
+
+
+def test_policy_protects_containers_from_neighbors_and_other_nodes(site):
+    first, second = site.engines
+    with contextlib.ExitStack() as stack:
+        first.node.sysctl("net.bridge.bridge-nf-call-iptables", 0)  # as with newer engines
+        stack.callback(first.node.sysctl, "net.bridge.bridge-nf-call-iptables", 1)
+        stack.enter_context(policy(site, 'policy.mode = "enforce"\n'))
+        db, neighbor, remote = (stack.enter_context(site.overlay_container(engine, name))
+                                for engine, name in ((first, "db"), (first, "neighbor"), (second, "remote")))
+        site.report(db, "11.9.5.1", labels=mesos.labels({"MUSTER_GROUP": "db", "MUSTER_ALLOW": "api"}))
+        for allowed, denied in ((remote, neighbor), (neighbor, remote)):
+            site.report(allowed, "11.9.5.2", labels=mesos.labels({"MUSTER_GROUP": "api"}))
+            site.report(denied, "11.9.5.3", labels=mesos.labels({"MUSTER_GROUP": "other"}))
+            wait_until_denied(denied, db)
+            expect_responses({"allowed": allowed}, {db.address: "db"}, PORT)
+            expect_responses({"allowed": allowed, "itself": db}, {"11.9.5.1": "db"})
+            assert request(denied, "tcp", "11.9.5.1", 80).startswith("error")
+        restart_muster(first.node)
+        assert "refused" in request(remote, "tcp", db.address, PORT, timeout=10)
+        published = {"type": "DOCKER", "network_infos": [{"name": "dcos"}],
+                     "docker": {"network": "USER", "port_mappings": [{"host_port": 31050, "container_port": PORT, "protocol": "tcp"}]}}
+        site.tasks["db"] = mesos.task("db.1", [mesos.port(31050)], db.address, 1, labels=mesos.labels({"MUSTER_GROUP": "db"}), container=published)
+        trace = functools.partial(first.node.run, MUSTER, "trace", "--from", remote.address, f"{first.node.address}:31050")
+        wait_until(lambda: "denied" in trace().stdout, detail=trace, interval=1)
+
+
+def test_long_default_deny_closes_containers_that_mesos_does_not_report(site):
+    with site.overlay_container(site.engines[0], "unreported") as server, site.overlay_container(site.engines[0], "client") as client:
+        site.report(client, "11.9.5.2")
+        expect_responses({"client": client}, {server.address: "unreported"}, PORT)
+        with policy(site, 'policy.mode = "enforce"\npolicy.default_deny = true\n'):
+            wait_until_denied(client, server)
+
+
+def test_sync_repairs_the_overlay_network_only_while_it_is_empty(site):
+    engine = site.engines[0]
+    engine.docker("network", "rm", "dcos")
+    assert mentions(docker_section(engine.muster("check")), "dcos is missing", "muster docker sync")
+    engine.docker("network", "create", "--subnet", "10.99.0.0/25", "--opt", "com.docker.network.bridge.name=d-dcos", "dcos")
+    with site.overlay_container(engine, "stale") as stale:
+        refused = engine.muster("docker", "sync")
+        assert refused.returncode == 1 and mentions(refused.stderr, "10.99.0.0/25", "9.0.1.128/25", "stale")
+        assert request(engine.node, "tcp", stale.address, PORT, timeout=10) == "stale"
+        engine.docker("kill", "stale")  # Mesos keeps exited containers
+        assert engine.muster("docker", "sync").returncode == 0
+    assert "9.0.1.128/25" in engine.docker("network", "inspect", "dcos")
+
+
+def test_sync_restores_a_deleted_bridge(site):
+    engine = site.engines[0]
+    engine.node.ip("link delete d-dcos")
+    assert mentions(docker_section(engine.muster("check")), "d-dcos", "muster docker sync")
+    assert engine.muster("docker", "sync").returncode == 0
+    engine.node.ip("link show d-dcos")
+
+
+def test_long_policy_problem_names_task_labels_for_a_docker_task_with_network_labels(site):
+    engine = site.engines[0]
+    with policy(site, 'policy.mode = "enforce"\n'), site.overlay_container(engine, "labeled") as container:
+        site.report(container, "11.9.5.1")
+        site.tasks["labeled"]["container"]["network_infos"][0]["labels"] = {"labels": mesos.labels({"MUSTER_GROUP": "db"})}
+        wait_until(lambda: line_mentions(engine.node.muster("policy").stdout, "/labeled", "Docker", "task labels"),
+                   "the problem names the fix", detail=lambda: engine.node.muster("policy").stdout, interval=1)
+
+
+def test_long_deleted_nat_rules_are_reported_until_docker_restarts(site):
+    engine = site.engines[1]
+    engine.node.sh("nft flush ruleset")
+    try:
+        wait_for_problem(engine.node, "docker0", "172.17.0.0/16", "172.18.0.0/16", "systemctl restart docker")
+        assert mentions(docker_section(engine.muster("check")), "docker0", "ip-masq")
+    finally:
+        engine.restart()
+    wait_until(lambda: not docker_problem(engine.node), "the problem has ended")
+    expect_responses(site.clients(), site.vips)
+
+
+def test_long_bridge_without_masquerading_is_reported_unless_it_is_intended(site):
+    engine, subnet = site.engines[0], "172.30.0.0/24"
+    node, config = engine.node, engine.node.config_path.read_text()
+
+    def is_reported(prefix=subnet):
+        return prefix in docker_section(engine.muster("check"))
+
+    with container_in_new_network(engine, "internal", "--internal", "--subnet", "172.31.0.0/24"), container_in_new_network(
+            engine, "plain", "--subnet", subnet, "--opt", "com.docker.network.bridge.enable_ip_masquerade=false") as plain:
+        assert request(plain, "tcp", "11.9.1.2", 80).startswith("error")
+        assert is_reported() and not is_reported("172.31.0.0/24")
+        for target in ("ACCEPT", "MASQUERADE"):
+            rule = ("POSTROUTING", "-t", "nat", "-s", subnet, "-j", target)
+            engine.run("iptables", "-A", *rule, check=True)
+            assert not is_reported()
+            engine.run("iptables", "-D", *rule, check=True)
+        for family, table, match, expected in (("inet", "other", f"ip saddr {subnet}", False), ("inet", "other", "ip saddr 172.29.0.0/24", True),
+                                               ("ip", "docker-bridges", "ip saddr 172.29.0.0/24", False)):
+            node.sh(f"nft 'table {family} {table} {{ chain egress {{ {match} masquerade; }}; "
+                    "chain postrouting { type nat hook postrouting priority 100; jump egress; }; }'")
+            assert is_reported() == expected
+            node.sh(f"nft delete table {family} {table}")
+        try:
+            node.config_path.write_text(config.replace("[lb]\n", f'[lb]\noutside = ["{subnet}"]\n'))
+            restart_muster(node)
+            expect_responses({"plain": plain}, site.vips)
+            assert not is_reported()
+        finally:
+            node.config_path.write_text(config)
+            restart_muster(node)
+
+
+def test_trace_identifies_containers(site):
+    engine, web = site.engines[1], site.containers["web2"]
+    expect_responses({"node": engine.node}, site.vips)
+
+    def trace(destination):
+        return engine.run(MUSTER, "trace", destination)
+
+    assert mentions(trace(f"{web.address}:{PORT}").stdout, "docker0", "web2.1")
+    with site.overlay_container(engine, "traced") as traced:
+        done = trace(f"{traced.address}:{PORT}")
+        assert done.returncode == 0 and "d-dcos" in done.stdout, done.stdout
+    backends = engine.run(MUSTER, "vip", "static2.external:80").stdout
+    assert mentions(backends, site.containers["shop2"].address, "10.71.0.2:31001") and "missing" not in backends
+
+
+def test_service_map_and_connection_counts_identify_containers(site):
+    node, web = site.engines[0].node, site.containers["web1"]
+    expect_responses({"web": web}, site.vips)
+    wait_until(lambda: line_mentions(node.muster("calls").stdout, "web1", "11.9.2.2:80"),
+               "the map has the call", detail=lambda: node.muster("calls").stdout, interval=1)
+    with web.open_socket(timeout=10) as connection:
+        connection.connect(("11.9.2.1", 80))  # half open once the server has responded
+        wait_until(lambda: [one["open"] for one in node.get("/v1/connections?task=shop1.1").get("backends", [])] == [1],
+                   "the local connection counts", detail=lambda: node.get("/v1/connections?task=shop1.1"), interval=0.5)
+
+
+@contextlib.contextmanager
+def load(clients, expected):
+    """Connects continuously while the block runs, and fails if a connection fails."""
+    stop, failures, rounds = threading.Event(), [], [0]
+
+    def connect():
+        while not stop.wait(0.01):
+            for name, client in clients.items():
+                for address, container in expected.items():
+                    if (response := request(client, "tcp", address, 80, timeout=10)) != container:
+                        failures.append((name, address, response))
+            rounds[0] += 1
+
+    thread = threading.Thread(target=connect)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+    assert rounds[0] > 0 and not failures
+
+
+@pytest.mark.parametrize("number", [1, 2])
+def test_long_restarts_in_both_orders_fail_no_connection_to_other_nodes(site, number):
+    engine = site.engines[number - 1]
+    clients = {name: client for name, client in site.clients().items() if name.endswith(str(number))}
+    expect_responses(clients, site.vips)
+    with load(clients, site.vips):
+        restart_muster(engine.node)
+    with load(clients, {address: name for address, name in site.vips.items() if not name.endswith(str(number))}):
+        engine.node.stop()
+        engine.restart()
+        restart_muster(engine.node)
+        engine.stop()
+        restart_muster(engine.node)
+        engine.start()
+        engine.wait_until_ready()
+    expect_responses(site.clients(), site.vips)
+
+
+def test_long_status_reports_a_missing_network_and_blocked_dns(site):
+    engine = site.engines[0]
+    engine.docker("network", "rm", "dcos")
+    engine.run("iptables", "-A", "INPUT", "-i", "docker0", "-j", "DROP", check=True)
+    try:
+        wait_for_problem(engine.node, "dcos is missing", "muster docker sync", "ip filter INPUT")
+        engine.run("sh", "-c", docker_section(engine.muster("check")).partition("run: ")[2].splitlines()[0], check=True)
+        assert engine.muster("docker", "sync").returncode == 0
+        wait_until(lambda: not docker_problem(engine.node), "the printed commands have fixed both problems")
+        assert poll(lambda: site.containers["web1"].fetch("web2.marathon.l4lb.thisdcos.directory") == "web2")
+    finally:
+        engine.run("iptables", "-F", "INPUT")
+
+
+def test_long_status_reports_isolated_bridges_before_the_installation(site):
+    engine = site.engines[0]
+    assert engine.muster("docker", "remove").returncode == 0
+    try:
+        restart_muster(engine.node)
+        wait_for_problem(engine.node, "docker0", INSTALL)
+    finally:
+        engine.muster("docker", "install")
+        restart_muster(engine.node)
+        engine.restart()
+
+
+def test_long_installation_refuses_a_conflict_with_dockerd_options(site):
+    engine = site.engines[0]
+    assert engine.muster("docker", "remove").returncode == 0
+    try:
+        engine.restart("--dns", UPSTREAM)
+        refused = engine.muster("docker", "install")
+        assert refused.returncode == 1 and "--dns" in refused.stderr
+        assert read_files(engine) == site.outputs[1]["files"]
+    finally:
+        engine.restart()
+        engine.muster("docker", "install")
+        engine.restart()
+
+
+def test_upgrade_to_docker_28_is_reported_and_repaired():
+    newer = engine_path("sid")
+    with docker_site("native") as site:
+        engine, remote = site.engines[0], site.engines[1].node
+        for name in ("web1", "shop1"):
+            site.containers.pop(name).remove()
+        engine.path = newer
+        engine.restart()
+        with site.overlay_container(engine, "isolated") as isolated:
+            assert request(remote, "tcp", isolated.address, PORT).startswith("error")
+            wait_for_problem(engine.node, "ip raw PREROUTING", "muster docker sync")
+            assert mentions(docker_section(engine.muster("check")), "nat-unprotected", "isolated")
+        assert engine.muster("docker", "sync").returncode == 0
+        with site.overlay_container(engine, "reachable") as reachable:
+            expect_responses({"remote": remote}, {reachable.address: "reachable"}, PORT)

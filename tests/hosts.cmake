@@ -1,0 +1,15 @@
+# Hosts that boot systemd. The area's label leaves these tests to `tests/stage hosts`, which runs the files in parallel.
+# Cases with `LABELS long` run only in `tests/stage release`.
+muster_pytest("hosts: installation and reboot" hosts/boot_test.py TIMEOUT 600)
+muster_pytest("hosts: the ingress and its certificates" hosts/ingress_test.py TIMEOUT 600)
+muster_pytest("hosts: upgrade, removal and restarts" hosts/lifecycle_test.py TIMEOUT 600)
+muster_pytest("hosts: address changes, reloads and the sandbox" hosts/follow_test.py TIMEOUT 600)
+set(quick_resolver_cases "(lifecycle and (resolvconf or resolved_drop_in or network_manager)) or stopped_daemon")
+muster_pytest("hosts: resolver managers" hosts/resolver_test.py SELECT "${quick_resolver_cases}" TIMEOUT 900)
+muster_pytest("hosts: further resolver managers, conflicts and a bypass" hosts/resolver_test.py
+  SELECT "not (${quick_resolver_cases} or release_0_3_0)" LABELS long TIMEOUT 1800)
+muster_pytest("hosts: resolver setups of release 0.3.0" hosts/resolver_test.py SELECT release_0_3_0 LABELS long TIMEOUT 1800)
+muster_pytest("hosts: every driver after a reboot on Debian 12's kernel" hosts/kernel_test.py LABELS long TIMEOUT 2400)
+muster_pytest("hosts: the contents of the package and the sandboxes of its units" hosts/package_test.py LABELS long TIMEOUT 1200)
+muster_pytest("hosts: BGP with the packaged units of muster and BIRD" hosts/bgp_test.py LABELS long TIMEOUT 900)
+muster_pytest("hosts: the Docker setup and its timer" hosts/docker_setup_test.py LABELS long TIMEOUT 600)

@@ -1,0 +1,70 @@
+# Tests on the kernels of Debian 11, 12 and 13, in virtual machines. The machines are emulated, and therefore slow.
+set(kernels debian11 debian12 debian13)
+
+# muster_vm_test(<name> <kernel> <labels> <command> [<option of vm/run>...])
+function(muster_vm_test name kernel labels command)
+  set(timeout 1500)
+  if(long IN_LIST labels)
+    set(timeout 5400)
+  endif()
+  math(EXPR with_download "${timeout} + 300")
+  muster_script_test("${kernel}: ${name}" LABELS ${labels} TIMEOUT ${with_download} PROCESSORS 4
+    COMMAND vm/run -k ${kernel} -t ${timeout} ${ARGN} "cd '${CMAKE_CURRENT_SOURCE_DIR}' && ${command}")
+endfunction()
+set(scenarios "'$<TARGET_FILE:lb_scenarios>' -nc -d")
+set(pytest "'${Python3_EXECUTABLE}' -m pytest")
+set(ipvs "MUSTER_LB_DRIVER=ipvs")
+set(ipvs_iptables "MUSTER_LB_DRIVER=ipvs MUSTER_LB_GUARD=iptables")
+
+muster_pytest("kernels: every feature carries traffic on this machine's kernel" e2e/every_feature_test.py TIMEOUT 500)
+
+# In CI. Linux 5.10 has the most features as modules.
+muster_vm_test("every feature carries traffic, and missing features are named" debian11 vm
+  "${pytest} vm/missing_features_test.py e2e/every_feature_test.py")
+foreach(kernel debian12 debian13)
+  muster_vm_test("every feature carries traffic" ${kernel} vm "${pytest} e2e/every_feature_test.py")
+endforeach()
+
+# The main scenarios, and every scenario that needs IPVS.
+set(main_scenarios "*contract*,a*forwarded*and*a*local*,what*has*no*backend*,udp*and*IPv6*")
+set(ipvs_scenarios "*ipvs*,*IPVS*,from*one*driver*,auto*takes*,what*the*kernel*refuses*,the*preflight*")
+muster_vm_test("ipvs, main scenarios" debian12 vm "${ipvs} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},${ipvs_scenarios}'")
+muster_vm_test("ipvs with ipset and iptables, main scenarios" debian12 vm
+  "${ipvs_iptables} MUSTER_CONNECTS=500 ${scenarios} '-tc=${main_scenarios},iptables*guard*'" -x nf_tables)
+muster_vm_test("ipvs, outside clients reach announced VIPs" debian12 vm "${ipvs} ${pytest} e2e/lb_outside_test.py")
+muster_vm_test("ipvs, the example of network policy" debian12 vm "${ipvs} ${pytest} -k 'not ingress' e2e/policy_example_test.py")
+
+# In the stage kernels. The excluded scenarios measure speed, which emulation distorts.
+set(all_scenarios "-tce=*ten*thousand*,fifty*namespaces*")
+set(without_bpf "${all_scenarios},on*bpf*,bpf*and*nft*")
+set(tests_with_a_driver "e2e/every_feature_test.py e2e/lb_outside_test.py e2e/policy_example_test.py")
+set(network_tests bgp_vips cni cni_spec container_dns network network_adopt network_bgp network_changes network_direct network_firewall
+  network_guard network_health network_running own_address policy policy_model saved_ruleset)
+foreach(kernel ${kernels})
+  set(drivers nft ipvs)
+  if(MUSTER_BPF AND NOT kernel STREQUAL debian11)  # it needs Linux 5.14
+    list(APPEND drivers bpf)
+  endif()
+  foreach(driver ${drivers})
+    set(filter ${without_bpf})
+    if(driver STREQUAL bpf)
+      set(filter ${all_scenarios})
+    endif()
+    muster_vm_test("${driver}, all scenarios" ${kernel} "vm;long" "MUSTER_LB_DRIVER=${driver} ${scenarios} '${filter}'")
+    muster_vm_test("${driver}, overlay, policy and outside clients" ${kernel} "vm;long" "MUSTER_LB_DRIVER=${driver} ${pytest} ${tests_with_a_driver}")
+    if(NOT driver STREQUAL bpf)  # the matrix has no cgroup for it
+      muster_vm_test("${driver}, the policy matrix" ${kernel} "vm;long"
+        "MUSTER_LB_DRIVER=${driver} POLICY_MATRIX=all ${pytest} -k 'not trace' e2e/policy_matrix_test.py")
+    endif()
+  endforeach()
+  muster_vm_test("ipvs with ipset and iptables, all scenarios" ${kernel} "vm;long"
+    "${ipvs_iptables} MUSTER_CONNECTS=10000 ${scenarios} '${without_bpf},*driver*bpf*,*bpf*has*connected*'" -x nf_tables)
+  list(TRANSFORM network_tests REPLACE "(.+)" "e2e/\\1_test.py" OUTPUT_VARIABLE files)
+  list(JOIN files " " files)
+  muster_vm_test("loopback DNS with a full conntrack table" ${kernel} "vm;long"
+    "echo 256 >/proc/sys/net/netfilter/nf_conntrack_max && ${pytest} e2e/dns_conntrack_test.py")
+  muster_vm_test("all network tests" ${kernel} "vm;long" "${pytest} ${files}")
+endforeach()
+foreach(kernel debian12 debian13)
+  muster_vm_test("missing features are named" ${kernel} "vm;long" "${pytest} vm/missing_features_test.py")
+endforeach()

@@ -1,0 +1,365 @@
+#include <algorithm>
+#include <array>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+#include "tests/sim/faulty_mesos.hpp"
+#include "tests/sim/seeds.hpp"
+
+// Two clusters that share a gossip key, under random faults. These invariants hold at every step:
+//
+// 1. No node revives a task that it knew had ended.
+// 2. Once a node has current state, none of its VIPs leads to another app's endpoint.
+// 3. No node drops a running task.
+using namespace muster;
+using namespace std::chrono_literals;
+using namespace muster::testing;
+
+namespace {
+
+constexpr std::size_t kProductionNodes = 5;
+constexpr std::size_t kNodes = 7;
+constexpr std::size_t kOlderNode = 3;  // in the runs with mixed versions
+constexpr std::size_t kLastNode = kProductionNodes - 1;
+/// The records of different agents arrive separately, and lost datagrams must be repaired.
+constexpr Duration kPropagation{1'000};
+constexpr std::array kApps{"web", "api", "db"};
+
+/// Checks the invariants for one run of one daemon.
+class Auditor {
+ public:
+  Auditor(const FaultyMesos& mesos, const cluster::Table& restored) : mesos_{&mesos} {
+    for (const auto& [key, task] : restored.tasks()) served_.insert(key);
+  }
+
+  /// These two return the violated invariant, or an empty string.
+  std::string check(const ClusterDelta& delta, TimePoint now) {
+    for (const Change<Task>& change : delta.tasks) {
+      const TaskKey key = key_of(change.after ? *change.after : *change.before);
+      const FaultyMesos::Life* const life = mesos_->find(key);
+      if (change.after) {
+        if (!served_.insert(key).second || life == nullptr || !life->ended || life->lost) continue;
+        // A local report and the publisher's termination record are in different shards.
+        if (change.after->told && now < *life->ended + kPropagation) continue;
+        const bool knew = removed_.contains(key) || *life->ended + kPropagation < current_at_;
+        if (knew) return "revived the ended task " + key.task.str();
+      } else {
+        served_.erase(key);
+        if (life != nullptr && !life->ended) return "dropped the running task " + key.task.str();
+        removed_.insert(key);
+      }
+    }
+    return {};
+  }
+
+  std::string check(TimePoint now) {
+    if (is_exact()) current_at_ = now;
+    const std::string misrouted = served_ == mesos_->running() ? "" : find_misrouted();
+    if (misrouted.empty()) routed_well_at_ = now;
+    return now - routed_well_at_ > kPropagation ? misrouted : "";
+  }
+
+  /// Returns true if the node serves the running tasks, and otherwise only lost ones.
+  bool is_exact() const {
+    const auto& running = mesos_->running();
+    return std::ranges::includes(served_, running) &&
+           (served_.size() == running.size() || std::ranges::all_of(served_, [&](const auto& key) {
+              const FaultyMesos::Life* const life = mesos_->find(key);
+              return life != nullptr && (!life->ended || life->lost);
+            }));
+  }
+
+ private:
+  /// A node's state is current for an endpoint if the node knows the task that runs there.
+  std::string find_misrouted() const {
+    std::map<Endpoint, std::string> apps;
+    for (const TaskKey& key : served_) {
+      const FaultyMesos::Life* const life = mesos_->find(key);
+      if (life != nullptr && !life->ended) apps.emplace(endpoint(*life), life->task.name);
+    }
+    for (const TaskKey& key : served_) {
+      const FaultyMesos::Life* const life = mesos_->find(key);
+      if (life == nullptr) {
+        if (apps.empty() && current_at_ == TimePoint{}) continue;  // from the saved state
+        return "routes to " + key.task.str() + " of another cluster";
+      }
+      const auto app = apps.find(endpoint(*life));
+      if (app == apps.end() || app->second == life->task.name) continue;
+      return "routes " + life->task.name + " to " + to_string(app->first) + " of " + app->second;
+    }
+    return {};
+  }
+  static const Endpoint& endpoint(const FaultyMesos::Life& life) {
+    return life.task.ports.front().endpoints.front();
+  }
+
+  const FaultyMesos* mesos_;
+  std::set<TaskKey> served_;
+  std::set<TaskKey> removed_;
+  TimePoint current_at_{};
+  TimePoint routed_well_at_ = TimePoint::max();
+};
+
+class Trial {
+ public:
+  explicit Trial(std::uint64_t seed)
+      : rng_{seed},
+        mixed_{seed % 4 == 3},
+        same_master_names_{rng_.chance(50)},
+        whole_{kNodes, seed, seed % 4 == 2 ? local_agents() : nullptr, hosts()} {
+    whole_.net.check_false_deaths = false;
+    whole_.reach_of = [this](std::size_t i) {
+      return without_master_.contains(i) ? nullptr : &mesos_of(i);
+    };
+    whole_.on_start = [this](std::size_t i) {
+      auditors_.insert_or_assign(i, Auditor{mesos_of(i), whole_.seats.at(i)->cluster.view()});
+    };
+    whole_.on_delta = [this](std::size_t i, const ClusterDelta& delta) {
+      require(i, auditors_.at(i).check(delta, now()));
+    };
+    whole_.after_turn = [this] {
+      for (const auto& [i, seat] : whole_.seats) require(i, auditors_.at(i).check(now()));
+    };
+    for (std::size_t i = 0; i < kNodes; ++i) whole_.on_start(i);
+    production_.scale("web", 13, now());
+    staging_.scale("web", 2, now());
+    recover();
+  }
+
+  void inject_fault() {
+    for (const auto& [i, seat] : whole_.seats) disks_[i].push_back(seat->cluster.save());
+    switch (rng_.below(6)) {
+      case 0:
+        restart_from_old_disk();
+        break;
+      case 1:
+        restart_all();
+        break;
+      case 2:
+        partition();
+        break;
+      case 3:
+        freeze_leader();
+        break;
+      case 4:
+        replace_agent();
+        break;
+      default:
+        move_node();
+    }
+    recover();
+  }
+
+ private:
+  // ---- Faults ----
+
+  /// The node is alone at first, and may reach a master that is still recovering.
+  void restart_from_old_disk() {
+    const std::size_t node = pick_node();
+    log("restart " + std::to_string(node) + " from an old disk");
+    whole_.kill(node);
+    run(2s);
+    deploy();
+    maybe_fail_over();
+    if (rng_.chance(75)) isolate({node});
+    whole_.restart(node, old_disk(node));
+    run(8s);
+  }
+
+  /// The nodes start in random order, each from a disk of a different age.
+  void restart_all() {
+    log("restart all");
+    std::vector<std::size_t> order;
+    order.reserve(kProductionNodes);
+    for (std::size_t i = 0; i < kProductionNodes; ++i) order.push_back(i);
+    shuffle(order, rng_);
+    for (const std::size_t node : order) whole_.kill(node);
+    deploy();
+    maybe_fail_over();
+    const std::uint64_t max_gap = rng_.chance(50) ? 100 : 5'000;
+    for (const std::size_t node : order) {
+      whole_.restart(node, old_disk(node));
+      run(Duration{rng_.below(max_gap)});
+    }
+  }
+
+  /// A minority loses the other nodes and the master, and gets the master back first.
+  void partition() {
+    if (mixed_) return restart_from_old_disk();  // an older node would relay the minority's state
+    const std::set<std::size_t> minority{pick_node(), pick_node()};
+    log("partition " + std::to_string(*minority.begin()) + ',' +
+        std::to_string(*minority.rbegin()));
+    isolate(minority);
+    if (rng_.chance(50)) run(3s);
+    without_master_ = minority;
+    run(5s);
+    deploy();
+    maybe_fail_over();
+    if (rng_.chance(75)) without_master_.clear();
+    run(5s);
+  }
+
+  void freeze_leader() {
+    log("freeze the leader");
+    deploy();
+    production_.freeze();
+    if (rng_.chance(50)) {
+      const std::size_t node = pick_node();
+      log("restart " + std::to_string(node));
+      whole_.restart(node, old_disk(node));
+    }
+    run(5s);
+    production_.fail_over();
+    run(2s);
+  }
+
+  /// One agent remains, so that the nodes can recognize their cluster by an old disk.
+  void replace_agent() {
+    log("replace agents");
+    for (unsigned agent = 1; agent < FaultyMesos::kAgents; ++agent) {
+      production_.replace_agent(agent, now());
+    }
+    deploy();
+  }
+
+  /// A production node starts with the configuration of staging, and later moves back.
+  void move_node() {
+    if (mixed_) return freeze_leader();  // an older node accepts both clusters
+    for (const bool to_staging : {true, false}) {
+      const bool keeps_disk = rng_.chance(50);
+      log(std::string{"move a node"} + (keeps_disk ? " with its disk" : ""));
+      const auto disk = whole_.seats.at(kLastNode)->cluster.save();
+      if (rng_.chance(50)) whole_.net.leave(kLastNode);
+      whole_.kill(kLastNode);
+      run(Duration{rng_.below(2'000)});
+      moved_ = to_staging;
+      whole_.hosts[kLastNode] = host(to_staging);
+      whole_.restart(kLastNode, keeps_disk ? disk : std::vector<std::byte>{});
+      run(6s);
+      if (to_staging) recover();
+    }
+  }
+
+  // ---- Building blocks ----
+
+  /// Shrinks the largest apps, and gives their ports to another app.
+  void deploy() {
+    const std::size_t grows = ++deployments_ % kApps.size();
+    for (std::size_t i = 0; i < kApps.size(); ++i) {
+      if (i != grows) production_.scale(kApps.at(i), 1, now());
+    }
+    production_.scale(kApps.at(grows), 5 + rng_.below(4), now());
+    run(1500ms);
+    // The following tasks of this app end in the next deployment.
+    production_.scale(kApps.at(grows), rng_.chance(50) ? 13 : 7, now());
+    run(500ms);
+  }
+
+  /// In half of the failovers, some agents do not reregister before recover().
+  void maybe_fail_over() {
+    if (rng_.chance(30)) return;
+    // An older node would relay the partial state of a node that has restarted alone.
+    const bool completes = rng_.chance(50) || mixed_;
+    log(completes ? "failover" : "unfinished failover");
+    production_.fail_over();
+    run(200ms);
+    for (unsigned agent = 0; agent < FaultyMesos::kAgents; ++agent) {
+      if (completes || rng_.chance(40)) production_.reregister(agent);
+    }
+    run(200ms);
+  }
+
+  void isolate(const std::set<std::size_t>& nodes) {
+    whole_.net.cut(
+        [nodes](std::size_t a, std::size_t b) { return nodes.contains(a) != nodes.contains(b); });
+  }
+
+  /// Ends all faults, the network's first, and waits until every node serves its cluster's tasks.
+  void recover() {
+    whole_.net.heal();
+    without_master_.clear();
+    run(5s);
+    for (unsigned agent = 0; agent < FaultyMesos::kAgents; ++agent) production_.reregister(agent);
+    const auto is_settled = [this] {
+      return whole_.publishers().size() == 2 &&
+             std::ranges::all_of(auditors_, [](const auto& one) { return one.second.is_exact(); });
+    };
+    for (int i = 0; i < 80 && !is_settled(); ++i) run(500ms);
+    for (const auto& [i, auditor] : auditors_) {
+      require(i, auditor.is_exact() ? "" : "has not converged");
+    }
+    REQUIRE_MESSAGE(is_settled(), "a cluster has no single publisher after: ", history_);
+  }
+
+  Whole::Host host(bool staging) {
+    Whole::Host settings;
+    if (staging && !same_master_names_) settings.masters = {"staging:5050"};
+    // Production keeps contacting the address of the node that has moved.
+    settings.join = staging ? std::vector<std::size_t>{5, 6} : std::vector<std::size_t>{0, 1, 2, 4};
+    if (rng_.chance(30)) settings.clock_error = rng_.chance(50) ? 24h : -24h;
+    return settings;
+  }
+  std::map<std::size_t, Whole::Host> hosts() {
+    std::map<std::size_t, Whole::Host> all;
+    for (std::size_t i = 0; i < kNodes; ++i) all.emplace(i, host(i >= kProductionNodes));
+    all.at(kOlderNode).is_older_release = mixed_;
+    return all;
+  }
+  /// Nodes 0 and 1 have `source = "agent"`.
+  Whole::AgentOf local_agents() {
+    return [this](std::size_t i) -> std::optional<Observation> {
+      if (i > 1) return std::nullopt;
+      return production_.of_agent(static_cast<unsigned>(i), now());
+    };
+  }
+  FaultyMesos& mesos_of(std::size_t i) {
+    return i >= kProductionNodes || (i == kLastNode && moved_) ? staging_ : production_;
+  }
+  std::size_t pick_node() {
+    const std::size_t node = rng_.below(kProductionNodes);
+    return mixed_ && node == kOlderNode ? kLastNode : node;
+  }
+  const std::vector<std::byte>& old_disk(std::size_t node) {
+    const auto& disks = disks_.at(node);
+    return rng_.chance(50) ? disks.back() : disks[rng_.below(disks.size())];
+  }
+
+  TimePoint now() const { return whole_.net.now(); }
+  void run(Duration time) { whole_.run_for(time); }
+  void log(const std::string& event) { history_ += event + "; "; }
+  void require(std::size_t node, const std::string& violation) const {
+    if (!violation.empty()) FAIL("node ", node, " ", violation, " after: ", history_);
+  }
+
+  Rng rng_;
+  bool mixed_;
+  bool same_master_names_;
+  FaultyMesos production_{"production", 100};
+  FaultyMesos staging_{"staging", 200};
+  Whole whole_;
+  std::map<std::size_t, Auditor> auditors_;
+  std::map<std::size_t, std::vector<std::vector<std::byte>>> disks_;
+  std::set<std::size_t> without_master_;
+  bool moved_ = false;
+  std::size_t deployments_ = 0;
+  std::string history_;
+};
+
+}  // namespace
+
+TEST_SUITE_BEGIN("cluster and gossip");
+
+TEST_CASE("no fault routes traffic to an ended task or to another cluster") {
+  gossip::sim::for_seeds(12, 8, [](std::uint64_t seed) {
+    MUSTER_SHOW_SEED(seed);
+    Trial trial{seed};
+    for (int i = 0; i < 4; ++i) trial.inject_fault();
+  });
+}
+
+TEST_SUITE_END();

@@ -1,0 +1,296 @@
+#include "tests/sim/whole.hpp"
+
+// Connects the cores as daemon/gossip does: gossip's events arrive as callbacks in the order of
+// gossip::Node, each delta replicates the pending records, and elections run twice a second.
+namespace muster::testing {
+namespace {
+
+constexpr Duration kTurn{20};
+constexpr Duration kElectionInterval{500};
+constexpr std::chrono::seconds kUnixTimeAtStart{1'700'000'000};
+
+gossip::sim::NetworkOptions lossy_network(std::uint64_t seed) {
+  gossip::sim::NetworkOptions network;
+  network.loss_percent = static_cast<std::uint32_t>(seed % 3) * 5;
+  return network;
+}
+
+std::vector<gossip::RecordWrite> encode_writes(std::vector<cluster::RecordWrite> writes) {
+  std::vector<gossip::RecordWrite> encoded;
+  encoded.reserve(writes.size());
+  for (auto& write : writes) {
+    encoded.push_back(
+        {cluster::to_octets(write.shard), cluster::to_octets(write.key), std::move(write.value)});
+  }
+  return encoded;
+}
+
+gossip::Access access_rule(std::string_view own, std::string_view peer, bool is_member) {
+  const cluster::PeerAccess access = cluster::peer_access(own, peer, is_member);
+  if (access == cluster::PeerAccess::none) return gossip::Access::none;
+  return access == cluster::PeerAccess::records ? gossip::Access::records
+                                                : gossip::Access::membership;
+}
+
+std::map<std::string, std::string> advertised(std::map<std::string, std::string> tags,
+                                              const Whole::Host& host) {
+  if (host.is_older_release) tags.erase(std::string{cluster::kProvenanceKey});
+  return tags;
+}
+
+}  // namespace
+
+Whole::Whole(std::size_t nodes, std::uint64_t seed, AgentOf agents,
+             std::map<std::size_t, Host> settings)
+    : net{nodes, seed, lossy_network(seed)},
+      agent_of{std::move(agents)},
+      hosts{std::move(settings)} {
+  net.on_effects = [this](std::size_t i, gossip::Effects& fx) { queue_callbacks(i, fx); };
+  for (std::size_t i = 0; i < nodes; ++i) {
+    start(i, {}, {});
+    net.run_for(Duration{net.rng().below(1 + 400 / nodes)});
+  }
+}
+
+void Whole::start(std::size_t i, const std::vector<std::byte>& disk,
+                  std::optional<cluster::MesosFingerprint> handed_over) {
+  gossip::sim::Cluster::Node& node = net.node(i);
+  if (node.running()) kill(i);
+  Host& host = hosts[i];
+  std::erase_if(host.join, [this](std::size_t peer) { return peer >= net.size(); });
+  cluster::ClusterOptions options;
+  options.replicated = true;
+  options.speaks = agent_of != nullptr && !silent.contains(i);
+  Seat& seat = *(seats[i] = std::make_unique<Seat>(options));
+  seat.cluster.set_self(node.uid.id());
+  if (!disk.empty()) REQUIRE(seat.cluster.restore(disk, net.now(), wall(i)).has_value());
+  cluster::IdentityOptions identity{
+      .masters = host.masters, .handed_over = std::move(handed_over), .seed = net.rng().next()};
+  for (const std::size_t peer : host.join) identity.seeds.push_back(net.node(peer).at);
+  seat.participant.emplace(seat.cluster, node.uid.id(), "auto", false,
+                           std::map<std::string, std::string>{}, net.now(), std::move(identity));
+  node.tags = advertised(seat.participant->metadata(), host);
+  node.access = host.is_older_release ? gossip::AccessRule{} : access_rule;
+  const auto unix_time = std::chrono::floor<std::chrono::seconds>(wall(i).time_since_epoch());
+  node.epoch = std::max(node.epoch, static_cast<std::uint32_t>(unix_time.count()));
+  net.start(i, host.join);
+  if (on_start) on_start(i);
+}
+
+cluster::Cluster::WallTime Whole::wall(std::size_t i) {
+  const auto uptime = std::chrono::floor<std::chrono::seconds>(net.now().time_since_epoch());
+  return cluster::Cluster::WallTime{kUnixTimeAtStart + uptime + hosts[i].clock_error};
+}
+
+void Whole::run_for(Duration time) {
+  for (Duration elapsed{0}; elapsed < time; elapsed += kTurn) {
+    net.run_for(kTurn);
+    for (std::size_t i = 0; i < net.size(); ++i) {
+      if (!seats.contains(i) || !net.node(i).running() || net.node(i).paused_until > net.now()) {
+        continue;
+      }
+      turn(i, *seats.at(i));
+      if (auto next = seats.at(i)->next) {
+        net.leave(i);
+        start(i, {}, std::move(next));
+      }
+    }
+    if (after_turn) after_turn();
+  }
+}
+
+std::vector<std::size_t> Whole::publishers() const {
+  std::vector<std::size_t> found;
+  for (const auto& [i, seat] : seats) {
+    if (seat->cluster.leading()) found.push_back(i);
+  }
+  return found;
+}
+
+bool Whole::equal(const World& master) const {
+  const auto& first = seats.begin()->second->cluster.view();
+  return std::ranges::all_of(seats, [&](const auto& entry) {
+    const auto& view = entry.second->cluster.view();
+    return view.tasks().size() == master.tasks.size() &&
+           view.vip_records() == first.vip_records() &&
+           std::ranges::all_of(master.tasks, [&](const auto& task) {
+             const auto seen = view.task(task.first);
+             return seen && seen->ports == task.second.ports;
+           });
+  });
+}
+
+// ---- Callbacks ----
+
+void Whole::queue_callbacks(std::size_t i, gossip::Effects& fx) {
+  const auto found = seats.find(i);
+  if (found == seats.end()) return;
+  Seat& seat = *found->second;
+  const auto on_members = [&](const std::vector<gossip::MemberChange>& changes) {
+    std::vector<Member> changed;
+    changed.reserve(changes.size());
+    for (const auto& change : changes) changed.push_back(member_of(change.after));
+    seat.callbacks.emplace_back([this, i, &seat, changed] {
+      deliver(i, seat, seat.cluster.set_members(changed, net.now()));
+      const bool affects_roles = std::ranges::any_of(changed, [](const Member& member) {
+        return member.status != MemberStatus::alive ||
+               member.tag(cluster::kRoleKey).value_or("follower") != "follower";
+      });
+      if (affects_roles) elect(i, seat);
+    });
+  };
+  const auto on_shard_lost = [&](const std::string& shard) {
+    seat.callbacks.emplace_back([this, i, &seat, id = *cluster::parse_shard(shard)] {
+      seat.cluster.own_lost(id, net.now());
+      deliver(i, seat, seat.cluster.replicate({}, net.now()));
+    });
+  };
+  const auto on_records = [&](std::vector<gossip::RecordWrite> records) {
+    queue_records(i, seat, std::move(records));
+  };
+  const auto on_superseded = [&] {
+    seat.callbacks.emplace_back([this, i, &seat] {
+      perform(i, seat,
+              seat.participant->superseded(members(i), reaches_master(i, seat), net.now()));
+    });
+  };
+  gossip::deliver_events(fx, on_members, on_shard_lost, on_records, on_superseded);
+}
+
+void Whole::queue_records(std::size_t i, Seat& seat, std::vector<gossip::RecordWrite> records) {
+  std::vector<cluster::RecordWrite> writes;
+  for (gossip::RecordWrite& record : records) {
+    auto parsed = cluster::parse_write(record.shard, record.key, std::move(record.value));
+    REQUIRE(parsed.has_value());
+    writes.push_back(std::move(*parsed));
+  }
+  seat.callbacks.emplace_back([this, i, &seat, writes = std::move(writes)] {
+    deliver(i, seat, seat.cluster.replicate(writes, net.now()));
+  });
+}
+
+// ---- The control thread ----
+
+std::vector<Member> Whole::members(std::size_t i) const {
+  std::vector<Member> all;
+  for (const auto& entry : net.node(i).core->members().entries()) all.push_back(member_of(entry));
+  if (hosts.at(i).is_older_release) {
+    for (Member& member : all) member.metadata = advertised(member.metadata, hosts.at(i));
+  }
+  return all;
+}
+
+bool Whole::reaches_master(std::size_t i, const Seat& seat) const {
+  return seat.observing && reach_of(i) != nullptr;
+}
+
+void Whole::turn(std::size_t i, Seat& seat) {
+  while (!seat.callbacks.empty()) {
+    const auto callback = std::move(seat.callbacks.front());
+    seat.callbacks.pop_front();
+    callback();
+  }
+  const TimePoint now = net.now();
+  if (now >= seat.next_election) {
+    seat.next_election = now + kElectionInterval;
+    std::vector<Member> rejected;
+    for (const auto& [uid, peer] : net.node(i).core->filter().rejected()) {
+      rejected.push_back(member_of(peer.record));
+    }
+    seat.participant->set_rejected(std::move(rejected));
+    elect(i, seat);
+  }
+  hear_master(i, seat);
+  work(i, seat);
+  hear_agent(i, seat);
+  const auto deadline = seat.cluster.next_deadline();
+  if (deadline && *deadline <= now) deliver(i, seat, seat.cluster.on_timer(now, wall(i)));
+}
+
+void Whole::elect(std::size_t i, Seat& seat) {
+  perform(i, seat, seat.participant->decide(members(i), reaches_master(i, seat), net.now()));
+}
+
+void Whole::hear_master(std::size_t i, Seat& seat) {
+  const TimePoint now = net.now();
+  Feed* const master = reach_of(i);
+  if (master != nullptr && master->is_frozen()) return;
+  if (std::exchange(seat.querying, false)) {
+    std::optional<cluster::MesosFingerprint> listed;
+    if (master != nullptr) listed = cluster::MesosFingerprint::of(master->agent_ids());
+    perform(i, seat, seat.participant->agents_listed(listed, now));
+  }
+  if (master == nullptr) seat.anew = true;  // the connection is lost
+  if (master == nullptr || !seat.observing) return;
+  seat.cluster.hear_master(now);
+  for (Observation& said : master->hear(i, std::exchange(seat.anew, false), now)) {
+    auto observation = std::make_shared<Observation>(std::move(said));
+    Steps steps;
+    const bool admitted = seat.participant->admit(*observation, now, steps);
+    perform(i, seat, steps);
+    if (admitted) deliver(i, seat, seat.cluster.begin(std::move(observation), now, wall(i)));
+  }
+}
+
+void Whole::hear_agent(std::size_t i, Seat& seat) {
+  if (!agent_of || silent.contains(i) || net.now() < seat.next_poll) return;
+  seat.next_poll = net.now() + 240ms;
+  auto said = agent_of(i);
+  if (!said || said == seat.told) return;
+  seat.told = std::move(said);
+  deliver(i, seat, seat.cluster.observe_agent(*seat.told, net.now(), wall(i)));
+  work(i, seat);
+}
+
+void Whole::work(std::size_t i, Seat& seat) {
+  constexpr std::size_t kSlice = 50;
+  for (std::size_t left = records_a_turn; seat.cluster.busy() && left > 0;) {
+    const std::size_t slice = std::min(left, kSlice);
+    deliver(i, seat, seat.cluster.advance(slice, net.now(), wall(i)));
+    left -= slice;
+  }
+}
+
+void Whole::deliver(std::size_t i, Seat& seat, const ClusterDelta& delta) {
+  REQUIRE(seat.cluster.view().check() == "");
+  if (auto writes = seat.cluster.take_writes(); !writes.empty()) {
+    net.publish(i, encode_writes(std::move(writes)));
+  }
+  cluster::OwnShards own = seat.cluster.take_own();
+  for (const auto& shard : own.take) net.own(i, cluster::to_octets(shard));
+  if (!own.writes.empty()) net.publish(i, encode_writes(std::move(own.writes)));
+  for (const auto& shard : own.leave) net.disown(i, cluster::to_octets(shard));
+  if (auto claims = seat.cluster.take_claims(); !claims.empty()) {
+    net.offer(i, cluster::to_octets(cluster::ShardId{cluster::ShardKind::claims, {}}),
+              encode_writes(std::move(claims)));
+  }
+  if (seat.cluster.take_wants_snapshot(net.now())) seat.anew = true;
+  if (on_delta && !delta.empty()) on_delta(i, delta);
+}
+
+void Whole::perform(std::size_t i, Seat& seat, const Steps& steps) {
+  gossip::Gossip& core = *net.node(i).core;
+  const Host& host = hosts.at(i);
+  if (steps.stop_publishing) net.stop_publishing(i);
+  if (steps.yield_to && !host.is_older_release) {
+    core.discard(cluster::published_prefixes(), *gossip::NodeUid::parse(steps.yield_to->str()));
+  }
+  if (steps.metadata) net.set_tags(i, advertised(*steps.metadata, host));
+  if (steps.begin_publishing) net.begin_publishing(i, cluster::published_prefixes());
+  if (steps.read_replica) {
+    std::vector<gossip::RecordWrite> all;
+    for (const auto& [id, shard] : core.shards().shards()) {
+      for (const auto& [key, value] : shard.records) all.push_back({id, key, value});
+    }
+    queue_records(i, seat, std::move(all));
+  }
+  if (steps.observe) {
+    seat.anew = seat.anew || *steps.observe != seat.observing;  // another connection
+    seat.observing = *steps.observe;
+  }
+  if (steps.observe_anew) seat.anew = true;
+  if (steps.query_agents) seat.querying = true;
+  if (steps.restart_in) seat.next = steps.restart_in;
+}
+
+}  // namespace muster::testing

@@ -1,0 +1,221 @@
+// Tests the status of backends, VIPs, routes and apps.
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+#include "base/external_vip.hpp"
+#include "daemon/diagnosis/app_status.hpp"
+#include "daemon/diagnosis/impaired_tasks.hpp"
+#include "daemon/diagnosis/port_inspection.hpp"
+#include "daemon/diagnosis/route_status.hpp"
+#include "tests/support/golden.hpp"
+#include "tests/support/lb_samples.hpp"
+
+namespace muster::daemon {
+namespace {
+
+using namespace testing;
+using VipStatus = lb::Balancer::VipStatus;
+
+Task web_task(int host) {
+  const std::string address = "10.0.0." + std::to_string(host);
+  Task made = task("web." + std::to_string(host), {named("web.marathon", 80)}, {address + ":80"});
+  made.agent_addresses = {ip(address)};
+  return made;
+}
+
+TaskList shared_tasks(const std::vector<Task>& tasks) {
+  TaskList list;
+  for (const Task& one : tasks) list.push_back(std::make_shared<const Task>(one));
+  return list;
+}
+
+VipStatus web_vip(std::vector<VipStatus::B> backends) {
+  return {.name = "web.marathon", .vip = tcp("11.0.0.1:80"), .backends = std::move(backends)};
+}
+
+VipStatus::B serving(int host) {
+  return {.endpoint = at("10.0.0." + std::to_string(host) + ":80"), .weight = 1};
+}
+
+std::string verdict_of(const api::Diagnosis& diagnosis) {
+  return diagnosis.state + ' ' + diagnosis.reason;
+}
+
+TEST_CASE("every reason has a distinct code and a next step") {
+  for (auto i = 1; i <= static_cast<int>(kLastReason); ++i) {
+    const auto reason = static_cast<Reason>(i);
+    CHECK(parse_reason(to_string(reason)) == reason);
+    CHECK_FALSE(diagnosis(Severity::failed, reason, "").next_step.empty());
+  }
+  CHECK(to_string(Reason::kernel_pending) == "kernel_pending");
+  CHECK(to_string(Reason::reload_pending) == "reload_pending");
+}
+
+TEST_CASE("a host explains why connections to its port fail") {
+  const auto cause = [](const PortFacts& facts) {
+    return explain_port(at("10.0.0.1:80"), facts).cause;
+  };
+  for (const char* bound : {"0.0.0.0", "::", "10.0.0.1"}) {
+    CHECK(cause({.tcp_listeners = {ip("127.0.0.1"), ip(bound)}}).empty());
+  }
+  CHECK(cause({}) == "no process on 10.0.0.1 listens on port 80");
+  CHECK(cause({.tcp_listeners = {ip("127.0.0.1")}}).ends_with("only on 127.0.0.1:80"));
+  CHECK(cause({.has_udp_socket = true}).ends_with("for UDP, not for TCP"));
+  CHECK(cause({.dropping_chain = "ip filter INPUT"}).starts_with("firewall chain ip filter INPUT"));
+  CHECK(cause({.tcp_listeners = {ip("::")}, .translating_chain = "ip nat PREROUTING"})
+            .starts_with("NAT chain ip nat PREROUTING"));
+}
+
+TEST_CASE("each backend has a state and a reason") {
+  std::vector<Task> tasks;
+  for (int host = 1; host <= 9; ++host) tasks.push_back(web_task(host));
+  tasks[1].health = Health::unhealthy;
+  tasks[3].state = TaskState::starting;
+  tasks[6].host_down = true;
+  tasks[7].host_down = tasks[7].agent_unreachable = true;
+  tasks[8].state = TaskState::staging;
+  tasks[8].ports[0].endpoints.clear();
+  const VipStatus vip =
+      web_vip({serving(1),
+               {.endpoint = at("10.0.0.2:80")},
+               {.endpoint = at("10.0.0.5:80"), .rests = true, .fails = true, .refuses = true},
+               {.endpoint = at("10.0.0.6:80"), .stands_by = true},
+               {.endpoint = at("10.0.0.99:80"), .weight = 1, .pending = true}});
+  const api::VipReport report = diagnose_vip(vip, shared_tasks(tasks), {});
+  std::string lines;
+  for (const api::BackendState& row : report.backends) {
+    lines += row.state + " [" + row.reason + "]: " + row.why + '\n';
+  }
+  check_golden("cli_backend_reasons", lines + report.status.cause + '\n');
+  CHECK(verdict_of(report.status) == "degraded host_down");
+  CHECK(report.usable == 2);
+}
+
+TEST_CASE("a last resort fails the VIP unless only its Mesos agent is unreachable") {
+  Task only = web_task(1);
+  only.host_down = true;
+  VipStatus vip = web_vip({serving(1)});
+  vip.backends[0].host_down = true;
+  const auto verdict = [&] {
+    return verdict_of(diagnose_vip(vip, shared_tasks({only}), {}).status);
+  };
+  CHECK(verdict() == "failed host_down");
+  CHECK(diagnose_vip(vip, shared_tasks({only}), {}).backends.at(0).last_resort);
+  only.agent_unreachable = true;
+  CHECK(verdict() == "degraded agent_unreachable");
+  vip.backends[0].fails = true;
+  CHECK(verdict() == "failed connection_timeout");
+}
+
+TEST_CASE("a probe overrides the load balancer's last result") {
+  VipStatus vip = web_vip({serving(1)});
+  NodeFacts node{.probes = {{at("10.0.0.1:80"), lb::ProbeResult::refused}}};
+  const TaskList tasks = shared_tasks({web_task(1)});
+  CHECK(verdict_of(diagnose_vip(vip, tasks, node).status) == "failed connection_refused");
+  vip.backends[0].fails = true;
+  node.probes.begin()->second = lb::ProbeResult::accepted;
+  CHECK(diagnose_vip(vip, tasks, node).status.is_ok());
+}
+
+TEST_CASE("a replaced task does not degrade its VIP") {
+  Task replaced = web_task(2);
+  replaced.exclusion = Exclusion::replaced;
+  const auto report =
+      diagnose_vip(web_vip({serving(1)}), shared_tasks({web_task(1), replaced}), {});
+  CHECK(report.status.is_ok());
+  CHECK(report.total == 1);
+}
+
+TEST_CASE("a local container's backend is matched to its task by the published port") {
+  const Task local = web_task(1);
+  const VipStatus vip =
+      web_vip({{.endpoint = at("172.17.0.2:8080"), .weight = 1, .host_endpoint = at("10.0.0.1:80")},
+               serving(2)});
+  const auto report = diagnose_vip(vip, shared_tasks({local, web_task(2)}), {});
+  REQUIRE(report.backends.size() == 2);
+  CHECK(report.backends[1].task == "web.1");
+  CHECK(report.status.is_ok());
+}
+
+TEST_CASE("a static VIP works, but the app that declares its name fails") {
+  Task server = web_task(9);
+  server.framework_id = FrameworkId{std::string{kExternalFramework}};
+  AppFacts facts{.id = "/web", .tasks = shared_tasks({web_task(1)})};
+  facts.vips.push_back({web_vip({serving(9)}), shared_tasks({server, web_task(1)})});
+  const api::App app = diagnose_app(facts);
+  CHECK(app.vips.at(0).status.is_ok());
+  CHECK(verdict_of(app.status) == "failed vip_shadowed");
+}
+
+TEST_CASE("an app reports one fault once, and failures before stale state") {
+  Task sick = web_task(2);
+  sick.health = Health::unhealthy;
+  AppFacts facts{.id = "/web", .tasks = shared_tasks({web_task(1), sick})};
+  facts.vips.push_back({web_vip({serving(1), {.endpoint = at("10.0.0.2:80")}}), facts.tasks});
+  CHECK(diagnose_app(facts).findings.size() == 1);
+  facts.node.problems.push_back({"degraded", "state_old", "stale", "wait"});
+  facts.parts.push_back({"10.0.0.1", {.labels = {diagnose_label({"vip_label", "invalid"})}}});
+  std::vector<std::string> verdicts;
+  for (const auto& finding : diagnose_app(facts).findings) verdicts.push_back(verdict_of(finding));
+  CHECK(verdicts == std::vector<std::string>{"failed label_invalid", "degraded state_old",
+                                             "degraded unhealthy"});
+}
+
+TEST_CASE("an ingress group that another load balancer may serve is no failure") {
+  const auto verdict = [](const std::string& group, const api::Strings& served) {
+    Task exposed = web_task(1);
+    exposed.edge_labels = Shared{Labels{{"HAPROXY_GROUP", group}}};
+    AppFacts facts{.id = "/web", .tasks = shared_tasks({exposed})};
+    facts.parts.push_back({"10.0.0.1", {.edge_groups = served}});
+    return verdict_of(diagnose_app(facts).status);
+  };
+  CHECK(verdict("extrenal", {"external"}) == "failed no_edge_group");
+  CHECK(verdict("partners", {"external"}) == "inactive no_edge_group");
+  CHECK(verdict("internal", {"external"}) == "inactive no_edge_group");
+  CHECK(verdict("extrenal", {}) == "ok ok");
+}
+
+TEST_CASE("a route fails if it is excluded or shadowed, whatever its instances do") {
+  api::Edge ingress;
+  ingress.haproxy.answers = true;
+  api::EdgeApp app;
+  app.app = "/web";
+  app.instances = {{"10.0.0.1:80", "in", "web.1"}};
+  const auto verdict = [&] {
+    diagnose_route(app, ingress);
+    return verdict_of(app.status);
+  };
+  CHECK(verdict() == "ok ok");
+  ingress.shadowed = {{"/api", 0, "a", "/b"}, {"/web", 1, "c", "/d"}};
+  CHECK(verdict() == "ok ok");
+  ingress.shadowed.push_back({"/web", 0, "www.example.org", "/blog"});
+  CHECK(verdict() == "failed route_shadowed");
+  app.left_out = "too long";
+  CHECK(verdict() == "failed route_rejected");
+}
+
+TEST_CASE("impaired tasks are counted by app and reason until they recover or end") {
+  Task first = web_task(1);
+  Task second = web_task(2);
+  first.health = second.health = Health::unhealthy;
+  ImpairedTasks impaired;
+  const auto apply = [&impaired](std::vector<Change<Task>> tasks) {
+    ClusterDelta delta;
+    delta.tasks = std::move(tasks);
+    impaired.apply(delta, [](const Task&) { return Reason::ok; });
+    return impaired.list(10);
+  };
+  const auto entries = apply({added(first), added(second), added(web_task(3))});
+  REQUIRE(entries.size() == 1);
+  CHECK(entries[0].app == "/web");
+  CHECK(entries[0].count == 2);
+  CHECK(apply({changed(first, web_task(1))}).at(0).count == 1);
+  CHECK(apply({removed(second)}).empty());
+}
+
+}  // namespace
+}  // namespace muster::daemon
