@@ -186,7 +186,8 @@ bool Daemon::restore() {
   auto taking_over = std::async(std::launch::async, [this] { return lb_.take_over_kernel(); });
   std::optional<ClusterDelta> restored;
   if (loads_state) restored = state_.restore([this](const auto& parts) { dns_.build_from(parts); });
-  const bool usable = taking_over.get();
+  const bool has_saved_state = restored && !restored->empty();
+  const bool usable = taking_over.get() && (has_saved_state || lb_.install_empty_tables());
   if (usable) lb_.check_previous_run();
   docker_.follow_published_ports();
   lb_.declare_initial_vips();

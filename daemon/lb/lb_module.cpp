@@ -92,8 +92,15 @@ bool LbModule::acquire_lock() {
 }
 
 bool LbModule::take_over_kernel() {
-  if (balancer_ == nullptr) return true;
-  const auto done = balancer_->start();
+  return balancer_ == nullptr || record_startup_result(balancer_->take_over());
+}
+
+bool LbModule::install_empty_tables() {
+  return !running_ || record_startup_result(balancer_->install_empty_tables());
+}
+
+/// Returns false if the error prevents the daemon from starting.
+bool LbModule::record_startup_result(const Result<void>& done) {
   running_ = done.has_value();
   if (running_) return true;
   const std::string detail = balancer_->status().last_error;

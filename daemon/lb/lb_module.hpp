@@ -25,6 +25,8 @@ class LbModule final : public Module {
   bool acquire_lock();
   /// Reads the previous run's kernel state. May run on another thread.
   bool take_over_kernel();
+  /// Creates the missing kernel tables if no call of restore() follows.
+  bool install_empty_tables();
   /// Removes or reports the rules of a previous run that this run does not maintain.
   void check_previous_run();
   void declare_initial_vips();
@@ -56,6 +58,7 @@ class LbModule final : public Module {
   bool is_running() const noexcept { return running_; }
 
  private:
+  bool record_startup_result(const Result<void>& done);
   std::unique_ptr<lb::Balancer> make_balancer();
   void clean_former_namespaces();
   asio::awaitable<void> maintain();

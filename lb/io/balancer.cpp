@@ -162,7 +162,7 @@ Result<Capabilities> Balancer::Impl::open(const DriverConfig& config) {
   return opened;
 }
 
-Result<void> Balancer::Impl::start() {
+Result<void> Balancer::Impl::take_over() {
   const auto config = driver_config();
   if (!config) return config.error();
   shared_.range_v4 = config->range_v4;
@@ -191,16 +191,19 @@ Result<void> Balancer::Impl::start() {
       host_->keep_error(host_->driver().detail());
       return state.error();
     }
-    const bool absent = state->schema == KernelState::Schema::absent;
+    defers_tables_ = state->schema == KernelState::Schema::absent;
     publish_counts(counter_.begin(*state));
     host_->begin(std::move(*state));
-    // An empty table serves nobody yet; building it shows whether the kernel can.
-    if (absent && host_->programmer().step() == Programmer::Outcome::must_read) {
-      return Errc::missing_feature;
-    }
   }
   export_state();
   if (!shared_.options.namespace_folders.empty()) open_namespaces(*config);
+  return {};
+}
+
+Result<void> Balancer::Impl::install_empty_tables() {
+  if (!std::exchange(defers_tables_, false)) return {};
+  if (host_->programmer().step() == Programmer::Outcome::must_read) return Errc::missing_feature;
+  export_state();
   return {};
 }
 
@@ -262,6 +265,7 @@ void Balancer::Impl::restore(const ClusterDelta& delta) {
   host_->programmer().doubt();
   if (namespaces_) namespaces_->doubt();
   trust_due_ = Clock::now() + kTrustDisk;
+  defers_tables_ = false;
   work(Clock::now());
 }
 
@@ -296,6 +300,7 @@ void Balancer::Impl::apply(const ClusterDelta& delta) {
 
 /// Goes on for a slice of time, and posts the rest.
 void Balancer::Impl::work(TimePoint since) {
+  if (defers_tables_) return;
   for (;;) {
     const Kernel::Turn turn = host_->step();
     if (turn == Kernel::Turn::blocked) break;
@@ -861,7 +866,14 @@ Balancer::Balancer(asio::any_io_executor control, std::unique_ptr<Driver> driver
 Balancer::~Balancer() = default;
 
 Result<void> Balancer::start() {
-  return impl_->start();
+  const auto done = take_over();
+  return done ? install_empty_tables() : done;
+}
+Result<void> Balancer::take_over() {
+  return impl_->take_over();
+}
+Result<void> Balancer::install_empty_tables() {
+  return impl_->install_empty_tables();
 }
 void Balancer::restore(const ClusterDelta& delta) {
   impl_->restore(delta);

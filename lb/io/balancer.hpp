@@ -85,6 +85,12 @@ class Balancer {
   /// only status() and vips() may be called.
   Result<void> start();
 
+  /// Like start(), but does not create missing tables, because an empty table refuses connections
+  /// to the VIPs that are about to be restored. restore() or install_empty_tables() must follow.
+  Result<void> take_over();
+  /// Creates the missing tables. Has the same errors as start().
+  Result<void> install_empty_tables();
+
   /// How long the kernel is believed more than the disk: others have said by then what is true.
   static constexpr Duration kTrustDisk{4000};
 

@@ -47,7 +47,8 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
     worker_.join();
   }
 
-  Result<void> start();
+  Result<void> take_over();
+  Result<void> install_empty_tables();
   void restore(const ClusterDelta& delta);
   void apply(const ClusterDelta& delta);
   void set_reserved(ReservedAddresses reserved);
@@ -126,6 +127,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   std::deque<ClusterDelta> waiting_;  // parts of deltas, in order
   std::size_t waiting_changes_ = 0;
   bool work_posted_ = false;
+  bool defers_tables_ = false;             // the kernel has none, and saved VIPs may follow
   std::optional<TimePoint> change_began_;  // first change not in the kernel yet
   bool retiring_ = false;                  // another driver's things are being looked at
   bool retired_once_ = false;

@@ -3,16 +3,18 @@
 Conntrack stays active meanwhile, so it records the connection without translation.
 """
 
+import concurrent.futures
 import contextlib
 import json
 import os
 import select
 import signal
 import socket
+import time
 
 import pytest
 
-from testkit import wait_until
+from testkit import LIMIT, wait_until
 from testkit.cluster import WEB_APP, Cluster
 from testkit.netns import Namespace
 
@@ -73,3 +75,26 @@ def test_connection_that_began_without_rules_completes_after_the_repair(cluster,
             assert not select.select([], [client], [], 0.1)[1], "the connection attempt ended although the rules were missing"
         assert select.select([], [client], [], SYN_RETRIES_SECONDS)[1], "the connection still hangs"
         assert client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) == 0
+
+
+def test_restart_without_rules_refuses_no_connection_to_a_saved_vip(cluster):
+    """A table that exists before its VIPs would refuse them, even if only for milliseconds."""
+    source, endpoint = host_to_vip(cluster)
+    address, port = endpoint.split(":")
+    wait_until(lambda: source.connects(address, int(port)) and cluster.output(1, "ls", "/run/muster-dev/state/state"),
+               "the path works, and the state is saved")
+
+    def first_result():
+        deadline = time.monotonic() + LIMIT
+        while time.monotonic() < deadline:
+            with source.open_socket(timeout=0) as client:
+                client.connect_ex((address, int(port)))
+                if select.select([], [client], [], 0.001)[1]:
+                    return os.strerror(client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
+        return "no response"
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with cluster.daemon_killed(1):
+            cluster.run(1, "nft", RELOAD, check=True)
+            result = pool.submit(first_result)
+        assert result.result() == os.strerror(0)
