@@ -58,6 +58,8 @@ std::string dispatcher_script(const std::string& server) {
 case $2 in dhcp?-change) sleep 1 ;; esac
 grep -qs '^nameserver' /run/NetworkManager/resolv.conf || exit 0
 text=$block$(cat /run/NetworkManager/resolv.conf)
+# `muster resolv remove` may have run since this script started.
+[ -e /etc/NetworkManager/conf.d/zz-muster.conf ] || exit 0
 [ "$text" = "$(cat /etc/resolv.conf)" ] || printf '%s\n' "$text" >/etc/resolv.conf
 )sh";
 }

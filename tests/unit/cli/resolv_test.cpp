@@ -359,6 +359,17 @@ TEST_CASE("resolv: the daemon and the dispatcher script follow NetworkManager") 
   CHECK_FALSE(host.bypass_reason().empty());
 }
 
+TEST_CASE("resolv: a dispatcher script that is still running does not undo the removal") {
+  const FakeHost host{network_manager_host()};
+  REQUIRE(host.install() == kGood);
+  const std::string script = host.read("etc/NetworkManager/dispatcher.d/50-muster");
+  REQUIRE(host.remove() == kGood);
+  const std::string restored = host.read(kConf);
+  host.put({{"run/script", script}});
+  host.run_script("run/script");
+  CHECK(host.read(kConf) == restored);
+}
+
 TEST_CASE("resolv: the SELinux label of resolv.conf is restored after each change") {
   FakeHost host{{{kConf, kSettings}, {"sys/fs/selinux/enforce", "1"}}};
   REQUIRE(host.install() == kGood);
