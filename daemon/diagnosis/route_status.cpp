@@ -32,7 +32,7 @@ std::string describe_shadowing(const api::EdgeApp& app, const api::Edge& ingress
 }
 
 api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
-                             const InstanceTally& instances) {
+                             const InstanceTally& instances, bool has_denied_task) {
   if (!ingress.haproxy.answers) {
     return {.state = "failed",
             .reason = "edge",
@@ -42,6 +42,12 @@ api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
   if (!app.left_out.empty()) {
     return diagnosis(Severity::failed, Reason::route_rejected,
                      "the port is not served: " + app.left_out);
+  }
+  if (has_denied_task && app.instances.empty()) {
+    api::Diagnosis denied = diagnosis(Severity::failed, Reason::policy_denied,
+                                      "network policy denies the ingress access to the app");
+    denied.next_step = "Add @edge with the container port to the app's MUSTER_ALLOW";
+    return denied;
   }
   if (app.standby && app.instances.empty()) {
     return diagnosis(Severity::inactive, Reason::suspended, "the app has no instances");
@@ -62,7 +68,7 @@ api::Diagnosis route_verdict(const api::EdgeApp& app, const api::Edge& ingress,
 
 }  // namespace
 
-void diagnose_route(api::EdgeApp& app, const api::Edge& ingress) {
+void diagnose_route(api::EdgeApp& app, const api::Edge& ingress, bool has_denied_task) {
   InstanceTally instances;
   for (const api::EdgeInstance& instance : app.instances) {
     const Reason reason = parse_reason(instance.reason);
@@ -71,7 +77,7 @@ void diagnose_route(api::EdgeApp& app, const api::Edge& ingress) {
   }
   app.routes = list_routes(app);
   app.usable = instances.usable();
-  app.status = route_verdict(app, ingress, instances);
+  app.status = route_verdict(app, ingress, instances, has_denied_task);
 }
 
 }  // namespace muster::daemon

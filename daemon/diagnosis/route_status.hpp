@@ -7,7 +7,7 @@ namespace muster::daemon {
 
 /// Sets the `routes`, `usable` and `status` of one port of an app. Its instances must have their
 /// reasons. Of `ingress`, it reads HAProxy's state and the shadowed routes, which must be sorted by
-/// app.
-void diagnose_route(api::EdgeApp& app, const api::Edge& ingress);
+/// app. `has_denied_task` is true if network policy keeps a task out of the instances.
+void diagnose_route(api::EdgeApp& app, const api::Edge& ingress, bool has_denied_task = false);
 
 }  // namespace muster::daemon

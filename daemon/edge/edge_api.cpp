@@ -271,7 +271,7 @@ void describe_app_routes(const edge::Edge& edge, const cluster::Table& view, con
         port, served, edge.proxy().placement_of(port),
         excluded == edge.proxy().excluded_ports().end() ? "" : excluded->second.reason,
         closed == closed_ports.end() ? "" : closed->second, {}, reasons);
-    diagnose_route(described, context);
+    diagnose_route(described, context, served.has_denied_task);
     if (!described.routes.empty()) part.routes.push_back(summarize_route(described));
   }
   const auto problems = edge.apps().problems().find(app);
@@ -318,7 +318,7 @@ Reply edge_reply(const edge::Edge& edge, const edge::CertificateWatch& certifica
               out.apps.push_back(describe_app_port(port, served, places.at(port),
                                                    exclusion_reason[port], closed[port],
                                                    totals[port], states));
-              diagnose_route(out.apps.back(), out);
+              diagnose_route(out.apps.back(), out, served.has_denied_task);
             }
             return list_response(out);
           },

@@ -435,6 +435,7 @@ Apps::Merged Apps::merge(Members members, const std::string& name) const {
     for (const App* app : exposing) {
       const PortRules& own = *find_port(app->rules, port.index);
       if (own.vips.empty() && add_instances(app->tasks, draining, is_denied_, served)) {
+        served.has_denied_task = true;
         out.rules.problems.push_back(
             {std::string{kAllowLabel}, "does not allow the ingress on port index " +
                                            std::to_string(port.index) + " of " + app->name +

@@ -48,6 +48,7 @@ struct ServedPort {
   /// The endpoints that receive requests. Unreachable hosts are included only if no other instance
   /// remains, because failure detection is then more likely to be wrong.
   std::set<Endpoint> serving;
+  bool has_denied_task = false;  // network policy keeps a task out of `instances`
   friend bool operator==(const ServedPort&, const ServedPort&) = default;
 };
 

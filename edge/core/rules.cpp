@@ -54,6 +54,7 @@ PortLabels labels_of(const Labels& labels, std::size_t index) {
 void report_unknown_labels(const Labels& labels, std::size_t ports,
                            std::vector<LabelProblem>& problems) {
   for (const auto& [label, value] : labels) {
+    if (!label.starts_with(kPrefix)) continue;  // a network policy label
     const std::string_view name = std::string_view{label}.substr(kPrefix.size());
     if (std::ranges::find(kAppLabels, name) != kAppLabels.end()) continue;
     const std::size_t end = std::min(name.find('_'), name.size());

@@ -129,6 +129,10 @@ def test_ingress_reaches_only_apps_that_allow_the_edge(cluster):
         wait_until(lambda: status("web.example.org") == "200", "the ingress reaches the web app on the other node")
         assert [status("db.example.org") for _ in range(4)] == ["503"] * 4, "also the instance on the edge node is closed"
         assert any(mentions(text, "/blue/db", "@edge") for text in cluster.get(1, "/v1/policy")["problems"])
+        wait_until(lambda: cluster.get(edge, "/v1/edge")["haproxy"]["answers"], "the daemon connects to HAProxy")
+        ingress = cluster.get(edge, "/v1/edge")
+        assert [(problem["app"], problem["label"]) for problem in ingress["problems"]] == [("/blue/db", "MUSTER_ALLOW")]
+        assert {app["app"]: app["status"]["reason"] for app in ingress["apps"]} == {"/blue/db": "policy_denied", "/blue/web": "ok"}
     cluster.run(edge, "sed", "-i", r"/^\[edge\]/,/^sockets/d", NODE_CONFIG, check=True)
     cluster.restart_daemons(edge)
     address = cluster.get(web_node, "/v1/tasks?app=/blue/web")[0]["addresses"][0]
