@@ -127,11 +127,12 @@ void Cluster::lead(bool after_gap) {
   if (after_gap) editor_->note_gap();
   succession_ = Succession{table_};
   append(writes_, overrides_.commit());
-  // A complete state was heard without them: they are over, unless the snapshot names them.
-  // Otherwise this node serves its saved tasks until the master has decided.
-  const bool heard_all = drop_at_ && last_now_ >= *drop_at_ - kDropUnconfirmed + kSettle;
+  // Saved tasks that were missing from a publisher's complete state have ended, unless the snapshot
+  // lists them. Without such a state, this node serves its saved tasks until the master responds.
+  const bool received_complete_state =
+      drop_at_ && last_now_ >= *drop_at_ - kDropUnconfirmed + kSettle;
   adoption_ = Adoption{};
-  adoption_->takes_saved_tasks = !heard_all;
+  adoption_->takes_saved_tasks = !received_complete_state;
   settled_at_.reset();
   drop_at_.reset();
   claims_.set_collecting(false);

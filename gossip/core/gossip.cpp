@@ -94,7 +94,7 @@ void Gossip::on_datagram(const Endpoint& from, std::span<const std::byte> bytes,
   inquiries_.erase(received->from);
   if (!received->payload.empty()) {
     auto message = decode(received->payload);
-    // After a restart, the sender's old profile says nothing about the source of its records.
+    // After a restart, the sender's old profile no longer identifies the source of its records.
     const auto* sender = options_.access ? table_.find(received->from) : nullptr;
     const bool restarted = sender != nullptr && sender->profile->instance != received->session;
     if (message && restarted &&

@@ -63,9 +63,9 @@ struct ObserverOptions {
 /// Watches the leading master of a Mesos cluster for as long as it runs, and says what it learns.
 ///
 /// Follows ZooKeeper where it has one, and redirects; subscribes again with a jittered back-off
-/// whenever the stream ends or LeaderMonitor abandons it, polls where streaming is refused. What it
-/// says after a failure is simply the next snapshot; believing a suddenly smaller one or not is up
-/// to the cluster layer.
+/// whenever the stream ends or LeaderMonitor abandons it, polls where streaming is refused. The
+/// first observation after a failure is a snapshot. The cluster layer decides whether to accept a
+/// snapshot that is suddenly smaller.
 ///
 /// Credentials go to the masters in the list, or in ZooKeeper, and to those such a one redirects
 /// to, never further, and never from https to http. The stream of a master that ZooKeeper says

@@ -31,8 +31,8 @@ std::unique_ptr<const Cluster> restored(const std::vector<std::byte>& state) {
 
 }  // namespace
 
-// The first octet chooses: a whole saved state (its checksum made right), a node's provenance, or
-// one write.
+// The first byte selects the input: a saved state with a corrected checksum, a node's provenance,
+// or one write.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size == 0) return 0;
   const auto bytes = std::as_bytes(std::span{data, size}).subspan(1);

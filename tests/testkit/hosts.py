@@ -179,7 +179,7 @@ class Host:
     # muster
 
     def install_muster(self, config: str | None = MESOS_CONFIG) -> str:
-        """Installs the package as the README says, and writes the configuration. Returns apt's output."""
+        """Installs the package with the README's commands, and writes the configuration. Returns apt's output."""
         output = self.sh(f"apt-get update -qq; apt-get install -y {DEB}", timeout=INSTALL_TIMEOUT)
         if config is not None:
             self.write(CONFIG_FILE, config)

@@ -207,8 +207,9 @@ class Driver {
   /// Must succeed before anything else is called. Errors: Errc, or what the kernel said.
   virtual Result<Capabilities> open(const DriverConfig& config) = 0;
 
-  /// May be torn if the table changes meanwhile; the caller knows of its own changes, and the
-  /// monitor tells of others'. Repairs damaged rules first, unless the driver is `check_only`.
+  /// The result may be inconsistent if the table changes during the read. The caller tracks its own
+  /// changes, and the monitor reports those of other programs. Repairs damaged rules first, unless
+  /// the driver is `check_only`.
   virtual Result<KernelState> read() = 0;
 
   /// The slots that have counted anything, in any order: a part of what read() brings, for a
