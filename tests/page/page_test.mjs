@@ -151,10 +151,16 @@ test('an empty VIP list explains how to add a label', () => onPage(minimalApi([]
 
 test('an open VIP stays open, and keeps the focus, while its backends change', () => {
   const responses = minimalApi();
+  const reports = responses['/v1/diagnosis/vips'];
+  // The backends change as the VIP opens, so its details are newer than the list until the next poll.
+  responses['/v1/diagnosis/vips'] = (query) => {
+    responses['/v1/vips'] = [vip('api.marathon', [1], {id: 2}), vip('web.marathon', [1, 1, 1, 1])];
+    return reports(query);
+  };
   return onPage(responses, {}, async (page) => {
     await page.locator('summary').click();
-    responses['/v1/vips'] = [vip('api.marathon', [1], {id: 2}), vip('web.marathon', [1, 1, 1, 1])];
     await page.locator('.inside tbody tr').nth(3).waitFor();
+    await page.locator('summary').nth(1).waitFor();
     assert.deepEqual(await names(page), ['api', 'web']);
     assert.equal(await page.evaluate(() => document.activeElement.closest('details').dataset.name.split('.')[0]), 'web');
   });
