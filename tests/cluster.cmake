@@ -29,6 +29,7 @@ muster_pytest("static VIPs: conflicting and unauthorized declarations are report
 muster_pytest("static VIPs: reloads, host names and validation" e2e/static_reload_test.py)
 muster_pytest("static VIPs: changes apply while nodes and the master are down" e2e/static_failover_test.py)
 muster_pytest("static VIPs: 20,000 idle backends use under 1 % of a core" e2e/static_idle_test.py LABELS long)
+muster_pytest("a publisher without a master does not confirm the state" e2e/state_age_test.py)
 muster_pytest("VIP labels cannot claim the cluster's own addresses" e2e/reserved_addresses_test.py)
 
 add_executable(cluster_bench EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/bench/cluster_bench.cpp)

@@ -52,7 +52,7 @@ std::string_view to_string(Role) noexcept;
 /// Keys of Member::metadata by which nodes tell each other what an election needs.
 inline constexpr std::string_view kRoleKey = "role";          // to_string(Role)
 inline constexpr std::string_view kObserverKey = "observer";  // "auto", "yes" or "no"
-inline constexpr std::string_view kReachKey = "reach";        // "no": its stream is not up
+inline constexpr std::string_view kReachKey = "reach";  // has a master: "yes", "no", "pending"
 
 /// Who observes. Among the eligible, the rendezvous hash decides, but whoever holds the seat and
 /// can reach a master keeps it: a node that joins displaces nobody. At most kBurst elections in

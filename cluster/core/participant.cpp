@@ -115,7 +115,9 @@ void Participant::announce(TimePoint now, Steps& steps) {
   say[std::string{kRoleKey}] = to_string(role_);
   const bool lacking = role_ != Role::follower && !reach_ && now - role_since_ > kStreamGrace;
   const bool in_vain = role_ == Role::follower && election_.in_vain(now);
-  say[std::string{kReachKey}] = lacking || in_vain ? "no" : "yes";
+  // Elections give a new publisher time to connect, but its followers must not trust its state yet.
+  const bool connecting = role_ == Role::publisher && !reach_;
+  say[std::string{kReachKey}] = lacking || in_vain ? "no" : connecting ? "pending" : "yes";
   if (say == said_) return;
   said_ = say;
   steps.metadata = std::move(say);

@@ -410,6 +410,7 @@ void GossipModule::update_status(const std::vector<Member>& members) {
     if (!publishes || member.id == self() || participant_->ignores(member)) continue;
     status.publisher = member.id;
     status.publisher_address = member.address();
+    status.publisher_has_master = member.tag(cluster::kReachKey) == "yes";
     status.publisher_has_no_master = member.tag(cluster::kReachKey) == "no";
   }
   if (status.role == cluster::Role::publisher) status.publisher = self();

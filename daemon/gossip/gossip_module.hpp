@@ -33,8 +33,9 @@ class GossipModule final : public Module {
   /// The result of the last election, which is at most half a second old.
   struct Status {
     cluster::Role role = cluster::Role::follower;
-    NodeId publisher;               // empty if none is known
-    std::string publisher_address;  // of another node that publishes
+    NodeId publisher;                   // empty if none is known
+    std::string publisher_address;      // of another node that publishes
+    bool publisher_has_master = false;  // both are false while a new publisher connects
     bool publisher_has_no_master = false;
     std::size_t alive = 0;
     std::size_t known = 0;

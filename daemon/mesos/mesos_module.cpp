@@ -96,7 +96,7 @@ void MesosModule::poll() {
   const GossipModule::Status& roles = gossip_.status();
   if (!gossip_.is_follower()) {
     if (observer_ != nullptr) state_.confirm(observer_->status().last_event);
-  } else if (roles.alive > 1 && !roles.publisher.empty() && !roles.publisher_has_no_master) {
+  } else if (roles.publisher_has_master) {
     state_.confirm(Clock::now() - gossip_.state_age());
   }
 }

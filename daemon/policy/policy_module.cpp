@@ -92,8 +92,8 @@ void PolicyModule::advertise() {
   gossip_.set_tag(kCapabilitiesTag, words);
 }
 
-/// A new publisher without a master appears healthy at first, so an early confirmation does not
-/// show that the state comes from Mesos.
+/// Before release 0.4.0, a new publisher without a master appears healthy at first, so an early
+/// confirmation does not show that the state comes from Mesos.
 void PolicyModule::track_confirmation() {
   if (confirmed_by_mesos_) return;
   const NodeId& publisher = gossip_.status().publisher;
