@@ -13,6 +13,8 @@ namespace muster::cli {
 namespace {
 
 constexpr Duration kNameLimit{5000};  // the daemon's own forwarder gives up well before that
+constexpr std::size_t kFlagsAt = 2;
+constexpr unsigned kAuthoritative = 0x04;  // RFC 1035, section 4.1.1
 constexpr std::size_t kRcodeAt = 3;
 constexpr std::size_t kAnswerCountAt = 6;
 
@@ -24,7 +26,7 @@ Operation query_dns(Endpoint server, std::vector<std::byte> query, std::vector<s
 }
 
 // What a reply without an answer means here, and where to look.
-std::string explained(unsigned rcode, const ResolveOptions& options) {
+std::string explained(unsigned rcode, bool is_forwarded, const ResolveOptions& options) {
   constexpr unsigned kServfail = 2;
   constexpr unsigned kNxdomain = 3;
   constexpr unsigned kRefused = 5;
@@ -35,6 +37,11 @@ std::string explained(unsigned rcode, const ResolveOptions& options) {
       return "SERVFAIL: no upstream has answered an external name, or the cluster state is not "
              "available yet; check the dns and ready lines of `muster status`";
     case kNxdomain:
+      if (is_forwarded) {
+        return "NXDOMAIN: the name is outside the cluster, and the upstream that responded first "
+               "does not know it; query each upstream with --server, and if only one knows the "
+               "domain, add that one to dns.zones";
+      }
       return "NXDOMAIN: the name does not exist; run `muster records FILTER` to search for similar "
              "names";
     case kRefused:
@@ -98,7 +105,8 @@ int resolve(const Target& target, const ResolveOptions& options) {
     print_json(api::to_json(result));
   }
   if (rcode == 0 && answered) return kGood;
-  return complain(explained(rcode, options));
+  const bool is_forwarded = !options.server && (octet(kFlagsAt) & kAuthoritative) == 0;
+  return complain(explained(rcode, is_forwarded, options));
 }
 
 }  // namespace muster::cli

@@ -22,6 +22,7 @@ constexpr Duration kResponseTimeout{5'000};
 constexpr std::size_t kMaxProbedInstances = 16;
 constexpr unsigned kBadRequest = 400;
 constexpr unsigned kFirstServerError = 500;
+constexpr unsigned kGatewayTimeout = 504;
 
 /// The route that a request matches.
 struct RouteMatch {
@@ -321,6 +322,7 @@ class UrlTracer {
 
   /// Reports HAProxy's actual response, which includes the effect of custom configuration.
   void check_response(const HttpProbe& probe) {
+    timed_out_ = probe.error.empty() && probe.reply.status == kGatewayTimeout;
     const std::string& location = probe.reply.location;
     report_.check(succeeded(probe), "answer",
                   probe.error.empty()
@@ -357,10 +359,20 @@ class UrlTracer {
       }
     }
     if (!probes.empty()) check_for_tls(endpoints.front(), probes.front());
+    if (timed_out_ && !probes.empty() && std::ranges::all_of(probes, succeeded)) report_timeout();
     if (total > probes.size()) {
       report_.add(Verdict::unknown, "instance",
                   std::to_string(total - probes.size()) + " more not tested");
     }
+  }
+
+  void report_timeout() {
+    report_.add(Verdict::bad, "timeout",
+                "the instances respond later than HAProxy's `timeout server` allows; raise it in "
+                "the label HAPROXY_" +
+                    std::to_string(app_.port) +
+                    "_BACKEND_HTTP_OPTIONS or in "
+                    "edge.d/defaults.cfg, where a number without a unit means milliseconds");
   }
 
   /// A TLS server closes a plain HTTP connection, or responds with status 400.
@@ -381,6 +393,7 @@ class UrlTracer {
   const Url& url_;
   const RouteMatch& match_;
   TraceReport report_;
+  bool timed_out_ = false;  // HAProxy has responded with status 504
 };
 
 }  // namespace

@@ -1,7 +1,10 @@
 #include "daemon/diagnosis/app_status.hpp"
 
 #include <algorithm>
+#include <map>
 #include <set>
+#include <tuple>
+#include <type_traits>
 #include <utility>
 
 #include "base/nearest.hpp"
@@ -25,6 +28,28 @@ api::Diagnosis with_subject(const std::string& subject, api::Diagnosis finding) 
 
 int rank_of(const api::Diagnosis& finding) {
   return finding.has_failed() ? 0 : finding.state == "degraded" ? 1 : 2;
+}
+
+/// Every node with an instance reports its own denials. Returns one row for each flow.
+std::vector<api::PolicyDenial> merge_denials(const std::vector<AppFacts::Part>& parts) {
+  const auto flow_of = [](const api::PolicyDenial& row) {
+    return std::tie(row.from, row.source, row.to, row.port, row.protocol, row.enforced, row.kind);
+  };
+  std::map<std::invoke_result_t<decltype(flow_of), const api::PolicyDenial&>, std::size_t> indexes;
+  std::vector<api::PolicyDenial> merged;
+  for (const AppFacts::Part& part : parts) {
+    for (const api::PolicyDenial& row : part.facts.denied) {
+      const auto [entry, is_new] = indexes.try_emplace(flow_of(row), merged.size());
+      if (is_new) {
+        merged.push_back(row);
+        continue;
+      }
+      api::PolicyDenial& sum = merged[entry->second];
+      sum.packets += row.packets;
+      sum.last_seconds = std::min(sum.last_seconds, row.last_seconds);
+    }
+  }
+  return merged;
 }
 
 class AppDiagnosis {
@@ -150,9 +175,24 @@ class AppDiagnosis {
     app_.total = tally.total();
     std::ranges::stable_sort(app_.instances, {}, &api::AppInstance::usable);
     if (app_.instances.size() > kMaxInstances) app_.instances.resize(kMaxInstances);
-    add_once(facts_.is_suspended && facts_.tasks.empty()
-                 ? diagnosis(Severity::inactive, Reason::suspended, "the app has no instances")
-                 : tally.verdict("instance"));
+    if (facts_.is_suspended && facts_.tasks.empty()) {
+      add_once(diagnosis(Severity::inactive, Reason::suspended, "the app has no instances"));
+    } else if (!facts_.tasks.empty() || !blame_outdated_state()) {
+      add_once(tally.verdict("instance"));
+    }
+  }
+
+  /// A node that misses updates cannot know that the app has no tasks. Makes such a problem of the
+  /// node the app's failure, and returns true if there is one.
+  bool blame_outdated_state() {
+    // The node's other problems affect only the kernel, and are failures already.
+    const auto problem =
+        std::ranges::find(facts_.node.problems, "degraded", &api::Diagnosis::state);
+    if (problem == facts_.node.problems.end()) return false;
+    api::Diagnosis& finding = *std::ranges::find(app_.findings, *problem);
+    finding.state = "failed";
+    finding.cause = "no task is known, but this node's state may be outdated: " + finding.cause;
+    return true;
   }
 
   /// Without edge nodes, the labels are meant for another load balancer, such as marathon-lb.
@@ -193,8 +233,8 @@ class AppDiagnosis {
           same->containers += row.containers;
         }
       }
-      app_.denied.insert(app_.denied.end(), part.facts.denied.begin(), part.facts.denied.end());
     }
+    app_.denied = merge_denials(facts_.parts);
     std::ranges::stable_sort(app_.denied, {}, &api::PolicyDenial::last_seconds);
     if (app_.denied.size() > kMaxInstances) app_.denied.resize(kMaxInstances);
     std::set<std::string> flows;

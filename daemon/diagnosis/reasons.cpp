@@ -26,8 +26,8 @@ constexpr std::array<ReasonText, static_cast<std::size_t>(kLastReason) + 1> kRea
      "Make the app listen on the task's port, on all addresses: $PORT0 on the host network, or "
      "else the container port. If it does, look for a firewall rule that rejects the port"},
     {"connection_timeout", "the task runs, but connections from this node time out",
-     "Allow the task's port in the firewalls between the nodes, and check that the app is not "
-     "overloaded"},
+     "Run the same trace on the task's node, which checks that host. If it passes, allow the "
+     "traffic in the firewalls between the nodes, and check that the app is not overloaded"},
     {"agent_unreachable", "the Mesos master cannot reach the task's agent",
      "Start the Mesos agent on that host, or restore its connection to the master"},
     {"unhealthy", "the health check fails", "Read the task's log, and test its health check"},
@@ -54,7 +54,9 @@ constexpr std::array<ReasonText, static_cast<std::size_t>(kLastReason) + 1> kRea
     {"label_warning", "", "If this is not intended, change the label and redeploy the app"},
     {"policy_denied", "",
      "If the caller is legitimate, add its group to the target's MUSTER_ALLOW; `muster policy "
-     "suggest APP` prints the entries"},
+     "suggest APP` prints the entries. If the caller is Marathon's health check, add its address "
+     "to "
+     "policy.always"},
     {"vip_rejected", "", "Use a named VIP, or an address that the cluster does not use"},
     {"kernel_rejected", "", "Read the reason in `journalctl -u muster`"},
     {"lb_disabled", "", "See the lb line of `muster status`, or use another node"},

@@ -84,7 +84,14 @@ def few_failing_names(behavior):
     return scenario
 
 
+def unknown_external_name(directory):
+    with dns_host(directory, SERVERS[:1]), dns_daemon(directory), Upstream(SERVERS[0], RECORDS):
+        advice = run(MUSTER, "resolve", "erp.corp.example").stderr
+        assert "dns.zones" in advice and "muster records" not in advice
+
+
 SCENARIOS = {
+    "an unknown external name": unknown_external_name,
     "no upstream": no_upstream,
     "REFUSED": failing_upstream(Behavior(rcode=REFUSED), "refused"),
     "SERVFAIL": failing_upstream(Behavior(rcode=SERVFAIL), "errors"),

@@ -56,6 +56,8 @@ FAULTY = [
     exposed("/loser", "www.example.org", HAPROXY_0_BACKEND_WEIGHT="-1"),
     exposed("/badhost", "host!"),
     labeled("/taken", HAPROXY_GROUP="external", HAPROXY_0_PORT="8123"),
+    exposed("/reports", "reports.example.org", HAPROXY_0_BACKEND_HTTP_OPTIONS="  timeout server 200\n")
+    | {"cmd": "exec muster-dev serve --http $PORT0 --delay-ms 900"},
 ]
 WEB = app(labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"})
 SINGLE = app("/single", 1,
@@ -209,6 +211,14 @@ def test_url_trace_names_the_app_that_loses_or_lacks_its_route(cluster):
     with running(cluster, "/loser"), running(cluster, "/docs"):
         wait_until(lambda: cluster.muster_json(1, "trace", "http://www.example.org/")[1].get("status", {}).get("reason") == "route_shadowed")
         wait_until(lambda: "[no_edge_group]" in cluster.muster(1, "trace", "http://docs.example.org/").stderr)
+
+
+def test_url_trace_names_a_server_timeout_that_is_too_short(cluster):
+    def failed_steps():
+        return {step["step"] for step in cluster.muster_json(1, "trace", "http://reports.example.org/")[1].get("steps", []) if step["good"] is False}
+
+    with running(cluster, "/reports"):
+        wait_until(lambda: failed_steps() == {"answer", "timeout"}, detail=failed_steps)
 
 
 def test_wait_fails_while_a_backend_refuses_connections(cluster):

@@ -179,6 +179,33 @@ TEST_CASE("an ingress group that another load balancer may serve is no failure")
   CHECK(verdict("extrenal", {}) == "ok ok");
 }
 
+TEST_CASE("a node with outdated state does not blame an app for having no tasks") {
+  AppFacts facts{.id = "/web"};
+  CHECK(verdict_of(diagnose_app(facts).status) == "failed no_tasks");
+  facts.node.problems = {{.state = "degraded", .reason = "cut_off"}};
+  const api::App app = diagnose_app(facts);
+  CHECK(verdict_of(app.status) == "failed cut_off");
+  CHECK(app.findings.size() == 1);
+}
+
+TEST_CASE("a denial that several nodes report is listed once") {
+  const auto denial = [](std::uint64_t port, std::int64_t age) {
+    api::PolicyDenial row;
+    row.port = port;
+    row.packets = 2;
+    row.last_seconds = age;
+    return row;
+  };
+  AppFacts facts{.id = "/web", .tasks = shared_tasks({web_task(1)})};
+  facts.parts.push_back({"10.0.0.1", {.denied = {denial(80, 9), denial(81, 7)}}});
+  facts.parts.push_back({"10.0.0.2", {.denied = {denial(80, 5)}}});
+  const api::App app = diagnose_app(facts);
+  REQUIRE(app.denied.size() == 2);
+  CHECK(app.denied[0].port == 80);
+  CHECK(app.denied[0].packets == 4);
+  CHECK(app.denied[0].last_seconds == 5);
+}
+
 TEST_CASE("a route fails if it is excluded or shadowed, whatever its instances do") {
   api::Edge ingress;
   ingress.haproxy.answers = true;
