@@ -52,7 +52,9 @@ class Churn {
 
  private:
   static constexpr unsigned kNodes = 4;
-  static constexpr Duration kAgreement{30'000};
+  /// After a burst of elections, the next one waits for the pause. The new publisher then keeps the
+  /// record of a termination for up to 20 s.
+  static constexpr Duration kAgreement = cluster::Election::kPause + Duration{20'000};
   static constexpr Duration kRecovery{60'000};
   static constexpr std::uint64_t kStorm = 10'000;  // packets in half a second, of all nodes
 
