@@ -7,6 +7,9 @@ function(muster_vm_test name kernel labels command)
   if(long IN_LIST labels)
     set(timeout 5400)
   endif()
+  if(command MATCHES "MUSTER_LB_DRIVER=ipvs")  # as the packaged unit does; Linux 5.10 does not load it on demand
+    string(PREPEND command "modprobe ip_vs && ")
+  endif()
   math(EXPR with_download "${timeout} + 300")
   muster_script_test("${kernel}: ${name}" LABELS ${labels} TIMEOUT ${with_download} PROCESSORS 4
     COMMAND vm/run -k ${kernel} -t ${timeout} ${ARGN} "cd '${CMAKE_CURRENT_SOURCE_DIR}' && ${command}")
