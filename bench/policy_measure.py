@@ -23,6 +23,7 @@ policy: Any = importlib.import_module("testkit.policy")
 
 ABORT = struct.pack("ii", 1, 0)  # SO_LINGER: a reset leaves no socket in TIME_WAIT
 CONNECTS_PER_TURN, TURN_MS, MANY_GROUPS = 1000, 60, 1000
+CONNECTS_PER_BURST = 10
 
 
 def connect_seconds(server: Any) -> float | None:
@@ -127,6 +128,17 @@ def add_milliseconds(overlay: Any, group: str) -> float:
         return float(overlay.attach(overlay.nodes[0], "new", group, "web:80" if group else "").add_seconds * 1000)
 
 
+def median_connect_times(pairs: dict[str, tuple[policy.Task, policy.Task]]) -> dict[str, float]:
+    """Returns microseconds for each pair of client and server. The pairs alternate in short bursts, which cancels changes of speed."""
+    seconds: dict[str, list[float | None]] = {name: [] for name in pairs}
+    for _ in range(CONNECTS_PER_TURN // CONNECTS_PER_BURST):
+        for name, (client, server) in pairs.items():
+            with client.entered():
+                seconds[name] += [connect_seconds(server) for _ in range(CONNECTS_PER_BURST)]
+    assert all(None not in times for times in seconds.values())
+    return {name: statistics.median(filter(None, times)) * 1e6 for name, times in seconds.items()}
+
+
 def cost(turns: int) -> dict[str, list[float]]:
     """Measures three clusters in rotating order: with policy off, with 2 groups, and with 1,000."""
     samples = collections.defaultdict(list)
@@ -139,12 +151,10 @@ def cost(turns: int) -> dict[str, list[float]]:
         for name, overlay in overlays.items():
             overlay.wait_until_known(*pairs[name])
         for turn in range(turns):
-            for name in (list(pairs) * 2)[turn % 3:][:3]:
-                web, db = pairs[name]
-                with web.entered():
-                    seconds = [connect_seconds(db) for _ in range(CONNECTS_PER_TURN)]
-                assert None not in seconds
-                samples[f"connect {name}"].append(statistics.median(filter(None, seconds)) * 1e6)
+            order = {name: pairs[name] for name in (list(pairs) * 2)[turn % 3:][:3]}
+            for name, microseconds in median_connect_times(order).items():
+                samples[f"connect {name}"].append(microseconds)
+            for name, (web, db) in order.items():
                 load = testkit.run(pathlib.Path(testkit.MUSTER).parent / "tests/network_load", db.path, web.path, db.address, TURN_MS, check=True)
                 samples[f"cpu {name}"].append(json.loads(load.stdout)["cpu_ns_per_kb"])
         for turn in range(turns):
