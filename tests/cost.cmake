@@ -2,11 +2,7 @@
 muster_pytest("cost: rules evaluated per packet" cost/rules_test.py)
 
 if(NOT MUSTER_SANITIZE)  # valgrind cannot run such programs
-  string(REGEX MATCH "^[0-9]+" compiler_major ${CMAKE_CXX_COMPILER_VERSION})
-  cmake_path(GET PROJECT_BINARY_DIR FILENAME preset)
   add_executable(cost_workloads cost/workloads.cpp)
-  target_compile_definitions(cost_workloads PRIVATE
-    "MUSTER_TOOLCHAIN=\"${preset}, ${CMAKE_SYSTEM_PROCESSOR}, ${CMAKE_CXX_COMPILER_ID} ${compiler_major}\"")
   target_link_libraries(cost_workloads PRIVATE muster_options muster::cluster::core muster::dns::core muster::lb::core)
   muster_pytest("cost: instructions per DNS query and per task update" cost/instructions_test.py LABELS unit TIMEOUT 900)
 endif()

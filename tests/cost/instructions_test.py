@@ -2,6 +2,7 @@
 
 import functools
 import pathlib
+import platform
 import re
 import tempfile
 
@@ -35,7 +36,8 @@ def instructions(tasks):
 
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_instructions_match_the_budget(workload):
-    section = "instructions: " + run(PROGRAM, "toolchain", check=True).stdout.strip()
+    toolchain = run(PROGRAM, "toolchain", check=True).stdout.strip()
+    section = f"instructions: {BUILD.resolve().name}, {platform.machine()}, {toolchain}"
     if not has_budgets(section) and not is_recording():
         skip(f"no budgets are recorded for {section}")
     check_budget(section, workload, instructions(FEW_TASKS)[workload], TOLERANCE)

@@ -1,7 +1,7 @@
 // The workloads of instructions_test.py, which counts the instructions of run_measured() under
 // callgrind.
 //
-//   cost_workloads toolchain   prints the key of this build's budgets
+//   cost_workloads toolchain   prints the compiler and the standard library
 //   cost_workloads TASKS       runs the workloads, and prints the operations of each
 
 #include <chrono>
@@ -119,6 +119,15 @@ Operation task_updates(Node& node, std::size_t tasks) {
   };
 }
 
+void print_toolchain() {
+#ifdef __clang__
+  std::cout << "Clang " << __clang_major__;
+#else
+  std::cout << "GNU " << __GNUC__;
+#endif
+  std::cout << ", libstdc++ " << _GLIBCXX_RELEASE << '\n';
+}
+
 void run_workloads(std::size_t tasks) {
   Node node{tasks};
   measure("dns_a", queries(node, "", ".marathon.mesos", dns::type::kA, true));
@@ -132,7 +141,7 @@ void run_workloads(std::size_t tasks) {
 int main(int argc, char** argv) try {
   if (argc != 2) throw std::invalid_argument{"expected `toolchain` or a number of tasks"};
   if (std::string_view{argv[1]} == "toolchain") {
-    std::cout << MUSTER_TOOLCHAIN << ", libstdc++ " << _GLIBCXX_RELEASE << '\n';
+    print_toolchain();
     return 0;
   }
   run_workloads(std::stoul(argv[1]));
