@@ -144,7 +144,7 @@ Result<Guard::Opened> NftGuard::open(const Layout& layout, bool check_only) {
   // Fall back only after a permanent error, because the reduced tables would replace working ones.
   if (!supported && supported.error().value() != EPERM && !netlink::is_passing(supported.error())) {
     missing =
-        "the kernel does not support nf_tables timeout policies (CONFIG_NF_CT_NETLINK_TIMEOUT) or "
+        "the kernel does not support nf_tables timeout policies (CONFIG_NF_CONNTRACK_TIMEOUT) or "
         "conntrack events (CONFIG_NF_CONNTRACK_EVENTS): " +
         supported.error().message();
     layout_.hears_unanswered = false;

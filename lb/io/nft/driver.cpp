@@ -203,7 +203,7 @@ Result<Capabilities> NftDriver::open(const DriverConfig& config) {
     const std::string why = is_missing_features_error(able.error())
                                 ? able.error().message()
                                 : "the kernel does not support nf_tables timeout policies "
-                                  "(CONFIG_NF_CT_NETLINK_TIMEOUT): " +
+                                  "(CONFIG_NF_CONNTRACK_TIMEOUT): " +
                                       able.error().message();
     able = probe(false);
     syn_failover_ = capabilities.syn_failover = false;
