@@ -67,7 +67,7 @@ foreach(kernel ${kernels})
   muster_vm_test("loopback DNS with a full conntrack table" ${kernel} "vm;long"
     "echo 256 >/proc/sys/net/netfilter/nf_conntrack_max && ${pytest} e2e/dns_conntrack_test.py")
   muster_vm_test("damaged kernel objects are repaired" ${kernel} "vm;long"
-    "MUSTER_DAMAGES=12 ${pytest} -k 'own_objects or edited or notrack_in_output or drop_in_forward' e2e/damage_test.py")
+    "MUSTER_DAMAGES=12 ${pytest} -k 'own_objects or edited or notrack_in_output or drop_in_forward or unreachable_backends' e2e/damage_test.py")
   muster_vm_test("all network tests" ${kernel} "vm;long" "${pytest} ${files}")
 endforeach()
 foreach(kernel debian12 debian13)

@@ -12,6 +12,7 @@
 #include "base/io/nft/tables.hpp"
 #include "lb/io/driver_choice.hpp"
 #include "lb/io/firewall/chains.hpp"
+#include "lb/io/ipvs/messages.hpp"
 #include "lb/io/kernel/routes.hpp"
 #include "lb/io/kernel/sysctl.hpp"
 #include "lb/io/nft/rules.hpp"
@@ -20,6 +21,21 @@ namespace muster::lb {
 namespace {
 
 using Level = PreflightResult::Level;
+
+/// The driver starts without these schedulers, because only some VIPs need them.
+void check_ipvs_schedulers(const DriverConfig& config, std::vector<PreflightResult>& findings) {
+  auto link = ipvs::Link::open();
+  if (!link) return;
+  for (const Policy policy : {Policy::round_robin, Policy::source_hash}) {
+    const std::string_view scheduler = ipvs::scheduler_for(policy, config.scheduler);
+    const auto probed = link->probe(Family::v4, scheduler);
+    if (probed || probed.error() != Errc::no_scheduler) continue;
+    findings.push_back({policy == config.policy ? Level::missing : Level::advice,
+                        "VIPs with the policy " + std::string{to_string(policy)} +
+                            " cannot work: " + probed.error().message(),
+                        ipvs::scheduler_fix(scheduler)});
+  }
+}
 
 void check_forwarding(const DriverConfig& config, std::vector<PreflightResult>& findings) {
   struct Forwarding {
@@ -226,7 +242,7 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
   }
   if (opened->driver == "nft" && !opened->syn_failover) {
     findings.push_back({Level::advice, opened->syn_failover_missing,
-                        "load or enable CONFIG_NF_CT_NETLINK_TIMEOUT; without it, a connection "
+                        "use a kernel that has this feature; without it, a connection "
                         "that is routed to a dead backend fails instead of being retried"});
   }
   if (!opened->ejection_missing.empty()) {
@@ -235,6 +251,7 @@ std::vector<PreflightResult> check_driver(std::string_view name, const DriverCon
                         "use a kernel that has this feature"});
   }
   if (opened->driver == "ipvs") {
+    check_ipvs_schedulers(config, findings);
     findings.push_back({Level::advice,
                         "IPVS expires a connection 60 s after the client half-closes it, so a "
                         "later response is lost; this timeout is not configurable",

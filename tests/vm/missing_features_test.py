@@ -43,9 +43,9 @@ def kernel_without(*names):
         yield
 
 
-def check(directory, config):
+def check(directory, config, driver="nft"):
     path = directory / "muster.toml"
-    path.write_text(f'state.directory = "{directory}"\n[lb]\ndriver = "nft"\n{config}')
+    path.write_text(f'state.directory = "{directory}"\n[lb]\ndriver = "{driver}"\n{config}')
     return run("unshare", "--net", MUSTER, "check", "--config", path)
 
 
@@ -115,3 +115,15 @@ def test_plugin_and_status_name_the_module_that_policy_needs():
         finally:
             task.remove()
         wait_for_status(node, "modprobe", module)
+
+
+def test_check_and_status_name_the_ipvs_scheduler_of_a_policy(directory):
+    run("modprobe", "ip_vs", check=True)
+    vip = '[[vip]]\nname = "db:80"\nbackends = ["10.71.0.2:80"]\npolicy = "source_hash"\n'
+    with kernel_without("ip_vs_mh"), Overlay(2, start=False) as overlay:
+        findings = section(check(directory, policy_config(), "ipvs").stdout, "driver ipvs")
+        assert mentions(findings, "source_hash", "modprobe ip_vs_mh") and "round_robin" not in findings
+        for node in overlay.nodes:
+            node.configure(vip, lb='driver = "ipvs"')
+        overlay.start()
+        wait_for_status(overlay.nodes[0], "modprobe ip_vs_mh")

@@ -69,7 +69,9 @@ class IpvsDriver final : public Driver {
   std::string detail() const override { return detail_; }
 
  private:
-  std::string_view scheduler_of(Policy policy) const;
+  std::string_view scheduler_of(Policy policy) const {
+    return ipvs::scheduler_for(policy, config_.scheduler);
+  }
   Policy policy_of(std::string_view scheduler) const;
   bool outside_range(const IpAddress& address) const;
   routes::Route route_to(const Prefix& destination, const IpAddress& source) const;
@@ -138,19 +140,6 @@ constexpr std::uint32_t kNetworkMtu = 1'500;
 
 }  // namespace
 
-/// A different one for each, so that policy_of() can tell.
-std::string_view IpvsDriver::scheduler_of(Policy policy) const {
-  switch (policy) {
-    case Policy::random:
-      break;
-    case Policy::round_robin:
-      return config_.scheduler == "wrr" ? "rr" : "wrr";
-    case Policy::source_hash:
-      return config_.scheduler == "mh" ? "sh" : "mh";
-  }
-  return config_.scheduler;
-}
-
 Policy IpvsDriver::policy_of(std::string_view scheduler) const {
   for (const Policy policy : {Policy::random, Policy::round_robin, Policy::source_hash}) {
     if (scheduler == scheduler_of(policy)) return policy;
@@ -184,7 +173,7 @@ Result<void> IpvsDriver::probe_ipvs() {
     if (family == Family::v6 && !config_.range_v6) continue;
     const auto done = ipvs_->probe(family, config_.scheduler);
     if (done) continue;
-    detail_ = done.error() == Errc::no_scheduler ? "ip_vs_" + config_.scheduler
+    detail_ = done.error() == Errc::no_scheduler ? ipvs::scheduler_fix(config_.scheduler)
                                                  : "IPVS: " + done.error().message();
     const bool told = done.error().category() == error_category();
     if (told || netlink::is_passing(done.error())) return done.error();

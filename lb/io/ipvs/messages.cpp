@@ -147,6 +147,22 @@ bool is_drop(Change::Kind kind) {
 
 }  // namespace
 
+std::string_view scheduler_for(Policy policy, std::string_view for_random) {
+  switch (policy) {
+    case Policy::random:
+      break;
+    case Policy::round_robin:
+      return for_random == "wrr" ? "rr" : "wrr";
+    case Policy::source_hash:
+      return for_random == "mh" ? "sh" : "mh";
+  }
+  return for_random;
+}
+
+std::string scheduler_fix(std::string_view scheduler) {
+  return "install the kernel's modules and run: modprobe ip_vs_" + std::string{scheduler};
+}
+
 Result<Link> Link::open() {
   auto socket = netlink::Socket::open(NETLINK_GENERIC);
   if (!socket) return socket.error();
@@ -255,6 +271,9 @@ Result<void> Link::commit_part(const std::vector<Change>& changes, std::size_t f
     error = e;
     detail_ = "IPVS, " + to_string(change.vip) +
               (change.backend ? ", " + to_string(*change.backend) : std::string{});
+    if (e.value() == ENOENT && !change.scheduler.empty()) {
+      detail_ += ": the scheduler is missing; " + scheduler_fix(change.scheduler);
+    }
   });
   if (error) return error;
   return done;

@@ -9,6 +9,7 @@
 #include "base/endpoint.hpp"
 #include "base/io/netlink.hpp"
 #include "base/result.hpp"
+#include "lb/core/service.hpp"
 
 /// IPVS over generic netlink (linux/ip_vs.h). Tables belong to the network namespace of the thread
 /// that opens the link. There are no transactions and no notices of changes.
@@ -44,6 +45,13 @@ struct Change {
   std::optional<Endpoint> backend = {};
   std::uint32_t weight = 0;
 };
+
+/// Returns the scheduler that implements a policy. Each policy has a different one, so that the
+/// policy can be read back from the kernel. `for_random` is the configured scheduler.
+std::string_view scheduler_for(Policy policy, std::string_view for_random);
+
+/// Returns the command that makes a missing scheduler available.
+std::string scheduler_fix(std::string_view scheduler);
 
 class Link {
  public:

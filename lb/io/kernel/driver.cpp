@@ -30,7 +30,7 @@ class Category final : public boost::system::error_category {
         return "load balancing would make that destination unreachable from this node; set "
                "lb.vip_range_v4 or lb.vip_range_v6 to an unused range, the same on all nodes";
       case Errc::no_scheduler:
-        return "this kernel does not have the required IPVS scheduler; load its module";
+        return "this kernel does not have the required IPVS scheduler";
       case Errc::bad_driver:
         return "the driver must be auto, ipvs, nft or bpf";
       case Errc::no_bpf_build:
