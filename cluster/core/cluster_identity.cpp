@@ -19,6 +19,9 @@ constexpr std::size_t kMaxGroups = 64;
 /// default `agent_reregister_timeout`.
 constexpr Duration kReregisterTimeout = std::chrono::minutes{10};
 
+/// How long after its identification a node looks for members that it has accepted too early.
+constexpr Duration kRecheckTime{10'000};
+
 /// Returns true if both are identified, and not as the same cluster.
 bool are_different(const MesosFingerprint& a, const MesosFingerprint& b) {
   if (a.kind == ClusterKind::unknown || b.kind == ClusterKind::unknown) return false;
@@ -81,6 +84,7 @@ void ClusterIdentity::update(std::span<const Member> members, std::span<const Me
            !member.tag(kProvenanceKey);
   });
   had_peers_ = had_peers_ || !peers_.empty() || has_older_peers_;
+  recheck_members(members, now);
   adopt_from_peers(now);
   schedule_query(now);
   collect_conflicts();
@@ -141,7 +145,23 @@ void ClusterIdentity::adopt(const MesosFingerprint& cluster) {
     next_ = cluster;
   } else {
     own_.cluster = cluster;
+    needs_recheck_ = true;
+    recheck_until_.reset();
   }
+}
+
+/// Gossip runs on another thread, and accepts any member until the new identity reaches it. adopt()
+/// cannot see these members. They may be down already, because they reject this node.
+void ClusterIdentity::recheck_members(std::span<const Member> members, TimePoint now) {
+  if (!needs_recheck_ || next_) return;
+  if (!recheck_until_) recheck_until_ = now + kRecheckTime;
+  needs_recheck_ = now < *recheck_until_;
+  const std::string own = to_string(own_);
+  const bool has_foreign_member = std::ranges::any_of(members, [&](const Member& member) {
+    const auto text = member.tag(kProvenanceKey);
+    return member.id != self_ && text && peer_access(own, *text, true) == PeerAccess::none;
+  });
+  if (has_foreign_member) next_ = own_.cluster;
 }
 
 void ClusterIdentity::collect_conflicts() {

@@ -86,6 +86,7 @@ class ClusterIdentity {
   bool has_doubt() const;
   void adopt_from_peers(TimePoint now);
   void adopt(const MesosFingerprint& cluster);
+  void recheck_members(std::span<const Member> members, TimePoint now);
   bool confirm_empty(TimePoint now);
   bool handle_mismatch(const MesosFingerprint& listed, TimePoint now);
   bool trust_master_again(TimePoint now);
@@ -101,6 +102,8 @@ class ClusterIdentity {
   bool had_peers_ = false;  // in this run
   std::optional<TimePoint> mismatch_;
   std::optional<MesosFingerprint> next_;
+  bool needs_recheck_ = false;  // adopt() has recently identified this node
+  std::optional<TimePoint> recheck_until_;
 
   std::vector<Group> peers_;
   std::vector<Group> rejected_;

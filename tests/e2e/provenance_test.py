@@ -159,6 +159,8 @@ def test_node_that_moves_to_another_cluster_does_not_merge_them(nodes, keeps_sta
     nodes.start(21, staging, (21,))
     nodes.wait_for_tasks(production, 11, 12, moved)
     nodes.wait_for_tasks(staging, 21)
+    if keeps_state:
+        wait_until((nodes.daemons[moved].state_directory / "state").exists, "the state is saved")
 
     nodes.daemons[moved].kill()
     if not keeps_state:

@@ -203,6 +203,36 @@ TEST_CASE("a new node that cannot query its masters joins the peers that have th
   CHECK(identity.next_cluster() == kStaging);
 }
 
+TEST_CASE("a new node restarts if a foreign member joined just before its identification") {
+  ClusterIdentity identity = identity_with(kUnknown);
+  std::vector<Member> members{peer("10.0.0.2", tag(kStaging)), peer("10.0.0.3", tag(kUnknown))};
+  identity.update(members, {}, kStart);
+  REQUIRE(identity.confirm(kStaging, false, kStart));
+  identity.update(members, {}, kStart + 500ms);
+  REQUIRE_FALSE(identity.next_cluster());
+  Member foreign = peer("10.0.0.1", tag(kProduction, "b:5050"));
+
+  SUBCASE("the member is alive") {}
+  SUBCASE("the member has stopped responding") {
+    foreign.status = MemberStatus::daemon_down;
+  }
+  members.push_back(foreign);
+  identity.update(members, {}, kStart + 1s);
+  CHECK(identity.next_cluster() == kStaging);
+}
+
+TEST_CASE("an outdated member does not restart a node that was identified long ago") {
+  ClusterIdentity identity = identity_with(kUnknown);
+  REQUIRE(identity.confirm(kProduction, false, kStart));
+  std::vector<Member> members{peer("10.0.0.1", tag(kProduction))};
+  identity.update(members, {}, kStart);
+  members.front().status = MemberStatus::host_down;
+  identity.update(members, {}, kStart + 1min);
+  identity.follow_view(agents({"new-S0"}), true);
+  identity.update(members, {}, kStart + 2min);
+  CHECK_FALSE(identity.next_cluster());
+}
+
 TEST_CASE("in a large cluster, a node queries the master only after a conflict") {
   MesosFingerprint large = kProduction;
   large.large = true;
