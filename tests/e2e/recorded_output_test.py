@@ -78,6 +78,7 @@ PLACEHOLDERS = [(re.compile(pattern, re.M), replacement) for pattern, replacemen
     (r'("(?:id|epoch|made_at|pid|since|mended|(?:SOA)?[Ss]erial)":)\d+', r"\1INT"),
     (r'("connections":)\[[^]]*\]', r"\1COUNTERS"),
     (r'"http_\d+"', '"BACKEND"'),
+    (r'"standby"(,[^{}]*\},\{"url":[^{}]*)"following"', r'"following"\1"standby"'),  # muster follows the Marathon server that responds first
     (r'("(?:at|per_second)":)[\d.]+E-?\d+', r"\1FLOAT"),
     (r'("[Vv]ersion":"(?:muster )?)\d[^"]*', r"\1VERSION"),
     (r"\b\d+\.\d+\.\d+(-\S+)?(?=, up | is running|  +10\.66\.0\.\d:5051)", "VERSION"),
