@@ -9,7 +9,6 @@ with the memory recorded for that release.
 """
 import contextlib
 import dataclasses
-import os
 import pathlib
 import signal
 import statistics
@@ -21,7 +20,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import verdict
-from one_daemon import READY, Daemon, Namespace
+from one_daemon import READY, Daemon, Namespace, released_program
 from testkit import wait_until
 from testkit.mesos_stream import StreamingMaster
 
@@ -116,19 +115,13 @@ def measure(program: pathlib.Path, tasks: int, starts: set[str]) -> dict[str, Me
     return memory
 
 
-def released_program() -> pathlib.Path | None:
-    directory = os.environ.get("MUSTER_RELEASED")
-    program = pathlib.Path(directory, RELEASE, "muster") if directory else None
-    return program if program and program.is_file() else None
-
-
 def run(bench: Any, row_type: Any) -> list[Any]:
     figures = {name: figure for name, figure in FIGURES.items() if bench.only in name}
     compares_restart = bench.only in RESTART_ROW
     if not figures and not compares_restart:
         return []
     tasks = bench.size(100_000, 6_000)
-    programs = [program for program in (bench.build_dir / "muster", released_program() if figures else None) if program]
+    programs = [program for program in (bench.build_dir / "muster", released_program(RELEASE) if figures else None) if program]
     starts = {figure.start for figure in figures.values()} | ({"restart"} if compares_restart else set())
     rounds = []
     for number in range(bench.rounds):

@@ -1,6 +1,7 @@
 """Runs one daemon in a private network namespace, for benchmarks of its resource usage."""
 import ctypes
 import json
+import os
 import pathlib
 import signal
 import subprocess
@@ -14,6 +15,13 @@ from testkit.web import fetch
 
 HTTP = "http://127.0.0.1:61421"
 READY = "/readyz"
+
+
+def released_program(release: str) -> pathlib.Path | None:
+    """Returns the daemon of an earlier release, if the directory MUSTER_RELEASED contains it."""
+    directory = os.environ.get("MUSTER_RELEASED")
+    program = pathlib.Path(directory, release, "muster") if directory else None
+    return program if program and program.is_file() else None
 
 
 class Namespace:
@@ -33,10 +41,10 @@ class Daemon:
     """A daemon that follows the master at 127.0.0.1:5050 and keeps its files in `directory`. `mesos` holds extra keys for [mesos]."""
 
     def __init__(self, muster: str | pathlib.Path, directory: str | pathlib.Path, sections: str = "", mesos: str = "",
-                 upstreams: Sequence[str] = ()) -> None:
+                 upstreams: Sequence[str] = (), address: str = "10.77.0.1") -> None:
         self.directory = pathlib.Path(directory)
         config = self.directory / "muster.toml"
-        config.write_text(f'[node]\naddress = "10.77.0.1"\n[mesos]\nmasters = ["http://127.0.0.1:5050"]\n{mesos}\n'
+        config.write_text(f'[node]\naddress = "{address}"\n[mesos]\nmasters = ["http://127.0.0.1:5050"]\n{mesos}\n'
                           f'[dns]\nupstreams = {json.dumps(upstreams)}\n[state]\ndirectory = "{directory}/state"\n{sections}')
         (self.directory / "state").mkdir(exist_ok=True)
         self.log = open(self.directory / "log", "ab")
