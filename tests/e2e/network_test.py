@@ -250,11 +250,11 @@ def test_file_and_host_ports_of_a_dead_container_are_removed(overlay):
     node = overlay.nodes[0]
     record = node.directory / "network/containers/mu0900014d"
     # The port comes first, because the daemon may remove the file as soon as it exists.
-    node.sh("nft 'add element ip muster_net tcp_ports { 8099 : 9.0.1.77 . 80, 8098 : 9.0.1.78 . 80 }'")
+    node.sh("nft 'add element ip muster_net tcp_ports { 8099 : 9.0.1.77 . 80 }'")
     record.write_text(json.dumps({"version": 1, "network": "dcos", "container": "dead", "interface": "eth0", "address": "9.0.1.77",
                                   "since": 0, "ports": [{"protocol": "tcp", "port": 8099, "container_port": 80}]}))
-    # The deletion makes the daemon inspect the table.
-    node.sh("nft 'delete element ip muster_net tcp_ports { 8098 }'")
+    # The deletion makes the daemon inspect the table. It needs one transaction, or the daemon may remove the element first.
+    node.sh("nft 'add element ip muster_net tcp_ports { 8098 : 9.0.1.78 . 80 }; delete element ip muster_net tcp_ports { 8098 }'")
     wait_until(lambda: not record.exists(), "the container's file is deleted")
     wait_until(lambda: "8099" not in node.sh("nft list map ip muster_net tcp_ports"), "the host port is closed")
 
