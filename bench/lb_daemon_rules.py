@@ -22,13 +22,14 @@ def master_state(vip: str, backends: list[str], other_vips: int) -> bytes:
     return json.dumps(mesos.state([mesos.agent(host, number) for number, host in enumerate(hosts)], tasks)).encode()
 
 
-def install(program: pathlib.Path, node: Namespace, address: str, state: bytes, vips: int) -> None:
-    """Runs the daemon on the node until the kernel has that many VIPs, and then stops it. Its rules stay in the kernel."""
+def install(program: pathlib.Path, node: Namespace, address: str, state: bytes, backends: int) -> None:
+    """Runs the daemon on the node until the kernel has that many backends, and then stops it. Its rules stay in the kernel."""
     with node.entered(), mesos.StubMaster(state), tempfile.TemporaryDirectory(prefix="muster-rules.") as directory:
         daemon = Daemon(program, directory, '[lb]\ndriver = "nft"\n[control]\nsocket = ""\n', 'mode = "poll"', address=address)
         try:
             daemon.until(READY, STARTUP_SECONDS)
-            wait_until(lambda: json.loads(daemon.get("/v1/status"))["lb"]["vips"] == vips, "the kernel has all VIPs", timeout=STARTUP_SECONDS)
+            wait_until(lambda: json.loads(daemon.get("/v1/status"))["lb"]["backends"] == backends, "the kernel has all backends",
+                       timeout=STARTUP_SECONDS)
             wait_until(lambda: b"\nmuster_dns_untracked_addresses 0" not in daemon.get("/metrics"), "the kernel has the rules for DNS, if any")
         finally:
             daemon.process.kill()  # a clean shutdown would remove the rules for DNS

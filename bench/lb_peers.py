@@ -76,7 +76,8 @@ def create_node(bench: Any, lab: Any, node: str) -> None:
     elif node in ("daemon", "release"):
         program = released_program(RELEASE) if node == "release" else None
         state = lb_daemon_rules.master_state(VIP, backends_of(lab, node), many)
-        lb_daemon_rules.install(program or bench.build_dir / "muster", Namespace(f"/run/netns/{lab.prefix}{node}"), f"{network}254", state, many + 1)
+        namespace = Namespace(f"/run/netns/{lab.prefix}{node}")
+        lb_daemon_rules.install(program or bench.build_dir / "muster", namespace, f"{network}254", state, (many + 1) * BACKENDS)
     elif node != "docker":
         lab.shell(node, f"ip route add 11.0.0.0/8 via {network}1")
         if node == "iptables":
