@@ -8,6 +8,7 @@ from testkit import mesos, wait_until
 from testkit.netns import Namespace
 
 STARTUP_SECONDS = 120
+VIP_RANGE = "11.0.0.0/8"
 
 
 def master_state(vip: str, backends: list[str], other_vips: int) -> bytes:
@@ -30,6 +31,7 @@ def install(program: pathlib.Path, node: Namespace, address: str, state: bytes, 
             daemon.until(READY, STARTUP_SECONDS)
             wait_until(lambda: json.loads(daemon.get("/v1/status"))["lb"]["backends"] == backends, "the kernel has all backends",
                        timeout=STARTUP_SECONDS)
+            wait_until(lambda: node.sh(f"ip route show {VIP_RANGE}"), "the VIP range has a route")  # the daemon adds it last
             wait_until(lambda: b"\nmuster_dns_untracked_addresses 0" not in daemon.get("/metrics"), "the kernel has the rules for DNS, if any")
         finally:
             daemon.process.kill()  # a clean shutdown would remove the rules for DNS
