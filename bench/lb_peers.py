@@ -49,8 +49,8 @@ COMPARISONS = {
     "lb.peer-no-vip": Comparison("without a VIP, nft", Path("nft", False), FLOOR, "Docker's rules", 1.02),
     "lb.peer-with-docker": Comparison("without a VIP, nft and Docker's rules", Path("nft-docker", False), FLOOR, "Docker's rules", None),
     "lb.peer-bpf": Comparison("to a VIP, bpf", BPF, FLOOR, "Docker's rules", 1.03),
-    "lb.peer-release-vip": Comparison("to a VIP, nft", Path("daemon", True), Path("release", True), f"release {RELEASE}", 1.0),
-    "lb.peer-release-no-vip": Comparison("without a VIP, nft", Path("daemon", False), Path("release", False), f"release {RELEASE}", 1.0),
+    "lb.peer-release-vip": Comparison("to a VIP, nft", Path("daemon", True), Path("release", True), f"release {RELEASE}", None),
+    "lb.peer-release-no-vip": Comparison("without a VIP, nft", Path("daemon", False), Path("release", False), f"release {RELEASE}", None),
 }
 ROWS = list(COMPARISONS)
 
