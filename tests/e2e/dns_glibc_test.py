@@ -122,7 +122,8 @@ def results(module_directory, request):
     require_namespaces()
     require_programs("ip", "unshare")
     selected = [item.callspec.params["name"] for item in request.session.items if item.module is request.module and "results" in item.fixturenames]
-    with concurrent.futures.ThreadPoolExecutor(max_workers=12) as pool:
+    # Threads would share the interpreter lock. On a busy machine, that delays the servers' responses beyond the daemon's timeouts.
+    with concurrent.futures.ProcessPoolExecutor(max_workers=12) as pool:
         return {name: pool.submit(run_row, ROWS[name], module_directory / str(number)) for number, name in enumerate(selected)}
 
 
