@@ -35,6 +35,7 @@ muster_pytest("daemon: an address that arrives late or changes needs no manual r
 muster_pytest("daemon: an invalid file or a path outside the sandbox is reported" e2e/invalid_config_test.py)
 muster_pytest("daemon: an expired client certificate is reported" e2e/client_certificates_test.py TIMEOUT 120)
 muster_pytest("daemon: the startup log reports version, driver, addresses and readiness" e2e/startup_log_test.py TIMEOUT 120)
+muster_pytest("daemon: readiness waits for the kernel" e2e/readiness_test.py TIMEOUT 120)
 muster_pytest("self-test: damaged kernel objects are repaired" e2e/damage_test.py SELECT "not interference" TIMEOUT 600)
 muster_pytest("self-test: interference is reported" e2e/damage_test.py SELECT interference TIMEOUT 600)
 set(all_damages "self-test: every generated damage is repaired or reported within 15 s")

@@ -266,6 +266,9 @@ void LbModule::check_readiness(std::vector<std::string>& reasons) const {
   if (balancer_ == nullptr) return;
   if (const auto status = balancer_->status(); !status.healthy) {
     reasons.push_back("the kernel's load balancer rules are out of sync: " + status.last_error);
+  } else if (!status.has_programmed_state && state_.is_complete()) {
+    // A missing cluster state is reported separately.
+    reasons.emplace_back("the load balancer is still installing the VIPs in the kernel");
   }
 }
 

@@ -69,12 +69,11 @@ void BgpModule::start(TaskGroup& tasks) {
 }
 
 /// A stale state is no obstacle. A Mesos outage affects all nodes, which would all withdraw.
-std::string BgpModule::balancer_obstacle() {
+std::string BgpModule::balancer_obstacle() const {
   if (!lb_.is_running()) return "load balancing is unavailable";
   if (!state_.delivered_complete()) return "it has no cluster state yet";
   const lb::Balancer::Status status = lb_.balancer()->status();
-  has_programmed_state_ = has_programmed_state_ || lb_.balancer()->is_settled();
-  if (!status.healthy || !has_programmed_state_) {
+  if (!status.healthy || !status.has_programmed_state) {
     return "the kernel's load balancer rules are out of sync";
   }
   if (status.outside_error.empty()) return {};

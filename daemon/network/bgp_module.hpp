@@ -25,7 +25,7 @@ class BgpModule final : public Module {
 
  private:
   /// Returns why the load balancer is not ready for outside clients, or an empty string.
-  std::string balancer_obstacle();
+  std::string balancer_obstacle() const;
   asio::awaitable<void> update_leases();
   asio::awaitable<void> update_lease(Family family);
   asio::awaitable<void> update_sessions();
@@ -35,7 +35,6 @@ class BgpModule final : public Module {
   const ClusterState& state_;
   const LbModule& lb_;
   BgpHealth health_;
-  bool has_programmed_state_ = false;  // the kernel has had a complete state during this run
   bool is_first_update_ = true;
 
   metrics::GaugeFamily& vips_offered_;

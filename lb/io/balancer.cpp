@@ -339,6 +339,7 @@ void Balancer::Impl::settle() {
     spdlog::debug("lb: the kernel has every change");
   }
   host_->settle();
+  has_programmed_state_ = has_programmed_state_ || shared_.complete;
 }
 
 void Balancer::Impl::Host::on_settled() {
@@ -361,7 +362,8 @@ Balancer::Status Balancer::Impl::status() const {
           .limits = limits_.last(),
           .namespaces = namespaces_ ? std::optional{namespaces_->status()} : std::nullopt,
           .firewall_changes = firewall_changes_,
-          .outside_error = forward_rules_->outside_error()};
+          .outside_error = forward_rules_->outside_error(),
+          .has_programmed_state = has_programmed_state_};
 }
 
 void Balancer::Impl::set_overlay(forward::OverlayTraffic overlay) {

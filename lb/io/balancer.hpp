@@ -220,6 +220,7 @@ class Balancer {
     std::optional<NamespaceStatus> namespaces;  // none: no folders are named
     std::uint64_t firewall_changes = 0;  // notifications about other programs' chains and rules
     std::string outside_error;           // why the rules for lb.outside are missing
+    bool has_programmed_state = false;   // a complete state has reached the kernel during this run
   };
   Status status() const;
 

@@ -131,6 +131,7 @@ class Balancer::Impl : public std::enable_shared_from_this<Balancer::Impl> {
   std::optional<TimePoint> change_began_;  // first change not in the kernel yet
   bool retiring_ = false;                  // another driver's things are being looked at
   bool retired_once_ = false;
+  bool has_programmed_state_ = false;
 
   std::optional<TimePoint> trust_due_;  // the disk counts as much as anybody from then on
   bool counters_wanted_ = false;

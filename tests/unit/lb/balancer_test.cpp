@@ -160,6 +160,28 @@ TEST_CASE("a large change follows in steps, in order with what comes after it") 
   CHECK_FALSE(kernel.state.vips.contains(tcp("10.1.24.199:80")));
 }
 
+TEST_CASE("the state counts as programmed once a complete one is in the kernel") {
+  FakeKernel kernel;
+  Fixture fixture{kernel};
+  const auto is_programmed = [&] { return fixture.balancer.status().has_programmed_state; };
+  fixture.balancer.apply(delta_of({added(web(0))}, false));
+  CHECK_FALSE(is_programmed());
+
+  std::vector<Change<Task>> tasks;
+  for (int i = 1; i < 5000; ++i) tasks.push_back(added(web(i)));
+  fixture.balancer.apply(delta_of(std::move(tasks)));
+  CHECK_FALSE(is_programmed());
+  REQUIRE(fixture.until(is_programmed));
+  CHECK(kernel.state.vips.size() == 5000);
+
+  // Later changes must not make a serving node unready.
+  tasks.clear();
+  for (int i = 0; i < 5000; ++i) tasks.push_back(removed(web(i)));
+  fixture.balancer.apply(delta_of(std::move(tasks)));
+  CHECK_FALSE(fixture.balancer.is_settled());
+  CHECK(is_programmed());
+}
+
 TEST_CASE("a bad range and a missing privilege are told before anything is done") {
   FakeKernel kernel;
   boost::asio::io_context context;
