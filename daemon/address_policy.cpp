@@ -1,7 +1,5 @@
 #include "daemon/address_policy.hpp"
 
-#include <algorithm>
-
 namespace muster::daemon {
 
 bool AddressPolicy::needs_detection(const Current& current, TimePoint now) {
@@ -43,9 +41,7 @@ Duration AddressPolicy::delay_for(const Current& current, const Detected& detect
 }
 
 void AddressPolicy::record_restart(TimePoint now) {
-  const bool was_stable = now - last_restart_ > 2 * kMaxBackoff;
-  backoff_ = was_stable ? kMinBackoff : std::clamp(2 * backoff_, kMinBackoff, kMaxBackoff);
-  last_restart_ = now;
+  backoff_.record_restart(now);
   confirmed_ = false;
   candidate_.reset();
   next_recheck_ = {};

@@ -5,6 +5,7 @@
 
 #include "base/endpoint.hpp"
 #include "base/time.hpp"
+#include "daemon/restart_backoff.hpp"
 
 namespace muster::daemon {
 
@@ -19,9 +20,6 @@ class AddressPolicy {
   static constexpr Duration kFallbackDelay{20'000};
   /// The interval of detections while the address is assigned. A detection may query DNS.
   static constexpr Duration kRecheckInterval{10'000};
-  /// The minimum time between two restarts doubles from the first value up to the second.
-  static constexpr Duration kMinBackoff{1'000};
-  static constexpr Duration kMaxBackoff{300'000};
 
   /// The address that the daemon uses.
   struct Current {
@@ -41,7 +39,7 @@ class AddressPolicy {
   /// Returns true if the daemon should restart at the detected address.
   bool should_move(const Current& current, const std::optional<Detected>& detected, TimePoint now);
 
-  bool may_restart(TimePoint now) const { return now >= last_restart_ + backoff_; }
+  bool may_restart(TimePoint now) const { return backoff_.may_restart(now); }
   void record_restart(TimePoint now);
 
  private:
@@ -52,8 +50,7 @@ class AddressPolicy {
   std::optional<IpAddress> candidate_;
   TimePoint candidate_since_{};
   TimePoint next_recheck_{};
-  TimePoint last_restart_{};
-  Duration backoff_{0};
+  RestartBackoff backoff_;
 };
 
 }  // namespace muster::daemon

@@ -35,6 +35,7 @@
 #include "daemon/network/network_module.hpp"
 #include "daemon/policy/policy_module.hpp"
 #include "daemon/queries/query_module.hpp"
+#include "daemon/restart_backoff.hpp"
 #include "daemon/runtime.hpp"
 #include "daemon/self_test/self_test_module.hpp"
 #include "host/notify.hpp"
@@ -70,6 +71,7 @@ struct Handover {
   std::optional<Config> config;
   std::vector<UniqueFd> dns_sockets;  // queries wait in them instead of being refused
   AddressPolicy address_policy;
+  RestartBackoff driver_restarts;
   std::optional<cluster::MesosFingerprint> mesos_cluster;  // set if the node changes clusters
   std::optional<StopSignals> stop_signals;  // set only while a restart is in progress
 };
@@ -115,7 +117,7 @@ class Daemon {
   ConfigModule config_{runtime_, gossip_, load_config_};
   MesosModule mesos_{runtime_, state_, gossip_};
   MarathonModule marathon_{runtime_, state_, gossip_};
-  LbModule lb_{runtime_, state_, gossip_};
+  LbModule lb_{runtime_, state_, gossip_, handover_.driver_restarts};
   NetworkModule network_{
       runtime_,
       state_,

@@ -42,10 +42,12 @@ bool can_open_driver(const Config& config) {
 
 }  // namespace
 
-LbModule::LbModule(Runtime& runtime, ClusterState& state, GossipModule& gossip)
+LbModule::LbModule(Runtime& runtime, ClusterState& state, GossipModule& gossip,
+                   RestartBackoff& restarts)
     : runtime_{runtime},
       state_{state},
       gossip_{gossip},
+      restarts_{restarts},
       static_vips_{runtime, state, gossip},
       guard_{runtime, state.static_vips(), gossip,
              [this](lb::ReservedAddresses reserved) {
@@ -193,11 +195,13 @@ asio::awaitable<void> LbModule::maintain() {
         on_worker_abandonable<bool>(runtime_.workers, [] { return lb::present() == 0; });
     if (co_await std::move(checking)) stale_rules_.clear();
   }
-  if (balancer_ == nullptr || running_) co_return;
+  // A driver that opens can still fail later in the start, and would do so after every restart.
+  if (balancer_ == nullptr || running_ || !restarts_.may_restart(Clock::now())) co_return;
   auto probe = [config = runtime_.config] { return can_open_driver(config); };
   auto probing = on_worker_abandonable<bool>(runtime_.workers, std::move(probe));
   if (!co_await std::move(probing)) co_return;
   spdlog::warn("lb: a load balancer driver is now available; restarting");
+  restarts_.record_restart(Clock::now());
   runtime_.restart();
 }
 

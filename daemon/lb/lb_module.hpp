@@ -11,6 +11,7 @@
 #include "daemon/lb/lb_status.hpp"
 #include "daemon/lb/static_vips.hpp"
 #include "daemon/lb/vips_api.hpp"
+#include "daemon/restart_backoff.hpp"
 #include "daemon/runtime.hpp"
 #include "host/only_one.hpp"
 
@@ -19,7 +20,7 @@ namespace muster::daemon {
 /// Load balancing: the kernel driver, static VIPs, reserved addresses, draining and /v1/vips.
 class LbModule final : public Module {
  public:
-  LbModule(Runtime& runtime, ClusterState& state, GossipModule& gossip);
+  LbModule(Runtime& runtime, ClusterState& state, GossipModule& gossip, RestartBackoff& restarts);
 
   // The startup steps, in order. Those that return false have logged why the daemon cannot start.
   bool acquire_lock();
@@ -67,6 +68,7 @@ class LbModule final : public Module {
   Runtime& runtime_;
   ClusterState& state_;
   GossipModule& gossip_;
+  RestartBackoff& restarts_;
   StaticVips static_vips_;
   AddressGuard guard_;
   std::optional<host::OnlyOne> lock_;  // outlives the balancer

@@ -113,7 +113,7 @@ def memory(r):
 
 
 ERRORS = (errno.EPERM, errno.ENOBUFS, errno.EBUSY)
-LAST_REQUEST = 60  # a start makes about 50
+LAST_REQUEST = 150  # a start makes about 130
 
 
 def started(r):
@@ -169,12 +169,12 @@ def kernel_denies(r):
     refusing(r, ":answer")
 
 
-AFTER_START = 100
-EACH = 61  # a look at all that is in the kernel takes some 20 requests, and has to get through
+AFTER_START = 200
+EACH = 127  # reading the kernel state takes about 75 requests, which must all succeed
 MOST_CHANGES = 150
 
 
-@row("kernel-refuses-on", "Fail every 61st netlink request on a client's node (ENOBUFS, then EBUSY), for at least 12 updates each",
+@row("kernel-refuses-on", "Fail every 127th netlink request on a client's node (ENOBUFS, then EBUSY), for at least 12 updates each",
      holds="every update reaches the kernel; no connection fails")
 def kernel_refuses_on(r):
     before, refused = shim(r), 0
@@ -196,6 +196,29 @@ def kernel_refuses_on(r):
         r.until("the cluster recovers", lambda: not r.room.wrong())
     r.hold("failed requests are counted in muster_lb_errors_total", refused > 0, refused)
     r.figure(f"{refused:.0f} failed requests")
+    nothing_failed_but(r, seen, 1)
+
+
+@row("kernel-unreadable", "Fail every 61st netlink request on a client's node (ENOBUFS), so that its daemon can never read the kernel state",
+     holds="the daemon reports the failure and limits its restarts; no connection fails")
+def kernel_unreadable(r):
+    seconds, most_restarts = 25, 4  # one immediately, and then at most one in 10 s
+
+    def restarts():
+        return r.room("logs", 1).count("driver is now available")
+
+    earlier = restarts()
+    with r.traffic() as seen:
+        r.room.before(1, f"{shim(r)}export CHAOS_REFUSE={errno.ENOBUFS}:61:+61\n")
+        r.room.restart(1)
+        time.sleep(seconds)
+        counted = restarts() - earlier
+        r.hold(f"the daemon restarts itself 1 to {most_restarts} times", 1 <= counted <= most_restarts, counted)
+        r.until("the status reports the failure", lambda: (status := r.room.look(1, "/v1/status")[0]) and not status["lb"]["healthy"])
+        r.room.before(1, "")
+        r.room.restart(1)
+        r.until("the cluster recovers", lambda: not r.room.wrong())
+    r.figure(f"{counted} restarts in {seconds} s")
     nothing_failed_but(r, seen, 1)
 
 
