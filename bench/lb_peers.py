@@ -1,7 +1,7 @@
 """Compares connect() on muster's nodes with kube-proxy, and with a node that has only Docker's rules: bench/run lb --only lb.peer
 
 Docker's rules enable connection tracking and NAT, so that node shows the cost that most hosts already have without muster.
-If MUSTER_RELEASED contains the release RELEASE, its rules are compared with those of the current daemon.
+If MUSTER_RELEASED contains the release LAST_RELEASE, its rules are compared with those of the current daemon.
 """
 import dataclasses
 import importlib
@@ -11,14 +11,13 @@ from typing import Any
 import lb_daemon_rules
 import lb_peer_rules
 import verdict
-from one_daemon import released_program
+from one_daemon import LAST_RELEASE, released_program
 from testkit import wait_until
 from testkit.netns import Namespace
 
 lb_iptables: Any = importlib.import_module("lb_iptables")  # it has no type annotations
 
 VIP = "11.200.0.1:80"  # the VIP that `lb_bench program` installs
-RELEASE = "51fd326d"
 PORT, BACKENDS = 8080, 4
 MANY, FEW = 10_000, 10  # services
 TURNS = 5  # per round
@@ -49,8 +48,8 @@ COMPARISONS = {
     "lb.peer-no-vip": Comparison("without a VIP, nft", Path("nft", False), FLOOR, "Docker's rules", 1.02),
     "lb.peer-with-docker": Comparison("without a VIP, nft and Docker's rules", Path("nft-docker", False), FLOOR, "Docker's rules", None),
     "lb.peer-bpf": Comparison("to a VIP, bpf", BPF, FLOOR, "Docker's rules", 1.03),
-    "lb.peer-release-vip": Comparison("to a VIP, nft", Path("daemon", True), Path("release", True), f"release {RELEASE}", None),
-    "lb.peer-release-no-vip": Comparison("without a VIP, nft", Path("daemon", False), Path("release", False), f"release {RELEASE}", None),
+    "lb.peer-release-vip": Comparison("to a VIP, nft", Path("daemon", True), Path("release", True), f"release {LAST_RELEASE}", None),
+    "lb.peer-release-no-vip": Comparison("without a VIP, nft", Path("daemon", False), Path("release", False), f"release {LAST_RELEASE}", None),
 }
 ROWS = list(COMPARISONS)
 
@@ -74,7 +73,7 @@ def create_node(bench: Any, lab: Any, node: str) -> None:
     elif node == "bpf":
         lab.run(node, "program", "bpf", many, 0, lab.cgroup)
     elif node in ("daemon", "release"):
-        program = released_program(RELEASE) if node == "release" else None
+        program = released_program(LAST_RELEASE) if node == "release" else None
         state = lb_daemon_rules.master_state(VIP, backends_of(lab, node), many)
         namespace = Namespace(f"/run/netns/{lab.prefix}{node}")
         lb_daemon_rules.install(program or bench.build_dir / "muster", namespace, f"{network}254", state, (many + 1) * BACKENDS)
@@ -114,10 +113,10 @@ def measure_turn(lab: Any, paths: list[Path], seconds: float) -> dict[Path, floa
 def run(bench: Any, lab: Any, row: Any, with_bpf: bool) -> list[Any]:
     selected = {name: one for name, one in COMPARISONS.items() if bench.only in name and (with_bpf or one.own != BPF)}
     if against_release := [name for name, one in selected.items() if one.peer.node == "release"]:
-        if released_program(RELEASE):
+        if released_program(LAST_RELEASE):
             bench.build("muster")
         else:
-            bench.skip(against_release, f"MUSTER_RELEASED does not contain {RELEASE}/muster")
+            bench.skip(against_release, f"MUSTER_RELEASED does not contain {LAST_RELEASE}/muster")
             selected = {name: one for name, one in selected.items() if name not in against_release}
     paths = list(dict.fromkeys(path for one in selected.values() for path in (one.own, one.peer)))
     for node in dict.fromkeys(path.node for path in paths):

@@ -15,6 +15,7 @@ from testkit.web import fetch
 
 HTTP = "http://127.0.0.1:61421"
 READY = "/readyz"
+LAST_RELEASE = "51fd326d"
 
 
 def released_program(release: str) -> pathlib.Path | None:
@@ -22,6 +23,14 @@ def released_program(release: str) -> pathlib.Path | None:
     directory = os.environ.get("MUSTER_RELEASED")
     program = pathlib.Path(directory, release, "muster") if directory else None
     return program if program and program.is_file() else None
+
+
+def process_cpu_seconds(pid: int) -> float:
+    """Uses the process's CPU clock, because the 10 ms ticks in /proc are too coarse for short measurements."""
+    clock = ctypes.c_int()
+    if error := ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise OSError(error, f"cannot read the CPU clock of process {pid}")
+    return time.clock_gettime(clock.value)
 
 
 class Namespace:
@@ -67,11 +76,7 @@ class Daemon:
         raise RuntimeError("no Pss")
 
     def cpu_seconds(self) -> float:
-        """Uses the process's CPU clock, because the 10 ms ticks in /proc are too coarse for a short startup."""
-        clock = ctypes.c_int()
-        if error := ctypes.CDLL(None).clock_getcpuclockid(self.process.pid, ctypes.byref(clock)):
-            raise OSError(error, "the daemon's CPU clock")
-        return time.clock_gettime(clock.value)
+        return process_cpu_seconds(self.process.pid)
 
     def end(self, how: signal.Signals = signal.SIGTERM) -> None:
         self.process.send_signal(how)

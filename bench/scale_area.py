@@ -1,12 +1,11 @@
-"""Measures a node's cost with many tasks, versus an earlier release: bench/run scale --previous PROGRAM
+"""Measures how a node's cost grows with the number of tasks: bench/run scale
 
-The comparison with the release has no target. The two builds alternate, with 10 backends per VIP and a polled master. Each cold
-start gets a new network namespace, because leftover kernel state would change the work to be done.
+The cluster has 10 backends per VIP and a polled master. Each cold start gets a new network namespace, because leftover kernel state
+would change the work to be done.
 
-Without --previous, only the growth from 10,000 to 100,000 tasks is measured. `--only million` measures the growth from 100,000 to
-1,000,000, which takes a minute per round and 6 GB of memory. `--only scale.restart` measures only restarts (scale_restart.py).
+By default, the growth from 10,000 to 100,000 tasks is measured. `--only million` measures the growth from 100,000 to 1,000,000, which
+takes a minute per round and 6 GB of memory. `--only scale.restart` measures only restarts (scale_restart.py).
 """
-import collections
 import contextlib
 import dataclasses
 import pathlib
@@ -33,13 +32,16 @@ DESCRIPTIONS = {"cpu": "startup CPU", "time": "time to readiness", "memory": "st
          "disk": "first DNS response from saved state"}
 MAX_GROWTH = 11  # the highest cost ratio for ten times the tasks
 MILLION_ROWS = [f"scale.{metric}.million" for metric in DESCRIPTIONS]
-ROWS = [f"scale.{metric}.{growth}" for metric in DESCRIPTIONS for growth in (SMALL, LARGE, "growth")] + MILLION_ROWS
+ROWS = [f"scale.{metric}.growth" for metric in DESCRIPTIONS] + MILLION_ROWS
 ROWS += scale_limits.ROWS + scale_restart.ROWS
 
 
 @dataclasses.dataclass
 class Cost:
-    """The cost of one daemon. `memory` is in megabytes and the rest in seconds; `disk` is the restart time from saved state."""
+    """The cost of one daemon. `memory` is in megabytes and the rest in seconds; `disk` is the restart time from saved state.
+
+    `cpu` ends when the daemon is idle, so it includes saving the state.
+    """
     cpu: float
     time: float
     memory: float
@@ -81,9 +83,9 @@ def cost(program: str, tasks: int) -> Cost:
             master.stdout.readline()
             daemon = Daemon(program, directory, mesos='mode = "poll"\npoll_interval = "1h"')
             daemon.until(READY, 600, every=0.01)
-            ready, cpu = time.monotonic() - daemon.begun, daemon.cpu_seconds()
+            ready = time.monotonic() - daemon.begun
             settle(daemon)
-            memory = daemon.memory_megabytes()
+            cpu, memory = daemon.cpu_seconds(), daemon.memory_megabytes()
         finally:
             master.kill()
             master.wait()
@@ -102,45 +104,24 @@ def format_median(costs: list[Cost], metric: str) -> str:
     return f"{median(costs, metric):.3f} s" if metric != "memory" else f"{median(costs, metric):.1f} MB"
 
 
-def ratio_row(metric: str, name: str, description: str, costs: list[Cost], peers: list[Cost], target: float | None, baseline: str) -> Any:
-    ratios = [getattr(own, metric) / getattr(peer, metric) for own, peer in zip(costs, peers, strict=True)]
-    return Row(f"scale.{metric}.{name}", f"{DESCRIPTIONS[metric]}, {description}", format_median(costs, metric), format_median(peers, metric),
-               statistics.median(ratios), target, baseline=baseline, samples=ratios)
-
-
 def growth_row(metric: str, name: str, small: list[Cost], large: list[Cost]) -> Any:
-    return ratio_row(metric, name, "ten times the tasks", large, small, MAX_GROWTH, "a tenth of the tasks")
-
-
-def rows_of(metric: str, own: dict[int, list[Cost]], previous: dict[int, list[Cost]]) -> list[Any]:
-    rows = [ratio_row(metric, str(tasks), f"{tasks:,} tasks", own[tasks], previous[tasks], None, "previous release")
-            for tasks in (SMALL, LARGE) if previous[tasks]]
-    if own[SMALL] and own[LARGE]:
-        rows.append(growth_row(metric, "growth", own[SMALL], own[LARGE]))
-    if own[MILLION]:
-        rows.append(growth_row(metric, "million", own[LARGE], own[MILLION]))
-    return rows
+    ratios = [getattr(more, metric) / getattr(fewer, metric) for fewer, more in zip(small, large, strict=True)]
+    return Row(f"scale.{metric}.{name}", f"{DESCRIPTIONS[metric]}, ten times the tasks", format_median(large, metric), format_median(small, metric),
+               statistics.median(ratios), MAX_GROWTH, baseline="a tenth of the tasks", samples=ratios)
 
 
 def measure_first_starts(bench: Any) -> list[Any]:
-    """--only scale.memory.100000 and the like measure only at that size."""
-    million = bench.only.endswith("million")
-    if million:
-        sizes = [LARGE, MILLION]
+    if bench.only.endswith("million"):
+        name, sizes = "million", (LARGE, MILLION)
     else:
         bench.skip(MILLION_ROWS, "slow; run with --only million")
-        sizes = [size for size in (SMALL, LARGE) if not bench.only.endswith("0") or bench.only.endswith(f".{size}")]
-    own: dict[int, list[Cost]] = collections.defaultdict(list)
-    previous: dict[int, list[Cost]] = collections.defaultdict(list)
+        name, sizes = "growth", (SMALL, LARGE)
+    costs: dict[int, list[Cost]] = {tasks: [] for tasks in sizes}
     for round_ in range(bench.rounds):
         for tasks in sizes:  # interleaved, because some machines slow down for minutes
-            own[tasks].append(cost(str(bench.build_dir / "muster"), bench.size(tasks, tasks // SHORT_DIVISOR)))
-            if bench.previous and not million:
-                previous[tasks].append(cost(bench.previous, bench.size(tasks, tasks // SHORT_DIVISOR)))
-            bench.note(f"{tasks:,} tasks, round {round_ + 1}: {own[tasks][-1]}, previous release {previous[tasks][-1:]}")
-    rows = [row for metric in DESCRIPTIONS for row in rows_of(metric, own, previous)]
-    if not bench.previous and not million:
-        bench.skip([f"scale.{metric}.{size}" for metric in DESCRIPTIONS for size in sizes], "requires --previous")
+            costs[tasks].append(cost(str(bench.build_dir / "muster"), bench.size(tasks, tasks // SHORT_DIVISOR)))
+            bench.note(f"{tasks:,} tasks, round {round_ + 1}: {costs[tasks][-1]}")
+    rows = [growth_row(metric, name, *costs.values()) for metric in DESCRIPTIONS]
     return [row for row in rows if bench.only in row.id]
 
 

@@ -1,0 +1,83 @@
+"""Compares this build with the last release on the same workloads: bench/run release
+
+MUSTER_RELEASED must contain the release's programs. Both sides of a workload run at the same time, and are measured in turns of
+alternating order. The rules of the load balancer are compared in lb_peers.py.
+"""
+import collections
+import contextlib
+import dataclasses
+import functools
+import pathlib
+import statistics
+from collections.abc import Callable
+from typing import Any
+
+import release_workloads as workloads
+import verdict
+from one_daemon import LAST_RELEASE, released_program
+
+Row: Any = None  # set by bench/run
+TOLERANCE = 1.1  # identical programs differ by a few percent, so a target of 1 would be met by chance
+
+
+@dataclasses.dataclass
+class Comparison:
+    """`figures` has the description and the unit for each key of the workload's samples."""
+    name: str
+    workload: Callable[[Any, pathlib.Path], contextlib.AbstractContextManager[workloads.Sampler]]
+    turns: int  # per round
+    figures: dict[str, tuple[str, str]]
+
+    def row_id(self, key: str) -> str:
+        return f"release.{self.name}.{key}"
+
+
+def traffic_figures(path: str) -> dict[str, tuple[str, str]]:
+    return {"cpu": (f"CPU per kB {path}", "ns"), "connect": (f"connect() {path}", "µs")}
+
+
+COMPARISONS = [
+    Comparison("daemon", workloads.busy_daemon, 5, {"dns": ("CPU per DNS query", "µs"), "update": ("CPU per task update", "µs")}),
+    Comparison("idle", workloads.idle_daemon, 1, {"cpu": ("idle CPU, 10,000 tasks", "%"), "memory": ("memory, 10,000 tasks", "MB")}),
+    Comparison("start", workloads.large_start, 1, {"cpu": ("startup CPU, 100,000 tasks", "s"), "memory": ("memory, 100,000 tasks", "MB"),
+                                                  "dns": ("first DNS response from saved state, 100,000 tasks", "ms")}),
+    Comparison("ingress", workloads.ingress, 2, {"change": ("CPU per instance change", "µs"), "request": ("CPU per request", "µs")}),
+    Comparison("cni", workloads.plugin, 10, {"add": ("attaching a container", "ms"), "del": ("detaching a container", "ms")}),
+    Comparison("tunnel", functools.partial(workloads.overlay, path="tunnel"), 5, traffic_figures("through the tunnel")),
+    Comparison("direct", functools.partial(workloads.overlay, path="direct"), 5, traffic_figures("on direct routes")),
+    Comparison("policy", functools.partial(workloads.overlay, path="policy"), 5, traffic_figures("with network policy")),
+]
+ROWS = [comparison.row_id(key) for comparison in COMPARISONS for key in comparison.figures]
+
+
+def compare(bench: Any, comparison: Comparison, released: pathlib.Path) -> list[Any]:
+    own: dict[str, list[float]] = collections.defaultdict(list)
+    peer: dict[str, list[float]] = collections.defaultdict(list)
+    with comparison.workload(bench, bench.build_dir) as sample_own, comparison.workload(bench, released) as sample_peer:
+        sides = [(sample_own, own), (sample_peer, peer)]
+        for turn in range(bench.size(bench.rounds * comparison.turns, 1)):
+            for sample, series in sides if turn % 2 else reversed(sides):
+                for key, value in sample().items():
+                    series[key].append(value)
+    rows = []
+    for key, (description, unit) in comparison.figures.items():
+        ratios = verdict.ratios(own[key], peer[key])
+        values = (f"{statistics.median(series[key]):,.2f} {unit}" for series in (own, peer))
+        rows.append(Row(comparison.row_id(key), description, *values, statistics.median(ratios), TOLERANCE,
+                        baseline=f"release {LAST_RELEASE}", samples=ratios))
+    return rows
+
+
+def run(bench: Any) -> list[Any]:
+    released = released_program(LAST_RELEASE)
+    if not released:
+        bench.skip(ROWS, f"MUSTER_RELEASED does not contain {LAST_RELEASE}/muster")
+        return []
+    bench.install_peers()
+    bench.build("muster", "muster-cni", "dns_bench_load", "network_load")
+    rows = []
+    for comparison in COMPARISONS:
+        if any(bench.only in comparison.row_id(key) for key in comparison.figures):
+            bench.note(f"release: measuring {comparison.name}")
+            rows += compare(bench, comparison, released.parent)
+    return rows
