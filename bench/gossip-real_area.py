@@ -11,6 +11,7 @@ import subprocess
 import tempfile
 import time
 
+from one_daemon import process_cpu_seconds
 from testkit.cluster import app as make_app
 from testkit.debug_cluster import BENCHMARK_NODES, DEBUG_LINE, KERNEL_UPDATED, DebugCluster, parse_timestamp
 from testkit.waiting import poll
@@ -99,11 +100,6 @@ def agents(cluster):
             if ancestor == cluster.process.pid:
                 found.append(int(entry.name))
     return sorted(found)
-
-
-def cpu_seconds(pid):
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def pss_mb(pid):
@@ -302,15 +298,18 @@ def pid_node(cluster, pid):
 
 def idle(bench, cluster, rows):
     pids = agents(cluster)
-    seconds = bench.size(20, 1)
-    time.sleep(seconds / 4)
-    before = {pid: cpu_seconds(pid) for pid in pids}
+    seconds = bench.size(5, 1)  # the period of the self-test
     time.sleep(seconds)
-    share = [100 * (cpu_seconds(pid) - before[pid]) / seconds for pid in pids]
+    windows = []
+    for _ in range(bench.rounds):
+        before = {pid: process_cpu_seconds(pid) for pid in pids}
+        time.sleep(seconds)
+        windows.append([100 * (process_cpu_seconds(pid) - before[pid]) / seconds for pid in pids])
+    share = [statistics.mean(shares) for shares in zip(*windows)]
     memory = [pss_mb(pid) for pid in pids]
     rows.append(Row("idle.cpu", "idle CPU per daemon, median / max",
                     f"{statistics.median(share):.2f} / {max(share):.2f} %", "1 %",
-                    statistics.median(share), 1.0))
+                    statistics.median(share), 1.0, samples=[statistics.median(window) for window in windows]))
     rows.append(Row("idle.memory", "idle memory per daemon (PSS), median / max",
                     f"{statistics.median(memory):.1f} / {max(memory):.1f} MB", "20 MB",
                     statistics.median(memory) / 20, 1.0))

@@ -6,8 +6,10 @@ import ctypes
 import os
 import pathlib
 import re
+import resource
 import statistics
 import subprocess
+import time
 
 import lb_iptables
 import lb_peers
@@ -20,6 +22,7 @@ VIP = "11.200.0.1:80"
 PORT = 8080
 VIPS = 10_000
 CHANGES = 2_000
+MAX_INSTALL_RATIO = 0.1    # of the CPU time that iptables-restore needs for the same services
 CLONE_NEWNS = 0x20000
 SOURCE_PORTS = 1_000       # of the exhaustion row: the kernel's default is 28,232
 TIME_WAIT_SECONDS = 60     # Linux; IPVS keeps its own entry for 120
@@ -41,6 +44,16 @@ def sh(command, **more):
 def figures(line):
     words = line.split()
     return {words[i]: float(words[i + 1]) for i in range(0, len(words), 2)}
+
+
+def iptables_restore_milliseconds(services):
+    """Returns the CPU time for loading kube-proxy's iptables rules into an empty network namespace."""
+    rules = lb_iptables.rules(services, VIP, "10.20.0.", PORT)
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    sh(["unshare", "--net", "iptables-legacy-restore"], input=rules)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    time.sleep(1)  # let the kernel finish destroying the namespace
+    return (after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime) * 1000
 
 
 class Lab:
@@ -236,17 +249,19 @@ class Area:
             if not self.wants(*(f"lb.{what}-{driver}" for what in ("install", "change",
                                                                    "reconcile"))):
                 continue
-            runs = []
+            runs, restores = [], []
             for number in range(self.bench.rounds):
+                restores.append(iptables_restore_milliseconds(VIPS))
                 name = f"{driver}{VIPS}"
                 self.lab.run(name, "clean")
                 runs.append(self.driver(driver, VIPS, self.bench.size(CHANGES, 20)))
                 self.bench.note(f"programming: round {number + 1}: {runs[-1]}")
             mid = {key: statistics.median(run[key] for run in runs) for key in runs[0]}
             # Of the time that passed only the CPU's part is ours on a machine that others use.
+            ratios = verdict.ratios((run["install_cpu_ms"] for run in runs), restores)
             self.add(f"lb.install-{driver}", f"installing {VIPS:,} VIPs with 4 backends each, CPU (elapsed)",
-                     f"{mid['install_cpu_ms']:.0f} ms ({mid['install_ms']:.0f})", "200 ms",
-                     mid["install_cpu_ms"] / 200, 1.0, samples=[run["install_cpu_ms"] / 200 for run in runs])
+                     f"{mid['install_cpu_ms']:.0f} ms ({mid['install_ms']:.0f})", f"{statistics.median(restores):.0f} ms",
+                     statistics.median(ratios), MAX_INSTALL_RATIO, baseline="iptables-restore", samples=ratios)
             self.add(f"lb.change-{driver}", f"one backend update with {VIPS:,} VIPs, p50 / p99",
                      f"{mid['change_p50_us']:.0f} / {mid['change_p99_us']:.0f} us", "1000 us",
                      mid["change_p99_us"] / 1000, 1.0, samples=[run["change_p99_us"] / 1000 for run in runs])

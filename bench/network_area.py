@@ -156,8 +156,10 @@ def routing(bench: Any, *arguments: Any) -> Any:
 
 
 def fallback(bench: Any) -> list[Any]:
-    seconds = routing(bench, "fallback", bench.size(DIRECT_NODES, 3))["seconds"]
-    return [Row("network.fallback", f"direct packets blocked until {DIRECT_NODES} nodes use the tunnel", f"{seconds:.1f} s", "15 s", seconds / 15, 1)]
+    samples = routing(bench, "fallback", bench.size(DIRECT_NODES, 3), bench.rounds)["seconds"]
+    seconds = statistics.median(samples)
+    return [Row("network.fallback", f"direct packets blocked until {DIRECT_NODES} nodes use the tunnel", f"{seconds:.1f} s", "15 s", seconds, 15,
+                samples=samples)]
 
 
 def switches(bench: Any) -> list[Any]:

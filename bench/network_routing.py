@@ -1,7 +1,8 @@
-"""Measures direct routes and announced VIPs, and prints JSON: network_routing.py MUSTER MUSTER-CNI fallback|changes|outside COUNT [PAIRS]
+"""Measures direct routes and announced VIPs, and prints JSON: network_routing.py MUSTER MUSTER-CNI MEASUREMENT ARGUMENT...
 
-`fallback` times the return of COUNT nodes to the tunnel. `changes` runs streams on PAIRS separate pairs of nodes, while their paths
-change COUNT times in total. `outside` opens COUNT connections from an outside client to a VIP that three nodes announce.
+`fallback COUNT ROUNDS` times the return of COUNT nodes to the tunnel, ROUNDS times. `changes COUNT PAIRS` runs streams on PAIRS separate
+pairs of nodes, while their paths change COUNT times in total. `outside COUNT` opens COUNT connections from an outside client to a VIP
+that three nodes announce.
 """
 import concurrent.futures
 import contextlib
@@ -29,20 +30,28 @@ def add_permanent_neighbors(nodes: list[Any]) -> None:
                 *(f"neighbor replace {peer.address} lladdr 02:00:00:00:00:{peer.number:02x} dev eth0" for peer in nodes if peer is not node))
 
 
-def fallback(count: int) -> dict[str, Any]:
+def time_fallback(cluster: Any) -> float:
+    for node in cluster.nodes:
+        wait_until(lambda: has_direct_routes(node, len(cluster.nodes) - 1), "all paths are direct", timeout=300, interval=0.5)
+    began = time.monotonic()
+    with routing.switch_dropping(cluster):
+        for node in cluster.nodes:
+            wait_until(lambda: has_direct_routes(node, 0), "all paths use the tunnel")
+        return time.monotonic() - began
+
+
+def fallback(count: int, rounds: int) -> dict[str, Any]:
     with overlay.Overlay(count, routing.direct_config(), start=False) as cluster, contextlib.ExitStack() as stack:
         add_permanent_neighbors(cluster.nodes)
         for node in cluster.nodes:
             stack.callback(node.kill)
-        cluster.start(sys.argv[1])
-        wait_until_converged(cluster)
-        for node in cluster.nodes:
-            wait_until(lambda: has_direct_routes(node, count - 1), "all paths are direct", timeout=300, interval=0.5)
-        began = time.monotonic()
-        with routing.switch_dropping(cluster):
+        seconds = []
+        for _ in range(rounds):
+            cluster.start(sys.argv[1])
+            wait_until_converged(cluster)
+            seconds.append(time_fallback(cluster))
             for node in cluster.nodes:
-                wait_until(lambda: has_direct_routes(node, 0), "all paths use the tunnel")
-            seconds = time.monotonic() - began
+                node.kill()  # a running daemon remembers the failure, and would delay its next attempt
     return {"seconds": seconds}
 
 
