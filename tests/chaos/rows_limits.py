@@ -172,6 +172,7 @@ def kernel_denies(r):
 AFTER_START = 200
 EACH = 127  # reading the kernel state takes about 75 requests, which must all succeed
 MOST_CHANGES = 150
+GET_SET_ELEMENTS = 10 << 8 | 13  # NFNL_SUBSYS_NFTABLES and NFT_MSG_GETSETELEM; a driver opens without this request
 
 
 @row("kernel-refuses-on", "Fail every 127th netlink request on a client's node (ENOBUFS, then EBUSY), for at least 12 updates each",
@@ -199,7 +200,7 @@ def kernel_refuses_on(r):
     nothing_failed_but(r, seen, 1)
 
 
-@row("kernel-unreadable", "Fail every 61st netlink request on a client's node (ENOBUFS), so that its daemon can never read the kernel state",
+@row("kernel-unreadable", "Restart a client's daemon while every request for nftables set elements fails (ENOBUFS)",
      holds="the daemon reports the failure and limits its restarts; no connection fails")
 def kernel_unreadable(r):
     seconds, most_restarts = 25, 4  # one immediately, and then at most one in 10 s
@@ -209,7 +210,7 @@ def kernel_unreadable(r):
 
     earlier = restarts()
     with r.traffic() as seen:
-        r.room.before(1, f"{shim(r)}export CHAOS_REFUSE={errno.ENOBUFS}:61:+61\n")
+        r.room.before(1, f"{shim(r)}export CHAOS_REFUSE_TYPE={GET_SET_ELEMENTS}\n")
         r.room.restart(1)
         time.sleep(seconds)
         counted = restarts() - earlier

@@ -3,6 +3,7 @@
  * CHAOS_REFUSE=ERRNO:FIRST:LAST[:answer]  the FIRST to LAST request by netlink fails with ERRNO: it is not
  *     sent; with `answer` it is sent and done, and the kernel's "done" is turned into that error.
  *     EVERY in place of LAST as `FIRST:+N`: from FIRST on each N-th.
+ * CHAOS_REFUSE_TYPE=NUMBER  every netlink request with this nlmsg_type fails with ENOBUFS.
  * CHAOS_CLOCK=FILE  the wall clock is ahead by the seconds that FILE holds, read anew each second.
  * CHAOS_DISK=FILE  while FILE exists the disk hangs: fsync() does not return.
  */
@@ -27,10 +28,13 @@ struct refusal {
 
 static struct refusal refusal;
 static atomic_long requests;
+static long refused_type;
 
 __attribute__((constructor)) static void read_environment(void) {
   const char* text = getenv("CHAOS_REFUSE");
+  const char* type = getenv("CHAOS_REFUSE_TYPE");
   char rest[32] = "";
+  if (type != NULL) refused_type = strtol(type, NULL, 10);
   if (text == NULL) return;
   if (sscanf(text, "%d:%ld:%31s", &refusal.number, &refusal.first, rest) < 3) return;
   refusal.answers = strstr(rest, ":answer") != NULL;
@@ -55,6 +59,10 @@ static int is_refused(long request) {
 ssize_t sendto(int fd, const void* data, size_t size, int flags, const struct sockaddr* to, socklen_t length) {
   static ssize_t (*real)(int, const void*, size_t, int, const struct sockaddr*, socklen_t);
   if (real == NULL) real = (ssize_t(*)(int, const void*, size_t, int, const struct sockaddr*, socklen_t))dlsym(RTLD_NEXT, "sendto");
+  if (refused_type != 0 && to != NULL && to->sa_family == AF_NETLINK && ((const struct nlmsghdr*)data)->nlmsg_type == refused_type) {
+    errno = ENOBUFS;
+    return -1;
+  }
   if (refusal.number != 0 && to != NULL && to->sa_family == AF_NETLINK) {
     const long request = atomic_fetch_add(&requests, 1) + 1;
     if (!refusal.answers && is_refused(request)) {
