@@ -85,6 +85,9 @@ def test_internal_peer_learns_both_families_and_keeps_them_without_the_daemon():
         node.config_path.write_text(node.config_path.read_text().replace(f'= "{node.address}"', f'= ["{node.address}", "fd71::1"]'))
         node.start()
         node.wait_for_subnet(PRIVATE_PREFIX)
+        subnets = {"-4": node.node_file()["subnets"][0], "-6": node.node_file()["subnet6"]}
+        # The daemon writes node.json before it updates the kernel.
+        wait_until(lambda: all(node.sh(f"ip {family} route show {subnet}") for family, subnet in subnets.items()), "both subnets have routes")
         node.kill()
         with router_bird(overlay, NODE_AS), node_bird(node, peer_as=NODE_AS):
             wait_until(lambda: announced(overlay) == ["10.128.1.0/24"] and len(announced(overlay, "-6")) == 1, "both subnets are announced")
