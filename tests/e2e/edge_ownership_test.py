@@ -180,7 +180,8 @@ def test_app_without_tasks_returns_503_without_a_reload_and_after_a_restart(node
         assert result("www.test", "/api") == 503
         assert result("www.test", "/admin") == 401
         wait_until(lambda: result("canary.test") == "canary", "the canary takes over")
-        assert node.daemon.metric('muster_edge_requests_total{app="/api",port="0",code="5xx"}') >= 1
+        # A scrape omits HAProxy's latest counters if HAProxy takes over a second to respond.
+        wait_until(lambda: node.daemon.metric('muster_edge_requests_total{app="/api",port="0",code="5xx"}'), "the 503 is counted")
     assert "no tasks" in node.muster("edge")
     assert node.haproxy_state()["pid"] == pid
 

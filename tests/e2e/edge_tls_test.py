@@ -127,7 +127,7 @@ def test_deleted_certificates_are_reported_and_fail_the_health_check(cluster, or
     cluster.run(1, "find", INSTALLED, "-mindepth", 1, "-delete", check=True)
     try:
         wait_until(lambda: health() == "503" and cluster.has_problem(1, "edge", INSTALLED), detail=lambda: cluster.problems(1), interval=1)
-        assert "redirect loops" in cluster.muster(1, "trace", f"http://{HOST}/").stdout
+        wait_until(lambda: "redirect loops" in cluster.muster(1, "trace", f"http://{HOST}/").stdout, "HAProxy reloads without HTTPS")
     finally:
         install(cluster, {FILE: original_pair.pem})
     wait_for_https(cluster, original_pair)

@@ -40,9 +40,11 @@ def wait_until_served(cluster, nodes, **backends):
 
 
 def declare_on_two_nodes(cluster):
-    for node in (1, 2):
+    """Node 2 declares the VIP alone at first, which proves that the other nodes have its declaration."""
+    declare_and_reload(cluster, 1)
+    for node in (2, 1):
         declare_and_reload(cluster, node, pg=A)
-    wait_until_served(cluster, cluster.nodes, pg=A)
+        wait_until_served(cluster, cluster.nodes, pg=A)
 
 
 def test_reload_publishes_a_vip_to_all_nodes(cluster):

@@ -91,13 +91,18 @@ def test_single_tasks_with_one_discovery_name_supersede_each_other(cluster):
 
 
 def test_wait_since_works_for_random_task_ids(cluster):
+    def check_future_start(node):
+        """Returns None if the command fails, as it does when the daemon takes over a second to respond."""
+        done = cluster.muster(node, "wait", "job", "--since", int(time.time()) + 10, "--timeout", "0s")
+        return None if done.returncode == 1 else done
+
     begin = int(time.time())
     start(cluster, "job")
     follower = next(node for node in cluster.nodes if node != cluster.publisher())
     cluster.restart_daemons(follower)  # so that only the publisher knows when the task started
     for node in cluster.nodes:
         assert cluster.muster(node, "wait", "job", "--since", begin, "--timeout", f"{LIMIT // 2}s").returncode == 0
-        assert cluster.muster(node, "wait", "job", "--since", int(time.time()) + 10, "--timeout", "0s").returncode == 3
+        assert wait_until(lambda: check_future_start(node), "the daemon responds in time").returncode == 3
 
 
 @pytest.mark.parametrize("name, command", [("scaled", ("scale", "/scaled", 0)), ("deleted", ("remove", "/deleted"))])
