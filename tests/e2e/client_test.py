@@ -51,7 +51,9 @@ COMMANDS = {
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(json.loads((SOURCE / "examples" / name).read_text()) for name in ("web.json", "echo-udp.json")) as cluster:
+    web, echo = (json.loads((SOURCE / "examples" / name).read_text()) for name in ("web.json", "echo-udp.json"))
+    web["healthChecks"][0]["timeoutSeconds"] = 20  # a task that stalls on a busy machine must stay healthy
+    with Cluster([web, echo]) as cluster:
         wait_for_active_backends(cluster, 3)
         yield cluster
 
@@ -180,11 +182,13 @@ def test_app_that_is_scaled_to_zero_has_no_vip(cluster):
 
 
 def test_trace_fails_until_the_daemon_restores_flushed_rules(cluster):
-    def is_restored():
+    def trace_passes():
         status, trace = cluster.muster_json(2, "trace", "web:80")
         return status == SUCCESS and has_step(trace, "kernel", True) and has_step(trace, "connect", True)
 
+    cluster.wait_for_backends(3)
+    wait_until(trace_passes, "node 2 serves the VIP and its name")
     cluster.run(2, "nft", "flush", "ruleset", check=True)
     status, trace = cluster.muster_json(2, "trace", "web:80")  # the daemon may already have restored the rules
     assert (status, has_step(trace, "kernel", False), has_step(trace, "kernel", True)) in ((PROBLEM, True, False), (SUCCESS, False, True)), trace
-    wait_until(is_restored)
+    wait_until(trace_passes)

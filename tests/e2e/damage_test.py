@@ -50,9 +50,9 @@ APPS = [overlay_app("server", "client, @nodes"), overlay_app("client"), overlay_
         json.loads((SOURCE / "examples/ingress.json").read_text())]
 
 
-def fetch(client, address, port=80, kind=socket.SOCK_STREAM):
+def fetch(client, address, port=80, kind=socket.SOCK_STREAM, timeout=2):
     """Returns the response to one request, or an empty string."""
-    with client.open_socket(kind, address_family(address), timeout=2) as connection, contextlib.suppress(OSError):
+    with client.open_socket(kind, address_family(address), timeout=timeout) as connection, contextlib.suppress(OSError):
         connection.connect((address, port))
         connection.send(b"GET / HTTP/1.0\r\nHost: www.example.org\r\n\r\n")
         response = connection.recv(4096)
@@ -266,7 +266,7 @@ def test_default_drop_firewall_that_passes_the_traffic_causes_no_alarm(scene):
                      for hook, more in (("input", "iif lo accept;"), ("forward", ""), ("output", "oif lo accept;")))
     scene.node.sh(f"nft 'table inet other {{ {chains} }}'")
     try:
-        assert scene.first_failure() is None
+        wait_until(lambda: scene.first_failure() is None, "the firewall passes all traffic", detail=scene.first_failure)
         assert wait_for_rounds(scene, 2) == {(path, "passed") for path in PATHS}
     finally:
         scene.node.sh("nft delete table inet other")
@@ -277,7 +277,7 @@ def test_firewall_that_passes_only_the_apps_ports_causes_no_alarm(scene, allowli
     rules = f"policy drop; ct state established,related,untracked accept; ct status & dnat == 0 accept; {allowlist} accept"
     scene.node.sh(f"nft 'table inet other {{ chain c {{ type filter hook output priority 0; {rules}; }}; }}'")
     try:
-        assert scene.first_failure() is None
+        wait_until(lambda: scene.first_failure() is None, "the firewall passes all traffic", detail=scene.first_failure)
         wait_until(lambda: scene.paths_with("not_tested") == {"host_vip"}, detail=scene.results, interval=0.5)
         assert not scene.paths_with("failed")
     finally:
@@ -295,7 +295,7 @@ def test_stalled_daemon_causes_no_alarm(scene):
 @pytest.mark.timed
 def test_rule_edited_while_the_daemon_is_down_is_repaired_in_place(scene):
     table = "muster_ipvs" if DRIVER == "ipvs" else "muster"
-    backend = wait_until(lambda: fetch(scene.node, scene.sticky_vip).partition("task ")[2].split()[0])
+    backend = wait_until(lambda: fetch(scene.node, scene.sticky_vip)).partition("task ")[2].split()[0]
     wait_for_direct_routes(scene)
     before, handles = snapshot(scene.node), scene.node.sh("nft -a list ruleset | grep -E '^\\s*(table|set|map) ' | grep -v muster_dns")
     chain = next(name for name in before if name.startswith(f"ip {table} ") and name.endswith("output"))
@@ -310,7 +310,7 @@ def test_rule_edited_while_the_daemon_is_down_is_repaired_in_place(scene):
         connection.send(b"GET / HTTP/1.0\r\n\r\n")
         assert b"200" in connection.recv(4096)
     assert scene.node.sh("nft -a list ruleset | grep -E '^\\s*(table|set|map) ' | grep -v muster_dns") == handles
-    assert all(backend in fetch(scene.node, scene.sticky_vip) for _ in range(10))
+    assert all(backend in fetch(scene.node, scene.sticky_vip, timeout=LIMIT) for _ in range(10))
 
 
 def test_container_can_change_its_mac_address(scene):

@@ -47,6 +47,11 @@ def container_to_other_host(cluster):
     return namespace(cluster, "/own"), task(cluster, "/web", 2)["address"]
 
 
+def is_state_saved(cluster):
+    """The file alone proves too little, because the first save can precede the healthy backends."""
+    return cluster.output(1, "ls", "/run/muster-dev/state/state") and cluster.metric(1, "muster_cluster_unsaved_since_timestamp_seconds") == 0
+
+
 @contextlib.contextmanager
 def daemon_stopped(cluster):
     pid = json.loads(cluster.dev("ps", "--json").stdout)["nodes"][0]["pid"]
@@ -66,8 +71,7 @@ def daemon_killed(cluster):
 def test_connection_that_began_without_rules_completes_after_the_repair(cluster, path, without_daemon):
     source, endpoint = path(cluster)
     address, port = endpoint.split(":")
-    wait_until(lambda: source.connects(address, int(port)) and cluster.output(1, "ls", "/run/muster-dev/state/state"),
-               "the path works, and the state is saved")
+    wait_until(lambda: source.connects(address, int(port)) and is_state_saved(cluster), "the path works, and the state is saved")
     with source.open_socket(timeout=0) as client:
         with without_daemon(cluster):
             cluster.run(1, "nft", RELOAD, check=True)
@@ -81,8 +85,7 @@ def test_restart_without_rules_refuses_no_connection_to_a_saved_vip(cluster):
     """A table that exists before its VIPs would refuse them, even if only for milliseconds."""
     source, endpoint = host_to_vip(cluster)
     address, port = endpoint.split(":")
-    wait_until(lambda: source.connects(address, int(port)) and cluster.output(1, "ls", "/run/muster-dev/state/state"),
-               "the path works, and the state is saved")
+    wait_until(lambda: source.connects(address, int(port)) and is_state_saved(cluster), "the path works, and the state is saved")
 
     def first_result():
         deadline = time.monotonic() + LIMIT

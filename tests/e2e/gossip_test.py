@@ -147,11 +147,13 @@ def test_key_rotation_interrupts_neither_updates_nor_membership(fresh_cluster):
     def all_nodes_count_all(key, field):
         return all(cluster.keys(node).get(key, {}).get(field) == len(NODES) for node in NODES)
 
+    cluster.wait_for_members()  # `muster keys` uses the member count of /v1/status, which lags behind /v1/nodes
     old_key, = cluster.keys(1)
     secret = cluster.muster(1, "keys", "new").stdout
     start = time.time()
     cluster.change_keys(1, "add", input=secret)
     new_key, = set(cluster.keys(1)) - {old_key}
+    wait_until(lambda: cluster.keys(1)[new_key]["have"] == 1, "node 1 advertises the new key")
     refused = cluster.change_keys(1, "use", new_key)
     assert refused.returncode == PROBLEM and mentions(refused.stdout + refused.stderr, len(NODES) - 1, "--force"), refused
     assert not cluster.keys(1)[new_key]["seals"]
@@ -235,6 +237,7 @@ class TestListedPublishers:
             wait_until(lambda: cluster.metric(3, 'muster_gossip_events_total{kind="unsigned"}')
                        and line_mentions(cluster.log(3)[log_start:], "10.66.0.4:61420", "gossip.publishers"),
                        "node 3 rejects the updates and logs their sender")
+            wait_until(lambda: all(cluster.statuses(3).get(node) == "daemon_down" for node in self.SIGNERS), "node 3 sees both signers down")
             assert len(cluster.backend_hosts(3)) == len(NODES)
             assert cluster.publisher_seen_by(3) is None
         wait_until(lambda: cluster.publisher_seen_by(3) in self.SIGNERS, "a listed node is the publisher again")

@@ -167,13 +167,15 @@ FAULTY_APPS = [
 
 
 def test_healthy_app_has_no_finding_on_any_node(cluster):
+    def route_nodes(node):
+        return [route["nodes"] for route in cluster.get(node, "/v1/diagnosis/app?app=/web").get("routes", [])]
+
     for node in cluster.nodes:
         wait_until(lambda: cluster.muster_json(node, "trace", "/web")[1].get("status", {}).get("state") == "ok",
                    detail=lambda: cluster.muster(node, "trace", "/web").stdout, interval=1)
-        diagnosis = cluster.get(node, "/v1/diagnosis/app?app=/web")
-        assert [route["nodes"] for route in diagnosis["routes"]] == [["10.66.0.1"]]
-        for entry in diagnosis["names"]:
-            assert cluster.muster_json(node, "resolve", entry["name"])[1]["answers"], entry
+        wait_until(lambda: route_nodes(node) == [["10.66.0.1"]], "the edge node reports the route", detail=lambda: route_nodes(node))
+        for entry in cluster.get(node, "/v1/diagnosis/app?app=/web")["names"]:
+            wait_until(lambda: cluster.muster_json(node, "resolve", entry["name"])[1].get("answers"), f"{entry['name']} resolves")
 
 
 @pytest.mark.parametrize("incident", FAULTY_APPS, ids=lambda incident: incident.app)

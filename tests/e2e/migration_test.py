@@ -64,6 +64,11 @@ def start(daemon, config, *arguments):
     daemon.start(config, *arguments, "--set", f'state.directory="{daemon.state_directory}"', "--set", 'control.socket=""')
 
 
+def wait_until_ready(daemon):
+    """`muster trace` fails until DNS and the kernel have the complete state."""
+    daemon.wait_until(lambda: daemon.get("/v1/status").get("ready"), "the daemon is ready")
+
+
 def code_block(language, keyword):
     """Returns the page's first code block that contains the keyword, without its indentation."""
     blocks = re.findall(rf"^( *)```{language}\n(.*?)^ *```", PAGE, re.M | re.S)
@@ -86,6 +91,7 @@ def test_rehearsal_matches_dcos_net_and_leaves_the_kernel_unchanged(daemon, dire
     start(daemon, imported.stdout + imported.stderr, *documented_options)
 
     daemon.wait_until(lambda: "10.0.0.12:31000" in run(MUSTER, "vips").stdout, "`muster vips` lists the backend")
+    wait_until_ready(daemon)
     assert mentions(run(MUSTER, "compare", "http://127.0.0.1:62080", check=True).stdout, 1)
     trace = json.loads(run(MUSTER, "trace", "web:80", "--json", check=True).stdout)
     assert has_step(trace, "vip", True, f"{VIP}:80") and has_step(trace, "kernel", None), trace
@@ -101,6 +107,7 @@ def test_switch_steps_make_the_vip_reachable(daemon):
         elif command[-1:] == ["muster"]:
             start(daemon, code_block("toml", "198.51.100.3"))
     daemon.wait_until(lambda: run("curl", "-s", "-m", "3", "http://web.marathon.l4lb.thisdcos.directory/").stdout == "web", "the VIP responds")
+    wait_until_ready(daemon)
     run(MUSTER, "trace", "web:80", check=True)
     local_routes = "".join(run("ip", family, "route", "show", "table", "local", check=True).stdout for family in ("-4", "-6"))
     assert VIP not in local_routes and "fd01:c::" not in local_routes
