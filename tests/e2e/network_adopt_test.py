@@ -64,12 +64,12 @@ def test_migrated_nodes_keep_their_subnets_and_new_nodes_use_the_upper_half(over
 
 
 def test_migrated_node_keeps_its_mac_address(overlay):
-    assert vtep_mac(1) in overlay.nodes[0].ip("link show muster0")
+    wait_until(lambda: vtep_mac(1) in overlay.nodes[0].ip("link show muster0"), "the tunnel has the adopted MAC address")
 
 
 def test_containers_of_migrated_and_new_nodes_reach_each_other(containers):
     a, b = containers
-    assert a.delivers(b.address) and b.delivers(a.address)
+    wait_until(lambda: a.delivers(b.address) and b.delivers(a.address), "the containers reach each other")
 
 
 def test_containers_of_muster_and_dcos_net_reach_each_other(containers, dcos_net_container):

@@ -44,7 +44,7 @@ def test_routed_paths_follow_the_bgp_sessions():
     with two_segments(ROUTED) as overlay, Stream(*overlay.containers) as stream, node_bird(overlay.nodes[0]):
         (one, two), b = overlay.nodes, overlay.containers[1]
         assert mentions(wait_for_path(one, two, "no_response")["detail"], ROUTER)
-        assert line_mentions(check_output(one), "BGP", "muster_peer_10_71_0_254")
+        wait_until(lambda: line_mentions(check_output(one), "BGP", "muster_peer_10_71_0_254"), "the session is reported", interval=1)
         with router_bird(overlay):
             with node_bird(two):
                 wait_for_direct_paths(one, two)
@@ -72,6 +72,7 @@ def test_rejection_by_a_router_does_not_count_as_a_response():
 def test_segment_mode_does_not_cross_a_router():
     with two_segments(direct_config("segment", PRIVATE_RANGE)) as overlay:
         wait_for_path(*overlay.nodes, "other_segment")
+        wait_for_path(*reversed(overlay.nodes), "other_segment")
         assert overlay.containers[0].reaches(overlay.containers[1].address)
 
 

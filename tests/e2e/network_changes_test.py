@@ -51,7 +51,8 @@ def test_range_can_be_enlarged_one_node_at_a_time():
         for node in overlay.nodes:
             node.wait_for_no_problems()
             assert node.subnets() == subnets and not containers_to_restart(node)
-        assert a.has_dns() and overlay.add_container(two, "10.244.").reaches(a.address)
+        wait_until(a.has_dns, "the container has DNS")
+        assert overlay.add_container(two, "10.244.").reaches(a.address)
 
 
 def test_containers_in_the_previous_range_keep_ipv6():

@@ -146,6 +146,7 @@ def test_firewall_that_accepts_only_the_tunnel_is_reported_and_forward_accept_op
                "iptables -A INPUT -s 10.71.0.0/24 -j ACCEPT; iptables -P INPUT DROP")
         two.wait_for_problem("network.direct", "FORWARD")
         two.wait_for_problem("network.direct", "INPUT")
+        wait_for_path(two, one, "blocked_locally")  # node 1 drops direct packets from a node that offers no direct routes
         wait_for_path(one, two, "not_offered")
         assert a.reaches(b.address)
         two.configure(direct_config(), lb="forward_accept = true")

@@ -53,7 +53,7 @@ def test_old_and_unconfigured_nodes_are_reported_separately(overlay):
 
 def test_containers_of_the_other_nodes_reach_each_other(overlay):
     a, b = map(overlay.add_static_container, overlay.nodes[:2])
-    assert a.delivers(b.address) and b.delivers(a.address)
+    wait_until(lambda: a.delivers(b.address) and b.delivers(a.address), "the containers reach each other")
 
 
 def test_old_release_sees_all_nodes(overlay):

@@ -65,8 +65,8 @@ def check_node_serves_at(overlay, node, address):
     wait_until(lambda: resolve(node, THIS_NODE) == address, f"{THIS_NODE} resolves to {address}", interval=0.01)
     overlay.master.state = master_state("10.9.0.2")
     wait_until(lambda: resolve(node, "web.marathon.mesos") == "10.9.0.2", "an update from Mesos arrives")
-    node.wait_for_subnet()  # it is allocated after the update
-    wait_until(overlay.add_container(node).has_dns, "a container reaches its name server")
+    prefix = f"9.0.{address.rpartition('.')[2]}."  # node.json may still have the subnet of the previous address
+    wait_until(overlay.add_container(node, prefix).has_dns, "a container reaches its name server")
 
 
 @pytest.mark.parametrize("config", [

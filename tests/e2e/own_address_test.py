@@ -149,7 +149,8 @@ def test_containers_start_and_stop_while_no_daemon_runs(cluster, containers):
     with cluster.daemon_killed(*cluster.nodes):
         cluster.dev("scale", "/own", 3)
         wait_until(lambda: len(container_addresses(cluster)) == 3, "a third container runs")
-        for address in container_addresses(cluster).values():
+        for host, address in container_addresses(cluster).items():
+            wait_until(lambda: responds(cluster, host, address), f"the server at {address} listens")
             for node in cluster.nodes:
                 assert responds(cluster, node, address)
         cluster.dev("scale", "/own", 0)

@@ -40,8 +40,16 @@ def cluster():
     with Cluster(apps.values(), nodes=2, config=f'[lb]\ndriver = "{DRIVER}"\n{code_block("toml")}{EDGE_CONFIG}', start_timeout=3 * LIMIT) as cluster:
         for tenant, _ in TENANTS:
             cluster.wait_for_backends(4, f"{tenant}-db")  # two instances in both families
+            wait_for_listeners(cluster, f"/{tenant}/db", 5432, 53)
         assert cluster.get(1, "/v1/status")["lb"]["driver"] == DRIVER
         yield cluster
+
+
+def wait_for_listeners(cluster, app_id, *ports):
+    """A task without a health check becomes a backend before it listens."""
+    for task in cluster.tasks(app_id):
+        namespace = Namespace(f"/proc/{task['pid']}/ns/net")
+        wait_until(lambda: all(namespace.sh(f"ss -Hltun 'sport = {port}'") for port in ports), f"a task of {app_id} listens on {ports}")
 
 
 def container(cluster, app_id):
