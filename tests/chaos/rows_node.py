@@ -46,8 +46,9 @@ def rules_reloaded(r):
 
 
 def listed(room):
-    """The lines of all that muster has in node 1's kernel for IPv4, but for whom the kernel itself remembers there for ten seconds."""
-    return room.sh(1, "nft -s list table ip muster 2>/dev/null | sed '/set retried/,/^\t}/d'; ip route show table all proto 109; ip route show table all proto 110").splitlines()
+    """Returns the lines of muster's IPv4 rules and routes on node 1, without the sets that traffic fills."""
+    return room.sh(1, "nft -s list table ip muster 2>/dev/null | sed -E '/set retried|map answers_udp/,/^\t}/d'; "
+                      "ip route show table all proto 109; ip route show table all proto 110").splitlines()
 
 
 @row("rules-edited", "Delete muster's map elements, a chain's rules, the table and the route on a client's node, one at a time",
