@@ -9,6 +9,7 @@ import dataclasses
 import functools
 import pathlib
 import statistics
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -18,6 +19,7 @@ from one_daemon import LAST_RELEASE, released_program
 
 Row: Any = None  # set by bench/run
 TOLERANCE = 1.1  # identical programs differ by a few percent, so a target of 1 would be met by chance
+RECONCILE_SECONDS = 30  # each sample of the idle CPU must include one comparison with the kernel
 
 
 @dataclasses.dataclass
@@ -27,6 +29,7 @@ class Comparison:
     workload: Callable[[Any, pathlib.Path], contextlib.AbstractContextManager[workloads.Sampler]]
     turns: int  # per round
     figures: dict[str, tuple[str, str]]
+    pause: float = 0  # seconds before each turn
 
     def row_id(self, key: str) -> str:
         return f"release.{self.name}.{key}"
@@ -38,7 +41,8 @@ def traffic_figures(path: str) -> dict[str, tuple[str, str]]:
 
 COMPARISONS = [
     Comparison("daemon", workloads.busy_daemon, 5, {"dns": ("CPU per DNS query", "µs"), "update": ("CPU per task update", "µs")}),
-    Comparison("idle", workloads.idle_daemon, 1, {"cpu": ("idle CPU, 10,000 tasks", "%"), "memory": ("memory, 10,000 tasks", "MB")}),
+    Comparison("idle", workloads.idle_daemon, 1, {"cpu": ("idle CPU, 10,000 tasks", "%"), "memory": ("memory, 10,000 tasks", "MB")},
+               pause=RECONCILE_SECONDS),
     Comparison("start", workloads.large_start, 1, {"cpu": ("startup CPU, 100,000 tasks", "s"), "memory": ("memory, 100,000 tasks", "MB"),
                                                   "dns": ("first DNS response from saved state, 100,000 tasks", "ms")}),
     Comparison("ingress", workloads.ingress, 2, {"change": ("CPU per instance change", "µs"), "request": ("CPU per request", "µs")}),
@@ -56,6 +60,7 @@ def compare(bench: Any, comparison: Comparison, released: pathlib.Path) -> list[
     with comparison.workload(bench, bench.build_dir) as sample_own, comparison.workload(bench, released) as sample_peer:
         sides = [(sample_own, own), (sample_peer, peer)]
         for turn in range(bench.size(bench.rounds * comparison.turns, 1)):
+            time.sleep(bench.size(comparison.pause, min(comparison.pause, 2)))
             for sample, series in sides if turn % 2 else reversed(sides):
                 for key, value in sample().items():
                     series[key].append(value)

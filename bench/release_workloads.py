@@ -31,7 +31,6 @@ MASTER = ("127.0.0.1", 5050)
 TASKS, VIPS, LARGE_TASKS = 10_000, 1_000, 100_000
 SERVER_CPU, LOAD_CPU = 0, 1
 UPDATES, UPDATE_INTERVAL = 20, 0.01  # per sample; the pause keeps the daemon from batching them
-IDLE_SECONDS = 10  # a multiple of the daemon's shorter periods
 INSTANCE_CHANGES, REQUESTS_PER_CLIENT, CONNECTS = 20, 100, 500  # per sample
 NAMESPACE_TEARDOWN_SECONDS = 0.1
 OVERLAY_CONFIGS = {"tunnel": policy.policy_config("", network=NETWORK_CONFIG), "direct": policy.policy_config("", network=routing.direct_config()),
@@ -101,11 +100,14 @@ def busy_daemon(bench: Any, programs: pathlib.Path) -> Iterator[Sampler]:
 
 @contextlib.contextmanager
 def idle_daemon(bench: Any, programs: pathlib.Path) -> Iterator[Sampler]:
+    """A sample covers the time since the previous one."""
     with node() as (_, directory), settled_daemon(bench, programs, directory) as (daemon, _):
+        readings = [(time.monotonic(), daemon.cpu_seconds())]
+
         def sample() -> dict[str, float]:
-            seconds, before = bench.size(IDLE_SECONDS, 1), daemon.cpu_seconds()
-            time.sleep(seconds)
-            return {"cpu": (daemon.cpu_seconds() - before) / seconds * 100, "memory": daemon.memory_megabytes()}
+            readings.append((time.monotonic(), daemon.cpu_seconds()))
+            elapsed, used = (now - before for before, now in zip(*readings[-2:]))
+            return {"cpu": used / elapsed * 100, "memory": daemon.memory_megabytes()}
 
         yield sample
 
