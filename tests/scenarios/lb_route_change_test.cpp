@@ -110,7 +110,8 @@ TEST_CASE("an address VIP is reachable without a default route and captures no o
   const auto has_route = [&] {
     return node.shell(our_routes() + "; " + our_routes("-6")).find(address) != std::string::npos;
   };
-  scene.net.backends.shell("ip addr add " + address + " dev lo");
+  // Without nodad, bind() fails until a kernel worker has cleared the tentative flag.
+  scene.net.backends.shell("ip addr add " + address + " dev lo nodad");
   const auto real_host = scene.net.serve(host + ":22");
   node.shell("ip route add " + route);
   CHECK(eventually([&] { return !has_route(); }));

@@ -147,7 +147,8 @@ TEST_CASE("an address that other nodes also have is not used as the source addre
   SUBCASE("a /32 or /128 address") {
     first = "10.96.0.1/32 fd00:96::1/128";
   }
-  const Scene scene{"ip addr flush dev c0; for a in " + first + "; do ip addr add $a dev c0; done"};
+  const Scene scene{"ip addr flush dev c0; for a in " + first +
+                    "; do ip addr add $a dev c0 nodad; done"};
   CHECK(scene.source_address(kVip4) == "10.2.0.254");
   CHECK(scene.source_address(kVip6) == "fd00:2::fe");
 }
