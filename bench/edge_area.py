@@ -69,7 +69,7 @@ sockets = "{directory}"
         self.proxy.close()
 
 
-def change_instances(cluster: EdgeCluster, count: int) -> None:
+def change_instances(cluster: EdgeCluster, count: int, settle_seconds: float = 1) -> None:
     """Alternately adds and removes an instance, in apps that receive no requests."""
     for turn in range(count):
         app = LIVE + turn // 2 % (len(cluster.running) - LIVE)
@@ -78,7 +78,7 @@ def change_instances(cluster: EdgeCluster, count: int) -> None:
         else:
             cluster.crash(app)
         time.sleep(1 / CHANGES_PER_SECOND)
-    time.sleep(1)
+    time.sleep(settle_seconds)
 
 
 def cpu_per_change(bench: Any, cluster: EdgeCluster, daemon: EdgeDaemon, directory: pathlib.Path) -> tuple[list[float], list[float]]:

@@ -23,10 +23,10 @@ one_daemon: Any = importlib.import_module("one_daemon")
 
 Row: Any = None  # set by bench/run
 HERE = pathlib.Path(__file__).resolve().parent
-TURNS = 10  # calls of each plugin per round
+TURNS = 30  # calls of each plugin per round
 CONCURRENT_CONTAINERS = 250
-PAIRS = 21  # paired measurements for each comparison of two paths
-TURN_MS = 60
+PAIRS_PER_ROUND = 20  # paired measurements for each comparison of two paths
+TURN_MS = 5
 KILL_TEST_CONTAINERS = 10_000
 NODES = 60
 NEW_CONTAINERS = 100  # each is contacted from every node
@@ -77,7 +77,7 @@ def kills(bench: Any) -> list[Any]:
 
 
 def paths(bench: Any) -> list[Any]:
-    took = call(bench, "network_pairs.py", bench.build_dir, bench.size(PAIRS, 2), TURN_MS)
+    took = call(bench, "network_pairs.py", bench.build_dir, bench.size(bench.rounds * PAIRS_PER_ROUND, 2), TURN_MS)
 
     def row(name: str, figure: str, key: str, unit: str, kinds: tuple[str, str], target: float) -> Any:
         measured, baseline = ([turn[key] for turn in took[kind]] for kind in kinds)

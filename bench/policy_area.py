@@ -14,7 +14,7 @@ import verdict
 Row: Any = None  # set by bench/run
 CONNECTS, RESTARTS = 100_000, 6  # the churn test runs until it has reached both
 NODES, NEW_CALLERS = 60, 30
-TURNS = 4  # paired measurements per round
+TURNS = 15  # paired measurements per round
 BASELINES = {"connect off": "Policy off", "cpu off": "Policy off", "add off": "Policy off", "connect on": "Two groups", "add on": "No group"}
 
 
@@ -39,7 +39,7 @@ def propagation(bench: Any) -> list[Any]:
 
 
 def cost(bench: Any) -> list[Any]:
-    samples = measure(bench, "cost", TURNS * bench.rounds + 1)
+    samples = measure(bench, "cost", bench.size(TURNS * bench.rounds, 3))
 
     def row(name: str, figure: str, measured: str, baseline: str, unit: str, target: float | None) -> Any:
         ratios = verdict.ratios(samples[measured], samples[baseline])

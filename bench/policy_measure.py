@@ -22,7 +22,7 @@ testkit: Any = importlib.import_module("testkit")
 policy: Any = importlib.import_module("testkit.policy")
 
 ABORT = struct.pack("ii", 1, 0)  # SO_LINGER: a reset leaves no socket in TIME_WAIT
-CONNECTS_PER_TURN, TURN_MS, MANY_GROUPS = 1000, 60, 1000
+CONNECTS_PER_TURN, TURN_MS, MANY_GROUPS = 300, 5, 1000
 CONNECTS_PER_BURST = 10
 
 

@@ -40,16 +40,17 @@ def traffic_figures(path: str) -> dict[str, tuple[str, str]]:
 
 
 COMPARISONS = [
-    Comparison("daemon", workloads.busy_daemon, 5, {"dns": ("CPU per DNS query", "µs"), "update": ("CPU per task update", "µs")}),
+    Comparison("daemon", workloads.busy_daemon, 15, {"dns": ("CPU per DNS query", "µs"), "update": ("CPU per task update", "µs")}),
     Comparison("idle", workloads.idle_daemon, 1, {"cpu": ("idle CPU, 10,000 tasks", "%"), "memory": ("memory, 10,000 tasks", "MB")},
                pause=RECONCILE_SECONDS),
     Comparison("start", workloads.large_start, 1, {"cpu": ("startup CPU, 100,000 tasks", "s"), "memory": ("memory, 100,000 tasks", "MB"),
                                                   "dns": ("first DNS response from saved state, 100,000 tasks", "ms")}),
-    Comparison("ingress", workloads.ingress, 2, {"change": ("CPU per instance change", "µs"), "request": ("CPU per request", "µs")}),
-    Comparison("cni", workloads.plugin, 10, {"add": ("attaching a container", "ms"), "del": ("detaching a container", "ms")}),
-    Comparison("tunnel", functools.partial(workloads.overlay, path="tunnel"), 5, traffic_figures("through the tunnel")),
-    Comparison("direct", functools.partial(workloads.overlay, path="direct"), 5, traffic_figures("on direct routes")),
-    Comparison("policy", functools.partial(workloads.overlay, path="policy"), 5, traffic_figures("with network policy")),
+    Comparison("ingress", workloads.ingress_changes, 5, {"change": ("CPU per instance change", "µs")}),
+    Comparison("ingress", workloads.ingress_requests, 40, {"request": ("CPU per request", "µs")}),
+    Comparison("cni", workloads.plugin, 20, {"add": ("attaching a container", "ms"), "del": ("detaching a container", "ms")}),
+    Comparison("tunnel", functools.partial(workloads.overlay, path="tunnel"), 20, traffic_figures("through the tunnel")),
+    Comparison("direct", functools.partial(workloads.overlay, path="direct"), 20, traffic_figures("on direct routes")),
+    Comparison("policy", functools.partial(workloads.overlay, path="policy"), 20, traffic_figures("with network policy")),
 ]
 ROWS = [comparison.row_id(key) for comparison in COMPARISONS for key in comparison.figures]
 

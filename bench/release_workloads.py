@@ -30,8 +30,9 @@ Sampler = Callable[[], dict[str, float]]
 MASTER = ("127.0.0.1", 5050)
 TASKS, VIPS, LARGE_TASKS = 10_000, 1_000, 100_000
 SERVER_CPU, LOAD_CPU = 0, 1
-UPDATES, UPDATE_INTERVAL = 20, 0.01  # per sample; the pause keeps the daemon from batching them
-INSTANCE_CHANGES, REQUESTS_PER_CLIENT, CONNECTS = 20, 100, 500  # per sample
+UPDATES, UPDATE_INTERVAL = 5, 0.01  # per sample; the pause keeps the daemon from batching them
+INSTANCE_CHANGES, REQUESTS_PER_CLIENT, CONNECTS = 6, 10, 100  # per sample
+CHANGE_SETTLE_SECONDS = 0.2
 NAMESPACE_TEARDOWN_SECONDS = 0.1
 OVERLAY_CONFIGS = {"tunnel": policy.policy_config("", network=NETWORK_CONFIG), "direct": policy.policy_config("", network=routing.direct_config()),
                    "policy": policy.policy_config(network=NETWORK_CONFIG)}
@@ -72,7 +73,7 @@ def busy_daemon(bench: Any, programs: pathlib.Path) -> Iterator[Sampler]:
         numbers = itertools.count(TASKS)
 
         def query() -> int:
-            load = run("taskset", "-c", LOAD_CPU, bench.build_dir / "tests/dns_bench_load", "udp", "127.0.0.1:53", queries, bench.seconds / 5, check=True)
+            load = run("taskset", "-c", LOAD_CPU, bench.build_dir / "tests/dns_bench_load", "udp", "127.0.0.1:53", queries, bench.seconds / 20, check=True)
             words = load.stdout.split()
             return int(words[words.index("answered") + 1])
 
@@ -122,20 +123,32 @@ def large_start(bench: Any, programs: pathlib.Path) -> Iterator[Sampler]:
 
 
 @contextlib.contextmanager
-def ingress(bench: Any, programs: pathlib.Path) -> Iterator[Sampler]:
+def ingress(bench: Any, programs: pathlib.Path) -> Iterator[tuple[EdgeCluster, edge_area.EdgeDaemon]]:
     with node() as (_, directory), contextlib.ExitStack() as stack:
         subprocess.run(["ip", "route", "add", "local", "10.77.0.0/16", "dev", "lo"], check=True)
         cluster = stack.enter_context(contextlib.closing(EdgeCluster(MASTER, bench.size(edge_area.APPS, 2 * edge_area.LIVE), edge_area.LIVE)))
         daemon = stack.enter_context(contextlib.closing(edge_area.EdgeDaemon(str(programs / "muster"), directory)))
-        time.sleep(edge_area.SETTLE_SECONDS)
-        clients = ClientGroup(daemon.proxy, edge_area.HTTP, host_of(0))
+        time.sleep(bench.size(edge_area.SETTLE_SECONDS, 2))
+        for pid in (daemon.process.pid, daemon.proxy.worker()):
+            run("taskset", "-apc", SERVER_CPU, pid, check=True)
+        yield cluster, daemon
 
+
+@contextlib.contextmanager
+def ingress_changes(bench: Any, programs: pathlib.Path) -> Iterator[Sampler]:
+    with ingress(bench, programs) as (cluster, daemon):
         def change_instances() -> int:
-            edge_area.change_instances(cluster, INSTANCE_CHANGES)
+            edge_area.change_instances(cluster, INSTANCE_CHANGES, CHANGE_SETTLE_SECONDS)
             return INSTANCE_CHANGES
 
-        yield lambda: {"change": cpu_microseconds(daemon.total_cpu_seconds, change_instances),
-                       "request": clients.cpu_for_requests(REQUESTS_PER_CLIENT) / (REQUESTS_PER_CLIENT * CLIENTS) * 1e6}
+        yield lambda: {"change": cpu_microseconds(daemon.total_cpu_seconds, change_instances)}
+
+
+@contextlib.contextmanager
+def ingress_requests(bench: Any, programs: pathlib.Path) -> Iterator[Sampler]:
+    with ingress(bench, programs) as (_, daemon):
+        clients = ClientGroup(daemon.proxy, edge_area.HTTP, host_of(0))
+        yield lambda: {"request": clients.cpu_for_requests(REQUESTS_PER_CLIENT) / (REQUESTS_PER_CLIENT * CLIENTS) * 1e6}
 
 
 @contextlib.contextmanager
