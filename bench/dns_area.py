@@ -1,5 +1,6 @@
 """DNS: one worker each, pinned, in short turns, medians. CPU per query comes first, because it
 holds on a busy machine; every server serves the same zone, taken from muster by AXFR."""
+import collections
 import contextlib
 import pathlib
 import re
@@ -19,7 +20,7 @@ APPS_60K = 3_160         # 60,000 names
 APPS_100K = 5_265        # 100,000 names
 CHANGES = 200            # per round
 STORM = 5_000
-TURNS = 10               # of a round, each a fifth of --seconds
+TURNS = 5                # of a round, each a fifth of --seconds
 QUERY_KINDS = {"a": "A, 4 addresses", "srv": "SRV, 4 targets", "nxdomain": "NXDOMAIN",
                "mix": "A, SRV and NXDOMAIN mixed"}
 # muster must be cheaper than Knot and NSD, and close to a bare echo server, which is the kernel's share.
@@ -198,12 +199,12 @@ class Area:
         figures["cpu"] = used / figures["answered"] * 1e6
         return figures
 
-    def compare(self, servers, mode, queries, warm=0.2):
-        """CPU per query of each server, in many short turns."""
+    def compare(self, servers, mode, queries, rounds, warm=0.2):
+        """Returns each server's CPU per query in TURNS short turns per round."""
         for server in servers:
             self.load(server, mode, queries, self.bench.size(warm, 0.1))
         turns = {server.name: [] for server in servers}
-        for _ in range(self.bench.size(self.bench.rounds * TURNS, 2)):
+        for _ in range(self.bench.size(rounds * TURNS, 2)):
             for server in servers:
                 turns[server.name].append(self.load(server, mode, queries, self.bench.size(self.bench.seconds / 5, 0.1))["cpu"])
         return turns
@@ -243,23 +244,29 @@ def answers(area):
     }
     loads["mix"] = [line for three in zip(*loads.values()) for line in three]
     files = {what: area.queries(what, lines) for what, lines in loads.items()}
-    with contextlib.ExitStack() as scope:
-        muster = scope.enter_context(area.muster(APPS))
-        zone = area.zone_file(muster)
-        knot = scope.enter_context(area.knot({"mesos": zone}))
-        nsd = scope.enter_context(area.nsd(zone))
-        echo = scope.enter_context(area.echo())
-        for kind, (knot_row, nsd_row, echo_row) in UDP_ROWS.items():
-            if not area.wants(*UDP_ROWS[kind]):
-                continue
-            turns = area.compare([knot, muster, echo, nsd], "udp", files[kind])
+    kinds = [kind for kind, rows in {**UDP_ROWS, "tcp": ["dns.tcp"]}.items() if area.wants(*rows)]
+    turns = {kind: collections.defaultdict(list) for kind in kinds}
+    # A process's memory layout and the host's load can each shift a ratio for minutes. Each round
+    # therefore starts new servers and covers every kind, so that the interval includes both effects.
+    for _ in range(area.bench.rounds):
+        with contextlib.ExitStack() as scope:
+            muster = scope.enter_context(area.muster(APPS))
+            zone = area.zone_file(muster)
+            knot = scope.enter_context(area.knot({"mesos": zone}))
+            nsd = scope.enter_context(area.nsd(zone))
+            echo = scope.enter_context(area.echo())
+            for kind in kinds:
+                load = ([muster, knot], "tcp", files["a"]) if kind == "tcp" else ([knot, muster, echo, nsd], "udp", files[kind])
+                for name, costs in area.compare(*load, rounds=1).items():
+                    turns[kind][name] += costs
+    for kind, (knot_row, nsd_row, echo_row) in UDP_ROWS.items():
+        if kind in kinds:
             figure = f"{QUERY_KINDS[kind]}, CPU per query"
-            area.put(knot_row, figure, turns, "Knot", 1.0)
-            area.put(nsd_row, figure, turns, "NSD", 1.0)
-            area.put(echo_row, figure, turns, "UDP echo", ECHO_TARGETS[kind])
-        if area.wants("dns.tcp"):
-            turns = area.compare([muster, knot], "tcp", files["a"])
-            area.put("dns.tcp", "A, pipelined TCP, CPU per query", turns, "Knot", 0.75)
+            area.put(knot_row, figure, turns[kind], "Knot", 1.0)
+            area.put(nsd_row, figure, turns[kind], "NSD", 1.0)
+            area.put(echo_row, figure, turns[kind], "UDP echo", ECHO_TARGETS[kind])
+    if "tcp" in kinds:
+        area.put("dns.tcp", "A, pipelined TCP, CPU per query", turns["tcp"], "Knot", 0.75)
 
 
 def forwarding(area):
@@ -277,7 +284,7 @@ def forwarding(area):
             with area.muster(1, "--upstream", at, *more) as muster, \
                     area.dnsdist(upstream, cached) as dnsdist:
                 # Everything is asked for once before the cache is measured.
-                turns = area.compare([muster, dnsdist], "udp", queries, warm=2.0)
+                turns = area.compare([muster, dnsdist], "udp", queries, area.bench.rounds, warm=2.0)
                 figure = "forwarding, cache " + ("hit" if cached else "off") + ", CPU per query"
                 area.put(row, figure, turns, "dnsdist", 0.9)
 
