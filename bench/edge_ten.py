@@ -1,4 +1,5 @@
 """Benchmarks with ten edge nodes: requests to Marathon, a partitioned host, and a daemon outage of one minute."""
+import dataclasses
 import json
 import statistics
 import subprocess
@@ -14,6 +15,7 @@ from testkit.debug_cluster import DebugCluster
 
 ROWS = ["edge.asks", "edge.dead-host", "edge.away", "edge.dead-host-failed"]
 EDGES, PARTITIONED_NODE, OUTAGE_SECONDS = 10, 5, 60
+MAX_RESPONSE_SECONDS = 0.1  # of a reachable instance
 HOST, FILES, SOCKETS = "www.example.org", "/run/muster-dev/edge", "/run/muster-dev/haproxy"
 CONFIG = f"""[marathon]
 urls = ["{marathon_sixty.MARATHON}"]
@@ -44,8 +46,9 @@ print(json.dumps(last))
 """
 
 # Runs on another node. Sends requests from eight threads, without retries, until its standard input is closed.
+# Prints the number of requests, and the start time and error of each failure.
 CLIENT = """
-import http.client, sys, threading, time
+import http.client, json, sys, threading, time
 ended = threading.Event()
 threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()
 sent, failed = [], []
@@ -54,20 +57,21 @@ def send_requests():
     while not ended.is_set():
         server = server or http.client.HTTPConnection(sys.argv[1], 80, timeout=60)
         sent.append(1)
+        start = time.time()
         try:
             server.request("GET", "/", headers={"Host": sys.argv[2]})
             response = server.getresponse()
             response.read()
             if response.status != 200:
-                failed.append(response.status)
+                failed.append((start, f"status {response.status}"))
         except Exception as error:
-            failed.append(repr(error))
+            failed.append((start, repr(error)))
             server = None
         time.sleep(0.02)
 threads = [threading.Thread(target=send_requests) for _ in range(8)]
 for thread in threads: thread.start()
 for thread in threads: thread.join()
-print(len(sent), len(failed), *failed[:5])
+print(json.dumps([len(sent), failed]))
 """
 
 
@@ -84,11 +88,10 @@ class Load:
         self.process = subprocess.Popen([cluster.dev, "exec", "--name", cluster.name, "2", "--", sys.executable, "-c", CLIENT, cluster.address(1), HOST],
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    def stop(self) -> tuple[int, int, str]:
-        """Returns the number of requests, the number of failures, and the first errors."""
-        output = self.process.communicate(timeout=120)[0]
-        sent, failed, *details = output.split(maxsplit=2)
-        return int(sent), int(failed), "".join(details)
+    def stop(self) -> tuple[int, list[tuple[float, str]]]:
+        """Returns the number of requests, and the start time and error of each failure."""
+        sent, failures = json.loads(self.process.communicate(timeout=120)[0])
+        return sent, failures
 
 
 def app_state(cluster: Any) -> dict[str, Any]:
@@ -122,18 +125,30 @@ def marathon_requests(cluster: Any, changes: int) -> tuple[int, float]:
     return len(counts), sum(counts) / changes
 
 
-def last_request(cluster: Any) -> float:
-    """Partitions a host, and returns the seconds until HAProxy's last request to it."""
+@dataclasses.dataclass
+class Partition:
+    """The host became unreachable between the Unix times `begun` and `applied`."""
+    begun: float
+    applied: float
+    last_request_seconds: float  # from `begun` to HAProxy's last request to the host
+
+    def interrupted(self, request_start: float) -> bool:
+        """Returns true if the host may already have had the request. HAProxy cannot repeat such a request."""
+        return self.begun - MAX_RESPONSE_SECONDS <= request_start <= self.applied
+
+
+def partition_host(cluster: Any) -> Partition:
     found: list[str] = []
     watch = threading.Thread(target=lambda: found.append(cluster.on(1, sys.executable, "-c", WATCH_BACKEND, f"{SOCKETS}/stats.sock", app_state(cluster)["backend"], "6")))
     watch.start()
     time.sleep(2)
     at = time.time()
     cluster("cut", PARTITIONED_NODE)
+    applied = time.time()
     watch.join()
     cluster("heal", PARTITIONED_NODE)
     await_instances(cluster, EDGES)
-    return float(json.loads(found[0]).get(cluster.address(PARTITIONED_NODE), at)) - at
+    return Partition(at, applied, json.loads(found[0]).get(cluster.address(PARTITIONED_NODE), at) - at)
 
 
 def daemon_outage(cluster: Any, bench: Any) -> tuple[int, int, float]:
@@ -150,10 +165,10 @@ def daemon_outage(cluster: Any, bench: Any) -> tuple[int, int, float]:
     cluster("start-agent", 1)
     resync_seconds = await_instances(cluster, EDGES + 1)
     time.sleep(2)
-    sent, failed, details = load.stop()
-    if details:
-        bench.note(f"failures during the daemon outage: {details}")
-    return sent, failed, resync_seconds
+    sent, failures = load.stop()
+    if failures:
+        bench.note(f"failures during the daemon outage: {failures[:5]}")
+    return sent, len(failures), resync_seconds
 
 
 def run(bench: Any, row: Any) -> list[Any]:
@@ -171,13 +186,16 @@ def run(bench: Any, row: Any) -> list[Any]:
                                 f"{nodes}; {requests:.1f}", "1", max(nodes, requests), 1))
             if bench.only in ROWS[3]:
                 load = Load(cluster)
-                last = sorted(last_request(cluster) for _ in range(bench.rounds))
-                sent, failed, details = load.stop()
-                if details:
-                    bench.note(f"failures during the partitions: {details}")
+                partitions = [partition_host(cluster) for _ in range(bench.rounds)]
+                last = sorted(partition.last_request_seconds for partition in partitions)
+                sent, failures = load.stop()
+                if failures:
+                    bench.note(f"failures during the partitions: {failures[:5]}")
+                failed = sum(not any(partition.interrupted(start) for partition in partitions) for start, _ in failures)
                 rows += [row(ROWS[1], "last request sent to a partitioned host, median / max",
                              f"{statistics.median(last):.2f} / {last[-1]:.2f} s", "1 s", last[-1], 1),
-                         row(ROWS[3], "failed requests during the partitions", f"{failed} of {sent:,}", "0", failed, 0)]
+                         row(ROWS[3], "failed requests during the partitions (and requests in progress at their start)",
+                             f"{failed} of {sent:,} ({len(failures) - failed})", "0", failed, 0)]
             if bench.only in ROWS[2]:
                 sent, failed, resync_seconds = daemon_outage(cluster, bench)
                 rows.append(row(ROWS[2], f"failed requests while the app scales during a {OUTAGE_SECONDS} s daemon outage; "
