@@ -66,7 +66,7 @@ def cpu_percent(daemon: Any, seconds: float) -> float:
 
 def run(bench: Any) -> list:
     bench.build("muster")
-    seconds = bench.size(bench.seconds * 20, 2 * REFRESH_SECONDS + 1)
+    seconds = bench.size(bench.seconds * 3 * REFRESH_SECONDS, 2 * REFRESH_SECONDS + 1)
     with tempfile.TemporaryDirectory(prefix="muster-calls.") as directory, one_daemon.Namespace():
         backends = page.start_backends()
         master = masters.StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS)
