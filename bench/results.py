@@ -8,6 +8,8 @@ import re
 import subprocess
 from typing import Any
 
+import verdict
+
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 DEFAULT_PATH = ROOT / "build" / "bench-results.json"
 
@@ -26,6 +28,10 @@ def save(path: pathlib.Path, new: list[Result]) -> None:
     temporary = path.with_suffix(".tmp")
     temporary.write_text("[\n" + ",\n".join(json.dumps(result, ensure_ascii=False) for result in merged.values()) + "\n]\n")
     temporary.replace(path)
+
+
+def verdict_of(result: Result) -> verdict.Verdict | None:
+    return verdict.judge(result["ratio"], result["bar"], result.get("samples"), result.get("quantile", verdict.MEDIAN))
 
 
 def describe_run(build: pathlib.Path, rounds: int) -> Result:

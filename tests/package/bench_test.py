@@ -150,3 +150,16 @@ def test_figures_in_the_manual_are_from_the_full_report():
     figures = [figure.strip().rpartition(": ")[2] for row in cells for figure in re.split(r"[|;]", row) if figure.strip()]
     assert len(figures) > 10
     assert [figure for figure in figures if figure not in full_report] == [], "run bench/report instead of editing figures"
+
+
+@pytest.mark.parametrize("second, status, summary", [
+    ([result("dns.a", "4 us", "8 us", 0.7)], 0, "1 identical, 0 sometimes inconclusive, 0 contradictory, 0 incomplete"),
+    ([result("dns.a", "8 us", "8 us", 1, samples=[0.8, 0.9, 1, 1.1, 1.2])], 0, "sometimes inconclusive: passed 0.5; inconclusive 1 [0.8, 1.2]"),
+    ([result("dns.a", "9 us", "8 us", 1.1)], 1, "dns.a (target 1), contradictory: passed 0.5; failed 1.1"),
+    ([], 1, "incomplete: passed 0.5; missing"),
+])
+def test_compare_fails_for_opposite_or_missing_verdicts(tmp_path, second, status, summary):
+    (tmp_path / "1.json").write_text(json.dumps([DNS[0], result("dns.untargeted", "1 us", "-", 1, bar=None)]))
+    (tmp_path / "2.json").write_text(json.dumps(second))
+    done = run(SOURCE / "bench/compare", tmp_path / "1.json", tmp_path / "2.json")
+    assert done.returncode == status and summary in done.stdout
