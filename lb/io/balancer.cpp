@@ -21,6 +21,8 @@
 #include "lb/core/kinds.hpp"
 #include "lb/core/probe_vip.hpp"
 #include "lb/io/balancer_impl.hpp"
+#include "lb/io/ipvs/guard.hpp"
+#include "lb/io/nft/udp.hpp"
 
 namespace muster::lb {
 namespace {
@@ -431,6 +433,10 @@ void Balancer::Impl::note_node(std::set<IpAddress> addresses) {
 
 void Balancer::Impl::Host::read_beside(ReadResult& result) {
   result.limits = read_limits();
+  const std::string& table = owner_.shared_.options.table;
+  if (auto limit = nft::read_udp_response_limit({table, ipvs::guard_table(table)})) {
+    result.limits.push_back(std::move(*limit));
+  }
   owner_.connections_->read_traffic(owner_.counter_);
   if (!result.untouched) {
     if (!result.state) return;

@@ -38,7 +38,7 @@ void append_vip(std::vector<Command>& commands, const Vip& vip, std::uint32_t si
 
 /// Returns the commands for the VIPs 11.0.0.1 to 11.0.0.4, with too many slots for a dump.
 std::vector<Command> large_table() {
-  static_assert(std::size_t{4} * kMaxSlots > nft::kMaxDumpedSlots);
+  static_assert(std::size_t{4} * kMaxSlots > lb::nft::kMaxDumpedSlots);
   std::vector<Command> commands;
   for (int number = 0; number < 4; ++number) append_vip(commands, numbered_vip(number), kMaxSlots);
   return commands;

@@ -27,6 +27,11 @@ using muster::nft::octets_of;
 using muster::nft::SetShape;
 using muster::nft::TableWriter;
 
+/// UDP flows to local backends per address family. An entry outlasts its flow by up to 2.5 times,
+/// so a conntrack table of the default size (at most 262,144) fills first. The kernel allocates
+/// entries on demand.
+inline constexpr std::uint32_t kMaxUdpResponseEntries = 1U << 20;
+
 class VipTableWriter : protected TableWriter {
  protected:
   using TableWriter::TableWriter;
@@ -34,7 +39,8 @@ class VipTableWriter : protected TableWriter {
   /// Writes chains that give the responses of local UDP backends the source address that the
   /// request was sent to. `match_vip` writes the match for VIP traffic, which runs at `priority` in
   /// the input hook.
-  void correct_udp_response_source(std::int32_t priority, const std::function<void()>& match_vip);
+  void correct_udp_response_source(std::int32_t priority, const std::function<void()>& match_vip,
+                                   std::uint32_t capacity = kMaxUdpResponseEntries);
 };
 
 }  // namespace muster::lb::nft

@@ -1,10 +1,14 @@
 // Corrects the source address of UDP responses.
 
+#include "lb/io/nft/udp.hpp"
+
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_tables.h>
 
+#include "base/io/nft/fields.hpp"
+#include "base/io/nft/tables.hpp"
 #include "lb/io/nft/schema_parts.hpp"
 
 namespace muster::lb::nft {
@@ -13,8 +17,11 @@ namespace {
 /// Runs before conntrack (-200).
 constexpr std::int32_t kResponsePriority = -300;
 constexpr std::string_view kResponseMap = "answers_udp";
-constexpr std::uint32_t kMaxResponseEntries = 65536;  // further clients get no correction
 constexpr std::uint32_t kResponseEntrySeconds = 300;
+/// The server ports of flows that did not fit into the map.
+constexpr std::string_view kOverflowSet = "udp_overflow";
+constexpr std::uint64_t kOverflowMilliseconds = 60'000;  // two reconciliations
+constexpr std::uint32_t kMaxOverflowPorts = 256;
 
 }  // namespace
 
@@ -23,7 +30,8 @@ constexpr std::uint32_t kResponseEntrySeconds = 300;
 /// These rules correct the source address before conntrack runs. Masquerading would also work, but
 /// would hide the client's address.
 void VipTableWriter::correct_udp_response_source(std::int32_t priority,
-                                                 const std::function<void()>& match_vip) {
+                                                 const std::function<void()>& match_vip,
+                                                 std::uint32_t capacity) {
   const std::uint32_t address = kReg + 2;
   const std::uint32_t request_destination = address + address_size() / 4;
   // The ports come first, because nft 1.0.6 cannot list a rule whose map key starts with an IPv6
@@ -33,7 +41,24 @@ void VipTableWriter::correct_udp_response_source(std::int32_t priority,
                .key_size = 8 + address_size(),
                .data_type = address_type(),
                .data_size = address_size()},
-              0, kMaxResponseEntries);
+              0, capacity);
+  dynamic_set(kOverflowSet, {.key_type = kTypeService, .key_size = 2}, kOverflowMilliseconds,
+              kMaxOverflowPorts);
+  chain("record_udp");
+  rule("record_udp", [&] {
+    match_protocol(Protocol::udp);
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 0, 2, kReg);
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg + 1);
+    load_source(address);
+    load_destination(request_destination);
+    dynset(kResponseMap, NFT_DYNSET_OP_UPDATE, request_destination, kResponseEntrySeconds);
+    end(NF_ACCEPT);  // not reached if the map is full
+  });
+  rule("record_udp", [&] {
+    match_protocol(Protocol::udp);
+    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg);
+    dynset(kOverflowSet, NFT_DYNSET_OP_UPDATE);
+  });
   hook("own_servers", NF_INET_LOCAL_IN, "filter", priority);
   rule("own_servers", [&] {
     conntrack(NFT_CT_DIRECTION);
@@ -42,11 +67,7 @@ void VipTableWriter::correct_udp_response_source(std::int32_t priority,
     match_vip();
     load_zero();  // otherwise nft omits the protocol from its listing
     set_priority();
-    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 0, 2, kReg);
-    payload(NFT_PAYLOAD_TRANSPORT_HEADER, 2, 2, kReg + 1);
-    load_source(address);
-    load_destination(request_destination);
-    dynset(kResponseMap, NFT_DYNSET_OP_UPDATE, request_destination, kResponseEntrySeconds);
+    jump(NFT_GOTO, "record_udp");
   });
   hook("own_answers", NF_INET_LOCAL_OUT, "filter", kResponsePriority);
   rule("own_answers", [&] {
@@ -57,6 +78,29 @@ void VipTableWriter::correct_udp_response_source(std::int32_t priority,
     lookup(kResponseMap, kReg);
     store_source(kReg);
   });
+}
+
+std::optional<Limit> read_udp_response_limit(const std::vector<std::string>& tables) {
+  auto socket = netlink::Socket::open(NETLINK_NETFILTER);
+  if (!socket) return std::nullopt;
+  bool exists = false;
+  bool overflowed = false;
+  const auto note_elements = [&overflowed](const netlink::Message& message) {
+    muster::nft::each_element(message, [&overflowed](netlink::Bytes) { overflowed = true; });
+  };
+  for (const std::string& table : tables) {
+    for (const Family family : {Family::v4, Family::v6}) {
+      if (muster::nft::dump_set(*socket, family, table, kOverflowSet, note_elements)) exists = true;
+    }
+  }
+  if (!exists) return std::nullopt;
+  return Limit{.name = "udp_responses",
+               .used = overflowed ? 1U : 0U,
+               .most = 1,
+               .what = "the table of UDP flows to this node's tasks",
+               .remedy =
+                   "reuse UDP sockets in the clients; while the table is full, tasks that are "
+                   "bound to all addresses cannot respond to new local clients"};
 }
 
 }  // namespace muster::lb::nft

@@ -1,0 +1,91 @@
+#include <cstdint>
+#include <cstring>
+#include <netinet/in.h>
+#include <sys/socket.h>
+
+#include <doctest/doctest.h>
+
+#include "base/io/nft/tables.hpp"
+#include "lb/io/nft/rules.hpp"
+#include "lb/io/nft/udp.hpp"
+#include "tests/scenarios/lb_fixture.hpp"
+
+/// The capacity of the map that corrects the source address of UDP responses.
+namespace muster::lb {
+namespace {
+
+/// Sends one datagram from each of `count` source ports.
+void open_flows(const Endpoint& vip, const IpAddress& source, std::uint64_t count) {
+  constexpr std::uint64_t kFirstPort = 1024;
+  sockaddr_in destination{};
+  destination.sin_family = AF_INET;
+  destination.sin_port = htons(vip.port.number());
+  std::memcpy(&destination.sin_addr, vip.address.octets().data(), sizeof destination.sin_addr);
+  for (std::uint64_t number = kFirstPort; number < kFirstPort + count; ++number) {
+    const Socket client = Socket::udp_bound({source, port(number)});
+    ::sendto(client.fd(), "x", 1, 0, reinterpret_cast<const sockaddr*>(&destination),
+             sizeof destination);
+  }
+}
+
+TEST_CASE("many short UDP flows do not stop a wildcard backend's responses to other clients") {
+  MUSTER_NEEDS_NETNS();
+  MUSTER_EXCEPT_IPTABLES("the task must listen on its own address");
+  constexpr int kFlowsPerAddress = 33'000;
+  const Topology net;
+  const auto dns =
+      net.node.run([] { return std::make_unique<NameServer>(at("0.0.0.0:5353"), "dns"); });
+  const Socket metrics = net.node.run([] { return Socket::udp_bound(at("10.2.0.254:8125")); });
+  Node node{net.node};
+  node.add(task("1", {literal("11.9.0.1", 53, Protocol::udp)}, {"10.2.0.254:5353"}));
+  node.add(task("2", {literal("11.9.0.2", 8125, Protocol::udp)}, {"10.2.0.254:8125"}));
+  net.client.shell("ip addr add 10.1.0.3/24 dev eth0");
+  net.client.run([&] {
+    for (const char* source : {"10.1.0.2", "10.1.0.3"}) {
+      open_flows(at("11.9.0.2:8125"), ip(source), kFlowsPerAddress);
+    }
+    CHECK(ask_udp(at("11.9.0.1:53")) == "dns");
+  });
+  CHECK(metrics.receive() == "x");
+}
+
+/// Writes only the correction, for all UDP flows.
+struct SmallMapWriter : lb::nft::VipTableWriter {
+  SmallMapWriter(netlink::Writer& out, netlink::Socket& socket, std::uint32_t capacity)
+      : VipTableWriter{out, socket, "small", Family::v4} {
+    table("test");
+    correct_udp_response_source(
+        0, [this] { match_protocol(Protocol::udp); }, capacity);
+  }
+};
+
+TEST_CASE("a flow that does not fit into the response map is reported as a reached limit") {
+  MUSTER_NEEDS_NETNS();
+  MUSTER_EXCEPT_IPTABLES("the map requires nf_tables");
+  constexpr int kCapacity = 4;
+  const Topology net;
+  const auto limit = [&net] {
+    return net.node.run([] { return lb::nft::read_udp_response_limit({"absent", "small"}); });
+  };
+  const Socket server = net.node.run([] { return Socket::udp_bound(at("0.0.0.0:8125")); });
+  const auto send_flows = [&](std::uint64_t count) {
+    net.client.run([&] { open_flows(at("10.2.0.254:8125"), ip("10.1.0.2"), count); });
+    for (std::uint64_t i = 0; i < count; ++i) REQUIRE(server.receive() == "x");
+  };
+  CHECK_FALSE(limit().has_value());
+  net.node.run([] {
+    auto socket = netlink::Socket::open(NETLINK_NETFILTER);
+    REQUIRE(socket.has_value());
+    netlink::Writer out;
+    lb::nft::begin_batch(out, socket->next_sequence());
+    const SmallMapWriter writer{out, *socket, kCapacity};
+    REQUIRE(muster::nft::commit(*socket, out).has_value());
+  });
+  send_flows(kCapacity);
+  CHECK(limit().value_or(Limit{.name = "", .used = 1, .most = 1}).ratio() == 0);
+  send_flows(kCapacity + 1);
+  CHECK(limit().value_or(Limit{}).ratio() == 1);
+}
+
+}  // namespace
+}  // namespace muster::lb
