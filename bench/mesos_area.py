@@ -9,6 +9,7 @@ ROWS = ["mesos.state.time", "mesos.state.memory", "mesos.pause", "mesos.event", 
         "mesos.floor", "mesos.stream.time", "mesos.small", "mesos.bytes.1", "mesos.bytes.10",
         "mesos.bytes.1000"]
 SIZES = (1_000, 10_000, 100_000)
+TURNS = 3  # per round; page faults in a VM can triple a single run
 HEARTBEAT = 20 + 3 + 6  # the record, its RecordIO length and its HTTP chunk; every 15 s
 EVENT = 600  # a TASK_UPDATED as recorded
 PER_MINUTE = 100  # events of a busy cluster, for the comparison on paper
@@ -51,7 +52,7 @@ def run(bench):
     program = bench.build_dir / "mesos" / "mesos_state_bench"
     # The cases alternate. Each run is a separate process, so that it has its own peak memory.
     runs = {case: [] for case in [*((tasks, "v0") for tasks in SIZES), (100_000, "floor"), (100_000, "v1")]}
-    for _ in range(bench.rounds):
+    for _ in range(bench.size(bench.rounds * TURNS, 1)):
         for (tasks, what), made in runs.items():
             made.append(once(program, bench.size(tasks, tasks // 10), what))
 
