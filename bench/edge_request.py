@@ -3,6 +3,7 @@
 The proxies are measured in short turns of alternating order, so that other load on the machine affects all of them equally.
 """
 import contextlib
+import os
 import pathlib
 import socket
 import statistics
@@ -13,7 +14,7 @@ from edge_cluster import endpoint_of, host_of
 from edge_load import request_text
 from edge_proxy import Proxy, cpu_seconds
 
-CLIENTS, REQUESTS_PER_TURN, TURNS, PAIRS = 16, 8, 6, 21
+CLIENTS, REQUESTS_PER_TURN, TURNS, PAIRS = 16, 8, 6, 50
 LATENCY_SAMPLES_PER_TURN = 100
 
 # Routes one host, and sets the same headers as muster.
@@ -103,10 +104,25 @@ def baselines(directory: pathlib.Path, app: int, numbers: list[int]) -> Iterator
             proxy.close()
 
 
+@contextlib.contextmanager
+def client_groups(proxies: list[tuple[Proxy, int]], app: int) -> Iterator[list[ClientGroup]]:
+    """Yields clients for each proxy. Meanwhile, all proxies share one CPU, because each CPU of a VM has its own speed."""
+    groups = [ClientGroup(proxy, port, host_of(app)) for proxy, port in proxies]
+    threads = [int(path.name) for group in groups for path in pathlib.Path(f"/proc/{group.worker}/task").iterdir()]
+    cpus = os.sched_getaffinity(0)
+    try:
+        for thread in threads:
+            os.sched_setaffinity(thread, {min(cpus)})
+        os.sched_setaffinity(0, {max(cpus)})
+        yield groups
+    finally:
+        for thread in (0, *threads):
+            os.sched_setaffinity(thread, cpus)
+
+
 def compare_cpu(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, numbers: list[int]) -> tuple[list[float], list[float]]:
     """Returns the ratios of the ingress's CPU time to that of the baseline with retries, and without."""
-    with baselines(directory, app, numbers) as static:
-        groups = [ClientGroup(proxy, port, host_of(app)) for proxy, port in (edge, *static)]
+    with baselines(directory, app, numbers) as static, client_groups([edge, *static], app) as groups:
         for group in groups:
             group.cpu_for_requests(50)
         ratios: list[list[float]] = [[], []]
@@ -123,8 +139,7 @@ def compare_cpu(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, numb
 
 def compare_latency(edge: tuple[Proxy, int], directory: pathlib.Path, app: int, numbers: list[int]) -> tuple[list[float], list[float]]:
     """Returns the ratios of the ingress's p50 and p99 latency to those of the baseline with retries."""
-    with baselines(directory, app, numbers) as static:
-        groups = [ClientGroup(proxy, port, host_of(app)) for proxy, port in (edge, static[0])]
+    with baselines(directory, app, numbers) as static, client_groups([edge, static[0]], app) as groups:
         ratios: list[tuple[float, float]] = []
         for _ in range(PAIRS + 1):
             samples: dict[ClientGroup, list[float]] = {group: [] for group in groups}

@@ -190,7 +190,7 @@ def run(bench: Any, row: Any) -> list[Any]:
                 last = sorted(partition.last_request_seconds for partition in partitions)
                 sent, failures = load.stop()
                 if failures:
-                    bench.note(f"failures during the partitions: {failures[:5]}")
+                    bench.note(f"failures: {failures[:5]}; partitions: {partitions}")
                 failed = sum(not any(partition.interrupted(start) for partition in partitions) for start, _ in failures)
                 rows += [row(ROWS[1], "last request sent to a partitioned host, median / max",
                              f"{statistics.median(last):.2f} / {last[-1]:.2f} s", "1 s", last[-1], 1),

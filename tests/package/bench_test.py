@@ -65,8 +65,8 @@ def test_short_run_ignores_targets_and_saves_nothing(tmp_path):
 @pytest.mark.parametrize("peaks, verdict, status", [("240 241 242 243 244", "passed", 0), ("240 260 261 262 263", "inconclusive", 0),
                                                     ("251 260 261 262 263", "FAILED", 1)])
 def test_check_fails_only_if_the_interval_is_beyond_the_target(tmp_path, peaks, verdict, status):
-    """Each round of the large /state takes the next peak. The target is 250 MB."""
-    (tmp_path / "peaks").write_text(peaks.replace(" ", "\n") + "\n")
+    """The three runs of the large /state in each round take the next peak. The target is 250 MB."""
+    (tmp_path / "peaks").write_text("".join(f"{peak}\n" * 3 for peak in peaks.split()))
     output = json.dumps(FIGURES | {"parse_s": 4, "peak_mb": "PEAK"}).replace('"PEAK"', "'$peak'")
     script = f"""peak=1; cd {tmp_path}; if [ "$*" = "100000 v0" ]; then peak=$(head -n 1 peaks); sed -i 1d peaks; fi; echo '{output}'"""
     done = run_mesos_area(tmp_path, script, "--check")
