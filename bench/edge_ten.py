@@ -1,5 +1,4 @@
 """Benchmarks with ten edge nodes: requests to Marathon, a partitioned host, and a daemon outage of one minute."""
-import dataclasses
 import json
 import statistics
 import subprocess
@@ -15,7 +14,8 @@ from testkit.debug_cluster import DebugCluster
 
 ROWS = ["edge.asks", "edge.dead-host", "edge.away", "edge.dead-host-failed"]
 EDGES, PARTITIONED_NODE, OUTAGE_SECONDS = 10, 5, 60
-MAX_RESPONSE_SECONDS = 0.1  # of a reachable instance
+OUTAGE_CLIENTS = 8
+PARTITION_CLIENTS = 40  # with few clients, HAProxy has an idle connection to the partitioned host only by chance
 HOST, FILES, SOCKETS = "www.example.org", "/run/muster-dev/edge", "/run/muster-dev/haproxy"
 CONFIG = f"""[marathon]
 urls = ["{marathon_sixty.MARATHON}"]
@@ -45,10 +45,9 @@ while time.time() < end:
 print(json.dumps(last))
 """
 
-# Runs on another node. Sends requests from eight threads, without retries, until its standard input is closed.
-# Prints the number of requests, and the start time and error of each failure.
+# Runs on another node. Sends requests from several threads, without retries, until its standard input is closed.
 CLIENT = """
-import http.client, json, sys, threading, time
+import http.client, sys, threading, time
 ended = threading.Event()
 threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()
 sent, failed = [], []
@@ -57,21 +56,20 @@ def send_requests():
     while not ended.is_set():
         server = server or http.client.HTTPConnection(sys.argv[1], 80, timeout=60)
         sent.append(1)
-        start = time.time()
         try:
             server.request("GET", "/", headers={"Host": sys.argv[2]})
             response = server.getresponse()
             response.read()
             if response.status != 200:
-                failed.append((start, f"status {response.status}"))
+                failed.append(response.status)
         except Exception as error:
-            failed.append((start, repr(error)))
+            failed.append(repr(error))
             server = None
         time.sleep(0.02)
-threads = [threading.Thread(target=send_requests) for _ in range(8)]
+threads = [threading.Thread(target=send_requests) for _ in range(int(sys.argv[3]))]
 for thread in threads: thread.start()
 for thread in threads: thread.join()
-print(json.dumps([len(sent), failed]))
+print(len(sent), len(failed), *failed[:5])
 """
 
 
@@ -84,14 +82,15 @@ def web() -> dict[str, Any]:
 class Load:
     """Sends requests from node 2 until stop()."""
 
-    def __init__(self, cluster: Any) -> None:
-        self.process = subprocess.Popen([cluster.dev, "exec", "--name", cluster.name, "2", "--", sys.executable, "-c", CLIENT, cluster.address(1), HOST],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    def __init__(self, cluster: Any, clients: int) -> None:
+        self.process = subprocess.Popen([cluster.dev, "exec", "--name", cluster.name, "2", "--", sys.executable, "-c", CLIENT, cluster.address(1), HOST,
+                                         str(clients)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    def stop(self) -> tuple[int, list[tuple[float, str]]]:
-        """Returns the number of requests, and the start time and error of each failure."""
-        sent, failures = json.loads(self.process.communicate(timeout=120)[0])
-        return sent, failures
+    def stop(self) -> tuple[int, int, str]:
+        """Returns the number of requests, the number of failures, and the first errors."""
+        output = self.process.communicate(timeout=120)[0]
+        sent, failed, *details = output.split(maxsplit=2)
+        return int(sent), int(failed), "".join(details)
 
 
 def app_state(cluster: Any) -> dict[str, Any]:
@@ -125,35 +124,23 @@ def marathon_requests(cluster: Any, changes: int) -> tuple[int, float]:
     return len(counts), sum(counts) / changes
 
 
-@dataclasses.dataclass
-class Partition:
-    """The host became unreachable between the Unix times `begun` and `applied`."""
-    begun: float
-    applied: float
-    last_request_seconds: float  # from `begun` to HAProxy's last request to the host
-
-    def interrupted(self, request_start: float) -> bool:
-        """Returns true if the host may already have had the request. HAProxy cannot repeat such a request."""
-        return self.begun - MAX_RESPONSE_SECONDS <= request_start <= self.applied
-
-
-def partition_host(cluster: Any) -> Partition:
+def last_request(cluster: Any) -> float:
+    """Partitions a host, and returns the seconds until HAProxy's last request to it."""
     found: list[str] = []
     watch = threading.Thread(target=lambda: found.append(cluster.on(1, sys.executable, "-c", WATCH_BACKEND, f"{SOCKETS}/stats.sock", app_state(cluster)["backend"], "6")))
     watch.start()
     time.sleep(2)
     at = time.time()
     cluster("cut", PARTITIONED_NODE)
-    applied = time.time()
     watch.join()
     cluster("heal", PARTITIONED_NODE)
     await_instances(cluster, EDGES)
-    return Partition(at, applied, json.loads(found[0]).get(cluster.address(PARTITIONED_NODE), at) - at)
+    return float(json.loads(found[0]).get(cluster.address(PARTITIONED_NODE), at)) - at
 
 
 def daemon_outage(cluster: Any, bench: Any) -> tuple[int, int, float]:
     """Scales the app while the daemon is down. Returns the requests, the failures, and the seconds to resynchronize."""
-    load = Load(cluster)
+    load = Load(cluster, OUTAGE_CLIENTS)
     time.sleep(1)
     cluster("kill-agent", 1)
     turns, pause = bench.size((OUTAGE_SECONDS // 10, 5), (2, 1))
@@ -165,10 +152,10 @@ def daemon_outage(cluster: Any, bench: Any) -> tuple[int, int, float]:
     cluster("start-agent", 1)
     resync_seconds = await_instances(cluster, EDGES + 1)
     time.sleep(2)
-    sent, failures = load.stop()
-    if failures:
-        bench.note(f"failures during the daemon outage: {failures[:5]}")
-    return sent, len(failures), resync_seconds
+    sent, failed, details = load.stop()
+    if details:
+        bench.note(f"failures during the daemon outage: {details}")
+    return sent, failed, resync_seconds
 
 
 def run(bench: Any, row: Any) -> list[Any]:
@@ -185,17 +172,14 @@ def run(bench: Any, row: Any) -> list[Any]:
                 rows.append(row(ROWS[0], f"edge nodes querying Marathon, out of ten; requests per changed app ({2 * bench.rounds} changes)",
                                 f"{nodes}; {requests:.1f}", "1", max(nodes, requests), 1))
             if bench.only in ROWS[3]:
-                load = Load(cluster)
-                partitions = [partition_host(cluster) for _ in range(bench.rounds)]
-                last = sorted(partition.last_request_seconds for partition in partitions)
-                sent, failures = load.stop()
-                if failures:
-                    bench.note(f"failures: {failures[:5]}; partitions: {partitions}")
-                failed = sum(not any(partition.interrupted(start) for partition in partitions) for start, _ in failures)
+                load = Load(cluster, PARTITION_CLIENTS)
+                last = sorted(last_request(cluster) for _ in range(bench.rounds))
+                sent, failed, details = load.stop()
+                if details:
+                    bench.note(f"failures during the partitions: {details}")
                 rows += [row(ROWS[1], "last request sent to a partitioned host, median / max",
                              f"{statistics.median(last):.2f} / {last[-1]:.2f} s", "1 s", last[-1], 1),
-                         row(ROWS[3], "failed requests during the partitions (and requests in progress at their start)",
-                             f"{failed} of {sent:,} ({len(failures) - failed})", "0", failed, 0)]
+                         row(ROWS[3], "failed requests during the partitions", f"{failed} of {sent:,}", "0", failed, 0)]
             if bench.only in ROWS[2]:
                 sent, failed, resync_seconds = daemon_outage(cluster, bench)
                 rows.append(row(ROWS[2], f"failed requests while the app scales during a {OUTAGE_SECONDS} s daemon outage; "
