@@ -1,12 +1,12 @@
 """Measures the CPU cost of the service map at 1,000 connections per second.
 
 The daemon and the backends run in separate network namespaces. All connections come from host processes, whose owners are the most
-expensive to identify. After a baseline without any viewer, periods with and without a viewer alternate.
+expensive to identify. The daemon pauses after each refresh of the map, at this load for over a minute. A median of short periods would
+miss the refreshes, so each figure is the mean over one long period: before the first viewer, with a viewer, and after it has left.
 """
 import importlib
 import json
 import signal
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -23,6 +23,8 @@ Row: Any = None  # set by bench/run
 ROWS = ["calls.watched", "calls.unwatched"]
 VIPS, TASKS, RATE = 20, 80, 1_000
 WARM_UP_SECONDS = 125  # seconds until the conntrack table reaches its steady-state size
+IDLE_SECONDS = 60  # two reconciliations
+WATCHED_SECONDS = 200  # at least two refreshes
 REFRESH_SECONDS = 4  # seconds between refreshes, as in metrics/page/page.js
 NOISE_FLOOR = 0.1  # percent of a core; twice the measurement resolution
 
@@ -66,7 +68,7 @@ def cpu_percent(daemon: Any, seconds: float) -> float:
 
 def run(bench: Any) -> list:
     bench.build("muster")
-    seconds = bench.size(bench.seconds * 3 * REFRESH_SECONDS, 2 * REFRESH_SECONDS + 1)
+    idle_seconds, watched_seconds = bench.size((IDLE_SECONDS, WATCHED_SECONDS * bench.seconds), (1, 2 * REFRESH_SECONDS + 1))
     with tempfile.TemporaryDirectory(prefix="muster-calls.") as directory, one_daemon.Namespace():
         backends = page.start_backends()
         master = masters.StreamingMaster(("127.0.0.1", 5050), TASKS, VIPS)
@@ -76,15 +78,13 @@ def run(bench: Any) -> list:
             daemon.until(one_daemon.READY)
             client = subprocess.Popen([sys.executable, "-c", CLIENT])
             time.sleep(bench.size(WARM_UP_SECONDS, 0))
-            before = [cpu_percent(daemon, bench.size(seconds, 1)) for _ in range(bench.rounds)]
-            without, watched = [], []
-            for _ in range(bench.rounds):
-                viewer = Viewer()
-                viewer.start()
-                watched.append(cpu_percent(daemon, seconds))
-                viewer.ended.set()
-                viewer.join()
-                without.append(cpu_percent(daemon, bench.size(seconds, 1)))
+            before = cpu_percent(daemon, idle_seconds)
+            viewer = Viewer()
+            viewer.start()
+            watched = cpu_percent(daemon, watched_seconds)
+            viewer.ended.set()
+            viewer.join()
+            after = cpu_percent(daemon, idle_seconds)
             seen = sum(call["per_second"] for call in viewer.seen)
         finally:
             if client is not None:
@@ -99,9 +99,8 @@ def run(bench: Any) -> list:
     if seen < 0.8 * RATE and not bench.short:
         bench.skip(ROWS, f"the load reached only {seen:.0f} of {RATE} connections/s")
         return []
-    bench.note(f"CPU % before the first viewer {before}, after a viewer left {without}, with a viewer {watched}; the service map shows {seen:.0f} connections/s")
-    costs = [with_viewer - after for with_viewer, after in zip(watched, without)]
-    residuals = [after - initial for after, initial in zip(without, before)]
-    cost, residual = statistics.median(costs), statistics.median(residuals)
-    return [Row("calls.watched", "service map CPU at 1,000 connections/s", f"{cost:.2f} %", "1 %", cost, 1, samples=costs),
-            Row("calls.unwatched", "additional CPU after the last viewer leaves", f"{residual:.2f} %", "0", residual, NOISE_FLOOR, samples=residuals)]
+    bench.note(f"CPU before the first viewer {before:.2f} %, with a viewer {watched:.2f} %, afterward {after:.2f} %; "
+               f"the service map shows {seen:.0f} connections/s")
+    cost, residual = watched - before, after - before
+    return [Row("calls.watched", "service map CPU at 1,000 connections/s", f"{cost:.2f} %", "1 %", cost, 1),
+            Row("calls.unwatched", "additional CPU after the last viewer leaves", f"{residual:.2f} %", "0", residual, NOISE_FLOOR)]
