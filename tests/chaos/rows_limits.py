@@ -383,13 +383,17 @@ def upgrade_one(r):
 
 
 def upgrade_one_from(r, old):
+    tables = []  # with their handles, which change if a table is replaced
     with r.traffic() as seen:
         for what, script in (("the earlier release", f"muster={old.resolve()}\n"), ("the current release", ""), ("the earlier release (rollback)", f"muster={old.resolve()}\n")):
             r.room.before(1, script)
             r.room.restart(1)
             r.until(f"{what} is ready", lambda: not r.room.wrong())
             changes(r, seen, 1)
+            tables.append(r.room.sh(1, "nft -a list table ip muster | sed -n 1p"))
         r.room.before(1, "")
         r.room.restart(1)
         r.until("the current release is ready", lambda: not r.room.wrong())
+    if old.parent.name == "51fd326d":
+        r.hold("the upgrade kept the table with its counters and affinity", tables[0] == tables[1], tables)
     nothing_failed_but(r, seen, 1)

@@ -19,7 +19,7 @@ namespace muster::lb::nft {
 
 /// Increment it if existing tables must be replaced. Other rules in the same sets need no new
 /// version.
-inline constexpr unsigned kSchemaVersion = 8;
+inline constexpr unsigned kSchemaVersion = 7;
 
 enum class Set : std::uint8_t { vips, slots, refused };  // one for each protocol
 std::string set_name(Set set, Protocol protocol);

@@ -16,7 +16,7 @@ namespace {
 
 /// Runs before conntrack (-200).
 constexpr std::int32_t kResponsePriority = -300;
-constexpr std::string_view kResponseMap = "answers_udp";
+constexpr std::string_view kResponseMap = "udp_responses";
 constexpr std::uint32_t kResponseEntrySeconds = 300;
 /// The server ports of flows that did not fit into the map.
 constexpr std::string_view kOverflowSet = "udp_overflow";
