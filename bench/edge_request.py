@@ -106,7 +106,7 @@ def baselines(directory: pathlib.Path, app: int, numbers: list[int]) -> Iterator
 
 @contextlib.contextmanager
 def client_groups(proxies: list[tuple[Proxy, int]], app: int) -> Iterator[list[ClientGroup]]:
-    """Yields clients for each proxy. Meanwhile, all proxies share one CPU, because each CPU of a VM has its own speed."""
+    """Yields clients for each proxy, and pins all proxies to one CPU, because each CPU of a VM has its own speed."""
     groups = [ClientGroup(proxy, port, host_of(app)) for proxy, port in proxies]
     threads = [int(path.name) for group in groups for path in pathlib.Path(f"/proc/{group.worker}/task").iterdir()]
     cpus = os.sched_getaffinity(0)
