@@ -30,6 +30,7 @@ class Comparison:
     turns: int  # per round
     figures: dict[str, tuple[str, str]]
     pause: float = 0  # seconds before each turn
+    restart: bool = False  # start new processes for each round, if they differ more than the samples of one process do
 
     def row_id(self, key: str) -> str:
         return f"release.{self.name}.{key}"
@@ -41,8 +42,8 @@ def traffic_figures(path: str) -> dict[str, tuple[str, str]]:
 
 COMPARISONS = [
     Comparison("daemon", workloads.busy_daemon, 15, {"dns": ("CPU per DNS query", "µs"), "update": ("CPU per task update", "µs")}),
-    Comparison("idle", workloads.idle_daemon, 1, {"cpu": ("idle CPU, 10,000 tasks", "%"), "memory": ("memory, 10,000 tasks", "MB")},
-               pause=RECONCILE_SECONDS),
+    Comparison("idle", workloads.idle_daemon, 1, {"cpu": ("idle CPU, 10,000 tasks", "%")}, pause=RECONCILE_SECONDS),
+    Comparison("idle", workloads.idle_daemon, 1, {"memory": ("memory, 10,000 tasks", "MB")}, pause=RECONCILE_SECONDS, restart=True),
     Comparison("start", workloads.large_start, 1, {"cpu": ("startup CPU, 100,000 tasks", "s"), "memory": ("memory, 100,000 tasks", "MB"),
                                                   "dns": ("first DNS response from saved state, 100,000 tasks", "ms")}),
     Comparison("ingress", workloads.ingress_changes, 5, {"change": ("CPU per instance change", "µs")}),
@@ -58,13 +59,15 @@ ROWS = [comparison.row_id(key) for comparison in COMPARISONS for key in comparis
 def compare(bench: Any, comparison: Comparison, released: pathlib.Path) -> list[Any]:
     own: dict[str, list[float]] = collections.defaultdict(list)
     peer: dict[str, list[float]] = collections.defaultdict(list)
-    with comparison.workload(bench, bench.build_dir) as sample_own, comparison.workload(bench, released) as sample_peer:
-        sides = [(sample_own, own), (sample_peer, peer)]
-        for turn in range(bench.size(bench.rounds * comparison.turns, 1)):
-            time.sleep(bench.size(comparison.pause, min(comparison.pause, 2)))
-            for sample, series in sides if turn % 2 else reversed(sides):
-                for key, value in sample().items():
-                    series[key].append(value)
+    starts = bench.rounds if comparison.restart else 1
+    for _ in range(starts):
+        with comparison.workload(bench, bench.build_dir) as sample_own, comparison.workload(bench, released) as sample_peer:
+            sides = [(sample_own, own), (sample_peer, peer)]
+            for turn in range(bench.size(bench.rounds // starts * comparison.turns, 1)):
+                time.sleep(bench.size(comparison.pause, min(comparison.pause, 2)))
+                for sample, series in sides if turn % 2 else reversed(sides):
+                    for key, value in sample().items():
+                        series[key].append(value)
     rows = []
     for key, (description, unit) in comparison.figures.items():
         ratios = verdict.ratios(own[key], peer[key])
