@@ -1,28 +1,32 @@
 """Measures the status page in a large cluster: load time on a slow link, refresh size, and daemon CPU with five viewers.
 
-The daemon runs in one network namespace, and the 20,000 backends of 3,000 VIPs in another. A viewer sends the same requests as the page.
+Each daemon runs in one network namespace, and the 20,000 backends of its 3,000 VIPs in another. A viewer sends the same requests as
+the page. Daemons with and without viewers run at the same time, because a daemon's CPU usage changes with its uptime.
 """
+import contextlib
 import gzip
 import http.client
-import importlib
 import json
 import os
 import pathlib
-import signal
 import statistics
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+from collections.abc import Iterator
 from typing import Any
 
-one_daemon: Any = importlib.import_module("one_daemon")
-masters: Any = importlib.import_module("testkit.mesos_stream")
+from one_daemon import READY, Daemon, Namespace
+from testkit.mesos_stream import StreamingMaster
 
 Row: Any = None  # set by bench/run
 ROWS = ["page.first", "page.refresh", "page.quiet", "page.busy"]
 VIPS, TASKS, VIEWERS = 3_000, 20_000, 5
+SAMPLE_SECONDS = 10  # the interval at which viewers make the daemon read the kernel's counters
+SAMPLES_PER_ROUND = 3  # so that each round's median omits the reconciliation, which runs every 30 s
+WARM_UP_SECONDS = 20
 HERE = pathlib.Path(__file__).resolve().parent
 
 # Accepts connections for all backends of the emulated master's tasks.
@@ -106,26 +110,61 @@ def start_backends() -> Any:
     return process
 
 
-def viewer_cost(bench: Any, daemon: Any) -> tuple[float, int]:
-    """Returns the additional CPU that viewers cause, in percent of a core, and the median refresh size in bytes."""
-    seconds = bench.seconds * 10
-    before = daemon.cpu_seconds()
-    time.sleep(seconds)
-    baseline = daemon.cpu_seconds() - before
+@contextlib.contextmanager
+def node(bench: Any, busy: bool) -> Iterator[Daemon]:
+    """Yields a ready daemon, and stays in its new network namespace. On a busy node, clients connect to the VIPs."""
+    with contextlib.ExitStack() as stack:
+        def kill_on_exit(process: Any) -> None:
+            stack.callback(process.wait)
+            stack.callback(process.kill)
+
+        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="muster-page."))
+        stack.enter_context(Namespace())
+        kill_on_exit(start_backends())
+        stack.enter_context(contextlib.closing(StreamingMaster(("127.0.0.1", 5050), *bench.size((TASKS, VIPS), (200, 30)))))
+        daemon = Daemon(bench.build_dir / "muster", directory)
+        stack.callback(daemon.end)
+        daemon.until(READY)
+        if busy:
+            kill_on_exit(subprocess.Popen([sys.executable, "-c", CLIENTS]))
+        yield daemon
+
+
+@contextlib.contextmanager
+def open_viewers() -> Iterator[list[Viewer]]:
+    """Yields running viewers of the daemon in the current namespace."""
     viewers = [Viewer() for _ in range(VIEWERS)]
     for viewer in viewers:
         viewer.start()
         time.sleep(0.3)
-    time.sleep(4)  # let the initial loads finish
-    before = daemon.cpu_seconds()
-    time.sleep(seconds)
-    cost = daemon.cpu_seconds() - before - baseline
-    for viewer in viewers:
-        viewer.ended.set()
-        viewer.join()
-    sizes = sorted(size for viewer in viewers for size in viewer.refresh_sizes)
-    bench.note(f"without viewers {baseline / seconds * 100:.2f} %, with {VIEWERS} viewers {(cost + baseline) / seconds * 100:.2f} %; largest refresh {sizes[-1]} bytes")
-    return cost / seconds * 100, sizes[len(sizes) // 2]
+    try:
+        yield viewers
+        if not all(viewer.is_alive() for viewer in viewers):
+            raise RuntimeError("a viewer's request failed")
+    finally:
+        for viewer in viewers:
+            viewer.ended.set()
+        for viewer in viewers:
+            viewer.join()
+
+
+def viewer_costs(bench: Any) -> tuple[list[float], list[float], float]:
+    """Returns the viewers' additional CPU on a quiet and a busy node, in percent of a core, and the latter's median refresh in bytes."""
+    with contextlib.ExitStack() as stack:
+        pairs = []
+        for busy in (False, True):
+            unviewed, viewed = (stack.enter_context(node(bench, busy)) for _ in range(2))
+            viewers = stack.enter_context(open_viewers())
+            pairs.append((viewed, unviewed))
+        time.sleep(bench.size(WARM_UP_SECONDS, 3))
+        seconds = bench.size(SAMPLE_SECONDS, 1)
+        costs: tuple[list[float], list[float]] = ([], [])
+        for _ in range(bench.size(bench.rounds * SAMPLES_PER_ROUND, 1)):
+            before = [viewed.cpu_seconds() - unviewed.cpu_seconds() for viewed, unviewed in pairs]
+            time.sleep(seconds)
+            for series, (viewed, unviewed), start in zip(costs, pairs, before, strict=True):
+                series.append((viewed.cpu_seconds() - unviewed.cpu_seconds() - start) / seconds * 100)
+    return *costs, statistics.median(size for viewer in viewers for size in viewer.refresh_sizes)
 
 
 def time_to_first_vip(bench: Any, vips: int) -> list[float] | None:
@@ -143,34 +182,18 @@ def time_to_first_vip(bench: Any, vips: int) -> list[float] | None:
     return [result["first"] / 1000 for result in times]
 
 
-def run(bench: Any) -> list:
+def run(bench: Any) -> list[Any]:
     bench.build("muster")
-    tasks, vips = bench.size((TASKS, VIPS), (200, 30))
-    with tempfile.TemporaryDirectory(prefix="muster-page.") as directory, one_daemon.Namespace():
-        backends = start_backends()
-        master = masters.StreamingMaster(("127.0.0.1", 5050), tasks, vips)
-        daemon = one_daemon.Daemon(str(bench.build_dir / "muster"), directory)
-        try:
-            daemon.until(one_daemon.READY)
-            time.sleep(bench.size(10, 1))
-            first = time_to_first_vip(bench, vips)
-            quiet, _ = viewer_cost(bench, daemon)
-            clients = subprocess.Popen([sys.executable, "-c", CLIENTS])
-            time.sleep(bench.size(10, 1))
-            busy, byte_count = viewer_cost(bench, daemon)
-            clients.kill()
-            clients.wait()
-        finally:
-            master.close()
-            daemon.end(signal.SIGTERM)
-            backends.kill()
-            backends.wait()
-    rows = [
-        Row("page.refresh", "refresh size with 3,000 busy VIPs", f"{byte_count / 1000:.1f} kB", "20 kB", byte_count / 1000, 20),
-        Row("page.quiet", "CPU with five viewers and no traffic", f"{quiet:.2f} %", "2 %", quiet, 2),
-        Row("page.busy", "CPU with five viewers and all VIPs busy", f"{busy:.2f} %", "2 %", busy, 2),
-    ]
+    rows = []
+    with node(bench, busy=False):
+        time.sleep(bench.size(10, 1))
+        first = time_to_first_vip(bench, bench.size(VIPS, 30))
     if first is not None:
         median = statistics.median(first)
-        rows.insert(0, Row("page.first", "time until the page shows the first VIP at 1 Mbit/s", f"{median:.2f} s", "3 s", median, 3, samples=first))
+        rows.append(Row("page.first", "time until the page shows the first VIP at 1 Mbit/s", f"{median:.2f} s", "3 s", median, 3, samples=first))
+    quiet, busy, byte_count = viewer_costs(bench)
+    rows.append(Row("page.refresh", "refresh size with 3,000 busy VIPs", f"{byte_count / 1000:.1f} kB", "20 kB", byte_count / 1000, 20))
+    for row_id, traffic, costs in (("page.quiet", "no traffic", quiet), ("page.busy", "all VIPs busy", busy)):
+        median = statistics.median(costs)
+        rows.append(Row(row_id, f"CPU with five viewers and {traffic}", f"{median:.2f} %", "2 %", median, 2, samples=costs))
     return rows
