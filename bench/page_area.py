@@ -149,7 +149,10 @@ def open_viewers() -> Iterator[list[Viewer]]:
 
 
 def viewer_costs(bench: Any) -> tuple[list[float], list[float], float]:
-    """Returns the viewers' additional CPU on a quiet and a busy node, in percent of a core, and the latter's median refresh in bytes."""
+    """Returns samples of the viewers' CPU cost on a quiet node and on a busy node, and the busy node's median refresh size.
+
+    The costs are in percent of a core, and the size is in bytes.
+    """
     with contextlib.ExitStack() as stack:
         pairs = []
         for busy in (False, True):
