@@ -19,6 +19,10 @@ set_source_files_properties(support/source_dir.cpp PROPERTIES COMPILE_DEFINITION
 target_link_libraries(muster_test_main PUBLIC doctest::doctest muster_options)
 target_include_directories(muster_test_main PUBLIC ${PROJECT_SOURCE_DIR})
 
+find_package(ZLIB REQUIRED)
+add_library(muster_histories STATIC support/histories.cpp)
+target_link_libraries(muster_histories PUBLIC muster_test_main Boost::json PRIVATE ZLIB::ZLIB)
+
 add_custom_target(threaded_tests)
 add_custom_target(sanitizer_tests)
 add_dependencies(sanitizer_tests programs)
