@@ -121,9 +121,12 @@ struct App {
   /// The app has a persistent volume, so each instance keeps its ID and its node.
   bool resident = false;
   bool replaces_unreachable = true;
-  double inactive_after_seconds = 300;  // until an unreachable instance is replaced
-  double expunge_after_seconds = 600;   // until Marathon forgets it
+  double inactive_after_seconds = 0;  // until an unreachable instance is replaced
+  double expunge_after_seconds = 0;   // until Marathon forgets it
   bool kills_oldest_first = false;
+  /// The upgradeStrategy, as fractions of `instances`.
+  double minimum_health_capacity = 1;
+  double maximum_over_capacity = 1;
   friend bool operator==(const App&, const App&) = default;
 };
 

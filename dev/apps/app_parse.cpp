@@ -25,13 +25,13 @@ void check_fields(const JsonPlace& app) {
             "ports", "portDefinitions", "requirePorts", "networks", "ipAddress", "container",
             "labels", "healthChecks", "readinessChecks", "taskKillGracePeriodSeconds",
             "backoffSeconds", "backoffFactor", "maxLaunchDelaySeconds", "killSelection",
-            "unreachableStrategy", "version", "versionInfo",
+            "unreachableStrategy", "upgradeStrategy", "version", "versionInfo",
             // What Marathon's answers add: how the app is, not what it is.
             "tasksStaged", "tasksRunning", "tasksHealthy", "tasksUnhealthy", "tasks", "taskStats",
             "lastTaskFailure", "deployments", "readinessCheckResults"},
-           {"upgradeStrategy", "constraints", "acceptedResourceRoles", "fetch", "uris", "storeUrls",
-            "dependencies", "secrets", "user", "executor", "executorResources", "residency", "role",
-            "check", "tty", "resourceLimits"});
+           {"constraints", "acceptedResourceRoles", "fetch", "uris", "storeUrls", "dependencies",
+            "secrets", "user", "executor", "executorResources", "residency", "role", "check", "tty",
+            "resourceLimits"});
 }
 
 void read_container(const JsonPlace& container, App& into) {

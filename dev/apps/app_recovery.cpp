@@ -34,6 +34,16 @@ void read_unreachable_strategy(const JsonPlace& strategy, App& into) {
   into.expunge_after_seconds = std::max(into.expunge_after_seconds, into.inactive_after_seconds);
 }
 
+void read_upgrade_strategy(const JsonPlace& strategy, App& into) {
+  strategy.only({"minimumHealthCapacity", "maximumOverCapacity"});
+  if (const auto fraction = strategy.find("minimumHealthCapacity")) {
+    into.minimum_health_capacity = fraction->number(0, 1);
+  }
+  if (const auto fraction = strategy.find("maximumOverCapacity")) {
+    into.maximum_over_capacity = fraction->number(0, 1);
+  }
+}
+
 }  // namespace
 
 void read_recovery(const JsonPlace& app, App& into) {
@@ -42,7 +52,15 @@ void read_recovery(const JsonPlace& app, App& into) {
     read_unreachable_strategy(*strategy, into);
   }
   // The data of a resident instance is on its agent, so Marathon waits for that agent to return.
-  if (into.resident) into.replaces_unreachable = false;
+  if (into.resident) {
+    into.replaces_unreachable = false;
+    // Marathon's defaults for such apps: a volume serves one task at a time.
+    into.minimum_health_capacity = 0.5;
+    into.maximum_over_capacity = 0;
+  }
+  if (const auto strategy = app.find_filled("upgradeStrategy")) {
+    read_upgrade_strategy(*strategy, into);
+  }
   if (const auto selection = app.find_filled("killSelection")) {
     into.kills_oldest_first =
         selection->one_of({"YOUNGEST_FIRST", "OLDEST_FIRST"}) == "OLDEST_FIRST";

@@ -156,11 +156,11 @@ TEST_CASE("ports mean what they mean to Marathon") {
 
 TEST_CASE("what has no effect here is said, not refused") {
   const auto result =
-      parse_apps(R"({"id": "/a", "cmd": "x", "upgradeStrategy": {"maximumOverCapacity": 1},
+      parse_apps(R"({"id": "/a", "cmd": "x", "acceptedResourceRoles": ["public"],
     "constraints": [["hostname", "UNIQUE"]], "healthChecks": [{"protocol": "HTTP"}]})");
   REQUIRE(result.has_value());
   REQUIRE(result->notices.size() == 3);
-  CHECK(result->notices[0].starts_with("/upgradeStrategy: "));
+  CHECK(result->notices[0].starts_with("/acceptedResourceRoles: "));
   CHECK(result->notices[1].starts_with("/constraints: "));
   CHECK(result->notices[2].starts_with("/healthChecks/0: "));
   CHECK_FALSE(result->apps[0].checks.at(0).by_mesos);
