@@ -1,5 +1,7 @@
 #pragma once
 
+#include <string>
+
 #include <boost/asio/any_io_executor.hpp>
 
 #include "dev/http_server.hpp"
@@ -14,6 +16,9 @@ class AgentServer {
   /// Takes ownership of `listening_socket`. `master` supplies the agent's tasks.
   AgentServer(const boost::asio::any_io_executor& executor, const Master& master, MesosAgent agent,
               WallTime started, int listening_socket);
+
+  /// The agent has lost its work directory, and has registered as a new agent.
+  void set_id(const std::string& agent_id) { agent_.id = agent_id; }
 
  private:
   MasterFaults::Acts fault_actions();

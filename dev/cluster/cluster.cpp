@@ -72,6 +72,18 @@ std::string first_vip(const std::vector<App>& apps) {
   return "";
 }
 
+MesosAgent mesos_agent(const Node& node) {
+  const std::string address = node_address(node.number);
+  return {.id = node.agent_id,
+          .hostname = address,
+          .address = address,
+          .port = kAgentPort,
+          .cpus = 64,
+          .mem = 65536,
+          .disk = 65536,
+          .attributes = {{.key = "node", .value = node.name()}}};
+}
+
 constexpr auto kPoll = std::chrono::milliseconds{100};
 
 std::string text(const json::object& request, std::string_view key) {
@@ -198,18 +210,10 @@ void Cluster::start_agents() {
   const WallTime now = wall_now();
   for (Node& node : network_.nodes) {
     node.agent_id = master_->next_agent_id();
-    const std::string address = node_address(node.number);
-    const MesosAgent agent{.id = node.agent_id,
-                           .hostname = address,
-                           .address = address,
-                           .port = kAgentPort,
-                           .cpus = 64,
-                           .mem = 65536,
-                           .disk = 65536,
-                           .attributes = {{.key = "node", .value = node.name()}}};
+    const MesosAgent agent = mesos_agent(node);
     master_->add_agent(agent, now);
     agents_.emplace_back(io_.get_executor(), *master_, agent, now,
-                         listen_in(node.spaces.net.get(), address, kAgentPort).release());
+                         listen_in(node.spaces.net.get(), agent.address, kAgentPort).release());
   }
   master_->subscribe_framework(now);
 }
@@ -316,7 +320,7 @@ asio::awaitable<void> Cluster::agents_follow() {
   bool subscribed = false;
   for (const Node& node : network_.nodes) {
     if (mine != following_) co_return;
-    master_->agent_returns(node.agent_id, wall_now());
+    if (!node.agent_stopped) master_->agent_returns(node.agent_id, wall_now());
     publish();
     co_await sleep_for(kNextAgentAfter);
     if (!std::exchange(subscribed, true)) {
@@ -586,7 +590,8 @@ MasterFaults::Acts Cluster::acts() {
 
 std::string Cluster::agent_act(std::string_view act, std::int64_t node) {
   if (node < 1 || node > static_cast<std::int64_t>(options_.nodes)) return "no such node";
-  const std::string id = network_.nodes[static_cast<std::size_t>(node - 1)].agent_id;
+  Node& host = network_.nodes[static_cast<std::size_t>(node - 1)];
+  const std::string id = host.agent_id;
   if (act == "unreachable") {
     master_->agent_unreachable(id, wall_now());
     launcher_->agent_unreachable(static_cast<unsigned>(node));
@@ -595,10 +600,27 @@ std::string Cluster::agent_act(std::string_view act, std::int64_t node) {
     launcher_->agent_returned(static_cast<unsigned>(node));
   } else if (act == "remove") {
     master_->remove_agent(id, wall_now());
+  } else if (act == "stop") {
+    host.agent_stopped = true;
+  } else if (act == "start") {
+    if (!host.agent_stopped) return "the agent is not stopped";
+    if (master_->phase() != MasterPhase::leading) return "there is no leading master";
+    start_stopped_agent(host);
   } else {
-    return "\"act\" must be unreachable, return or remove";
+    return "\"act\" must be unreachable, return, remove, stop or start";
   }
   return {};
+}
+
+void Cluster::start_stopped_agent(Node& node) {
+  node.agent_stopped = false;
+  if (master_->agents().contains(node.agent_id)) {
+    master_->agent_returns(node.agent_id, wall_now());
+    return;
+  }
+  node.agent_id = master_->next_agent_id();
+  std::next(agents_.begin(), node.number - 1)->set_id(node.agent_id);
+  master_->add_agent(mesos_agent(node), wall_now());
 }
 
 std::string Cluster::framework_act(std::string_view act) {

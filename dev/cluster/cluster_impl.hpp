@@ -50,6 +50,7 @@ class Cluster {
   ApiResponse master_answer(bool first, const ApiRequest& request);
   MasterFaults::Acts acts();
   std::string agent_act(std::string_view act, std::int64_t node);
+  void start_stopped_agent(Node& node);
   std::string framework_act(std::string_view act);
   std::string fail_over();
   HttpServer& leading_http() { return second_leads_ ? *standby_http_ : *master_http_; }

@@ -167,7 +167,7 @@ std::optional<Placement> Launcher::place(const Slot& slot) {
     }
   }
   std::erase_if(loads, [&](const NodeLoad& load) {
-    return outages_.contains(load.node) ||
+    return outages_.contains(load.node) || context_.nodes[load.node - 1].agent_stopped ||
            (slot.reserved_node != 0 && load.node != slot.reserved_node);
   });
   while (!loads.empty()) {

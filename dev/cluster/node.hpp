@@ -24,7 +24,8 @@ struct Node {
   Namespaces spaces;
   UniqueFd neighbour;  // network namespace of the container that `exec --container` enters
   std::string agent_id;
-  bool cut_off = false;  // from the network
+  bool agent_stopped = false;  // its Mesos agent neither reregisters nor accepts tasks
+  bool cut_off = false;        // from the network
   PortPool ports;
   std::set<unsigned> containers;  // host parts in use
   std::vector<HostPort> host_ports;

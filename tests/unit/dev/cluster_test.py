@@ -273,6 +273,43 @@ def case_nodes():
         equal(cluster.process.wait(LIMIT), 0, "exit status after Ctrl-C")
 
 
+def case_agents():
+    def change_agent(act):
+        fault = json.dumps({"fault": "agent", "act": act, "node": 2})
+        equal(run("exec", 1, "--", "curl", "-s", "-d", fault, "http://10.66.0.250:5050/dev/faults").stdout, "done", act)
+
+    def agent_ids(key):
+        state = json.loads(fetch(1, "http://10.66.0.250:5050/state"))
+        return {agent["hostname"]: agent["id"] for agent in state[key]}
+
+    def nodes_after_scaling(count):
+        run("scale", "/web", count)
+        run("wait", "--apps")
+        return {task["node"] for task in tasks("/web")}
+
+    with Cluster([{**WEB, "instances": 0}]):
+        run("wait", "--apps")
+        first = agent_ids("slaves")
+        change_agent("stop")
+        equal(nodes_after_scaling(2), {"node1"}, "a stopped agent gets no tasks")
+
+        run("master", "kill")
+        run("master", "start")
+        until("the master leads", lambda: ps()["master"] == "agents coming back")
+        until("Marathon has subscribed", lambda: any(
+            framework["active"] for framework in json.loads(fetch(1, "http://10.66.0.250:5050/state"))["frameworks"]))
+        equal(agent_ids("recovered_slaves"), {"10.66.0.2": first["10.66.0.2"]}, "a stopped agent does not reregister")
+        change_agent("start")
+        equal(agent_ids("slaves"), first, "the agent keeps its ID")
+
+        for act in ("stop", "remove", "start"):
+            change_agent(act)
+        new_id = json.loads(fetch(1, "http://10.66.0.250:5050/state"))["id"] + "-S0"
+        equal(agent_ids("slaves")["10.66.0.2"], new_id, "a removed agent gets an ID from the current master")
+        equal(json.loads(fetch(1, "http://10.66.0.2:5051/state"))["id"], new_id, "the agent's own ID")
+        equal(nodes_after_scaling(3), {"node1", "node2"}, "the new agent gets tasks")
+
+
 def case_marathon():
     """Its own checks, its events, and what is lost with its leader."""
     checked = {"id": "/shop/web", "cpus": 0.1, "mem": 32, "instances": 2,
