@@ -63,7 +63,7 @@ WEB = app(labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.o
 SINGLE = app("/single", 1,
              labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "single.example.org", "HAPROXY_0_AUTH": f"realm:user:{PASSWORD_HASH}"})
 LINGERING = app("/lingering", 2, cmd="exec muster-dev serve --http $PORT0 --linger 600", taskKillGracePeriodSeconds=600)
-TENANTS = json.loads((SOURCE / "examples/two-tenants.json").read_text())["apps"]
+TENANTS = json.loads((SOURCE / "examples/two-tenants.json").read_text())
 
 
 @pytest.fixture(scope="module")

@@ -17,7 +17,7 @@ HEALTH_CHECK = {"protocol": "MESOS_HTTP", "path": "/health", "delaySeconds": 0, 
 WEB = app(cmd="touch good && exec muster-dev serve --http $PORT0 --health-file good", healthChecks=[HEALTH_CHECK],
           labels={"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "www.example.org"})
 WRONG_PORT = app("/blog", 1, cmd="exec muster-dev serve --http 8080")
-TENANTS = json.loads((SOURCE / "examples/two-tenants.json").read_text())["apps"]
+TENANTS = json.loads((SOURCE / "examples/two-tenants.json").read_text())
 ADDITIONS = "/run/muster-dev/edge.d"
 
 

@@ -17,7 +17,7 @@ from testkit.policy import ALLOWED, REFUSED, connect_tcp
 
 DRIVER = os.environ.get("MUSTER_LB_DRIVER", "nft")
 PAGE = (SOURCE / "docs/policy.md").read_text()
-APPS = {app["id"]: app for app in json.loads((SOURCE / "examples/two-tenants.json").read_text())["apps"]}
+APPS = {app["id"]: app for app in json.loads((SOURCE / "examples/two-tenants.json").read_text())}
 TENANTS = [("blue", "green"), ("green", "blue")]
 
 
